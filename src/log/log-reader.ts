@@ -24,8 +24,12 @@ import { emptySlice, type LogSlice } from './log-slice.ts'
 import { segmentIndexOf } from './log-replay.ts'
 import type { Segment } from './segment.ts'
 
-/** One read takes at most this unless a batch is larger: it may happen on the main thread, at about 0.2 ms per MiB. */
-const READ_BYTES = 2 ** 20
+/**
+ * A read takes what was asked for, within these bounds unless a batch is larger. The least gets from an index entry to its batch in
+ * one go; the most is checked on the main thread in half a millisecond.
+ */
+const READ_BYTES_MIN = 16 * 2 ** 10
+const READ_BYTES_MAX = 4 * 2 ** 20
 
 /** Places remembered: more than the consumers and followers that usually lag on one partition. */
 const PLACES_MAX = 64
@@ -108,13 +112,24 @@ export class LogReader {
     const segments = this.#log.segments
     let index = place === undefined ? segmentIndexOf(segments, startOffset) : segments.indexOf(place.segment)
     let position = place?.position ?? -1
+    /** Where the batch at `position` must begin; -1 if that is not known. */
+    let baseOffset = place === undefined ? -1 : startOffset
     for (; index < segments.length && nextOffset < limit; index++) {
       const segment = segments[index]!
       if (position < 0)
         position = segment.baseOffset >= nextOffset ? 0 : await segment.positionBelow(nextOffset)
       while (position < segment.writtenBytes && nextOffset < limit) {
         const canBeOne = atLeastOneBatch && bytes === 0
-        const step = await readStep(segment, position, nextOffset, limit, bytesMax - bytes, canBeOne)
+        const step = await readStep(
+          segment,
+          position,
+          baseOffset,
+          nextOffset,
+          limit,
+          bytesMax - bytes,
+          canBeOne,
+        )
+        baseOffset = step.baseOffset
         if (step.bytes === 0) {
           if (step.isFull) return finish(chunks, bytes, firstOffset, nextOffset, segment, step.position)
           position = step.position
@@ -128,7 +143,7 @@ export class LogReader {
         if (step.isFull) return finish(chunks, bytes, firstOffset, nextOffset, segment, position)
       }
       if (nextOffset >= limit) return finish(chunks, bytes, firstOffset, nextOffset, segment, position)
-      position = -1
+      position = baseOffset = -1
     }
     if (bytes === 0) {
       const { path, writtenBytes } = segments.at(-1)!
@@ -180,28 +195,34 @@ interface ReadStep {
   readonly bytes: number
   readonly firstOffset: number
   readonly endOffset: number
-  /** Where to read on. */
+  /** Where to read on, and where the batch there must begin. */
   readonly position: number
+  readonly baseOffset: number
   /** Nothing more may be taken: the size or the end offset is reached. */
   readonly isFull: boolean
 }
 
-/** One read of a file: skips batches below `startOffset`, takes whole ones while they fit. */
+/**
+ * One read of a file: skips batches below `startOffset`, takes whole ones while they fit. It reads a header more than it may take,
+ * which tells that the next batch does not fit, so that a fetch is one read.
+ *
+ * @param nextOffset - Where the batch at `position` must begin; -1 if that is not known.
+ */
 async function readStep(
   segment: Segment,
   position: number,
+  nextOffset: number,
   startOffset: number,
   limit: number,
   bytesMax: number,
   canBeOne: boolean,
 ): Promise<ReadStep> {
   const left = segment.writtenBytes - position
-  let buffer = await segment.read(position, Math.min(left, READ_BYTES))
+  const read = (bytes: number) => segment.read(position, Math.min(left, bytes + BATCH_HEADER_BYTES))
+  let buffer = await read(Math.max(READ_BYTES_MIN, Math.min(bytesMax, READ_BYTES_MAX)))
   let at = 0
   let first = -1
   let endOffset = startOffset
-  /** Where the next batch must begin; -1 before the first. */
-  let nextOffset = -1
   let epoch = -1
   let isFull = false
   while (at < left) {
@@ -219,8 +240,8 @@ async function readStep(
       const wanted = nextOffset < 0 ? `${startOffset} or less` : nextOffset
       throw corruptAt(segment.path, position + at, `Base offset is ${baseOffset}: wanted ${wanted}`)
     }
-    nextOffset = lastOffset + 1
     if (lastOffset < startOffset) {
+      nextOffset = lastOffset + 1
       at += size // perhaps past the buffer: the next step begins there
       continue
     }
@@ -231,7 +252,7 @@ async function readStep(
     if (at + size > buffer.length) {
       if (first >= 0 || at > 0) break
       if (size > BATCH_BYTES_MAX) throw corruptAt(segment.path, position, `Batch size is ${size} bytes`)
-      buffer = await segment.read(position, size)
+      buffer = await read(size)
       if (buffer.length < size)
         throw corruptAt(segment.path, position, `File ends early: wanted ${size} bytes`)
     }
@@ -244,17 +265,16 @@ async function readStep(
     epoch = leaderEpoch
     if (first < 0) first = at
     at += size
-    endOffset = lastOffset + 1
+    endOffset = nextOffset = lastOffset + 1
   }
-  if (first < 0) {
-    return { chunk: buffer, bytes: 0, firstOffset: startOffset, endOffset, position: position + at, isFull }
-  }
+  const chunk = buffer.subarray(first < 0 ? at : first, at)
   return {
-    chunk: first === 0 && at === buffer.length ? buffer : buffer.subarray(first, at),
-    bytes: at - first,
-    firstOffset: baseOffsetAt(buffer, first),
+    chunk,
+    bytes: chunk.length,
+    firstOffset: first < 0 ? startOffset : baseOffsetAt(buffer, first),
     endOffset,
     position: position + at,
+    baseOffset: nextOffset,
     isFull,
   }
 }

@@ -293,7 +293,7 @@ export class LogWriter {
           if (this.#gate === gate) this.#gate = null
           continue
         }
-        if (this.#debt.bytes > UNSYNCED_BYTES_MAX && this.#isSyncDue) {
+        if (this.#debt.bytes > UNSYNCED_BYTES_MAX && this.#isSyncDue()) {
           this.#requestSync()
           await this.#syncing
           continue
@@ -329,11 +329,11 @@ export class LogWriter {
       this.#active = segment
     }
     this.#host.written(this.#writtenEndOffset)
-    if (this.#isSyncDue) this.#requestSync()
+    if (this.#isSyncDue()) this.#requestSync()
     this.#tellWaiting()
   }
 
-  get #isSyncDue(): boolean {
+  #isSyncDue(): boolean {
     return this.#syncsWrites || this.#closing.length > 0 || this.#debt.isDue
   }
 

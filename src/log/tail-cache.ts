@@ -52,6 +52,7 @@ export class TailCacheBudget {
   readonly #bytesMax: number
   /** Caches that hold something, the one with the oldest write first. */
   readonly #caches = new Set<TailCache>()
+  #lastTouched: TailCache | null = null
   #bytes = 0
 
   constructor(bytesMax: number) {
@@ -69,8 +70,10 @@ export class TailCacheBudget {
 
   /** Notes that `cache` was just written to, and evicts from the others, longest idle first, while there is too much. */
   touch(cache: TailCache): void {
-    this.#caches.delete(cache)
+    // To take the only element out of a set has the engine make the set anew.
+    if (cache !== this.#lastTouched) this.#caches.delete(cache)
     this.#caches.add(cache)
+    this.#lastTouched = cache
     for (const other of this.#caches) {
       if (this.#bytes <= this.#bytesMax) return
       other.evict(this.#bytes - this.#bytesMax)
