@@ -222,6 +222,14 @@ export const staticConfigShape = {
     update: 'read-only',
     documentation: 'Bytes of unanswered requests, over all connections, before the broker stops reading.',
   }),
+  unfinishedBytesMax: intConfig({
+    name: 'queued.max.unfinished.bytes',
+    min: 1024,
+    fallback: String(64 * MIB),
+    update: 'read-only',
+    documentation:
+      'Bytes of requests that are still arriving at a listener before long ones are read in turn.',
+  }),
   responseBytesMax: intConfig({
     name: 'queued.max.response.bytes',
     min: 1024,

@@ -53,6 +53,11 @@ export class LengthPrefixDecoder {
     return this.#message.bufferedBytes
   }
 
+  /** As that of `MessageAssembler`. */
+  get isGrowing(): boolean {
+    return this.#message.isGrowing
+  }
+
   /** Nothing is delivered any more, also not from the chunk that is being looked at. */
   stop(): void {
     this.#isStopped = true
@@ -60,8 +65,8 @@ export class LengthPrefixDecoder {
   }
 
   /** As that of `MessageAssembler`. */
-  room(): Uint8Array | null {
-    return this.#message.room()
+  room(spareBytes: number): Uint8Array | null {
+    return this.#message.room(spareBytes)
   }
 
   /** So many of the next bytes are in `room`. */

@@ -2,7 +2,8 @@
  * Puts a message whose length was announced together from the pieces that it arrives in.
  *
  * Invariants:
- * - Memory grows with bytes received, at most to four times them: an announcement alone costs nothing (faults.md X1).
+ * - Memory grows with bytes received, at most to four times them: an announcement alone costs nothing (faults.md X1). Beyond that a
+ *   message takes only what its owner says it can spare.
  * - A message that lies whole in one piece is handed over as a view of it, without a copy; one that spans pieces is copied
  *   once into a buffer of its own, and now and then a part of it a second time as that grows.
  *
@@ -14,6 +15,8 @@ const FIRST_BUFFER_BYTES = 4096
 const GROWTH = 4
 /** Less than this is not worth a read of its own. */
 const ROOM_BYTES_MIN = 16 * 1024
+/** Longest message that is given all its memory at once, which spares the copies of growing: the largest answer to our own fetches. */
+const AT_ONCE_BYTES_MAX = 5 * 1024 * 1024
 const EMPTY = new Uint8Array(0)
 
 export class MessageAssembler {
@@ -38,6 +41,11 @@ export class MessageAssembler {
     return this.#buffer.length
   }
 
+  /** Whether the message under way will take more memory than it has. */
+  get isGrowing(): boolean {
+    return this.#buffer.length < this.#wanted
+  }
+
   /** A message of so many bytes follows, 1 or more; the one before it is whole. */
   begin(bytes: number): void {
     this.#wanted = bytes
@@ -49,12 +57,11 @@ export class MessageAssembler {
    */
   take(part: Uint8Array): Uint8Array | null {
     const received = this.#received + part.length
-    if (this.#received === 0 && received === this.#wanted) {
-      this.#wanted = 0
-      return part
+    if (this.#received === 0) this.#buffer = part
+    else {
+      if (this.#buffer.length < received) this.#grow(received * GROWTH)
+      this.#buffer.set(part, this.#received)
     }
-    if (this.#buffer.length < received) this.#grow(received)
-    this.#buffer.set(part, this.#received)
     this.#received = received
     return this.#finish()
   }
@@ -69,10 +76,15 @@ export class MessageAssembler {
   /**
    * Memory for the bytes to come of a message of which some are here, so that they can be read into it; `filled` says how many
    * were. Null when there is no such message, or little of it to come.
+   *
+   * @param spareBytes - Memory that may be taken although its bytes have not come.
    */
-  room(): Uint8Array | null {
+  room(spareBytes: number): Uint8Array | null {
     if (this.#received === 0 || this.missingBytes < ROOM_BYTES_MIN) return null
-    if (this.#buffer.length === this.#received) this.#grow(this.#received)
+    if (this.#buffer.length === this.#received) {
+      const isSpared = this.#wanted <= Math.min(spareBytes, AT_ONCE_BYTES_MAX)
+      this.#grow(isSpared ? this.#wanted : this.#received * GROWTH)
+    }
     return this.#buffer.subarray(this.#received)
   }
 
@@ -90,8 +102,8 @@ export class MessageAssembler {
   }
 
   /** To the length of the message at most, so that the last buffer is the message. */
-  #grow(received: number): void {
-    const larger = this.#allocate(Math.min(this.#wanted, Math.max(FIRST_BUFFER_BYTES, received * GROWTH)))
+  #grow(bytes: number): void {
+    const larger = this.#allocate(Math.min(this.#wanted, Math.max(FIRST_BUFFER_BYTES, bytes)))
     larger.set(this.#buffer.subarray(0, this.#received))
     this.#buffer = larger
   }

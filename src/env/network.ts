@@ -8,7 +8,7 @@
  * - Messages arrive whole, in order and once, or the connection closes; nothing arrives after `onClose`.
  * - `onClose` is called exactly once, never inside a call of `send`, `pause`, `resume` or `close`.
  * - Bounds are checked on what a peer announces, before memory is taken for it; memory grows with bytes received.
- * - `send` gathers: what is sent in one turn leaves in one write.
+ * - `send` gathers: what is sent in one turn leaves in one write, or in a few if it is many messages.
  */
 
 export interface Connection {
@@ -71,6 +71,8 @@ export interface ConnectionBounds {
   readonly messageBytesMax?: number
   /** As `ListenLimits.idleMs`; a dialled connection waits for ever unless this is set. In-process nobody is silent. */
   readonly idleMs?: number
+  /** It has proven to be a node of the cluster: `ListenLimits.unfinishedBytesMax` does not hold it up any more. */
+  readonly isTrusted?: true
 }
 
 export interface Network {
@@ -128,6 +130,8 @@ export type PortProtocol = 'kafka' | 'websocket' | 'http'
 export interface ListenLimits {
   /** Largest message in bytes that a peer may send. */
   readonly messageBytesMax: number
+  /** Memory of the messages that clients have begun to send, over all sockets, before those wait that need more; absent: any. */
+  readonly unfinishedBytesMax?: number
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
   /** Connections accepted in a second; absent: any number. */

@@ -189,6 +189,7 @@ class Greeting {
         this.#connection.setBounds({
           messageBytesMax: this.#limits.messageBytesMax,
           idleMs: this.#limits.idleMs,
+          isTrusted: true,
         })
         this.#options.opened(step.peer, step.purpose)
     }

@@ -11,6 +11,8 @@
  *   459 MiB at the highest, and with 320 % 494, where 450 are wanted.
  * - V8 lets the space for what is young grow to twice 16 MB. That made three replicas no faster, and took 483 instead of 417 MB
  *   once they had served small requests, 546 instead of 470 after large ones.
+ * - What is young is so little that threads which help to collect it only have to be waited for, up to 9 ms where the cores are busy.
+ *   Single requests cost the three 36 µs each with them and 30 without (medians of seven, in turns).
  * - V8 13 (Node 24) has a bound of its own for them, which full collections alone keep, one for every 64 MB received: no young
  *   collection comes in time any more. There they are asked for, at 0.4 ms each. Three replicas, 100 B records, Node 26, 2 cores:
  *   24 ms of processor time a megabyte without, 16 with.
@@ -36,6 +38,7 @@ let bytesSince = 0
 export function tuneBrokerHeap(): void {
   setFlagsFromString(`--heap-growing-percent=${GROWTH_PERCENT}`)
   setFlagsFromString(`--semi-space-growth-factor=${YOUNG_GROWTH_FACTOR}`)
+  setFlagsFromString('--no-parallel-scavenge')
   if (collectYoung !== null || !NEEDS_YOUNG_COLLECTIONS) return
   // V8 has no other way to ask, and gives this one to contexts that are made while the flag is set.
   setFlagsFromString('--expose-gc')

@@ -94,7 +94,7 @@ function bounded(attempt: Attempt, url: string, options: ConnectOptions, clock: 
 }
 
 function openSocket(target: URL): DirectReads {
-  return new DirectReads({
+  return DirectReads.connect({
     host: target.hostname.replace(/^\[|\]$/g, ''),
     port: Number(target.port || HTTP_PORT),
     noDelay: true,

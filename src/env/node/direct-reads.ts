@@ -1,30 +1,35 @@
 /**
- * Reads of a socket that this process has opened.
+ * Reads of a socket, past its stream.
  *
  * Node makes a buffer of 64 KiB for every read, and what belongs to a larger message is then copied out of it. V8 counts the buffers,
  * and marks its heap anew for every few of them: 40 times while a consumer read 512 MiB of 1 KiB records. Here what belongs to a message
  * under way is read into the message itself:
  *
- *   socket ─┬─ message under way ──> parser.room() ─────────────> parser.filled()
- *           └─ else ───────────────> scratch ──> a copy of it ──> parser.push(), or the stream
+ *   socket ─┬─ message under way ──> reader.room() ─────────────> reader.filled()
+ *           └─ else ───────────────> scratch ──> a copy of it ──> reader.push(), or the stream
  *
- * Who opens a socket can tell Node where to read to (`onread`); who accepts one cannot, so those are read as streams.
- *
- * Invariant: bytes keep their order. What is in the stream, as during the handshake of a WebSocket, is looked at before anything is
- * read past it.
+ * Invariants:
+ * - Bytes keep their order. What is in the stream, as during the handshake of a WebSocket, is looked at before anything is read past it.
+ * - The reader hears nothing while the socket is paused: what is read then waits in the stream, which bounds it.
  *
  * Data plane.
+ *
+ * @see docs/decisions/0009-reading-accepted-sockets.md
  */
-import { connect } from 'node:net'
-import type { Socket, TcpNetConnectOpts } from 'node:net'
+import { connect, Socket } from 'node:net'
+import type { OnReadOpts, SocketConstructorOpts, TcpNetConnectOpts } from 'node:net'
 
-/** Of the reads between two long messages, and of those of short ones. */
-const SCRATCH_BYTES = 16 * 1024
+/** Of all sockets of the thread: what is read is copied out before anything else happens. */
+const scratch = new Uint8Array(64 * 1024)
 
-/** Finds the messages in what a socket receives. */
-export interface MessageParser {
-  /** Whether a message has begun and is not whole. */
-  readonly isMidMessage: boolean
+/**
+ * Short reads are copied end to end into blocks that grow to this: a buffer of its own costs 1 µs, a part of one 0.1. Each socket has
+ * its own, not Node's pool, so that a message which waits keeps no bytes of other connections alive.
+ */
+const BLOCK_BYTES_MAX = 8 * 1024
+
+/** Who looks at the bytes. */
+export interface Reader {
   /** Takes the next bytes, which are handed over. */
   push(chunk: Uint8Array): void
   /** Memory that the next bytes may be read into; null: they are to be pushed. */
@@ -33,50 +38,67 @@ export interface MessageParser {
   filled(bytes: number): void
 }
 
-/** Who looks at the bytes, and who is told afterwards how many they were. */
-interface Reader {
-  readonly parser: MessageParser
-  readonly onBytes: (bytes: number) => void
-}
-
 export class DirectReads {
-  /** Until `start` a stream like any other; from then on its stream brings only what is in it already. */
+  /** Until `start` a stream like any other. */
   readonly socket: Socket
-  readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   #reader: Reader | null = null
-  #isInMessage = false
+  /** Where the next bytes are put. */
+  #place: Uint8Array = scratch
+  /** Given away up to `#blockEnd`, and never written over. */
+  #block = Buffer.alloc(0)
+  #blockEnd = 0
 
-  /** Opens the socket. */
-  constructor(to: TcpNetConnectOpts) {
-    this.socket = connect({
-      ...to,
-      onread: { buffer: () => this.#place(), callback: (bytes) => this.#take(bytes) },
-    })
+  private constructor(open: (onread: OnReadOpts) => Socket) {
+    this.socket = open({ buffer: () => this.#nextPlace(), callback: (bytes) => this.#take(bytes) })
+  }
+
+  static connect(to: TcpNetConnectOpts): DirectReads {
+    return new DirectReads((onread) => connect({ ...to, onread }))
+  }
+
+  /**
+   * A server cannot be told where its sockets are to read to, so the connection moves to a socket that can.
+   *
+   * @param accepted - Paused since it was made, and handed over. On a runtime whose sockets are not made as Node's are, it stays the
+   *   socket, and all its bytes go by way of the stream.
+   */
+  static adopt(accepted: Socket & { _handle?: { useUserBuffer?: unknown } | null }): DirectReads {
+    const handle = accepted._handle
+    if (typeof handle?.useUserBuffer !== 'function') return new DirectReads(() => accepted)
+    accepted._handle = null
+    accepted.destroy()
+    return new DirectReads((onread) => new Socket({ handle, onread } as SocketConstructorOpts))
   }
 
   start(reader: Reader): void {
     this.#reader = reader
   }
 
-  /** Where the next bytes are to be put. */
-  #place(): Uint8Array {
-    const room = this.#direct()?.parser.room() ?? null
-    this.#isInMessage = room !== null
-    return room ?? this.#scratch
+  #nextPlace(): Uint8Array {
+    this.#place = this.#direct()?.room() ?? scratch
+    return this.#place
   }
 
   /** @returns Whether to read on. */
   #take(bytes: number): boolean {
-    const reader = this.#direct()
-    if (reader !== null && this.#isInMessage) reader.parser.filled(bytes)
+    const reader = this.socket.isPaused() ? null : this.#direct()
+    if (reader !== null && this.#place !== scratch) reader.filled(bytes)
     else {
-      const chunk = Buffer.allocUnsafeSlow(bytes)
-      this.#scratch.copy(chunk, 0, 0, bytes)
+      const chunk = this.#allocate(bytes)
+      chunk.set(this.#place.subarray(0, bytes))
       if (reader === null) return this.socket.push(chunk)
-      reader.parser.push(chunk)
+      reader.push(chunk)
     }
-    reader.onBytes(bytes)
     return true
+  }
+
+  #allocate(bytes: number): Buffer {
+    if (bytes > BLOCK_BYTES_MAX / 2) return Buffer.allocUnsafeSlow(bytes)
+    if (this.#blockEnd + bytes > this.#block.length) {
+      this.#block = Buffer.alloc(Math.max(bytes, Math.min(2 * this.#block.length, BLOCK_BYTES_MAX)))
+      this.#blockEnd = 0
+    }
+    return this.#block.subarray(this.#blockEnd, (this.#blockEnd += bytes))
   }
 
   /** Null while bytes go by way of the stream. */

@@ -54,6 +54,8 @@ export class FrameReader {
   /** Bytes still to come of a frame that is passed on. */
   #passingBytes = 0
   #isPassingClose = false
+  /** What `ws` was given since it last had nothing under way. */
+  #passedBytes = 0
   /** Announced so far of the message that is under way in fragments; null when none is. */
   #fragmentedBytes: number | null = null
   #isMuted = false
@@ -70,6 +72,16 @@ export class FrameReader {
     return isMidFrame || this.#fragmentedBytes !== null
   }
 
+  /** Memory held for the message under way, here or by `ws`, in bytes. */
+  get bufferedBytes(): number {
+    return this.#message.bufferedBytes + this.#passedBytes
+  }
+
+  /** As that of `MessageAssembler`. */
+  get isGrowing(): boolean {
+    return this.#message.isGrowing || this.#passedBytes > 0
+  }
+
   /** No message is told any more; `ws` still hears the rest, such as the peer's goodbye. */
   mute(): void {
     this.#isMuted = true
@@ -82,8 +94,8 @@ export class FrameReader {
   }
 
   /** As that of `MessageAssembler`. */
-  room(): Uint8Array | null {
-    return this.#message.room()
+  room(spareBytes: number): Uint8Array | null {
+    return this.#message.room(spareBytes)
   }
 
   /** So many of the next bytes are in `room`. */
@@ -92,8 +104,8 @@ export class FrameReader {
     if (message !== null && !this.#isMuted) this.#options.onMessage(message)
   }
 
-  /** Takes the next bytes, which are handed over. */
-  push(chunk: Uint8Array): void {
+  /** Takes the next bytes, which are handed over. @returns No fault: those are told with their close codes. */
+  push(chunk: Uint8Array): null {
     let position = 0
     while (position < chunk.length && !this.#isOver) {
       const missingBytes = this.#message.missingBytes
@@ -117,6 +129,7 @@ export class FrameReader {
         if (this.#passingBytes > 0) this.#pass(header, this.#passingBytes - header.length)
       }
     }
+    return null
   }
 
   /**
@@ -154,6 +167,7 @@ export class FrameReader {
 
   #pass(bytes: Uint8Array, bytesLeft: number): void {
     this.#passingBytes = bytesLeft
+    this.#passedBytes = this.isMidMessage ? this.#passedBytes + bytes.length : 0
     this.#options.passOn(bytes)
     if (bytesLeft === 0 && this.#isPassingClose) this.stop()
   }

@@ -18,6 +18,9 @@ const STOOD_STILL_MS = 20
 /** Rounds of one turn: more than any request needs, and an end to tasks that go on adding tasks. */
 const ROUNDS_MAX = 8
 
+/** For microtasks: `queueMicrotask` makes an `AsyncResource` for each. */
+const SETTLED = Promise.resolve()
+
 export class NodeClock implements Clock {
   readonly #isGuest: boolean
   #turnTasks: (() => void)[] = []
@@ -90,7 +93,7 @@ export class NodeClock implements Clock {
       setImmediate(this.#runRound)
     } else {
       this.#round++
-      queueMicrotask(this.#scheduleRound)
+      void SETTLED.then(this.#scheduleRound)
       this.#runTurnTasks()
     }
   }
@@ -106,8 +109,7 @@ export class NodeClock implements Clock {
       for (; index < tasks.length; index++) tasks[index]!()
     } finally {
       // One task that throws must not take the others with it; they run in the next turn.
-      const rest = tasks.slice(index + 1)
-      if (rest.length > 0) for (const task of rest) this.endOfTurn(task)
+      while (++index < tasks.length) this.endOfTurn(tasks[index]!)
     }
   }
 }

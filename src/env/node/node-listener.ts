@@ -18,12 +18,14 @@ import type { Connection, Listener, ListenOptions } from '../network.ts'
 import { NetworkError } from '../network.ts'
 import { Deadlines } from './deadlines.ts'
 import type { Watched } from './deadlines.ts'
+import { DirectReads } from './direct-reads.ts'
 import { errnoOf } from './file-errors.ts'
 import { openHttpDoor } from './http-door.ts'
 import type { HttpDoor } from './http-door.ts'
 import type { ConnectionLimits } from './socket-connection.ts'
 import { addressOf, remoteOf } from './socket-connection.ts'
 import { TcpConnection } from './tcp-connection.ts'
+import { UnfinishedMessages } from './unfinished-messages.ts'
 import { WebSocketConnection } from './websocket-connection.ts'
 
 const TLS_HANDSHAKE_RECORD = 0x16
@@ -35,7 +37,9 @@ const BACKLOG = 511
 
 /** A socket between accept and its first message as a connection. */
 interface Newcomer extends Watched {
-  readonly socket: Socket
+  readonly reads: DirectReads
+  /** Monotonic. */
+  readonly firstMessageByMs: number
 }
 
 export class NodeListener implements Listener {
@@ -46,7 +50,8 @@ export class NodeListener implements Listener {
   readonly #server: Server
   readonly #door: HttpDoor | null
   readonly #deadlines: Deadlines
-  readonly #newcomers = new Map<Socket, Newcomer & { readonly firstMessageByMs: number }>()
+  readonly #newcomers = new Map<Socket, Newcomer>()
+  readonly #unfinished: UnfinishedMessages
   readonly #countByAddress = new Map<string, number>()
   readonly #warnedOf = new Set<string>()
   #isUnreferenced = false
@@ -67,13 +72,14 @@ export class NodeListener implements Listener {
     this.#accept = accept
     const { handshakeMs, idleMs, messageMs, sendStallMs } = options.limits
     this.#deadlines = new Deadlines(clock, Math.min(handshakeMs, idleMs, messageMs, sendStallMs))
+    this.#unfinished = new UnfinishedMessages(clock, options.limits.unfinishedBytesMax ?? Infinity)
     this.#door = options.protocols.some((protocol) => protocol !== 'kafka')
       ? openHttpDoor(options, logger, (webSocket, socket, isProxied) => {
           this.#onWebSocket(webSocket, socket, isProxied)
         })
       : null
     this.#server = createServer(
-      { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
+      { pauseOnConnect: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
       (socket) => this.#onSocket(socket),
     )
   }
@@ -116,26 +122,28 @@ export class NodeListener implements Listener {
   async close(): Promise<void> {
     // `close` calls back only when the last connection has ended; that it listens no more is so at once.
     this.#server.close()
-    for (const { socket } of this.#newcomers.values()) socket.destroy()
+    for (const socket of this.#newcomers.keys()) socket.destroy()
     await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve))
   }
 
-  #onSocket(socket: Socket): void {
-    const address = addressOf(socket)
+  #onSocket(accepted: Socket): void {
+    const address = addressOf(accepted)
     const { connectionsMax, connectionsPerAddressMax, handshakeMs } = this.#options.limits
     const ofAddress = this.#countByAddress.get(address) ?? 0
     const isCrowded = this.#connectionCount >= connectionsMax || ofAddress >= connectionsPerAddressMax
     if (isCrowded || !this.#isInRate()) {
-      this.#logger.debug('Refused a connection: too many', { remote: remoteOf(socket) })
-      socket.destroy()
+      this.#logger.debug('Refused a connection: too many', { remote: remoteOf(accepted) })
+      accepted.destroy()
       return
     }
+    const reads = DirectReads.adopt(accepted)
+    const { socket } = reads
     if (this.#isUnreferenced) socket.unref()
-    this.#connectionCount++
+    if (++this.#connectionCount === 1) this.#deadlines.add(this.#unfinished)
     this.#countByAddress.set(address, ofAddress + 1)
     const firstMessageByMs = this.#clock.monotonicMs() + handshakeMs
     const newcomer = {
-      socket,
+      reads,
       firstMessageByMs,
       checkDeadlines: (nowMs: number) => {
         if (nowMs >= firstMessageByMs) socket.destroy()
@@ -145,13 +153,13 @@ export class NodeListener implements Listener {
     this.#deadlines.add(newcomer)
     socket.once('close', () => {
       this.#forgetNewcomer(socket)
-      this.#connectionCount--
+      if (--this.#connectionCount === 0) this.#deadlines.remove(this.#unfinished)
       const left = (this.#countByAddress.get(address) ?? 1) - 1
       if (left === 0) this.#countByAddress.delete(address)
       else this.#countByAddress.set(address, left)
     })
     socket.on('error', () => undefined) // 'close' follows, and a connection takes the reason with a listener of its own.
-    socket.once('data', (chunk: Buffer) => this.#onFirstBytes(socket, chunk))
+    socket.once('data', (chunk: Buffer) => this.#onFirstBytes(socket, chunk)).resume()
   }
 
   /** Counts a connection in; false when there were too many in this second (X18: an accept costs more than a close). */
@@ -174,8 +182,8 @@ export class NodeListener implements Listener {
       this.#door.accept(socket)
       socket.resume()
     } else if (!isLetter && first !== TLS_HANDSHAKE_RECORD && this.#options.protocols.includes('kafka')) {
-      const limits = this.#limitsOf(socket)
-      this.#accept(new TcpConnection(socket, this.#clock, limits, this.#deadlines, chunk, null))
+      const { limits, reads } = this.#admit(socket)
+      this.#accept(new TcpConnection(socket, this.#clock, limits, this.#deadlines, chunk, reads))
     } else {
       this.#logForeign(
         socket,
@@ -198,16 +206,18 @@ export class NodeListener implements Listener {
   }
 
   #onWebSocket(webSocket: WebSocket, socket: Socket, isProxied: boolean): void {
-    const limits = this.#limitsOf(socket)
+    const { limits, reads } = this.#admit(socket)
     const side = { isClient: false, isProxied }
-    this.#accept(new WebSocketConnection(webSocket, socket, side, this.#clock, limits, this.#deadlines, null))
+    this.#accept(
+      new WebSocketConnection(webSocket, socket, side, this.#clock, limits, this.#deadlines, reads),
+    )
   }
 
-  /** The bounds of a new connection, whose own deadline takes over from the newcomer's. */
-  #limitsOf(socket: Socket): ConnectionLimits {
-    const firstMessageByMs = this.#newcomers.get(socket)?.firstMessageByMs ?? 0
+  /** A newcomer becomes a connection, whose own deadline takes over. */
+  #admit(socket: Socket): { limits: ConnectionLimits; reads: DirectReads | null } {
+    const { firstMessageByMs = 0, reads = null } = this.#newcomers.get(socket) ?? {}
     this.#forgetNewcomer(socket)
-    return { ...this.#options.limits, firstMessageByMs }
+    return { limits: { firstMessageByMs, ...this.#options.limits, unfinished: this.#unfinished }, reads }
   }
 
   #forgetNewcomer(socket: Socket): void {

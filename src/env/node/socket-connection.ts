@@ -11,9 +11,10 @@ import { nextConnectionId } from '../connection-id.ts'
 import type { Connection, ConnectionBounds, Subprotocol, Transport } from '../network.ts'
 import { readIntoBuffers } from './broker-heap.ts'
 import type { Deadlines, Watched } from './deadlines.ts'
-import type { DirectReads, MessageParser } from './direct-reads.ts'
+import type { DirectReads } from './direct-reads.ts'
 import type { WriteHeader } from './socket-writer.ts'
 import { SocketWriter } from './socket-writer.ts'
+import type { Receiver, UnfinishedMessages } from './unfinished-messages.ts'
 
 /** The bounds of one connection; a dialled one is bounded in time by its user, but for the goodbye. */
 export interface ConnectionLimits {
@@ -24,6 +25,20 @@ export interface ConnectionLimits {
   readonly sendStallMs: number
   /** Monotonic time by which the first message must be whole; Infinity for none. */
   readonly firstMessageByMs: number
+  /** The bound that it shares with others; absent: none. */
+  readonly unfinished?: UnfinishedMessages
+}
+
+/** Finds the messages in what a socket receives; memory is as `MessageAssembler` tells it. */
+export interface MessageParser {
+  /** Whether a message has begun and is not whole. */
+  readonly isMidMessage: boolean
+  readonly bufferedBytes: number
+  readonly isGrowing: boolean
+  /** Takes the next bytes, which are handed over. @returns Why the connection is to be closed, or null. */
+  push(chunk: Uint8Array): string | null
+  room(spareBytes: number): Uint8Array | null
+  filled(bytes: number): void
 }
 
 /**
@@ -38,7 +53,7 @@ const GOODBYE_MS = 5_000
 /** Largest share of `idleMs` that a peer has to answer a ping. */
 const PONG_MS_MAX = 15_000
 
-export abstract class SocketConnection implements Connection, Watched {
+export abstract class SocketConnection implements Connection, Watched, Receiver {
   readonly id = nextConnectionId()
   abstract readonly transport: Transport
   abstract readonly subprotocol: Subprotocol
@@ -60,6 +75,9 @@ export abstract class SocketConnection implements Connection, Watched {
   #isPaused = false
   /** Not read for the rest of this turn: see `BYTES_BETWEEN_RESTS`. */
   #isResting = false
+  /** Not read until there is memory for its message. */
+  #isWaiting = false
+  #isTrusted = false
   #bytesSinceRest = 0
   #lastReceivedMs: number
   #pingedAtMs: number | null = null
@@ -91,6 +109,7 @@ export abstract class SocketConnection implements Connection, Watched {
       deadlines.remove(this)
       this.state = 'closed'
       this.onStopped()
+      limits.unfinished?.release(this)
       this.onClose(this.#closeReason ?? 'closed by the peer')
     })
     deadlines.add(this)
@@ -107,6 +126,8 @@ export abstract class SocketConnection implements Connection, Watched {
   pause(): void {
     this.#isPaused = true
     this.stopReading()
+    // Into the stream, as little as that takes: so it is noticed when the peer goes.
+    if (this.socket.readableLength === 0) this.socket.read(0)
   }
 
   resume(): void {
@@ -116,10 +137,23 @@ export abstract class SocketConnection implements Connection, Watched {
     const nowMs = this.clock.monotonicMs()
     this.#lastReceivedMs = nowMs
     if (this.#messageBegunMs !== null) this.#messageBegunMs = nowMs
-    if (this.state === 'open' && this.#isStarted && !this.#isResting) this.startReading()
+    this.#readOn()
   }
 
-  setBounds({ messageBytesMax, idleMs }: ConnectionBounds): void {
+  setWaiting(isWaiting: boolean): void {
+    this.#isWaiting = isWaiting
+    if (isWaiting) this.stopReading()
+    else this.#readOn()
+  }
+
+  /** Unless there is another reason not to. */
+  #readOn(): void {
+    const isHeld = this.#isPaused || this.#isResting || this.#isWaiting
+    if (!isHeld && this.#isStarted && this.state !== 'closed') this.startReading()
+  }
+
+  setBounds({ messageBytesMax, idleMs, isTrusted }: ConnectionBounds): void {
+    if (isTrusted === true) this.#isTrusted = true
     const bytesMax = Math.min(messageBytesMax ?? this.limits.messageBytesMax, this.#openedBytesMax)
     this.limits = { ...this.limits, messageBytesMax: bytesMax, idleMs: idleMs ?? this.limits.idleMs }
     this.onBoundsSet()
@@ -175,31 +209,48 @@ export abstract class SocketConnection implements Connection, Watched {
   /**
    * For subclasses, at the end of construction: begins to read after this turn.
    *
-   * @param reads - Of a socket that was opened with them; null: it is read as a stream.
+   * @param reads - Of the socket; null: it is read as a stream.
    */
   protected start(parser: MessageParser, reads: DirectReads | null): void {
     this.stopReading()
-    const onBytes = (count: number) => this.#onBytes(count, parser.isMidMessage)
-    this.socket.on('data', (chunk: Buffer) => {
-      parser.push(chunk)
-      onBytes(chunk.length)
+    const push = (chunk: Uint8Array): void => {
+      const fault = parser.push(chunk)
+      if (fault !== null) this.close(fault)
+      this.#onBytes(chunk.length, parser)
+    }
+    this.socket.on('data', push)
+    reads?.start({
+      push,
+      room: () => {
+        const room = this.#isWaiting ? null : parser.room(this.limits.unfinished?.spareBytes ?? Infinity)
+        if (room !== null) this.#account(parser)
+        return room
+      },
+      filled: (bytes) => {
+        parser.filled(bytes)
+        this.#onBytes(bytes, parser)
+      },
     })
-    reads?.start({ parser, onBytes })
     this.clock.endOfTurn(() => {
       this.#isStarted = true
-      if (!this.#isPaused && this.state !== 'closed') this.startReading()
+      this.#readOn()
     })
   }
 
-  /** So many bytes arrived; `isMidMessage` after they were looked at. */
-  #onBytes(count: number, isMidMessage: boolean): void {
+  #account({ bufferedBytes, isGrowing }: MessageParser): void {
+    if (!this.#isTrusted) this.limits.unfinished?.hold(this, bufferedBytes, isGrowing)
+  }
+
+  /** So many bytes arrived, and were looked at. */
+  #onBytes(count: number, parser: MessageParser): void {
+    this.#account(parser)
     readIntoBuffers(count)
     this.#bytesSinceRest += count
     if (this.#bytesSinceRest >= BYTES_BETWEEN_RESTS && !this.#isResting && this.state === 'open') this.#rest()
     const nowMs = this.clock.monotonicMs()
     this.#lastReceivedMs = nowMs
     this.#pingedAtMs = null
-    if (!isMidMessage) this.#messageBegunMs = null
+    if (!parser.isMidMessage) this.#messageBegunMs = null
     else this.#messageBegunMs ??= nowMs
   }
 
@@ -209,12 +260,13 @@ export abstract class SocketConnection implements Connection, Watched {
     this.clock.endOfTurn(() => {
       this.#isResting = false
       this.#bytesSinceRest = 0
-      if (this.state === 'open' && !this.#isPaused) this.startReading()
+      this.#readOn()
     })
   }
 
   /** For subclasses: a message is whole. */
   protected deliver(message: Uint8Array): void {
+    this.limits.unfinished?.release(this)
     if (this.state !== 'open') return
     this.#hasHadMessage = true
     this.#messageBegunMs = null

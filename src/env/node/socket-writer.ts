@@ -1,6 +1,6 @@
 /**
  * The sending half of a connection on a real socket, for both transports: gathers what one turn of the event loop
- * sends, and writes it at the turn's end.
+ * sends, and writes it at the turn's end, or when it has become many messages.
  *
  * - Runs of small pieces are copied together; large ones are written as they are, all under one cork, so that the
  *   kernel gets them in one gathered call. A stream write costs Node about 1 µs and its request object whatever it
@@ -16,13 +16,18 @@ import type { Clock } from '../clock.ts'
 const SMALL_BYTES = 1024
 /** Small pieces are copied into blocks of this size; what is left of one serves the next turn. */
 const BLOCK_BYTES = 16 * 1024
+/**
+ * So many messages leave without waiting for the end of the turn, and the peer begins with them while the rest are made. Otherwise
+ * all requests that are under way go round in step, and each side rests while the other works (`cluster-requests`).
+ */
+const GATHERED_MAX = 64
 /** The longest frame header: a masked WebSocket frame with a 64-bit length. */
 export const HEADER_BYTES_MAX = 14
 
 /** Writes the header of a frame at `position` of `target`, where there is room, and returns where it ends. */
 export type WriteHeader = (target: Uint8Array, position: number, messageBytes: number) => number
 
-const EMPTY = new Uint8Array(0)
+const EMPTY = Buffer.alloc(0)
 
 export class SocketWriter {
   readonly #socket: Socket
@@ -36,6 +41,7 @@ export class SocketWriter {
   #blockStart = 0
   #blockEnd = 0
   #gatheredBytes = 0
+  #gatheredCount = 0
   #isOverHighWater = false
   #endsAfterFlush: (() => void) | null = null
   /** For `isStalled`: what was unsent when it was asked last, and since when that has not changed. */
@@ -80,6 +86,7 @@ export class SocketWriter {
       this.#blockEnd += piece.length
     }
     if (this.bufferedBytes > this.#highWaterBytes) this.#isOverHighWater = true
+    if (++this.#gatheredCount === GATHERED_MAX) this.flush()
   }
 
   flush(): void {
@@ -87,6 +94,7 @@ export class SocketWriter {
     this.#closeRun()
     const gathered = this.#gathered
     this.#gathered = []
+    this.#gatheredCount = 0
     this.#gatheredBytes = 0
     if (!this.#socket.destroyed) this.#writeAll(gathered)
     this.#endsAfterFlush?.()
@@ -115,7 +123,7 @@ export class SocketWriter {
   #makeRoom(bytes: number): void {
     if (this.#blockEnd + bytes <= this.#block.length) return
     this.#closeRun()
-    this.#block = new Uint8Array(BLOCK_BYTES)
+    this.#block = Buffer.allocUnsafeSlow(BLOCK_BYTES) // a stream would make a `Buffer` of each run
     this.#blockStart = 0
     this.#blockEnd = 0
   }
@@ -130,10 +138,11 @@ export class SocketWriter {
   #writeAll(pieces: readonly Uint8Array[]): void {
     const socket = this.#socket
     const last = pieces.length - 1
-    socket.cork()
+    if (last > 0) socket.cork()
     for (let index = 0; index < last; index++) socket.write(pieces[index]!)
-    socket.write(pieces[last]!, this.#onWritten)
-    socket.uncork()
+    // A callback costs a tick, and only who was told to hold back waits for one.
+    socket.write(pieces[last]!, this.#isOverHighWater ? this.#onWritten : undefined)
+    if (last > 0) socket.uncork()
   }
 
   readonly #onWritten = (): void => {

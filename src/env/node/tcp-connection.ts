@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import type { Clock } from '../clock.ts'
 import { LengthPrefixDecoder, writeLengthPrefix } from '../length-prefix.ts'
 import type { Deadlines } from './deadlines.ts'
-import type { DirectReads, MessageParser } from './direct-reads.ts'
+import type { DirectReads } from './direct-reads.ts'
 import type { ConnectionLimits } from './socket-connection.ts'
 import { isLoopbackSocket, SocketConnection } from './socket-connection.ts'
 
@@ -16,7 +16,7 @@ export class TcpConnection extends SocketConnection {
 
   /**
    * @param received - Bytes that were read from the socket before; they are looked at after this turn.
-   * @param reads - Of a socket that this process opened.
+   * @param reads - Of the socket; null: it is read as a stream.
    */
   constructor(
     socket: Socket,
@@ -33,18 +33,7 @@ export class TcpConnection extends SocketConnection {
       (bytes) => Buffer.allocUnsafeSlow(bytes),
     )
     this.#decoder = decoder
-    const parser: MessageParser = {
-      get isMidMessage() {
-        return decoder.isMidMessage
-      },
-      push: (chunk) => {
-        const fault = decoder.push(chunk)
-        if (fault !== null) this.close(fault)
-      },
-      room: () => decoder.room(),
-      filled: (bytes) => decoder.filled(bytes),
-    }
-    this.start(parser, reads)
+    this.start(decoder, reads)
     if (received !== null) socket.unshift(received)
   }
 

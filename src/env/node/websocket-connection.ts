@@ -35,6 +35,11 @@ const CHUNKS_MIN = 1024
 const CHUNK_BYTES_MIN = 512
 /** Pongs that may wait for a peer that pings without reading. */
 const PONGS_MAX = 16
+/**
+ * A message keeps alive the chunk that it came in, and its owner counts only its length: a thousand short requests that wait, each
+ * amid 64 KiB of pongs, would hold 64 MB (X20). Once `ws` was given so many bytes, messages are copied out of what is mostly not them.
+ */
+const PASSED_BYTES_UNCOUNTED = 64 * 1024
 
 const CLOSE_NORMAL = 1000
 const CLOSE_UNSUPPORTED_DATA = 1003
@@ -73,8 +78,9 @@ export class WebSocketConnection extends SocketConnection {
   readonly #isProxied: boolean
   readonly #webSocket: WebSocket
   readonly #frames: FrameReader
+  #passedBytes = 0
 
-  /** @param reads - Of a socket that this process opened, if it is not encrypted. */
+  /** @param reads - Of the socket, if it is not encrypted. */
   constructor(
     webSocket: WebSocket,
     socket: Socket,
@@ -92,8 +98,11 @@ export class WebSocketConnection extends SocketConnection {
     this.#frames = new FrameReader({
       isMasked: !side.isClient,
       messageBytesMax: limits.messageBytesMax,
-      onMessage: (message) => this.deliver(message),
-      passOn,
+      onMessage: (message) => this.#onWhole(message),
+      passOn: (bytes) => {
+        this.#passedBytes += bytes.length
+        passOn(bytes)
+      },
       onTooLong: (reason) => this.#refuse(CLOSE_TOO_LONG, reason),
     })
     webSocket.on('error', (error) => {
@@ -115,7 +124,13 @@ export class WebSocketConnection extends SocketConnection {
     if (this.state !== 'open') return
     if (!isBinary) this.#refuse(CLOSE_UNSUPPORTED_DATA, 'sent a text message: Kafka messages are binary')
     else if (data.length === 0) this.#refuse(CLOSE_POLICY_VIOLATION, 'sent an empty message')
-    else this.deliver(data)
+    else this.#onWhole(data)
+  }
+
+  #onWhole(message: Uint8Array): void {
+    const isCopied =
+      this.#passedBytes > PASSED_BYTES_UNCOUNTED && 2 * message.length < message.buffer.byteLength
+    this.deliver(isCopied ? new Uint8Array(message) : message)
   }
 
   #refuse(closeCode: number, reason: string): void {

@@ -4,11 +4,12 @@
  */
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 import type { Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { silentLogger } from '../../../src/env/logger.ts'
 import { lengthPrefix } from '../../../src/env/length-prefix.ts'
+import { DirectReads } from '../../../src/env/node/direct-reads.ts'
 import { NodeClock } from '../../../src/env/node/node-clock.ts'
 import { NodeNetwork } from '../../../src/env/node/node-network.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
@@ -104,3 +105,17 @@ test.each(['tcp', 'ws'])(
     expect(received.findIndex((message, index) => Buffer.compare(message, messages[index]!) !== 0)).toBe(-1)
   },
 )
+
+test('this version of Node lets an accepted socket be read past its stream, and its server still closes', async () => {
+  const server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  connect((server.address() as { port: number }).port, '127.0.0.1').end('hello')
+  const [accepted] = (await once(server, 'connection')) as [Socket]
+  const chunks: Uint8Array[] = []
+
+  const reads = DirectReads.adopt(accepted)
+  reads.start({ push: (chunk) => chunks.push(chunk), room: () => null, filled: () => undefined })
+
+  await Promise.all([once(reads.socket.resume(), 'close'), once(server.close(), 'close')])
+  expect(Buffer.concat(chunks).toString()).toBe('hello')
+})

@@ -576,3 +576,125 @@ describe('NodeNetwork.connect()', () => {
     expect(await alive.closed).toBe('closed by this side')
   })
 })
+
+describe('memory of what arrives', () => {
+  const LONG = 'x'.repeat(8 * 2 ** 20)
+  const BOUNDS = { messageBytesMax: LONG.length, unfinishedBytesMax: 1024 }
+
+  /** A binary WebSocket frame. With another key than 0 it goes by way of `ws`. */
+  function webSocketFrame(text: string, key = 0): Buffer {
+    const header = Buffer.alloc(14)
+    const end = writeMaskedHeader(header, 0, text.length)
+    header.fill(key, end - 4)
+    return Buffer.concat([header.subarray(0, end), Buffer.from(text, 'latin1').map((byte) => byte ^ key)])
+  }
+
+  /** Resolves when the server has had more turns to read than a long message takes. */
+  async function passTurns(server: Server): Promise<void> {
+    const socket = await raw(server)
+    for (let turn = 0; turn < 200; turn++) {
+      socket.write(frame(`short ${turn}`))
+      await until(() => server.messages.includes(`short ${turn}`))
+      server.messages.splice(server.messages.indexOf(`short ${turn}`), 1)
+    }
+  }
+
+  /** All but the last byte of a long message; resolves with how to send that. */
+  async function stall(server: Server): Promise<() => void> {
+    const socket = await raw(server)
+    socket.write(frame(LONG).subarray(0, -1))
+    await passTurns(server)
+    return () => socket.write('x')
+  }
+
+  test.each([
+    { way: 'TCP', dial: raw, framed: frame },
+    { way: 'WebSocket', dial: rawWebSocket, framed: webSocketFrame },
+    { way: 'WebSocket, masked', dial: rawWebSocket, framed: (text: string) => webSocketFrame(text, 1) },
+  ])(
+    'X1: over $way long messages wait unread for memory, short ones pass, and none is lost',
+    async ({ dial, framed }) => {
+      const bytes = framed(LONG)
+      const server = await serve(BOUNDS)
+      const finish = await stall(server)
+
+      for (let count = 0; count < 3; count++) (await dial(server)).write(bytes)
+      await passTurns(server)
+      expect(server.messages.length).toBe(0)
+
+      finish()
+      await until(() => server.messages.length === 4)
+      expect(server.messages.every((message) => message === LONG)).toBe(true)
+      expect(server.closed).toEqual([])
+    },
+  )
+
+  test('X1: who never finishes a message while another waits is closed, long before its own deadline', async () => {
+    const server = await serve({ ...BOUNDS, messageMs: 1e6, handshakeMs: 1e6, idleMs: 1e6 })
+    await stall(server)
+    const honest = await raw(server)
+
+    honest.write(frame(LONG))
+
+    await until(() => server.messages.length === 1 && server.closed.length > 0)
+    expect(server.closed).toEqual([expect.stringMatching(/others waited for memory/)])
+  })
+
+  test('X1: a node of the cluster does not wait for the messages of clients', async () => {
+    const server = await serve(BOUNDS)
+    const node = await rawWebSocket(server)
+    server.connections[0]!.setBounds({ isTrusted: true })
+    await stall(server)
+
+    node.write(webSocketFrame(LONG))
+
+    await until(() => server.messages.length === 1)
+    expect(server.closed).toEqual([])
+  })
+
+  test.each([0, 1])(
+    'X20: short messages amid pongs do not keep those alive (masking key %i)',
+    async (key) => {
+      const server = await serve()
+      const socket = await rawWebSocket(server)
+      const kept: Uint8Array[] = []
+      server.connections[0]!.onMessage = (message) => kept.push(message)
+      const pong = Buffer.concat([Buffer.of(0x8a, 0x80 | 125), Buffer.alloc(4 + 125)])
+      const padded = Buffer.concat([webSocketFrame('short', key), ...Array.from({ length: 500 }, () => pong)])
+
+      for (let count = 0; count < 100; count++) socket.write(padded)
+
+      await until(() => kept.length === 100)
+      expect(kept.reduce((sum, { buffer }) => sum + buffer.byteLength, 0)).toBeLessThan(4 * padded.length)
+    },
+  )
+
+  test('X20: a connection that is resumed and paused in one turn delivers nothing', async () => {
+    const server = await serve()
+    const socket = await rawWebSocket(server)
+    const [connection] = server.connections
+    await passTurns(server)
+    connection!.pause()
+    connection!.resume()
+    connection!.pause()
+
+    socket.write(webSocketFrame('early'))
+
+    await passTurns(server)
+    expect(server.messages).toEqual([])
+    connection!.resume()
+    await until(() => server.messages.includes('early'))
+  })
+
+  test('a connection that is paused notices that its peer has gone', async () => {
+    const server = await serve()
+    const socket = await rawWebSocket(server)
+    await passTurns(server)
+    server.connections[0]!.pause()
+
+    socket.destroy()
+
+    await passTurns(server)
+    expect(server.closed).toHaveLength(1)
+  })
+})
