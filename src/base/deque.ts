@@ -53,6 +53,12 @@ export class Deque<T> {
     return value
   }
 
+  /** Oldest first. The queue must not change meanwhile. */
+  *[Symbol.iterator](): IterableIterator<T> {
+    for (let index = 0; index < this.#count; index++)
+      yield this.#slots[(this.#head + index) & (this.#slots.length - 1)]!
+  }
+
   clear(): void {
     this.#slots = new Array<T | undefined>(INITIAL_SLOTS)
     this.#head = 0

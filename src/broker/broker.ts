@@ -414,8 +414,8 @@ export class Broker {
     if (problem !== null) this.#env.logger.warn(problem, { nodeId: this.nodeId })
     logs.startMaintenance()
     this.#upkeep.start()
-    listeners.serve((exchange, listenerName, connection) =>
-      dispatcher.dispatch(exchange, listenerName, connection),
+    listeners.serve((exchange, listenerName, clientHost) =>
+      dispatcher.dispatch(exchange, listenerName, clientHost),
     )
     this.#isServing = true
   }

@@ -6,6 +6,7 @@ import { DecodeError } from '../bytes/decode-error.ts'
 import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../protocol/apis.ts'
 import { decodeRequest, encodeResponse } from '../protocol/frame.ts'
 import { handlers } from './handlers/index.ts'
+import { hasFailed } from './handlers/produce.ts'
 import type { PeerContext } from './peer-requests.ts'
 import { isRouted } from './request-route.ts'
 import type { BrokerServices, Handler, RequestContext } from './services.ts'
@@ -38,7 +39,7 @@ export function answerForwarded(
     answer:
       response === null ? null : encodeResponse(name, header.apiVersion, header.correlationId, response),
     closeReason: client.closeReason,
-    hasFailed: response !== null && name === 'Produce' && hasFailed(response),
+    hasFailed: response !== null && name === 'Produce' && hasFailed(response as ResponseInputOf<'Produce'>),
   })
   // The table pairs each name with its own request and response; the compiler cannot follow that through a union.
   const handler = handlers[name] as Handler<ClientApiName>
@@ -84,11 +85,4 @@ function decode(frame: Uint8Array): ReturnType<typeof decodeRequest> | string {
     if (!(error instanceof DecodeError)) throw error
     return `Request does not decode: ${error.message}`
   }
-}
-
-function hasFailed(response: object): boolean {
-  const { responses } = response as ResponseInputOf<'Produce'>
-  return responses.some(({ partitionResponses }) =>
-    partitionResponses.some(({ errorCode }) => errorCode !== 0),
-  )
 }

@@ -20,7 +20,7 @@ import { ChannelError } from '../rpc/client-channel.ts'
 import type { ForwardKind, ForwardLease } from '../rpc/forward-channels.ts'
 import type { ServerChannel } from '../rpc/server-channel.ts'
 import type { AnswerRoom } from './answer-room.ts'
-import { refuseProduce } from './handlers/produce.ts'
+import { hasFailed, refuseProduce } from './handlers/produce.ts'
 import { responseBudgetAvailable } from './handlers/fetch.ts'
 import { overlaps } from './overlapping.ts'
 import { GUARDED_MAX, ProduceGuard } from './produce-guard.ts'
@@ -198,9 +198,9 @@ export class ForwardingClient {
   }
 
   #note({ request, context }: ProducePassage, answer: Answer): void {
-    const body = answer instanceof PassedAnswer ? failureIn(answer, context.apiVersion) : answer
-    if (body === null) return
-    this.#guard.note(request.body, body as ResponseInputOf<'Produce'>, this.#ports.clock.monotonicMs())
+    const failure = failureIn(answer, context.apiVersion)
+    if (failure === null) return
+    this.#guard.note(request.body, failure, this.#ports.clock.monotonicMs())
     if (this.#guard.isOverrun) {
       this.#channel.close(`batches to more than ${GUARDED_MAX} partitions have failed`)
     }
@@ -223,7 +223,9 @@ export class ForwardingClient {
       const answer = await channel.call(
         'Forward',
         {
-          ...{ listenerName: context.listenerName, answerBytesMax, request: frame },
+          listenerName: context.listenerName,
+          answerBytesMax,
+          request: frame,
           clientHost: context.clientHost,
         },
         { timeoutMs: waitMs + ANSWER_MS },
@@ -297,12 +299,14 @@ function isProduce(passage: Passage): passage is ProducePassage {
   return passage.request.name === 'Produce'
 }
 
-/** What another broker has answered to a Produce, if not every batch was taken. */
-function failureIn(
-  { frame, hasFailed }: PassedAnswer,
-  apiVersion: number,
-): ResponseInputOf<'Produce'> | null {
-  return hasFailed && frame !== null ? decodeResponse('Produce', apiVersion, frame).body : null
+/** The answer to a Produce, of this broker or another, if not every batch was taken. */
+function failureIn(answer: Answer, apiVersion: number): ResponseInputOf<'Produce'> | null {
+  if (answer instanceof PassedAnswer) {
+    const { frame } = answer
+    return answer.hasFailed && frame !== null ? decodeResponse('Produce', apiVersion, frame).body : null
+  }
+  const body = answer as ResponseInputOf<'Produce'> | null
+  return body !== null && hasFailed(body) ? body : null
 }
 
 /** How long the request allows its answer to wait, in ms. */

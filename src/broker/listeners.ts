@@ -11,6 +11,7 @@ import { ServerChannel } from '../rpc/server-channel.ts'
 import type { Exchange } from '../rpc/server-channel.ts'
 import { overlapOf } from './overlapping.ts'
 import type { BrokerConfig } from './broker-config.ts'
+import { clientHostOf } from './client-addresses.ts'
 import { formatListenerSpec, portProtocols } from './listener-spec.ts'
 import type { ListenerSpec } from './listener-spec.ts'
 
@@ -32,7 +33,8 @@ export interface ListenersOptions {
   readonly onPeer?: (connection: Connection) => void
 }
 
-export type RequestSink = (exchange: Exchange, listenerName: string, connection: Connection) => void
+/** @param clientHost - As `RequestContext` has it. */
+export type RequestSink = (exchange: Exchange, listenerName: string, clientHost: string) => void
 
 export class Listeners {
   readonly #logger: Logger
@@ -173,13 +175,14 @@ export class Listeners {
 
   #open(connection: Connection, listenerName: string): void {
     const { config } = this.#options
+    const clientHost = clientHostOf(connection.remote)
     const channel: ServerChannel = new ServerChannel(connection, {
       inFlightMax: config.inFlightMax,
       sendHighWaterBytes: config.sendHighWaterBytes,
       requestBudget: this.requestBudget,
       responseBudget: this.responseBudget,
       overlapOf,
-      onRequest: (exchange) => this.#sink?.(exchange, listenerName, connection),
+      onRequest: (exchange) => this.#sink?.(exchange, listenerName, clientHost),
       onClose: (reason) => {
         this.#channels.delete(channel)
         this.#logger.debug('Connection closed', { remote: connection.remote, reason })

@@ -75,7 +75,6 @@ export class ProduceGuard {
     for (const { name, topicId, partitionResponses } of responses)
       for (const { index, errorCode } of partitionResponses)
         if (errorCode !== 0) codes.set(placeOf(name ?? '', topicId ?? ZERO_UUID, index), errorCode)
-    if (codes.size === 0) return
     for (const { key, place, producerEpoch, baseSequence } of batchesOf(request)) {
       const code = codes.get(place)
       if (code === undefined || !errorByCode(code).retriable) continue

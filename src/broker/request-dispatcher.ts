@@ -10,7 +10,6 @@
  */
 import { AssertionError } from '../base/assert.ts'
 import { DecodeError } from '../bytes/decode-error.ts'
-import type { Connection } from '../env/index.ts'
 import { apis } from '../protocol/apis.ts'
 import type { ApiName, ClientApiName, ResponseInputOf } from '../protocol/apis.ts'
 import { errorCode } from '../protocol/errors.ts'
@@ -23,7 +22,6 @@ import type { Answer } from './forwarding-client.ts'
 import { handlers } from './handlers/index.ts'
 import type { BrokerCounters } from './metrics.ts'
 import { answerPeer } from './peer-requests.ts'
-import { clientHostOf } from './client-addresses.ts'
 import type { RequestForwarding } from './request-forwarding.ts'
 import type { BrokerServices, Handler, RequestContext } from './services.ts'
 
@@ -56,7 +54,7 @@ export class RequestDispatcher {
   }
 
   /** Starts one request of a client; its exchange gets the answer, now or later. */
-  dispatch(exchange: Exchange, listenerName: string, connection: Connection): void {
+  dispatch(exchange: Exchange, listenerName: string, clientHost: string): void {
     const request = this.#decode(exchange, decodeRequest)
     if (request === null) return
     const { header } = request
@@ -65,10 +63,11 @@ export class RequestDispatcher {
       return
     }
     const { name, body } = request
+    const { connection } = exchange.channel
     const context: RequestContext = {
       apiVersion: header.apiVersion,
       clientId: header.clientId,
-      clientHost: clientHostOf(connection.remote),
+      clientHost,
       listenerName,
       transport: connection.transport,
       subprotocol: connection.subprotocol,

@@ -9,7 +9,7 @@
  *
  * Hot path. A name of 14 bytes that then looks something up in a Map: 49 ns, against 112 ns with TextDecoder (Node 20).
  */
-import { assert } from '../base/assert.ts'
+import { broken } from '../base/assert.ts'
 
 /** Slots of a memo; 1,024 x 32 bytes is 32 KiB of keys, enough for the names one broker meets in a second. */
 const SLOT_COUNT = 1024
@@ -30,7 +30,7 @@ export class ByteMemo {
   /** The text of `bytes[start, end)`, which must be within `bytes` and at most `MEMO_BYTES_MAX` long. */
   get(bytes: Uint8Array, start: number, end: number): string {
     const size = end - start
-    assert(size <= MEMO_BYTES_MAX, `Byte string over the memo's bound: ${size} bytes of ${MEMO_BYTES_MAX}`)
+    if (size > MEMO_BYTES_MAX) broken(`Byte string over the memo's bound: ${size} bytes of ${MEMO_BYTES_MAX}`)
     let hash = size
     for (let position = start; position < end; position++) hash = (Math.imul(hash, 31) + bytes[position]!) | 0
     const slot = (hash ^ (hash >>> 10) ^ (hash >>> 20)) & (SLOT_COUNT - 1)

@@ -78,12 +78,13 @@ export class ByteReader {
   int64(): number {
     const position = this.#take(8)
     const high = this.#int32At(position)
-    const low = this.#int32At(position + 4) >>> 0
+    const low = this.#int32At(position + 4)
+    if (high === low >> 31) return low // stays a small integer, which takes no box where it is stored
     if (high > SAFE_HIGH_MAX || high < ~SAFE_HIGH_MAX || (high === ~SAFE_HIGH_MAX && low === 0)) {
       this.position = position
       this.fail('a 64-bit integer', 'beyond a safe integer')
     }
-    return high * TWO_32 + low
+    return high * TWO_32 + (low >>> 0)
   }
 
   float64(): number {

@@ -157,8 +157,7 @@ export class ByteWriter {
       return
     }
     this.#closePiece()
-    this.#pieces!.push(bytes)
-    this.#piecesSize += bytes.length
+    this.#addPiece(bytes)
   }
 
   /**
@@ -197,7 +196,7 @@ export class ByteWriter {
       slab = this.#bytes
       slabStart = this.#position
     }
-    return this.#pieces!
+    return this.#pieces ?? []
   }
 
   /** Makes room for `size` bytes at the end of the open piece, moves past them and returns where they begin. */
@@ -219,11 +218,16 @@ export class ByteWriter {
   }
 
   #closePiece(): void {
-    this.#pieces ??= []
     if (this.#position === this.#start) return
-    this.#pieces.push(new Uint8Array(this.#bytes.buffer, this.#start, this.#position - this.#start))
-    this.#piecesSize += this.#position - this.#start
+    this.#addPiece(this.#bytes.subarray(this.#start, this.#position))
     this.#start = this.#position
+  }
+
+  /** Most messages are one piece, and to push to an empty array makes room for 17. */
+  #addPiece(piece: Uint8Array): void {
+    if (this.#pieces === null) this.#pieces = [piece]
+    else this.#pieces.push(piece)
+    this.#piecesSize += piece.length
   }
 
   #put16(value: number): void {

@@ -20,6 +20,9 @@ const VALUES = new Uint8Array(128).fill(INVALID)
 for (let value = 0; value < ALPHABET.length; value++) VALUES[ALPHABET.charCodeAt(value)] = value
 
 const memo = new ByteMemo(encodeText)
+/** The UUID that was written last: requests name the same topic again and again. A pure function's memo, as the other. */
+let lastText = ZERO_UUID
+const lastBytes = new Uint8Array(UUID_BYTES)
 
 /** The text of the 16 bytes at `position`, all of which must lie within `bytes`. */
 export function uuidToText(bytes: Uint8Array, position = 0): string {
@@ -46,8 +49,17 @@ export function uuidFromText(text: string): Uint8Array {
  * @throws {EncodeError} `ENCODE_FAILED` when `text` is no UUID; nothing is written then.
  */
 export function writeUuid(bytes: Uint8Array, position: number, text: string): void {
+  if (text !== lastText) {
+    decodeText(lastBytes, text)
+    lastText = text
+  }
+  for (let index = 0; index < UUID_BYTES; index++) bytes[position + index] = lastBytes[index]!
+}
+
+function decodeText(bytes: Uint8Array, text: string): void {
   if (!isUuidText(text))
     throw new EncodeError(`Cannot encode a UUID: ${JSON.stringify(text)}, wanted 22 characters of base64url`)
+  let position = 0
   for (let index = 0; index < 20; index += 4) {
     const bits =
       (valueAt(text, index) << 18) |

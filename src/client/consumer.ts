@@ -292,7 +292,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
       for (let chunk = partition.currentChunk(); chunk !== null; chunk = partition.currentChunk()) {
         const missing = chunk.findMissingCodec(this.#codecs)
         if (missing !== null) return this.#load(missing, partition)
-        const records = chunk.read({ ...this.#config, codecs: this.#codecs })
+        const records = chunk.read(this.#config, this.#codecs)
         if (chunk.isRead) {
           this.#turnBytes += chunk.size
           partition.currentChunk() // drops it

@@ -11,6 +11,7 @@ export const LAST_VERSION_WITH_NAMES = 12
 const RACKS_SINCE_VERSION = 11
 
 const CONSUMER_REPLICA_ID = -1
+const NO_EPOCH = -1
 
 export interface AskedTopic {
   readonly info: TopicInfo
@@ -47,9 +48,12 @@ export function fetchRequest(
   const { minBytes, isReadCommitted, rack } = config
   const sendsEpochs = version >= LAST_VERSION_WITH_NAMES
   return {
-    ...{ replicaId: CONSUMER_REPLICA_ID, maxWaitMs, minBytes, maxBytes },
+    replicaId: CONSUMER_REPLICA_ID,
+    maxWaitMs,
+    minBytes,
+    maxBytes,
     isolationLevel: isReadCommitted ? 1 : 0,
-    ...(namesRack && rack !== null && version >= RACKS_SINCE_VERSION ? { rackId: rack } : {}),
+    rackId: namesRack && rack !== null && version >= RACKS_SINCE_VERSION ? rack : '',
     topics: topics.map(({ info, partitions }) => ({
       topic: info.name,
       topicId: info.topicId,
@@ -57,7 +61,7 @@ export function fetchRequest(
         partition: one.partition,
         currentLeaderEpoch: info.partitions[one.partition]!.leaderEpoch,
         fetchOffset: one.fetchOffset,
-        ...(sendsEpochs ? { lastFetchedEpoch: one.lastFetchedEpoch } : {}),
+        lastFetchedEpoch: sendsEpochs ? one.lastFetchedEpoch : NO_EPOCH,
         partitionMaxBytes: one.fetchBytesMax,
       })),
     })),

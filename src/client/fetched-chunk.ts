@@ -44,7 +44,6 @@ export interface AbortedTransaction {
 }
 
 export interface ChunkOptions<K, V> {
-  readonly codecs: CodecSet
   readonly checksCrc: boolean
   readonly deserializeKey: Deserializer<K>
   readonly deserializeValue: Deserializer<V>
@@ -137,7 +136,7 @@ export class FetchedChunk {
    * @throws {ClientError} `CLIENT_CORRUPT_BATCH`, `CLIENT_BAD_FORMAT`. What was read before the trouble is returned first;
    *   the calls after that throw, and `nextOffset` is where the trouble begins.
    */
-  read<K, V>(options: ChunkOptions<K, V>): ConsumerRecord<K, V>[] {
+  read<K, V>(options: ChunkOptions<K, V>, codecs: CodecSet): ConsumerRecord<K, V>[] {
     if (this.#failure !== null) throw this.#failure
     const records: ConsumerRecord<K, V>[] = []
     const startPosition = this.#position
@@ -145,8 +144,8 @@ export class FetchedChunk {
       while (this.#position < this.#end && records.length < RECORDS_PER_PART) {
         if (this.#position - startPosition >= BYTES_PER_PART) break
         if (this.#batch === null) {
-          if (records.length > 0 && this.findMissingCodec(options.codecs) !== null) break
-          this.#openBatch(options)
+          if (records.length > 0 && this.findMissingCodec(codecs) !== null) break
+          this.#openBatch(codecs, options.checksCrc)
         }
         if (this.#batch !== null) this.#readBatch(this.#batch, options, records)
       }
@@ -158,7 +157,7 @@ export class FetchedChunk {
   }
 
   /** Begins to read the next batch, or skips it. */
-  #openBatch({ codecs, checksCrc }: Pick<ChunkOptions<unknown, unknown>, 'codecs' | 'checksCrc'>): void {
+  #openBatch(codecs: CodecSet, checksCrc: boolean): void {
     const size = batchSizeAt(this.bytes, this.#position)
     const batch = this.bytes.subarray(this.#position, this.#position + size)
     if (this.#isSkipped(batch)) this.#endBatch()
@@ -187,7 +186,8 @@ export class FetchedChunk {
         const message = `Cannot deserialize the record at offset ${offset} of ${topic}-${partition}: ${toError(thrown).message}`
         throw new ClientError('CLIENT_BAD_FORMAT', message, { cause: thrown })
       }
-      records.push({ topic, partition, offset, timestamp, key, value, headers })
+      // Not `push`, which is a call here, and a tenth of what a record costs.
+      records[records.length] = { topic, partition, offset, timestamp, key, value, headers }
       this.#nextOffset = offset + 1
       if (records.length >= RECORDS_PER_PART && batch.remaining > 0) return
     }

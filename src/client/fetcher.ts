@@ -258,7 +258,8 @@ export class Fetcher {
     nowMs: number,
   ): void {
     const asked = partitions.map((partition) => ({
-      ...{ partition, generation: partition.generation },
+      partition,
+      generation: partition.generation,
       isAtReplica: partition.source.replicaId(nowMs) !== null,
     }))
     const fetch: FetchUnderWay = { maxBytes, asked, namesRack, isDropped: false }

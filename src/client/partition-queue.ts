@@ -21,7 +21,7 @@
  *
  * @see KIP-98 for sequences, KIP-360 for starting over.
  */
-import { assert } from '../base/assert.ts'
+import { assert, broken } from '../base/assert.ts'
 import { Deque } from '../base/deque.ts'
 import { setProducerFields } from '../records/batch-builder.ts'
 import type { ProducerBatch, ProducerIdentity } from './producer-batch.ts'
@@ -123,13 +123,7 @@ export class PartitionQueue {
 
   /** Every batch that waits to be sent, in the order in which they will be. */
   unsent(): readonly ProducerBatch[] {
-    const batches = [...this.#retries]
-    for (let left = this.#fresh.count; left > 0; left--) {
-      const batch = this.#fresh.shift()!
-      this.#fresh.push(batch)
-      batches.push(batch)
-    }
-    return batches
+    return [...this.#retries, ...this.#fresh]
   }
 
   add(batch: ProducerBatch): void {
@@ -169,7 +163,8 @@ export class PartitionQueue {
   sent(batch: ProducerBatch, isIdempotent: boolean): void {
     if (this.#retries[0] === batch) this.#retries.shift()
     else {
-      assert(this.#fresh.shift() === batch, `Batches of ${this.topic}-${this.partition} left out of order`)
+      if (this.#fresh.shift() !== batch)
+        broken(`Batches of ${this.topic}-${this.partition} left out of order`)
       if (this.open === batch) this.open = null
       batch.order = this.#nextOrder++
       if (isIdempotent) this.#number(batch)
@@ -253,10 +248,8 @@ export class PartitionQueue {
   }
 
   #number(batch: ProducerBatch): void {
-    assert(
-      this.#identity !== null,
-      `Batch of ${this.topic}-${this.partition} sent before there was an identity`,
-    )
+    if (this.#identity === null)
+      broken(`Batch of ${this.topic}-${this.partition} sent before there was an identity`)
     batch.identity = this.#identity
     batch.baseSequence = this.#nextSequence
     this.#nextSequence = (this.#nextSequence + batch.recordCount) % SEQUENCE_COUNT
@@ -273,6 +266,8 @@ export class PartitionQueue {
 
 function remove(batches: ProducerBatch[], batch: ProducerBatch): boolean {
   const place = batches.indexOf(batch)
-  if (place >= 0) batches.splice(place, 1)
+  if (place === 0)
+    batches.shift() // as a rule; `splice` would make an array of it
+  else if (place > 0) batches.splice(place, 1)
   return place >= 0
 }

@@ -38,7 +38,7 @@ interface TopicBatches {
 }
 
 export class ProduceRequest {
-  readonly #topics: TopicBatches[] = []
+  #topics: TopicBatches[] = []
   /** Made when there is a second topic. */
   #byName: Map<string, TopicBatches> | null = null
   /** Bytes of the batches. */
@@ -53,7 +53,10 @@ export class ProduceRequest {
     this.size += batch.sizeBytes
     this.oldestAtMs = Math.min(this.oldestAtMs, batch.createdAtMs)
     if (topicId === ZERO_UUID) this.versionMax = LAST_VERSION_WITH_NAMES
-    this.#topicOf(queue.topic, topicId).sent.push({ queue, batch, topicId })
+    const one = { queue, batch, topicId }
+    // Most requests have one batch, and to push to an empty array makes room for 17.
+    if (this.#topics.length === 0) this.#topics = [{ name: queue.topic, topicId, sent: [one] }]
+    else this.#topicOf(queue.topic, topicId).sent.push(one)
   }
 
   /** Every batch, in the order of the request. */
@@ -95,16 +98,14 @@ export class ProduceRequest {
   }
 
   #topicOf(name: string, topicId: string): TopicBatches {
-    const last = this.#topics[this.#topics.length - 1]
-    if (last?.name === name) return last
+    const last = this.#topics[this.#topics.length - 1]!
+    if (last.name === name) return last
     const known = this.#byName?.get(name)
     if (known !== undefined) return known
     const topic: TopicBatches = { name, topicId, sent: [] }
     this.#topics.push(topic)
-    if (last !== undefined) {
-      this.#byName ??= new Map([[last.name, last]])
-      this.#byName.set(name, topic)
-    }
+    this.#byName ??= new Map([[last.name, last]])
+    this.#byName.set(name, topic)
     return topic
   }
 }

@@ -320,7 +320,9 @@ export class ProduceSender {
     const { identity, baseSequence } = batch
     batch.bytes = batch.builder.seal({
       codec: this.codec,
-      ...(identity === null ? {} : { ...identity, baseSequence }),
+      producerId: identity?.producerId,
+      producerEpoch: identity?.producerEpoch,
+      baseSequence,
     })
   }
 

@@ -38,7 +38,8 @@ export class ProduceTarget {
   }
 
   settled(request: UnansweredRequest): void {
-    this.unanswered.splice(this.unanswered.indexOf(request), 1)
+    if (this.unanswered[0] === request) this.unanswered.shift()
+    else this.unanswered.splice(this.unanswered.indexOf(request), 1)
   }
 
   /**

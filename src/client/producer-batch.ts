@@ -131,7 +131,7 @@ export class ProducerBatch {
   /** Notes that the record with this index belongs to a group. */
   awaitGroup(group: SendGroup, index: number): void {
     this.#shares ??= []
-    const last = this.#shares[this.#shares.length - 1]
+    const last = this.#shares.at(-1)
     if (last?.group === group && last.firstIndex + last.count === index) last.count++
     else this.#shares.push({ group, firstIndex: index, count: 1 })
   }

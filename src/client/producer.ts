@@ -402,6 +402,7 @@ export class Producer<K = Payload, V = Payload> {
       batch.bufferedBytes += grown
       this.#bufferedBytes += grown
       if (index === 0) this.#sender.activate(queue)
+      if (index === 0 && grown >= this.#config.batchBytesMax) queue.open = null // it need not wait for company
       if (group !== null) batch.awaitGroup(group, index)
       else batch.awaitOne(index, input.timestamp, resolve!, reject!)
     } catch (thrown) {

@@ -22,17 +22,15 @@ interface MutableInput {
   key: Uint8Array | null
   value: Uint8Array | null
   timestamp: number
-  headers: readonly RecordHeader[]
+  headers: readonly RecordHeader[] | undefined
 }
-
-const NO_HEADERS: readonly RecordHeader[] = []
 
 export class RecordEncoder<K, V> {
   readonly #serializeKey: Serializer<K>
   readonly #serializeValue: Serializer<V>
   readonly #keyText = new TextScratch()
   readonly #valueText = new TextScratch()
-  readonly #input: MutableInput = { key: null, value: null, timestamp: 0, headers: NO_HEADERS }
+  readonly #input: MutableInput = { key: null, value: null, timestamp: 0, headers: undefined }
   /** Bytes that the last encoded record takes in a batch, at most. */
   sizeMax = 0
 
@@ -63,7 +61,7 @@ export class RecordEncoder<K, V> {
     input.value = valueBytes
     input.timestamp = timestamp ?? nowMs
     this.sizeMax = FRAMING_BYTES_MAX + (keyBytes?.length ?? 0) + (valueBytes?.length ?? 0)
-    input.headers = headers === undefined ? NO_HEADERS : this.#headers(record, headers)
+    input.headers = headers === undefined ? undefined : this.#headers(record, headers)
     return input
   }
 

@@ -53,14 +53,14 @@ export interface RecordInput {
   readonly value: Uint8Array | null
   /** In ms since the Unix epoch; -1 for none. */
   readonly timestamp: number
-  readonly headers?: readonly RecordHeader[]
+  readonly headers?: readonly RecordHeader[] | undefined
 }
 
 export interface SealOptions {
   /** Compresses the records; left out when that does not make them smaller. */
   readonly codec?: Codec | null
-  readonly producerId?: number
-  readonly producerEpoch?: number
+  readonly producerId?: number | undefined
+  readonly producerEpoch?: number | undefined
   readonly baseSequence?: number
   readonly isTransactional?: boolean
 }

@@ -26,7 +26,10 @@ export function uint32At(bytes: Uint8Array, position: number): number {
 }
 
 export function int64At(bytes: Uint8Array, position: number): number {
-  return int32At(bytes, position) * TWO_TO_32 + uint32At(bytes, position + 4)
+  const high = int32At(bytes, position)
+  const low = int32At(bytes, position + 4)
+  // What fits into 32 bits stays a small integer, which takes no box where it is stored.
+  return high === low >> 31 ? low : high * TWO_TO_32 + (low >>> 0)
 }
 
 export function setInt16At(bytes: Uint8Array, position: number, value: number): void {

@@ -133,6 +133,9 @@ export class RecordCursor {
   value: Uint8Array | null = null
   headers: readonly RecordHeader[] = NO_HEADERS
   readonly #cursor: VarintCursor
+  /** Of the cursor's bytes. A view is made of these in half the time that `subarray` takes, which looks them up each time. */
+  readonly #buffer: ArrayBufferLike
+  readonly #byteOffset: number
   readonly #baseOffset: number
   readonly #lastOffsetDelta: number
   readonly #baseTimestamp: number
@@ -144,8 +147,9 @@ export class RecordCursor {
   /** Use `readRecords`. @param batch - Header. @param records - Holds the records in `[start, end)`, inflated. */
   constructor(batch: Uint8Array, records: Uint8Array, start: number, end: number) {
     this.#isStamped = isLogAppendTime(attributesAt(batch, 0))
-    // A view of a plain array is made in a third of the time that one of a Node `Buffer` takes, which is what arrives.
-    this.#cursor = new VarintCursor(plain(records), start, end)
+    this.#cursor = new VarintCursor(records, start, end)
+    this.#buffer = records.buffer
+    this.#byteOffset = records.byteOffset
     this.#baseOffset = baseOffsetAt(batch, 0)
     this.#lastOffsetDelta = lastOffsetDeltaAt(batch, 0)
     // With a delete horizon the base is a time, and still what the deltas count from.
@@ -191,7 +195,8 @@ export class RecordCursor {
     this.#offsetDelta = offsetDelta
     this.key = this.#bytes(end)
     this.value = this.#bytes(end)
-    this.headers = this.#headers(end)
+    const headerCount = cursor.varint()
+    this.headers = headerCount === 0 ? NO_HEADERS : this.#headers(headerCount, end)
     if (cursor.position !== end)
       this.#fail(`a record ends ${end - cursor.position} bytes before its length says`)
     this.offset = this.#baseOffset + offsetDelta
@@ -207,13 +212,11 @@ export class RecordCursor {
     if (length < 0 || length > end - start)
       this.#fail(`a byte string claims ${length} of ${end - start} bytes`)
     cursor.position = start + length
-    return cursor.bytes.subarray(start, start + length)
+    return new Uint8Array(this.#buffer, this.#byteOffset + start, length)
   }
 
-  #headers(end: number): readonly RecordHeader[] {
+  #headers(count: number, end: number): readonly RecordHeader[] {
     const cursor = this.#cursor
-    const count = cursor.varint()
-    if (count === 0) return NO_HEADERS
     if (count < 0 || count * RECORD_HEADER_BYTES_MIN > end - cursor.position) {
       this.#fail(`a record claims ${count} headers in ${end - cursor.position} bytes`)
     }
@@ -237,10 +240,4 @@ export class RecordCursor {
       `Cannot read the batch at offset ${this.#baseOffset}: ${fault}`,
     )
   }
-}
-
-function plain(bytes: Uint8Array): Uint8Array {
-  return bytes.constructor === Uint8Array
-    ? bytes
-    : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }

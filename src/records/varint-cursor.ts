@@ -28,13 +28,23 @@ export class VarintCursor {
    * @throws {RecordError} `RECORDS_RECORD_MALFORMED` when it runs past the end or has more than 32 bits.
    */
   varint(): number {
-    const first = this.position < this.end ? this.bytes[this.position]! : this.#fail('ends early')
-    if (first < 0x80) {
-      this.position++
-      return (first >>> 1) ^ -(first & 1)
+    // Lengths and offsets within a batch: short enough a function to be compiled into its callers.
+    const { bytes, position } = this
+    if (position + 1 >= this.end) return this.#anyVarint()
+    let zigZag = bytes[position]!
+    if (zigZag < 0x80) this.position = position + 1
+    else {
+      const second = bytes[position + 1]!
+      if (second >= 0x80) return this.#anyVarint()
+      zigZag = (zigZag & 0x7f) | (second << 7)
+      this.position = position + 2
     }
-    let zigZag = first & 0x7f
-    for (let shift = 7, position = this.position + 1; ; shift += 7, position++) {
+    return (zigZag >>> 1) ^ -(zigZag & 1)
+  }
+
+  #anyVarint(): number {
+    let zigZag = 0
+    for (let shift = 0, position = this.position; ; shift += 7, position++) {
       if (position >= this.end) this.#fail('ends early')
       const byte = this.bytes[position]!
       if (shift === 28 && byte > 0x0f) this.#fail('has more than 32 bits')
@@ -53,11 +63,13 @@ export class VarintCursor {
    *   integer.
    */
   varlong(): number {
-    const first = this.position < this.end ? this.bytes[this.position]! : this.#fail('ends early')
-    if (first < 0x80) {
-      this.position++
-      return (first >>> 1) ^ -(first & 1)
-    }
+    const first = this.position < this.end ? this.bytes[this.position]! : 0x80
+    if (first >= 0x80) return this.#anyVarlong()
+    this.position++
+    return (first >>> 1) ^ -(first & 1)
+  }
+
+  #anyVarlong(): number {
     let low = 0
     let high = 0
     for (let shift = 0, position = this.position; ; shift += 7, position++) {

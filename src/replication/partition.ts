@@ -25,7 +25,7 @@
  *
  * Data plane: an append costs a loop over the followers, nothing a record.
  */
-import { assert } from '../base/assert.ts'
+import { broken } from '../base/assert.ts'
 import type { Clock, Logger } from '../env/index.ts'
 import { LogError } from '../log/log-error.ts'
 import type { AppendResult, LogSlice, PartitionLog } from '../log/partition-log.ts'
@@ -420,8 +420,8 @@ export class Partition {
 
   #following(): { readonly kind: 'follower'; readonly state: FollowerState } {
     const role = this.#role
-    assert(role.kind === 'follower', `Expected ${this.topic}-${this.index} to follow: it is ${role.kind}`)
-    assert(this.#surgery === null, `Expected ${this.topic}-${this.index} not to be cut meanwhile`)
+    if (role.kind !== 'follower') broken(`Expected ${this.topic}-${this.index} to follow: it is ${role.kind}`)
+    if (this.#surgery !== null) broken(`Expected ${this.topic}-${this.index} not to be cut meanwhile`)
     return role
   }
 

@@ -102,14 +102,14 @@ export class ReplicaEntry implements ReplicaWatcher {
       this.#sentHighWatermark = NONE
     }
     if (this.hasRecords) this.#session.enqueue(this, true)
-    else if (this.#hasMarks) this.#session.enqueue(this, false)
+    else if (this.#hasMarks()) this.#session.enqueue(this, false)
   }
 
   get hasRecords(): boolean {
     return this.bytesMax > 0 && this.partition !== null && this.nextOffset < this.partition.log.logEndOffset
   }
 
-  get #hasMarks(): boolean {
+  #hasMarks(): boolean {
     return (
       this.partition !== null &&
       (this.partition.highWatermark !== this.#sentHighWatermark ||

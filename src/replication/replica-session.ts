@@ -32,9 +32,10 @@
  *
  * Data plane: an object for each partition of an answer, nothing a batch.
  */
+import { Alarm } from '../base/alarm.ts'
 import { Deque } from '../base/deque.ts'
 import { FileError } from '../env/index.ts'
-import type { Cancel, Clock } from '../env/index.ts'
+import type { Clock } from '../env/index.ts'
 import { LogError } from '../log/log-error.ts'
 import type { LogSlice } from '../log/log-slice.ts'
 import type { RequestOf, ResponseInputOf } from '../protocol/apis.ts'
@@ -68,7 +69,8 @@ export interface ReplicaSessionPorts {
 interface Standing {
   readonly bytesMax: number
   readonly answer: (response: ReplicaFetchResponse) => void
-  readonly cancel: Cancel
+  /** Monotonic ms. */
+  readonly deadlineMs: number
 }
 
 /** Whether the other end is still there to be answered. */
@@ -90,8 +92,12 @@ export class ReplicaSession implements ReplicaEntryHost {
   #urgentCount = 0
   /** Oldest first. */
   readonly #standing = new Deque<Standing>()
+  /** Set for the first deadline of those, or for before: one timer for many requests. */
+  readonly #alarm: Alarm
   /** An answer that waits for a cold read; resolves when it is given. */
   #reading: Promise<unknown> | null = null
+  /** Of the last request that stood. */
+  #connection: ReplicaConnection | null = null
   #isWakeScheduled = false
   /** A high watermark has moved: 'waiting' for company, or 'due'; 'new' is what moved while the timer ran for an older one. */
   #marks: 'none' | 'new' | 'waiting' | 'due' = 'none'
@@ -104,6 +110,7 @@ export class ReplicaSession implements ReplicaEntryHost {
   constructor(ports: ReplicaSessionPorts, from: ReplicaIdentity) {
     this.#ports = ports
     this.from = from
+    this.#alarm = new Alarm(ports.clock, () => this.#expire())
   }
 
   get size(): number {
@@ -127,6 +134,8 @@ export class ReplicaSession implements ReplicaEntryHost {
     this.#isEnded = true
     for (const entries of this.#entries.values()) for (const entry of entries.values()) entry.release()
     this.#entries.clear()
+    this.#alarm.clear()
+    this.#watch(null)
     this.#allDue()
   }
 
@@ -174,17 +183,30 @@ export class ReplicaSession implements ReplicaEntryHost {
     const isAlone = this.#reading === null && this.#standing.count === 0
     if (isAlone && (isDue || this.#hasNews(bytesMax))) return this.#collect(bytesMax)
     return new Promise((resolve) => {
-      const expire = (): void => this.#allDue()
-      const cancelTimer = this.#ports.clock.after(Math.max(0, request.maxWaitMs), expire)
-      connection.watchEnd(expire)
-      const cancel = (): void => {
-        cancelTimer()
-        connection.unwatchEnd(expire)
-      }
-      this.#standing.push({ bytesMax, answer: resolve, cancel })
+      const deadlineMs = this.#servedAtMs + Math.max(0, request.maxWaitMs)
+      this.#standing.push({ bytesMax, answer: resolve, deadlineMs })
       if (isDue) this.#allDue()
-      else this.#answerDue()
+      else {
+        this.#alarm.set(deadlineMs)
+        this.#watch(connection)
+        this.#answerDue()
+      }
     })
+  }
+
+  /** Of one that the follower has left for another nobody waits for answers; those are given in their turn. */
+  #watch(connection: ReplicaConnection | null): void {
+    if (connection === this.#connection) return
+    this.#connection?.unwatchEnd(this.#allDue)
+    this.#connection = connection
+    connection?.watchEnd(this.#allDue)
+  }
+
+  #expire(): void {
+    let deadlineMs = Infinity
+    for (const standing of this.#standing) deadlineMs = Math.min(deadlineMs, standing.deadlineMs)
+    if (deadlineMs <= this.#ports.clock.monotonicMs()) this.#allDue()
+    else this.#alarm.set(deadlineMs)
   }
 
   #hasNews(bytesMax: number): boolean {
@@ -222,7 +244,7 @@ export class ReplicaSession implements ReplicaEntryHost {
   }
 
   /** All that stands has stood long enough, or has nobody left who waits for it. */
-  #allDue(): void {
+  readonly #allDue = (): void => {
     this.#dueCount = this.#standing.count
     this.#answerDue()
   }
@@ -250,7 +272,6 @@ export class ReplicaSession implements ReplicaEntryHost {
   #answerAllNow(): void {
     this.#allDue()
     for (let standing = this.#standing.shift(); standing !== undefined; standing = this.#standing.shift()) {
-      standing.cancel()
       standing.answer(new AnswerBuilder(this.id).response)
     }
     this.#dueCount = 0
@@ -259,7 +280,6 @@ export class ReplicaSession implements ReplicaEntryHost {
   #answerOldest(): void {
     const standing = this.#standing.shift()!
     if (this.#dueCount > 0) this.#dueCount--
-    standing.cancel()
     const response = this.#collect(standing.bytesMax)
     if (response instanceof Promise) void response.then(standing.answer)
     else standing.answer(response)

@@ -249,11 +249,7 @@ export class ClientChannel {
   #lookAtTimes(): void {
     const nowMs = this.#clock.monotonicMs()
     let nextMs = Infinity
-    for (let index = 0; index < this.#calls.count; index++) {
-      const call = this.#calls.shift()!
-      this.#calls.push(call)
-      nextMs = Math.min(nextMs, call.deadlineMs)
-    }
+    for (const call of this.#calls) nextMs = Math.min(nextMs, call.deadlineMs)
     if (nextMs <= nowMs) {
       this.#timedOut()
       return

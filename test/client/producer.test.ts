@@ -53,7 +53,22 @@ function script(...reactions: (ErrorName | 'silence' | 'close')[]) {
   }
 }
 
+/** With batches of 100 bytes: two leave at once, and the third waits for their answers. */
+const TWO_FULL_ONE_OPEN = ['a'.repeat(80), 'b'.repeat(80), 'c']
+
 describe('Producer', () => {
+  it('sends a record that fills a batch by itself without waiting for the one under way', async () => {
+    const { broker, producer } = await start(
+      { Produce: script('NONE', 'silence', 'silence') },
+      { batchBytesMax: 100 },
+    )
+    await introduce(broker, producer)
+    const sends = ['a', 'b'].map((value) => send(producer, value.repeat(80)))
+    await broker.pass(100)
+    expect(broker.requestsOf('Produce')).toHaveLength(1 + 2)
+    await broker.settled(Promise.all(sends))
+  })
+
   it('sends what one turn brings as one batch, and tells each record its own offset', async () => {
     const { broker, producer } = await start({ Produce: (request) => produced(request, 'NONE', 40) })
     const deliveries = await broker.settled(
@@ -191,7 +206,7 @@ describe('Producer', () => {
       { batchBytesMax: 100 },
     )
     await introduce(broker, producer)
-    const [bad, ...good] = ['a', 'b', 'c'].map((value) => send(producer, value.repeat(80)))
+    const [bad, ...good] = TWO_FULL_ONE_OPEN.map((value) => send(producer, value))
     await expect(broker.settled(bad!)).rejects.toMatchObject({ code: 'INVALID_RECORD', retriable: false })
     await broker.settled(Promise.all(good))
     const numbers = broker.requestsOf('Produce').map((request) => {
@@ -235,7 +250,7 @@ describe('Producer', () => {
       { batchBytesMax: 100 },
     )
     await introduce(broker, producer)
-    const sends = ['a', 'b', 'c'].map((value) => send(producer, value.repeat(80)))
+    const sends = TWO_FULL_ONE_OPEN.map((value) => send(producer, value))
     const outcomes = await broker.settled(Promise.allSettled(sends))
     expect(outcomes).toMatchObject([
       { reason: { code: 'INVALID_RECORD' } },

@@ -119,15 +119,11 @@ function withoutSession(request: Request): OpenedFetch {
 }
 
 function allOf(request: Request): Wanted[] {
-  return request.topics.flatMap(({ topic, topicId, partitions }) =>
-    partitions.map((partition) => ({
-      topic,
-      topicId,
-      request: partition,
-      highWatermark: NOT_TOLD,
-      logStartOffset: NOT_TOLD,
-    })),
-  )
+  const all: Wanted[] = []
+  for (const { topic, topicId, partitions } of request.topics)
+    for (const partition of partitions)
+      all.push({ topic, topicId, request: partition, highWatermark: NOT_TOLD, logStartOffset: NOT_TOLD })
+  return all
 }
 
 function keyOf(topic: string, topicId: string, index: number): string {

@@ -161,29 +161,46 @@ function resolve(
   return wanted.map((each): Target => {
     const { request } = each
     const topicName = (byId ? services.partitions.findTopicName(each.topicId) : each.topic) ?? null
-    const target = {
-      wanted: each,
-      request,
-      partition: null,
-      topicName,
-      ...{ highWatermark: NONE, leaderEpoch: NONE, closerReplica: NONE, divergingEpoch: null },
-    }
-    if (topicName === null) return { ...target, error: 'UNKNOWN_TOPIC_ID' }
+    if (topicName === null) return refusedTarget(each, topicName, 'UNKNOWN_TOPIC_ID')
     const found =
       rack === null
         ? services.partitions.lookup(topicName, request.partition)
         : services.partitions.lookupReplica(topicName, request.partition)
-    if (typeof found === 'string') return { ...target, error: found }
-    if (!found.isLeader && !found.isFollower) return { ...target, error: 'NOT_LEADER_OR_FOLLOWER' }
+    if (typeof found === 'string') return refusedTarget(each, topicName, found)
+    if (!found.isLeader && !found.isFollower) return refusedTarget(each, topicName, 'NOT_LEADER_OR_FOLLOWER')
     const { highWatermark, leaderEpoch } = found
-    const checked = check(found, request)
-    const isReadable = checked.error === null && checked.divergingEpoch === null
+    const { error, divergingEpoch } = check(found, request)
+    const isReadable = error === null && divergingEpoch === null
     const closerReplica =
       rack !== null && mayBeSent && isReadable && found.isLeader
         ? findCloserReplica(services.image(), services.config.nodeId, found, rack, request.fetchOffset)
         : NONE
-    return { ...target, partition: found, highWatermark, leaderEpoch, closerReplica, ...checked }
+    return {
+      wanted: each,
+      request,
+      partition: found,
+      highWatermark,
+      leaderEpoch,
+      topicName,
+      error,
+      divergingEpoch,
+      closerReplica,
+    }
   })
+}
+
+function refusedTarget(wanted: Wanted, topicName: string | null, error: ErrorName): Target {
+  return {
+    wanted,
+    request: wanted.request,
+    partition: null,
+    highWatermark: NONE,
+    leaderEpoch: NONE,
+    topicName,
+    error,
+    divergingEpoch: null,
+    closerReplica: NONE,
+  }
 }
 
 function check(partition: Partition, request: PartitionRequest): Pick<Target, 'error' | 'divergingEpoch'> {

@@ -13,7 +13,7 @@
  * Transactional requests are refused (INVALID_TXN_STATE): this broker hands out no transactional producer ids.
  */
 import { assert, broken } from '../../base/assert.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import type { RequestOf, ResponseInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { isTransactional, readBatchHeader } from '../../records/batch-header.ts'
@@ -24,7 +24,7 @@ import { isInternalTopic } from '../../metadata/topic-name.ts'
 import { stampLogAppendTime } from '../../records/log-append-time.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
-import { LeaderHints } from './leader-hints.ts'
+import { LeaderHints, NO_HINT } from './leader-hints.ts'
 
 type Request = RequestOf<'Produce'>
 type Response = ResponseOf<'Produce'>
@@ -111,15 +111,20 @@ export function refuseProduce(
   return { responses, throttleTimeMs: 0, nodeEndpoints: addHints(services, responses, context) }
 }
 
+/** Whether not every batch was taken. */
+export function hasFailed({ responses }: Pick<ResponseInputOf<'Produce'>, 'responses'>): boolean {
+  for (const { partitionResponses } of responses)
+    for (const response of partitionResponses) if (response.errorCode !== 0) return true
+  return false
+}
+
 /** Tells who asked the wrong broker which is the right one (KIP-951). */
 function addHints(
   services: BrokerServices,
   responses: Response['responses'],
   context: RequestContext,
 ): Response['nodeEndpoints'] {
-  if (context.apiVersion < HINTS_SINCE_VERSION) return []
-  if (responses.every(({ partitionResponses }) => partitionResponses.every((each) => each.errorCode === 0)))
-    return []
+  if (context.apiVersion < HINTS_SINCE_VERSION || !hasFailed({ responses })) return []
   const image = services.image()
   const hints = new LeaderHints(services, context)
   const byId = context.apiVersion >= TOPIC_IDS_SINCE_VERSION
@@ -190,7 +195,7 @@ function append(
       logStartOffset: partition.log.logStartOffset,
       recordErrors: [],
       errorMessage: null,
-      currentLeader: { leaderId: NONE, leaderEpoch: NONE },
+      currentLeader: NO_HINT,
     },
   }
 }
@@ -215,7 +220,7 @@ function failed(index: number, error: ErrorName, message?: string): PartitionRes
     logStartOffset: NONE,
     recordErrors: [],
     errorMessage: message ?? null,
-    currentLeader: { leaderId: NONE, leaderEpoch: NONE },
+    currentLeader: NO_HINT,
   }
 }
 

@@ -167,8 +167,10 @@ class Generator {
       `function readMany${suffix(path)}(r) {`,
       `  const count = ${count}(r, ${bytesMin})`,
       `  if (count < 0) return ${none}`,
-      `  const items = []`,
-      `  for (let index = 0; index < count; index++) items.push(${this.#readExpression(path, items)})`,
+      `  if (count === 0) return []`,
+      // Most have one item, and to push to an empty array makes room for 17.
+      `  const items = [${this.#readExpression(path, items)}]`,
+      `  for (let index = 1; index < count; index++) items.push(${this.#readExpression(path, items)})`,
       `  return items`,
       `}`,
     ].join('\n')
