@@ -22,6 +22,7 @@ import { rabbitmq } from './peers/rabbitmq.ts'
 import { redis } from './peers/redis.ts'
 import {
   CHUNK_BYTES,
+  ENCODED_ONCE,
   REPLICAS,
   type PeerContext,
   type PeerLoad,
@@ -41,7 +42,7 @@ const RECORD_BYTES = [100, 1024] as const
 /** Megabytes of values per repetition; each is written three times. */
 const CHUNKS = 96
 const TOY_CHUNKS = 2
-/** Of every system, each time that it was started. */
+/** Of every system with every client, each time that they were started: clients compile as they run, too. */
 const WARM_UP_MS = 20_000
 const WARM_UP_CHUNKS = 32
 const RATES = [
@@ -88,9 +89,9 @@ export function compareWorkload(
         for (const client of system.clients) {
           const name = client === '' ? system.name : `${system.name} by ${client}`
           const missing = system.findClientObstacle?.(peerContext, client) ?? null
+          const own = kinds.filter((kind) => client !== ENCODED_ONCE || kind.name.startsWith('produce'))
           if (missing !== null) onAbsent({ system: name, why: missing })
-          else
-            cases.push(...kinds.map((kind) => caseOf(peerContext, stage, works, system, client, name, kind)))
+          else cases.push(...own.map((kind) => caseOf(peerContext, stage, works, system, client, name, kind)))
         }
       }
       return cases
@@ -212,11 +213,10 @@ class Stage {
     }
     const { running, loads } = this.#current
     let load = loads.get(client)
-    const isFirst = loads.size === 0
     if (load === undefined) {
       load = await running.connect(client)
       loads.set(client, load)
-      if (isFirst && !this.#context.isToy) await warmUp(load)
+      if (!this.#context.isToy) await warmUp(load)
     }
     return { servers: running.servers, load }
   }

@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { patternedBytes } from '../limits/pattern.ts'
 import { timed, type LoadResult } from '../usage.ts'
-import { oneRecordBatch, produceFrame, SIZE_BYTES } from './frames.ts'
+import { produceFrame, recordBatch, SIZE_BYTES } from './frames.ts'
 import type { RequestWork } from './request-load.ts'
 
 /** Where the error code of the only partition stands in an answer of Produce version 7, after the topic's name. */
@@ -22,18 +22,19 @@ export async function frameLoad(address: string): Promise<{
   await once(socket, 'connect')
   return {
     run: async ({ topic, recordBytes, records, inFlightMax }) => {
-      const batch = oneRecordBatch(patternedBytes(recordBytes), Date.now())
+      const batch = recordBatch([patternedBytes(recordBytes)], Date.now())
       const request = produceFrame(topic, 0, batch)
-      const cost = await timed(() => sendWindowed(socket, request, topic, records, inFlightMax))
+      const cost = await timed(() => sendWindowed(socket, [request], topic, records, inFlightMax))
       const work = `${records} records of ${recordBytes} bytes, each delivered by itself`
       return { ...cost, records, bytes: records * recordBytes, work }
     },
   }
 }
 
-function sendWindowed(
+/** Sends `count` requests, which are `requests` in turn; resolves when the broker has taken all of them. */
+export function sendWindowed(
   socket: Socket,
-  request: Buffer,
+  requests: readonly Buffer[],
   topic: string,
   count: number,
   inFlightMax: number,
@@ -43,10 +44,10 @@ function sendWindowed(
     let answered = 0
     let rest: Buffer = Buffer.alloc(0)
     const send = (wanted: number): void => {
-      const now = Math.min(wanted, count - sent)
-      sent += now
-      if (now > 0)
-        socket.write(now === 1 ? request : Buffer.concat(Array.from({ length: now }, () => request)))
+      socket.cork()
+      for (const end = Math.min(sent + wanted, count); sent < end; sent++)
+        socket.write(requests[sent % requests.length]!)
+      socket.uncork()
     }
     const onData = (chunk: Buffer): void => {
       const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk])
@@ -57,7 +58,7 @@ function sendWindowed(
         if (end > bytes.length) break
         const error = bytes.readInt16BE(position + ERROR_CODE_OFFSET + Buffer.byteLength(topic))
         if (error !== 0) {
-          fail(new Error(`Produced one record a request: the broker answered error ${error}`))
+          fail(new Error(`Produced frames: the broker answered error ${error}`))
           return
         }
         answered++
@@ -67,8 +68,7 @@ function sendWindowed(
       if (answered === count) finish()
       else send(answered - before)
     }
-    const onClose = (): void =>
-      fail(new Error('Produced one record a request: the broker closed the connection'))
+    const onClose = (): void => fail(new Error('Produced frames: the broker closed the connection'))
     const finish = (): void => {
       socket.off('data', onData).off('close', onClose)
       resolve()

@@ -5,7 +5,7 @@
  *   frame   := size: int32 | api key: int16 | version: int16 | correlation id: int32 | client id: string | body
  *   string  := size: int16 | UTF-8        bytes := size: int32 | bytes        all big-endian
  *
- * A record batch (version 2, KIP-98) holds one record; its CRC-32C covers everything from the attributes on.
+ * A record batch is of version 2 (KIP-98); its CRC-32C covers everything from the attributes on.
  */
 import { crc32c } from './crc32c.ts'
 
@@ -46,25 +46,27 @@ export function produceFrame(topic: string, partition: number, records: Buffer):
   ])
 }
 
-/** A batch of one record without a key, from a producer without an id. @param timestampMs - Since the Unix epoch. */
-export function oneRecordBatch(value: Buffer, timestampMs: number): Buffer {
+/** A batch of records without keys, from a producer without an id. @param timestampMs - Since the Unix epoch. */
+export function recordBatch(values: readonly Buffer[], timestampMs: number): Buffer {
   const noKey = varint(-1)
   const noHeaders = varint(0)
-  const body = Buffer.concat([
-    Buffer.of(0),
-    varint(0),
-    varint(0),
-    noKey,
-    varint(value.length),
-    value,
-    noHeaders,
-  ])
-  const record = Buffer.concat([varint(body.length), body])
-  const [attributes, lastOffsetDelta] = [0, 0]
+  const records = values.flatMap((value, index) => {
+    const body = Buffer.concat([
+      Buffer.of(0),
+      varint(0),
+      varint(index),
+      noKey,
+      varint(value.length),
+      value,
+      noHeaders,
+    ])
+    return [varint(body.length), body]
+  })
+  const [attributes, lastOffsetDelta] = [0, values.length - 1]
   const checked = Buffer.concat([
     ...[int16(attributes), int32(lastOffsetDelta), int64(timestampMs), int64(timestampMs)],
     ...[int64(-1), int16(-1), int32(-1)], // producer id, epoch, sequence
-    ...[int32(1), record],
+    ...[int32(values.length), ...records],
   ])
   const [leaderEpoch, magic] = [-1, 2]
   const covered = Buffer.concat([int32(leaderEpoch), Buffer.of(magic), int32(crc32c(checked)), checked])

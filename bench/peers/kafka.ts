@@ -12,7 +12,7 @@ import { KAFKA_JARS } from './install.ts'
 import type { KafkaLoadParameters } from './kafka-load.ts'
 import { connectLibrdkafka, findLibrdkafkaObstacle, LIBRDKAFKA } from './librdkafka.ts'
 import { findCommand, ServerGroup, ServerProcess } from './server-process.ts'
-import { REPLICAS, type PeerContext, type System } from './system.ts'
+import { ENCODED_ONCE, REPLICAS, type PeerContext, type System } from './system.ts'
 import { connectWorker } from './worker-load.ts'
 
 const JVM_FLAGS = [
@@ -32,7 +32,7 @@ export const kafka: System = {
   acks: 'all',
   settings:
     'three KRaft nodes with 1 GiB of heap each; acks=all, min.insync.replicas=2; flush.messages=1 where durability is disk; driven by Millrace’s own client and by librdkafka',
-  clients: ['', LIBRDKAFKA],
+  clients: ['', ENCODED_ONCE, LIBRDKAFKA],
   findObstacle: async (context) => {
     if (findCommand('java') === null) return 'there is no java: install a Java 17 runtime'
     return existsSync(jarsOf(context)) ? null : 'its jars are missing: npm run bench -- install-peers'
@@ -82,7 +82,7 @@ export const kafka: System = {
     const connect = (client: string) =>
       client === LIBRDKAFKA
         ? connectLibrdkafka(context, bootstrap, configs)
-        : connectWorker(context, 'kafka-load', parameters)
+        : connectWorker(context, 'kafka-load', { ...parameters, isEncodedOnce: client === ENCODED_ONCE })
     await awaitServing(servers, connect)
     return { servers, connect, stop: () => servers.stop() }
   },

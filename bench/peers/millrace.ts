@@ -2,14 +2,14 @@
 import { ClusterProcess } from '../cluster-process.ts'
 import type { KafkaLoadParameters } from './kafka-load.ts'
 import { connectLibrdkafka, findLibrdkafkaObstacle, LIBRDKAFKA } from './librdkafka.ts'
-import { REPLICAS, type System } from './system.ts'
+import { ENCODED_ONCE, REPLICAS, type System } from './system.ts'
 import { connectWorker } from './worker-load.ts'
 
 export const millrace: System = {
   name: 'Millrace',
   acks: 'all',
   settings: 'defaults of broker, producer and consumer',
-  clients: ['', LIBRDKAFKA],
+  clients: ['', ENCODED_ONCE, LIBRDKAFKA],
   findObstacle: async () => null,
   findClientObstacle: (context, client) => (client === LIBRDKAFKA ? findLibrdkafkaObstacle(context) : null),
   start: async (context, directory) => {
@@ -22,7 +22,7 @@ export const millrace: System = {
       connect: (client) =>
         client === LIBRDKAFKA
           ? connectLibrdkafka(context, cluster.bootstrap, { durability })
-          : connectWorker(context, 'kafka-load', parameters),
+          : connectWorker(context, 'kafka-load', { ...parameters, isEncodedOnce: client === ENCODED_ONCE }),
       stop: () => cluster.stop(),
     }
   },

@@ -12,6 +12,9 @@ export const REPLICAS = 3
 /** Bytes of values that a load generator has encoded once, and sends again and again. */
 export const CHUNK_BYTES = 2 ** 20
 
+/** Name of the client that does nothing but write, as fast as it goes, where the first one is a real client. */
+export const ENCODED_ONCE = 'frames encoded once'
+
 export interface PeerContext extends WorkloadContext {
   /** Where the packages lie that no package manager of the system installs (bench/peers/install.ts). */
   readonly packages: string

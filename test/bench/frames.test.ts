@@ -3,7 +3,7 @@ import { crc32c } from '../../bench/load/crc32c.ts'
 import {
   apiVersionsFrame,
   fetchFrame,
-  oneRecordBatch,
+  recordBatch,
   produceFrame,
   SIZE_BYTES,
 } from '../../bench/load/frames.ts'
@@ -36,7 +36,7 @@ describe('frames written by hand', () => {
   })
 
   it.each([0, 1, 63, 64, 100, 8192, 70_000])('carry a sound batch with a value of %i bytes', (size) => {
-    const batch = oneRecordBatch(Buffer.alloc(size, 7), 1_700_000_000_000)
+    const batch = recordBatch([Buffer.alloc(size, 7)], 1_700_000_000_000)
     expect(findBatchFault(batch, 0, batch.length)).toBeNull()
     batch[batch.length - 2]! ^= 1
     expect(findBatchFault(batch, 0, batch.length)).not.toBeNull()
