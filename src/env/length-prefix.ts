@@ -54,8 +54,8 @@ export class LengthPrefixDecoder {
   }
 
   /** As that of `MessageAssembler`. */
-  get isGrowing(): boolean {
-    return this.#message.isGrowing
+  get announcedBytes(): number {
+    return this.#message.announcedBytes
   }
 
   /** Nothing is delivered any more, also not from the chunk that is being looked at. */

@@ -41,9 +41,9 @@ export class MessageAssembler {
     return this.#buffer.length
   }
 
-  /** Whether the message under way will take more memory than it has. */
-  get isGrowing(): boolean {
-    return this.#buffer.length < this.#wanted
+  /** Length of the message under way; 0 when there is none. */
+  get announcedBytes(): number {
+    return this.#wanted
   }
 
   /** A message of so many bytes follows, 1 or more; the one before it is whole. */

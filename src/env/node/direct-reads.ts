@@ -72,6 +72,10 @@ export class DirectReads {
 
   start(reader: Reader): void {
     this.#reader = reader
+    // Node begins to read a tick after `resume`, even if `pause` came between, and however much the stream holds.
+    this.socket.on('resume', () => {
+      if (this.socket.isPaused() && this.socket.readableLength > 0) this.socket.pause()
+    })
   }
 
   #nextPlace(): Uint8Array {

@@ -77,9 +77,10 @@ export class FrameReader {
     return this.#message.bufferedBytes + this.#passedBytes
   }
 
-  /** As that of `MessageAssembler`. */
-  get isGrowing(): boolean {
-    return this.#message.isGrowing || this.#passedBytes > 0
+  /** What that will be when it is whole; Infinity while more fragments are to come. */
+  get announcedBytes(): number {
+    if (this.#fragmentedBytes !== null) return Infinity
+    return this.#message.announcedBytes + this.#passedBytes + this.#passingBytes
   }
 
   /** No message is told any more; `ws` still hears the rest, such as the peer's goodbye. */

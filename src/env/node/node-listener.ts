@@ -25,7 +25,7 @@ import type { HttpDoor } from './http-door.ts'
 import type { ConnectionLimits } from './socket-connection.ts'
 import { addressOf, remoteOf } from './socket-connection.ts'
 import { TcpConnection } from './tcp-connection.ts'
-import { UnfinishedMessages } from './unfinished-messages.ts'
+import { UnfinishedByLength } from './unfinished-messages.ts'
 import { WebSocketConnection } from './websocket-connection.ts'
 
 const TLS_HANDSHAKE_RECORD = 0x16
@@ -51,7 +51,7 @@ export class NodeListener implements Listener {
   readonly #door: HttpDoor | null
   readonly #deadlines: Deadlines
   readonly #newcomers = new Map<Socket, Newcomer>()
-  readonly #unfinished: UnfinishedMessages
+  readonly #unfinished: UnfinishedByLength
   readonly #countByAddress = new Map<string, number>()
   readonly #warnedOf = new Set<string>()
   #isUnreferenced = false
@@ -72,7 +72,7 @@ export class NodeListener implements Listener {
     this.#accept = accept
     const { handshakeMs, idleMs, messageMs, sendStallMs } = options.limits
     this.#deadlines = new Deadlines(clock, Math.min(handshakeMs, idleMs, messageMs, sendStallMs))
-    this.#unfinished = new UnfinishedMessages(clock, options.limits.unfinishedBytesMax ?? Infinity)
+    this.#unfinished = new UnfinishedByLength(clock, options.limits.unfinishedBytesMax ?? Infinity)
     this.#door = options.protocols.some((protocol) => protocol !== 'kafka')
       ? openHttpDoor(options, logger, (webSocket, socket, isProxied) => {
           this.#onWebSocket(webSocket, socket, isProxied)

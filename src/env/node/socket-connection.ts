@@ -14,7 +14,7 @@ import type { Deadlines, Watched } from './deadlines.ts'
 import type { DirectReads } from './direct-reads.ts'
 import type { WriteHeader } from './socket-writer.ts'
 import { SocketWriter } from './socket-writer.ts'
-import type { Receiver, UnfinishedMessages } from './unfinished-messages.ts'
+import type { Receiver, UnfinishedByLength, UnfinishedMessages } from './unfinished-messages.ts'
 
 /** The bounds of one connection; a dialled one is bounded in time by its user, but for the goodbye. */
 export interface ConnectionLimits {
@@ -26,7 +26,7 @@ export interface ConnectionLimits {
   /** Monotonic time by which the first message must be whole; Infinity for none. */
   readonly firstMessageByMs: number
   /** The bound that it shares with others; absent: none. */
-  readonly unfinished?: UnfinishedMessages
+  readonly unfinished?: UnfinishedByLength | undefined
 }
 
 /** Finds the messages in what a socket receives; memory is as `MessageAssembler` tells it. */
@@ -34,7 +34,7 @@ export interface MessageParser {
   /** Whether a message has begun and is not whole. */
   readonly isMidMessage: boolean
   readonly bufferedBytes: number
-  readonly isGrowing: boolean
+  readonly announcedBytes: number
   /** Takes the next bytes, which are handed over. @returns Why the connection is to be closed, or null. */
   push(chunk: Uint8Array): string | null
   room(spareBytes: number): Uint8Array | null
@@ -77,7 +77,8 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   #isResting = false
   /** Not read until there is memory for its message. */
   #isWaiting = false
-  #isTrusted = false
+  /** Those that the message under way counts among. */
+  #unfinished: UnfinishedMessages | null = null
   #bytesSinceRest = 0
   #lastReceivedMs: number
   #pingedAtMs: number | null = null
@@ -109,7 +110,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
       deadlines.remove(this)
       this.state = 'closed'
       this.onStopped()
-      limits.unfinished?.release(this)
+      this.#unfinished?.release(this)
       this.onClose(this.#closeReason ?? 'closed by the peer')
     })
     deadlines.add(this)
@@ -126,8 +127,9 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   pause(): void {
     this.#isPaused = true
     this.stopReading()
-    // Into the stream, as little as that takes: so it is noticed when the peer goes.
-    if (this.socket.readableLength === 0) this.socket.read(0)
+    // Into the stream, as little as that takes: so it is noticed when the peer goes. Not amid a message, of which one read may bring
+    // megabytes.
+    if (this.socket.readableLength === 0 && this.#messageBegunMs === null) this.socket.read(0)
   }
 
   resume(): void {
@@ -153,7 +155,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   }
 
   setBounds({ messageBytesMax, idleMs, isTrusted }: ConnectionBounds): void {
-    if (isTrusted === true) this.#isTrusted = true
+    if (isTrusted === true) this.limits = { ...this.limits, unfinished: undefined }
     const bytesMax = Math.min(messageBytesMax ?? this.limits.messageBytesMax, this.#openedBytesMax)
     this.limits = { ...this.limits, messageBytesMax: bytesMax, idleMs: idleMs ?? this.limits.idleMs }
     this.onBoundsSet()
@@ -222,7 +224,8 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     reads?.start({
       push,
       room: () => {
-        const room = this.#isWaiting ? null : parser.room(this.limits.unfinished?.spareBytes ?? Infinity)
+        if (this.#isWaiting || this.#isPaused) return null
+        const room = parser.room(this.#unfinished?.spareBytes ?? Infinity)
         if (room !== null) this.#account(parser)
         return room
       },
@@ -237,8 +240,9 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     })
   }
 
-  #account({ bufferedBytes, isGrowing }: MessageParser): void {
-    if (!this.#isTrusted) this.limits.unfinished?.hold(this, bufferedBytes, isGrowing)
+  #account({ bufferedBytes, announcedBytes }: MessageParser): void {
+    this.#unfinished ??= this.limits.unfinished?.find(announcedBytes) ?? null
+    this.#unfinished?.hold(this, bufferedBytes, bufferedBytes < announcedBytes)
   }
 
   /** So many bytes arrived, and were looked at. */
@@ -246,7 +250,8 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     this.#account(parser)
     readIntoBuffers(count)
     this.#bytesSinceRest += count
-    if (this.#bytesSinceRest >= BYTES_BETWEEN_RESTS && !this.#isResting && this.state === 'open') this.#rest()
+    const isRead = this.state === 'open' && !this.#isResting && !this.#isPaused
+    if (isRead && this.#bytesSinceRest >= BYTES_BETWEEN_RESTS) this.#rest()
     const nowMs = this.clock.monotonicMs()
     this.#lastReceivedMs = nowMs
     this.#pingedAtMs = null
@@ -266,7 +271,8 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
 
   /** For subclasses: a message is whole. */
   protected deliver(message: Uint8Array): void {
-    this.limits.unfinished?.release(this)
+    this.#unfinished?.release(this)
+    this.#unfinished = null
     if (this.state !== 'open') return
     this.#hasHadMessage = true
     this.#messageBegunMs = null

@@ -4,19 +4,21 @@
  *
  *   within the bound   all are read
  *   over it            those that would need more memory wait unread, but for the oldest, so that one always gets whole
- *   somebody waits     messages older than `PATIENCE_MS` are given up with their connections, the oldest first
+ *   somebody waits     messages that had `PATIENCE_MS` to arrive are given up with their connections, the oldest first
  *
  * Invariants:
  * - The oldest neither counts nor waits: one message of the largest size holds up nobody, whatever the bound.
- * - Short messages neither count nor wait: heartbeats, fetches and commits go on.
+ * - Time in which a message waited here is not held against it.
  * - Nobody waits while the bound is kept. It is soft by one read of each connection.
  *
  * Data plane: a look-up for each read.
  */
 import type { Clock } from '../clock.ts'
 
-/** A message that holds no more than this is short. */
-export const SHORT_BYTES = 32 * 1024
+/** Messages up to this length neither count nor wait: heartbeats, fetches and commits go on. */
+const SHORT_BYTES = 32 * 1024
+/** Twice what producers put into a request unless told otherwise. */
+const USUAL_BYTES_MAX = 2 * 1024 * 1024
 /** For so long a message may hold memory that others wait for: a batch of 1 MB takes that at 1.6 Mbit/s. */
 export const PATIENCE_MS = 5_000
 
@@ -27,12 +29,37 @@ export interface Receiver {
   close(reason: string): void
 }
 
+/** Messages of usual lengths have a bound of their own, so that they do not wait for huge ones. */
+export class UnfinishedByLength {
+  readonly #usual: UnfinishedMessages
+  readonly #huge: UnfinishedMessages
+
+  /** @param bytesMax - Of either kind. */
+  constructor(clock: Pick<Clock, 'monotonicMs'>, bytesMax: number) {
+    this.#usual = new UnfinishedMessages(clock, bytesMax)
+    this.#huge = new UnfinishedMessages(clock, bytesMax)
+  }
+
+  /** Those that such a message counts among; null: it is short. */
+  find(announcedBytes: number): UnfinishedMessages | null {
+    if (announcedBytes <= SHORT_BYTES) return null
+    return announcedBytes <= USUAL_BYTES_MAX ? this.#usual : this.#huge
+  }
+
+  /** Called by the sweep. */
+  checkDeadlines(nowMs: number): void {
+    this.#usual.checkDeadlines(nowMs)
+    this.#huge.checkDeadlines(nowMs)
+  }
+}
+
 export class UnfinishedMessages {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #bytesMax: number
   /** Oldest first. */
-  readonly #messages = new Map<Receiver, { bytes: number; readonly sinceMs: number }>()
-  readonly #waiting = new Set<Receiver>()
+  readonly #messages = new Map<Receiver, { bytes: number; sinceMs: number }>()
+  /** Since when, in monotonic ms. */
+  readonly #waiting = new Map<Receiver, number>()
   #bytes = 0
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, bytesMax: number) {
@@ -51,7 +78,6 @@ export class UnfinishedMessages {
    * @param isGrowing - It needs more than that to get whole.
    */
   hold(receiver: Receiver, bytes: number, isGrowing: boolean): void {
-    if (bytes <= SHORT_BYTES) return
     let message = this.#messages.get(receiver)
     if (message === undefined) {
       message = { bytes: 0, sinceMs: this.#clock.monotonicMs() }
@@ -60,7 +86,7 @@ export class UnfinishedMessages {
     this.#bytes += bytes - message.bytes
     message.bytes = bytes
     if (!isGrowing || !this.#isOver || receiver === this.#oldest) return
-    this.#waiting.add(receiver)
+    this.#waiting.set(receiver, this.#clock.monotonicMs())
     receiver.setWaiting(true)
   }
 
@@ -68,19 +94,27 @@ export class UnfinishedMessages {
   release(receiver: Receiver): void {
     const message = this.#messages.get(receiver)
     if (message === undefined) return
+    this.#wake(receiver)
     this.#messages.delete(receiver)
     this.#bytes -= message.bytes
-    for (const next of this.#isOver ? [receiver, this.#oldest!] : this.#waiting)
-      if (this.#waiting.delete(next)) next.setWaiting(false)
+    for (const next of this.#isOver ? [this.#oldest!] : this.#waiting.keys()) this.#wake(next)
   }
 
-  /** Called by the sweep. */
   checkDeadlines(nowMs: number): void {
     for (const [receiver, { bytes, sinceMs }] of this.#messages) {
-      if (this.#waiting.size === 0 || nowMs - sinceMs < PATIENCE_MS) return
+      if (this.#waiting.size === 0) return
+      if (this.#waiting.has(receiver) || nowMs - sinceMs < PATIENCE_MS) continue
       receiver.close(`held ${bytes} bytes of a message for ${PATIENCE_MS} ms, while others waited for memory`)
       this.release(receiver)
     }
+  }
+
+  #wake(receiver: Receiver): void {
+    const waitsSinceMs = this.#waiting.get(receiver)
+    if (waitsSinceMs === undefined) return
+    this.#waiting.delete(receiver)
+    this.#messages.get(receiver)!.sinceMs += this.#clock.monotonicMs() - waitsSinceMs
+    receiver.setWaiting(false)
   }
 
   get #oldest(): Receiver | undefined {

@@ -119,3 +119,22 @@ test('this version of Node lets an accepted socket be read past its stream, and 
   await Promise.all([once(reads.socket.resume(), 'close'), once(server.close(), 'close')])
   expect(Buffer.concat(chunks).toString()).toBe('hello')
 })
+
+test('X20: a socket that is resumed and paused in one tick, again and again, piles nothing up', async () => {
+  const server = createServer((peer) => peer.on('error', () => undefined).end(Buffer.alloc(8192 * KIB)))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const reads = DirectReads.connect({ host: '127.0.0.1', port: (server.address() as { port: number }).port })
+  onTestFinished(() => {
+    reads.socket.destroy()
+    server.close()
+  })
+  await once(reads.socket, 'connect')
+  reads.start({ push: () => undefined, room: () => null, filled: () => undefined })
+
+  for (let turn = 0; turn < 100; turn++) {
+    reads.socket.resume().pause()
+    await new Promise((resolve) => setImmediate(resolve))
+  }
+
+  expect(reads.socket.readableLength).toBeLessThanOrEqual(128 * KIB)
+})

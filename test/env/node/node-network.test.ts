@@ -640,6 +640,18 @@ describe('memory of what arrives', () => {
     expect(server.closed).toEqual([expect.stringMatching(/others waited for memory/)])
   })
 
+  test('X1: a message of a usual length does not wait for huge ones', async () => {
+    const server = await serve(BOUNDS)
+    await stall(server)
+    await stall(server)
+    const honest = await raw(server)
+
+    honest.write(frame('x'.repeat(2 ** 20)))
+
+    await until(() => server.messages.length === 1)
+    expect(server.closed).toEqual([])
+  })
+
   test('X1: a node of the cluster does not wait for the messages of clients', async () => {
     const server = await serve(BOUNDS)
     const node = await rawWebSocket(server)

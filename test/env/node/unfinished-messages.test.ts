@@ -1,9 +1,9 @@
 /** Who waits for memory, and who is given up (docs/faults.md X1). On real sockets: node-network.test.ts. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { PATIENCE_MS, SHORT_BYTES, UnfinishedMessages } from '../../../src/env/node/unfinished-messages.ts'
+import { PATIENCE_MS, UnfinishedMessages } from '../../../src/env/node/unfinished-messages.ts'
 
-const BYTES_MAX = 10 * SHORT_BYTES
+const BYTES_MAX = 1000
 const clock = { monotonicMs: () => 0 }
 
 class Receiver {
@@ -24,7 +24,7 @@ test('X1: in whatever order messages grow and end, the oldest is read, and the o
   const step = fc.record({ index: fc.nat(4), ends: fc.nat(9).map((drawn) => drawn === 0) })
   fc.assert(
     fc.property(fc.array(step, { minLength: 200, maxLength: 400 }), (steps) => {
-      const readBytes = SHORT_BYTES + 1
+      const readBytes = 100
       const unfinished = new UnfinishedMessages(clock, BYTES_MAX)
       const receivers = Array.from({ length: 5 }, () => new Receiver())
       const begun = new Set<Receiver>()
@@ -63,4 +63,17 @@ test('slow messages are left alone while nobody waits; then no more are given up
 
   expect(all.map(({ isClosed }) => isClosed)).toEqual([true, false, false])
   expect(all[2].isWaiting).toBe(false)
+})
+
+test('who waited behind one that stalled has all its time when its turn comes', () => {
+  let nowMs = 0
+  const unfinished = new UnfinishedMessages({ monotonicMs: () => nowMs }, BYTES_MAX)
+  const all = Array.from({ length: 4 }, () => new Receiver())
+  for (const receiver of all) unfinished.hold(receiver, 2 * BYTES_MAX, true)
+
+  unfinished.checkDeadlines((nowMs = PATIENCE_MS))
+  unfinished.checkDeadlines((nowMs = 2 * PATIENCE_MS - 1))
+
+  expect(all.map(({ isClosed }) => isClosed)).toEqual([true, false, false, false])
+  expect(all.map(({ isWaiting }) => isWaiting)).toEqual([false, false, true, true])
 })
