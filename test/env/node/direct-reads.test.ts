@@ -130,6 +130,9 @@ test('X20: a socket that is resumed and paused in one tick, again and again, pil
   })
   await once(reads.socket, 'connect')
   reads.start({ push: () => undefined, room: () => null, filled: () => undefined })
+  reads.socket.pause().read(0)
+  while (reads.socket.readableLength < reads.socket.readableHighWaterMark)
+    await new Promise((resolve) => setImmediate(resolve))
 
   for (let turn = 0; turn < 100; turn++) {
     reads.socket.resume().pause()
