@@ -259,7 +259,7 @@ export function testClient(client: CompatClient): void {
       expect(sorted([...partitionsOf(byFirst), ...partitionsOf(bySecond)])).toEqual([0, 1, 2, 3])
       expect(valuesIn([...byFirst, ...bySecond])).toEqual([...firstValues].sort())
       expect(sorted(again)).toEqual([0, 1, 2, 3])
-      expect(valuesIn(byFirstAgain)).toEqual([...secondValues].sort())
+      expect(valuesIn(byFirstAgain), JSON.stringify(byFirstAgain)).toEqual([...secondValues].sort())
     })
 
     /** What two members own once they have half each and it stays so: a client may ask for one more round. */
