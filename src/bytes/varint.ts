@@ -23,7 +23,7 @@ export function uvarintSize(value: number): number {
 
 /** Bytes of the shortest zig-zag form of `value`, an integer in [-2^31, 2^31). */
 export function varintSize(value: number): number {
-  return ((38 - Math.clz32(((value << 1) ^ (value >> 31)) | 1)) / 7) | 0 // its bits in sevens, rounded up
+  return uvarintSize(((value << 1) ^ (value >> 31)) >>> 0)
 }
 
 /** Bytes of the shortest zig-zag form of `value`, a safe integer. */
@@ -46,19 +46,12 @@ export function writeUvarint(bytes: Uint8Array, position: number, value: number)
 
 /** Writes `value`, an integer in [-2^31, 2^31), zig-zag mapped. Returns the position after it. */
 export function writeVarint(bytes: Uint8Array, position: number, value: number): number {
-  // Not by `writeUvarint`: a record has five of these, and with signed integers alone they stay in registers.
-  let rest = (value << 1) ^ (value >> 31)
-  for (; (rest & ~0x7f) !== 0; rest >>>= 7) bytes[position++] = rest | 0x80
-  bytes[position] = rest
-  return position + 1
+  return writeUvarint(bytes, position, ((value << 1) ^ (value >> 31)) >>> 0)
 }
 
 /** Writes `value`, a safe integer, zig-zag mapped. Returns the position after it. */
 export function writeVarlong(bytes: Uint8Array, position: number, value: number): number {
-  return (value | 0) === value ? writeVarint(bytes, position, value) : writeWide(bytes, position, value)
-}
-
-function writeWide(bytes: Uint8Array, position: number, value: number): number {
+  if ((value | 0) === value) return writeVarint(bytes, position, value)
   // Twice the value may not be exact, so the sign joins the lowest six bits and never the whole.
   const magnitude = value < 0 ? -(value + 1) : value
   let group = ((magnitude % 64) << 1) | (value < 0 ? 1 : 0)
