@@ -3,7 +3,7 @@
  * look at, never to change: everything here belongs to the broker.
  */
 import type { Controller } from '../controller/controller.ts'
-import type { LogManager } from '../log/log-manager.ts'
+import type { LogManager } from '../log/manager/log-manager.ts'
 import type { RaftQuorum } from '../raft/raft-quorum.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
 

@@ -15,7 +15,7 @@
 import { Controller } from '../controller/controller.ts'
 import type { RenewLeaderEpochs } from '../controller/leader-epochs.ts'
 import type { Env, FileSystem } from '../env/index.ts'
-import { LogManager } from '../log/log-manager.ts'
+import { LogManager } from '../log/manager/log-manager.ts'
 import { errorByCode, errorCode } from '../protocol/errors.ts'
 import { EMPTY_IMAGE, liveBrokers, type ClusterImage } from '../metadata/cluster-image.ts'
 import { RaftQuorum } from '../raft/raft-quorum.ts'

@@ -3,7 +3,7 @@
  * nodes are.
  */
 import type { FileSystem, LogFields } from '../env/index.ts'
-import { META_PROPERTIES } from '../log/file-names.ts'
+import { META_PROPERTIES } from '../log/fs/file-names.ts'
 import { hasNoPart, METADATA_DIRECTORY } from '../raft/metadata-log.ts'
 import type { Endpoint } from '../raft/voter-set.ts'
 import type { BrokerConfig } from './broker-config.ts'

@@ -3,7 +3,7 @@
  */
 import { DEFAULT_LOG_CONFIG, SEGMENT_BYTES_MAX } from '../log/log-config.ts'
 import type { LogConfig } from '../log/log-config.ts'
-import type { LogManagerOptions } from '../log/log-manager-options.ts'
+import type { LogManagerOptions } from '../log/manager/log-manager-options.ts'
 import type { TopicConfig } from '../metadata/topic-config.ts'
 import type { BrokerConfig } from './broker-config.ts'
 

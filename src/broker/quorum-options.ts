@@ -1,6 +1,6 @@
 /** What one of several nodes brings into the metadata quorum: its disk, where it listens, its way to the others. */
 import { ZERO_UUID } from '../bytes/uuid.ts'
-import type { LogManager } from '../log/log-manager.ts'
+import type { LogManager } from '../log/manager/log-manager.ts'
 import type { RaftQuorumOptions } from '../raft/raft-options.ts'
 import type { Peers } from '../rpc/peers.ts'
 import type { BrokerConfig } from './broker-config.ts'

@@ -3,7 +3,7 @@
  * other nodes do.
  */
 import type { Random } from '../env/index.ts'
-import type { LogManager } from '../log/log-manager.ts'
+import type { LogManager } from '../log/manager/log-manager.ts'
 import { FEATURES } from '../metadata/features.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import type { Endpoint } from '../raft/voter-set.ts'

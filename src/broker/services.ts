@@ -2,7 +2,7 @@
  * What a request handler may use. Handlers are functions of (services, request, context); they hold no state.
  */
 import type { Clock, Logger, Subprotocol, Transport } from '../env/index.ts'
-import type { LogManager } from '../log/log-manager.ts'
+import type { LogManager } from '../log/manager/log-manager.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import type { ApiName, RequestOf, ResponseInputOf } from '../protocol/apis.ts'
 import type { FetchSession, FetchSessions } from '../replication/fetch-sessions.ts'

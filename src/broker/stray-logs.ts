@@ -4,10 +4,10 @@
  * aside and reported, never removed (docs/faults.md ST-5).
  */
 import type { Logger } from '../env/index.ts'
-import { parseLogDirectoryName } from '../log/file-names.ts'
+import { parseLogDirectoryName } from '../log/fs/file-names.ts'
 import type { LogConfig } from '../log/log-config.ts'
 import { LogError } from '../log/log-error.ts'
-import type { LogManager } from '../log/log-manager.ts'
+import type { LogManager } from '../log/manager/log-manager.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import type { ClusterImage, TopicImage } from '../metadata/cluster-image.ts'
 

@@ -1,5 +1,5 @@
 /** What a log answers to a leader's append. */
-import type { SequenceError } from './producer-state.ts'
+import type { SequenceError } from './state/producer-state.ts'
 
 /** What happened to a batch that a leader was given. */
 export type AppendResult =

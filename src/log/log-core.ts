@@ -12,8 +12,8 @@
 import { SerialQueue } from '../base/serial-queue.ts'
 import type { FileError } from '../env/index.ts'
 import type { BatchHeader } from '../records/batch-header.ts'
-import { isDeviceFailure, isLackOfRoom, isUnreadable } from './atomic-file.ts'
-import { EpochStore } from './epoch-store.ts'
+import { isDeviceFailure, isLackOfRoom, isUnreadable } from './fs/atomic-file.ts'
+import { EpochStore } from './state/epoch-store.ts'
 import type { LogConfig } from './log-config.ts'
 import { closedError, LogError } from './log-error.ts'
 import {
@@ -22,14 +22,14 @@ import {
   type LogSurroundings,
   type PartitionLogOptions,
 } from './log-options.ts'
-import type { RecoveredLog } from './log-recovery.ts'
-import { replayProducers } from './log-replay.ts'
-import { LogWriter } from './log-writer.ts'
-import { encodeProducerSnapshot } from './producer-snapshot.ts'
-import type { ProducerState } from './producer-state.ts'
-import { Segment } from './segment.ts'
-import { SnapshotStore } from './snapshot-store.ts'
-import { CachedBatch, TailCache } from './tail-cache.ts'
+import type { RecoveredLog } from './recovery/log-recovery.ts'
+import { replayProducers } from './recovery/log-replay.ts'
+import { LogWriter } from './write/log-writer.ts'
+import { encodeProducerSnapshot } from './state/producer-snapshot.ts'
+import type { ProducerState } from './state/producer-state.ts'
+import { Segment } from './segment/segment.ts'
+import { SnapshotStore } from './state/snapshot-store.ts'
+import { CachedBatch, TailCache } from './write/tail-cache.ts'
 
 /** Operations that may wait for one another: retention, checkpoints, segment snapshots, a truncation. */
 const MAINTENANCE_WAITING_MAX = 10_000

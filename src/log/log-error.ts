@@ -15,7 +15,7 @@
  * - `LOG_WRONG_TOPIC`: the directory belongs to another incarnation of the topic.
  * - `LOG_DIRECTORY_MISMATCH`: the data directory belongs to another cluster or node.
  */
-import { isUnreadable } from './atomic-file.ts'
+import { isUnreadable } from './fs/atomic-file.ts'
 
 export type LogErrorCode =
   | 'LOG_OFFSET_OUT_OF_RANGE'

@@ -1,9 +1,9 @@
 /** What a log is opened with, and what it asks of the data directory it is in. */
 import type { FileError, FileSystem } from '../env/index.ts'
-import { FilePool, type PooledDirectory } from './file-pool.ts'
+import { FilePool, type PooledDirectory } from './fs/file-pool.ts'
 import type { LogConfig, LogPorts } from './log-config.ts'
-import { SyncDebtBudget } from './sync-debt.ts'
-import type { TailCacheBudget } from './tail-cache.ts'
+import { SyncDebtBudget } from './write/flush-policy.ts'
+import type { TailCacheBudget } from './write/tail-cache.ts'
 
 /**
  * What a log asks of the data directory it is in. The two saves write marks that lie outside the log's own directory;

@@ -10,14 +10,14 @@
  * - Every change that takes away bytes a reader may be reading raises `generation` (RP-20).
  */
 import type { FileError } from '../env/index.ts'
-import { isLackOfRoom } from './atomic-file.ts'
+import { isLackOfRoom } from './fs/atomic-file.ts'
 import { CUTTING, type LogCore, OPEN } from './log-core.ts'
 import { isLost, LogError } from './log-error.ts'
-import { createSegmentFile, removeLogFiles } from './log-files.ts'
-import { findBoundary } from './log-replay.ts'
-import { countExpiredSegments } from './retention.ts'
-import { Segment } from './segment.ts'
-import { insist } from './segment-swap.ts'
+import { createSegmentFile, removeLogFiles } from './fs/log-files.ts'
+import { findBoundary } from './recovery/log-replay.ts'
+import { countExpiredSegments } from './cleanup/retention.ts'
+import { Segment } from './segment/segment.ts'
+import { insist } from './cleanup/segment-swap.ts'
 
 /** Ms for which appends are refused after the disk was full: each try costs a truncation and a sync. */
 export const NO_SPACE_PAUSE_MS = 250

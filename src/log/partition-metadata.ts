@@ -3,10 +3,10 @@
  * anything else is in it; a directory of an earlier topic of the same name is refused (docs/faults.md RP-21).
  */
 import type { FileSystem } from '../env/index.ts'
-import { readWhole, writeAtomically } from './atomic-file.ts'
-import { PARTITION_METADATA } from './file-names.ts'
+import { readWhole, writeAtomically } from './fs/atomic-file.ts'
+import { PARTITION_METADATA } from './fs/file-names.ts'
 import { LogError } from './log-error.ts'
-import { formatPartitionMetadata, parsePartitionMetadata } from './meta-properties.ts'
+import { formatPartitionMetadata, parsePartitionMetadata } from './manager/meta-properties.ts'
 
 /** Makes the directory if it is missing, and its name and topic id for good. @throws {LogError} `LOG_WRONG_TOPIC` */
 export async function claimDirectory(files: FileSystem, directory: string, topicId: string): Promise<void> {

@@ -5,10 +5,10 @@
 import './native.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
 import { nodeEnv } from '../env/node/index.ts'
-import { dumpSegment } from '../log/dump.ts'
-import type { DumpedBatch } from '../log/dump.ts'
-import { verifyDirectory } from '../log/verify.ts'
-import type { VerifiedDirectory, VerifiedLog } from '../log/verify.ts'
+import { dumpSegment } from '../log/inspect/dump.ts'
+import type { DumpedBatch } from '../log/inspect/dump.ts'
+import { verifyDirectory } from '../log/inspect/verify.ts'
+import type { VerifiedDirectory, VerifiedLog } from '../log/inspect/verify.ts'
 import {
   attributesAt,
   codecId,

@@ -4,7 +4,7 @@
  * for whoever has to look at it.
  */
 import type { FileSystem, Logger } from '../env/index.ts'
-import { LOG_SUFFIX, METADATA_TOPIC } from '../log/file-names.ts'
+import { LOG_SUFFIX, METADATA_TOPIC } from '../log/fs/file-names.ts'
 import { DEFAULT_LOG_CONFIG } from '../log/log-config.ts'
 import type { LogConfig, LogPorts } from '../log/log-config.ts'
 import { PartitionLog } from '../log/partition-log.ts'

@@ -10,7 +10,7 @@
 import { crc32c } from '../bytes/crc32c.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { FileSystem } from '../env/index.ts'
-import { readWhole, writeAtomically } from '../log/atomic-file.ts'
+import { readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
 import { QuorumError } from './metadata-quorum.ts'
 
 export interface QuorumState {

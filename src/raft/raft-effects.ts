@@ -4,7 +4,7 @@
  */
 import { assertNever } from '../base/assert.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
-import { isLackOfRoom } from '../log/atomic-file.ts'
+import { isLackOfRoom } from '../log/fs/atomic-file.ts'
 import { LogError } from '../log/log-error.ts'
 import type { LogPorts } from '../log/log-config.ts'
 import type { PartitionLog } from '../log/partition-log.ts'

@@ -15,7 +15,7 @@
 import { assert } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { Cancel, FileError } from '../env/index.ts'
-import { findDeviceFailure, isLackOfRoom } from '../log/atomic-file.ts'
+import { findDeviceFailure, isLackOfRoom } from '../log/fs/atomic-file.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { readBatchHeader } from '../records/batch-header.ts'
 import { dataBatch } from './batches.ts'

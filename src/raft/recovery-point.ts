@@ -4,9 +4,13 @@
  * The file lags behind the log by a second or less; without it (or if it is damaged) the point is 0.
  */
 import type { Cancel, Clock, FileSystem, Logger } from '../env/index.ts'
-import { isLackOfRoom, readWhole, writeAtomically } from '../log/atomic-file.ts'
-import { formatOffsetCheckpoint, parseOffsetCheckpoint, partitionKey } from '../log/checkpoint-file.ts'
-import { METADATA_TOPIC, RECOVERY_POINT_CHECKPOINT } from '../log/file-names.ts'
+import { isLackOfRoom, readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
+import {
+  formatOffsetCheckpoint,
+  parseOffsetCheckpoint,
+  partitionKey,
+} from '../log/manager/checkpoint-file.ts'
+import { METADATA_TOPIC, RECOVERY_POINT_CHECKPOINT } from '../log/fs/file-names.ts'
 
 const KEY = partitionKey(METADATA_TOPIC, 0)
 

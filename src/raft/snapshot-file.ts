@@ -13,7 +13,7 @@
  * snapshot of this name or a whole one (ST-6).
  */
 import type { FileSystem } from '../env/index.ts'
-import { readWhole, writeAtomically } from '../log/atomic-file.ts'
+import { readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
 import {
   assignOffsets,
   baseOffsetAt,

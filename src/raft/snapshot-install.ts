@@ -13,7 +13,7 @@
  */
 import { FileError } from '../env/index.ts'
 import type { File, FileSystem } from '../env/index.ts'
-import { isLackOfRoom } from '../log/atomic-file.ts'
+import { isLackOfRoom } from '../log/fs/atomic-file.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { QuorumError } from './metadata-quorum.ts'
 import { readSnapshot, snapshotFileName } from './snapshot-file.ts'

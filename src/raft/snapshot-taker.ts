@@ -5,7 +5,7 @@
  * same state; when neither does, the node refuses to start: damage is never taken for emptiness (ST-5, KAFKA-14240).
  */
 import type { LogPorts } from '../log/log-config.ts'
-import { isLackOfRoom } from '../log/atomic-file.ts'
+import { isLackOfRoom } from '../log/fs/atomic-file.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import type { QuorumListener, QuorumSnapshot } from './metadata-quorum.ts'
 import { listSnapshots, snapshotFileName, writeSnapshot } from './snapshot-file.ts'

@@ -12,7 +12,7 @@ import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync,
 import { join } from 'node:path'
 import { Prng } from '../../src/env/sim/prng.ts'
 import { verifyDataDirectory } from '../../src/index.ts'
-import { parseOffsetCheckpoint } from '../../src/log/checkpoint-file.ts'
+import { parseOffsetCheckpoint } from '../../src/log/manager/checkpoint-file.ts'
 import type { Damage } from './plan.ts'
 
 const RECOVERY_POINTS = 'recovery-point-offset-checkpoint'

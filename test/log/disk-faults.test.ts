@@ -4,9 +4,9 @@ import { FileError } from '../../src/env/index.ts'
 import type { Env } from '../../src/env/index.ts'
 import { MemoryFileSystem } from '../../src/env/memory/memory-file-system.ts'
 import type { LogError } from '../../src/log/log-error.ts'
-import { LogManager } from '../../src/log/log-manager.ts'
+import { LogManager } from '../../src/log/manager/log-manager.ts'
 import type { PartitionLog } from '../../src/log/partition-log.ts'
-import { verifyDirectory } from '../../src/log/verify.ts'
+import { verifyDirectory } from '../../src/log/inspect/verify.ts'
 import {
   append,
   DIRECTORY,

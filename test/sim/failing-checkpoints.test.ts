@@ -1,6 +1,6 @@
 /** Failed writes beside the logs: they end the data directory as those of a log do (docs/faults.md D4, ST-7). */
 import { describe, expect, it } from 'vitest'
-import { NO_FAILURE } from '../../src/log/file-names.ts'
+import { NO_FAILURE } from '../../src/log/fs/file-names.ts'
 import { HOME, SimBroker } from '../broker/support/sim-broker.ts'
 
 const CHECKPOINT = '__cluster_metadata-0/recovery-point-offset-checkpoint'

@@ -73,7 +73,7 @@ export function findAnchors(markdown: string): Set<string> {
   return anchors
 }
 
-/** Paths of the project that a document names in inline code, such as `src/log/segment.ts` or `docs/`. */
+/** Paths of the project that a document names in inline code, such as `src/log/segment/segment.ts` or `docs/`. */
 export function findPaths(markdown: string): Link[] {
   const paths: Link[] = []
   for (const { text, number, fence } of eachLine(markdown)) {

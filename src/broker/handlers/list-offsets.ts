@@ -7,7 +7,7 @@
  * @see KIP-79 (offset by time), KIP-734 (-3, largest timestamp), KIP-405 (-4), KIP-1005 (-5), KIP-1023 (-6).
  */
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { forEachInParallel } from '../../log/parallel.ts'
+import { forEachInParallel } from '../../log/manager/parallel.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { Partition } from '../../replication/partition.ts'

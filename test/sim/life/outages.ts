@@ -5,9 +5,9 @@
  * Whatever is committed was on two platters at least (atlas.ts), and no more than one is harmed: so nothing may be lost that was
  * acknowledged. Damage that no broker can tell from a torn write, above the recovery points, is not made: that may cost what it hits.
  */
-import { parseOffsetCheckpoint } from '../../../src/log/checkpoint-file.ts'
-import type { OffsetCheckpoint } from '../../../src/log/checkpoint-file.ts'
-import { parseOffsetFileName, RECOVERY_POINT_CHECKPOINT } from '../../../src/log/file-names.ts'
+import { parseOffsetCheckpoint } from '../../../src/log/manager/checkpoint-file.ts'
+import type { OffsetCheckpoint } from '../../../src/log/manager/checkpoint-file.ts'
+import { parseOffsetFileName, RECOVERY_POINT_CHECKPOINT } from '../../../src/log/fs/file-names.ts'
 import { DIRECTORY, SESSION_MS } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
 import { comeBack, remove, repair, rot, segmentsOf, WHOLE_MS_MAX } from './damage.ts'

@@ -8,7 +8,7 @@
 import type { DirectoryInode, FileInode, Inode } from '../../../src/env/sim/disk-image.ts'
 import type { SimNode } from '../../../src/env/sim/sim-node.ts'
 import { crc32c } from '../../../src/bytes/crc32c.ts'
-import { parseOffsetFileName } from '../../../src/log/file-names.ts'
+import { parseOffsetFileName } from '../../../src/log/fs/file-names.ts'
 import {
   BATCH_HEADER_BYTES,
   baseOffsetAt,

@@ -19,7 +19,7 @@ import type { PartitionTruth } from './truth.ts'
 import { fail } from './violation.ts'
 
 const SEQUENCE_MAX = 2 ** 31 - 1
-/** What `src/log/producer-state.ts` keeps of each producer. */
+/** What `src/log/state/producer-state.ts` keeps of each producer. */
 const BATCHES_KEPT = 5
 
 /** A replica's log, as the rules see it. */

@@ -6,13 +6,13 @@
  */
 import type { DirectoryInode, Inode } from '../../../src/env/sim/disk-image.ts'
 import type { SimNode } from '../../../src/env/sim/sim-node.ts'
-import { parseOffsetCheckpoint } from '../../../src/log/checkpoint-file.ts'
+import { parseOffsetCheckpoint } from '../../../src/log/manager/checkpoint-file.ts'
 import {
   HIGH_WATERMARK_CHECKPOINT,
   LOG_START_CHECKPOINT,
   LEFTOVER_SUFFIXES,
   RECOVERY_POINT_CHECKPOINT,
-} from '../../../src/log/file-names.ts'
+} from '../../../src/log/fs/file-names.ts'
 import type { DiskLog, Layer } from './disk-log.ts'
 import { fail } from './violation.ts'
 

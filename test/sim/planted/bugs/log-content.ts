@@ -34,7 +34,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'producers-forgotten-by-a-restart',
-    file: 'src/log/log-replay.ts',
+    file: 'src/log/recovery/log-replay.ts',
     find: 'const startOffset = snapshot?.offset ?? segments[0]!.baseOffset',
     replace: 'const startOffset = snapshot?.offset ?? endOffset',
     what: 'a log without a producer snapshot begins with no producers, though its batches name them',
@@ -42,7 +42,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
     scenarios: ['TX-1', 'TX-5'],
     catcher: {
       test: {
-        file: 'test/log/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.test.ts',
         name: 'D1 D2 D6 D7 P2 TX-5: is what was promised after kill -9',
       },
     },
@@ -76,7 +76,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'four-batches-remembered',
-    file: 'src/log/producer-state.ts',
+    file: 'src/log/state/producer-state.ts',
     find: 'export const BATCHES_KEPT = 5',
     replace: 'export const BATCHES_KEPT = 4',
     what: 'of five batches that may be in flight four are remembered',
@@ -91,7 +91,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'sequence-gaps-taken',
-    file: 'src/log/producer-state.ts',
+    file: 'src/log/state/producer-state.ts',
     find: 'if (header.baseSequence === expected) return NEW',
     replace: 'if (header.baseSequence >= expected) return NEW',
     what: 'a batch is taken although the one before it is missing',
@@ -106,7 +106,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'retry-of-the-last-batch-only',
-    file: 'src/log/producer-state.ts',
+    file: 'src/log/state/producer-state.ts',
     find: 'if (this.#fields[index * 4] === lastSequence && this.#fields[index * 4 + 2] === offsetDelta)',
     replace: 'if (this.#fields[index * 4] === lastSequence && index === this.count)',
     what: 'a batch that is sent again is taken for one out of order, at which clients begin a new epoch and write it twice',
@@ -121,7 +121,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'sequences-end-at-2-31',
-    file: 'src/log/producer-state.ts',
+    file: 'src/log/state/producer-state.ts',
     find: 'return sequence === SEQUENCE_MAX ? 0 : sequence + 1',
     replace: 'return sequence + 1',
     what: 'sequences do not go on at 0 after the last one',
@@ -144,14 +144,14 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
     scenarios: ['TX-5'],
     catcher: {
       test: {
-        file: 'test/log/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.test.ts',
         name: 'D1 D2 D6 D7 P2 TX-5: is what was promised after kill -9',
       },
     },
   },
   {
     id: 'retention-passes-the-high-watermark',
-    file: 'src/log/retention.ts',
+    file: 'src/log/cleanup/retention.ts',
     find: '(segments[index + 1]?.baseOffset ?? segments[index]!.endOffset) <= highWatermark',
     replace: 'segments[index]!.baseOffset <= highWatermark',
     what: 'retention deletes a segment that begins below the high watermark and ends above it',
@@ -166,7 +166,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'deletions-forgotten-at-once',
-    file: 'src/log/compaction-pass.ts',
+    file: 'src/log/cleanup/compaction-pass.ts',
     find: 'const mayForget = isCertain && this.#opaqueCount === 0 && this.#isExpired(batch, 0)',
     replace: 'const mayForget = isCertain && this.#opaqueCount === 0',
     what: 'compaction drops a tombstone before readers had delete.retention.ms to see it',
@@ -174,14 +174,14 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-17'],
     catcher: {
       test: {
-        file: 'test/log/compaction.test.ts',
+        file: 'test/log/cleanup/compaction.test.ts',
         name: 'ST-17 KIP-534: keeps a tombstone for delete.retention.ms after its pass, then forgets it, and the key stays deleted',
       },
     },
   },
   {
     id: 'newest-values-compacted-away',
-    file: 'src/log/compaction-pass.ts',
+    file: 'src/log/cleanup/compaction-pass.ts',
     find: 'return newestOffset <= offset && !(isTombstone && mayForget && newestOffset === offset)',
     replace: 'return newestOffset < offset && !(isTombstone && mayForget && newestOffset === offset)',
     what: 'compaction takes the newest record of a key for superseded by itself',
@@ -189,7 +189,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-17'],
     catcher: {
       test: {
-        file: 'test/log/compaction.test.ts',
+        file: 'test/log/cleanup/compaction.test.ts',
         name: 'ST-17: keeps the newest record of each key, at its offset, and every record of the active segment',
       },
     },

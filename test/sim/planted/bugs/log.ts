@@ -12,14 +12,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-13'],
     catcher: {
       test: {
-        file: 'test/log/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.test.ts',
         name: 'D1 D2 D6 D7 P2 ST-6: is what was promised after a power cut that loses all that was not synced',
       },
     },
   },
   {
     id: 'sync-vouches-for-later-writes',
-    file: 'src/log/log-writer.ts',
+    file: 'src/log/write/log-writer.ts',
     find: 'this.#syncedEndOffset = this.#syncTargetOffset\n',
     replace: 'this.#syncedEndOffset = this.#writtenEndOffset\n',
     what: 'a sync counts for what was written while it was under way',
@@ -27,14 +27,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/log/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.test.ts',
         name: 'D1 D2 D6 D7 P2 ST-6: is what was promised after a power cut that loses all that was not synced',
       },
     },
   },
   {
     id: 'index-that-ends-at-the-recovery-point',
-    file: 'src/log/log-recovery.ts',
+    file: 'src/log/recovery/log-recovery.ts',
     find: 'segmentIndexOf(segments, recoveryPoint - 1)',
     replace: 'segmentIndexOf(segments, recoveryPoint)',
     what: 'a start does not look at a segment that ends at the recovery point, whose indexes nobody has synced',
@@ -42,7 +42,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-4'],
     catcher: {
       test: {
-        file: 'test/log/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.test.ts',
         name: 'D5: has whole indexes, also of a segment that ended at the recovery point when the power was cut',
       },
     },
@@ -61,7 +61,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'clean-mark-of-what-is-gone',
-    file: 'src/log/log-manager.ts',
+    file: 'src/log/manager/log-manager.ts',
     find: '    this.#home.noteLostLogs([...this.#logs.keys(), ...this.#quarantine.errors.keys()], recoveryPoints)\n',
     replace: '',
     what: 'a broker whose log somebody has removed counts as one that stopped cleanly, and may be elected without it',
@@ -69,14 +69,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-12'],
     catcher: {
       test: {
-        file: 'test/log/log-manager.test.ts',
+        file: 'test/log/manager/log-manager.test.ts',
         name: 'RP-12: was not closed cleanly, as far as the cluster is concerned, if a log is missing that was there then',
       },
     },
   },
   {
     id: 'rotten-identity-is-believed',
-    file: 'src/log/meta-properties.ts',
+    file: 'src/log/manager/meta-properties.ts',
     find: '  if (directoryId !== null && !isUuidText(directoryId)) return null\n',
     replace: '',
     what: 'a data directory whose id has rotted is taken, and no other node can be told of it',
@@ -84,14 +84,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-14'],
     catcher: {
       test: {
-        file: 'test/log/log-manager.test.ts',
+        file: 'test/log/manager/log-manager.test.ts',
         name: 'M10: is nobody’s if what says whose it is cannot be believed',
       },
     },
   },
   {
     id: 'directory-of-a-segment-unsynced',
-    file: 'src/log/log-writer.ts',
+    file: 'src/log/write/log-writer.ts',
     find: 'if (isDirectoryDirty && !(await this.#syncDirectory())) return\n    this.#debt.pay(owedBytes)',
     replace: 'this.#debt.pay(owedBytes)',
     what: 'a new segment is synced, and the directory that names it is not',
@@ -99,14 +99,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-6'],
     catcher: {
       test: {
-        file: 'test/log/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.test.ts',
         name: 'D1 D2 D6 D7 P2 ST-6: is what was promised after a power cut that loses all that was not synced',
       },
     },
   },
   {
     id: 'rename-without-directory-sync',
-    file: 'src/log/atomic-file.ts',
+    file: 'src/log/fs/atomic-file.ts',
     find: '  await files.syncDirectory(directory)\n}',
     replace: '}',
     what: 'a checkpoint, a vote or a snapshot is renamed into place, and the directory is not synced',
@@ -121,7 +121,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'failed-sync-tried-again',
-    file: 'src/log/log-writer.ts',
+    file: 'src/log/write/log-writer.ts',
     find: `        this.#wantsSync = false
         await this.#syncOnce()
 `,
@@ -140,7 +140,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'cut-beside-a-sync',
-    file: 'src/log/log-writer.ts',
+    file: 'src/log/write/log-writer.ts',
     find: `    while (this.#writing !== null || this.#syncing !== null) await Promise.all([this.#writing, this.#syncing])
   }
 
@@ -183,7 +183,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     breaks: ['D8'],
     scenarios: ['RP-18'],
     catcher: {
-      test: { file: 'test/log/late-sync.test.ts', name: 'RP-18 D8' },
+      test: { file: 'test/log/write/late-sync.test.ts', name: 'RP-18 D8' },
     },
   },
   {
@@ -214,14 +214,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/log/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.test.ts',
         name: 'D1 D2 D6 D7 P2 TX-5: is what was promised after kill -9',
       },
     },
   },
   {
     id: 'clean-mark-stays',
-    file: 'src/log/log-directory.ts',
+    file: 'src/log/manager/log-directory.ts',
     find: '      await files.remove(`${path}/${CLEAN_SHUTDOWN}`)\n',
     replace: '',
     what: 'the mark of a clean stop is still there while the broker runs, and after it crashed',
@@ -229,14 +229,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-13'],
     catcher: {
       test: {
-        file: 'test/log/log-manager.test.ts',
+        file: 'test/log/manager/log-manager.test.ts',
         name: 'ST-13: says that it was closed cleanly only right after a clean close',
       },
     },
   },
   {
     id: 'recovery-without-checksums',
-    file: 'src/log/log-recovery.ts',
+    file: 'src/log/recovery/log-recovery.ts',
     find: 'const scan = await segment.scan(position, true, (bytes, at, where) =>',
     replace: 'const scan = await segment.scan(position, false, (bytes, at, where) =>',
     what: 'recovery goes by the sizes in headers, and does not check the bytes behind them',
@@ -251,7 +251,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'recovery-cuts-flushed-records',
-    file: 'src/log/log-recovery.ts',
+    file: 'src/log/recovery/log-recovery.ts',
     find: 'if (end.offset < recoveryPoint) {',
     replace: 'if (end.offset < logStartOffset) {',
     what: 'recovery takes damage below the recovery point for a torn end, and cuts it off',
@@ -266,7 +266,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'epoch-of-a-batch-unchecked',
-    file: 'src/log/log-recovery.ts',
+    file: 'src/log/recovery/log-recovery.ts',
     find: 'if (saved !== epoch && !isForgotten(this.#saved, saved)) {',
     replace: 'if (saved > epoch && !isForgotten(this.#saved, saved)) {',
     what: 'recovery believes a leader epoch, which no checksum covers, that no leader has begun',
@@ -281,7 +281,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'leftovers-stay',
-    file: 'src/log/log-recovery.ts',
+    file: 'src/log/recovery/log-recovery.ts',
     find: 'await removeLogFiles(ports, [], untrusted, found.leftovers)',
     replace: 'await removeLogFiles(ports, [], untrusted)',
     what: 'temporary files of a crash stay in the directory',
@@ -289,14 +289,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-12'],
     catcher: {
       test: {
-        file: 'test/log/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.test.ts',
         name: 'D1 D2 D6 D7 P2 TX-5: is what was promised after kill -9',
       },
     },
   },
   {
     id: 'index-believed',
-    file: 'src/log/segment.ts',
+    file: 'src/log/segment/segment.ts',
     find: `      if (await this.#isBatchAt(entry.position, entry.relativeOffset)) return entry.position
     } catch (error) {
       if (!(error instanceof IndexDamagedError)) throw error
@@ -321,7 +321,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'epochs-without-records-forgotten',
-    file: 'src/log/log-recovery.ts',
+    file: 'src/log/recovery/log-recovery.ts',
     find: 'epochs.truncateFromEnd(logEndOffset, true)',
     replace: 'epochs.truncateFromEnd(logEndOffset, false)',
     what: 'a leader epoch in which nothing was written is forgotten by a restart',
@@ -359,14 +359,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-19'],
     catcher: {
       test: {
-        file: 'test/log/density.test.ts',
+        file: 'test/log/segment/density.test.ts',
         name: 'R10: a batch that leaves a gap, or repeats an offset, is taken from no leader',
       },
     },
   },
   {
     id: 'cut-forgets-the-file',
-    file: 'src/log/segment.ts',
+    file: 'src/log/segment/segment.ts',
     find: 'this.mayBeTorn ||= this.writtenBytes > position',
     replace: 'this.mayBeTorn ||= this.writtenBytes < position',
     what: 'a segment that is cut in memory does not say that its file is longer: what is appended comes behind what was cut',
@@ -408,7 +408,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'falling-epochs-believed',
-    file: 'src/log/log-replay.ts',
+    file: 'src/log/recovery/log-replay.ts',
     find: 'if (epoch < last)',
     replace: 'if (epoch < last - 0x7fff_ffff)',
     what: 'leader epochs that are read from batches may fall along a log',
@@ -423,7 +423,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'late-reader-of-a-removed-segment',
-    file: 'src/log/log-files.ts',
+    file: 'src/log/fs/log-files.ts',
     find: `      await ports.files.remove(path)
       await ports.pool.retire(path)
 `,
@@ -435,14 +435,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-20'],
     catcher: {
       test: {
-        file: 'test/log/late-readers.test.ts',
+        file: 'test/log/read/late-readers.test.ts',
         name: 'RP-20: what is appended after a cut is never read from a file that the cut removed',
       },
     },
   },
   {
     id: 'late-reader-of-a-deleted-log',
-    file: 'src/log/file-pool.ts',
+    file: 'src/log/fs/file-pool.ts',
     find: `    if (this.#isClosed) throw closedError(this.#directory)
 `,
     replace: '',
@@ -451,7 +451,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-21'],
     catcher: {
       test: {
-        file: 'test/log/late-readers.test.ts',
+        file: 'test/log/read/late-readers.test.ts',
         name: 'RP-21: a new log never reads the files of a deleted one of its name, whoever still read there',
       },
     },

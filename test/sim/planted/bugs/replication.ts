@@ -256,7 +256,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'saved-high-watermark-above-the-cut',
-    file: 'src/log/log-manager.ts',
+    file: 'src/log/manager/log-manager.ts',
     find: '          await this.#save(HIGH_WATERMARK_CHECKPOINT)\n',
     replace: '',
     what: 'the high watermark on disk is not lowered before the log is cut below it, and grows anew',
@@ -264,7 +264,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-22'],
     catcher: {
       test: {
-        file: 'test/log/log-manager.test.ts',
+        file: 'test/log/manager/log-manager.test.ts',
         name: 'D6 RP-22: a cut below the high watermark lowers it on disk, too, before the log grows anew',
       },
     },

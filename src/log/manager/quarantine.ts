@@ -1,0 +1,85 @@
+/**
+ * The logs of a data directory that could not be opened, and what the checkpoints said of them.
+ *
+ * Invariant: the checkpoints go on to say it for as long as the log is there. Without its recovery point the next start would take
+ * what is missing or broken for what was never flushed, cut it off, and serve the rest (docs/faults.md D3).
+ *
+ * All but that of high watermarks, which has a line for each log that was closed. By that a start after a clean stop knows which logs
+ * it need not check: of a damaged one perhaps only the middle is missing, and it ends where it should. Control plane.
+ */
+import { isUnreadable } from '../fs/atomic-file.ts'
+import { type OffsetCheckpoint, partitionKey } from './checkpoint-file.ts'
+import type { CheckpointName } from './log-directory.ts'
+import { isMovedAway, parseLogDirectoryName, RECOVERY_POINT_CHECKPOINT } from '../fs/file-names.ts'
+import { LogError } from '../log-error.ts'
+import type { LogMark } from './checkpoint-offsets.ts'
+
+export class Quarantine {
+  /** Why, by the names of the logs' directories. */
+  readonly errors = new Map<string, LogError>()
+  readonly #marks = new Map<string, ReadonlyMap<CheckpointName, LogMark>>()
+
+  /**
+   * @param error - What opening the log failed with. @param found - The checkpoints as the start found them, but that of high watermarks.
+   * @returns What is wrong with the log. @throws `error`, if that says more than that this log is damaged or cannot be read.
+   */
+  add(
+    topic: string,
+    partition: number,
+    error: unknown,
+    found: ReadonlyMap<CheckpointName, OffsetCheckpoint>,
+  ): LogError {
+    const key = partitionKey(topic, partition)
+    const fault = isUnreadable(error)
+      ? new LogError('LOG_CORRUPT', `Opened the log ${key}: ${error.message}`, { cause: error })
+      : error
+    if (!(fault instanceof LogError)) throw error
+    const marks = new Map<CheckpointName, LogMark>()
+    for (const [name, checkpoint] of found) {
+      const offset = checkpoint.get(key)
+      if (offset !== undefined) marks.set(name, { topic, partition, offset })
+    }
+    this.errors.set(key, fault)
+    this.#marks.set(key, marks)
+    return fault
+  }
+
+  /**
+   * Adds the logs that were flushed and are not here: somebody has removed them. An empty one in such a place could lead, and all
+   * others would cut theirs to that. Not those that were being deleted or set aside: their marks go last.
+   *
+   * @param names - Of all that is in the data directory. @param here - The logs that could be opened.
+   */
+  addGone(
+    directory: string,
+    names: readonly string[],
+    here: ReadonlyMap<string, unknown>,
+    found: ReadonlyMap<CheckpointName, OffsetCheckpoint>,
+  ): readonly LogError[] {
+    const errors: LogError[] = []
+    for (const [key, offset] of found.get(RECOVERY_POINT_CHECKPOINT)!) {
+      if (offset === 0 || here.has(key) || this.errors.has(key)) continue
+      const { topic, partition } = parseLogDirectoryName(key)!
+      if (names.some((name) => isMovedAway(name, topic, partition))) continue
+      const message = `Opened the log ${directory}/${key}: it is gone, and all below ${offset} was flushed`
+      const error = new LogError('LOG_GONE', message)
+      this.add(topic, partition, error, found)
+      errors.push(error)
+    }
+    return errors
+  }
+
+  /** The log's directory has gone. */
+  delete(key: string): void {
+    this.errors.delete(key)
+    this.#marks.delete(key)
+  }
+
+  /** Its lines of one checkpoint. */
+  *marksOf(name: CheckpointName): Iterable<LogMark> {
+    for (const marks of this.#marks.values()) {
+      const mark = marks.get(name)
+      if (mark !== undefined) yield mark
+    }
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * Finds records by time: ListOffsets with a timestamp, and with "the largest timestamp".
+ *
+ * Segments whose largest timestamp is too old are skipped, the time index says where to begin in the others, and
+ * headers are walked from there to the first batch that qualifies. That one is read, and inflated if it is compressed, since
+ * a producer may put minutes into one batch; one that grows beyond `INFLATED_BYTES_MAX` counts as a whole. Control plane.
+ *
+ * @see KIP-33, KIP-79 (lookup), KIP-734 (largest timestamp).
+ */
+import {
+  attributesAt,
+  baseOffsetAt,
+  batchSizeAt,
+  lastOffsetAt,
+  leaderEpochAt,
+  maxTimestampAt,
+} from '../../records/batch-header.ts'
+import { findBatchFault } from '../../records/batch-validator.ts'
+import { CodecSet } from '../../records/compression/codec-set.ts'
+import { RecordError } from '../../records/record-error.ts'
+import { decodeRecords } from '../../records/record-reader.ts'
+import { corruptAt } from '../log-error.ts'
+import type { Segment } from '../segment/segment.ts'
+import type { CachedBatch } from '../write/tail-cache.ts'
+
+/** What a lookup inflates at most, in bytes, since nothing else runs meanwhile. A batch of 1 MiB of text seldom grows to so much. */
+const INFLATED_BYTES_MAX = 16 * 1024 * 1024
+
+export interface TimestampedOffset {
+  readonly offset: number
+  /** Ms since the epoch. */
+  readonly timestamp: number
+  readonly leaderEpoch: number
+}
+
+/** What is asked of a log: its written segments, what waits to be written, and which offsets count. */
+export interface LookupScope {
+  readonly segments: readonly Segment[]
+  readonly unwritten: readonly CachedBatch[]
+  /** First offset that counts. */
+  readonly startOffset: number
+  /** First offset that does not. */
+  readonly endOffset: number
+}
+
+/** The first record of the scope with a timestamp of at least `timestampMs`, or null. */
+export async function findTimestamp(
+  scope: LookupScope,
+  timestampMs: number,
+): Promise<TimestampedOffset | null> {
+  const batch = await findBatch(scope, timestampMs)
+  if (batch === null) return null
+  const found = await findInBatch(batch, timestampMs, scope.startOffset)
+  if (found !== null) return found.offset < scope.endOffset ? found : null
+  // The records for which the batch was chosen lie before the scope, as after DeleteRecords.
+  return findTimestamp({ ...scope, startOffset: lastOffsetAt(batch, 0) + 1 }, timestampMs)
+}
+
+/** The first batch that reaches into the scope and claims such a timestamp. */
+async function findBatch(scope: LookupScope, timestampMs: number): Promise<Uint8Array | null> {
+  const { startOffset, endOffset } = scope
+  for (const segment of scope.segments) {
+    if (segment.baseOffset >= endOffset) return null
+    await segment.load()
+    if (segment.endOffset <= startOffset || segment.maxTimestampMs < timestampMs) continue
+    let place: { position: number; size: number; baseOffset: number } | null = null
+    await segment.walk(await segment.positionBefore(timestampMs), (bytes, at, position) => {
+      if (lastOffsetAt(bytes, at) < startOffset || maxTimestampAt(bytes, at) < timestampMs) return true
+      place = { position, size: batchSizeAt(bytes, at), baseOffset: baseOffsetAt(bytes, at) }
+      return false
+    })
+    const found = place as { position: number; size: number; baseOffset: number } | null
+    if (found === null) continue
+    if (found.baseOffset >= endOffset) return null
+    const batch = await segment.read(found.position, found.size)
+    const fault = findBatchFault(batch, 0, batch.length)
+    if (fault !== null) throw corruptAt(segment.path, found.position, fault)
+    return batch
+  }
+  for (const { bytes, start, size, baseOffset } of scope.unwritten) {
+    if (baseOffset >= endOffset) return null
+    if (lastOffsetAt(bytes, start) >= startOffset && maxTimestampAt(bytes, start) >= timestampMs)
+      return bytes.subarray(start, start + size)
+  }
+  return null
+}
+
+/** The first record of the scope that has the largest timestamp of all, or null if none has one. */
+export async function findMaxTimestamp(scope: LookupScope): Promise<TimestampedOffset | null> {
+  let largest = -1
+  const note = (lastOffset: number, timestampMs: number) => {
+    if (lastOffset >= scope.startOffset && lastOffset < scope.endOffset)
+      largest = Math.max(largest, timestampMs)
+  }
+  for (const segment of scope.segments) {
+    await segment.load()
+    const isWhole = segment.baseOffset >= scope.startOffset && segment.endOffset <= scope.endOffset
+    if (isWhole && segment.writtenBytes === segment.sizeBytes)
+      note(segment.endOffset - 1, segment.maxTimestampMs)
+    else
+      await segment.walk(0, (bytes, at) => (note(lastOffsetAt(bytes, at), maxTimestampAt(bytes, at)), true))
+  }
+  for (const batch of scope.unwritten) note(batch.endOffset - 1, maxTimestampAt(batch.bytes, batch.start))
+  if (largest < 0) return null
+  const found = await findTimestamp(scope, largest)
+  const batch = found === null ? await findBatch(scope, largest) : null
+  if (batch === null) return found
+  // Only deleted records had it, of the batch in which the log begins.
+  const first = await findInBatch(batch, 0, scope.startOffset, true)
+  const later = await findMaxTimestamp({ ...scope, startOffset: lastOffsetAt(batch, 0) + 1 })
+  return first === null || (later !== null && later.timestamp > first.timestamp) ? later : first
+}
+
+/** The first record from `startOffset` on that is so young, or the youngest of these; null if only such before it are. */
+async function findInBatch(
+  batch: Uint8Array,
+  timestampMs: number,
+  startOffset: number,
+  wantsYoungest = false,
+): Promise<TimestampedOffset | null> {
+  const leaderEpoch = leaderEpochAt(batch, 0)
+  const codecs = new CodecSet()
+  try {
+    const missing = codecs.findMissing(attributesAt(batch, 0))
+    if (missing !== null) await codecs.load(missing)
+    const options = { checksCrc: false, sizeMax: INFLATED_BYTES_MAX }
+    let found: TimestampedOffset | null = null
+    for (const { offset, timestamp } of decodeRecords(batch, codecs, options)) {
+      if (offset < startOffset || timestamp < timestampMs || timestamp <= (found?.timestamp ?? -1)) continue
+      found = { offset, timestamp, leaderEpoch }
+      if (!wantsYoungest) break
+    }
+    if (found !== null || baseOffsetAt(batch, 0) < startOffset) return found
+  } catch (error) {
+    if (!(error instanceof RecordError)) throw error
+  }
+  // A lie of the producer's, in the header or in records that were taken on trust, or too large: a reader should begin here then.
+  const offset = Math.max(startOffset, baseOffsetAt(batch, 0))
+  return { offset, timestamp: maxTimestampAt(batch, 0), leaderEpoch }
+}

@@ -1,0 +1,43 @@
+/** What a read of the files costs, and what it knows of the batches that it does not read. */
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { Segment } from '../../../src/log/segment/segment.ts'
+import { append, DIRECTORY, makeBatch, openLog, simulate, whenDurable } from '../support.ts'
+
+const BATCH = { valueBytes: 100_000 }
+const BATCH_BYTES = makeBatch(BATCH).length
+const BATCHES = 64
+
+async function coldLog() {
+  const { simulation, env } = simulate('cold reads')
+  const log = await simulation.runUntil(openLog(env, { tailCacheBytes: 0 }))
+  for (let count = 0; count < BATCHES; count++) append(log, BATCH)
+  await simulation.runUntil(whenDurable(log, BATCHES))
+  const read = (offset: number, bytesMax: number) =>
+    simulation.runUntil(Promise.resolve(log.read(offset, Infinity, bytesMax, true)))
+  return { read, disk: simulation.node('a').disk }
+}
+
+it.each([BATCH_BYTES, 2 ** 20, 2 ** 21])(
+  'reading on by %i bytes is one read of about so many',
+  async (bytesMax) => {
+    const { read } = await coldLog()
+    const { endOffset } = await read(0, bytesMax)
+    const reads = vi.spyOn(Segment.prototype, 'read')
+    onTestFinished(() => reads.mockRestore())
+
+    const slice = await read(endOffset, bytesMax)
+
+    expect(slice.bytes).toBe(Math.floor(bytesMax / BATCH_BYTES) * BATCH_BYTES)
+    expect(reads).toHaveBeenCalledOnce()
+    expect(slice.chunks[0]!.buffer.byteLength).toBeLessThan(bytesMax + 100)
+  },
+)
+
+it('D3: a batch whose base offset has rotted is known by where the read before it ended', async () => {
+  const { read, disk } = await coldLog()
+  await read(2, BATCH_BYTES)
+
+  disk.flipBit(`${DIRECTORY}/00000000000000000000.log`, 3 * BATCH_BYTES + 7, 0)
+
+  await expect(read(3, BATCH_BYTES)).rejects.toThrow('Base offset is 2: wanted 3')
+})
