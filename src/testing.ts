@@ -6,7 +6,7 @@
  * socket; everybody else, foreign Kafka clients among them, by `broker.bootstrap`, a free port on loopback.
  */
 import type { Broker } from './broker/broker.ts'
-import { flagsOf, type Settings } from './broker/broker-config.ts'
+import { flagsOf, type Settings } from './broker/config/broker-config.ts'
 import { nodeEnv } from './env/node/index.ts'
 import type { Client, NodeClientOptions } from './node/client.ts'
 import { GuestClient } from './node/guest-client.ts'

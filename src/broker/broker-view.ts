@@ -5,7 +5,7 @@
 import type { Controller } from '../controller/controller.ts'
 import type { LogManager } from '../log/manager/log-manager.ts'
 import type { RaftQuorum } from '../raft/raft-quorum.ts'
-import type { PartitionRegistry } from './partition-registry.ts'
+import type { PartitionRegistry } from './partitions/partition-registry.ts'
 
 export interface BrokerView {
   readonly partitions: Pick<PartitionRegistry, 'partitions' | 'forEach' | 'lookupReplica'>

@@ -9,12 +9,12 @@ import type { FetchSession, FetchSessions } from '../replication/fetch-sessions.
 import type { ReplicaSessions } from '../replication/replica-sessions.ts'
 import type { ByteBudget } from '../rpc/byte-budget.ts'
 import type { ServerChannel } from '../rpc/server-channel.ts'
-import type { BrokerConfig } from './broker-config.ts'
-import type { ControllerGateway } from './controller-gateway.ts'
+import type { BrokerConfig } from './config/broker-config.ts'
+import type { ControllerGateway } from './cluster/controller-gateway.ts'
 import type { GroupCoordination } from './coordinator/group-coordination.ts'
-import type { BrokerCounters } from './metrics.ts'
-import type { PartitionRegistry } from './partition-registry.ts'
-import type { ProducerIdSource } from './producer-id-source.ts'
+import type { BrokerCounters } from './http/metrics.ts'
+import type { PartitionRegistry } from './partitions/partition-registry.ts'
+import type { ProducerIdSource } from './cluster/producer-id-source.ts'
 
 export interface BrokerServices {
   readonly clusterId: string

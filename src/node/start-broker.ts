@@ -4,8 +4,8 @@
  */
 import './native.ts'
 import { Broker } from '../broker/broker.ts'
-import { loadBrokerConfig } from '../broker/broker-config.ts'
-import type { ConfigSources } from '../broker/broker-config.ts'
+import { loadBrokerConfig } from '../broker/config/broker-config.ts'
+import type { ConfigSources } from '../broker/config/broker-config.ts'
 import type { Env } from '../env/index.ts'
 import { silentLogger } from '../env/index.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'

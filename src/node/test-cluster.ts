@@ -6,7 +6,7 @@
  * disks and processes can be troubled; those of clients cannot, and time is real: `simulate()` has the rest.
  */
 import type { Broker } from '../broker/broker.ts'
-import { flagsOf, type Settings } from '../broker/broker-config.ts'
+import { flagsOf, type Settings } from '../broker/config/broker-config.ts'
 import { Links } from '../env/memory/links.ts'
 import { nodeEnv } from '../env/node/index.ts'
 import type { Client, NodeClientOptions } from './client.ts'

@@ -7,7 +7,7 @@
  * What `millrace/testing` gives to users (world.ts) and the project's own simulations stand on.
  */
 import type { Broker } from '../broker/broker.ts'
-import type { Settings } from '../broker/broker-config.ts'
+import type { Settings } from '../broker/config/broker-config.ts'
 import { Client } from '../client/client.ts'
 import type { ClientOptions } from '../client/client-options.ts'
 import type { Logger } from '../env/index.ts'

@@ -1,6 +1,6 @@
 /** A simulated machine that brokers live on, one after another, and how one is started there. */
 import { Broker } from '../broker/broker.ts'
-import { flagsOf, loadBrokerConfig, type Settings } from '../broker/broker-config.ts'
+import { flagsOf, loadBrokerConfig, type Settings } from '../broker/config/broker-config.ts'
 import type { Env } from '../env/index.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
 import type { SimNode } from '../env/sim/sim-node.ts'

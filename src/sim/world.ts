@@ -9,7 +9,7 @@
  * between two instructions. What reads the real clock or waits for the real world is not part of it: code under test uses the
  * clock of its machine.
  */
-import type { Settings } from '../broker/broker-config.ts'
+import type { Settings } from '../broker/config/broker-config.ts'
 import type { Client } from '../client/client.ts'
 import type { ClientOptions } from '../client/client-options.ts'
 import { CODEC_NAMES } from '../records/compression/codec.ts'

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { format, resolveConfig } from 'prettier'
 import { expect, it } from 'vitest'
-import { brokerTable } from '../../src/broker/broker-config.ts'
+import { brokerTable } from '../../src/broker/config/broker-config.ts'
 import type { ConfigDefinition } from '../../src/metadata/config-table.ts'
 import { topicConfigs } from '../../src/metadata/topic-config.ts'
 
@@ -11,7 +11,7 @@ const PATH = new URL('../../docs/configuration.md', import.meta.url)
 const INTRODUCTION = `# Configuration
 
 This file is made from the definitions in the code (\`src/metadata/topic-config.ts\`, \`src/metadata/broker-config.ts\`,
-\`src/broker/static-config.ts\`); a test compares the two. To write it anew: \`UPDATE_DOCS=1 npx vitest run test/metadata\`.
+\`src/broker/config/static-config.ts\`); a test compares the two. To write it anew: \`UPDATE_DOCS=1 npx vitest run test/metadata\`.
 
 A topic’s setting comes from the first of these that has it:
 

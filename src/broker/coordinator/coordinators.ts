@@ -12,7 +12,7 @@ import type { ShardContext } from '../../coordinator/shard-context.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
-import type { PartitionRegistry } from '../partition-registry.ts'
+import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import { partitionOfKey } from './partition-of-key.ts'
 import { ReplicaLog } from './replica-log.ts'
 

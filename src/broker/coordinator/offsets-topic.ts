@@ -12,8 +12,8 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
-import type { BrokerConfig } from '../broker-config.ts'
-import type { ControllerGateway } from '../controller-gateway.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import type { ControllerGateway } from '../cluster/controller-gateway.ts'
 
 /** Time for the creation, in ms; below what clients wait for an answer, who then ask again. */
 const CREATION_MS = 10_000

@@ -10,7 +10,7 @@
  * its log could be opened, which is tried every few seconds (docs/faults.md ST-8).
  */
 import type { ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
-import type { ControllerApi } from '../controller-gateway.ts'
+import type { ControllerApi } from '../cluster/controller-gateway.ts'
 import type { Handler } from '../services.ts'
 
 /** Time for a request that names none, in ms. */

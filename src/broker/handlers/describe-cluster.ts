@@ -7,7 +7,7 @@ import type {
   DescribeClusterResponseInput,
 } from '../../protocol/messages/describe-cluster.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { findClientAddress } from '../client-addresses.ts'
+import { findClientAddress } from '../network/client-addresses.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { CLUSTER_OPERATIONS } from './authorized-operations.ts'
 

@@ -17,7 +17,7 @@ import type { ConfigTable } from '../../metadata/config-table.ts'
 import { topicConfigs } from '../../metadata/topic-config.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
-import { brokerTable } from '../broker-config.ts'
+import { brokerTable } from '../config/broker-config.ts'
 import type { BrokerServices } from '../services.ts'
 
 type Request = DescribeConfigsRequest

@@ -8,7 +8,7 @@
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
-import { findClientAddress } from '../client-addresses.ts'
+import { findClientAddress } from '../network/client-addresses.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 
 type Request = RequestOf<'FindCoordinator'>

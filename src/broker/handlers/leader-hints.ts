@@ -4,8 +4,8 @@
  */
 import type { BrokerImage, ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
-import { findClientAddress } from '../client-addresses.ts'
-import type { Asker, ClientAddress } from '../client-addresses.ts'
+import { findClientAddress } from '../network/client-addresses.ts'
+import type { Asker, ClientAddress } from '../network/client-addresses.ts'
 import type { BrokerServices } from '../services.ts'
 
 export interface LeaderHint {

@@ -4,7 +4,7 @@
  */
 import { expect } from 'vitest'
 import { Broker } from '../../../src/broker/broker.ts'
-import { loadBrokerConfig } from '../../../src/broker/broker-config.ts'
+import { loadBrokerConfig } from '../../../src/broker/config/broker-config.ts'
 import type { Env, Logger } from '../../../src/env/index.ts'
 import { MemoryFileSystem } from '../../../src/env/memory/memory-file-system.ts'
 import type { SimNode } from '../../../src/env/sim/sim-node.ts'

@@ -7,7 +7,7 @@ import type { ClientOptions } from '../../../src/client/client-options.ts'
 import type { ApiName, RequestInputOf, ResponseOf } from '../../../src/protocol/apis.ts'
 import { SimCluster as Cluster } from '../../../src/sim/sim-cluster.ts'
 import type { SimClusterOptions } from '../../../src/sim/sim-cluster.ts'
-import type { Settings } from '../../../src/broker/broker-config.ts'
+import type { Settings } from '../../../src/broker/config/broker-config.ts'
 import type { Host } from '../../../src/sim/sim-host.ts'
 import { PORT } from '../../../src/sim/sim-host.ts'
 import { RawClient } from '../../support/raw-client.ts'
@@ -18,7 +18,7 @@ export { formatSaid } from '../../../src/sim/said.ts'
 export type { Said } from '../../../src/sim/said.ts'
 export { DIRECTORY, Host, PORT, startBroker } from '../../../src/sim/sim-host.ts'
 export type { Death } from '../../../src/sim/sim-host.ts'
-export type { Settings } from '../../../src/broker/broker-config.ts'
+export type { Settings } from '../../../src/broker/config/broker-config.ts'
 
 export const SESSION_MS = 1500
 

@@ -264,7 +264,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'gives-up-at-a-full-controller',
-    file: 'src/broker/membership.ts',
+    file: 'src/broker/cluster/membership.ts',
     find: '< 2 * sessionMs : retriable',
     replace: "< 2 * sessionMs : retriable && name !== 'KAFKA_STORAGE_ERROR'",
     what: 'a broker that starts while the disk of the controller is full gives up',

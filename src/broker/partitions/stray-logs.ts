@@ -1,0 +1,63 @@
+/**
+ * Logs in the data directory that belong to no partition that this broker has: of a topic that was deleted or a replica that was
+ * moved while it was away, or of another cluster. A log dies only because a committed record took it away, so these are set
+ * aside and reported, never removed (docs/faults.md ST-5).
+ */
+import type { Logger } from '../../env/index.ts'
+import { parseLogDirectoryName } from '../../log/fs/file-names.ts'
+import type { LogConfig } from '../../log/log-config.ts'
+import { LogError } from '../../log/log-error.ts'
+import type { LogManager } from '../../log/manager/log-manager.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
+
+/**
+ * Called once, when the image is first complete, and between two changes of it: one that gives a replica back would go on with a
+ * log that is about to go.
+ */
+export async function setStraysAside(
+  logger: Logger,
+  logs: LogManager,
+  image: ClusterImage,
+  nodeId: number,
+): Promise<void> {
+  for (const { topic: name, partition, topicId } of logs.logs()) {
+    const topic = image.topicsByName.get(name)
+    const isClaimed = topic?.id === topicId && topic.partitions[partition]?.replicas.includes(nodeId) === true
+    if (isClaimed) continue
+    logger.warn('Setting aside a log that belongs to no topic of the cluster', {
+      topic: name,
+      partition,
+      topicId,
+    })
+    await logs.setAside(name, partition)
+  }
+  for (const directory of [...logs.quarantined.keys()]) {
+    const { topic, partition } = parseLogDirectoryName(directory) ?? {}
+    if (topic === undefined || partition === undefined) continue
+    if (partition < (image.topicsByName.get(topic)?.partitions.length ?? 0)) continue
+    logger.warn('Setting aside a damaged log that belongs to no topic of the cluster', { topic, partition })
+    await logs.setAside(topic, partition)
+  }
+}
+
+/**
+ * The log of a partition, made if it is not there. One of a topic that had the name before goes aside: it may not have been opened
+ * when that was deleted, and so not removed.
+ *
+ * @throws {LogError | FileError} As `LogManager.create`.
+ */
+export async function createLog(
+  logs: LogManager,
+  { name, id }: TopicImage,
+  partition: number,
+  config: LogConfig,
+): Promise<PartitionLog> {
+  try {
+    return await logs.create(name, partition, id, config)
+  } catch (error) {
+    if (!(error instanceof LogError) || error.code !== 'LOG_WRONG_TOPIC') throw error
+    await logs.setAside(name, partition)
+    return logs.create(name, partition, id, config)
+  }
+}
