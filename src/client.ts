@@ -3,15 +3,15 @@
  * `millrace/browser` bind it to theirs.
  */
 export { Client } from './client/client.ts'
-export { Admin } from './client/admin.ts'
-export type * from './client/admin-cluster-types.ts'
-export type * from './client/admin-group-types.ts'
-export type * from './client/admin-types.ts'
+export { Admin } from './client/admin/admin.ts'
+export type * from './client/admin/admin-cluster-types.ts'
+export type * from './client/admin/admin-group-types.ts'
+export type * from './client/admin/admin-types.ts'
 export { ClientError } from './client/client-error.ts'
 export type { ClientErrorCode, ItemFailure } from './client/client-error.ts'
 export type { ClientOptions, ClientPorts } from './client/client-options.ts'
-export { Consumer } from './client/consumer.ts'
-export type { ReadOptions } from './client/consumer.ts'
+export { Consumer } from './client/consumer/consumer.ts'
+export type { ReadOptions } from './client/consumer/consumer.ts'
 export type {
   Assignment,
   ConsumerBatch,
@@ -19,16 +19,16 @@ export type {
   ConsumerRecord,
   StartPosition,
   TopicPartition,
-} from './client/consumer-options.ts'
+} from './client/consumer/consumer-options.ts'
 export { GroupConsumer } from './client/group/group-consumer.ts'
 export type { PartitionLag, RunOptions } from './client/group/group-consumer.ts'
 export type { GroupConsumerOptions, GroupListener, Subscription } from './client/group/group-options.ts'
 export type { CommittedOffset, OffsetOptions, OffsetToCommit } from './client/group/offsets.ts'
 export type { RecordHandler } from './client/group/workers.ts'
-export { keyPartitioner, murmur2 } from './client/partitioner.ts'
-export type { Partitioner } from './client/partitioner.ts'
-export { Producer } from './client/producer.ts'
-export type { SendOptions } from './client/producer.ts'
+export { keyPartitioner, murmur2 } from './client/producer/partitioner.ts'
+export type { Partitioner } from './client/producer/partitioner.ts'
+export { Producer } from './client/producer/producer.ts'
+export type { SendOptions } from './client/producer/producer.ts'
 export type {
   Acks,
   DeliveredRange,
@@ -36,6 +36,6 @@ export type {
   HeadersInput,
   ProducerOptions,
   ProducerRecord,
-} from './client/producer-options.ts'
+} from './client/producer/producer-options.ts'
 export { bytes, json, text } from './client/serde.ts'
 export type { Deserializer, Payload, Serde, Serializer } from './client/serde.ts'

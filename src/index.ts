@@ -68,6 +68,6 @@ export type {
   Subscription,
   TopicPartition,
 } from './client.ts'
-export type * from './client/admin-cluster-types.ts'
-export type * from './client/admin-group-types.ts'
-export type * from './client/admin-types.ts'
+export type * from './client/admin/admin-cluster-types.ts'
+export type * from './client/admin/admin-group-types.ts'
+export type * from './client/admin/admin-types.ts'

@@ -3,7 +3,7 @@
  * later, or never be missed.
  */
 import { ClientError } from './client-error.ts'
-import type { ProducerRecord } from './producer-options.ts'
+import type { ProducerRecord } from './producer/producer-options.ts'
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkObject(what: string, value: unknown): void {

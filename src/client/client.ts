@@ -5,19 +5,19 @@
  * Connections are made on first use, one per broker, plus one per broker for each consumer. Whatever the client made is
  * closed with it.
  */
-import { Admin } from './admin.ts'
-import { parseBootstrap } from './address.ts'
+import { Admin } from './admin/admin.ts'
+import { parseBootstrap } from './cluster/address.ts'
 import type { ClientOptions, ClientPorts } from './client-options.ts'
 import { checkOptions } from './check-options.ts'
 import { clientConfig } from './client-options.ts'
-import { Cluster } from './cluster.ts'
-import { Consumer } from './consumer.ts'
-import { CONSUMER_OPTIONS } from './consumer-options.ts'
-import type { ConsumerOptions } from './consumer-options.ts'
+import { Cluster } from './cluster/cluster.ts'
+import { Consumer } from './consumer/consumer.ts'
+import { CONSUMER_OPTIONS } from './consumer/consumer-options.ts'
+import type { ConsumerOptions } from './consumer/consumer-options.ts'
 import { GroupConsumer } from './group/group-consumer.ts'
 import type { GroupConsumerOptions } from './group/group-options.ts'
-import { Producer } from './producer.ts'
-import type { ProducerOptions } from './producer-options.ts'
+import { Producer } from './producer/producer.ts'
+import type { ProducerOptions } from './producer/producer-options.ts'
 import type { Payload } from './serde.ts'
 
 export class Client {

@@ -6,9 +6,9 @@ import { backoffMs } from '../base/backoff.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { errorByCode } from '../protocol/errors.ts'
 import { abortable, pause, settledBy } from './backoff.ts'
-import type { BrokerLink } from './broker-link.ts'
+import type { BrokerLink } from './cluster/broker-link.ts'
 import { brokerError, ClientError, throwIfAborted, toError } from './client-error.ts'
-import type { Cluster } from './cluster.ts'
+import type { Cluster } from './cluster/cluster.ts'
 
 /** In place of a timestamp. */
 export const LATEST = -1

@@ -4,8 +4,8 @@
  * that others took over from goes on soon after they did, and what other brokers do is not held up at all. In virtual time.
  */
 import { describe, expect, it } from 'vitest'
-import { BrokerLink } from '../../src/client/broker-link.ts'
-import { brokerAddress, parseBootstrap } from '../../src/client/address.ts'
+import { BrokerLink } from '../../src/client/cluster/broker-link.ts'
+import { brokerAddress, parseBootstrap } from '../../src/client/cluster/address.ts'
 import {
   clientConfig,
   HEDGE_PATIENCE_MS,
@@ -13,8 +13,8 @@ import {
   SILENCE_MS,
 } from '../../src/client/client-options.ts'
 import type { Client } from '../../src/client/client.ts'
-import type { Consumer } from '../../src/client/consumer.ts'
-import type { Producer } from '../../src/client/producer.ts'
+import type { Consumer } from '../../src/client/consumer/consumer.ts'
+import type { Producer } from '../../src/client/producer/producer.ts'
 import { seedFromEnv } from '../support/seed.ts'
 import { PORT, SESSION_MS, SimCluster } from './support/sim-cluster.ts'
 

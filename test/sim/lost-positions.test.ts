@@ -3,7 +3,7 @@
  * gone that is there.
  */
 import { describe, expect, it } from 'vitest'
-import type { ConsumerOptions } from '../../src/client/consumer-options.ts'
+import type { ConsumerOptions } from '../../src/client/consumer/consumer-options.ts'
 import { text } from '../../src/client/serde.ts'
 import { SimCluster } from './support/sim-cluster.ts'
 

@@ -11,7 +11,7 @@
  */
 import { ByteReader } from '../../bytes/byte-reader.ts'
 import { DecodeError } from '../../bytes/decode-error.ts'
-import type { TopicPartition } from '../consumer-options.ts'
+import type { TopicPartition } from '../consumer/consumer-options.ts'
 
 /** Bytes that the shortest topic takes: the length of its name and the count of its partitions. */
 const TOPIC_BYTES_MIN = 6

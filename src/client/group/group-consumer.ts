@@ -14,11 +14,16 @@ import { abortable, settledBy } from '../backoff.ts'
 import { show } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
-import type { Cluster } from '../cluster.ts'
-import { Consumer } from '../consumer.ts'
-import type { ReadOptions } from '../consumer.ts'
-import { checkStart } from '../consumer-options.ts'
-import type { ConsumerBatch, ConsumerRecord, StartPosition, TopicPartition } from '../consumer-options.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { Consumer } from '../consumer/consumer.ts'
+import type { ReadOptions } from '../consumer/consumer.ts'
+import { checkStart } from '../consumer/consumer-options.ts'
+import type {
+  ConsumerBatch,
+  ConsumerRecord,
+  StartPosition,
+  TopicPartition,
+} from '../consumer/consumer-options.ts'
 import { GroupCoordinator } from './group-coordinator.ts'
 import { groupLoop } from './group-loop.ts'
 import { checkSubscription, groupConfig, isPattern } from './group-options.ts'

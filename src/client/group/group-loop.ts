@@ -4,8 +4,8 @@
  * Invariant: what is in hand when the loop is left was not handled. It comes again: to this member in its next loop, or to whoever
  * has the partition then.
  */
-import { Turns } from '../consumer-loops.ts'
-import type { TopicPartition } from '../consumer-options.ts'
+import { Turns } from '../consumer/consumer-loops.ts'
+import type { TopicPartition } from '../consumer/consumer-options.ts'
 import type { Hand, Owned, Progress } from './progress.ts'
 
 export interface GroupLoopPorts {

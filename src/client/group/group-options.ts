@@ -2,8 +2,8 @@
 import { checkOptions, checkTopics, oneOf } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
-import { rackOf, SHARED_OPTIONS } from '../consumer-options.ts'
-import type { ConsumerOptions, TopicPartition } from '../consumer-options.ts'
+import { rackOf, SHARED_OPTIONS } from '../consumer/consumer-options.ts'
+import type { ConsumerOptions, TopicPartition } from '../consumer/consumer-options.ts'
 
 /** What a member reads: topics by name, or all whose names match, now or later. */
 export type Subscription =

@@ -11,8 +11,8 @@
  * Data plane: two assignments and a clock reading for each thing handed out.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
-import type { Origin } from '../assigned-partition.ts'
-import type { TopicPartition } from '../consumer-options.ts'
+import type { Origin } from '../consumer/assigned-partition.ts'
+import type { TopicPartition } from '../consumer/consumer-options.ts'
 import type { OwnedOffset, OwnedPartition } from './offsets.ts'
 
 /** A partition as its member has it. */

@@ -13,11 +13,11 @@
  * - Each step looks, after every wait, whether the member is still the one it was (`Membership.life`).
  */
 import { backoffMs } from '../../base/backoff.ts'
-import type { Origin } from '../assigned-partition.ts'
+import type { Origin } from '../consumer/assigned-partition.ts'
 import { pause } from '../backoff.ts'
 import { ClientError } from '../client-error.ts'
-import type { Cluster } from '../cluster.ts'
-import type { StartPosition, TopicIdAssignment, TopicPartition } from '../consumer-options.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { StartPosition, TopicIdAssignment, TopicPartition } from '../consumer/consumer-options.ts'
 import type { GroupConfig, GroupListener } from './group-options.ts'
 import type { Membership, TopicIdPartitions } from './membership.ts'
 import type { GroupOffsets, OwnedPartition } from './offsets.ts'

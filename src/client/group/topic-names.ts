@@ -2,8 +2,8 @@
  * Names of topics by their ids: assignments of groups name topics by id only. An id is never given twice, so what is known
  * stays true. And which of the names that a member has subscribed to are nobody's.
  */
-import { askAnyBroker } from '../any-broker.ts'
-import type { Cluster } from '../cluster.ts'
+import { askAnyBroker } from '../cluster/any-broker.ts'
+import type { Cluster } from '../cluster/cluster.ts'
 
 export class TopicNames {
   readonly #cluster: Cluster

@@ -10,7 +10,12 @@
  */
 import { onAbort } from '../../base/on-abort.ts'
 import { toError } from '../client-error.ts'
-import type { ConsumerBatch, ConsumerRecord, StartPosition, TopicPartition } from '../consumer-options.ts'
+import type {
+  ConsumerBatch,
+  ConsumerRecord,
+  StartPosition,
+  TopicPartition,
+} from '../consumer/consumer-options.ts'
 import type { Hand, Owned } from './progress.ts'
 
 export type RecordHandler<K, V> = (

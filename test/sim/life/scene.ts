@@ -6,7 +6,7 @@
  * good. The storm's end waits for it.
  */
 import { ClientError } from '../../../src/client/client-error.ts'
-import type { Admin } from '../../../src/client/admin.ts'
+import type { Admin } from '../../../src/client/admin/admin.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { Place } from '../support/cluster-clients.ts'
 import type { Death, Host, SimCluster } from '../support/sim-cluster.ts'

@@ -4,7 +4,7 @@
  */
 import { ClientError } from '../../../src/client/client-error.ts'
 import type { Client } from '../../../src/client/client.ts'
-import type { Producer } from '../../../src/client/producer.ts'
+import type { Producer } from '../../../src/client/producer/producer.ts'
 import { readAll } from '../support/cluster-clients.ts'
 import type { ReadRecord } from '../../support/log-checker.ts'
 import type { SimCluster } from '../support/sim-cluster.ts'

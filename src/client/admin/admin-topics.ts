@@ -1,0 +1,210 @@
+/** Administration of topics: create, delete, list, describe, grow. Control plane. */
+import { checkList, checkOptions, checkTopics } from '../check-options.ts'
+import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import { countOrNull, describePartition, failuresOf, idOrNull } from './admin-answers.ts'
+import type { AdminRequests } from './admin-requests.ts'
+import type {
+  AdminOptions,
+  CreatedTopic,
+  CreateTopicsOptions,
+  NewPartitions,
+  NewTopic,
+  PartitionDescription,
+  TopicDescription,
+  TopicListing,
+  ValidatingOptions,
+} from './admin-types.ts'
+import { ClientError, throwFailures } from '../client-error.ts'
+
+/** "The cluster's default" for a number of partitions or replicas. */
+const UNSET = -1
+
+/** Version of DeleteTopics from which topics are structures rather than a list of names (KIP-516). */
+const STRUCTURES_SINCE_VERSION = 6
+
+const NEW_TOPIC = {
+  ...{ name: true, partitions: true, replicationFactor: true, assignments: true, configs: true },
+} as const satisfies Record<keyof NewTopic, true>
+const CREATE_OPTIONS = {
+  ...{ timeoutMs: true, signal: true, validateOnly: true, ifNotExists: true },
+} as const satisfies Record<keyof CreateTopicsOptions, true>
+
+type Cursor = NonNullable<RequestInputOf<'DescribeTopicPartitions'>['cursor']>
+
+export async function createTopics(
+  requests: AdminRequests,
+  topics: readonly NewTopic[],
+  options: CreateTopicsOptions,
+): Promise<CreatedTopic[]> {
+  const attempted = 'Cannot create topics'
+  checkList(attempted, topics, { name: 'events' })
+  for (const topic of topics) checkOptions('a new topic', topic, NEW_TOPIC)
+  checkOptions('the options of createTopics', options, CREATE_OPTIONS)
+  const answer = await requests.change('CreateTopics', attempted, options, (timeoutMs) => ({
+    topics: topics.map(({ name, partitions, replicationFactor, assignments, configs }) => ({
+      name,
+      numPartitions: assignments === undefined ? (partitions ?? UNSET) : UNSET,
+      replicationFactor: assignments === undefined ? (replicationFactor ?? UNSET) : UNSET,
+      assignments: (assignments ?? []).map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds })),
+      configs: Object.entries(configs ?? {}).map(([key, value]) => ({ name: key, value: String(value) })),
+    })),
+    timeoutMs,
+    validateOnly: options.validateOnly ?? false,
+  }))
+  const answers =
+    options.ifNotExists === true
+      ? answer.topics.filter(({ errorCode }) => errorByCode(errorCode).name !== 'TOPIC_ALREADY_EXISTS')
+      : answer.topics
+  throwFailures(
+    attempted,
+    failuresOf(answers, ({ name }) => [name, `Cannot create topic '${name}'`]),
+  )
+  return answers.map(({ name, topicId, numPartitions, replicationFactor }) => ({
+    name,
+    topicId: idOrNull(topicId),
+    partitions: countOrNull(numPartitions),
+    replicationFactor: countOrNull(replicationFactor),
+  }))
+}
+
+export async function deleteTopics(
+  requests: AdminRequests,
+  names: readonly string[],
+  options: AdminOptions,
+): Promise<void> {
+  const attempted = 'Cannot delete topics'
+  checkTopics(names)
+  const answer = await requests.change('DeleteTopics', attempted, options, (timeoutMs, ready) =>
+    ready.version('DeleteTopics') >= STRUCTURES_SINCE_VERSION
+      ? { topics: names.map((name) => ({ name })), timeoutMs }
+      : { topicNames: names, timeoutMs },
+  )
+  requests.cluster.topicsDeleted(answer.responses.filter(({ errorCode }) => errorCode === 0))
+  const failures = failuresOf(answer.responses, ({ name }) => [
+    name ?? '',
+    `Cannot delete topic '${name ?? ''}'`,
+  ])
+  throwFailures(attempted, failures)
+}
+
+export async function listTopics(
+  requests: AdminRequests,
+  options: AdminOptions & { readonly includeInternal?: boolean },
+): Promise<TopicListing[]> {
+  const { topics } = await metadata(requests, null, options)
+  return topics
+    .filter(
+      ({ name, errorCode, isInternal }) =>
+        name !== null && errorCode === 0 && (options.includeInternal === true || !isInternal),
+    )
+    .map(({ name, topicId, partitions, isInternal }) => ({
+      name: name!,
+      topicId: idOrNull(topicId),
+      partitions: partitions.length,
+      replicationFactor: partitions[0]?.replicaNodes.length ?? 0,
+      isInternal,
+    }))
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+export async function describeTopics(
+  requests: AdminRequests,
+  names: readonly string[] | null,
+  options: AdminOptions,
+): Promise<TopicDescription[]> {
+  if (names !== null) checkTopics(names)
+  if (names?.length === 0) return []
+  const topics = await describedTopics(requests, names, options)
+  const failures = failuresOf(topics, ({ name }) => [name ?? '', `Cannot describe topic '${name ?? ''}'`])
+  throwFailures('Cannot describe topics', failures)
+  const wanted = names ?? topics.map(({ name }) => name ?? '').sort()
+  return wanted.map((name) => {
+    const found = topics.find((topic) => topic.name === name)
+    if (found === undefined)
+      throw new ClientError(
+        'CLIENT_PROTOCOL_VIOLATED',
+        `Cannot describe topic '${name}': the answer leaves it out`,
+      )
+    const partitions = found.partitions.toSorted((a, b) => a.partition - b.partition)
+    return { name, topicId: idOrNull(found.topicId), isInternal: found.isInternal, partitions }
+  })
+}
+
+export async function createPartitions(
+  requests: AdminRequests,
+  topics: readonly NewPartitions[],
+  options: ValidatingOptions,
+): Promise<void> {
+  const attempted = 'Cannot add partitions'
+  checkList(attempted, topics, { name: 'events', count: 3 })
+  const answer = await requests.change('CreatePartitions', attempted, options, (timeoutMs) => ({
+    topics: topics.map(({ name, count, assignments }) => ({
+      name,
+      count,
+      assignments: assignments?.map((brokerIds) => ({ brokerIds })) ?? null,
+    })),
+    timeoutMs,
+    validateOnly: options.validateOnly ?? false,
+  }))
+  throwFailures(
+    attempted,
+    failuresOf(answer.results, ({ name }) => [name, `Cannot add partitions to '${name}'`]),
+  )
+}
+
+/** A topic as either request tells it. */
+interface DescribedTopic {
+  readonly name: string | null
+  readonly errorCode: number
+  readonly topicId: string
+  readonly isInternal: boolean
+  readonly partitions: readonly PartitionDescription[]
+}
+
+/** By pages, with eligible leader replicas (KIP-966); from a broker that does not know that request, all at once. */
+async function describedTopics(
+  requests: AdminRequests,
+  names: readonly string[] | null,
+  options: AdminOptions,
+): Promise<readonly DescribedTopic[]> {
+  const found = new Map<string, DescribedTopic & { partitions: PartitionDescription[] }>()
+  let cursor: Cursor | null = null
+  try {
+    do {
+      const from: Cursor | null = cursor
+      const topics = (names ?? []).map((name) => ({ name }))
+      const page: ResponseOf<'DescribeTopicPartitions'> = await requests.ask(
+        'DescribeTopicPartitions',
+        'Cannot describe topics',
+        options,
+        () => ({ topics, cursor: from }),
+      )
+      for (const { name, errorCode, topicId, isInternal, partitions } of page.topics) {
+        const described = partitions.map(describePartition)
+        const before = found.get(name ?? '')
+        // A topic that was deleted and made anew between two pages begins anew here, too.
+        if (before?.topicId === topicId) before.partitions.push(...described)
+        else found.set(name ?? '', { name, errorCode, topicId, isInternal, partitions: described })
+      }
+      cursor = page.nextCursor
+    } while (cursor !== null)
+    return [...found.values()]
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.code !== 'CLIENT_UNSUPPORTED_BY_BROKER') throw error
+    const { topics } = await metadata(requests, names, options)
+    return topics.map((topic) => ({ ...topic, partitions: topic.partitions.map(describePartition) }))
+  }
+}
+
+function metadata(
+  requests: AdminRequests,
+  names: readonly string[] | null,
+  options: AdminOptions,
+): Promise<ResponseOf<'Metadata'>> {
+  const topics = names?.map((name) => ({ name })) ?? null
+  return requests.ask('Metadata', 'Cannot list topics', options, () => ({
+    topics,
+    allowAutoTopicCreation: false,
+  }))
+}

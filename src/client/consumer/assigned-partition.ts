@@ -1,0 +1,125 @@
+/**
+ * One partition as a consumer reads it: where the application is, what was fetched ahead, and what stands in the way.
+ *
+ * Invariants: `position <= fetchOffset`; what lies between them is in `chunks`. `generation` grows with every jump of the
+ * position, so that an answer to a fetch from before the jump is known and dropped.
+ */
+import { Deque } from '../../base/deque.ts'
+import type { ClientError } from '../client-error.ts'
+import type { StartPosition, TopicPartition } from './consumer-options.ts'
+import type { FetchedChunk } from './fetched-chunk.ts'
+import { ReadSource } from './read-source.ts'
+
+/** `position`, while it has to be looked up. */
+export const UNKNOWN = -1
+/** `askedGeneration`, while no fetch is under way. */
+export const NOT_ASKED = -1
+
+/** Where reading began, or went on after a jump: another object for each, by which one is known that has been seen. */
+export interface Origin {
+  /** `position` then: nothing below it was handed out since. */
+  readonly offset: number
+  /** Nobody asked for the jump: the log did not have the position any more. */
+  readonly isReset: boolean
+}
+
+export class AssignedPartition {
+  readonly topic: string
+  readonly partition: number
+  /** Where to begin, while `position` is unknown. */
+  start: StartPosition
+  /** Offset of the next record for the application, or `UNKNOWN`. */
+  position = UNKNOWN
+  /** Of the last jump. */
+  origin: Origin = { offset: UNKNOWN, isReset: false }
+  /** Offset of the next fetch, or `UNKNOWN`. */
+  fetchOffset = UNKNOWN
+  /** Leader epoch of the last batch that was fetched, by which a truncated log shows; -1 for none. */
+  lastFetchedEpoch = -1
+  readonly source = new ReadSource()
+  #isReset = false
+  generation = 0
+  /** Generation for which a fetch is under way, or `NOT_ASKED`. */
+  askedGeneration = NOT_ASKED
+  /** The application has just come here, by a seek or a resume: its fetch must not stand behind a long poll. */
+  isAwaited = true
+  isPaused = false
+  chunks = new Deque<FetchedChunk>()
+  bufferedBytes = 0
+  /** Of the topic in whose log the position is, once its leader has answered a fetch; null: whichever has the name. */
+  topicId: string | null
+  /** A group has assigned it, with the id of its topic, and will take it away when that is no more. */
+  readonly isTopicGiven: boolean
+  /** Since when its leaders say that their log ends before the position, on the monotonic clock; Infinity: they do not. */
+  beyondEndSinceMs = Infinity
+  /** Highest that was told since the log was last found cut, or `UNKNOWN`. */
+  highWatermark = UNKNOWN
+  /** What stops the partition until the application seeks. */
+  error: ClientError | null = null
+  /** No fetch before this, on the monotonic clock. */
+  notBeforeMs = 0
+  failureCount = 0
+  /** Since when no broker knows the partition, on the monotonic clock; Infinity while one does. */
+  unknownSinceMs = Infinity
+  /** Bytes to ask for; more than usual where a batch did not fit. */
+  fetchBytesMax: number
+  /** Where `untilEnd` stops, or `UNKNOWN`. */
+  endOffset = UNKNOWN
+
+  constructor(
+    { topic, partition, topicId = null }: TopicPartition & { readonly topicId?: string | null },
+    start: StartPosition,
+    fetchBytesMax: number,
+  ) {
+    this.topic = topic
+    this.partition = partition
+    this.topicId = topicId
+    this.isTopicGiven = topicId !== null
+    this.start = start
+    this.fetchBytesMax = fetchBytesMax
+    if (typeof start === 'number') this.jump(start)
+  }
+
+  /** Forgets what was fetched ahead and reads on from `start`. @param isReset - See `Origin`. */
+  seek(start: StartPosition, isReset = false): void {
+    this.#isReset = isReset
+    this.start = start
+    this.jump(typeof start === 'number' ? start : UNKNOWN)
+  }
+
+  resume(): void {
+    this.isPaused = false
+    this.isAwaited = true
+  }
+
+  jump(offset: number): void {
+    this.generation++
+    this.isAwaited = true
+    this.position = offset
+    this.origin = { offset, isReset: this.#isReset }
+    this.fetchOffset = offset
+    this.lastFetchedEpoch = -1
+    if (!this.isTopicGiven) this.topicId = null
+    this.beyondEndSinceMs = Infinity
+    this.chunks = new Deque()
+    this.bufferedBytes = 0
+    this.error = null
+    this.notBeforeMs = 0
+    this.failureCount = 0
+  }
+
+  /** The chunk that is read next; drops those that were read. */
+  currentChunk(): FetchedChunk | null {
+    for (;;) {
+      const chunk = this.chunks.peek()
+      if (chunk === undefined) return null
+      if (!chunk.isRead) return chunk
+      this.chunks.shift()
+      this.bufferedBytes -= chunk.size
+    }
+  }
+}
+
+export function nameOf(partition: AssignedPartition): string {
+  return `${partition.topic}-${partition.partition}`
+}

@@ -1,0 +1,488 @@
+/**
+ * Sends the batches of a producer: gathers once a turn what may leave, one request per broker, keeps the number of
+ * requests in flight, and decides by each outcome what becomes of a batch. Order and numbers are `PartitionQueue`'s.
+ *
+ * Hot path per request, not per record.
+ *
+ * Invariants:
+ * - What is sent on one connection is sent without an await between choosing a batch and handing it to the connection, so
+ *   that batches of a partition reach the broker in the order chosen.
+ * - Who waits for a batch hears of it when its delivery time is over at the latest. A batch that is in flight then stays so until
+ *   its request ends, and what that says of it still counts: its numbers leave no gap if it was written.
+ */
+import type { CodecSet } from '../../records/compression/codec-set.ts'
+import type { Codec } from '../../records/compression/codec.ts'
+import { ChannelError } from '../../rpc/client-channel.ts'
+import { Alarm } from '../../base/alarm.ts'
+import { backoffMs } from '../../base/backoff.ts'
+import type { BrokerLink } from '../cluster/broker-link.ts'
+import { splitBatch } from './batch-split.ts'
+import type { BuilderPool } from './builder-pool.ts'
+import { brokerError, ClientError, toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { deliveryTimedOut, deliveryUnknown, describeBatch, noLeader, noteTrouble } from './delivery-errors.ts'
+import type { PartitionQueue } from './partition-queue.ts'
+import { produceOutcome } from './produce-outcome.ts'
+import type { PartitionAnswer, ProduceAnswer, SentBatch } from './produce-request.ts'
+import { ProduceRequest } from './produce-request.ts'
+import { ProduceTarget, UnansweredRequest } from './produce-target.ts'
+import type { ProducerBatch } from './producer-batch.ts'
+import { IdentitySource } from './producer-identity.ts'
+import type { ProducerConfig } from './producer-options.ts'
+
+/** Bytes of batches in one request: enough to fill a link, small beside what a broker accepts (100 MiB). */
+const REQUEST_BYTES_MAX = 1024 * 1024
+/** Share of the request's time-out that the broker may wait for replicas: its answer must arrive before we give up. */
+const ACK_WAIT_SHARE = 0.8
+const WIRE_ACKS = { all: -1, 1: 1, 0: 0 } as const
+const NO_OFFSET = -1
+
+type SenderConfig = Pick<
+  ProducerConfig<never, never>,
+  'acks' | 'deliveryTimeoutMs' | 'idempotent' | 'inFlightMax' | 'lingerMs'
+>
+
+/** Where a partition's batches go, as metadata has it. */
+interface Route {
+  readonly target: ProduceTarget
+  readonly topicId: string
+}
+
+export class ProduceSender {
+  readonly #cluster: Cluster
+  readonly #config: SenderConfig
+  readonly #pool: BuilderPool
+  readonly #onSettled: (batch: ProducerBatch, isMemoryFree: boolean) => void
+  readonly #onHeldUp: (queue: PartitionQueue) => void
+  readonly #identities: IdentitySource
+  readonly #codecs: CodecSet
+  /** Compresses; set before the first batch is added, and loaded in the set of codecs. */
+  codec: Codec | null = null
+  /** Somebody waits for everything to leave. */
+  isFlushing = false
+  /** Queues with something to send. */
+  readonly #active = new Set<PartitionQueue>()
+  readonly #targets = new Map<BrokerLink, ProduceTarget>()
+  /** Leaders that could not be reached when that was last tried. */
+  readonly #unreachable = new WeakSet<BrokerLink>()
+  /** Known until metadata changes. */
+  readonly #routes = new Map<PartitionQueue, Route>()
+  /** What a round of `#drain` sends; empty between rounds. */
+  readonly #requests = new Map<ProduceTarget, ProduceRequest>()
+  #isDrainScheduled = false
+  #isAcquiring = false
+  #isClosed = false
+  /** When to look again at the latest. */
+  readonly #alarm: Alarm
+
+  /**
+   * @param onSettled - Gives back the room of a batch, and its memory if nobody reads it any more.
+   * @param onHeldUp - Something waits for the partition's leader longer than it should: what may go elsewhere had better.
+   */
+  constructor(
+    cluster: Cluster,
+    config: SenderConfig,
+    pool: BuilderPool,
+    codecs: CodecSet,
+    onSettled: (batch: ProducerBatch, isMemoryFree: boolean) => void,
+    onHeldUp: (queue: PartitionQueue) => void,
+  ) {
+    this.#cluster = cluster
+    this.#alarm = new Alarm(cluster.ports.clock, () => this.schedule())
+    this.#config = config
+    this.#pool = pool
+    this.#codecs = codecs
+    this.#onSettled = onSettled
+    this.#onHeldUp = onHeldUp
+    this.#identities = new IdentitySource(cluster)
+  }
+
+  /** The queue has something to send. Cheap when it is known. */
+  activate(queue: PartitionQueue): void {
+    this.#active.add(queue)
+    this.schedule()
+  }
+
+  /** Looks at the end of the turn what may be sent. */
+  schedule(): void {
+    if (this.#isDrainScheduled || this.#isClosed) return
+    this.#isDrainScheduled = true
+    this.#cluster.ports.clock.endOfTurn(() => {
+      this.#isDrainScheduled = false
+      if (!this.#isClosed) this.#drain()
+    })
+  }
+
+  /** Whether what is added to the queue now will soon leave: its leader is known, has room for requests and answers them. */
+  readonly isFree = (queue: PartitionQueue): boolean => {
+    const target = this.#routeOf(queue)?.target
+    if (target === undefined || queue.isRetrying || queue.isFull(this.#config)) return false
+    if (!target.isLate && !this.#unreachable.has(target.link))
+      return target.unanswered.length < this.#config.inFlightMax
+    // Nothing may be left that waits for it: so that it is known when it is back.
+    if (target.link.ready === null) this.#connect(target)
+    return false
+  }
+
+  /** What the cluster knows has changed. @param hasForgotten - Queues were given up: their partitions know the numbers in use. */
+  learned(hasForgotten: boolean): void {
+    if (hasForgotten) this.#identities.after(this.#identities.current)
+    this.#routes.clear()
+    for (const target of this.#targets.values()) if (target.link.isClosed) this.#forget(target)
+    this.schedule()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#identities.close()
+    this.#alarm.clear()
+    for (const target of this.#targets.values()) target.unwatch()
+    this.#targets.clear()
+  }
+
+  #drain(): void {
+    const nowMs = this.#cluster.ports.clock.monotonicMs()
+    if (this.#config.idempotent && this.#identities.current === null) this.#acquireIdentity()
+    this.#cluster.keepFresh(nowMs)
+    const requests = this.#requests
+    let wakeAtMs = Infinity
+    for (;;) {
+      for (const queue of this.#active) {
+        if (queue.isIdle) this.#active.delete(queue)
+        else wakeAtMs = Math.min(wakeAtMs, this.#choose(queue, nowMs))
+      }
+      if (requests.size === 0) break
+      for (const [target, request] of requests) this.#send(target, request)
+      requests.clear()
+    }
+    const { deliveryTimeoutMs } = this.#config
+    for (const target of this.#targets.values())
+      wakeAtMs = Math.min(wakeAtMs, this.#look(target, nowMs), target.expire(nowMs, deliveryTimeoutMs))
+    this.#alarm.set(wakeAtMs)
+  }
+
+  /** Takes note when a broker is late; returns when to look again at the latest. */
+  #look(target: ProduceTarget, nowMs: number): number {
+    if (target.isLate) return Infinity
+    if (nowMs < target.lateAtMs) return target.lateAtMs
+    target.isLate = true
+    for (const queue of this.#active) if (this.#routeOf(queue)?.target === target) this.#onHeldUp(queue)
+    return Infinity
+  }
+
+  /** Puts the queue's next batch into its leader's request if it may leave; returns when to look again at the latest. */
+  #choose(queue: PartitionQueue, nowMs: number): number {
+    const { deliveryTimeoutMs, idempotent, lingerMs } = this.#config
+    this.#expire(queue, nowMs)
+    const expiresAtMs = queue.oldestUnsentAtMs + deliveryTimeoutMs
+    if (idempotent && queue.needsIdentity && !this.#giveIdentity(queue)) return expiresAtMs
+    if (queue.isFull(this.#config)) return expiresAtMs
+    const batch = queue.next({ nowMs, lingerMs, isFlushing: this.isFlushing }, idempotent)
+    if (batch === null) {
+      if (queue.notBeforeMs > nowMs) return Math.min(queue.notBeforeMs, expiresAtMs)
+      const lingersUntilMs = lingerMs > 0 ? queue.oldestUnsentAtMs + lingerMs : Infinity
+      return lingersUntilMs > nowMs ? Math.min(expiresAtMs, lingersUntilMs) : expiresAtMs
+    }
+    const route = this.#routeOf(queue)
+    if (route === null) {
+      this.#postpone(queue, 1, noLeader(queue))
+      this.#cluster.refreshSoon()
+      return Math.min(queue.notBeforeMs, expiresAtMs)
+    }
+    const { target } = route
+    const ready = target.link.ready
+    if (ready === null) {
+      this.#connect(target)
+      return expiresAtMs
+    }
+    const throttleMs = ready.throttleMs()
+    if (throttleMs > 0) return Math.min(nowMs + throttleMs, expiresAtMs)
+    if (ready.channel.isCongested) return expiresAtMs
+    let request = this.#requests.get(target)
+    if (request === undefined) {
+      if (target.unanswered.length >= this.#config.inFlightMax) return expiresAtMs
+      request = new ProduceRequest()
+      this.#requests.set(target, request)
+    }
+    // One batch a partition and request: the rest goes into the next round of `#drain`.
+    if (request.size === 0 || request.size + batch.sizeBytes <= REQUEST_BYTES_MAX)
+      request.add(queue, batch, route.topicId)
+    return expiresAtMs
+  }
+
+  #routeOf(queue: PartitionQueue): Route | null {
+    return this.#routes.get(queue) ?? this.#findRoute(queue)
+  }
+
+  #findRoute(queue: PartitionQueue): Route | null {
+    const { topic, partition } = queue
+    const info = this.#cluster.findTopic(topic)
+    const link = this.#cluster.findLeaderLink(topic, partition, 'requests')
+    if (info === null || link === null) return null
+    let target = this.#targets.get(link)
+    if (target === undefined) {
+      target = new ProduceTarget(link)
+      target.unwatch = link.watch(() => this.schedule())
+      this.#targets.set(link, target)
+    }
+    const route = { target, topicId: info.topicId }
+    queue.belongsTo(info.topicId)
+    this.#routes.set(queue, route)
+    return route
+  }
+
+  #connect(target: ProduceTarget): void {
+    if (target.connectingSinceMs < Infinity) return
+    target.connectingSinceMs = this.#cluster.ports.clock.monotonicMs()
+    target.link.connect().then(
+      () => {
+        target.connectingSinceMs = Infinity // the link's watcher schedules
+        target.isLate = false
+        this.#unreachable.delete(target.link)
+      },
+      (error: unknown) => {
+        target.connectingSinceMs = Infinity
+        this.#forget(target)
+        if (this.#isClosed) return
+        // Once for each time that it is gone; the tries go on.
+        if (!this.#unreachable.has(target.link)) {
+          this.#unreachable.add(target.link)
+          this.#cluster.ports.logger.warn('Cannot reach the leader of a partition; trying again', {
+            error: toError(error),
+          })
+        }
+        this.#cluster.refreshSoon()
+        for (const queue of this.#active)
+          if (this.#findRoute(queue)?.target.link === target.link) this.#postpone(queue, 1, toError(error))
+        this.schedule()
+      },
+    )
+  }
+
+  #forget(target: ProduceTarget): void {
+    target.unwatch()
+    this.#targets.delete(target.link)
+    this.#routes.clear()
+  }
+
+  #send(target: ProduceTarget, request: ProduceRequest): void {
+    const ready = target.link.ready!
+    const { acks, idempotent } = this.#config
+    request.forEach(({ queue, batch }) => {
+      queue.sent(batch, idempotent)
+      this.#seal(batch)
+    })
+    const { requestTimeoutMs } = this.#cluster.config
+    const body = request.body(WIRE_ACKS[acks], Math.ceil(requestTimeoutMs * ACK_WAIT_SHARE))
+    try {
+      request.checkSize()
+      const version = ready.version('Produce', request.versionMax)
+      if (acks === 0) {
+        ready.channel.send('Produce', version, body)
+        // What the connection took counts as delivered, at an offset that nobody will tell.
+        request.forEach(({ queue, batch }) => this.#written(queue, batch, NO_OFFSET, NO_OFFSET))
+      } else {
+        const sentAtMs = this.#cluster.ports.clock.monotonicMs()
+        const unanswered = new UnansweredRequest(target, ready, request, sentAtMs, this.#finished)
+        ready.channel.start('Produce', version, body, requestTimeoutMs, unanswered)
+        target.sent(unanswered)
+      }
+    } catch (thrown) {
+      this.#failed(request, target.link.requestError(toError(thrown)))
+    }
+  }
+
+  /** A request has its answer, or will have none. */
+  readonly #finished = (
+    unanswered: UnansweredRequest,
+    answer: ProduceAnswer | null,
+    error: Error | null,
+  ): void => {
+    const { target, ready, request } = unanswered
+    target.settled(unanswered)
+    if (this.#isClosed) return
+    if (answer === null) this.#failed(request, target.link.requestError(error!))
+    else {
+      target.isLate = false
+      ready.honourThrottle(answer)
+      this.#handle(answer, request, target.link)
+    }
+    this.schedule()
+  }
+
+  #failed(request: ProduceRequest, error: Error): void {
+    request.forEach(({ queue, batch }) => this.#unanswered(queue, batch, error))
+    if (error instanceof ClientError && error.retriable) this.#cluster.refreshSoon()
+  }
+
+  #seal(batch: ProducerBatch): void {
+    if (batch.bytes !== null) return
+    const { identity, baseSequence } = batch
+    batch.bytes = batch.builder.seal({
+      codec: this.codec,
+      producerId: identity?.producerId,
+      producerEpoch: identity?.producerEpoch,
+      baseSequence,
+    })
+  }
+
+  #handle(answer: ProduceAnswer, request: ProduceRequest, link: BrokerLink): void {
+    let wrongLeaderCount = 0
+    request.match(answer, (sent, one) => {
+      if (this.#settle(answer, sent, one)) wrongLeaderCount++
+    })
+    if (wrongLeaderCount > 0) this.#cluster.refreshSoon(link)
+  }
+
+  /** Returns whether the client should look for the leader again. */
+  #settle(answer: ProduceAnswer, sent: SentBatch, one: PartitionAnswer | null): boolean {
+    const { queue, batch, topicId } = sent
+    if (one === null) {
+      const message = `Cannot tell whether ${describeBatch(batch)} was written: the broker's answer leaves it out`
+      this.#unanswered(queue, batch, new ClientError('CLIENT_PROTOCOL_VIOLATED', message))
+      return false
+    }
+    const asked = { topic: queue.topic, topicId, partition: queue.partition }
+    const hasNews = this.#cluster.learnLeader(asked, one.currentLeader, answer.nodeEndpoints)
+    return this.#decide(queue, batch, one) && !hasNews
+  }
+
+  /** Does with a batch what its answer says; returns whether the client should look for the leader again. */
+  #decide(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer): boolean {
+    const outcome = produceOutcome(one.errorCode)
+    const error = (): ClientError =>
+      brokerError(`Cannot write ${describeBatch(batch)}`, one.errorCode, one.errorMessage)
+    switch (outcome.kind) {
+      case 'written':
+        this.#written(queue, batch, one.errorCode === 0 ? one.baseOffset : NO_OFFSET, one.logAppendTimeMs)
+        return false
+      case 'too-large':
+        this.#tooLarge(queue, batch, error())
+        return false
+      case 'out-of-order':
+        // By itself: its predecessor is on its way again, or fails.
+        if (queue.hasGapBefore(batch)) this.#again(queue, batch)
+        else this.#lostTrack(queue, batch, error())
+        return false
+      case 'fenced':
+        this.#identities.abandon(batch.identity)
+        this.#lostTrack(queue, batch, error())
+        return false
+      case 'retriable':
+        batch.mayBeInLog ||= outcome.mayBeInLog
+        this.#retry(queue, batch, error())
+        return outcome.isAboutLeader
+      case 'final':
+        batch.mayBeInLog ||= outcome.mayBeInLog
+        this.#fail(queue, batch, error())
+        return false
+    }
+  }
+
+  /** No answer came; the request may have arrived all the same. */
+  #unanswered(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
+    const wasSent = !(error.cause instanceof ChannelError) || error.cause.wasSent
+    batch.mayBeInLog ||= wasSent
+    if (error instanceof ClientError && error.retriable && !this.#isClosed) this.#retry(queue, batch, error)
+    else this.#fail(queue, batch, error)
+  }
+
+  #written(queue: PartitionQueue, batch: ProducerBatch, baseOffset: number, appendTimeMs: number): void {
+    queue.acknowledged(batch, this.#cluster.ports.clock.monotonicMs())
+    batch.settle(baseOffset, appendTimeMs)
+    // An answer to the only attempt says that the broker has read all of it, so no socket still holds the memory.
+    this.#onSettled(batch, this.#config.acks !== 0 && batch.attemptCount === 1)
+  }
+
+  #retry(queue: PartitionQueue, batch: ProducerBatch, cause: ClientError): void {
+    batch.lastFailure = cause
+    const nowMs = this.#cluster.ports.clock.monotonicMs()
+    if (nowMs - batch.createdAtMs >= this.#config.deliveryTimeoutMs) {
+      this.#fail(queue, batch, deliveryTimedOut(batch, this.#config.deliveryTimeoutMs))
+      return
+    }
+    this.#again(queue, batch)
+    this.#postpone(queue, batch.attemptCount, cause)
+  }
+
+  #again(queue: PartitionQueue, batch: ProducerBatch): void {
+    queue.retry(batch)
+    this.#active.add(queue)
+  }
+
+  /** The broker's memory of the producer does not fit ours though nothing before the batch is missing. */
+  #lostTrack(queue: PartitionQueue, batch: ProducerBatch, cause: ClientError): void {
+    queue.lostTrack()
+    if (!batch.mayBeInLog) this.#again(queue, batch)
+    else this.#fail(queue, batch, deliveryUnknown(batch, cause))
+  }
+
+  #tooLarge(queue: PartitionQueue, batch: ProducerBatch, error: ClientError): void {
+    if (batch.recordCount < 2 || batch.mayBeInLog) {
+      this.#fail(queue, batch, error)
+      return
+    }
+    const [head, tail] = splitBatch(batch, this.#pool, this.#codecs)
+    queue.replace(batch, head, tail)
+    this.#active.add(queue)
+  }
+
+  #fail(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
+    queue.drop(batch)
+    batch.fail(error)
+    this.#onSettled(batch, false)
+  }
+
+  /** Fails what waited too long and is not in flight: at the very time for which `#choose` has the timer set. */
+  #expire(queue: PartitionQueue, nowMs: number): void {
+    if (nowMs < queue.oldestUnsentAtMs + this.#config.deliveryTimeoutMs) return
+    for (const batch of queue.unsent()) {
+      if (nowMs < batch.createdAtMs + this.#config.deliveryTimeoutMs) break
+      this.#fail(queue, batch, deliveryTimedOut(batch, this.#config.deliveryTimeoutMs, queue.trouble))
+    }
+  }
+
+  #giveIdentity(queue: PartitionQueue): boolean {
+    const identity = this.#identities.after(queue.identity)
+    if (identity === null) {
+      this.#acquireIdentity()
+      return false
+    }
+    for (const batch of queue.startOver(identity)) {
+      batch.fail(deliveryUnknown(batch, null))
+      this.#onSettled(batch, false)
+    }
+    return true
+  }
+
+  #acquireIdentity(): void {
+    if (this.#isAcquiring) return
+    this.#isAcquiring = true
+    this.#identities.acquire().then(
+      () => {
+        this.#isAcquiring = false
+        this.schedule()
+      },
+      (thrown: unknown) => {
+        this.#isAcquiring = false
+        if (!this.#isClosed) this.failAll(toError(thrown))
+      },
+    )
+  }
+
+  /** Fails everything that waits to be sent; what is in flight gets its answer. */
+  failAll(error: Error): void {
+    const queues = [...this.#active]
+    this.#active.clear() // before: what fails makes room, and who waited for that has a queue with something to send again
+    for (const queue of queues) for (const batch of queue.unsent()) this.#fail(queue, batch, error)
+  }
+
+  /** Sends nothing to the partition for a while, the longer the more often it came to nothing. */
+  #postpone(queue: PartitionQueue, failureCount: number, cause: Error): void {
+    const { clock, random, logger } = this.#cluster.ports
+    const nowMs = clock.monotonicMs()
+    queue.notBeforeMs = nowMs + backoffMs(this.#cluster.config.backoff, failureCount, random)
+    noteTrouble(queue, cause, nowMs, logger)
+    this.#onHeldUp(queue)
+  }
+}

@@ -1,0 +1,38 @@
+/**
+ * A topic as a producer uses it: the queues of its partitions, and who waits for it.
+ *
+ * Invariant: a partition's queue stays, with its batches and numbers, while the topic is there or anything waits for it.
+ */
+import { PartitionQueue } from './partition-queue.ts'
+import { WaitingLine } from './pending-records.ts'
+
+export class TopicSlot<K, V> {
+  readonly name: string
+  /** By partition; empty until the topic is known. */
+  readonly queues: PartitionQueue[] = []
+  /** Partitions that the topic has: fewer than queues once it was deleted and created anew with fewer, 0 while it is gone. */
+  partitionCount = 0
+  /** Where records without a key go, for one batch at a time; -1: to be drawn. */
+  stickyPartition = -1
+  /** Who waits for metadata or room. */
+  readonly line = new WaitingLine<K, V>()
+  isLookingUp = false
+
+  constructor(name: string) {
+    this.name = name
+  }
+
+  /** Nothing waits for the topic, or for what becomes of a record in it. */
+  get isIdle(): boolean {
+    const isSettled = (queue: PartitionQueue): boolean => queue.isIdle && queue.inFlightCount === 0
+    return this.line.count === 0 && !this.isLookingUp && this.queues.every(isSettled)
+  }
+
+  /** Takes on how many partitions the topic has. */
+  learn(partitionCount: number): void {
+    for (let partition = this.queues.length; partition < partitionCount; partition++)
+      this.queues.push(new PartitionQueue(this.name, partition))
+    this.partitionCount = partitionCount
+    if (this.stickyPartition >= this.partitionCount) this.stickyPartition = -1
+  }
+}
