@@ -20,52 +20,52 @@ export const COMMANDS: readonly CommandEntry[] = [
   {
     name: 'start',
     summary: 'run a broker',
-    load: async (context) => (await import('./start.ts')).startCommand(context),
+    load: async (context) => (await import('./server/start.ts')).startCommand(context),
   },
   {
     name: 'topic',
     summary: 'create, list, describe, alter, move and delete topics',
-    load: async (context) => (await import('./topic.ts')).topicCommand(context),
+    load: async (context) => (await import('./topic/topic.ts')).topicCommand(context),
   },
   {
     name: 'group',
     summary: 'list, describe, move and delete consumer groups',
-    load: async (context) => (await import('./group.ts')).groupCommand(context),
+    load: async (context) => (await import('./group/group.ts')).groupCommand(context),
   },
   {
     name: 'broker',
     summary: 'list and describe brokers, take one out of the cluster',
-    load: async (context) => (await import('./broker.ts')).brokerCommand(context),
+    load: async (context) => (await import('./cluster/broker.ts')).brokerCommand(context),
   },
   {
     name: 'cluster',
     summary: 'describe the cluster, tell whether it is well',
-    load: async (context) => (await import('./cluster.ts')).clusterCommand(context),
+    load: async (context) => (await import('./cluster/cluster.ts')).clusterCommand(context),
   },
   {
     name: 'produce',
     summary: 'write lines from stdin to a topic',
-    load: async (context) => (await import('./produce.ts')).produceCommand(context),
+    load: async (context) => (await import('./records/produce.ts')).produceCommand(context),
   },
   {
     name: 'tail',
     summary: 'show the last records of a topic and follow it',
-    load: async (context) => (await import('./tail.ts')).tailCommand(context),
+    load: async (context) => (await import('./records/tail.ts')).tailCommand(context),
   },
   {
     name: 'dump',
     summary: 'print the batches of a segment file',
-    load: async (context) => (await import('./dump.ts')).dumpCommand(context),
+    load: async (context) => (await import('./records/dump.ts')).dumpCommand(context),
   },
   {
     name: 'verify',
     summary: 'check the data directory of a stopped broker',
-    load: async (context) => (await import('./verify.ts')).verifyCommand(context),
+    load: async (context) => (await import('./records/verify.ts')).verifyCommand(context),
   },
   {
     name: 'config',
     summary: 'explain the settings of a broker',
-    load: async (context) => (await import('./config.ts')).configCommand(context),
+    load: async (context) => (await import('./server/config.ts')).configCommand(context),
   },
   {
     name: 'completion',

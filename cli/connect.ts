@@ -10,7 +10,7 @@ import type { Context } from './context.ts'
 import { CommandError, codeOf } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
 import { nearestName } from './nearest.ts'
-import { Notices } from './notices.ts'
+import { Notices } from './terminal/notices.ts'
 
 export const BOOTSTRAP_VARIABLE = 'MILLRACE_BOOTSTRAP'
 const BOOTSTRAP_DEFAULT = 'localhost:9092'

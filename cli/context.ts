@@ -1,7 +1,7 @@
 /** What a command gets from the process it runs in, so that a test can hand it something else. */
 import { EXIT } from './exit-codes.ts'
 import type { ExitCode } from './exit-codes.ts'
-import { Terminal } from './terminal.ts'
+import { Terminal } from './terminal/terminal.ts'
 
 export interface Context {
   /** Results, and nothing else. */

@@ -6,8 +6,8 @@
  */
 import { EXIT } from './exit-codes.ts'
 import type { ExitCode } from './exit-codes.ts'
-import { printable } from './terminal.ts'
-import type { Terminal } from './terminal.ts'
+import { printable } from './terminal/terminal.ts'
+import type { Terminal } from './terminal/terminal.ts'
 
 /** What a command fails with on its own account. Advice is a sentence without a full stop. */
 export class CommandError extends Error {

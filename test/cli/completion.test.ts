@@ -7,7 +7,7 @@ import { complete } from '../../cli/completion.ts'
 import { completionScripts } from '../../cli/completion-scripts.ts'
 import type { Context } from '../../cli/context.ts'
 import { createProgram } from '../../cli/program.ts'
-import { Terminal } from '../../cli/terminal.ts'
+import { Terminal } from '../../cli/terminal/terminal.ts'
 
 const silent = new Terminal(new Writable({ write: (_chunk, _encoding, done) => done() }), {})
 const context: Context = {

@@ -4,7 +4,7 @@ import { vi } from 'vitest'
 import type { Context } from '../../cli/context.ts'
 import { EXIT } from '../../cli/exit-codes.ts'
 import { run } from '../../cli/program.ts'
-import { Terminal } from '../../cli/terminal.ts'
+import { Terminal } from '../../cli/terminal/terminal.ts'
 
 export interface CommandResult {
   readonly code: number | null

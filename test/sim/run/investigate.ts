@@ -1,5 +1,5 @@
 /** What is found out about a life that has failed, before anybody looks at it. */
-import { counted, humanDuration } from '../../../cli/human.ts'
+import { counted, humanDuration } from '../../../cli/terminal/format.ts'
 import { commandFor } from './command.ts'
 import type { LifeSummary, LifeTask, LiveLife } from './lives.ts'
 import { symptomOf } from './lives.ts'

@@ -1,6 +1,6 @@
 /** One life, with what happens in it. */
 import { writeFileSync } from 'node:fs'
-import { counted, humanCount } from '../../../cli/human.ts'
+import { counted, humanCount } from '../../../cli/terminal/format.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import { FAULTS } from '../life/faults.ts'
 import { drawWeather } from '../life/weather.ts'

@@ -1,5 +1,5 @@
 /** How a run ended, in words. */
-import { counted, humanCount } from '../../../cli/human.ts'
+import { counted, humanCount } from '../../../cli/terminal/format.ts'
 import type { SwarmOrder } from './options.ts'
 import type { SwarmResult } from './swarm.ts'
 

@@ -1,5 +1,5 @@
 /** A seed's weather in words, for whoever has to understand what a life was like. */
-import { counted } from '../../../cli/human.ts'
+import { counted } from '../../../cli/terminal/format.ts'
 import type { Weather } from '../life/weather.ts'
 import { wrapText } from './wrap.ts'
 

@@ -1,0 +1,105 @@
+/**
+ * A group as its coordinator and the leaders of its partitions know it together: who is in it, what it has committed, and how
+ * far that is from the end of each log.
+ */
+import type {
+  AdminOptions,
+  Client,
+  GroupDescription,
+  GroupMember,
+  OffsetRange,
+  TopicPartition,
+} from '../../src/index.ts'
+import { CommandError, codeOf } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { nearestName } from '../nearest.ts'
+
+/** Turns the protocol's way to say that a group is missing into a sentence with the nearest name there is. */
+export async function withGroup<T>(client: Client, groupId: string, work: () => Promise<T>): Promise<T> {
+  try {
+    return await work()
+  } catch (error) {
+    if (codeOf(error) !== 'GROUP_ID_NOT_FOUND') throw error
+    throw await groupMissing(client, groupId)
+  }
+}
+
+async function groupMissing(client: Client, groupId: string): Promise<CommandError> {
+  const names = await client
+    .admin()
+    .listGroups()
+    .then((groups) => groups.map((group) => group.groupId))
+    .catch((): string[] => []) // The suggestion is a courtesy; what is told is that the group is missing.
+  const nearest = nearestName(groupId, names)
+  const advice =
+    nearest === null ? 'See what there is with `millrace group list`' : `Did you mean ${nearest}?`
+  return new CommandError(
+    EXIT.notFound,
+    `Cannot find group ${JSON.stringify(groupId)}: no broker coordinates it`,
+    advice,
+  )
+}
+
+/** @throws {CommandError} With the nearest name, if there is no such group. */
+export async function getGroup(client: Client, groupId: string): Promise<GroupDescription> {
+  const [group] = await withGroup(client, groupId, () => client.admin().describeGroups([groupId]))
+  return group!
+}
+
+/** Null if there is no such group. */
+export async function findGroup(client: Client, groupId: string): Promise<GroupDescription | null> {
+  try {
+    return (await client.admin().describeGroups([groupId]))[0]!
+  } catch (error) {
+    if (codeOf(error) !== 'GROUP_ID_NOT_FOUND') throw error
+    return null
+  }
+}
+
+/** How a person calls a member: its own name, else its client's, else its id. */
+export function memberName({ instanceId, clientId, memberId }: GroupMember): string {
+  return instanceId ?? (clientId === '' ? memberId : clientId)
+}
+
+/** Its address, as brokers of Kafka tell it with a slash. */
+export function memberHost({ clientHost }: GroupMember): string {
+  return clientHost.replace(/^\//, '')
+}
+
+/** Identifies a partition in maps. */
+export function placeOf({ topic, partition }: TopicPartition): string {
+  return `${topic}-${partition}`
+}
+
+/** Asks the leaders where logs begin and end: null where there is none, or none that answers. What is gone meanwhile is left out. */
+export async function findRanges(
+  client: Client,
+  partitions: readonly TopicPartition[],
+  options: AdminOptions = {},
+): Promise<ReadonlyMap<string, OffsetRange>> {
+  const asked: TopicPartition[] = []
+  const ranges = new Map<string, OffsetRange>()
+  for (const topic of new Set(partitions.map((one) => one.topic))) {
+    const leaders = await leadersOf(client, topic)
+    for (const { partition } of partitions.filter((one) => one.topic === topic)) {
+      const place = { topic, partition }
+      if (!leaders.has(partition)) continue
+      if (leaders.get(partition) === null)
+        ranges.set(placeOf(place), { ...place, startOffset: null, endOffset: null })
+      else asked.push(place)
+    }
+  }
+  for (const range of await client.admin().listOffsetRanges(asked, options)) ranges.set(placeOf(range), range)
+  return ranges
+}
+
+/** Leaders by partition; none for a topic that was deleted meanwhile. */
+async function leadersOf(client: Client, topic: string): Promise<ReadonlyMap<number, number | null>> {
+  try {
+    const [described] = await client.admin().describeTopics([topic])
+    return new Map(described!.partitions.map(({ partition, leader }) => [partition, leader]))
+  } catch (error) {
+    if (codeOf(error) !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+    return new Map()
+  }
+}

@@ -1,0 +1,191 @@
+/** `millrace topic describe`: partitions with their leaders, replicas and offsets, and the settings that are not default. */
+import { Command } from 'commander'
+import type { Client, ConfigEntry, ReplicaDescription, TopicDescription } from '../../src/index.ts'
+import { addConnectOptions, TELL_TIMEOUT_MS, withClient, withTopic } from '../connect.ts'
+import type { ConnectOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { counted } from '../terminal/format.ts'
+import { addOutputOption, outputFormat, printDescriptions, printRows, toObject } from '../terminal/output.ts'
+import type { Column, OutputFormat } from '../terminal/output.ts'
+
+interface DescribeOptions extends ConnectOptions {
+  readonly output?: OutputFormat
+  readonly configs?: boolean
+}
+
+interface PartitionRow {
+  readonly topic: string
+  readonly partition: number
+  readonly leader: number | null
+  readonly leaderEpoch: number
+  readonly replicas: readonly number[]
+  readonly isr: readonly number[]
+  readonly eligibleLeaderReplicas: readonly number[]
+  readonly offlineReplicas: readonly number[]
+  /** By replica. */
+  readonly replicaLags: readonly Pick<ReplicaDescription, 'brokerId' | 'lag'>[]
+  readonly startOffset: number | null
+  readonly endOffset: number | null
+}
+
+interface Described {
+  readonly topic: TopicDescription
+  readonly partitions: readonly PartitionRow[]
+  readonly configs: readonly ConfigEntry[]
+}
+
+const PARTITION_COLUMNS: readonly Column<PartitionRow>[] = [
+  { name: 'partition', title: 'PARTITION', value: ({ partition }) => partition, unit: 'id' },
+  {
+    name: 'leader',
+    title: 'LEADER',
+    value: ({ leader }) => leader,
+    unit: 'id',
+    style: ({ leader }) => (leader === null ? 'red' : null),
+  },
+  { name: 'leaderEpoch', title: 'EPOCH', value: ({ leaderEpoch }) => leaderEpoch, unit: 'id' },
+  { name: 'replicas', title: 'REPLICAS', value: ({ replicas }) => replicas },
+  {
+    name: 'isr',
+    title: 'IN SYNC',
+    value: ({ isr }) => isr,
+    style: ({ isr, replicas }) => (isr.length < replicas.length ? 'yellow' : null),
+  },
+  {
+    name: 'eligibleLeaderReplicas',
+    title: 'ELIGIBLE',
+    value: ({ eligibleLeaderReplicas }) => eligibleLeaderReplicas,
+    style: ({ eligibleLeaderReplicas }) => (eligibleLeaderReplicas.length > 0 ? 'yellow' : null),
+  },
+  {
+    name: 'offlineReplicas',
+    title: 'OFFLINE',
+    value: ({ offlineReplicas }) => offlineReplicas,
+    style: ({ offlineReplicas }) => (offlineReplicas.length > 0 ? 'red' : null),
+    isDetail: true,
+  },
+  {
+    name: 'lag',
+    title: 'LAG',
+    value: ({ replicaLags }) => lagOf(replicaLags),
+    style: ({ replicaLags }) => (lagOf(replicaLags) === 0 ? null : 'yellow'),
+  },
+  { name: 'startOffset', title: 'START', value: ({ startOffset }) => startOffset },
+  { name: 'endOffset', title: 'END', value: ({ endOffset }) => endOffset },
+]
+
+/** Committed records that the replica furthest behind lacks; null when some replica does not tell. */
+function lagOf(lags: PartitionRow['replicaLags']): number | null {
+  return lags.reduce<number | null>(
+    (worst, { lag }) => (worst === null || lag === null ? null : Math.max(worst, lag)),
+    0,
+  )
+}
+
+/** With the topic, where the rows of several stand together. */
+const COLUMNS: readonly Column<PartitionRow>[] = [
+  { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
+  ...PARTITION_COLUMNS,
+]
+
+export function describeCommand(context: Context): Command {
+  const command = new Command('describe')
+    .summary('show partitions, replicas, offsets and settings of topics')
+    .description(
+      'Show the partitions of topics with their leaders, replicas and offsets ([START, END), END is the next to be ' +
+        'written), and the settings that somebody changed. ELIGIBLE are replicas outside the in-sync set that surely hold ' +
+        'everything committed; LAG is how many committed records the replica furthest behind lacks. What no broker tells ' +
+        'in time is shown as -.',
+    )
+    .argument('<topics...>', 'the topics')
+    .option('--configs', 'every setting, with where its value comes from')
+  addOutputOption(command)
+  return addConnectOptions(command).action((topics: string[], options: DescribeOptions) =>
+    withClient(context, options, async (client) => {
+      const described: Described[] = []
+      for (const topic of new Set(topics)) {
+        described.push(await withTopic(client, topic, () => describe(client, topic)))
+      }
+      await printDescriptions(context.out, outputFormat(options.output, context.out), described, {
+        toJson,
+        columns: COLUMNS,
+        rows: ({ partitions }) => partitions,
+        showTable: (one) => showTable(context, one, options.configs ?? false),
+      })
+    }),
+  )
+}
+
+async function describe(client: Client, name: string): Promise<Described> {
+  const admin = client.admin()
+  const [topic] = await admin.describeTopics([name])
+  const [{ configs } = { configs: [] }] = await admin.describeConfigs([{ type: 'topic', name }])
+  const led = topic!.partitions.filter(({ leader }) => leader !== null)
+  const asked = led.map(({ partition }) => ({ topic: name, partition }))
+  const [ranges, lags] = await Promise.all([
+    admin.listOffsetRanges(asked, { timeoutMs: TELL_TIMEOUT_MS }),
+    admin.describeReplicas([topic!], { timeoutMs: TELL_TIMEOUT_MS }),
+  ])
+  const partitions = topic!.partitions.map((one) => {
+    const { startOffset = null, endOffset = null } =
+      ranges.find(({ partition }) => partition === one.partition) ?? {}
+    const replicaLags = lags
+      .filter(({ partition }) => partition === one.partition)
+      .map(({ brokerId, lag }) => ({ brokerId, lag }))
+    return { ...one, topic: name, replicaLags, startOffset, endOffset }
+  })
+  return { topic: topic!, partitions, configs }
+}
+
+async function showTable(
+  { out }: Context,
+  { topic, partitions, configs }: Described,
+  all: boolean,
+): Promise<void> {
+  const counts = partitions.map(({ startOffset, endOffset }) =>
+    startOffset === null || endOffset === null ? null : endOffset - startOffset,
+  )
+  const known = counts.filter((count) => count !== null)
+  const sum = known.reduce((all, count) => all + count, 0)
+  const where = known.length === counts.length ? '' : ` in ${known.length} of them`
+  const durability = configs.find(({ name }) => name === 'durability')?.value
+  const facts = [
+    counted(partitions.length, 'partition'),
+    counted(partitions[0]?.replicas.length ?? 0, 'replica'),
+    ...(known.length === 0 ? [] : [`${counted(sum, 'record')}${where}`]),
+    ...(durability === null || durability === undefined ? [] : [`durability ${durability}`]),
+    ...(topic.isInternal ? ['internal'] : []),
+  ]
+  await out.line(`${out.style('bold', topic.name)}  ${out.style('dim', facts.join(', '))}`)
+  if (topic.topicId !== null) await out.line(out.style('dim', `id ${topic.topicId}`))
+  await out.line()
+  await printRows(out, 'table', PARTITION_COLUMNS, partitions)
+  const shown = all ? configs : configs.filter(({ source }) => source === 'topic')
+  if (shown.length === 0) return
+  await out.line()
+  await printRows(out, 'table', CONFIG_COLUMNS, shown)
+}
+
+const CONFIG_COLUMNS: readonly Column<ConfigEntry>[] = [
+  { name: 'name', title: 'SETTING', value: ({ name }) => name },
+  { name: 'value', title: 'VALUE', value: ({ value }) => value },
+  {
+    name: 'source',
+    title: 'SET BY',
+    value: ({ source }) => source,
+    style: ({ source }) => (source === 'default' ? 'dim' : null),
+  },
+]
+
+function toJson({ topic, partitions, configs }: Described): object {
+  return {
+    name: topic.name,
+    topicId: topic.topicId,
+    isInternal: topic.isInternal,
+    partitions: partitions.map((row) => ({
+      ...toObject(PARTITION_COLUMNS, row),
+      replicaLags: row.replicaLags,
+    })),
+    configs: configs.map(({ name, value, source }) => ({ name, value, source })),
+  }
+}
