@@ -1,6 +1,6 @@
 /**
  * One test with a planted bug in the product: `PLANTED_FILE` is loaded from `PLANTED_SOURCE`, all else from what `npm run sim` has built
- * (test/sim/planted/catch.ts).
+ * (test/sim/mutants/catch.ts).
  */
 import { defineConfig } from 'vitest/config'
 import { BUILT, fromBuild } from './test/support/from-build.ts'
@@ -9,7 +9,7 @@ export default defineConfig({
   plugins: [fromBuild('build')],
   test: {
     include: ['test/**/*.test.ts'],
-    setupFiles: ['test/sim/planted/plant.ts', 'test/support/end-of-file.ts'],
+    setupFiles: ['test/sim/mutants/plant.ts', 'test/support/end-of-file.ts'],
     server: { deps: { external: [BUILT] } },
     testTimeout: 30_000,
     pool: 'forks',

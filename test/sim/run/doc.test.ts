@@ -1,8 +1,8 @@
 /** docs/simulation.md names the faults, marks and options that there are; UPDATE_DOCS=1 writes the lists anew. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { FAULTS } from '../life/faults.ts'
-import { MARKS } from '../life/marks.ts'
+import { FAULTS } from '../generator/faults.ts'
+import { MARKS } from '../generator/marks.ts'
 import { parseOrder } from './options.ts'
 import { wrapText } from './wrap.ts'
 

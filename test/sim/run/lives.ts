@@ -1,5 +1,5 @@
 /** What processes of a run say to each other: lives that are asked for, and what came of them. */
-import type { Cuts } from '../life/life.ts'
+import type { Cuts } from '../generator/life.ts'
 
 export interface LifeTask extends Cuts {
   readonly seed: number

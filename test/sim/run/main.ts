@@ -16,7 +16,7 @@ process.exitCode = await main(process.argv.slice(2))
 async function main(words: readonly string[]): Promise<number> {
   // Its options are its own; nothing of it is loaded by those who look for bugs that nobody planted.
   if (words.includes(PLANTED)) {
-    const { runPlanted } = await import('../planted/run.ts')
+    const { runPlanted } = await import('../mutants/run.ts')
     return runPlanted(words.filter((word) => word !== PLANTED))
   }
   const order = parseOrder(words)

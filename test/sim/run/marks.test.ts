@@ -1,6 +1,6 @@
 /** Marks: which lines of logs they count, and when one that is lacking fails a run. */
 import { describe, expect, it } from 'vitest'
-import { MarkCounts, MARKS, marksOf } from '../life/marks.ts'
+import { MarkCounts, MARKS, marksOf } from '../generator/marks.ts'
 import type { Said } from '../support/sim-cluster.ts'
 
 const said = (level: Said['level'], message: string, fields: Said['fields'] = {}): Said => ({

@@ -1,7 +1,7 @@
 /** One life in this process, with everything that went astray in it: a promise whose rejection nobody took fails it too (S4). */
-import { runLife } from '../life/life.ts'
-import type { LifeReport } from '../life/life.ts'
-import { STORM_MS } from '../life/weather.ts'
+import { runLife } from '../generator/life.ts'
+import type { LifeReport } from '../generator/life.ts'
+import { STORM_MS } from '../generator/weather.ts'
 import type { LifeSummary, LifeTask, Story } from './lives.ts'
 import { Timeline } from './timeline.ts'
 import type { TimelineOptions } from './timeline.ts'

@@ -1,6 +1,6 @@
 /** The shrinker on failures made up for it: what is left is what the failure needs. */
 import { describe, expect, it } from 'vitest'
-import type { Cuts } from '../life/life.ts'
+import type { Cuts } from '../generator/life.ts'
 import { shrink } from './shrink.ts'
 import type { Failing } from './shrink.ts'
 

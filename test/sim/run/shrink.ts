@@ -5,7 +5,7 @@
  * A life is chaotic: with less in it everything after goes another way, and it may not fail although what was left out had no part
  * in it. So what is found is small, not smallest; a step that does not fail is just not taken.
  */
-import type { Cuts } from '../life/life.ts'
+import type { Cuts } from '../generator/life.ts'
 
 export interface Failing {
   /** Numbers of the acts that happened. */

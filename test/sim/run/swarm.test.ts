@@ -1,6 +1,6 @@
 /** Runs of lives that are made up: what is counted, what is looked into, how a run ends and what is said of it. */
 import { describe, expect, it } from 'vitest'
-import { MARKS } from '../life/marks.ts'
+import { MARKS } from '../generator/marks.ts'
 import { describeResult, isWell } from './result.ts'
 import type { LifeSummary, LifeTask } from './lives.ts'
 import { symptomOf } from './lives.ts'

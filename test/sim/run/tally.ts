@@ -1,6 +1,6 @@
 /** The sums of a run, and how they are told at its end. */
 import { counted, humanCount, humanDuration } from '../../../cli/terminal/format.ts'
-import { MarkCounts } from '../life/marks.ts'
+import { MarkCounts } from '../generator/marks.ts'
 import type { LifeSummary } from './lives.ts'
 import { wrapText } from './wrap.ts'
 

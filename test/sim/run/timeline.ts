@@ -11,8 +11,8 @@
  */
 import type { ClusterImage, PartitionImage } from '../../../src/metadata/cluster-image.ts'
 import type { Said, SimCluster } from '../support/sim-cluster.ts'
-import type { LifePhase, LifeWatcher } from '../life/life.ts'
-import type { Act } from '../life/weather.ts'
+import type { LifePhase, LifeWatcher } from '../generator/life.ts'
+import type { Act } from '../generator/weather.ts'
 import { wrapText } from './wrap.ts'
 
 export interface TimelineOptions {

@@ -1,6 +1,6 @@
 /** A seed's weather in words, for whoever has to understand what a life was like. */
 import { counted } from '../../../cli/terminal/format.ts'
-import type { Weather } from '../life/weather.ts'
+import type { Weather } from '../generator/weather.ts'
 import { wrapText } from './wrap.ts'
 
 export function describeWeather(weather: Weather): string {

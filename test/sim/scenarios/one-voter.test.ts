@@ -1,0 +1,33 @@
+/** A cluster in which one node alone can vote on the metadata, and loses its disk: the others have copies (docs/operations.md). */
+import { expect, it } from 'vitest'
+import { copyDurable } from '../../../src/env/sim/disk-image.ts'
+import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
+import { DIRECTORY, PORT, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
+import type { Host } from '../support/sim-cluster.ts'
+
+const METADATA = '__cluster_metadata-0'
+
+it('M11: the others keep the metadata when the only voter comes back without, and it goes on with a copy of theirs', async () => {
+  const cluster = await SimCluster.start({
+    seed: 'one voter',
+    settings: { 'controller.quorum.voters': `1@b1:${PORT}` },
+  })
+  await cluster.createTopic('orders')
+  const [voter, ...others] = cluster.hosts as [Host, Host, Host]
+  cluster.kill(voter, 'power cut')
+  cluster.wipe(voter)
+  void cluster.revive(voter)
+  await cluster.run(() => others.every(({ failure }) => failure !== null))
+  for (const host of others) void cluster.revive(host)
+  await cluster.run(() => others.every(({ failure }) => failure !== null))
+  for (const { failure } of others) expect(failure).toMatchObject({ code: 'QUORUM_LEADER_LOST_LOG' })
+
+  for (const host of cluster.hosts) cluster.kill(host, 'crash')
+  cluster.wipe(voter)
+  const copy = copyDurable(others[0].node.disk.find(`${DIRECTORY}/${METADATA}`) as DirectoryInode)
+  const data = voter.node.disk.find(DIRECTORY) as DirectoryInode
+  for (const names of [data.live, data.durable]) names.set(METADATA, copy)
+  for (const host of cluster.hosts) void cluster.revive(host)
+  await cluster.untilWhole(10 * SESSION_MS)
+  expect(cluster.partition('orders').replicas).toHaveLength(3)
+})
