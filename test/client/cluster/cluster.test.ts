@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import manifest from '../../package.json' with { type: 'json' }
+import manifest from '../../../package.json' with { type: 'json' }
 import { apiList } from '../../../src/protocol/apis.ts'
 import { metadata, produced, ScriptedBroker } from '../scripted-broker.ts'
 import type { Rules } from '../scripted-broker.ts'
