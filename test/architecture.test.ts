@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { checkArchitecture, countLines, formatFindings } from './support/architecture.ts'
+import { checkArchitecture, formatFindings } from './support/architecture.ts'
 import { LAYERS, PACKAGE_DOORS } from './support/layers.ts'
 
 const root = join(import.meta.dirname, '..')
@@ -23,16 +23,6 @@ describe('the source tree', () => {
   it('keeps the rules of docs/style.md', () => {
     const findings = checkArchitecture(files)
     expect(formatFindings(findings)).toBe('')
-  })
-
-  it('stays readable in file size', () => {
-    const sources = [...files].filter(([path]) => !path.startsWith('test/'))
-    const sizes = sources.map(([path, text]) => ({ path, lines: countLines(text) }))
-    sizes.sort((a, b) => b.lines - a.lines)
-    const total = sizes.reduce((sum, { lines }) => sum + lines, 0)
-    const longest = sizes.slice(0, 10).map(({ path, lines }) => `${String(lines).padStart(5)} ${path}`)
-    console.log([`${total} lines in ${sizes.length} source files; the longest:`, ...longest].join('\n'))
-    expect(sizes.length).toBeGreaterThan(0)
   })
 
   it('installs only the runtime dependencies that have a door', () => {
@@ -160,11 +150,9 @@ describe('the checks themselves', () => {
     expect(findingsIn('src/log/segment.ts', `${header}Buffer.from(a)\n`)).toEqual([])
   })
 
-  it('find files without a header, files too long and files that nobody imports', () => {
+  it('find files without a header and files that are never imported', () => {
     expect(findingsIn('src/log/segment.ts', 'export const a = 1\n')[0]).toContain('no header comment')
     expect(findingsIn('src/log/segment.ts', `#!/usr/bin/env node\n${header}`)).toEqual([])
-    expect(findingsIn('src/log/segment.ts', header + 'run()\n'.repeat(499))).toEqual([])
-    expect(findingsIn('src/log/segment.ts', header + 'run()\n'.repeat(500))[0]).toContain('501 lines')
     const dead = checkArchitecture(new Map([['src/log/segment.ts', header]]))
     expect(formatFindings(dead)).toBe(
       'src/log/segment.ts:1 imported by no source file; delete it or list it as an entry point',

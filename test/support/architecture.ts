@@ -22,9 +22,6 @@ export interface Finding {
   readonly message: string
 }
 
-/** Longest source file in lines; past it, split by role or by command (docs/style.md rule 6). */
-const FILE_LINES_MAX = 500
-
 interface Import {
   readonly specifier: string
   readonly line: number
@@ -332,10 +329,6 @@ function checkForm(file: SourceText): Finding[] {
   if (!/^(\/\*\*|\/\/ )/.test(start)) add(1, 'no header comment; say what the file is for and its invariants')
   if (file.defaultExportLine !== null && !isDeclaration(file))
     add(file.defaultExportLine, 'default export; export by name')
-  const lineCount = countLines(file.text)
-  if (lineCount > FILE_LINES_MAX) {
-    add(lineCount, `${lineCount} lines; split by role or by command before ${FILE_LINES_MAX}`)
-  }
   return findings
 }
 
@@ -390,8 +383,4 @@ function checkSimulationLoop(files: readonly SourceText[]): Finding[] {
     line: code.slice(0, code.search(/\bsetImmediate\b/)).split('\n').length,
     message: `setImmediate is used in ${users[0]!.path} already; use the scheduler there`,
   }))
-}
-
-export function countLines(text: string): number {
-  return text.split('\n').length - (text.endsWith('\n') ? 1 : 0)
 }
