@@ -186,6 +186,8 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   fastq: ['src/base/serial-queue.ts'],
   '@noble/hashes': ['src/rpc/peer-proof.ts'],
   commander: ['cli/', 'bench/main.ts'],
+  'properties-file': ['src/broker/config/', 'cli/server/'],
+  'string-width': ['cli/terminal/'],
   re2js: ['src/coordinator/groups/subscription-pattern.ts'],
   pako: ['src/records/compression/'],
   zstddec: ['src/records/compression/'],
