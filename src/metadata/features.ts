@@ -1,10 +1,10 @@
 /**
- * Features of the cluster that all its members must understand before anyone uses them, with the levels that this
- * version of the code can run at. Kafka's `metadata.version` is `millrace.version` here: it says which records may
- * be in the metadata log. A level above `max` was written by a newer version and is refused on replay, since records
- * that are not understood cannot be skipped.
+ * Feature levels: what every node must support before any node uses it. `millrace.version` plays the part of Kafka's
+ * `metadata.version`. A node writes a new record, config value or file format only once the level that introduces it
+ * is finalized, so that a cluster can be rolled back to the previous release until then. See docs/upgrade.md.
  */
 
+/** Lowest and highest level, both included. */
 export interface FeatureRange {
   readonly min: number
   readonly max: number
@@ -12,5 +12,40 @@ export interface FeatureRange {
 
 export const MILLRACE_VERSION = 'millrace.version'
 
-/** Level 1: the records of the first release. */
-export const FEATURES: ReadonlyMap<string, FeatureRange> = new Map([[MILLRACE_VERSION, { min: 1, max: 1 }]])
+/** The levels of `millrace.version`. Append only: the meaning of a released level never changes. */
+export const VersionLevel = {
+  INITIAL: 1,
+  /** Kafka's full set of config keys, values and resource types. */
+  KAFKA_CONFIGS: 2,
+} as const
+export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
+
+export const LATEST_VERSION_LEVEL: number = Math.max(...Object.values(VersionLevel))
+
+/** The features that this release supports. A new cluster starts at the highest level of each. */
+export const FEATURES: ReadonlyMap<string, FeatureRange> = new Map([
+  [MILLRACE_VERSION, { min: VersionLevel.INITIAL, max: LATEST_VERSION_LEVEL }],
+])
+
+/** The part of a cluster image that holds the finalized levels. */
+export interface FinalizedFeatures {
+  readonly features: ReadonlyMap<string, number>
+}
+
+/** The finalized level of `millrace.version`, or 0 in an image that has not been loaded yet. It never decreases. */
+export function finalizedVersion(image: FinalizedFeatures): number {
+  return image.features.get(MILLRACE_VERSION) ?? 0
+}
+
+/** Whether the formats and values that `level` introduces may be written. */
+export function isVersionFinalized(image: FinalizedFeatures, level: VersionLevel): boolean {
+  return finalizedVersion(image) >= level
+}
+
+/** The cause and remedy for an error message: `Cannot set x: ${upgradeRequired(image, level)}`. */
+export function upgradeRequired(image: FinalizedFeatures, level: VersionLevel): string {
+  return (
+    `it requires ${MILLRACE_VERSION} ${level}, and the cluster is at level ${finalizedVersion(image)}. ` +
+    'Upgrade every node, then run "millrace cluster upgrade"'
+  )
+}

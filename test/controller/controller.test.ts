@@ -140,12 +140,12 @@ describe('Controller', () => {
 
   it('raises features only to levels that are known, and never lowers one', async () => {
     const { controller } = await startController()
-    expect(controller.image.features.get('millrace.version')).toBe(1)
-    expect((await controller.updateFeature({ name: 'millrace.version', level: 1 })).error).toBe('NONE')
-    expect((await controller.updateFeature({ name: 'millrace.version', level: 2 })).error).toBe(
+    expect(controller.image.features.get('millrace.version')).toBe(2)
+    expect((await controller.updateFeature({ name: 'millrace.version', level: 2 })).error).toBe('NONE')
+    expect((await controller.updateFeature({ name: 'millrace.version', level: 3 })).error).toBe(
       'FEATURE_UPDATE_FAILED',
     )
-    expect((await controller.updateFeature({ name: 'millrace.version', level: 0 })).error).toBe(
+    expect((await controller.updateFeature({ name: 'millrace.version', level: 1 })).error).toBe(
       'FEATURE_UPDATE_FAILED',
     )
     expect((await controller.updateFeature({ name: '__proto__', level: 1 })).error).toBe(
