@@ -394,7 +394,8 @@ export class Broker {
     await this.#membership.join()
     await this.#controller.reached(this.#membership.brokerEpoch + 1)
     const missing = notVotingProblem(this.#config, quorum.describe().voters)
-    if (missing !== null) this.#env.logger.warn(missing.message, missing.fields)
+    if (missing !== null)
+      this.#env.logger.warn(missing.message, { event: 'broker.not_a_voter', ...missing.fields })
     // The first delta holds everything, the registration included: partitions open in no epoch of an earlier incarnation.
     this.#controller.follow((delta) => {
       this.#follower.follow(delta).then(
@@ -411,7 +412,8 @@ export class Broker {
     const { voters, strangers, leaderId } = quorum.describe()
     const voterIds = voters.map(({ id }) => id)
     const problem = votersProblem(this.#config, strangers.get(leaderId ?? -1) ?? voterIds)
-    if (problem !== null) this.#env.logger.warn(problem, { nodeId: this.nodeId })
+    if (problem !== null)
+      this.#env.logger.warn(problem, { event: 'broker.cluster_problem', nodeId: this.nodeId })
     logs.startMaintenance()
     this.#upkeep.start()
     listeners.serve((exchange, listenerName, clientHost) =>
@@ -446,7 +448,11 @@ export class Broker {
   }
 
   #fail(error: Error): void {
-    if (this.#closing === null) this.#env.logger.error('The broker stops: a part of it failed', { error })
+    if (this.#closing === null)
+      this.#env.logger.error('Cannot keep the broker running: a component failed', {
+        event: 'broker.failed',
+        error,
+      })
     this.#halt(error)
   }
 
@@ -455,7 +461,10 @@ export class Broker {
     this.#failure = error
     this.#closing = this.#stop(error)
     this.#closing.catch((cause: unknown) =>
-      this.#env.logger.error('The broker did not stop cleanly', { error: cause as Error }),
+      this.#env.logger.error('Cannot stop the broker cleanly', {
+        event: 'broker.shutdown_failed',
+        error: cause as Error,
+      }),
     )
   }
 

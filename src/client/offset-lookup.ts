@@ -67,7 +67,11 @@ export async function lookUpOffsets(
     throwIfAborted(options.signal, ATTEMPTED)
     if (cluster.isClosed) throw new ClientError('CLIENT_CLOSED', `${ATTEMPTED}: the client is closed`)
     const failed = queries.map((query) => answers.get(query)!).find(({ error }) => error?.retriable === true)!
-    cluster.ports.logger.warn(`${ATTEMPTED}; trying again`, { attempt, error: failed.error })
+    cluster.ports.logger.warn(`${ATTEMPTED}; retrying`, {
+      event: 'client.list_offsets_retry',
+      attempt,
+      error: failed.error,
+    })
     await pause(clock, backoffMs(cluster.config.backoff, attempt, random), ATTEMPTED, options.signal)
     // A leader that is cut off takes itself for one, and says so in its metadata, too.
     const doubted = requests.find(({ queries: some }) => some.includes(failed.query))?.link

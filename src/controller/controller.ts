@@ -334,7 +334,10 @@ export class Controller {
   async #fenceSilentBrokers(): Promise<void> {
     for (const broker of this.image.brokers.values()) {
       if (broker.isFenced || !this.#sessions.isSilent(broker.id)) continue
-      this.#ports.logger.warn('Broker is silent: others lead in its place', { brokerId: broker.id })
+      this.#ports.logger.warn(
+        'Broker session expired; fencing the broker and electing new partition leaders',
+        { event: 'controller.session_expired', brokerId: broker.id },
+      )
       await this.#decider.run(fenceBroker, {
         brokerId: broker.id,
         isStillSilent: () => this.#sessions.isSilent(broker.id),
@@ -348,7 +351,10 @@ export class Controller {
       const { movedCount } = await this.#decider.run(relieveBroker, { brokerId: id })
       if (movedCount === 0) continue
       const fields = { brokerId: id, movedCount }
-      this.#ports.logger.warn('Broker does not follow the metadata: others lead in its place', fields)
+      this.#ports.logger.warn(
+        'Broker is stalled on metadata; fencing the broker and electing new partition leaders',
+        { event: 'controller.broker_stalled', ...fields },
+      )
     }
   }
 

@@ -157,7 +157,8 @@ export class Decider {
       const encoded = decision.records.map(encodeMetadataRecord)
       committed = encoded.length > 0 ? this.#append(image, encoded) : this.#pending.at(-1)?.committed
     } catch (error) {
-      this.#ports.logger.error('Controller could not decide', {
+      this.#ports.logger.error('Cannot complete a controller operation', {
+        event: 'controller.operation_failed',
         error: error instanceof Error ? error : String(error),
       })
       return concern.refuse(
@@ -195,12 +196,12 @@ export class Decider {
     if (this.#activeEpoch !== null) {
       this.#activeEpoch = null
       this.#pending = []
-      this.#ports.logger.info('Controller is inactive', { nodeId })
+      this.#ports.logger.info('Controller is inactive', { event: 'controller.inactive', nodeId })
       this.#host.deactivated()
     }
     if (epoch !== null) {
       this.#activeEpoch = epoch
-      this.#ports.logger.info('Controller is active', { nodeId, epoch })
+      this.#ports.logger.info('Controller is active', { event: 'controller.active', nodeId, epoch })
       this.#host.activated(epoch)
     }
     this.wake()

@@ -169,7 +169,13 @@ export class CoordinatorRuntime<S extends Shard> {
       giveUp.signal.throwIfAborted()
       const ms = Math.round(clock.monotonicMs() - startedMs)
       this.#ready(led, shard, endOffset)
-      logger.info('Loaded a shard of the group coordinator', { partition, leaderEpoch, recordCount, ms })
+      logger.info('Loaded a coordinator shard', {
+        event: 'coordinator.loaded',
+        partition,
+        leaderEpoch,
+        recordCount,
+        ms,
+      })
     } catch (error) {
       shard.close('NOT_COORDINATOR')
       if (!giveUp.signal.aborted) this.#failed(led, error as Error)
@@ -199,8 +205,12 @@ export class CoordinatorRuntime<S extends Shard> {
     // Whoever leads now loads it; `lead` or `resign` will say so here.
     if (!isLed) return
     led.failureCount++
-    this.#ports.logger.error('A shard of the group coordinator cannot be loaded; trying again', {
-      ...{ partition, leaderEpoch, attempt: led.failureCount, error },
+    this.#ports.logger.error('Cannot load a coordinator shard; retrying', {
+      event: 'coordinator.load_failed',
+      partition,
+      leaderEpoch,
+      attempt: led.failureCount,
+      error,
     })
     this.#pause(led)
   }
@@ -208,7 +218,12 @@ export class CoordinatorRuntime<S extends Shard> {
   /** The writer of a shard has ended: its state is not that of the log any more. */
   #ended(led: Led<S>, shard: S, reason: string): void {
     const { index: partition, leaderEpoch, isLed } = led.log
-    this.#ports.logger.warn('A shard of the group coordinator has ended', { partition, leaderEpoch, reason })
+    this.#ports.logger.warn('Coordinator shard stopped', {
+      event: 'coordinator.unloaded',
+      partition,
+      leaderEpoch,
+      reason,
+    })
     const { state } = led
     const { clock } = this.#ports
     const wasSound = state.kind === 'ready' && clock.monotonicMs() - state.sinceMs > SOUND_AFTER_MS

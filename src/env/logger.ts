@@ -1,6 +1,7 @@
 /**
  * The logging port. Fields are plain values; the adapter escapes control characters, so that bytes off the wire
- * cannot forge a line (faults.md X27).
+ * cannot forge a line (faults.md X27). Every call has an `event` field: a stable code such as `log.disk_full`. Match
+ * that code in alerts and tests; the wording of a message may change.
  */
 
 export interface Logger {

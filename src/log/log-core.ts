@@ -246,7 +246,10 @@ export class LogCore {
     } catch (error) {
       if (!isLackOfRoom(error)) throw error
       const fields = { path: segment.path, error }
-      this.ports.logger.warn('Wrote the indexes of a segment: they stay in memory until the next try', fields)
+      this.ports.logger.warn('Cannot write segment indexes; keeping them in memory until the next attempt', {
+        event: 'log.index_write_failed',
+        ...fields,
+      })
       return false
     }
   }
@@ -276,7 +279,10 @@ export class LogCore {
     if (this.state.kind === 'failed') return this.state.error
     const error = new LogError('LOG_FAILED', `${what} ${this.directory}: ${String(cause)}`, { cause })
     if (this.state.kind === 'closed') return error
-    this.ports.logger.error('A log has failed: it takes no appends until the next start', { error })
+    this.ports.logger.error('Cannot use a log; it rejects appends until the next startup', {
+      event: 'log.failed',
+      error,
+    })
     this.end(error)
     // What a log has to read and cannot ends it, too, and only a start can have it fetched anew (docs/faults.md ST-10).
     if (isDeviceFailure(cause) || isUnreadable(cause)) this.checkpoints.deviceFailed(cause)

@@ -79,7 +79,10 @@ export class LogSurgery {
     const nowMs = clock.monotonicMs()
     if (nowMs - this.#toldNoSpaceAtMs < NO_SPACE_TOLD_MS) return
     this.#toldNoSpaceAtMs = nowMs
-    logger.warn('No room to write to a log: records are refused until there is', { error })
+    logger.warn('Cannot write to a log: the disk is full; records are rejected until space is freed', {
+      event: 'log.disk_full',
+      error,
+    })
   }
 
   /**
@@ -384,12 +387,18 @@ export class LogSurgery {
     } catch (error) {
       const fields = { directory: ports.directory, offset, error: error as Error }
       if (isLackOfRoom(error)) {
-        ports.logger.warn('Read segments before they are deleted: no file handle, so they stay', fields)
+        ports.logger.warn(
+          'Cannot read segments before deletion: no file descriptor is available; keeping them',
+          { event: 'log.deletion_postponed', ...fields },
+        )
         return false
       }
       // One that cannot be read must not stay for ever, nor all that came after it.
       if (!isLost(error)) throw error
-      ports.logger.warn('Read segments before they are deleted: their producers may be forgotten', fields)
+      ports.logger.warn('Cannot read segments before deletion; their producer state may be lost', {
+        event: 'log.deletion_read_failed',
+        ...fields,
+      })
       return true
     }
     return snapshots.write(offset, this.#core.snapshotAt(offset, state))

@@ -92,7 +92,12 @@ export async function openMetadataLog(
     if (installing !== null) await finishInstall(files, directory, installing, log)
     const snapshot = await newestUsable(ports, directory, log.logStartOffset, snapshots)
     const epoch = Math.max(state?.leaderEpoch ?? 0, log.latestEpoch, snapshots[0]?.epoch ?? 0)
-    logger.info('Metadata log is open', { directory, epoch, logEndOffset: log.logEndOffset })
+    logger.info('Metadata log is open', {
+      event: 'raft.log_opened',
+      directory,
+      epoch,
+      logEndOffset: log.logEndOffset,
+    })
     const isKnown = state !== null && state.leaderEpoch === epoch
     return {
       log,
@@ -124,7 +129,11 @@ async function newestUsable(
       return await readSnapshot(ports.files, directory, id)
     } catch (error) {
       if (!(error instanceof QuorumError)) throw error
-      ports.logger.error('Metadata snapshot is damaged', { file: snapshotFileName(id), error })
+      ports.logger.error('Cannot read a metadata snapshot: it is corrupt', {
+        event: 'raft.snapshot_corrupt',
+        file: snapshotFileName(id),
+        error,
+      })
       damage = error
     }
   }

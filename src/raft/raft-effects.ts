@@ -83,7 +83,13 @@ export class RaftEffects {
         const { to, message } = effect
         if (message.kind === 'VoteResponse' && !message.isGranted) {
           const { isPreVote, epoch, leaderId } = message
-          this.#ports.logger.debug('Refused a vote', { to, isPreVote, epoch, leaderId })
+          this.#ports.logger.debug('Rejected a vote request', {
+            event: 'raft.vote_rejected',
+            to,
+            isPreVote,
+            epoch,
+            leaderId,
+          })
         }
         this.#send(to, message)
         return
@@ -117,7 +123,10 @@ export class RaftEffects {
         this.#later('its log could not be cut', async () => {
           const { logEndOffset } = this.#log
           const fields = { nodeId: this.#nodeId, from: logEndOffset, to: effect.offset }
-          this.#ports.logger.info('Cutting the metadata log: it has left the leader’s', fields)
+          this.#ports.logger.info('Truncating the metadata log: it diverged from the leader', {
+            event: 'raft.log_truncated',
+            ...fields,
+          })
           await this.#log.truncateTo(effect.offset)
           this.#host.step({ kind: 'truncated' })
         })
@@ -197,7 +206,10 @@ export class RaftEffects {
     } catch (error) {
       const isRefused =
         !(error instanceof LogError) || error.code === 'LOG_BAD_BATCH' || error.code === 'LOG_BUSY'
-      this.#ports.logger.warn('Metadata records were not appended', { error: error as Error })
+      this.#ports.logger.warn('Cannot append metadata records', {
+        event: 'raft.append_failed',
+        error: error as Error,
+      })
       if (!isRefused) {
         this.#host.failed('its log failed', error)
         return
@@ -229,7 +241,10 @@ export class RaftEffects {
       if (snapshot === null) this.#host.step({ kind: 'snapshotRefused' })
       else {
         const fields = { nodeId: this.#nodeId, endOffset: id.endOffset, epoch: id.epoch }
-        this.#ports.logger.info('Metadata snapshot of the leader is in place of the log', fields)
+        this.#ports.logger.info('Replaced the metadata log with a snapshot from the leader', {
+          event: 'raft.snapshot_installed',
+          ...fields,
+        })
         this.#host.step({ kind: 'snapshotInstalled', id, voters: snapshot.voters })
       }
       return snapshot
@@ -243,7 +258,10 @@ export class RaftEffects {
         await answer()
       } catch (error) {
         if (!isLackOfRoom(error)) throw error
-        this.#ports.logger.warn('Read nothing for a follower: no file handle is left', { error })
+        this.#ports.logger.warn(
+          'Cannot read the metadata log for a follower: no file descriptor is available',
+          { event: 'raft.read_failed', error },
+        )
       }
     })
   }

@@ -328,7 +328,11 @@ export class RaftQuorum implements MetadataQuorum {
     try {
       message = decodeRaftMessage(frame)
     } catch (error) {
-      this.#ports.logger.warn('Dropped a message of the metadata quorum', { fromId, error: error as Error })
+      this.#ports.logger.warn('Cannot process a metadata quorum message; dropping it', {
+        event: 'raft.message_dropped',
+        fromId,
+        error: error as Error,
+      })
       return
     }
     // The transport knows who is at the other end.
@@ -395,7 +399,8 @@ export class RaftQuorum implements MetadataQuorum {
           this.#fail('its epoch could not be written', error)
           return false
         }
-        this.#ports.logger.warn('Quorum epoch waits for room on the disk', {
+        this.#ports.logger.warn('Cannot save the quorum epoch: the disk is full; waiting for space', {
+          event: 'raft.state_disk_full',
           epoch: state.leaderEpoch,
           error,
         })
@@ -407,7 +412,13 @@ export class RaftQuorum implements MetadataQuorum {
   #changeRole({ role, epoch, leaderId }: Extract<RaftEffect, { kind: 'role' }>): void {
     const hasLost = this.#roleCarriedOut === 'leader' && role !== 'leader'
     this.#roleCarriedOut = role
-    this.#ports.logger.info('Metadata quorum role', { nodeId: this.nodeId, role, epoch, leaderId })
+    this.#ports.logger.info('Metadata quorum role', {
+      event: 'raft.role_changed',
+      nodeId: this.nodeId,
+      role,
+      epoch,
+      leaderId,
+    })
     if (hasLost) {
       const message = `Cannot tell whether metadata was committed: this node leads no more, now is epoch ${epoch}`
       this.#feed.rolledBack(this.highWatermark, new QuorumError('QUORUM_LEADERSHIP_LOST', message))
@@ -448,7 +459,10 @@ export class RaftQuorum implements MetadataQuorum {
   #fail(problem: string, cause: unknown): void {
     if (this.#failure !== null) return
     const error = new QuorumError('QUORUM_FAILED', `Metadata quorum stopped: ${problem}`, { cause })
-    this.#ports.logger.error(error.message, { cause: cause instanceof Error ? cause : String(cause) })
+    this.#ports.logger.error(error.message, {
+      event: 'raft.failed',
+      cause: cause instanceof Error ? cause : String(cause),
+    })
     this.#stop(error)
     const deviceFailure = findDeviceFailure(cause)
     if (deviceFailure !== null) this.#onDeviceFailed(deviceFailure)

@@ -78,7 +78,11 @@ export class RecoveryPoint {
       this.#savedOffset = offset
     } catch (error) {
       if (isLackOfRoom(error))
-        this.#ports.logger.warn('Metadata recovery point was not written: no room', { offset, error })
+        this.#ports.logger.warn('Cannot write the metadata recovery point: the disk is full', {
+          event: 'raft.recovery_point_disk_full',
+          offset,
+          error,
+        })
       else this.#failed(error)
     }
   }

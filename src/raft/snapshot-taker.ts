@@ -100,10 +100,17 @@ export class SnapshotTaker {
     try {
       await writeSnapshot(files, this.#directory, snapshot, timestampMs, voters)
       await this.#dropOld()
-      logger.debug('Metadata snapshot is written', { directory: this.#directory, endOffset })
+      logger.debug('Wrote a metadata snapshot', {
+        event: 'raft.snapshot_written',
+        directory: this.#directory,
+        endOffset,
+      })
     } catch (error) {
       if (isLackOfRoom(error)) {
-        logger.warn('Metadata snapshot was not written, the next one is tried later', { error })
+        logger.warn('Cannot write a metadata snapshot; retrying later', {
+          event: 'raft.snapshot_write_failed',
+          error,
+        })
       } else this.#failed('a snapshot could not be written', error)
     }
   }

@@ -171,7 +171,10 @@ export class FetchedPartition implements FollowerWatcher {
   #rest(reason: string, pauseMs = backoffMs(PAUSE, ++this.#failureCount, this.#host.random)): void {
     const { topic, index } = this.partition
     const fields = { partition: `${topic}-${index}`, reason, againInMs: pauseMs }
-    this.#host.logger.debug('Fetching a partition pauses', fields)
+    this.#host.logger.debug('Cannot fetch a partition; backing off', {
+      event: 'replication.partition_backoff',
+      ...fields,
+    })
     this.#isResting = true
     this.#beginAnew()
     this.#cancelRest()

@@ -145,7 +145,10 @@ export class FollowerState {
     if (offset <= this.#log.logStartOffset) return
     this.#log.deleteRecordsBefore(offset).then(saved, (error: unknown) => {
       // The log start has moved in memory. The mark on disk is written with the next one; a log that failed says so itself.
-      this.#logger.warn('Followed the log start of the leader: not saved', { error: error as Error })
+      this.#logger.warn('Cannot save the log start offset received from the leader', {
+        event: 'replication.log_start_failed',
+        error: error as Error,
+      })
     })
   }
 
@@ -161,7 +164,8 @@ export class FollowerState {
     const offset = findCut(this.#log, leaderEnd)
     const { logStartOffset, logEndOffset, directory, compaction } = this.#log
     if (offset < highWatermark && compaction.mayHaveJudged) {
-      this.#logger.warn('Fetching a compacted log anew: it was compacted by records that the leader lacks', {
+      this.#logger.warn('Refetching a compacted log: it was compacted using records that the leader lacks', {
+        event: 'replication.compacted_log_reset',
         directory,
         highWatermark,
         parted: offset,
@@ -169,7 +173,8 @@ export class FollowerState {
       await this.#log.truncateFullyAndStartAt(Math.min(offset, logStartOffset))
       return
     }
-    this.#logger.info('Cutting a log that has left its leader’s', {
+    this.#logger.info('Truncating a log that diverged from the leader', {
+      event: 'replication.log_truncated',
       directory,
       from: logEndOffset,
       to: offset,
@@ -192,11 +197,15 @@ export class FollowerState {
 
   /** Drops everything and goes on where the leader's log begins (docs/faults.md RP-17). @throws {LogError} As `cut`. */
   async restartAt(logStartOffset: number): Promise<void> {
-    this.#logger.warn('Fetching a log anew: the leader’s begins past the end of this one', {
-      directory: this.#log.directory,
-      logEndOffset: this.#log.logEndOffset,
-      leaderLogStartOffset: logStartOffset,
-    })
+    this.#logger.warn(
+      'Refetching a log: the log start offset of the leader is past the local log end offset',
+      {
+        event: 'replication.log_reset',
+        directory: this.#log.directory,
+        logEndOffset: this.#log.logEndOffset,
+        leaderLogStartOffset: logStartOffset,
+      },
+    )
     await this.#log.truncateFullyAndStartAt(logStartOffset)
   }
 }

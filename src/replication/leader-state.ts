@@ -230,7 +230,8 @@ export class LeaderState {
     if (staying.length === committed.length && joining.length === 0 && !this.#isRecovering) return
     const ids = [...staying, ...joining.map(({ brokerId }) => brokerId)]
     const proposal = this.#isr.propose(ids.map((id) => this.#memberOf(id)))
-    this.#logger.debug('Proposing other in-sync replicas', {
+    this.#logger.debug('Proposing an ISR change', {
+      event: 'replication.isr_proposed',
       partition: `${this.#options.topic}-${this.#options.index}`,
       from: committed.join(),
       to: ids.join(),
@@ -264,7 +265,8 @@ export class LeaderState {
     if (outcome.kind === 'altered') this.#isRecovering = false
     else if (isCurrent) {
       const { topic, index } = this.#options
-      this.#logger.info('A change of the in-sync replicas was refused', {
+      this.#logger.info('Cannot change the ISR: the controller rejected the request', {
+        event: 'replication.isr_rejected',
         partition: `${topic}-${index}`,
         error: outcome.error,
       })

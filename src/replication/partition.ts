@@ -430,7 +430,10 @@ export class Partition {
       () => this.#operated(),
       (error: unknown) => {
         // A log that failed has said so; one that was closed is served no more. Anything else is a defect.
-        this.#ports.logger.error('Cut the log of a follower', { error: error as Error })
+        this.#ports.logger.error('Cannot truncate the log of a follower', {
+          event: 'replication.truncation_failed',
+          error: error as Error,
+        })
         this.#operated()
         if (!(error instanceof LogError)) this.stop('KAFKA_STORAGE_ERROR')
       },

@@ -306,7 +306,11 @@ export class ReplicaFetcher {
     this.#sessionEpoch = INITIAL_EPOCH
     this.#failureCount++
     const pauseMs = backoffMs(PAUSE, this.#failureCount, this.#random)
-    this.#logger.debug('Fetching from a leader pauses', { reason, againInMs: pauseMs })
+    this.#logger.debug('Cannot fetch from a leader; backing off', {
+      event: 'replication.fetcher_backoff',
+      reason,
+      againInMs: pauseMs,
+    })
     this.#isResting = true
     this.#cancelRest()
     this.#cancelRest = this.#clock.after(pauseMs, () => {

@@ -136,7 +136,12 @@ export class PeerDoor {
     const nowMs = this.#ports.clock.monotonicMs()
     const isFresh = nowMs - (this.#warnedAtMs.get(error.code) ?? -Infinity) >= WARN_PAUSE_MS
     if (isFresh) this.#warnedAtMs.set(error.code, nowMs)
-    this.#ports.logger[isFresh ? 'warn' : 'debug'](what, { remote, code: error.code, reason: error.message })
+    this.#ports.logger[isFresh ? 'warn' : 'debug'](what, {
+      event: 'peer.rejected',
+      remote,
+      code: error.code,
+      reason: error.message,
+    })
   }
 }
 

@@ -137,6 +137,11 @@ export class PeerLink {
     // A link to forward by is made for one connection: the other links to the node tell that it is down, once.
     const isNews = !isTold && !(isPassing && this.purpose === 'forward')
     const level = !isNews ? 'debug' : isPassing ? 'info' : 'error'
-    this.#ports.logger[level](error.message, { nodeId: this.nodeId, purpose: this.purpose, code: error.code })
+    this.#ports.logger[level](error.message, {
+      event: 'peer.connect_failed',
+      nodeId: this.nodeId,
+      purpose: this.purpose,
+      code: error.code,
+    })
   }
 }

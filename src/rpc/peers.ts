@@ -287,7 +287,7 @@ export class Peers {
     this.#sessions.add(session)
     this.#options.onAttempt?.(peer.nodeId, null)
     const fields = { nodeId: peer.nodeId, purpose, isDialled, remote: connection.remote }
-    this.#ports.logger[levelOf(purpose)]('Node connected', fields)
+    this.#ports.logger[levelOf(purpose)]('Node connected', { event: 'peer.connected', ...fields })
   }
 
   #ended(session: PeerSession, link: PeerLink | null, reason: string): void {
@@ -295,6 +295,7 @@ export class Peers {
     this.#sessions.remove(session)
     link?.lost(session)
     this.#ports.logger[levelOf(purpose)]('Node disconnected', {
+      event: 'peer.disconnected',
       nodeId: peer.nodeId,
       purpose,
       isDialled,

@@ -251,11 +251,11 @@ export class SimCluster {
   /** The node that decides: the last that said so and has not taken it back or died. */
   get controller(): Host | null {
     for (let index = this.said.length - 1; index >= 0; index--) {
-      const { message, node, atMs } = this.said[index]!
-      if (message !== 'Controller is active') continue
+      const { fields, node, atMs } = this.said[index]!
+      if (fields['event'] !== 'controller.active') continue
       const isOver = this.said
         .slice(index + 1)
-        .some((later) => later.node === node && later.message === 'Controller is inactive')
+        .some((later) => later.node === node && later.fields['event'] === 'controller.inactive')
       const host = this.#hosts.find(({ name }) => name === node)!
       return isOver || !host.node.isUp || atMs > this.simulation.nowMs ? null : host
     }

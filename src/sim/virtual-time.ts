@@ -175,7 +175,8 @@ export class VirtualTime {
       if (asked() === 0 || (this.#hasWarned && !isAsked)) return
       this.#hasWarned = true
       real.logger.warn(
-        `Virtual time has stood still for ${stallMs} ms with clients in the world of seed ${this.#simulation.seed}: ${WHAT_TO_DO}`,
+        `Virtual time has not advanced for ${stallMs} ms while clients exist in the simulation with seed ${this.#simulation.seed}: ${WHAT_TO_DO}`,
+        { event: 'simulation.stalled' },
       )
       if (!isAsked) return
       // Until somebody waits in the right way.

@@ -73,7 +73,10 @@ export class ScriptedBroker {
 
   client(options: Partial<ClientOptions> = {}): Client {
     const { clock, random } = this.simulation.env('client')
-    const logger = { ...silentLogger, warn: (message: string) => void this.warnings.push(message) }
+    const logger = {
+      ...silentLogger,
+      warn: (_message: string, fields?: { event?: string }) => void this.warnings.push(String(fields?.event)),
+    }
     const ports = { clock, random, network: this.network, logger }
     const client = new Client(ports, { bootstrap: 'in-process://scripted', ...options })
     this.#clients.push(client)

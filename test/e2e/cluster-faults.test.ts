@@ -42,7 +42,7 @@ const COMPLAINTS_TOLD = 30
 const RESTART_GAP_MS_MAX = 2 * SESSION_MS
 
 /** What a controller says of a broker that it has not heard for a session, and so not seen off. */
-const IS_SILENT = /Broker is silent/
+const IS_SILENT = /event=controller\.session_expired/
 
 const seed = seedFromEnv('faults of a cluster')
 const told: string[] = []

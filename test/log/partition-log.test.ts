@@ -468,7 +468,10 @@ describe('Leader epochs', () => {
   it('D5: a lost checkpoint is rebuilt with a warning; a log that was just made has nothing to warn of', async () => {
     const { simulation, env } = simulate('lost epochs')
     const warnings: string[] = []
-    const logger = { ...env.logger, warn: (message: string) => void warnings.push(message) }
+    const logger = {
+      ...env.logger,
+      warn: (_message: string, fields?: { event?: string }) => void warnings.push(String(fields?.event)),
+    }
     const open = () => simulation.runUntil(openLog({ ...env, logger }))
     await simulation.runUntil((await open()).close())
     const log = await open()
@@ -477,7 +480,7 @@ describe('Leader epochs', () => {
     expect(warnings).toEqual([])
     await simulation.runUntil(env.files.remove(`${DIRECTORY}/leader-epoch-checkpoint`))
     expect((await open()).latestEpoch).toBe(3)
-    expect(warnings).toEqual([expect.stringContaining('leader epoch checkpoint')])
+    expect(warnings).toEqual(['log.epochs_rebuilt'])
   })
 
   it.each([true, false])(

@@ -52,12 +52,15 @@ describe('Cluster.start()', () => {
 
   it('gives clients that are those of the package, with all their options', async () => {
     const heard: string[] = []
-    const logger = { ...silentLogger, warn: (message: string) => void heard.push(message) }
+    const logger = {
+      ...silentLogger,
+      warn: (_message: string, fields?: { event?: string }) => void heard.push(String(fields?.event)),
+    }
     await start({ brokers: 1 })
     await using client = cluster!.client({ logger })
     await using consumer = client.consumer({ group: 'billing', topics: ['nowhere'] })
     const ended = consumer.records().next()
-    await vi.waitFor(() => expect(heard).toEqual(['A group waits for topics that nobody has']))
+    await vi.waitFor(() => expect(heard).toEqual(['client.topics_missing']))
     await consumer.close()
     await ended
 

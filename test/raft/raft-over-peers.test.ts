@@ -200,7 +200,7 @@ describe('a quorum over Peers', () => {
       marks.elections += world.cluster.marks.elections
       marks.acked += world.cluster.marks.acked
       marks.snapshots += world.cluster.marks.snapshotsInstalled
-      marks.disconnects += world.log.filter((line) => line.includes('Node disconnected')).length
+      marks.disconnects += world.log.filter((line) => line.includes('peer.disconnected')).length
       marks.refusals += world.log.filter((line) => line.includes('Refused a node')).length
     }
     for (const [mark, count] of Object.entries(marks)) expect(count, mark).toBeGreaterThan(0)

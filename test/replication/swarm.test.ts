@@ -175,13 +175,9 @@ const RARE_PATHS: readonly string[] = [
   ...['lostProposals', 'lostOutcomes', 'lateProposals', 'lateRequests', 'spentEpochs', 'cutsBelowOwnEnd'],
   ...['NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS_AFTER_APPEND', 'REQUEST_TIMED_OUT', 'KAFKA_STORAGE_ERROR'],
   ...['NOT_LEADER_OR_FOLLOWER of a zombie', 'FENCED_LEADER_EPOCH', 'UNKNOWN_LEADER_EPOCH'],
-  ...[
-    'FETCH_SESSION_ID_NOT_FOUND',
-    'INVALID_FETCH_SESSION_EPOCH',
-    'A change of the in-sync replicas was refused',
-  ],
-  ...['Cutting a log that has left its leader’s', CUT_TWICE],
-  'Fetching a log anew: the leader’s begins past the end of this one',
+  ...['FETCH_SESSION_ID_NOT_FOUND', 'INVALID_FETCH_SESSION_EPOCH', 'replication.isr_rejected'],
+  ...['replication.log_truncated', CUT_TWICE],
+  'replication.log_reset',
 ]
 
 /** How often each rare path was taken, over all seeds. */

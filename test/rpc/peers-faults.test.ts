@@ -48,7 +48,7 @@ describe('Peers under faults', () => {
     simulation.node('n2').powerCut()
     await simulation.run(simulation.nowMs + 2 * 50 + 50)
     expect(one.peers.describe()).toEqual([])
-    expect(one.logged('info', /Node disconnected nodeId=2.*was silent for 50 ms/)).toBe(true)
+    expect(one.logged('info', /peer\.disconnected nodeId=2.*was silent for 50 ms/)).toBe(true)
   })
 
   test('NW-1: a stopped process is given up, and heard again when it goes on', async () => {
@@ -243,7 +243,7 @@ describe('Peers under faults', () => {
       for (const own of notSent) expect(came).not.toContain(own)
       marks.answered += answered.size
       marks.notSent += notSent.size
-      marks.reconnects += one.log.filter(({ text }) => text.startsWith('Node connected')).length - 1
+      marks.reconnects += one.log.filter(({ text }) => text.includes('event=peer.connected')).length - 1
     }
     for (const [mark, count] of Object.entries(marks)) expect(count, mark).toBeGreaterThan(20)
   })

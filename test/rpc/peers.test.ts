@@ -148,7 +148,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
     expect(purposes.sort()).toEqual(['1 control', '1 forward', '1 replica'])
     lease.abandon()
     expect(await failure(standing)).toMatchObject({ code: 'CHANNEL_CLOSED', wasSent: true })
-    await two.untilLogged('debug', /Node disconnected.*forward/)
+    await two.untilLogged('debug', /peer\.disconnected.*forward/)
   })
 
   tell(

@@ -119,7 +119,10 @@ export class Admission {
         }
         if (nowMs >= tellMs) {
           tellMs = nowMs + TOLD_AGAIN_MS
-          this.#logger.warn(this.obstacles(view).join('; '), { nodeId: this.#options.nodeId })
+          this.#logger.warn(this.obstacles(view).join('; '), {
+            event: 'broker.join_blocked',
+            nodeId: this.#options.nodeId,
+          })
         }
         cancel = this.#clock.after(LOOK_MS, look)
       }

@@ -190,10 +190,8 @@ export class Membership {
         // When all stop, the last ones have no controller, and need none.
         if (this.#options.hasHeirs())
           this.#logger.warn(
-            'Leaving without a word of the controller: others lead once the session has ended',
-            {
-              nodeId: this.#options.registration.brokerId,
-            },
+            'Cannot complete the controlled shutdown: the controller did not confirm it; new leaders are elected when the session expires',
+            { event: 'broker.controlled_shutdown_failed', nodeId: this.#options.registration.brokerId },
           )
         return
       }
@@ -244,7 +242,8 @@ export class Membership {
     if (isLive === this.#isLive) return
     this.#isLive = isLive
     if (!isLive) {
-      this.#logger.warn('The controller has fenced this broker: it leads nothing until it has caught up', {
+      this.#logger.warn('The controller fenced this broker; it leads no partition until it has caught up', {
+        event: 'broker.fenced',
         nodeId: this.#options.registration.brokerId,
       })
       return

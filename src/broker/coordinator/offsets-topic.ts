@@ -76,8 +76,11 @@ export class OffsetsTopic {
     const error: ErrorName = errorByCode(topics[0]!.errorCode).name
     // Another broker may have been faster.
     if (error === 'NONE' || error === 'TOPIC_ALREADY_EXISTS') return
-    logger.warn('Create the topic of groups: refused, groups have no coordinator', {
-      ...{ topic: CONSUMER_OFFSETS_TOPIC, error, reason: topics[0]!.errorMessage },
+    logger.warn('Cannot create the offsets topic: the controller rejected it; groups have no coordinator', {
+      event: 'coordinator.topic_creation_failed',
+      topic: CONSUMER_OFFSETS_TOPIC,
+      error,
+      reason: topics[0]!.errorMessage,
     })
   }
 
@@ -90,8 +93,8 @@ export class OffsetsTopic {
     const liveCount = liveBrokers(image).length
     if (liveCount >= wanted) return wanted
     logger.warn(
-      'The topic of groups is not created yet: too few brokers are up for offsets.topic.replication.factor',
-      { topic: CONSUMER_OFFSETS_TOPIC, wanted, live: liveCount },
+      'Cannot create the offsets topic: fewer live brokers than offsets.topic.replication.factor; start more brokers or lower the setting',
+      { event: 'coordinator.too_few_brokers', topic: CONSUMER_OFFSETS_TOPIC, wanted, live: liveCount },
     )
     return null
   }

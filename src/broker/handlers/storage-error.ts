@@ -16,6 +16,6 @@ export function storageErrorOf(
     // The log was closed or deleted while the request waited: the client looks the partition up again.
     if (error.code === 'LOG_CLOSED') return 'NOT_LEADER_OR_FOLLOWER'
   } else if (!(error instanceof FileError)) throw error
-  logger.warn('Read of a log failed', { error })
+  logger.warn('Cannot read a log', { event: 'log.read_failed', error })
   return 'KAFKA_STORAGE_ERROR'
 }

@@ -143,8 +143,8 @@ export class Listeners {
       this.#listeners.push({ bound, listener })
       if (advertised === undefined && isEveryAddress(spec.host))
         this.#logger.warn(
-          'Clients are told to connect to localhost, which is another machine to those elsewhere: set advertised.listeners to the address that they use',
-          { listener: spec.name },
+          'The listener advertises localhost, which remote clients cannot reach; set advertised.listeners to the address that they use',
+          { event: 'network.localhost_advertised', listener: spec.name },
         )
     } catch (error) {
       if (!(error instanceof NetworkError)) throw error
@@ -185,7 +185,11 @@ export class Listeners {
       onRequest: (exchange) => this.#sink?.(exchange, listenerName, clientHost),
       onClose: (reason) => {
         this.#channels.delete(channel)
-        this.#logger.debug('Connection closed', { remote: connection.remote, reason })
+        this.#logger.debug('Connection closed', {
+          event: 'network.connection_closed',
+          remote: connection.remote,
+          reason,
+        })
         if (this.#channels.size === 0) this.#allGone()
       },
     })

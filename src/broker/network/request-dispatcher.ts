@@ -169,7 +169,8 @@ export class RequestDispatcher {
 
   #violation(exchange: Exchange, reason: string): void {
     this.#counters.violationCount++
-    this.#services.logger.warn('Closing a connection for bad input', {
+    this.#services.logger.warn('Cannot process a request: invalid input; closing the connection', {
+      event: 'network.invalid_request',
       remote: exchange.channel.connection.remote,
       reason,
     })
@@ -179,7 +180,8 @@ export class RequestDispatcher {
   #failed(exchange: Exchange, name: ApiName, header: RequestHeader, error: unknown): void {
     this.#counters.failureCount++
     const cause = error instanceof Error ? error : new Error(String(error))
-    this.#services.logger.error('Request failed in an unexpected way', {
+    this.#services.logger.error('Cannot handle a request: unexpected error', {
+      event: 'network.request_failed',
       api: name,
       version: header.apiVersion,
       clientId: header.clientId,

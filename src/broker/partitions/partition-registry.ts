@@ -363,8 +363,12 @@ export class PartitionRegistry {
     served: ServedTopic,
     error: Error,
   ): Promise<boolean> {
-    this.#ports.logger.warn('Setting aside a damaged log: its records are fetched anew from the leader', {
-      ...{ topic: topic.name, partition: index, leader: topic.partitions[index]!.leader, error },
+    this.#ports.logger.warn('Quarantining a corrupt log; its records will be fetched from the leader', {
+      event: 'partition.quarantined',
+      topic: topic.name,
+      partition: index,
+      leader: topic.partitions[index]!.leader,
+      error,
     })
     const isFree = await this.#contained(topic.name, index, served, async () => {
       await this.#options.logs.setAside(topic.name, index)
@@ -382,11 +386,14 @@ export class PartitionRegistry {
     const image = this.#imageOf(found)
     const fields = { topic, partition: index, error: found.log.damage! }
     if (image !== undefined && hasOtherInSync(image, nodeId))
-      this.#ports.logger.error('A log is damaged: it is given up for a copy of another replica', fields)
+      this.#ports.logger.error(
+        'Cannot read a log: it is corrupt; replacing it with a copy from another replica',
+        { event: 'partition.corrupt_replaced', ...fields },
+      )
     else
       this.#ports.logger.error(
-        'A log is damaged, and no other replica is in sync: what can be read of it is served on',
-        fields,
+        'Cannot replace a corrupt log: no other replica is in sync; serving the readable part',
+        { event: 'partition.corrupt_served', ...fields },
       )
     onReplicaFailed?.()
   }
@@ -475,7 +482,8 @@ export class PartitionRegistry {
       return result
     } catch (error) {
       served.faults.set(partition, error as Error)
-      this.#ports.logger.error('Partition is offline: its log cannot be used', {
+      this.#ports.logger.error('Cannot use the log of a partition; the partition is offline', {
+        event: 'partition.offline',
         topic,
         partition,
         error: error as Error,

@@ -43,7 +43,8 @@ export class PartitionUpkeep {
     const insist = (problem: string, call: () => Promise<string | null>): InsistentCall =>
       new InsistentCall(ports, {
         ...{ pause: PAUSE, call, onDefect: ports.onDefect },
-        onRefused: (error, againInMs) => ports.logger.warn(problem, { error, againInMs }),
+        onRefused: (error, againInMs) =>
+          ports.logger.warn(problem, { event: 'partition.controller_request_failed', error, againInMs }),
       })
     this.#renewal = insist('Asked for new leader epochs: refused, their partitions take no records', () =>
       this.#renewEpochs(),

@@ -25,7 +25,8 @@ export async function setStraysAside(
     const topic = image.topicsByName.get(name)
     const isClaimed = topic?.id === topicId && topic.partitions[partition]?.replicas.includes(nodeId) === true
     if (isClaimed) continue
-    logger.warn('Setting aside a log that belongs to no topic of the cluster', {
+    logger.warn('Quarantining a log that belongs to no topic of the cluster', {
+      event: 'partition.stray_quarantined',
       topic: name,
       partition,
       topicId,
@@ -36,7 +37,11 @@ export async function setStraysAside(
     const { topic, partition } = parseLogDirectoryName(directory) ?? {}
     if (topic === undefined || partition === undefined) continue
     if (partition < (image.topicsByName.get(topic)?.partitions.length ?? 0)) continue
-    logger.warn('Setting aside a damaged log that belongs to no topic of the cluster', { topic, partition })
+    logger.warn('Quarantining a corrupt log that belongs to no topic of the cluster', {
+      event: 'partition.corrupt_stray_quarantined',
+      topic,
+      partition,
+    })
     await logs.setAside(topic, partition)
   }
 }

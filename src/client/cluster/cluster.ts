@@ -199,7 +199,7 @@ export class Cluster {
         // A cluster that was there is waited for; one that never was is told at once, by `refresh`.
         const mayComeBack = this.#hasConnected && error instanceof ClientError && error.retriable
         if (!mayComeBack || clock.monotonicMs() >= options.deadlineMs) throw error
-        this.ports.logger.warn(`${attempted}; trying again`, { attempt, error })
+        this.ports.logger.warn(`${attempted}; retrying`, { event: 'client.request_retry', attempt, error })
         await pause(clock, backoffMs(this.config.backoff, attempt, random), attempted, options.signal)
         continue
       }
@@ -232,7 +232,11 @@ export class Cluster {
   refreshSoon(doubted: BrokerLink | null = null): void {
     if (this.isClosed) return
     this.refresh(doubted).catch((error: unknown) => {
-      if (!this.isClosed) this.ports.logger.warn('Cannot refresh metadata', { error: toError(error) })
+      if (!this.isClosed)
+        this.ports.logger.warn('Cannot refresh metadata', {
+          event: 'client.metadata_failed',
+          error: toError(error),
+        })
     })
   }
 

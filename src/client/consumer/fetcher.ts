@@ -469,7 +469,7 @@ export class Fetcher {
             : new ClientError('CLIENT_PROTOCOL_VIOLATED', error.message, { cause: error })
     }
     if (isFinal) return
-    this.#cluster.ports.logger.warn('Cannot fetch; trying again', { error })
+    this.#cluster.ports.logger.warn('Cannot fetch records; retrying', { event: 'client.fetch_retry', error })
     this.#cluster.refreshSoon()
   }
 

@@ -46,7 +46,10 @@ export function positionGone(
       offset: fetchOffset,
       to: onOutOfRange,
     }
-    logger.warn('Position is not in the log any more', fields)
+    logger.warn('Cannot fetch from the current position: the offset is out of range', {
+      event: 'client.offset_out_of_range',
+      ...fields,
+    })
     partition.seek(onOutOfRange, true)
     return
   }
@@ -75,7 +78,10 @@ export function topicRemade(partition: AssignedPartition, onOutOfRange: OnOutOfR
   partition.highWatermark = UNKNOWN
   if (onOutOfRange !== 'error') {
     const fields = { topic: partition.topic, partition: partition.partition }
-    logger.warn('A topic was deleted and created anew: it is read from its beginning', fields)
+    logger.warn('A topic was deleted and recreated; reading it from the beginning', {
+      event: 'client.topic_recreated',
+      ...fields,
+    })
     partition.endOffset = UNKNOWN // it was that of the other log
     partition.seek('beginning', true)
     return

@@ -324,7 +324,10 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
       await settledBy(ports.clock, endMs, this.#giveAllBack())
     } catch (thrown) {
       const fields = { group: this.group, error: toError(thrown) }
-      ports.logger.warn('A listener failed while its group was left', fields)
+      ports.logger.warn('Cannot complete a rebalance listener while leaving the group', {
+        event: 'client.listener_failed',
+        ...fields,
+      })
     }
     cancelEnd()
     this.#hasLeft = true
@@ -410,7 +413,10 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     } catch (thrown) {
       const error = toError(thrown)
       const fields = { group: this.group, error }
-      this.#cluster.ports.logger.warn('Cannot commit what was handled: it may be handled again', fields)
+      this.#cluster.ports.logger.warn('Cannot commit offsets; processed records may be delivered again', {
+        event: 'client.commit_failed',
+        ...fields,
+      })
       const isPassing =
         error instanceof ClientError && (error.retriable || error.code === 'CLIENT_NOT_A_MEMBER')
       if (!isPassing && !this.isClosed) this.#failed(error)
@@ -445,7 +451,12 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
         ? 'A listener took too long: this member leaves its group until that has ended'
         : 'A record was in hand for too long: this member leaves its group until it asks for the next'
     const place = owned === null ? {} : { topic: owned.topic, partition: owned.partition }
-    this.#cluster.ports.logger.warn(message, { group, ...place, handlerTimeoutMs })
+    this.#cluster.ports.logger.warn(message, {
+      event: 'client.handler_timeout',
+      group,
+      ...place,
+      handlerTimeoutMs,
+    })
     this.#overdue = { number, isListener: owned === null }
     this.#rebalance.lose()
     void this.#membership.suspend()

@@ -285,7 +285,11 @@ export class Membership {
     this.#mustTellAll = true
     this.#failureCount++
     const said = this.#failureCount > QUIET_FAILURES ? 'warn' : level
-    ports.logger[said]('Heartbeat to a group failed; trying again', { group: this.#config.group, error })
+    ports.logger[said]('Cannot send a group heartbeat; retrying', {
+      event: 'client.heartbeat_retry',
+      group: this.#config.group,
+      error,
+    })
     return backoffMs(config.backoff, this.#failureCount, ports.random)
   }
 
@@ -322,7 +326,11 @@ export class Membership {
         return this.#coordinator.isPassing(answer.errorCode) ? null : true
       })
     } catch (error) {
-      logger.warn('Could not leave a group: it will notice by itself', { group, error: toError(error) })
+      logger.warn('Cannot leave the group; the coordinator removes the member when its session expires', {
+        event: 'client.leave_failed',
+        group,
+        error: toError(error),
+      })
     } finally {
       cancel()
     }

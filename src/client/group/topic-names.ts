@@ -54,5 +54,9 @@ export async function tellMissing(
   const answer = await askAnyBroker(cluster, 'Metadata', () => body, { signal })
   const missing = answer.topics.filter(({ errorCode }) => errorCode !== 0).map(({ name }) => name)
   if (missing.length === 0) return
-  cluster.ports.logger.warn('A group waits for topics that nobody has', { group, topics: missing.join(', ') })
+  cluster.ports.logger.warn('Cannot find subscribed topics; waiting for them to be created', {
+    event: 'client.topics_missing',
+    group,
+    topics: missing.join(', '),
+  })
 }

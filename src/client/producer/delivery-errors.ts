@@ -28,7 +28,7 @@ export function noteTrouble(queue: PartitionQueue, cause: Error, nowMs: number, 
   queue.trouble = cause
   if (queue.isTroubleTold || nowMs - queue.oldestUnsentAtMs < TROUBLE_TOLD_AFTER_MS) return
   queue.isTroubleTold = true
-  logger.warn('A partition takes no records; trying again', { error: cause })
+  logger.warn('Cannot produce to a partition; retrying', { event: 'client.produce_retry', error: cause })
 }
 
 export function noLeader({ topic, partition }: PartitionQueue): ClientError {

@@ -247,7 +247,8 @@ export class ProduceSender {
         // Once for each time that it is gone; the tries go on.
         if (!this.#unreachable.has(target.link)) {
           this.#unreachable.add(target.link)
-          this.#cluster.ports.logger.warn('Cannot reach the leader of a partition; trying again', {
+          this.#cluster.ports.logger.warn('Cannot reach the leader of a partition; retrying', {
+            event: 'client.leader_unreachable',
             error: toError(error),
           })
         }

@@ -387,7 +387,10 @@ export class GroupShard {
   }
 
   #reportFull(groupId: string): ErrorName {
-    this.#context.logger.warn('Refused a new group: this coordinator has as many as it can hold', { groupId })
+    this.#context.logger.warn('Cannot create a group: the coordinator has reached its group limit', {
+      event: 'group.limit_reached',
+      groupId,
+    })
     return 'COORDINATOR_NOT_AVAILABLE'
   }
 }

@@ -79,11 +79,15 @@ export class Housekeeping {
       return
     }
     const { logger } = this.#context
-    logger.debug('Removing what a group does not need any more', { groupId, records: records.length })
+    logger.debug('Removing expired group state', { event: 'group.cleanup', groupId, records: records.length })
     writeInPieces(this.#context, records).catch((error: unknown) => {
       const cause = error instanceof Error ? error : new Error(String(error))
       // The next round tries again, here or wherever the shard is by then.
-      logger.warn('Could not remove what a group does not need any more', { groupId, error: cause })
+      logger.warn('Cannot remove expired group state', {
+        event: 'group.cleanup_failed',
+        groupId,
+        error: cause,
+      })
     })
   }
 

@@ -141,7 +141,10 @@ async function answer(
     else if (options.protocols.includes('http') && options.http !== undefined)
       answered = await options.http(toRequest(request))
   } catch (error) {
-    logger.error('Answered an HTTP request: its handler failed', { error: error as Error })
+    logger.error('Cannot respond to an HTTP request: its handler failed', {
+      event: 'http.handler_failed',
+      error: error as Error,
+    })
     answered = { status: 500, headers: {}, body: '' }
   }
   if (response.destroyed) return

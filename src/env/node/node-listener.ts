@@ -96,7 +96,9 @@ export class NodeListener implements Listener {
       server.once('error', (error) => reject(toListenError(error, options)))
       server.listen({ host: options.host, port: options.port, backlog: BACKLOG }, resolve)
     })
-    server.on('error', (error) => logger.warn('Accepted a connection: failed', { error }))
+    server.on('error', (error) =>
+      logger.warn('Cannot accept a connection', { event: 'network.accept_failed', error }),
+    )
     return listener
   }
 
@@ -132,7 +134,10 @@ export class NodeListener implements Listener {
     const ofAddress = this.#countByAddress.get(address) ?? 0
     const isCrowded = this.#connectionCount >= connectionsMax || ofAddress >= connectionsPerAddressMax
     if (isCrowded || !this.#isInRate()) {
-      this.#logger.debug('Refused a connection: too many', { remote: remoteOf(accepted) })
+      this.#logger.debug('Cannot accept a connection: the connection limit is reached', {
+        event: 'network.connection_limit',
+        remote: remoteOf(accepted),
+      })
       accepted.destroy()
       return
     }
@@ -198,7 +203,8 @@ export class NodeListener implements Listener {
     const level = this.#warnedOf.has(speaks) ? 'debug' : 'warn'
     this.#warnedOf.add(speaks)
     const wanted = this.#options.protocols.join(', ')
-    this.#logger[level](`Closed a connection: it speaks ${speaks}`, {
+    this.#logger[level](`Cannot serve a connection: it uses ${speaks}`, {
+      event: 'network.wrong_protocol',
       remote: remoteOf(socket),
       port: this.port,
       wanted,

@@ -101,9 +101,10 @@ export class LogCleaner {
       })
       if (result === null) return null
       const { logger } = this.#ports
-      logger.debug('Compacted a log', { directory: log.directory, ...result })
+      logger.debug('Compacted a log', { event: 'log.compacted', directory: log.directory, ...result })
       if (result.opaqueCount > 0) {
-        logger.warn('Compacted a log: some batches cannot be read, so they stay as they are', {
+        logger.warn('Cannot compact some batches: they are unreadable; keeping them unchanged', {
+          event: 'log.compaction_skipped_batches',
           directory: log.directory,
           batches: result.opaqueCount,
         })
@@ -119,10 +120,21 @@ export class LogCleaner {
     const isFinal = error instanceof LogError && error.code !== 'LOG_BUSY' && log.failure === null
     if (isFinal) this.#uncleanable.add(log)
     const fields = { directory: log.directory, error: error as Error }
-    if (isFinal) this.#ports.logger.error('Compacted a log: it is left as it is until the next start', fields)
+    if (isFinal)
+      this.#ports.logger.error('Cannot compact a log; skipping it until the next startup', {
+        event: 'log.compaction_failed',
+        ...fields,
+      })
     else if (isLackOfRoom(error))
-      this.#ports.logger.warn('Compacted a log: no room, it is tried again', fields)
-    else this.#ports.logger.warn('Compacted a log: it is tried again', fields)
+      this.#ports.logger.warn('Cannot compact a log: the disk is full; retrying later', {
+        event: 'log.compaction_disk_full',
+        ...fields,
+      })
+    else
+      this.#ports.logger.warn('Cannot compact a log; retrying later', {
+        event: 'log.compaction_retry',
+        ...fields,
+      })
   }
 
   #drawKey(): SipKey {

@@ -93,7 +93,8 @@ export async function replaceSegments(
     await cleaned.flushIndexes(true)
   } catch (error) {
     if (!isLackOfRoom(error)) throw error
-    core.ports.logger.warn('Wrote the indexes of a cleaned segment: they stay in memory', {
+    core.ports.logger.warn('Cannot write the indexes of a cleaned segment; keeping them in memory', {
+      event: 'log.cleaned_index_write_failed',
       path: logPath,
       error,
     })

@@ -131,10 +131,8 @@ export class LogDirectory {
     if (this.cleanBrokerEpoch === NO_BROKER_EPOCH || lost.length === 0) return
     this.cleanBrokerEpoch = NO_BROKER_EPOCH
     this.#logger.warn(
-      'Logs are missing that were here at the last stop: they count for nothing until they are fetched anew',
-      {
-        ...{ directory: this.path, count: lost.length, first: lost[0]! },
-      },
+      'Cannot find logs that existed at the last shutdown; these replicas are out of sync until they are fetched again',
+      { event: 'log.missing_at_startup', directory: this.path, count: lost.length, first: lost[0]! },
     )
   }
 
@@ -186,8 +184,8 @@ export class LogDirectory {
       // There is no next start on a directory that is gone, and the mark of another that came in its place stays.
       if (error instanceof FileError && error.code === 'FILE_LOCK_LOST') return
       this.#logger.error(
-        'Could not note that a write or sync has failed: empty the page cache before the next start, which would believe it',
-        { directory: this.path, error: error as Error },
+        'Cannot record a failed write or sync; drop the page cache before the next startup, or it will trust unsynced data',
+        { event: 'log.failure_marker_failed', directory: this.path, error: error as Error },
       )
     })
   }
@@ -251,7 +249,11 @@ async function claim(
   const problem = found === null ? null : findMismatch(path, found, clusterId, nodeId)
   if (problem !== null) {
     if ((await isUnused?.()) !== true) throw problem
-    logger.info('Took over a data directory that nothing was ever written to', { path, was: problem.message })
+    logger.info('Adopted an unused data directory', {
+      event: 'log.directory_adopted',
+      path,
+      was: problem.message,
+    })
     // With an id of its own: the old one may be known to nodes of the other cluster.
     found = null
   }

@@ -335,7 +335,8 @@ export class LogManager {
     if (doubts.length > 0) this.#home.distrust() // Nor is the next start to believe them.
     const own = logs.filter(({ topic }) => topic !== METADATA_TOPIC) // The metadata quorum opens that itself.
     if (own.length > 0 && !this.#home.wasClosedCleanly)
-      logger.info('The last stop was not a clean one: logs are checked from their recovery points', {
+      logger.info('The last shutdown was unclean; recovering logs from their recovery points', {
+        event: 'log.unclean_shutdown',
         directory: path,
         logs: own.length,
       })
@@ -356,12 +357,19 @@ export class LogManager {
         })
       } catch (error) {
         const fault = this.#quarantine.add(topic, partition, error, found)
-        logger.error('Opened a log: it is left as it is and not served', { log: key, error: fault })
+        logger.error('Cannot open a log; leaving it unchanged and offline', {
+          event: 'log.open_failed',
+          log: key,
+          error: fault,
+        })
       }
     })
     this.#home.noteLostLogs([...this.#logs.keys(), ...this.#quarantine.errors.keys()], recoveryPoints)
     for (const error of this.#quarantine.addGone(path, names, this.#logs, found))
-      logger.error('A log is gone that was flushed: another replica is to lead', { error })
+      logger.error('Cannot find a log that was flushed; another replica must lead', {
+        event: 'log.lost',
+        error,
+      })
   }
 
   /** A directory without `partition.metadata`: its creation was cut short, unless there is data in it, or it is another broker's. */
@@ -469,7 +477,10 @@ export class LogManager {
     const message = `The data directory ${this.directory} has failed: ${cause.message}`
     const error = new LogError('LOG_DIRECTORY_FAILED', message, { cause })
     this.#failure = error
-    this.#ports.logger.error('The data directory is out of service until the next start', { error })
+    this.#ports.logger.error('Cannot use the data directory; it is offline until the next startup', {
+      event: 'log.directory_offline',
+      error,
+    })
     for (const log of this.#logs.values()) if (log.config.durability !== 'memory') log.fail(error)
     this.onDirectoryFailed(error)
     return error
@@ -490,7 +501,8 @@ export class LogManager {
       await removeTree(files, directory)
       await this.#guarded(() => files.syncDirectory(this.#home.path))
     } catch (error) {
-      this.#ports.logger.warn('Removed a deleted log: the next start tries again', {
+      this.#ports.logger.warn('Cannot remove a deleted log; retrying at the next startup', {
+        event: 'log.removal_failed',
         directory,
         error: error as Error,
       })

@@ -127,7 +127,11 @@ export class LogUpkeep {
       try {
         await work(log)
       } catch (error) {
-        this.#ports.logger.warn('Worked on a log', { directory: log.directory, error: error as Error })
+        this.#ports.logger.warn('Cannot complete maintenance of a log', {
+          event: 'log.maintenance_failed',
+          directory: log.directory,
+          error: error as Error,
+        })
       }
     })
   }

@@ -23,7 +23,10 @@ export class PeriodicWork {
       try {
         await work()
       } catch (error) {
-        this.#logger.error('Did the periodic work on the logs: it is tried again', { error: error as Error })
+        this.#logger.error('Cannot complete periodic log maintenance; retrying later', {
+          event: 'log.periodic_task_failed',
+          error: error as Error,
+        })
       }
       this.every(intervalMs, work)
     })

@@ -320,7 +320,10 @@ async function cutAt(
   const later = segments.splice(end.segmentIndex + 1)
   const bytes = later.reduce((sum, { sizeBytes }) => sum + sizeBytes, segment.sizeBytes - end.position)
   const cut = { path: segment.path, position: end.position, bytes, offset: end.offset, found: end.fault }
-  ports.logger.warn('Cut the end of a log after an unclean stop: it was never flushed, and is not sound', cut)
+  ports.logger.warn('Truncated the invalid, unflushed end of a log after an unclean shutdown', {
+    event: 'log.tail_truncated',
+    ...cut,
+  })
   await removeLogFiles(ports, later.reverse(), [])
   const file = await ports.files.open(segment.path, 'append')
   try {
@@ -381,7 +384,10 @@ async function rememberProducers(
       (error: unknown) => {
         if (!isLost(error)) throw error
         const fields = { directory, offset, error: error as Error }
-        logger.warn('Read deleted segments: they are damaged, their producers may be forgotten', fields)
+        logger.warn('Cannot read deleted segments: they are corrupt; their producer state may be lost', {
+          event: 'log.deleted_segments_corrupt',
+          ...fields,
+        })
         return null
       },
     )
@@ -393,7 +399,10 @@ async function rememberProducers(
   } catch (error) {
     if (!isLackOfRoom(error)) throw error
     const fields = { directory, offset, error }
-    logger.warn('Removed deleted segments: there is no room to save what they say of producers', fields)
+    logger.warn(
+      'Cannot save the producer state of deleted segments: the disk is full; removing them anyway',
+      { event: 'log.deleted_segments_disk_full', ...fields },
+    )
     const newest = await loadSnapshot(ports, snapshots, Infinity, producerCountMax)
     return countBelow(segments.slice(0, count + 1), newest?.offset ?? 0)
   }
@@ -451,10 +460,8 @@ async function recoverEpochs(
   }
   if (logEndOffset > firstOffset) {
     ports.logger.warn(
-      'Read the leader epoch checkpoint: it is missing or wrong, and is rebuilt from the log',
-      {
-        path: `${ports.directory}/${EPOCH_CHECKPOINT}`,
-      },
+      'Cannot use the leader epoch checkpoint: it is missing or invalid; rebuilding it from the log',
+      { event: 'log.epochs_rebuilt', path: `${ports.directory}/${EPOCH_CHECKPOINT}` },
     )
   }
   return replayEpochs(segments, [], firstOffset, logEndOffset)

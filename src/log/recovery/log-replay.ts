@@ -114,9 +114,10 @@ export async function loadSnapshot(
     const state =
       bytes && decodeProducerSnapshot(bytes, identity, producerCountMax, ports.clock.monotonicMs())
     if (state !== null) return { offset: candidate, state }
-    ports.logger.warn('Read a producer snapshot: it is damaged, the state is folded from an older one', {
-      path,
-    })
+    ports.logger.warn(
+      'Cannot read a producer snapshot: it is corrupt; rebuilding the state from an older one',
+      { event: 'log.snapshot_corrupt', path },
+    )
   }
   return null
 }
@@ -140,7 +141,8 @@ export async function replayProducers(
     if (header.producerId >= 0) batches++
   })
   if (batches > 0)
-    ports.logger.debug('Folded the producers of a log from its batches', {
+    ports.logger.debug('Rebuilt producer state from the log', {
+      event: 'log.producers_rebuilt',
       directory: ports.directory,
       from: startOffset,
       to: endOffset,

@@ -73,8 +73,8 @@ export async function rewriteTails(
   })
   if (count > 0)
     ports.logger.warn(
-      'Wrote the ends of logs anew: a write or sync may have failed in the last life, and no later sync makes up for it',
-      { segments: count, bytes },
+      'Rewrote the ends of logs: a write or sync may have failed before the restart, and a later sync would not repair it',
+      { event: 'log.tails_rewritten', segments: count, bytes },
     )
   return doubts
 }

@@ -45,7 +45,8 @@ export class SnapshotStore {
       await writeAtomically(this.#files, this.#directory, name, bytes)
     } catch (error) {
       if (!isLackOfRoom(error)) throw error
-      this.#logger.warn('Wrote a producer snapshot: recovery will begin at an older one', {
+      this.#logger.warn('Cannot write a producer snapshot; recovery will start from an older one', {
+        event: 'log.snapshot_write_failed',
         path: `${this.#directory}/${name}`,
         error,
       })

@@ -439,8 +439,8 @@ export class LogWriter {
       if (!isLackOfRoom(error)) throw error
       const fields = { path: segment.path, error }
       this.#logger.warn(
-        'Wrote the indexes of a closed segment: the recovery point stays until there is room',
-        fields,
+        'Cannot write the indexes of a closed segment; the recovery point advances when disk space is freed',
+        { event: 'log.closed_index_write_failed', ...fields },
       )
     }
   }

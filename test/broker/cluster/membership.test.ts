@@ -40,7 +40,13 @@ async function join(controller: (request: Heartbeat) => Answer | Promise<Answer>
       ),
   } as MembershipGateway
   const membership = new Membership(
-    { clock, logger: { ...silentLogger, warn: (message) => warnings.push(message) } },
+    {
+      clock,
+      logger: {
+        ...silentLogger,
+        warn: (_message: string, fields?: { event?: string }) => warnings.push(String(fields?.event)),
+      },
+    },
     gateway,
     optionsOf(cluster),
   )
@@ -72,7 +78,7 @@ describe('Membership.leave()', () => {
     const { leave, warnings } = await join(() => answer('NOT_CONTROLLER'))
 
     expect(await leave(2000)).toBe(1000)
-    expect(warnings).toEqual([expect.stringContaining('without a word of the controller')])
+    expect(warnings).toEqual(['broker.controlled_shutdown_failed'])
   })
 
   it('does not wait for an answer that needs a majority which is gone', async () => {

@@ -65,7 +65,9 @@ describe('Listeners', () => {
     const logger = { ...silentLogger, warn: (_message: string, fields: unknown) => warned.push(fields) }
     const listeners = 'a=any://0.0.0.0:1,b=any://127.0.0.1:2,c=any://[::]:3,d=any://[::]:4'
     await open({ listeners, 'advertised.listeners': 'd=any://broker.example:4' }, null, logger).listeners
-    expect(warned).toEqual([{ listener: 'a' }, { listener: 'c' }])
+    expect(warned).toEqual(
+      ['a', 'c'].map((listener) => ({ event: 'network.localhost_advertised', listener })),
+    )
   })
 
   it('open all or none, and say which could not be opened', async () => {

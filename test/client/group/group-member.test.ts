@@ -93,7 +93,7 @@ describe('A member of a group', () => {
     )
     await broker.settled(consumer.ready())
     await broker.pass(1_000)
-    expect(broker.warnings).toEqual(['A group waits for topics that nobody has'])
+    expect(broker.warnings).toEqual(['client.topics_missing'])
     await broker.settled(consumer.close())
   })
 

@@ -544,7 +544,7 @@ describe('Producer', () => {
     expect(broker.requestsOf('Produce')).toHaveLength(0)
     expect(broker.warnings).toEqual([])
     await broker.pass(20_000)
-    expect(broker.warnings).toEqual(['A partition takes no records; trying again'])
+    expect(broker.warnings).toEqual(['client.produce_retry'])
     hasLeader = true
     await broker.settled(delivery)
   })

@@ -371,9 +371,10 @@ export class ReplicaCluster {
 
   #listen(): Logger {
     let lastCut = ''
-    const listen = (message: string, fields?: LogFields): void => {
-      this.said.set(message, (this.said.get(message) ?? 0) + 1)
-      if (message.startsWith('Cutting a log')) {
+    const listen = (_message: string, fields?: LogFields): void => {
+      const event = String(fields?.['event'])
+      this.said.set(event, (this.said.get(event) ?? 0) + 1)
+      if (event === 'replication.log_truncated') {
         // Twice in one leader epoch: the first answer led to an older epoch that had parted as well.
         const cut = `${String(fields?.['node'])} ${String(fields?.['directory'])} ${String(fields?.['leaderEpoch'])}`
         if (cut === lastCut) this.said.set(CUT_TWICE, (this.said.get(CUT_TWICE) ?? 0) + 1)

@@ -19,7 +19,7 @@ const USUAL = 10
 const RARE = 100
 const VERY_RARE = 1000
 
-/** By invariants.ts and the like, as they see it; `level: message`, as nodes log it; `producer:` and others, as clients see it. */
+/** By invariants.ts and the like, as they see it; event codes, as nodes log them; `producer:` and others, as clients see it. */
 export const MARKS: readonly Mark[] = [
   { name: 'fenced', withinSeeds: USUAL },
   { name: 'in-sync set grew', withinSeeds: USUAL },
@@ -28,26 +28,20 @@ export const MARKS: readonly Mark[] = [
   { name: 'registered again', withinSeeds: USUAL },
   { name: 'led by an eligible replica', withinSeeds: RARE },
   { name: 'led by the last leader again', withinSeeds: RARE },
-  { name: 'warn: Broker is silent: others lead in its place', withinSeeds: USUAL },
-  { name: 'info: Controller is active', withinSeeds: USUAL, perSeed: 1 },
-  { name: 'info: Controller is inactive', withinSeeds: USUAL },
+  { name: 'controller.session_expired', withinSeeds: USUAL },
+  { name: 'controller.active', withinSeeds: USUAL, perSeed: 1 },
+  { name: 'controller.inactive', withinSeeds: USUAL },
   { name: 'pre-vote refused', withinSeeds: USUAL },
   { name: 'vote refused', withinSeeds: USUAL },
-  { name: 'info: Cutting the metadata log: it has left the leader’s', withinSeeds: RARE },
-  { name: 'debug: Metadata snapshot is written', withinSeeds: USUAL },
-  { name: 'info: Metadata snapshot of the leader is in place of the log', withinSeeds: RARE },
-  {
-    name: 'info: The last stop was not a clean one: logs are checked from their recovery points',
-    withinSeeds: USUAL,
-  },
-  {
-    name: 'warn: Cut the end of a log after an unclean stop: it was never flushed, and is not sound',
-    withinSeeds: RARE,
-  },
-  { name: 'debug: Folded the producers of a log from its batches', withinSeeds: USUAL },
-  { name: 'info: Cutting a log that has left its leader’s', withinSeeds: USUAL },
+  { name: 'raft.log_truncated', withinSeeds: RARE },
+  { name: 'raft.snapshot_written', withinSeeds: USUAL },
+  { name: 'raft.snapshot_installed', withinSeeds: RARE },
+  { name: 'log.unclean_shutdown', withinSeeds: USUAL },
+  { name: 'log.tail_truncated', withinSeeds: RARE },
+  { name: 'log.producers_rebuilt', withinSeeds: USUAL },
+  { name: 'replication.log_truncated', withinSeeds: USUAL },
   { name: 'cut across two leader epochs or more', withinSeeds: VERY_RARE },
-  { name: 'info: A change of the in-sync replicas was refused', withinSeeds: RARE },
+  { name: 'replication.isr_rejected', withinSeeds: RARE },
   { name: 'producer: acknowledged', withinSeeds: USUAL },
   { name: 'producer: CLIENT_DELIVERY_TIMED_OUT', withinSeeds: USUAL },
   { name: 'operator: created', withinSeeds: USUAL },
@@ -56,8 +50,8 @@ export const MARKS: readonly Mark[] = [
   { name: 'group: handled', withinSeeds: RARE, ofGroups: true },
   { name: 'group: revoked', withinSeeds: RARE, ofGroups: true },
   { name: 'group: lost', withinSeeds: RARE, ofGroups: true },
-  { name: 'info: Loaded a shard of the group coordinator', withinSeeds: RARE, ofGroups: true },
-  { name: 'info: Member removed from its group: out of time', withinSeeds: RARE, ofGroups: true },
+  { name: 'coordinator.loaded', withinSeeds: RARE, ofGroups: true },
+  { name: 'group.member_timeout', withinSeeds: RARE, ofGroups: true },
   { name: 'links: lost unseen', withinSeeds: RARE },
   { name: 'links: flapping', withinSeeds: RARE },
   { name: 'links: ring of majorities', withinSeeds: RARE },
@@ -97,22 +91,17 @@ export const MARKS: readonly Mark[] = [
 ]
 
 /** Told where debugging is on alone, and rare enough to be counted. */
-const TOLD_BY_DEBUG: ReadonlySet<string> = new Set([
-  'Folded the producers of a log from its batches',
-  'Metadata snapshot is written',
-])
-/** What differs from place to place, in messages that name one: node 3, 5000 ms, ws://b1:9092. */
-const PLACES = /\bws:\/\/\S+|\d+/g
+const TOLD_BY_DEBUG: ReadonlySet<string> = new Set(['log.producers_rebuilt', 'raft.snapshot_written'])
 
-/** The paths that a line tells of. */
-export function marksOf({ level, message, fields }: Said): readonly string[] {
-  if (message === 'Refused a vote')
+/** The coverage marks of a log line. They use its event code, so they survive rewording. */
+export function marksOf({ level, fields }: Said): readonly string[] {
+  const event = String(fields['event'])
+  if (event === 'raft.vote_rejected')
     return [fields['isPreVote'] === true ? 'pre-vote refused' : 'vote refused']
-  if (level === 'debug' && !TOLD_BY_DEBUG.has(message)) return []
-  const name = `${level}: ${message.replace(PLACES, '#')}`
-  return message.startsWith('Cutting a log') && Number(fields['epochs']) >= 2
-    ? [name, 'cut across two leader epochs or more']
-    : [name]
+  if (level === 'debug' && !TOLD_BY_DEBUG.has(event)) return []
+  return event === 'replication.log_truncated' && Number(fields['epochs']) >= 2
+    ? [event, 'cut across two leader epochs or more']
+    : [event]
 }
 
 /** How often each path was taken over a run of seeds. */

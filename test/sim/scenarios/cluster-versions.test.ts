@@ -195,7 +195,8 @@ it('F-CLK: wall clocks that jump by decades, ahead and back, change no leader, f
 
   expect(epochsOf()).toEqual(epochs)
   const elections = cluster.said.filter(
-    ({ atMs, message }) => atMs > fromMs && /Metadata quorum role|Controller is|fenced|silent/.test(message),
+    ({ atMs, fields }) =>
+      atMs > fromMs && /^(raft\.role_changed|controller\.|broker\.fenced)/.test(String(fields['event'])),
   )
   expect(elections.map(formatSaid)).toEqual([])
   expect(cluster.isWhole, cluster.describe()).toBe(true)

@@ -211,7 +211,9 @@ describe('A cluster', () => {
     cluster.simulation.network.partition([host.name], others(cluster, host))
     await cluster.run(() => ![null, host].includes(cluster.controller))
     await cluster.run(() =>
-      cluster.said.some(({ node, message }) => node === host.name && message === 'Controller is inactive'),
+      cluster.said.some(
+        ({ node, fields }) => node === host.name && fields['event'] === 'controller.inactive',
+      ),
     )
     await load.progress()
     cluster.simulation.network.heal()
@@ -242,7 +244,7 @@ describe('A cluster', () => {
     }
     await load.finish()
     expect(load.outcomes.get('acknowledged')).toBe(load.ackedCount)
-    expect(cluster.said.filter(({ message }) => message.startsWith('Broker is silent'))).toEqual([])
+    expect(cluster.said.filter(({ fields }) => fields['event'] === 'controller.session_expired')).toEqual([])
   })
 
   it('R7, R13: refuses acks=all while fewer than min.insync.replicas are in sync, and takes records again when they are back', async () => {

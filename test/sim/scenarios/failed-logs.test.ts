@@ -81,7 +81,7 @@ describe('A log that fails while its broker lives', () => {
       await load.progress(20, 3 * UPKEEP_MS)
       await cluster.untilWhole()
       expect([...cluster.partition(TOPIC).isr].sort()).toEqual([1, 2])
-      const set = cluster.said.filter(({ message }) => message.startsWith('Setting aside a damaged log'))
+      const set = cluster.said.filter(({ fields }) => fields['event'] === 'partition.quarantined')
       expect(set.map(({ node }) => node)).toEqual([`b${id}`])
       await load.finish()
     }
@@ -121,7 +121,7 @@ describe('A log that fails while its broker lives', () => {
       await cluster.pass(500)
     }
     await cluster.untilWhole()
-    expect(cluster.said.some(({ message }) => message.startsWith('Setting aside a damaged log'))).toBe(true)
+    expect(cluster.said.some(({ fields }) => fields['event'] === 'partition.quarantined')).toBe(true)
     await load.finish()
   })
 
@@ -188,7 +188,7 @@ describe('A log that fails while its broker lives', () => {
     void cluster.revive(cluster.host(2))
     await cluster.untilWhole()
     expect(cluster.partition(TOPIC)).toMatchObject({ leader: 2, isr: [2] })
-    expect(cluster.said.some(({ message }) => message.startsWith('A log is gone'))).toBe(true)
+    expect(cluster.said.some(({ fields }) => fields['event'] === 'log.lost')).toBe(true)
     await cluster.run(producer.send({ ...PLACES[0]!, value: 'new' }))
     await cluster.run(client.close())
   })
@@ -200,7 +200,7 @@ describe('A log that fails while its broker lives', () => {
     await cluster.pass(2 * UPKEEP_MS)
     expect(cluster.partition(TOPIC)).toMatchObject({ leader: 2, isr: [2] })
     expect(cluster.host(2).broker!.unreadiness().join()).toMatch(/Partition orders-0 is offline: .+/)
-    expect(cluster.said.some(({ message }) => message.startsWith('Setting aside'))).toBe(false)
+    expect(cluster.said.some(({ fields }) => String(fields['event']).endsWith('quarantined'))).toBe(false)
   })
 
   it('ST-9: a topic whose leader has no handle left for its log is led by another, and the replica joins as soon as it can', async () => {

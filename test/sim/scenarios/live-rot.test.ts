@@ -47,8 +47,8 @@ async function readFirst(cluster: SimCluster, host: Host): Promise<unknown> {
   )
 }
 
-function said(cluster: SimCluster, begin: string): readonly string[] {
-  return cluster.said.filter(({ message }) => message.startsWith(begin)).map(({ node }) => node)
+function said(cluster: SimCluster, event: string): readonly string[] {
+  return cluster.said.filter(({ fields }) => String(fields['event']).endsWith(event)).map(({ node }) => node)
 }
 
 describe('Rot that a read meets', () => {
@@ -64,8 +64,8 @@ describe('Rot that a read meets', () => {
     await load.progress(20)
     await cluster.untilWhole(UPKEEP_MS)
     expect([...cluster.partition(TOPIC).isr].sort()).toEqual([1, 2, 3])
-    expect(said(cluster, 'A log is damaged: it is given up')).toEqual([host.name])
-    expect(said(cluster, 'Setting aside a damaged log')).toEqual([host.name])
+    expect(said(cluster, 'partition.corrupt_replaced')).toEqual([host.name])
+    expect(said(cluster, 'partition.quarantined')).toEqual([host.name])
     expect(await readFirst(cluster, host)).toMatchObject({ startOffset: 0 })
     await load.finish()
   })
@@ -76,7 +76,7 @@ describe('Rot that a read meets', () => {
     const { leaderEpoch } = cluster.partition(TOPIC)
     rotFirstSegment(host)
     expect(await readFirst(cluster, host)).toMatchObject({ code: 'LOG_CORRUPT' })
-    await cluster.run(() => said(cluster, 'Setting aside a damaged log').length > 0)
+    await cluster.run(() => said(cluster, 'partition.quarantined').length > 0)
     const { topicsByName } = host.broker!.view.controller.image
     expect(topicsByName.get(TOPIC)!.partitions[0]).toMatchObject({
       leader: 2,
@@ -99,9 +99,9 @@ describe('Rot that a read meets', () => {
     void cluster.revive(host)
     await cluster.run(() => typeof host.broker?.view.partitions.lookupReplica(TOPIC, 0) === 'object')
     expect(await readFirst(cluster, host)).toMatchObject({ code: 'LOG_CORRUPT' })
-    await cluster.run(() => said(cluster, 'Setting aside a damaged log').length > 0)
+    await cluster.run(() => said(cluster, 'partition.quarantined').length > 0)
     await cluster.untilWhole(3 * UPKEEP_MS)
-    expect(said(cluster, 'Setting aside a damaged log')).toEqual([host.name])
+    expect(said(cluster, 'partition.quarantined')).toEqual([host.name])
     expect(await readFirst(cluster, host)).toMatchObject({ startOffset: 0 })
     await load.finish()
   })
@@ -115,7 +115,7 @@ describe('Rot that a read meets', () => {
     await load.progress(20)
     await cluster.pass(2 * UPKEEP_MS)
     expect(cluster.partition(TOPIC)).toMatchObject({ leader: 2, leaderEpoch: 0, isr: [2] })
-    expect(said(cluster, 'A log is damaged, and no other replica is in sync')).toEqual([host.name])
-    expect(said(cluster, 'Setting aside')).toEqual([])
+    expect(said(cluster, 'partition.corrupt_served')).toEqual([host.name])
+    expect(said(cluster, 'quarantined')).toEqual([])
   })
 })

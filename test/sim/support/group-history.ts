@@ -175,10 +175,8 @@ export class GroupHistory {
   /** Whether the coordinator has said that it removed a member, since it got its partition. */
   #wasRemoved({ member, sinceMs }: Ownership): boolean {
     return this.#cluster.said.some(
-      ({ atMs, message, fields }) =>
-        atMs >= sinceMs &&
-        message === 'Member removed from its group: out of time' &&
-        fields['member'] === member.memberId,
+      ({ atMs, fields }) =>
+        atMs >= sinceMs && fields['event'] === 'group.member_timeout' && fields['member'] === member.memberId,
     )
   }
 

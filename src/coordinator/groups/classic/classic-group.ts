@@ -161,7 +161,12 @@ export class ClassicGroup implements Group {
     const claim = claimOf(request, client)
     if (!this.#hasRoom(known, memberId) || !this.#room(request.protocolType).fits(known, request, claim)) {
       const message = 'A member was refused: the group is as large as allowed'
-      this.#context.logger.info(message, { groupId: this.groupId, memberId, size: life.members.size })
+      this.#context.logger.info(message, {
+        event: 'group.member_joined',
+        groupId: this.groupId,
+        memberId,
+        size: life.members.size,
+      })
       if (known !== null) life.remove(known, 'the group has more members than allowed')
       life.removePending(memberId)
       return refuse('GROUP_MAX_SIZE_REACHED', '')
@@ -204,7 +209,10 @@ export class ClassicGroup implements Group {
           member.id === life.members.leaderId &&
           !this.#room(life.protocolType).canHold(request.assignments)
         ) {
-          this.#context.logger.warn('An assignment does not fit the log', { groupId: this.groupId })
+          this.#context.logger.warn(
+            'Cannot store a group assignment: it exceeds the batch size limit of the offsets topic',
+            { event: 'group.assignment_too_large', groupId: this.groupId },
+          )
           return refuse('INVALID_REQUEST')
         }
         return waitFor(apiVersion, (waiter) => life.awaitAssignment(member, waiter, request.assignments))
@@ -244,7 +252,8 @@ export class ClassicGroup implements Group {
       const error = this.#findLeaving(memberId, groupInstanceId, gone)
       if (error === 'NONE') {
         const because = brief(reason)
-        this.#context.logger.info('A member leaves', {
+        this.#context.logger.info('Member left the group', {
+          event: 'group.member_left',
           groupId: this.groupId,
           memberId,
           groupInstanceId,
@@ -423,7 +432,12 @@ export class ClassicGroup implements Group {
     const oldLeaderId = members.leaderId
     const oldMetadata = member.metadata(protocolName)
     const id = this.#newId(request.groupInstanceId ?? '')
-    this.#context.logger.info('A static member is taken over', { groupId: this.groupId, oldId, id })
+    this.#context.logger.info('Static member replaced by a new instance', {
+      event: 'group.static_member_replaced',
+      groupId: this.groupId,
+      oldId,
+      id,
+    })
     life.takeOver(member, id)
     members.update(member, claim)
     const goesOn =

@@ -273,7 +273,8 @@ export class GroupLifecycle {
   #prepare(reason: string): void {
     const wasEmpty = this.state === 'Empty'
     const { groupId, generation, members } = this
-    this.#context.logger.info('Rebalance of a group begins', {
+    this.#context.logger.info('Group rebalance started', {
+      event: 'group.rebalance_started',
       groupId,
       generation,
       members: members.size,
@@ -326,7 +327,8 @@ export class GroupLifecycle {
     this.#joinTimer.stop()
     for (const member of [...this.members]) {
       if (member.join !== null || member.instanceId !== null) continue
-      this.#context.logger.info('A member did not rejoin in time', {
+      this.#context.logger.info('Removing a member that did not rejoin within the rebalance timeout', {
+        event: 'group.rejoin_timeout',
         groupId: this.groupId,
         memberId: member.id,
       })
@@ -389,7 +391,8 @@ export class GroupLifecycle {
     this.protocolName = protocolName
     this.#isAssigning = false
     this.#enter('CompletingRebalance')
-    this.#context.logger.info('Generation of a group begins', {
+    this.#context.logger.info('New group generation started', {
+      event: 'group.generation_started',
       groupId,
       generation,
       members: members.size,
@@ -453,7 +456,11 @@ export class GroupLifecycle {
   #expire(memberId: string): void {
     const { groupId } = this
     if (this.pendingIds.has(memberId)) {
-      this.#context.logger.info('A member did not come back with its id', { groupId, memberId })
+      this.#context.logger.info('Removing a pending member that did not rejoin with its member id', {
+        event: 'group.pending_member_expired',
+        groupId,
+        memberId,
+      })
       this.removePending(memberId)
       return
     }
@@ -461,7 +468,11 @@ export class GroupLifecycle {
     if (member === undefined) return
     // Who waits is silent because of us. Its session starts anew with the answer; a newcomer's join has had its time.
     if (member.isWaiting && !member.isNew) return
-    this.#context.logger.info('The session of a member has ended', { groupId, memberId })
+    this.#context.logger.info('Removing a member whose session expired', {
+      event: 'group.session_expired',
+      groupId,
+      memberId,
+    })
     this.remove(member, `the session of member ${memberId} has ended`)
   }
 

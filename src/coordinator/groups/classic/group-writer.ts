@@ -23,7 +23,12 @@ export function writeGroup(
     (failure: unknown) => {
       const error = failure instanceof CoordinatorFailure ? failure.error : 'UNKNOWN_SERVER_ERROR'
       const cause = failure instanceof Error ? failure.message : String(failure)
-      context.logger.warn('A group could not be written', { groupId, error, cause })
+      context.logger.warn('Cannot write group metadata', {
+        event: 'group.write_failed',
+        groupId,
+        error,
+        cause,
+      })
       done(error)
     },
   )

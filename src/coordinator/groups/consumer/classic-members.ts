@@ -164,7 +164,8 @@ export class ClassicMembers {
       this.#host.deadlines.set(after.memberId, 'revocation', rejoinMs(after))
       if (isNew || replaced !== null) {
         const { memberId, instanceId } = after
-        this.#context.logger.info('A classic member joins a group of the consumer protocol', {
+        this.#context.logger.info('Classic member joined a group that uses the consumer protocol', {
+          event: 'group.classic_member_joined',
           groupId,
           memberId,
           instanceId,

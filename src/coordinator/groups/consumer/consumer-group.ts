@@ -301,8 +301,8 @@ export class ConsumerGroup implements Group {
     if (records.length > 0 && batchBytesOf(records) > this.#context.batchBytesMax()) {
       const { groupId } = this
       this.#context.logger.warn(
-        'A group cannot go on: its next step is more than a batch of the log may hold',
-        { groupId },
+        'Cannot update a group: its records exceed the batch size limit of the offsets topic',
+        { event: 'group.update_too_large', groupId },
       )
       this.#nextTargetMs = this.#context.clock.monotonicMs() + TOO_LARGE_PAUSE_MS
       return null
@@ -401,7 +401,8 @@ export class ConsumerGroup implements Group {
     if (value === null) return null
     const records = [...this.tombstones(), groupRecord(groupId, value)]
     if (batchBytesOf(records) > this.#context.batchBytesMax()) {
-      logger.warn('A group stays with the consumer protocol: its members do not fit a classic record', {
+      logger.warn('Cannot downgrade a group to the classic protocol: its members do not fit in one record', {
+        event: 'group.downgrade_failed',
         groupId,
       })
       return null
@@ -409,7 +410,12 @@ export class ConsumerGroup implements Group {
     const pendingIds = [...this.classic.pendingIds()]
     const written = this.#write(records)
     if (written.isReplayed) {
-      logger.info('A group goes back to the classic protocol', { groupId, generation, members: left.length })
+      logger.info('Group downgraded to the classic protocol', {
+        event: 'group.downgraded',
+        groupId,
+        generation,
+        members: left.length,
+      })
       this.#successor.begin(value, pendingIds)
     }
     return written
@@ -421,7 +427,8 @@ export class ConsumerGroup implements Group {
       const member = this.state.members.get(memberId)
       assert(member !== undefined, `Only members have deadlines: ${memberId} is none`)
       members.push(member)
-      this.#context.logger.info('Member removed from its group: out of time', {
+      this.#context.logger.info('Removed a group member after a timeout', {
+        event: 'group.member_timeout',
         group: this.groupId,
         member: memberId,
         kind,
@@ -432,7 +439,8 @@ export class ConsumerGroup implements Group {
     committed.catch((error: unknown) => {
       // Refused, it is tried again; made and not committed, the shard is closed and its successor sees to it.
       const cause = error instanceof Error ? error : new Error(String(error))
-      this.#context.logger.warn('Could not remove members that are out of time', {
+      this.#context.logger.warn('Cannot remove timed-out group members', {
+        event: 'group.member_removal_failed',
         group: this.groupId,
         error: cause,
       })
