@@ -54,15 +54,30 @@ install_java() {
     missing 'the Java client' "mvn could not build its driver: $cache/java.log"
 }
 
+install_kafka() {
+  command -v mvn >/dev/null && command -v javac >/dev/null || { missing 'Apache Kafka' 'no mvn or javac'; return; }
+  local home="$cache/kafka"
+  # Jars of an earlier version must not stay on the class path.
+  rm -rf "$home"
+  mkdir -p "$home"
+  cp kafka/pom.xml "$home/"
+  quietly 200 kafka mvn -q -B -f "$home/pom.xml" dependency:copy-dependencies -DoutputDirectory=libs &&
+    quietly 60 kafka javac -proc:none -cp "$home/libs/*" -d "$home/classes" kafka/KafkaNodes.java &&
+    quietly 60 kafka jar cf "$home/libs/kafka-nodes.jar" -C "$home/classes" . ||
+    missing 'Apache Kafka' "see $cache/kafka.log"
+}
+
 install_go() {
-  command -v go >/dev/null || { missing franz-go 'no go'; return; }
-  quietly 300 go go build -C go -trimpath -o "$cache/compat-go" . ||
-    missing franz-go "go could not build its driver: $cache/go.log"
+  command -v go >/dev/null || { missing 'the Go clients' 'no go'; return; }
+  mkdir -p "$cache/go"
+  quietly 400 go bash go/build.sh "$cache/go" ||
+    missing 'the Go clients' "go could not build their drivers: $cache/go.log"
 }
 
 install_debian &
 install_python &
-install_java &
+# One after the other: both write to Maven's local repository.
+{ install_java; install_kafka; } &
 install_go &
 wait
 
@@ -70,5 +85,6 @@ cat >"$cache/environment" <<ENVIRONMENT
 export COMPAT_DEBIAN_PYTHON=/usr/bin/python3
 export COMPAT_PYTHON=$cache/python/bin/python
 export COMPAT_JAVA_TARGET=$cache/java/target
-export COMPAT_GO=$cache/compat-go
+export COMPAT_KAFKA_LIBS=$cache/kafka/libs
+export COMPAT_GO=$cache/go
 ENVIRONMENT
