@@ -1,6 +1,6 @@
 /**
- * One Millrace node, broker and controller in one: builds the parts, starts them in an order in which nothing is served
- * that is not safe yet, and stops them in the reverse order. A broker alone is a cluster of one.
+ * The lifecycle of one node, which is both broker and controller. It starts the components in an order that serves
+ * nothing before it is safe, and stops them in reverse order. A standalone broker is a cluster of one.
  *
  *   start: lock and logs ─► listeners bound ─► metadata quorum ─► registered ─► image in effect ─► unfenced ─► serving
  *   close: others lead ─► begun requests answered ─► partitions stopped ─► quorum ─► peers ─► logs, clean mark, lock
@@ -12,20 +12,16 @@
  * - A failed part stops the broker once and for all, with the reason in `stopped`; it never goes on half alive. A failed
  *   data directory is such a part (docs/faults.md D4): there is one, as in Kafka, where the last one to fail ends the broker.
  */
-import { Controller } from '../controller/controller.ts'
-import type { RenewLeaderEpochs } from '../controller/leader-epochs.ts'
 import type { Env, FileSystem } from '../env/index.ts'
 import { LogManager } from '../log/manager/log-manager.ts'
-import { errorByCode, errorCode } from '../protocol/errors.ts'
-import { EMPTY_IMAGE, liveBrokers, type ClusterImage } from '../metadata/cluster-image.ts'
+import { EMPTY_IMAGE, type ClusterImage } from '../metadata/cluster-image.ts'
 import { RaftQuorum } from '../raft/raft-quorum.ts'
 import { Peers } from '../rpc/peers.ts'
 import { Admission } from './cluster/admission.ts'
+import { BrokerComponents, type BrokerResources } from './broker-components.ts'
 import { BrokerError } from './broker-error.ts'
 import type { BrokerView } from './broker-view.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
-import { ControllerGateway } from './cluster/controller-gateway.ts'
-import { GroupCoordination } from './coordinator/group-coordination.ts'
 import {
   checkClusterConfig,
   isUnusedDirectory,
@@ -37,20 +33,9 @@ import { Faults } from './faults.ts'
 import { answerHttp } from './http/http-endpoint.ts'
 import { Listeners } from './network/listeners.ts'
 import type { BoundListener } from './network/listeners.ts'
-import { localController } from './cluster/local-controller.ts'
-import { toLogConfig, toUpkeep } from './config/log-settings.ts'
-import { Membership } from './cluster/membership.ts'
-import { MetadataFollower } from './cluster/metadata-follower.ts'
+import { toUpkeep } from './config/log-settings.ts'
 import { BrokerCounters, renderMetrics } from './http/metrics.ts'
-import { PartitionRegistry } from './partitions/partition-registry.ts'
-import { PartitionUpkeep } from './partitions/partition-upkeep.ts'
-import { ProducerIdSource } from './cluster/producer-id-source.ts'
 import { quorumOptions } from './cluster/quorum-options.ts'
-import { registrationOf } from './cluster/registration.ts'
-import { ReplicationLinks } from './partitions/replication-links.ts'
-import { RequestDispatcher } from './network/request-dispatcher.ts'
-import { forwardingBetween } from './forwarding/request-forwarding.ts'
-import type { BrokerServices } from './services.ts'
 import { setStraysAside } from './partitions/stray-logs.ts'
 
 export interface BrokerOptions {
@@ -66,37 +51,18 @@ export interface BrokerOptions {
   readonly addressOf?: (nodeId: number) => string | null
   /** Called once the listeners are bound, long before the broker serves: others may be waiting to know. */
   readonly onListening?: (listeners: readonly BoundListener[]) => void
-  /** Gives up a start that waits for the rest of the cluster. */
+  /** Aborts a start that waits for the rest of the cluster. */
   readonly signal?: AbortSignal
 }
 
 /** How long a stopping broker waits for requests that it has begun, in ms. */
 const DRAIN_MS = 5000
 
-/** How long the controller may take over what this broker asks of it for itself, in ms. */
-const CONTROLLER_MS = 5000
-
-interface Parts {
-  readonly logs: LogManager
-  readonly listeners: Listeners
-  readonly counters: BrokerCounters
-  readonly quorum: RaftQuorum
-  /** Null for a broker that is alone. */
-  readonly peers: Peers | null
-}
-
 export class Broker {
   readonly #env: Env
   readonly #config: BrokerConfig
-  readonly #parts: Parts
-  readonly #controller: Controller
-  readonly #gateway: ControllerGateway
-  readonly #membership: Membership
-  readonly #replication: ReplicationLinks
-  readonly #partitions: PartitionRegistry
-  readonly #groups: GroupCoordination
-  readonly #follower: MetadataFollower
-  readonly #upkeep: PartitionUpkeep
+  readonly #resources: BrokerResources
+  readonly #components: BrokerComponents
   /** Why it stops by itself. */
   #failure: Error | null = null
   #isServing = false
@@ -114,7 +80,7 @@ export class Broker {
    * Starts a broker; resolves when it serves. One of several waits until a majority of the voters is up.
    *
    * @throws {LogError | FileError} if the data directory cannot be used: in use, of another cluster or node, damaged.
-   * @throws {QuorumError | MetadataError} if the metadata log cannot be believed.
+   * @throws {QuorumError | MetadataError} if the metadata log is corrupt or unsupported.
    * @throws {NetworkError} if a listener cannot be opened.
    * @throws {BrokerError} `BROKER_NOT_REGISTERED` or `BROKER_REFUSED` if the cluster refuses it, `BROKER_CLUSTER_UNCLEAR` if
    *   the settings do not say enough about the cluster, `BROKER_START_ABORTED`.
@@ -132,7 +98,8 @@ export class Broker {
         clusterId: config.clusterId === '' ? null : config.clusterId,
         isUnused: () => isUnusedDirectory(files, directory),
         ...toUpkeep(config),
-        highWatermarkOf: (log) => (broker === null ? null : broker.#partitions.highWatermarkOf(log)),
+        highWatermarkOf: (log) =>
+          broker === null ? null : broker.#components.partitions.highWatermarkOf(log),
       },
     )
     let broker: Broker | null = null
@@ -141,7 +108,7 @@ export class Broker {
     let quorum: RaftQuorum | null = null
     const voterIds = config.quorumVoters.map(({ nodeId }) => nodeId)
     // By the newest metadata: whom this broker needs to be registered is known from it before any is in effect here.
-    const newest = (): ClusterImage => (broker === null ? EMPTY_IMAGE : broker.#controller.image)
+    const newest = (): ClusterImage => (broker === null ? EMPTY_IMAGE : broker.#components.controller.image)
     const addressesOf = (nodeId: number): readonly string[] => {
       const given = options.addressOf?.(nodeId) ?? null
       if (given !== null) return [given]
@@ -154,8 +121,11 @@ export class Broker {
         peers = new Peers(
           { clock, logger, network, random },
           {
-            ...{ clusterId: logs.clusterId, nodeId: config.nodeId, directoryId: logs.directoryId },
-            ...{ secret: config.clusterSecret, addressesOf },
+            clusterId: logs.clusterId,
+            nodeId: config.nodeId,
+            directoryId: logs.directoryId,
+            secret: config.clusterSecret,
+            addressesOf,
             limits: { sendHighWaterBytes: config.sendHighWaterBytes }, // The listeners' connections tell of room by it.
             onAttempt: (nodeId, error) => admission.onAttempt(nodeId, error),
           },
@@ -175,7 +145,9 @@ export class Broker {
       quorum = await RaftQuorum.open(
         { clock, files, logger, random },
         {
-          ...{ directory, nodeId: config.nodeId, snapshotBytes: config.metadataSnapshotBytes },
+          directory,
+          nodeId: config.nodeId,
+          snapshotBytes: config.metadataSnapshotBytes,
           onDeviceFailed: (cause) => void logs.fail(cause),
           ...(peers === null ? {} : quorumOptions(config, logs, listeners.bound, peers)),
         },
@@ -184,8 +156,8 @@ export class Broker {
       const started = new Broker(env, config, { logs, quorum, listeners, counters, peers })
       broker = started
       await admission.until(Promise.race([started.#start(), started.#failed()]), {
-        quorum: () => started.#parts.quorum.describe(),
-        obstacle: () => started.#membership.obstacle,
+        quorum: () => started.#resources.quorum.describe(),
+        obstacle: () => started.#components.membership.obstacle,
         isRegistered: () => started.brokerEpoch >= 0,
         signal: options.signal,
       })
@@ -196,7 +168,7 @@ export class Broker {
       const faults = new Faults()
       logs.noteFailure(error)
       await faults.during(async () => listeners?.close())
-      if (broker !== null) await broker.#endParts(faults)
+      if (broker !== null) await broker.#components.stop(faults)
       await faults.during(async () => quorum?.close())
       await faults.during(async () => peers?.close())
       // One that never registered has done nothing: the mark of the stop before stays what it was.
@@ -206,81 +178,22 @@ export class Broker {
     }
   }
 
-  private constructor(env: Env, config: BrokerConfig, parts: Parts) {
-    const { logs, quorum, peers } = parts
+  private constructor(env: Env, config: BrokerConfig, resources: BrokerResources) {
     this.#env = env
     this.#config = config
-    this.#parts = parts
+    this.#resources = resources
     this.stopped = new Promise((resolve) => (this.#resolveStopped = resolve))
-    this.#controller = new Controller(env, quorum, {
-      nodeId: config.nodeId,
-      cluster: config,
-      staticEntries: config.given,
-    })
-    this.#controller.onFailed = (error) => this.#fail(error)
-    this.#gateway = new ControllerGateway(env, {
-      nodeId: config.nodeId,
-      leaderId: () => this.#controller.leaderId,
-      local: localController({
-        ...{ clock: env.clock, clusterId: logs.clusterId },
-        controller: this.#controller,
-        quorum,
-        metadataInEffect: () => this.#metadataInEffect(),
-      }),
-      control: (nodeId) => peers!.control(nodeId),
-      admin: (nodeId) => peers!.admin(nodeId),
-    })
-    this.#membership = new Membership(env, this.#gateway, {
-      registration: registrationOf(config, logs, parts.listeners.bound, env.random),
-      previousBrokerEpoch: logs.cleanBrokerEpoch,
-      isAlone: peers === null,
-      heartbeatMs: config.brokerHeartbeatIntervalMs,
-      sessionMs: config.brokerSessionTimeoutMs,
-      metadataEndOffset: () => this.#follower.endOffset,
-      hasHeirs: () => liveBrokers(this.#follower.image).some(({ id }) => id !== config.nodeId),
-      onReplaced: (error) => this.#fail(error),
-    })
-    this.#replication = new ReplicationLinks(env, {
-      config,
-      image: () => this.#follower.image,
-      partitions: () => this.#partitions,
-      brokerEpoch: () => this.#membership.brokerEpoch,
-      controller: this.#gateway,
-      peers,
-    })
-    this.#partitions = new PartitionRegistry(env, {
-      nodeId: config.nodeId,
-      logs,
-      staticEntries: config.given,
-      toLogConfig: (topic) => toLogConfig(topic, config),
-      onEpochSpent: () => this.#upkeep.epochSpent(),
-      onReplicaFailed: () => this.#upkeep.replicaFailed(),
-      ...(peers === null ? {} : { cluster: this.#replication }),
-    })
-    this.#groups = new GroupCoordination(env, {
-      ...{ config, partitions: this.#partitions, controller: this.#gateway },
-      image: () => this.#follower.image,
-    })
-    this.#follower = new MetadataFollower({
-      prepare: (delta) => this.#partitions.prepare(delta),
-      apply: (delta) => this.#partitions.apply(delta),
-      applied: (delta) => this.#groups.apply(delta),
-    })
-    this.view = { ...parts, partitions: this.#partitions, controller: this.#controller }
-    this.#upkeep = new PartitionUpkeep({
-      ...{ clock: env.clock, random: env.random, logger: env.logger },
-      ...{ partitions: this.#partitions, follower: this.#follower },
-      renewLeaderEpochs: (partitions) => this.#askFor('RenewLeaderEpochs', partitions),
-      resignReplicas: (partitions) => this.#askFor('ResignReplicas', partitions),
-      onDefect: (error) => this.#fail(error),
-    })
-    // It is the only one, and the metadata log lives in it, too: without it there is nothing left to serve.
-    logs.onDirectoryFailed = (error) => this.#fail(error)
+    this.#components = new BrokerComponents(env, config, resources, (error) => this.#fail(error))
+    this.view = {
+      ...resources,
+      partitions: this.#components.partitions,
+      controller: this.#components.controller,
+    }
   }
 
   /** The id of the cluster, 22 characters. */
   get clusterId(): string {
-    return this.#parts.logs.clusterId
+    return this.#resources.logs.clusterId
   }
 
   get nodeId(): number {
@@ -289,32 +202,32 @@ export class Broker {
 
   /** The cluster as it is in effect on this broker. */
   get image(): ClusterImage {
-    return this.#follower.image
+    return this.#components.follower.image
   }
 
   /** Resolves when all metadata below `endOffset` is in effect on this broker. */
   inEffect(endOffset: number): Promise<void> {
-    return this.#follower.inEffect(endOffset)
+    return this.#components.follower.inEffect(endOffset)
   }
 
   /** Epoch of this incarnation in the cluster; -1 before it is registered. */
   get brokerEpoch(): number {
-    return this.#membership.brokerEpoch
+    return this.#components.membership.brokerEpoch
   }
 
   /** Where it listens, with the ports it really has. */
   get listeners(): readonly BoundListener[] {
-    return this.#parts.listeners.bound
+    return this.#resources.listeners.bound
   }
 
-  /** Why the broker does not serve all it should, one sentence each; empty when it is ready. */
+  /** The reasons why the broker is not ready, one sentence each; empty when it is ready. */
   unreadiness(): readonly string[] {
     if (this.#failure !== null) return [`The broker is stopping: ${this.#failure.message}`]
     if (this.#closing !== null) return ['The broker is stopping']
     if (!this.#isServing) return ['The broker is starting: it waits for the rest of the cluster']
-    if (!this.#membership.isHeard) return ['The broker does not hear from the controller']
+    if (!this.#components.membership.isHeard) return ['The broker has no live session with the controller']
     return Array.from(
-      this.#partitions.offline(),
+      this.#components.partitions.offline(),
       ({ topic, index, reason }) => `Partition ${topic}-${index} is offline: ${reason}`,
     )
   }
@@ -322,29 +235,29 @@ export class Broker {
   /** All metrics, in Prometheus' text format. */
   metrics(): string {
     return renderMetrics({
-      image: this.#follower.image,
-      counters: this.#parts.counters,
-      connectionCount: this.#parts.listeners.connectionCount,
-      requestBytes: this.#parts.listeners.requestBudget.usedBytes,
-      responseBytes: this.#parts.listeners.responseBudget.usedBytes,
-      offlineCount: [...this.#partitions.offline()].length,
-      hasDirectoryFailed: this.#parts.logs.failure !== null,
-      groups: this.#groups.census(),
+      image: this.#components.follower.image,
+      counters: this.#resources.counters,
+      connectionCount: this.#resources.listeners.connectionCount,
+      requestBytes: this.#resources.listeners.requestBudget.usedBytes,
+      responseBytes: this.#resources.listeners.responseBudget.usedBytes,
+      offlineCount: [...this.#components.partitions.offline()].length,
+      hasDirectoryFailed: this.#resources.logs.failure !== null,
+      groups: this.#components.groups.census(),
       findPartition: (topic, index) => {
-        const found = this.#partitions.lookup(topic, index)
+        const found = this.#components.partitions.lookup(topic, index)
         return typeof found === 'string' ? null : found
       },
     })
   }
 
   /**
-   * Stops cleanly: requests that were begun are answered, everything is on disk, and the next start need not check the
+   * Stops cleanly: requests in flight complete, all data is synced, and the next start need not check the
    * logs. Calling it again returns the same promise.
    *
-   * @param options.handsOver - Whether others are to lead what this broker leads before it goes. Default true; false when
+   * @param options.handsOver - Whether to transfer partition leadership before stopping. Default true; false when
    *   all brokers of the cluster stop.
-   * @throws {BrokerError} `BROKER_NOT_CLOSED_CLEANLY` if not all could be saved, say on a full disk. The broker has stopped
-   *   all the same and given back its directory; everything acknowledged is safe, and the next start checks the logs.
+   * @throws {BrokerError} `BROKER_NOT_CLOSED_CLEANLY` if some state could not be saved, for example on a full disk. The broker
+   *   has still stopped and released its directory; acknowledged records are safe, and the next start checks the logs.
    */
   close({ handsOver = true }: { readonly handsOver?: boolean } = {}): Promise<void> {
     this.#closing ??= this.#stop(null, handsOver)
@@ -362,85 +275,45 @@ export class Broker {
   }
 
   async #start(): Promise<void> {
-    const { logs, listeners, counters, peers, quorum } = this.#parts
-    const services: BrokerServices = {
-      clusterId: this.clusterId,
-      config: this.#config,
-      clock: this.#env.clock,
-      logger: this.#env.logger,
-      image: () => this.#follower.image,
-      partitions: this.#partitions,
-      isHeard: () => this.#membership.isHeard,
-      controller: this.#gateway,
-      producerIds: new ProducerIdSource(() => this.#reserveProducerIds()),
-      groups: this.#groups,
-      logs,
-      responseBudget: listeners.responseBudget,
-      counters,
-      fetchSessions: this.#replication.fetchSessions,
-      replicaSessions: this.#replication.replicaSessions,
-    }
-    const dispatcher = new RequestDispatcher({
-      ...{ counters, services, onFatal: (error) => this.#fail(error) },
-      ...(peers === null ? {} : forwardingBetween(services, peers)),
-    })
+    const { logs, listeners, peers, quorum } = this.#resources
+    const { controller, membership, follower, upkeep } = this.#components
+    const dispatcher = this.#components.createDispatcher()
     // Others may find the active controller here long before this broker itself serves.
     if (peers !== null)
       peers.onRequest = (exchange, fromNodeId, purpose) => {
         if (purpose === 'forward' && !this.#isServing) exchange.channel.close('does not serve yet')
         else dispatcher.dispatchPeer(exchange, fromNodeId, purpose)
       }
-    await this.#controller.start()
-    await this.#membership.join()
-    await this.#controller.reached(this.#membership.brokerEpoch + 1)
+    await controller.start()
+    await membership.join()
+    await controller.reached(membership.brokerEpoch + 1)
     const missing = notVotingProblem(this.#config, quorum.describe().voters)
     if (missing !== null)
       this.#env.logger.warn(missing.message, { event: 'broker.not_a_voter', ...missing.fields })
     // The first delta holds everything, the registration included: partitions open in no epoch of an earlier incarnation.
-    this.#controller.follow((delta) => {
-      this.#follower.follow(delta).then(
-        () => this.#membership.beatNow(),
+    controller.follow((delta) => {
+      follower.follow(delta).then(
+        () => membership.beatNow(),
         (error: unknown) => this.#fail(error as Error),
       )
     })
-    await this.#metadataInEffect()
-    await this.#follower.between((image) => setStraysAside(this.#env.logger, logs, image, this.nodeId))
-    this.#membership.start()
-    await this.#membership.live()
+    await this.#components.metadataInEffect()
+    await follower.between((image) => setStraysAside(this.#env.logger, logs, image, this.nodeId))
+    membership.start()
+    await membership.live()
     // In the metadata that clients are given here, too.
-    await this.#follower.until((image) => image.brokers.get(this.nodeId)?.isFenced === false)
+    await follower.until((image) => image.brokers.get(this.nodeId)?.isFenced === false)
     const { voters, strangers, leaderId } = quorum.describe()
     const voterIds = voters.map(({ id }) => id)
     const problem = votersProblem(this.#config, strangers.get(leaderId ?? -1) ?? voterIds)
     if (problem !== null)
       this.#env.logger.warn(problem, { event: 'broker.cluster_problem', nodeId: this.nodeId })
     logs.startMaintenance()
-    this.#upkeep.start()
+    upkeep.start()
     listeners.serve((exchange, listenerName, clientHost) =>
       dispatcher.dispatch(exchange, listenerName, clientHost),
     )
     this.#isServing = true
-  }
-
-  /** @returns The name of the controller's error. */
-  async #askFor(
-    api: 'RenewLeaderEpochs' | 'ResignReplicas',
-    partitions: RenewLeaderEpochs['partitions'],
-  ): Promise<string> {
-    const { brokerEpoch } = this.#membership
-    const request = { brokerId: this.#config.nodeId, brokerEpoch, partitions: [...partitions] }
-    return errorByCode((await this.#gateway.call(api, request, CONTROLLER_MS)).errorCode).name
-  }
-
-  async #reserveProducerIds(): Promise<{ firstId: number; count: number } | null> {
-    const request = { brokerId: this.#config.nodeId, brokerEpoch: this.#membership.brokerEpoch }
-    const answer = await this.#gateway.call('AllocateProducerIds', request, CONTROLLER_MS)
-    if (answer.errorCode !== errorCode('NONE')) return null
-    return { firstId: answer.producerIdStart, count: answer.producerIdLen }
-  }
-
-  #metadataInEffect(): Promise<void> {
-    return this.#follower.inEffect(this.#controller.image.endOffset)
   }
 
   #failed(): Promise<void> {
@@ -468,35 +341,24 @@ export class Broker {
     )
   }
 
-  /** Ends what goes on by itself, and the service of every partition. */
-  async #endParts(faults: Faults): Promise<void> {
-    this.#membership.stop()
-    this.#gateway.close()
-    this.#upkeep.stop()
-    this.#replication.close()
-    this.#controller.stop()
-    this.#groups.close()
-    await faults.during(() => this.#follower.idle())
-    this.#partitions.stop()
-  }
-
   /** Does all of a stop that can be done; what could not is told at the end. */
   async #stop(reason: Error | null, handsOver = false): Promise<void> {
-    const { logs, listeners, quorum, peers } = this.#parts
+    const { logs, listeners, quorum, peers } = this.#resources
     const faults = new Faults()
     // Whose disk has failed can still say that others must lead; a part that has gone wrong says nothing any more.
     const hasDiskFailed = reason !== null && reason === logs.failure
-    if ((handsOver || hasDiskFailed) && peers !== null) await faults.during(() => this.#membership.leave())
+    if ((handsOver || hasDiskFailed) && peers !== null)
+      await faults.during(() => this.#components.membership.leave())
     const cancel = this.#env.clock.after(DRAIN_MS, () => listeners.cut('The broker has stopped'))
     // After a defect nobody is answered any more. A failed disk leaves sound answers: that it has failed.
     if (reason !== null && !hasDiskFailed) listeners.cut('The broker has failed')
     await faults.during(() => listeners.close())
     cancel()
-    await this.#endParts(faults)
+    await this.#components.stop(faults)
     await faults.during(() => quorum.close())
     await faults.during(async () => peers?.close())
     // A broker that failed leaves no clean mark, so that the next start checks its logs.
-    const { brokerEpoch } = this.#membership
+    const { brokerEpoch } = this.#components.membership
     await faults.during(() => (reason === null ? logs.close(brokerEpoch) : logs.abandon()))
     this.#resolveStopped(reason)
     faults.throwIfAny()

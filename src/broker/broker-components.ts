@@ -1,0 +1,196 @@
+/**
+ * Constructs the components of a node and connects them to each other. `Broker` decides when they start and stop.
+ */
+import { Controller } from '../controller/controller.ts'
+import type { RenewLeaderEpochs } from '../controller/leader-epochs.ts'
+import type { Env } from '../env/index.ts'
+import type { LogManager } from '../log/manager/log-manager.ts'
+import { errorByCode, errorCode } from '../protocol/errors.ts'
+import { liveBrokers } from '../metadata/cluster-image.ts'
+import type { RaftQuorum } from '../raft/raft-quorum.ts'
+import type { Peers } from '../rpc/peers.ts'
+import type { BrokerConfig } from './config/broker-config.ts'
+import { ControllerGateway } from './cluster/controller-gateway.ts'
+import { GroupCoordination } from './coordinator/group-coordination.ts'
+import type { Faults } from './faults.ts'
+import type { Listeners } from './network/listeners.ts'
+import { localController } from './cluster/local-controller.ts'
+import { toLogConfig } from './config/log-settings.ts'
+import { Membership } from './cluster/membership.ts'
+import { MetadataFollower } from './cluster/metadata-follower.ts'
+import type { BrokerCounters } from './http/metrics.ts'
+import { PartitionRegistry } from './partitions/partition-registry.ts'
+import { PartitionUpkeep } from './partitions/partition-upkeep.ts'
+import { ProducerIdSource } from './cluster/producer-id-source.ts'
+import { registrationOf } from './cluster/registration.ts'
+import { ReplicationLinks } from './partitions/replication-links.ts'
+import { RequestDispatcher } from './network/request-dispatcher.ts'
+import { forwardingBetween } from './forwarding/request-forwarding.ts'
+import type { BrokerServices } from './services.ts'
+
+/** Timeout of this broker's own requests to the controller, in ms. */
+const CONTROLLER_MS = 5000
+
+/** What a node has opened before its components are constructed. */
+export interface BrokerResources {
+  readonly logs: LogManager
+  readonly listeners: Listeners
+  readonly counters: BrokerCounters
+  readonly quorum: RaftQuorum
+  /** Null for a standalone broker. */
+  readonly peers: Peers | null
+}
+
+export class BrokerComponents {
+  readonly controller: Controller
+  readonly gateway: ControllerGateway
+  readonly membership: Membership
+  readonly replication: ReplicationLinks
+  readonly partitions: PartitionRegistry
+  readonly groups: GroupCoordination
+  readonly follower: MetadataFollower
+  readonly upkeep: PartitionUpkeep
+  readonly #env: Env
+  readonly #config: BrokerConfig
+  readonly #resources: BrokerResources
+  readonly #fail: (error: Error) => void
+
+  /** @param fail - Called when a component cannot continue; it must stop the broker. */
+  constructor(env: Env, config: BrokerConfig, resources: BrokerResources, fail: (error: Error) => void) {
+    const { logs, quorum, peers } = resources
+    this.#env = env
+    this.#config = config
+    this.#resources = resources
+    this.#fail = fail
+    this.controller = new Controller(env, quorum, {
+      nodeId: config.nodeId,
+      cluster: config,
+      staticEntries: config.given,
+    })
+    this.controller.onFailed = fail
+    this.gateway = new ControllerGateway(env, {
+      nodeId: config.nodeId,
+      leaderId: () => this.controller.leaderId,
+      local: localController({
+        clock: env.clock,
+        clusterId: logs.clusterId,
+        controller: this.controller,
+        quorum,
+        metadataInEffect: () => this.metadataInEffect(),
+      }),
+      control: (nodeId) => peers!.control(nodeId),
+      admin: (nodeId) => peers!.admin(nodeId),
+    })
+    this.membership = new Membership(env, this.gateway, {
+      registration: registrationOf(config, logs, resources.listeners.bound, env.random),
+      previousBrokerEpoch: logs.cleanBrokerEpoch,
+      isAlone: peers === null,
+      heartbeatMs: config.brokerHeartbeatIntervalMs,
+      sessionMs: config.brokerSessionTimeoutMs,
+      metadataEndOffset: () => this.follower.endOffset,
+      hasHeirs: () => liveBrokers(this.follower.image).some(({ id }) => id !== config.nodeId),
+      onReplaced: fail,
+    })
+    this.replication = new ReplicationLinks(env, {
+      config,
+      image: () => this.follower.image,
+      partitions: () => this.partitions,
+      brokerEpoch: () => this.membership.brokerEpoch,
+      controller: this.gateway,
+      peers,
+    })
+    this.partitions = new PartitionRegistry(env, {
+      nodeId: config.nodeId,
+      logs,
+      staticEntries: config.given,
+      toLogConfig: (topic) => toLogConfig(topic, config),
+      onEpochSpent: () => this.upkeep.epochSpent(),
+      onReplicaFailed: () => this.upkeep.replicaFailed(),
+      ...(peers === null ? {} : { cluster: this.replication }),
+    })
+    this.groups = new GroupCoordination(env, {
+      config,
+      partitions: this.partitions,
+      controller: this.gateway,
+      image: () => this.follower.image,
+    })
+    this.follower = new MetadataFollower({
+      prepare: (delta) => this.partitions.prepare(delta),
+      apply: (delta) => this.partitions.apply(delta),
+      applied: (delta) => this.groups.apply(delta),
+    })
+    this.upkeep = new PartitionUpkeep({
+      clock: env.clock,
+      random: env.random,
+      logger: env.logger,
+      partitions: this.partitions,
+      follower: this.follower,
+      renewLeaderEpochs: (partitions) => this.#callController('RenewLeaderEpochs', partitions),
+      resignReplicas: (partitions) => this.#callController('ResignReplicas', partitions),
+      onDefect: fail,
+    })
+    // There is one data directory, and it also holds the metadata log: nothing can be served without it.
+    logs.onDirectoryFailed = fail
+  }
+
+  /** Creates the dispatcher for client and peer requests. */
+  createDispatcher(): RequestDispatcher {
+    const { logs, listeners, counters, peers } = this.#resources
+    const services: BrokerServices = {
+      clusterId: logs.clusterId,
+      config: this.#config,
+      clock: this.#env.clock,
+      logger: this.#env.logger,
+      image: () => this.follower.image,
+      partitions: this.partitions,
+      isHeard: () => this.membership.isHeard,
+      controller: this.gateway,
+      producerIds: new ProducerIdSource(() => this.#reserveProducerIds()),
+      groups: this.groups,
+      logs,
+      responseBudget: listeners.responseBudget,
+      counters,
+      fetchSessions: this.replication.fetchSessions,
+      replicaSessions: this.replication.replicaSessions,
+    }
+    return new RequestDispatcher({
+      counters,
+      services,
+      onFatal: this.#fail,
+      ...(peers === null ? {} : forwardingBetween(services, peers)),
+    })
+  }
+
+  /** Stops background work and every partition. */
+  async stop(faults: Faults): Promise<void> {
+    this.membership.stop()
+    this.gateway.close()
+    this.upkeep.stop()
+    this.replication.close()
+    this.controller.stop()
+    this.groups.close()
+    await faults.during(() => this.follower.idle())
+    this.partitions.stop()
+  }
+
+  /** @returns The name of the controller's error. */
+  async #callController(
+    api: 'RenewLeaderEpochs' | 'ResignReplicas',
+    partitions: RenewLeaderEpochs['partitions'],
+  ): Promise<string> {
+    const { brokerEpoch } = this.membership
+    const request = { brokerId: this.#config.nodeId, brokerEpoch, partitions: [...partitions] }
+    return errorByCode((await this.gateway.call(api, request, CONTROLLER_MS)).errorCode).name
+  }
+
+  async #reserveProducerIds(): Promise<{ firstId: number; count: number } | null> {
+    const request = { brokerId: this.#config.nodeId, brokerEpoch: this.membership.brokerEpoch }
+    const response = await this.gateway.call('AllocateProducerIds', request, CONTROLLER_MS)
+    if (response.errorCode !== errorCode('NONE')) return null
+    return { firstId: response.producerIdStart, count: response.producerIdLen }
+  }
+
+  metadataInEffect(): Promise<void> {
+    return this.follower.inEffect(this.controller.image.endOffset)
+  }
+}
