@@ -8,7 +8,7 @@ export interface PlantedBug {
   readonly id: string
   /** From the root of the repository, `src/…`. */
   readonly file: string
-  /** Must occur in the file exactly once. */
+  /** Must occur in the file exactly once. Whitespace and trailing commas do not count. */
   readonly find: string
   readonly replace: string
   /** The mistake, in one sentence. */
@@ -41,10 +41,23 @@ export class StalePlantedBugError extends Error {
 
 /** @returns The file's text with the bug in it. @throws {StalePlantedBugError} */
 export function plant({ id, file, find, replace }: PlantedBug, source: string): string {
-  const count = source.split(find).length - 1
+  // An exact match comes first: indentation can be what distinguishes two places.
+  if (source.split(find).length === 2) return source.replace(find, () => replace)
+  const pattern = tokenPattern(find)
+  const count = source.match(pattern)?.length ?? 0
   if (count !== 1)
     throw new StalePlantedBugError(
-      `Planted ${id} in ${file}: the text occurs ${count} times, wanted once:\n${find}`,
+      `Cannot apply mutant ${id} to ${file}: the text occurs ${count} times, expected once:\n${find}`,
     )
-  return source.replace(find, () => replace)
+  return source.replace(pattern, () => replace.trim())
+}
+
+/** Matches the tokens of `code` however the formatter has wrapped them. */
+function tokenPattern(code: string): RegExp {
+  const tokens = code.replace(/,(?=\s*[)\]}])/g, '').match(/[\w$]+|\S/g) ?? []
+  const parts = tokens.map((token, index) => {
+    const literal = token.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
+    return index > 0 && ')]}'.includes(token) ? `(?:,\\s*)?${literal}` : literal
+  })
+  return new RegExp(parts.join('\\s*'), 'g')
 }

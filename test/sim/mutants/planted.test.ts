@@ -67,6 +67,12 @@ describe('A planted bug', () => {
     expect(plant(BUG, source)).toBe(source.replace('/ 2) + 1', '/ 2)'))
   })
 
+  it('applies to code that the formatter has wrapped', () => {
+    const bug = { ...BUG, find: 'max(a, b)', replace: 'a' }
+    expect(plant(bug, 'x = max(\n  a,\n  b,\n)\n')).toBe('x = a\n')
+    expect(() => plant(bug, 'x = max(a, c)')).toThrow('occurs 0 times')
+  })
+
   it('is stale when its text is not there, or is there twice', () => {
     expect(() => plant(BUG, 'nothing of it')).toThrow(StalePlantedBugError)
     expect(() => plant(BUG, '/ 2) + 1 / 2) + 1')).toThrow('occurs 2 times')
