@@ -1,8 +1,8 @@
 /**
  * Reads the project's documents for `test/docs.test.ts`: fenced samples, links, anchors and tables, each with its line.
- * Knows the Markdown that the project writes, not all of CommonMark: fences of three backticks, inline links, ATX
- * headings.
  */
+import GithubSlugger from 'github-slugger'
+import MarkdownIt from 'markdown-it'
 
 export interface Sample {
   /** First word after the fence, such as `ts` or `sh`. */
@@ -17,93 +17,69 @@ export interface Link {
   readonly line: number
 }
 
-interface Line {
-  readonly text: string
-  readonly number: number
-  /** The fence's language while inside one, else null. */
-  readonly fence: string | null
-}
+const parser = new MarkdownIt({ html: true })
 
-function* eachLine(markdown: string): Generator<Line> {
-  let fence: string | null = null
-  for (const [index, text] of markdown.split('\n').entries()) {
-    const mark = /^\s*```(\S*)/.exec(text)
-    if (mark) fence = fence === null ? mark[1]! : null
-    else yield { text, number: index + 1, fence }
+/** The inline tokens of a document, each with its line. */
+function* inlineTokens(markdown: string) {
+  let line = 1
+  for (const block of parser.parse(markdown, {})) {
+    if (block.map !== null) line = block.map[0] + 1
+    for (const token of block.children ?? []) {
+      if (token.type === 'softbreak') line++
+      yield { token, line }
+    }
   }
 }
 
 /** The fenced blocks of a document, in order. */
 export function findSamples(markdown: string): Sample[] {
-  const samples: { language: string; lines: string[]; line: number }[] = []
-  for (const { text, number, fence } of eachLine(markdown)) {
-    if (fence === null) continue
-    const last = samples.at(-1)
-    if (last && last.line + last.lines.length === number) last.lines.push(text)
-    else samples.push({ language: fence, lines: [text], line: number })
-  }
-  return samples.map(({ language, lines, line }) => ({ language, line, text: lines.join('\n') }))
+  return parser
+    .parse(markdown, {})
+    .filter(({ type }) => type === 'fence')
+    .map(({ info, content, map }) => ({
+      language: info.split(' ')[0]!,
+      text: content.replace(/\n$/, ''),
+      line: map![0] + 2,
+    }))
 }
 
-/** Links of the form `[text](target)` outside of samples and of inline code. */
+/** The targets of links and images. */
 export function findLinks(markdown: string): Link[] {
-  const links: Link[] = []
-  for (const { text, number, fence } of eachLine(markdown)) {
-    if (fence !== null) continue
-    const prose = text.replace(/`[^`]*`/g, '')
-    for (const match of prose.matchAll(/\]\(([^()\s]+)\)/g)) links.push({ target: match[1]!, line: number })
-  }
-  return links
+  return [...inlineTokens(markdown)].flatMap(({ token, line }) => {
+    const target = token.attrGet('href') ?? token.attrGet('src')
+    return target === null ? [] : [{ target: String(target), line }]
+  })
 }
 
 /** Anchors that the headings of a document get on GitHub. */
 export function findAnchors(markdown: string): Set<string> {
-  const anchors = new Set<string>()
-  for (const { text, fence } of eachLine(markdown)) {
-    const heading = /^#{1,6} (.+?)\s*$/.exec(text)
-    if (!heading || fence !== null) continue
-    const slug = heading[1]!
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N}\s_-]/gu, '')
-      .replaceAll(' ', '-')
-    let anchor = slug
-    for (let copy = 1; anchors.has(anchor); copy++) anchor = `${slug}-${copy}`
-    anchors.add(anchor)
-  }
-  return anchors
-}
-
-/** Paths of the project that a document names in inline code, such as `src/log/segment/segment.ts` or `docs/`. */
-export function findPaths(markdown: string): Link[] {
-  const paths: Link[] = []
-  for (const { text, number, fence } of eachLine(markdown)) {
-    if (fence !== null) continue
-    for (const match of text.matchAll(/`((?:src|cli|bench|test|docs|\.ci)\/[\w./-]*)`/g)) {
-      paths.push({ target: match[1]!, line: number })
-    }
-  }
-  return paths
-}
-
-/** Rows of the first table under a header row that has these cells, cells trimmed, the header left out. */
-export function findTable(markdown: string, header: readonly string[]): string[][] | null {
-  const cellsOf = (line: string): string[] =>
-    line
-      .replace(/^\s*\|/, '')
-      .replace(/\|\s*$/, '')
-      .split('|')
-      .map((cell) => cell.trim())
-  const lines = markdown.split('\n')
-  const start = lines.findIndex(
-    (line) => line.startsWith('|') && cellsOf(line).join('|') === header.join('|'),
+  const slugger = new GithubSlugger()
+  const headings = parser
+    .parse(markdown, {})
+    .filter((_token, index, all) => all[index - 1]?.type === 'heading_open')
+  return new Set(
+    headings.map(({ children }) => slugger.slug(children!.map(({ content }) => content).join(''))),
   )
-  if (start < 0) return null
-  const rows: string[][] = []
-  for (const line of lines.slice(start + 2)) {
-    if (!line.startsWith('|')) break
-    rows.push(cellsOf(line))
+}
+
+/** Paths of the project that a document names in inline code, such as `src/log/` or `docs/`. */
+export function findPaths(markdown: string): Link[] {
+  return [...inlineTokens(markdown)]
+    .filter(({ token }) => token.type === 'code_inline')
+    .map(({ token, line }) => ({ target: token.content, line }))
+    .filter(({ target }) => /^(src|cli|bench|test|docs|examples|\.ci)\/[\w./-]*$/.test(target))
+}
+
+/** The body rows of the first table that has this header. Cells are Markdown source. */
+export function findTable(markdown: string, header: readonly string[]): string[][] | null {
+  let rows: string[][] = []
+  for (const { type, content } of parser.parse(markdown, {})) {
+    if (type === 'table_open') rows = []
+    else if (type === 'tr_open') rows.push([])
+    else if (type === 'inline') rows.at(-1)?.push(content)
+    else if (type === 'table_close' && rows[0]!.join('|') === header.join('|')) return rows.slice(1)
   }
-  return rows
+  return null
 }
 
 /** Command lines of a shell sample: prompts, comments and line continuations resolved, `&&` and pipes split. */
