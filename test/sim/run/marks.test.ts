@@ -3,15 +3,19 @@ import { describe, expect, it } from 'vitest'
 import { MarkCounts, MARKS, marksOf } from '../generator/marks.ts'
 import type { Said } from '../support/sim-cluster.ts'
 
-const said = (level: Said['level'], message: string, fields: Said['fields'] = {}): Said => ({
-  ...{ atMs: 0, node: 'b1', level, message, fields },
+const said = (level: Said['level'], event: string, fields: Said['fields'] = {}): Said => ({
+  atMs: 0,
+  node: 'b1',
+  level,
+  message: 'Any wording',
+  fields: { event, ...fields },
 })
 
 describe('Marks', () => {
-  it('count lines by level and message, without numbers and addresses in them', () => {
-    expect(marksOf(said('warn', 'client.fetch_retry'))).toEqual(['warn: Cannot fetch; trying again'])
+  it('count lines by event code, whatever their wording', () => {
+    expect(marksOf(said('warn', 'client.fetch_retry'))).toEqual(['client.fetch_retry'])
     const [one, other] = [1, 2].map((id) =>
-      marksOf(said('info', `No connection to node ${id}: ws://b${id}:9092/ is silent`)),
+      marksOf({ ...said('info', 'peer.connect_failed'), message: `Cannot connect to node ${id}` }),
     )
     expect(one).toEqual(other)
   })
@@ -25,7 +29,7 @@ describe('Marks', () => {
     expect(marksOf(said('debug', 'raft.vote_rejected', { isPreVote: true }))).toEqual(['pre-vote refused'])
     expect(marksOf(said('debug', 'raft.vote_rejected', { isPreVote: false }))).toEqual(['vote refused'])
     const cut = 'replication.log_truncated'
-    expect(marksOf(said('info', cut, { epochs: 1 }))).toEqual([`info: ${cut}`])
+    expect(marksOf(said('info', cut, { epochs: 1 }))).toEqual([cut])
     expect(marksOf(said('info', cut, { epochs: 2 }))).toContain('cut across two leader epochs or more')
   })
 

@@ -151,6 +151,7 @@ export class Timeline implements LifeWatcher {
     if (!this.#isVerbose && !isTelling(line)) return
     const { node, level, message, fields, atMs } = line
     const text = Object.entries(fields)
+      .filter(([key]) => key !== 'event')
       .map(([key, value]) =>
         value instanceof Error ? `${key}=${value.message}` : `${key}=${JSON.stringify(value)}`,
       )
@@ -175,8 +176,8 @@ export class Timeline implements LifeWatcher {
   }
 }
 
-function isTelling({ level, message }: Said): boolean {
-  return level === 'warn' || level === 'error' || TELLING.has(message)
+function isTelling({ level, fields }: Said): boolean {
+  return level === 'warn' || level === 'error' || TELLING.has(String(fields['event']))
 }
 
 function leaderOf({ leader }: PartitionImage): string {

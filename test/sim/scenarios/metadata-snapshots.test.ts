@@ -1,21 +1,21 @@
 /** Snapshots of the metadata in a whole cluster, taken as often as the setting says. */
 import { describe, expect, it } from 'vitest'
 import { imageHash } from '../../../src/metadata/snapshot.ts'
-import { SimCluster } from '../support/sim-cluster.ts'
+import { SimCluster, type Said } from '../support/sim-cluster.ts'
 
 const WRITTEN = 'raft.snapshot_written'
 const INSTALLED = 'raft.snapshot_installed'
 
 async function live(settings: Readonly<Record<string, string>>) {
   const cluster = await SimCluster.start({ settings })
-  const said: { readonly node: string; readonly String(fields['event']): string }[] = []
+  const said: Said[] = []
   cluster.listeners.push((line) => said.push(line))
   const away = cluster.hosts.find((host) => host !== cluster.controller)!
   cluster.kill(away, 'crash')
   for (let index = 0; index < 12; index++) await cluster.createTopic(`t${index}`, { replicationFactor: 2 })
   await cluster.run(cluster.revive(away))
   await cluster.untilWhole()
-  return { cluster, away, has: (String(fields['event']): string) => said.filter((line) => line.String(fields['event']) === String(fields['event'])) }
+  return { cluster, away, has: (event: string) => said.filter((line) => line.fields['event'] === event) }
 }
 
 describe('Snapshots of the metadata', () => {

@@ -533,7 +533,7 @@ describe('virtual time that stands still', () => {
 
     expect(real.warnings).toEqual([
       expect.stringMatching(
-        /^Virtual time has stood still for 250 ms .* seed still: .*write `await world.run\(promise\)`/,
+        /^Virtual time has not advanced for 250 ms .* seed still: .*write `await world.run\(promise\)`/,
       ),
     ])
     const beganMs = world.clock.elapsedMs
