@@ -2,6 +2,7 @@
  * The client on this machine: the portable one, bound to the real clock, randomness and network.
  */
 import './native.ts'
+import './client-runtime.ts'
 import { checkObject } from '../client/check-options.ts'
 import { Client as PortableClient } from '../client/client.ts'
 import type { ClientOptions } from '../client/client-options.ts'

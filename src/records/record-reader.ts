@@ -48,7 +48,12 @@ export interface RecordView {
   readonly headers: readonly RecordHeader[]
 }
 
+/** `Uint8Array` or a subclass. */
+export type BytesView = new (buffer: ArrayBufferLike, byteOffset: number, length: number) => Uint8Array
+
 export interface DecodeOptions {
+  /** The class of keys, values and header values. Default `Uint8Array`. */
+  readonly Bytes?: BytesView
   /** Bytes that the batch may inflate to. */
   readonly sizeMax?: number
   /** Verify the CRC-32C first. Default true: TCP's checksum is weak, and a disk's may be absent. */
@@ -90,12 +95,12 @@ export function readRecords(batch: Uint8Array, codecs: CodecSet, options: Decode
   }
   const codec = codecs.getFor(attributesAt(batch, 0))
   if (codec === null || recordCountAt(batch, 0) === 0)
-    return new RecordCursor(batch, batch, BATCH_HEADER_BYTES, end)
+    return new RecordCursor(batch, batch, BATCH_HEADER_BYTES, end, options.Bytes)
   const records = codec.decompress(
     batch.subarray(BATCH_HEADER_BYTES, end),
     options.sizeMax ?? INFLATED_BYTES_MAX,
   )
-  return new RecordCursor(batch, records, 0, records.length)
+  return new RecordCursor(batch, records, 0, records.length, options.Bytes)
 }
 
 /** The records one after the other, as objects. */
@@ -136,6 +141,7 @@ export class RecordCursor {
   /** Of the cursor's bytes. A view is made of these in half the time that `subarray` takes, which looks them up each time. */
   readonly #buffer: ArrayBufferLike
   readonly #byteOffset: number
+  readonly #Bytes: BytesView
   readonly #baseOffset: number
   readonly #lastOffsetDelta: number
   readonly #baseTimestamp: number
@@ -145,7 +151,14 @@ export class RecordCursor {
   #offsetDelta = -1
 
   /** Use `readRecords`. @param batch - Header. @param records - Holds the records in `[start, end)`, inflated. */
-  constructor(batch: Uint8Array, records: Uint8Array, start: number, end: number) {
+  constructor(
+    batch: Uint8Array,
+    records: Uint8Array,
+    start: number,
+    end: number,
+    Bytes: BytesView = Uint8Array,
+  ) {
+    this.#Bytes = Bytes
     this.#isStamped = isLogAppendTime(attributesAt(batch, 0))
     this.#cursor = new VarintCursor(records, start, end)
     this.#buffer = records.buffer
@@ -212,7 +225,7 @@ export class RecordCursor {
     if (length < 0 || length > end - start)
       this.#fail(`a byte string claims ${length} of ${end - start} bytes`)
     cursor.position = start + length
-    return new Uint8Array(this.#buffer, this.#byteOffset + start, length)
+    return new this.#Bytes(this.#buffer, this.#byteOffset + start, length)
   }
 
   #headers(count: number, end: number): readonly RecordHeader[] {

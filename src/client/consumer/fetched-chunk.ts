@@ -28,6 +28,7 @@ import type { RecordCursor } from '../../records/record-reader.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from './consumer-options.ts'
 import type { Deserializer } from '../serde.ts'
+import { runtime } from '../runtime.ts'
 
 /**
  * Records after which decoding pauses: enough to make the price of a part small, and few enough to be read and forgotten
@@ -161,7 +162,7 @@ export class FetchedChunk {
     const size = batchSizeAt(this.bytes, this.#position)
     const batch = this.bytes.subarray(this.#position, this.#position + size)
     if (this.#isSkipped(batch)) this.#endBatch()
-    else this.#batch = readRecords(batch, codecs, { checksCrc })
+    else this.#batch = readRecords(batch, codecs, { checksCrc, Bytes: runtime.Bytes })
   }
 
   #endBatch(): void {

@@ -1,0 +1,14 @@
+/**
+ * Optional facilities of the JavaScript runtime. The defaults work everywhere. Node's entry points replace them once per process
+ * (src/node/client-runtime.ts), so that a client in a simulation returns the same types as one in production.
+ */
+import type { BytesView } from '../records/record-reader.ts'
+
+interface Runtime {
+  /** The class of consumed keys, values and header values. */
+  Bytes: BytesView
+}
+
+export const runtime: Runtime = {
+  Bytes: Uint8Array,
+}

@@ -1,0 +1,29 @@
+/**
+ * The bytes of a consumed key, value or header on Node: a `Buffer`, so that `toString()` returns the text.
+ *
+ * `Buffer.prototype.slice` returns a view, but the client declares these bytes as `Uint8Array` and documents `slice()` as the way
+ * to copy them out of the fetch response. This class keeps that behaviour.
+ */
+import { Buffer } from 'node:buffer'
+
+export class RecordBuffer extends Uint8Array<ArrayBufferLike> {
+  // eslint-disable-next-line @typescript-eslint/no-useless-constructor -- the implicit one spreads its arguments, on a hot path
+  constructor(buffer: ArrayBufferLike, byteOffset: number, length: number) {
+    super(buffer, byteOffset, length)
+  }
+
+  override slice(start?: number, end?: number): Uint8Array<ArrayBuffer> {
+    const copy = new Uint8Array(super.subarray(start, end))
+    return new RecordBuffer(copy.buffer, 0, copy.length) as Uint8Array<ArrayBuffer>
+  }
+
+  override subarray(start?: number, end?: number): Uint8Array {
+    const { buffer, byteOffset, length } = super.subarray(start, end)
+    return new RecordBuffer(buffer, byteOffset, length)
+  }
+}
+
+// `class extends Buffer` would call the deprecated Buffer constructor.
+Object.setPrototypeOf(RecordBuffer.prototype, Buffer.prototype as Buffer)
+// Test frameworks and `console.log` identify a value by its constructor.
+Reflect.deleteProperty(RecordBuffer.prototype, 'constructor')

@@ -1,0 +1,5 @@
+/** Gives the portable client Node's facilities. Loading this module does it, once per process. */
+import { runtime } from '../client/runtime.ts'
+import { RecordBuffer } from '../env/node/record-buffer.ts'
+
+runtime.Bytes = RecordBuffer
