@@ -19,6 +19,7 @@ import {
   leaderEpochAt,
   LOG_OVERHEAD_BYTES,
   producerIdAt,
+  codecId,
 } from '../../records/batch-header.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { CONTROL_TYPES, readControlRecord } from '../../records/control-batch.ts'
@@ -29,6 +30,7 @@ import { ClientError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from './consumer-options.ts'
 import type { Deserializer } from '../serde.ts'
 import { runtime } from '../runtime.ts'
+import { CODEC_NAMES } from '../../records/compression/codec.ts'
 
 /**
  * Records after which decoding pauses: enough to make the price of a part small, and few enough to be read and forgotten
@@ -126,9 +128,10 @@ export class FetchedChunk {
 
   /** Codec that must be loaded before the next batch can be read, or null. */
   findMissingCodec(codecs: CodecSet): ReturnType<CodecSet['findMissing']> {
-    return this.isRead || this.#batch !== null
-      ? null
-      : codecs.findMissing(attributesAt(this.bytes, this.#position))
+    if (this.isRead || this.#batch !== null) return null
+    const attributes = attributesAt(this.bytes, this.#position)
+    // `read` reports an unknown codec as a corrupt batch.
+    return codecId(attributes) < CODEC_NAMES.length ? codecs.findMissing(attributes) : null
   }
 
   /**
@@ -145,7 +148,7 @@ export class FetchedChunk {
       while (this.#position < this.#end && records.length < RECORDS_PER_PART) {
         if (this.#position - startPosition >= BYTES_PER_PART) break
         if (this.#batch === null) {
-          if (records.length > 0 && this.findMissingCodec(codecs) !== null) break
+          if (this.findMissingCodec(codecs) !== null) break
           this.#openBatch(codecs, options.checksCrc)
         }
         if (this.#batch !== null) this.#readBatch(this.#batch, options, records)
