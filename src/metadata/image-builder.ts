@@ -15,7 +15,7 @@ import type {
   PartitionImage,
   TopicImage,
 } from './cluster-image.ts'
-import { BROKER_RESOURCE, resourceKey, TOPIC_RESOURCE } from './cluster-image.ts'
+import { BROKER_RESOURCE, GROUP_RESOURCE, resourceKey, TOPIC_RESOURCE } from './cluster-image.ts'
 import { FEATURES } from './features.ts'
 import { makeDelta } from './image-delta.ts'
 import type { ImageDelta } from './image-delta.ts'
@@ -239,7 +239,11 @@ export class ImageBuilder {
   }
 
   #setConfig({ resourceType, resourceName, name, value }: RecordOfKind<'config'>): void {
-    if (resourceType !== TOPIC_RESOURCE && resourceType !== BROKER_RESOURCE) {
+    if (
+      resourceType !== TOPIC_RESOURCE &&
+      resourceType !== BROKER_RESOURCE &&
+      resourceType !== GROUP_RESOURCE
+    ) {
       throw invalid(`there are no settings of resource type ${resourceType}`)
     }
     const resource: ConfigResource = { type: resourceType, name: resourceName }
