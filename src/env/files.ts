@@ -57,6 +57,9 @@ export interface FileSystem {
   /** Bytes, of all files together, that may be written and not synced before who writes more may have to wait for the disk. */
   readonly unsyncedBytesMax: number
 
+  /** The limit on the process's file descriptors, sockets included. Undefined or Infinity: no known limit. */
+  readonly openFilesMax?: number | undefined
+
   /**
    * Opens a file.
    *
@@ -73,7 +76,11 @@ export interface FileSystem {
   /** Names in a directory, sorted by code unit, without `.` and `..`. @throws {FileError} `FILE_NOT_FOUND`. */
   list(directory: string): Promise<readonly string[]>
 
-  /** Renames a file or directory; replaces a file that has the new name, atomically. */
+  /**
+   * Renames a file or directory; replaces a file that has the new name, atomically.
+   *
+   * @throws {FileError} `FILE_NO_ACCESS` on Windows if the replaced file, or a file in the renamed directory, is open.
+   */
   rename(from: string, to: string): Promise<void>
 
   /** Removes a file or an empty directory; a missing one is no error. */

@@ -116,6 +116,12 @@ export class SimDisk {
   evictionChance = 0.5
   /** Bytes that can still be written before the disk is full (faults.md F-FULL). Removing files gives bytes back. */
   freeBytes = VOLUME_BYTES
+  /** Names keep their case but match in any case, as on default macOS and Windows volumes. */
+  isCaseInsensitive = false
+  /** Windows' rule: a rename fails if its target is open, or if it moves a directory that holds an open file. */
+  rejectsRenameOverOpenFiles = false
+  /** Files that a process may have open (`ulimit -n`). */
+  openFilesMax = Infinity
   /** Operations that change the disk, called so far: the crash points of a run are 1 to this. */
   operationCount = 0
   /**
@@ -212,9 +218,16 @@ export class SimDisk {
   find(path: string): Inode | null {
     let inode: Inode | undefined = this.image.root
     for (const part of pathParts(path)) {
-      inode = inode?.kind === 'directory' ? inode.live.get(part) : undefined
+      inode = inode?.kind === 'directory' ? inode.live.get(this.storedName(inode, part)) : undefined
     }
     return inode ?? null
+  }
+
+  /** The spelling under which `directory` holds `name`; `name` itself if it has no such entry. */
+  storedName(directory: DirectoryInode, name: string): string {
+    if (!this.isCaseInsensitive) return name
+    const folded = name.toLowerCase()
+    return [...directory.live.keys()].find((stored) => stored.toLowerCase() === folded) ?? name
   }
 
   /** Makes a directory that is durable from the start, such as a mount point an operator made long ago. */

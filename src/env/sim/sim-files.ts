@@ -23,10 +23,16 @@ export class SimFileSystem implements FileSystem {
     this.#process = process
   }
 
+  get openFilesMax(): number {
+    return this.#disk.openFilesMax
+  }
+
   async open(path: string, mode: OpenMode): Promise<File> {
     const isNew = mode !== 'read' && this.#disk.find(path) === null
     const kind = isNew ? 'create' : mode === 'read' ? 'open' : 'open-to-append'
     const inode = await this.#disk.perform(this.#process, kind, path, null, () => {
+      if (this.#process.openFiles.size >= this.openFilesMax)
+        throw new FileError('FILE_TOO_MANY_OPEN', `Cannot open ${path}: too many open files`, path)
       const existing = this.#disk.find(path)
       if (existing?.kind === 'directory')
         throw new FileError('FILE_IO', `Opened ${path}: it is a directory`, path)
@@ -61,8 +67,10 @@ export class SimFileSystem implements FileSystem {
     return this.#disk.perform(this.#process, 'rename', from, null, () => {
       const inode = this.#disk.find(from)
       if (inode === null) throw notFound('Renamed', from)
-      if (from === to) return
       const target = this.#disk.find(to)
+      if (target === inode) return
+      if (this.#disk.rejectsRenameOverOpenFiles && this.#isInUse(inode.kind === 'directory' ? inode : target))
+        throw new FileError('FILE_NO_ACCESS', `Cannot rename ${from} to ${to}: a file is open`, from)
       if (
         inode.kind === 'directory' &&
         pathParts(to)
@@ -149,6 +157,11 @@ export class SimFileSystem implements FileSystem {
     })
   }
 
+  #isInUse(inode: Inode | null): boolean {
+    if (inode?.kind === 'directory') return [...inode.live.values()].some((child) => this.#isInUse(child))
+    return [...this.#process.openFiles.keys()].some((file) => file instanceof SimFile && file.inode === inode)
+  }
+
   #directory(did: string, path: string): DirectoryInode {
     const inode = this.#disk.find(path)
     if (inode?.kind !== 'directory') throw notFound(did, path)
@@ -159,7 +172,7 @@ export class SimFileSystem implements FileSystem {
     const resolved = edits.map(({ path, inode }): NameEdit => {
       const directory = this.#directory(did, parentOf(path))
       directory.modifiedMs = this.#wallMs()
-      return { directory, name: pathParts(path).at(-1) ?? '', inode }
+      return { directory, name: this.#disk.storedName(directory, pathParts(path).at(-1) ?? ''), inode }
     })
     this.#disk.image.editNames(resolved)
   }
@@ -176,7 +189,7 @@ export class SimFileSystem implements FileSystem {
 class SimFile implements File {
   readonly #disk: SimDisk
   readonly #process: SimProcess
-  readonly #inode: FileInode
+  readonly inode: FileInode
   readonly #path: string
   readonly #mode: OpenMode
   readonly #underWay = new Set<Promise<unknown>>()
@@ -187,7 +200,7 @@ class SimFile implements File {
   constructor(disk: SimDisk, process: SimProcess, inode: FileInode, path: string, mode: OpenMode) {
     this.#disk = disk
     this.#process = process
-    this.#inode = inode
+    this.inode = inode
     this.#path = path
     this.#mode = mode
     process.openFiles.set(this, path)
@@ -195,7 +208,7 @@ class SimFile implements File {
 
   read(position: number, length: number, memory?: Uint8Array): Promise<Uint8Array> {
     return this.#perform('read', () => {
-      const bytes = this.#inode.live.read(position, length)
+      const bytes = this.inode.live.read(position, length)
       if (memory === undefined) return bytes
       memory.set(bytes)
       return memory.subarray(0, bytes.length)
@@ -213,10 +226,10 @@ class SimFile implements File {
       for (const chunk of chunks) {
         const taken = Math.min(left, chunk.length)
         if (taken > 0)
-          this.#disk.image.write(this.#inode, this.#inode.live.size, chunk.subarray(0, taken), call)
+          this.#disk.image.write(this.inode, this.inode.live.size, chunk.subarray(0, taken), call)
         left -= taken
       }
-      this.#inode.modifiedMs = this.#process.node.time.wallMs
+      this.inode.modifiedMs = this.#process.node.time.wallMs
       if (share < 1)
         this.#failure = new FileError(
           'FILE_IO',
@@ -235,22 +248,22 @@ class SimFile implements File {
 
   truncate(size: number): Promise<void> {
     return this.#perform('truncate', (_share, call) => {
-      this.#disk.freeBytes += this.#inode.live.size - size
-      this.#disk.image.cut(this.#inode, size, call)
+      this.#disk.freeBytes += this.inode.live.size - size
+      this.#disk.image.cut(this.inode, size, call)
       this.#failure = null
-      this.#inode.modifiedMs = this.#process.node.time.wallMs
+      this.inode.modifiedMs = this.#process.node.time.wallMs
     })
   }
 
   sync(): Promise<void> {
     return this.#perform('sync', (share, call) => {
-      if (share < 0) this.#disk.image.dropDirtyPages(this.#inode, call)
-      else this.#disk.image.syncFile(this.#inode, call)
+      if (share < 0) this.#disk.image.dropDirtyPages(this.inode, call)
+      else this.#disk.image.syncFile(this.inode, call)
     })
   }
 
   size(): Promise<number> {
-    return this.#perform('stat', () => this.#inode.live.size)
+    return this.#perform('stat', () => this.inode.live.size)
   }
 
   async close(): Promise<void> {
@@ -270,7 +283,7 @@ class SimFile implements File {
         this.#path,
       )
     }
-    const performed = this.#disk.perform(this.#process, kind, this.#path, this.#inode, effect)
+    const performed = this.#disk.perform(this.#process, kind, this.#path, this.inode, effect)
     this.#underWay.add(performed)
     try {
       return await performed

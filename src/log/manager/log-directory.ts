@@ -63,6 +63,8 @@ export class LogDirectory {
   readonly trustsCache: boolean
   /** When the last life wrote down how far it was, by its wall clock; null if it never did. */
   readonly lastLivedMs: number | null
+  /** The file system treats names that differ only in case as one name. */
+  readonly isCaseInsensitive: boolean
   readonly #files: FileSystem
   readonly #logger: Logger
   #hasMark: boolean
@@ -75,13 +77,14 @@ export class LogDirectory {
     path: string,
     lock: { release(): Promise<void> },
     meta: MetaProperties & { readonly clusterId: string },
-    { cleanMark, hasMark, lastLivedMs }: FoundMarks,
+    { cleanMark, hasMark, lastLivedMs, isCaseInsensitive }: FoundMarks,
   ) {
     this.#files = files
     this.#logger = logger
     this.#hasMark = hasMark
     this.trustsCache = hasMark
     this.lastLivedMs = lastLivedMs
+    this.isCaseInsensitive = isCaseInsensitive
     this.path = path
     this.#lock = lock
     this.#meta = meta
@@ -106,12 +109,15 @@ export class LogDirectory {
       const cleanMark = await readCleanMark(files, `${path}/${CLEAN_SHUTDOWN}`)
       const lastLivedMs = await newestOf(files, path, [RECOVERY_POINT_CHECKPOINT, CLEAN_SHUTDOWN])
       await files.remove(`${path}/${CLEAN_SHUTDOWN}`)
-      for (const name of await files.list(path)) {
+      const names = await files.list(path)
+      const probe = META_PROPERTIES.toUpperCase()
+      const isCaseInsensitive = !names.includes(probe) && (await files.stat(`${path}/${probe}`)) !== null
+      for (const name of names) {
         if (name.endsWith(TEMPORARY_SUFFIX)) await files.remove(`${path}/${name}`)
       }
       await files.syncDirectory(path)
       const hasMark = (await files.stat(`${path}/${NO_FAILURE}`)) !== null
-      return new LogDirectory(ports, path, lock, meta, { cleanMark, hasMark, lastLivedMs })
+      return new LogDirectory(ports, path, lock, meta, { cleanMark, hasMark, lastLivedMs, isCaseInsensitive })
     } catch (error) {
       await lock.release()
       throw error
@@ -214,6 +220,7 @@ async function makeDirectory(files: FileSystem, path: string): Promise<void> {
 interface FoundMarks {
   readonly cleanMark: CleanMark | null
   readonly hasMark: boolean
+  readonly isCaseInsensitive: boolean
   readonly lastLivedMs: number | null
 }
 

@@ -141,6 +141,11 @@ export class LogManager {
     return this.#home.directoryId
   }
 
+  /** Whether topics whose names differ only in case would share directories here. */
+  get isCaseInsensitive(): boolean {
+    return this.#home.isCaseInsensitive
+  }
+
   get clusterId(): string {
     return this.#home.clusterId
   }
