@@ -3,24 +3,22 @@
  * itself. It has a client's rights and no more: requests of brokers are unserved inside (docs/faults.md X4).
  */
 import { DecodeError } from '../../bytes/decode-error.ts'
-import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import type { ApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { decodeRequest, encodeResponse } from '../../protocol/frame.ts'
-import { handlers } from '../handlers/index.ts'
+import { declarationOf } from '../handlers/index.ts'
 import { hasFailed } from '../handlers/produce.ts'
-import type { PeerContext } from '../network/peer-requests.ts'
-import { isRouted } from './request-route.ts'
-import type { BrokerServices, Handler, RequestContext } from '../services.ts'
+import type { BrokerServices, RequestContext } from '../services.ts'
 
 type Answer = ResponseInputOf<'Forward'>
 
 export function answerForwarded(
   services: BrokerServices,
   { listenerName, answerBytesMax, request: frame, clientHost }: RequestOf<'Forward'>,
-  from: PeerContext,
+  from: Pick<RequestContext, 'connection'>,
 ): Answer | Promise<Answer> {
   const request = decode(frame)
   if (typeof request === 'string') return { answer: null, closeReason: request, hasFailed: false }
-  if (request.kind === 'unserved' || !isRouted(request)) {
+  if (request.kind === 'unserved' || declarationOf(request.name).forwarding === null) {
     const { apiKey, apiVersion } = request.header
     const closeReason = `Expected a request that brokers pass on: found API key ${apiKey} in version ${apiVersion}`
     return { answer: null, closeReason, hasFailed: false }
@@ -41,21 +39,20 @@ export function answerForwarded(
     closeReason: client.closeReason,
     hasFailed: response !== null && name === 'Produce' && hasFailed(response as ResponseInputOf<'Produce'>),
   })
-  // The table pairs each name with its own request and response; the compiler cannot follow that through a union.
-  const handler = handlers[name] as Handler<ClientApiName>
+  const handler = declarationOf(name).handle
   const response = handler(services, body, context)
   return response instanceof Promise ? response.then(answer) : answer(response)
 }
 
 /** The client's connection, as far as a handler has to do with it. */
 class DistantClient implements Pick<
-  PeerContext['connection'],
+  RequestContext['connection'],
   'isEnding' | 'close' | 'watchEnd' | 'unwatchEnd'
 > {
-  readonly #connection: PeerContext['connection']
+  readonly #connection: RequestContext['connection']
   closeReason: string | null = null
 
-  constructor(connection: PeerContext['connection']) {
+  constructor(connection: RequestContext['connection']) {
     this.#connection = connection
   }
 

@@ -1,21 +1,23 @@
 /**
  * The requests of one client connection that other brokers must answer: each is passed on whole, its answer passed back; those
- * about several groups in parts (gathered-requests.ts).
+ * about several groups in parts (handlers/fan-out.ts).
  *
  * Data plane. The frame goes out as it came in, and the answer's as it came back: neither is copied or decoded here, but for
  * the request, to know whom it concerns.
  *
  * Invariants:
  * - The connection has at most one channel to another broker at a time, for itself (rpc/forward-channels.ts): its requests are
- *   answered in order anyway, and only a run of one kind is under way together (overlapping.ts).
+ *   answered in order anyway, and only a run of one kind is under way together (network/pipelining.ts).
  * - Such requests take effect in the order they came, also when the broker that must answer changes between two: the later
  *   waits until the earlier has its answer. A batch that failed is not overtaken (produce-guard.ts).
  * - Nothing is sent twice: whether to try again is for the client.
  * - When the connection ends, so does what stands for it elsewhere.
  */
+import { broken } from '../../base/assert.ts'
 import type { Clock } from '../../env/index.ts'
-import type { ApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { decodeResponse, encodeRequest } from '../../protocol/frame.ts'
+import type { RequestFrame } from '../../protocol/frame.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import type { ForwardKind, ForwardLease } from '../../rpc/forward-channels.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
@@ -24,11 +26,10 @@ import { hasFailed, refuseProduce } from '../handlers/produce.ts'
 import { responseBudgetAvailable } from '../handlers/fetch.ts'
 import { overlaps } from '../network/pipelining.ts'
 import { GUARDED_MAX, ProduceGuard } from './produce-guard.ts'
-import { gather, isGathered } from './fan-out.ts'
-import type { GatheredRequest, Part } from './fan-out.ts'
-import type { RoutedName, RoutedRequest } from './request-route.ts'
+import { HANDLE_LOCALLY } from '../handlers/api-declaration.ts'
+import type { FanOut, Forwarding, RequestPart } from '../handlers/api-declaration.ts'
+import { declarationOf } from '../handlers/index.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
-import { answerUnanswered } from './error-responses.ts'
 
 /**
  * Time for an answer beyond what the request itself allows for waiting, in ms. A broker that is gone is noticed sooner, by
@@ -36,8 +37,8 @@ import { answerUnanswered } from './error-responses.ts'
  */
 const ANSWER_MS = 30_000
 
-/** How long a SyncGroup may wait for the leader of its group, in ms: what clients give each other to rejoin, by default. */
-const SYNC_MS = 300_000
+/** A decoded request of a client. */
+export type ClientRequest = Extract<RequestFrame, { kind: 'served' }>
 
 /** An answer that another broker gave, as it came. */
 export class PassedAnswer {
@@ -56,24 +57,24 @@ type Body = ResponseInputOf<ApiName> | null
 export type Answer = Body | PassedAnswer
 
 /** A request on its way. */
-export interface Passage<R extends RoutedRequest = RoutedRequest> {
+export interface Passage<R extends ClientRequest = ClientRequest> {
   readonly request: R
   /** The request as it came. */
   readonly frame: Uint8Array
   readonly context: RequestContext
   /** Answers it here, or a part of it. */
-  readonly here: (part?: RequestOf<RoutedName>) => Body | Promise<Body>
+  readonly here: (part?: RequestOf<ClientApiName>) => Body | Promise<Body>
 }
-type ProducePassage = Passage<Extract<RoutedRequest, { name: 'Produce' }>>
+type ProducePassage = Passage<Extract<ClientRequest, { name: 'Produce' }>>
 
 export interface ForwardingPorts {
   readonly clock: Clock
   readonly services: BrokerServices
   readonly acquire: (nodeId: number, kind: ForwardKind, signal: AbortSignal) => Promise<ForwardLease>
   /** The broker that must answer; null: this one. */
-  readonly answererOf: (request: RoutedRequest) => number | null
+  readonly answererOf: (request: ClientRequest) => number | null
   /** What to ask whom, where one broker cannot know all of it; null: one can. */
-  readonly partsOf: (request: RoutedRequest) => readonly Part[] | null
+  readonly partsOf: (request: ClientRequest) => readonly RequestPart[] | null
   readonly answerRoom: AnswerRoom
 }
 
@@ -107,7 +108,8 @@ export class ForwardingClient {
   handle(passage: Passage): Answer | Promise<Answer> {
     if (overlaps(passage.request.name)) return this.#overlap(passage)
     const parts = this.#ports.partsOf(passage.request)
-    if (parts !== null && isGathered(passage.request)) return this.#gather(passage, passage.request, parts)
+    const { fanOut } = forwardingOf(passage.request)
+    if (parts !== null && fanOut !== null) return this.#gather(passage, fanOut, parts)
     return this.#ask(passage, this.#ports.answererOf(passage.request))
   }
 
@@ -116,10 +118,15 @@ export class ForwardingClient {
   }
 
   /** Asks one broker after the other, since the connection has one channel at a time. */
-  async #gather(passage: Passage, whole: GatheredRequest, parts: readonly Part[]): Promise<Answer> {
-    const { header } = whole
+  async #gather(
+    passage: Passage,
+    fanOut: FanOut<ClientApiName>,
+    parts: readonly RequestPart[],
+  ): Promise<Answer> {
+    const { header } = passage.request
     const answers: Body[] = []
-    for (const { answerer, request } of parts) {
+    for (const { brokerId: answerer, request: body } of parts) {
+      const request = { ...passage.request, body } as ClientRequest
       const here = (): Body | Promise<Body> => passage.here(request.body)
       if (answerer === null) {
         answers.push(await here())
@@ -138,7 +145,7 @@ export class ForwardingClient {
         return answer // it has closed the connection
       else answers.push(decodeResponse(request.name, header.apiVersion, answer.frame).body)
     }
-    return gather(whole, answers as never)
+    return fanOut.merge(passage.request.body, answers as never)
   }
 
   /** Asks at once if those that are under way are answered by the same broker, since the connection has one channel at a time. */
@@ -209,10 +216,10 @@ export class ForwardingClient {
   async #pass(passage: Passage, answerer: number): Promise<Answer> {
     const { request, frame, context, here } = passage
     const { clock, services, answerRoom } = this.#ports
-    const waitMs = waitOf(request)
+    const forwarding = forwardingOf(request)
+    const waitMs = Math.max(0, forwarding.maxWaitMs(request.body))
     const isFetch = request.name === 'Fetch'
-    const kind =
-      isFetch || request.name === 'JoinGroup' || request.name === 'SyncGroup' ? 'standing' : 'brief'
+    const kind = forwarding.isLongPoll ? 'standing' : 'brief'
     if (isFetch && services.responseBudget.isExhausted)
       await responseBudgetAvailable(services, clock.monotonicMs() + waitMs)
     const answerBytesMax = isFetch ? answerRoom.take(request.body.maxBytes) : 0
@@ -236,7 +243,8 @@ export class ForwardingClient {
     } catch (error) {
       if (!(error instanceof ChannelError)) throw error
       this.#abandon(way)
-      return await answerUnanswered(services, request, context, error.wasSent, here as never)
+      const response = forwarding.errorResponse(request.body, { services, context, wasSent: error.wasSent })
+      return await (response === HANDLE_LOCALLY ? here() : response)
     } finally {
       answerRoom.give(answerBytesMax)
       this.#left(way)
@@ -309,32 +317,6 @@ function failureIn(answer: Answer, apiVersion: number): ResponseInputOf<'Produce
   return body !== null && hasFailed(body) ? body : null
 }
 
-/** How long the request allows its answer to wait, in ms. */
-function waitOf({ name, body }: RoutedRequest): number {
-  switch (name) {
-    case 'Produce':
-    case 'DeleteRecords':
-    case 'ListOffsets':
-      return Math.max(0, body.timeoutMs)
-    case 'Fetch':
-      return Math.max(0, body.maxWaitMs)
-    case 'JoinGroup':
-      return Math.max(0, body.sessionTimeoutMs, body.rebalanceTimeoutMs)
-    case 'SyncGroup':
-      return SYNC_MS
-    case 'DescribeConfigs':
-    case 'DescribeLogDirs':
-    case 'OffsetForLeaderEpoch':
-    case 'ConsumerGroupDescribe':
-    case 'ConsumerGroupHeartbeat':
-    case 'DeleteGroups':
-    case 'DescribeGroups':
-    case 'Heartbeat':
-    case 'LeaveGroup':
-    case 'ListGroups':
-    case 'OffsetCommit':
-    case 'OffsetDelete':
-    case 'OffsetFetch':
-      return 0
-  }
+function forwardingOf({ name }: ClientRequest): Forwarding<ClientApiName> {
+  return declarationOf(name).forwarding ?? broken(`Cannot forward ${name}: its declaration has no route`)
 }

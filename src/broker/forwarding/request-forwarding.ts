@@ -3,7 +3,7 @@
  * is enough for browsers, which reach no broker by itself.
  *
  *   client ──> this broker: who must answer? ── here ──> handler
- *                  │ another (request-route.ts)
+ *                  │ another (the `route` of the API's declaration)
  *                  └─ Forward ──> that broker: handler, whatever it says ── answer ──> client
  *
  * Clients over TCP find leaders themselves, as everywhere with Kafka: nothing of theirs is passed on.
@@ -16,24 +16,30 @@ import type { Peers } from '../../rpc/peers.ts'
 import type { Exchange, ServerChannel } from '../../rpc/server-channel.ts'
 import { AnswerRoom } from './response-budget.ts'
 import { ForwardingClient } from './forwarding-client.ts'
-import type { Answer, ForwardingPorts, Passage } from './forwarding-client.ts'
-import { partsOf } from './fan-out.ts'
-import { findAnswerer, isRouted } from './request-route.ts'
-import type { ClientRequest } from './request-route.ts'
+import type { Answer, ClientRequest, ForwardingPorts, Passage } from './forwarding-client.ts'
+import { declarationOf } from '../handlers/index.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 
 /** What a broker of a cluster forwards with, both ways. */
 export function forwardingBetween(services: BrokerServices, peers: Peers) {
   const { clock, config, image, partitions } = services
   const findCoordinator = (groupId: string): number | null => services.groups.findCoordinator(groupId)
-  const route = { nodeId: config.nodeId, image, partitions, findCoordinator }
+  const route = {
+    nodeId: config.nodeId,
+    image,
+    partitions,
+    findCoordinator,
+    hasSharedAddress: config.webSocketAddress !== null,
+  }
   return {
     forwarded: { ...services, responseBudget: peers.forwardResponseBudget },
     forwarding: new RequestForwarding({
-      ...{ clock, services },
+      clock,
+      services,
       acquire: (nodeId, kind, signal) => peers.forwards.acquire(nodeId, kind, signal),
-      answererOf: (request) => findAnswerer(route, request),
-      partsOf: (request) => partsOf(route, request, config.webSocketAddress !== null),
+      answererOf: ({ name, header, body }) =>
+        declarationOf(name).forwarding?.route(route, body, header.apiVersion) ?? null,
+      partsOf: ({ name, body }) => declarationOf(name).forwarding?.fanOut?.split(route, body) ?? null,
       answerRoom: new AnswerRoom(config.responseBytesMax),
     }),
   }
@@ -54,7 +60,7 @@ export class RequestForwarding {
     context: RequestContext,
     here: Passage['here'],
   ): Answer | Promise<Answer> {
-    if (context.transport !== 'websocket' || !isRouted(request)) return here()
+    if (context.transport !== 'websocket' || declarationOf(request.name).forwarding === null) return here()
     const { channel, frame } = exchange
     let client = this.#clients.get(channel)
     if (client === undefined) {

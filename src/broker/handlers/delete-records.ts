@@ -10,6 +10,9 @@ import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { BrokerServices } from '../services.ts'
 import { storageErrorOf } from './storage-error.ts'
+import { HANDLE_LOCALLY } from './api-declaration.ts'
+import type { ApiDeclaration } from './api-declaration.ts'
+import { toLeader } from './routes.ts'
 
 type Request = RequestOf<'DeleteRecords'>
 type Response = ResponseInputOf<'DeleteRecords'>
@@ -19,7 +22,33 @@ type PartitionResponse = Response['topics'][number]['partitions'][number]
 const NONE = -1
 const HIGH_WATERMARK = -1
 
-export async function handleDeleteRecords(services: BrokerServices, request: Request): Promise<Response> {
+export const deleteRecordsApi: ApiDeclaration<'DeleteRecords'> = {
+  handle: handleDeleteRecords,
+  pipelining: 'none',
+  forwarding: {
+    route: (ports, { topics }) =>
+      toLeader(
+        ports,
+        topics.map(({ name, partitions }) => ({
+          name,
+          indexes: partitions.map((each) => each.partitionIndex),
+        })),
+      ),
+    errorResponse(request, { wasSent }) {
+      if (!wasSent) return HANDLE_LOCALLY
+      const topics = request.topics.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map(({ partitionIndex }) => reply(partitionIndex, 'REQUEST_TIMED_OUT')),
+      }))
+      return { throttleTimeMs: 0, topics }
+    },
+    maxWaitMs: ({ timeoutMs }) => timeoutMs,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
+
+async function handleDeleteRecords(services: BrokerServices, request: Request): Promise<Response> {
   const deadlineMs = services.clock.monotonicMs() + Math.max(0, request.timeoutMs)
   const topics = Array.from(eachOnce(request), async ([name, partitions]) => ({
     name,

@@ -8,13 +8,31 @@ import type {
 } from '../../protocol/messages/describe-log-dirs.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { BrokerServices } from '../services.ts'
+import type { ApiDeclaration } from './api-declaration.ts'
+import { toBroker, toReplica } from './routes.ts'
 
 /** Of a replica that has not heard from its leader yet (Kafka's INVALID_OFFSET_LAG). */
 const UNKNOWN_LAG = -1
 
 type TopicResponse = DescribeLogDirsResponseInput['results'][number]['topics'][number]
 
-export async function handleDescribeLogDirs(
+export const describeLogDirsApi: ApiDeclaration<'DescribeLogDirs'> = {
+  handle: handleDescribeLogDirs,
+  pipelining: 'none',
+  forwarding: {
+    route(ports, { brokerId, topics }) {
+      if (brokerId >= 0) return toBroker(ports, brokerId)
+      const named = (topics ?? []).map(({ topic, partitions }) => ({ name: topic, indexes: partitions }))
+      return toReplica(ports, named)
+    },
+    errorResponse: () => ({ errorCode: errorCode('REQUEST_TIMED_OUT'), results: [] }),
+    maxWaitMs: () => 0,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
+
+async function handleDescribeLogDirs(
   services: BrokerServices,
   request: DescribeLogDirsRequest,
 ): Promise<DescribeLogDirsResponseInput> {

@@ -29,6 +29,9 @@ import { LeaderHints, NO_HINT } from './leader-hints.ts'
 import { knownError, readableSlice } from './old-readers.ts'
 import { findCloserReplica } from './read-replica.ts'
 import { storageErrorOf } from './storage-error.ts'
+import { HANDLE_LOCALLY } from './api-declaration.ts'
+import type { ApiDeclaration } from './api-declaration.ts'
+import { toLeader, toReplica } from './routes.ts'
 
 type Request = RequestOf<'Fetch'>
 type Response = ResponseInputOf<'Fetch'>
@@ -65,7 +68,29 @@ interface Target {
   readonly closerReplica: number
 }
 
-export async function handleFetch(
+export const fetchApi: ApiDeclaration<'Fetch'> = {
+  handle: handleFetch,
+  pipelining: 'none',
+  forwarding: {
+    route(ports, request, apiVersion) {
+      // An incremental fetch continues a session, which exists on this broker or nowhere.
+      if (request.sessionEpoch > 0) return null
+      const topics = request.topics.map(({ topic, topicId, partitions }) => ({
+        name: topic,
+        topicId: apiVersion >= TOPIC_IDS_SINCE_VERSION ? topicId : undefined,
+        indexes: partitions.map(({ partition }) => partition),
+      }))
+      // A consumer that names its rack can read from followers (KIP-392).
+      return request.rackId === '' ? toLeader(ports, topics) : toReplica(ports, topics)
+    },
+    errorResponse: () => HANDLE_LOCALLY,
+    maxWaitMs: ({ maxWaitMs }) => maxWaitMs,
+    isLongPoll: true,
+    fanOut: null,
+  },
+}
+
+async function handleFetch(
   services: BrokerServices,
   request: Request,
   context: RequestContext,

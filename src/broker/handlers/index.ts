@@ -1,65 +1,79 @@
 /**
- * The table of request handlers: what is in it is served, and what is served is in it, or it does not compile.
+ * The declaration of every client API. An API of `protocol/apis.ts` that is missing here does not compile.
  */
 import type { ClientApiName } from '../../protocol/apis.ts'
-import type { Handler } from '../services.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import { anyBroker } from './api-declaration.ts'
+import type { ApiDeclaration } from './api-declaration.ts'
 import { handleApiVersions } from './api-versions.ts'
 import { askController } from './controller-requests.ts'
-import { handleDeleteRecords } from './delete-records.ts'
+import { deleteRecordsApi } from './delete-records.ts'
 import { handleDescribeCluster } from './describe-cluster.ts'
 import { handleDescribeConfigs } from './describe-configs.ts'
-import { handleDescribeLogDirs } from './describe-log-dirs.ts'
+import { describeLogDirsApi } from './describe-log-dirs.ts'
 import { handleDescribeQuorum } from './describe-quorum.ts'
 import { handleDescribeTopicPartitions } from './describe-topic-partitions.ts'
-import { handleFetch } from './fetch.ts'
+import { fetchApi } from './fetch.ts'
 import { handleFindCoordinator } from './find-coordinator.ts'
-import { oneGroupHandlers } from './group-requests.ts'
+import { coordinatorApis } from './coordinator-apis.ts'
 import { handleInitProducerId } from './init-producer-id.ts'
 import { handleListConfigResources } from './list-config-resources.ts'
-import { handleListOffsets } from './list-offsets.ts'
+import { listOffsetsApi } from './list-offsets.ts'
 import { handleMetadata } from './metadata.ts'
-import { handleOffsetForLeaderEpoch } from './offset-for-leader-epoch.ts'
-import { handleProduce } from './produce.ts'
-import {
-  handleConsumerGroupDescribe,
-  handleDeleteGroups,
-  handleDescribeGroups,
-  handleListGroups,
-  handleOffsetFetch,
-} from './several-groups.ts'
+import { offsetForLeaderEpochApi } from './offset-for-leader-epoch.ts'
+import { produceApi } from './produce.ts'
+import { toConfiguredBroker } from './routes.ts'
 
-export const handlers: { readonly [K in ClientApiName]: Handler<K> } = {
-  Produce: handleProduce,
-  Fetch: handleFetch,
-  ListOffsets: handleListOffsets,
-  Metadata: handleMetadata,
-  ...oneGroupHandlers,
-  OffsetFetch: handleOffsetFetch,
-  FindCoordinator: handleFindCoordinator,
-  DescribeGroups: handleDescribeGroups,
-  ListGroups: handleListGroups,
-  ApiVersions: handleApiVersions,
-  CreateTopics: askController('CreateTopics'),
-  DeleteTopics: askController('DeleteTopics'),
-  DeleteRecords: handleDeleteRecords,
-  InitProducerId: handleInitProducerId,
-  OffsetForLeaderEpoch: handleOffsetForLeaderEpoch,
-  DescribeConfigs: handleDescribeConfigs,
-  AlterConfigs: askController('AlterConfigs'),
-  DescribeLogDirs: handleDescribeLogDirs,
-  DeleteGroups: handleDeleteGroups,
-  CreatePartitions: askController('CreatePartitions'),
-  IncrementalAlterConfigs: askController('IncrementalAlterConfigs'),
-  DescribeCluster: handleDescribeCluster,
-  ConsumerGroupDescribe: handleConsumerGroupDescribe,
-  ListConfigResources: handleListConfigResources,
-  DescribeTopicPartitions: handleDescribeTopicPartitions,
-  ElectLeaders: askController('ElectLeaders'),
-  AlterPartitionReassignments: askController('AlterPartitionReassignments'),
-  ListPartitionReassignments: askController('ListPartitionReassignments'),
-  DescribeQuorum: handleDescribeQuorum,
-  RemoveRaftVoter: askController('RemoveRaftVoter'),
-  UnregisterBroker: askController('UnregisterBroker'),
-  AddRaftVoter: askController('AddRaftVoter'),
-  DrainBroker: askController('DrainBroker'),
+const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
+  Produce: produceApi,
+  Fetch: fetchApi,
+  ListOffsets: listOffsetsApi,
+  Metadata: anyBroker(handleMetadata),
+  ...coordinatorApis,
+  FindCoordinator: anyBroker(handleFindCoordinator),
+  ApiVersions: anyBroker(handleApiVersions),
+  CreateTopics: anyBroker(askController('CreateTopics')),
+  DeleteTopics: anyBroker(askController('DeleteTopics')),
+  DeleteRecords: deleteRecordsApi,
+  InitProducerId: anyBroker(handleInitProducerId),
+  OffsetForLeaderEpoch: offsetForLeaderEpochApi,
+  DescribeConfigs: {
+    handle: handleDescribeConfigs,
+    pipelining: 'none',
+    forwarding: {
+      route: (ports, { resources }) => toConfiguredBroker(ports, resources),
+      errorResponse: ({ resources }) => ({
+        results: resources.map(({ resourceType, resourceName }) => ({
+          errorCode: errorCode('REQUEST_TIMED_OUT'),
+          errorMessage: 'Cannot describe configs: the broker that owns them did not respond',
+          resourceType,
+          resourceName,
+          configs: [],
+        })),
+      }),
+      maxWaitMs: () => 0,
+      isLongPoll: false,
+      fanOut: null,
+    },
+  },
+  AlterConfigs: anyBroker(askController('AlterConfigs')),
+  DescribeLogDirs: describeLogDirsApi,
+  CreatePartitions: anyBroker(askController('CreatePartitions')),
+  IncrementalAlterConfigs: anyBroker(askController('IncrementalAlterConfigs')),
+  DescribeCluster: anyBroker(handleDescribeCluster),
+  ListConfigResources: anyBroker(handleListConfigResources),
+  DescribeTopicPartitions: anyBroker(handleDescribeTopicPartitions),
+  ElectLeaders: anyBroker(askController('ElectLeaders')),
+  AlterPartitionReassignments: anyBroker(askController('AlterPartitionReassignments')),
+  ListPartitionReassignments: anyBroker(askController('ListPartitionReassignments')),
+  DescribeQuorum: anyBroker(handleDescribeQuorum),
+  RemoveRaftVoter: anyBroker(askController('RemoveRaftVoter')),
+  UnregisterBroker: anyBroker(askController('UnregisterBroker')),
+  AddRaftVoter: anyBroker(askController('AddRaftVoter')),
+  DrainBroker: anyBroker(askController('DrainBroker')),
+}
+
+/** The declaration for a decoded request. The compiler cannot pair a name with its messages through a union. */
+export function declarationOf(name: ClientApiName): ApiDeclaration<ClientApiName> {
+  return declarations[name] as unknown as ApiDeclaration<ClientApiName>
 }

@@ -13,6 +13,9 @@ import type { ErrorName } from '../../protocol/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { storageErrorOf } from './storage-error.ts'
+import { HANDLE_LOCALLY } from './api-declaration.ts'
+import type { ApiDeclaration } from './api-declaration.ts'
+import { toLeader } from './routes.ts'
 
 type Request = RequestOf<'ListOffsets'>
 type Response = ResponseInputOf<'ListOffsets'>
@@ -41,7 +44,26 @@ const PLACES: ReadonlyMap<number, number> = new Map([
   [EARLIEST_PENDING_UPLOAD, 11],
 ])
 
-export async function handleListOffsets(
+export const listOffsetsApi: ApiDeclaration<'ListOffsets'> = {
+  handle: handleListOffsets,
+  pipelining: 'none',
+  forwarding: {
+    route: (ports, { topics }) =>
+      toLeader(
+        ports,
+        topics.map(({ name, partitions }) => ({
+          name,
+          indexes: partitions.map((each) => each.partitionIndex),
+        })),
+      ),
+    errorResponse: () => HANDLE_LOCALLY,
+    maxWaitMs: ({ timeoutMs }) => timeoutMs,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
+
+async function handleListOffsets(
   services: BrokerServices,
   request: Request,
   context: RequestContext,

@@ -9,6 +9,9 @@ import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { BrokerServices } from '../services.ts'
+import { HANDLE_LOCALLY } from './api-declaration.ts'
+import type { ApiDeclaration } from './api-declaration.ts'
+import { toLeader } from './routes.ts'
 
 type Request = RequestOf<'OffsetForLeaderEpoch'>
 type Response = ResponseInputOf<'OffsetForLeaderEpoch'>
@@ -16,7 +19,26 @@ type EpochResponse = Response['topics'][number]['partitions'][number]
 
 const NONE = -1
 
-export function handleOffsetForLeaderEpoch(services: BrokerServices, request: Request): Response {
+export const offsetForLeaderEpochApi: ApiDeclaration<'OffsetForLeaderEpoch'> = {
+  handle: handleOffsetForLeaderEpoch,
+  pipelining: 'none',
+  forwarding: {
+    route: (ports, { topics }) =>
+      toLeader(
+        ports,
+        topics.map(({ topic, partitions }) => ({
+          name: topic,
+          indexes: partitions.map((each) => each.partition),
+        })),
+      ),
+    errorResponse: () => HANDLE_LOCALLY,
+    maxWaitMs: () => 0,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
+
+function handleOffsetForLeaderEpoch(services: BrokerServices, request: Request): Response {
   return {
     throttleTimeMs: 0,
     topics: request.topics.map((topic) => ({

@@ -25,6 +25,9 @@ import { stampLogAppendTime } from '../../records/log-append-time.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { LeaderHints, NO_HINT } from './leader-hints.ts'
+import { HANDLE_LOCALLY } from './api-declaration.ts'
+import type { ApiDeclaration } from './api-declaration.ts'
+import { toLeader } from './routes.ts'
 
 type Request = RequestOf<'Produce'>
 type Response = ResponseOf<'Produce'>
@@ -40,7 +43,27 @@ const ZSTD_SINCE_VERSION = 7
 /** "The producer's timestamps stand", and "no such offset". */
 const NONE = -1
 
-export function handleProduce(
+export const produceApi: ApiDeclaration<'Produce'> = {
+  handle: handleProduce,
+  pipelining: 'record-writes',
+  forwarding: {
+    route(ports, { topicData }, apiVersion) {
+      const topics = topicData.map(({ name, topicId, partitionData }) => ({
+        name,
+        topicId: apiVersion >= TOPIC_IDS_SINCE_VERSION ? topicId : undefined,
+        indexes: partitionData.map(({ index }) => index),
+      }))
+      return toLeader(ports, topics)
+    },
+    errorResponse: (request, { services, context, wasSent }) =>
+      wasSent ? refuseProduce(services, request, context, 'REQUEST_TIMED_OUT') : HANDLE_LOCALLY,
+    maxWaitMs: ({ timeoutMs }) => timeoutMs,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
+
+function handleProduce(
   services: BrokerServices,
   request: Request,
   context: RequestContext,

@@ -9,9 +9,8 @@
  *
  * The one place that decides it, so that Metadata, DescribeCluster and the hints of other answers never disagree.
  */
+import type { Subprotocol, Transport } from '../../env/index.ts'
 import type { BrokerImage } from '../../metadata/cluster-image.ts'
-import type { BrokerConfig } from '../config/broker-config.ts'
-import type { RequestContext } from '../services.ts'
 
 export interface ClientAddress {
   readonly host: string
@@ -19,11 +18,15 @@ export interface ClientAddress {
 }
 
 /** What of a request decides about addresses in its answer. */
-export type Asker = Pick<RequestContext, 'listenerName' | 'subprotocol' | 'transport'>
+export interface Asker {
+  readonly listenerName: string
+  readonly subprotocol: Subprotocol
+  readonly transport: Transport
+}
 
 /** @returns Null when the broker has no listener of the name by which the client came: it cannot be shown to it. */
 export function findClientAddress(
-  config: Pick<BrokerConfig, 'webSocketAddress'>,
+  config: { readonly webSocketAddress: ClientAddress | null },
   { listenerName, subprotocol, transport }: Asker,
   broker: BrokerImage,
 ): ClientAddress | null {

@@ -11,7 +11,7 @@
 import { AssertionError } from '../../base/assert.ts'
 import { DecodeError } from '../../bytes/decode-error.ts'
 import { apis } from '../../protocol/apis.ts'
-import type { ApiName, ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
+import type { ApiName, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { decodePeerRequest, decodeRequest, encodeResponse } from '../../protocol/frame.ts'
 import type { RequestFrame, RequestHeader } from '../../protocol/frame.ts'
@@ -19,11 +19,11 @@ import type { RequestPurpose } from '../../rpc/peers.ts'
 import type { Exchange } from '../../rpc/server-channel.ts'
 import { PassedAnswer } from '../forwarding/forwarding-client.ts'
 import type { Answer } from '../forwarding/forwarding-client.ts'
-import { handlers } from '../handlers/index.ts'
+import { declarationOf } from '../handlers/index.ts'
 import type { BrokerCounters } from '../http/metrics.ts'
 import { answerPeer } from './peer-requests.ts'
 import type { RequestForwarding } from '../forwarding/request-forwarding.ts'
-import type { BrokerServices, Handler, RequestContext } from '../services.ts'
+import type { BrokerServices, RequestContext } from '../services.ts'
 
 export interface DispatcherOptions {
   readonly services: BrokerServices
@@ -75,8 +75,7 @@ export class RequestDispatcher {
       answerBytesMax: Infinity,
       connection: exchange.channel,
     }
-    // The table pairs each name with its own request and response; the compiler cannot follow that through a union.
-    const handler = handlers[name] as Handler<ClientApiName>
+    const handler = declarationOf(name).handle
     const here = (part: typeof body = body): Body | Promise<Body> => handler(this.#services, part, context)
     const forwarding = this.#forwarding
     this.#run(exchange, name, header, () =>

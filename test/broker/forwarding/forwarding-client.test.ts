@@ -3,11 +3,11 @@ import { describe, expect, it } from 'vitest'
 import { ForwardingClient } from '../../../src/broker/forwarding/forwarding-client.ts'
 import type {
   Answer,
+  ClientRequest,
   ForwardingPorts,
   PassedAnswer,
 } from '../../../src/broker/forwarding/forwarding-client.ts'
 import { AnswerRoom } from '../../../src/broker/forwarding/response-budget.ts'
-import type { RoutedRequest } from '../../../src/broker/forwarding/request-route.ts'
 import type { RequestContext } from '../../../src/broker/services.ts'
 import { Simulation } from '../../../src/env/sim/simulation.ts'
 import { decodeRequest, encodeRequest } from '../../../src/protocol/frame.ts'
@@ -104,7 +104,7 @@ class Stage {
 
   #ask(pieces: readonly Uint8Array[], hereBody: object): Promise<Answer> {
     const frame = new Uint8Array(Buffer.concat(pieces))
-    const request = decodeRequest(frame) as RoutedRequest
+    const request = decodeRequest(frame) as ClientRequest
     const context = {
       ...{ apiVersion: request.header.apiVersion, listenerName: 'any', transport: 'websocket' },
       ...{ isForwarded: false, connection: this.channel, clientHost: '/client' },
