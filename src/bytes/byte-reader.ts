@@ -21,6 +21,11 @@ export class ByteReader {
   position: number
   /** Items of arrays that may still be announced: bounds what becomes of bytes that cost their sender little. */
   itemsLeft = Infinity
+  /**
+   * Whether `int64` rounds values beyond ±(2^53 - 1) to the nearest number instead of failing. Clients send such values as
+   * "infinity"; in stored data they indicate corruption. A rounded value compares correctly with every safe integer.
+   */
+  allowsUnsafeIntegers = false
   readonly #bytes: Uint8Array
   readonly #end: number
 
@@ -74,13 +79,14 @@ export class ByteReader {
     return this.#int32At(this.#take(4)) >>> 0
   }
 
-  /** A 64-bit integer. @throws {DecodeError} when it is no safe integer, that is, beyond +-(2^53 - 1). */
+  /** A 64-bit integer. @throws {DecodeError} beyond ±(2^53 - 1), unless `allowsUnsafeIntegers` is set. */
   int64(): number {
     const position = this.#take(8)
     const high = this.#int32At(position)
     const low = this.#int32At(position + 4)
     if (high === low >> 31) return low // stays a small integer, which takes no box where it is stored
-    if (high > SAFE_HIGH_MAX || high < ~SAFE_HIGH_MAX || (high === ~SAFE_HIGH_MAX && low === 0)) {
+    const isUnsafe = high > SAFE_HIGH_MAX || high < ~SAFE_HIGH_MAX || (high === ~SAFE_HIGH_MAX && low === 0)
+    if (isUnsafe && !this.allowsUnsafeIntegers) {
       this.position = position
       this.fail('a 64-bit integer', 'beyond a safe integer')
     }

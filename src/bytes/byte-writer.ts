@@ -28,6 +28,7 @@ const SLAB_ROOM_MIN = 256
 export const CHUNK_BYTES_MIN = 4096
 
 const TWO_32 = 0x1_0000_0000
+const TWO_63 = 2 ** 63
 const float = new DataView(new ArrayBuffer(8))
 
 /** What is left of the slab that the last finished writer used; taken away while a writer is open. */
@@ -35,6 +36,8 @@ let slab: Uint8Array | null = null
 let slabStart = 0
 
 export class ByteWriter {
+  /** Whether `int64` takes every integer from -2^63 to 2^63. The latter stands for 2^63 - 1, which rounds to it. */
+  allowsUnsafeIntegers = false
   #bytes: Uint8Array
   /** Where the open piece begins in `#bytes`. Invariant: start <= position <= bytes.length. */
   #start: number
@@ -92,9 +95,17 @@ export class ByteWriter {
     this.#put32(this.#reserve(4), value)
   }
 
-  /** A 64-bit integer, given as a safe integer. */
+  /** A 64-bit integer, given as a safe integer unless `allowsUnsafeIntegers` is set. */
   int64(value: number): void {
-    if (!Number.isSafeInteger(value)) failRange('int64', value)
+    if (!Number.isSafeInteger(value)) {
+      const fits = this.allowsUnsafeIntegers && Number.isInteger(value) && Math.abs(value) <= TWO_63
+      if (!fits) failRange('int64', value)
+      if (value === TWO_63) {
+        this.int32(0x7fff_ffff)
+        this.uint32(0xffff_ffff)
+        return
+      }
+    }
     const position = this.#reserve(8)
     this.#put32(position, Math.floor(value / TWO_32))
     this.#put32(position + 4, value >>> 0)

@@ -10,6 +10,9 @@
  * does not yet know what the broker understands: its response always has header v0, and a broker that does not serve the
  * version answers in v0 with UNSUPPORTED_VERSION (KIP-511).
  *
+ * An int64 may have any value. Beyond ±(2^53 - 1) it decodes to the nearest number, so 2^63 - 1 becomes 2^63, which encodes as
+ * 2^63 - 1 again. A handler may compare such a value, but must not store it in a format that holds safe integers only.
+ *
  * Hot path: every message passes here. Bytes behind a body are ignored, as Kafka ignores them.
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
@@ -102,6 +105,7 @@ export function decodePeerRequest(frame: Uint8Array): RequestFrame<ApiName> {
 function decodeFor(audience: Audience, frame: Uint8Array): RequestFrame<ApiName> {
   const reader = new ByteReader(frame)
   reader.itemsLeft = ITEMS_PER_REQUEST_MAX
+  reader.allowsUnsafeIntegers = audience === 'client'
   const header = decodeRequestHeader(reader)
   const api = findApi(header.apiKey)
   if (api === null) return { kind: 'unserved', name: null, header }
@@ -128,6 +132,7 @@ export function encodeRequest<A extends ApiName | ApiKey>(
 ): Uint8Array[] {
   const { key, request } = apiOf(api)
   const writer = new ByteWriter()
+  writer.allowsUnsafeIntegers = true
   writer.int16(key)
   writer.int16(version)
   writer.int32(correlationId)
@@ -156,6 +161,7 @@ export function decodeResponse<A extends ApiName | ApiKey>(
 ): { readonly correlationId: number; readonly body: ResponseOf<A> } {
   const { key, response } = apiOf(api)
   const reader = new ByteReader(frame)
+  reader.allowsUnsafeIntegers = true
   const correlationId = reader.int32()
   if (key === API_VERSIONS) {
     const start = reader.position
@@ -180,6 +186,7 @@ export function encodeResponse<A extends ApiName | ApiKey>(
 ): Uint8Array[] {
   const { key, response } = apiOf(api)
   const writer = new ByteWriter()
+  writer.allowsUnsafeIntegers = true
   writer.int32(correlationId)
   if (key === API_VERSIONS) {
     if (version < 0 || version > response.versions.last) version = 0
