@@ -16,11 +16,21 @@ import {
   ALL_BROKERS,
   BROKER_RESOURCE,
   configsOf,
+  GROUP_RESOURCE,
   resourceKey,
   TOPIC_RESOURCE,
 } from '../metadata/cluster-image.ts'
 import type { ConfigResource, PartitionImage } from '../metadata/cluster-image.ts'
-import { checkTopicConfig, explainConfig, isInMemory } from '../metadata/config-resolution.ts'
+import { checkGroupConstraints, groupConfigs } from '../metadata/config-groups.ts'
+import { checkConfigLevel } from '../metadata/config-levels.ts'
+import { connectionLimitShape, findLockout } from '../metadata/config-limits.ts'
+import {
+  checkTopicConstraints,
+  explainConfig,
+  isInMemory,
+  resolveConfigs,
+  resolveTopicConfig,
+} from '../metadata/config-resolution.ts'
 import { ConfigError, quote, splitList } from '../metadata/config-table.ts'
 import type { ConfigEntries, ConfigTable } from '../metadata/config-table.ts'
 import { ImageBuilder } from '../metadata/image-builder.ts'
@@ -57,6 +67,10 @@ export const alterConfigs: Concern<LegacyRequest, LegacyResponse> = {
 
 const MIN_INSYNC_REPLICAS = topicConfigs.shape.minInsyncReplicas.name
 
+/** A group need not exist to have settings, so these bounds keep clients from growing the metadata indefinitely. */
+const GROUP_ID_LENGTH_MAX = 1024
+const CONFIGURED_RESOURCES_MAX = 200_000
+
 type Change<C> = (before: ConfigEntries, configs: readonly C[], target: Target) => ConfigEntries
 
 /** A resource that exists, with what its settings are checked against. */
@@ -79,11 +93,14 @@ function decideAll<C extends { readonly name: string }>(
       if (request.resources.length > ITEMS_PER_REQUEST_MAX) {
         throw new Refusal(
           'POLICY_VIOLATION',
-          `The request names ${request.resources.length} resources, at most ${ITEMS_PER_REQUEST_MAX} are allowed`,
+          `Cannot alter configs: the request names ${request.resources.length} resources, at most ${ITEMS_PER_REQUEST_MAX} are allowed`,
         )
       }
       if (duplicates.has(keyOf(item)))
-        throw new Refusal('INVALID_REQUEST', 'The resource is named more than once')
+        throw new Refusal(
+          'INVALID_REQUEST',
+          'Cannot alter configs: the resource appears more than once in the request',
+        )
       const changes = decideOne(item, context, change)
       if (!request.validateOnly) for (const record of changes) records.push(record)
       return resultOf(item, SUCCESS)
@@ -130,12 +147,12 @@ function decideOne<C extends { readonly name: string }>(
   if (item.configs.length > table.definitions.length) {
     throw new Refusal(
       'INVALID_REQUEST',
-      `${item.configs.length} settings are given, a ${table.resource} has ${table.definitions.length}`,
+      `Cannot alter ${item.configs.length} configs: a ${table.resource} has only ${table.definitions.length}`,
     )
   }
   const twice = [...repeated(item.configs.map(({ name }) => name))]
   if (twice.length > 0)
-    throw new Refusal('INVALID_REQUEST', `Setting ${quote(twice[0]!)} is given more than once`)
+    throw new Refusal('INVALID_REQUEST', `Cannot alter ${quote(twice[0]!)}: the key appears more than once`)
   const before = configsOf(context.image, resource)
   const after = change(before, item.configs, target)
   check(target, before, after, context)
@@ -149,7 +166,10 @@ function findTarget(
   const { image, settings } = context
   if (resourceType === TOPIC_RESOURCE) {
     if (!image.topicsByName.has(name))
-      throw new Refusal('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${quote(name)}`)
+      throw new Refusal(
+        'UNKNOWN_TOPIC_OR_PARTITION',
+        `Cannot alter configs of topic ${quote(name)}: it does not exist`,
+      )
     const inherited = (key: string): string =>
       explainConfig(topicConfigs.get(key), layersBelowTopic(context)).value
     return { resource: { type: TOPIC_RESOURCE, name }, table: topicConfigs, inherited }
@@ -158,7 +178,7 @@ function findTarget(
     if (name !== ALL_BROKERS && (!/^\d{1,10}$/.test(name) || !image.brokers.has(Number(name)))) {
       throw new Refusal(
         'INVALID_REQUEST',
-        `There is no broker ${quote(name)}; an empty name stands for all brokers`,
+        `Cannot alter configs of broker ${quote(name)}: it is not registered. Use an empty name for the cluster default`,
       )
     }
     const inherited = (key: string): string =>
@@ -167,9 +187,18 @@ function findTarget(
     const resourceName = name === ALL_BROKERS ? name : String(Number(name))
     return { resource: { type: BROKER_RESOURCE, name: resourceName }, table: brokerConfigs, inherited }
   }
+  if (resourceType === GROUP_RESOURCE) {
+    if (name === '' || name.length > GROUP_ID_LENGTH_MAX)
+      throw new Refusal(
+        'INVALID_REQUEST',
+        `Cannot alter group configs: the group ID must have 1 to ${GROUP_ID_LENGTH_MAX} characters`,
+      )
+    const inherited = (key: string): string => groupConfigs.get(key).fallback
+    return { resource: { type: GROUP_RESOURCE, name }, table: groupConfigs, inherited }
+  }
   throw new Refusal(
     'INVALID_REQUEST',
-    `Resource type ${resourceType} has no settings here, only topics (2) and brokers (4) have`,
+    `Cannot alter configs of resource type ${resourceType}: expected topic (2), broker (4) or group (32)`,
   )
 }
 
@@ -181,7 +210,7 @@ function applyOperations(
   const after = new Map(before)
   for (const { name, configOperation, value } of operations) {
     if (configOperation === DELETE_OPERATION) {
-      target.table.get(name)
+      if (!before.has(name)) target.table.get(name) // A stored key can be deleted even if this version does not know it.
       after.delete(name)
       continue
     }
@@ -191,13 +220,13 @@ function applyOperations(
     } else if (configOperation === APPEND_OPERATION || configOperation === SUBTRACT_OPERATION) {
       const definition = target.table.get(name)
       if (definition.type !== 'list')
-        throw new Refusal('INVALID_CONFIG', `Cannot append to or subtract from ${name}: it is no list`)
+        throw new Refusal('INVALID_CONFIG', `Cannot append to or subtract from ${name}: it is not a list`)
       const items = splitList(before.get(name) ?? target.inherited(name))
       after.set(name, combine(items, splitList(value), configOperation === APPEND_OPERATION))
     } else {
       throw new Refusal(
         'INVALID_REQUEST',
-        `There is no operation ${configOperation}: 0 sets, 1 deletes, 2 appends, 3 subtracts`,
+        `Cannot apply config operation ${configOperation}: expected SET (0), DELETE (1), APPEND (2) or SUBTRACT (3)`,
       )
     }
   }
@@ -220,41 +249,83 @@ function replaceAll(
   return after
 }
 
+/** Validates only the entries that change, so that one that this version cannot read does not block the others. */
 function check(target: Target, before: ConfigEntries, after: ConfigEntries, context: DecisionContext): void {
-  const { resource } = target
-  const isAnotherMin = before.get(MIN_INSYNC_REPLICAS) !== after.get(MIN_INSYNC_REPLICAS)
-  if (resource.type === TOPIC_RESOURCE) {
-    const { durability, minInsyncReplicas } = checkTopicConfig(after, layersBelowTopic(context))
-    if (isInMemory(before) !== isInMemory(after)) {
-      const reason =
-        'the logs of a topic stay in memory or on disk as it was created, create a new topic instead'
-      throw new Refusal('INVALID_CONFIG', `Cannot change durability to ${durability}: ${reason}`)
-    }
-    if (isAnotherMin && after.has(MIN_INSYNC_REPLICAS)) {
-      const { partitions } = context.image.topicsByName.get(resource.name)!
-      checkMinInsyncReplicas(minInsyncReplicas, Math.min(...partitions.map(replicationFactorOf)))
-    }
-    return
-  }
-  if (isAnotherMin && resource.name !== ALL_BROKERS) {
-    const reason = 'it must be the same for all brokers, whose resource name is empty'
-    throw new Refusal('INVALID_CONFIG', `Cannot change ${MIN_INSYNC_REPLICAS} for one broker: ${reason}`)
-  }
-  if (isAnotherMin && !after.has(MIN_INSYNC_REPLICAS)) {
-    const reason =
-      'brokers would then read it from configurations that may differ, set it to another value instead'
-    throw new Refusal('INVALID_CONFIG', `Cannot remove ${MIN_INSYNC_REPLICAS} of all brokers: ${reason}`)
-  }
-  for (const [name, value] of after) {
-    if (before.get(name) === value) continue
-    target.table.check(name, value)
-    if (target.table.get(name).update === 'read-only') {
+  const { resource, table } = target
+  const changed = new Map([...after].filter(([name, value]) => before.get(name) !== value))
+  for (const [name, value] of changed) {
+    table.check(name, value)
+    if (table.get(name).update === 'read-only') {
       throw new Refusal(
         'INVALID_REQUEST',
-        `Cannot change ${name} while brokers run: set it in their configuration and restart them`,
+        `Cannot change ${name} at run time: it is read-only. Set it in the broker configuration and restart`,
       )
     }
   }
+  checkConfigLevel(context.image, resource.type, changed)
+  if (resource.type === TOPIC_RESOURCE) checkTopic(resource.name, before, after, context)
+  else if (resource.type === BROKER_RESOURCE) checkBroker(resource.name, before, after, context)
+  else checkGroup(before, after, context)
+}
+
+function checkTopic(
+  topic: string,
+  before: ConfigEntries,
+  after: ConfigEntries,
+  context: DecisionContext,
+): void {
+  const config = resolveTopicConfig([
+    { source: 'dynamic topic', entries: after },
+    ...layersBelowTopic(context),
+  ])
+  checkTopicConstraints(config)
+  if (isInMemory(before) !== isInMemory(after)) {
+    const reason = 'a topic cannot move between memory and disk; create a new topic instead'
+    throw new Refusal('INVALID_CONFIG', `Cannot change durability to ${config.durability}: ${reason}`)
+  }
+  if (after.has(MIN_INSYNC_REPLICAS) && before.get(MIN_INSYNC_REPLICAS) !== after.get(MIN_INSYNC_REPLICAS)) {
+    const { partitions } = context.image.topicsByName.get(topic)!
+    checkMinInsyncReplicas(config.minInsyncReplicas, Math.min(...partitions.map(replicationFactorOf)))
+  }
+}
+
+function checkBroker(
+  broker: string,
+  before: ConfigEntries,
+  after: ConfigEntries,
+  { image, settings }: DecisionContext,
+): void {
+  const isAnotherMin = before.get(MIN_INSYNC_REPLICAS) !== after.get(MIN_INSYNC_REPLICAS)
+  if (isAnotherMin && broker !== ALL_BROKERS) {
+    const reason = 'all brokers must use the same value. Set the cluster default (empty resource name)'
+    throw new Refusal('INVALID_CONFIG', `Cannot change ${MIN_INSYNC_REPLICAS} for one broker: ${reason}`)
+  }
+  if (isAnotherMin && !after.has(MIN_INSYNC_REPLICAS)) {
+    const reason = 'the static values of the brokers could differ. Set another value instead'
+    throw new Refusal(
+      'INVALID_CONFIG',
+      `Cannot remove the cluster default of ${MIN_INSYNC_REPLICAS}: ${reason}`,
+    )
+  }
+  const defaults =
+    broker === ALL_BROKERS ? after : configsOf(image, { type: BROKER_RESOURCE, name: ALL_BROKERS })
+  const limits = resolveConfigs(connectionLimitShape, [
+    { source: 'dynamic broker', entries: after },
+    { source: 'dynamic default broker', entries: defaults },
+    { source: 'static broker', entries: settings.staticEntries },
+  ])
+  const lockout = findLockout(limits)
+  if (lockout !== null) throw new Refusal('INVALID_REQUEST', lockout)
+}
+
+function checkGroup(before: ConfigEntries, after: ConfigEntries, { image, settings }: DecisionContext): void {
+  if (before.size === 0 && after.size > 0 && image.configs.size >= CONFIGURED_RESOURCES_MAX) {
+    throw new Refusal(
+      'POLICY_VIOLATION',
+      `Cannot configure another group: ${CONFIGURED_RESOURCES_MAX} resources have configs. Delete the configs of unused groups`,
+    )
+  }
+  checkGroupConstraints(after, settings.staticEntries, settings.cluster)
 }
 
 /** Without the replicas that a move adds. */

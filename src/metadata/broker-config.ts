@@ -3,11 +3,14 @@
  * Kafka gives them, and what governs creation. The broker's own table (listeners, directories, limits) joins this one
  * in the broker layer.
  *
- * Defaults of topic settings can be changed while brokers run (for one broker, or for all with an empty resource
+ * Topic defaults, connection limits and throttles can be changed while brokers run (for one broker, or for all with an empty resource
  * name); the others are read from the broker's configuration when it starts.
  */
-import { booleanConfig, ConfigTable, intConfig, longConfig, wordConfig } from './config-table.ts'
+import { groupBoundShape } from './config-groups.ts'
+import { connectionLimitShape } from './config-limits.ts'
+import { booleanConfig, ConfigTable, INT64_MAX, intConfig, longConfig, wordConfig } from './config-table.ts'
 import type { ConfigDefinition, ConfigOf } from './config-table.ts'
+import { throttleRateShape } from './config-throttles.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'
 import { topicConfigs } from './topic-config.ts'
 
@@ -19,7 +22,7 @@ export const clusterConfigShape = {
     max: PARTITIONS_PER_TOPIC_MAX,
     fallback: '1',
     update: 'read-only',
-    documentation: 'Partitions of a topic that is created without saying how many.',
+    documentation: 'Default partition count of new topics.',
   }),
   defaultReplicationFactor: intConfig({
     name: 'default.replication.factor',
@@ -27,14 +30,13 @@ export const clusterConfigShape = {
     max: 32_767,
     fallback: '1',
     update: 'read-only',
-    documentation: 'Replicas of each partition of a topic that is created without saying how many.',
+    documentation: 'Default replication factor of new topics.',
   }),
   autoCreateTopicsEnable: booleanConfig({
     name: 'auto.create.topics.enable',
     fallback: 'true',
     update: 'read-only',
-    documentation:
-      'Whether asking for the metadata of a missing topic creates it, when the client allows that.',
+    documentation: 'Whether a Metadata request creates a missing topic, if the client allows it.',
   }),
   deleteTopicEnable: booleanConfig({
     name: 'delete.topic.enable',
@@ -48,28 +50,27 @@ export const clusterConfigShape = {
     fallback: '9000',
     update: 'read-only',
     documentation:
-      'A broker that the controller has not heard of for this long, in ms, is taken for dead, and others lead in its place.',
+      'Time without a heartbeat after which the controller fences a broker and elects new leaders.',
   }),
   brokerHeartbeatIntervalMs: intConfig({
     name: 'broker.heartbeat.interval.ms',
     min: 10,
     fallback: '2000',
     update: 'read-only',
-    documentation:
-      'How often a broker shows the controller that it lives, in ms; several times in broker.session.timeout.ms.',
+    documentation: 'Interval between heartbeats to the controller. Keep it well below the session timeout.',
   }),
   autoLeaderRebalanceEnable: booleanConfig({
     name: 'auto.leader.rebalance.enable',
     fallback: 'true',
     update: 'read-only',
-    documentation: 'Whether partitions are given back to their first replica once that is in sync again.',
+    documentation: 'Whether leadership returns to the preferred replica once it is in sync.',
   }),
   leaderImbalanceCheckIntervalSeconds: intConfig({
     name: 'leader.imbalance.check.interval.seconds',
     min: 1,
     fallback: '300',
     update: 'read-only',
-    documentation: 'How often that is looked at, in seconds.',
+    documentation: 'Interval between preferred leader checks.',
   }),
   brokerReplacementDelayMs: longConfig({
     name: 'broker.replacement.delay.ms',
@@ -77,8 +78,9 @@ export const clusterConfigShape = {
     fallback: '-1',
     update: 'read-only',
     documentation:
-      'How long a broker must be gone, in ms, before its replicas are made anew on other brokers; -1 never, which leaves it to an operator.',
+      'How long a broker must be down before its replicas are reassigned automatically; -1 disables this.',
   }),
+  ...groupBoundShape,
 } as const
 
 export type ClusterConfig = ConfigOf<typeof clusterConfigShape>
@@ -98,7 +100,7 @@ export const topicDefaultDefinitions: readonly ConfigDefinition<unknown>[] = top
           min: -1,
           fallback: '-1',
           update: 'read-only',
-          documentation: `${documentation} Counts in units of ${factor} ms; the key in ms wins.`,
+          documentation: `${documentation} In units of ${factor} ms; the key in ms takes precedence.`,
         }),
         fallback: '',
       }
@@ -112,17 +114,51 @@ export const topicDefaultDefinitions: readonly ConfigDefinition<unknown>[] = top
 const defaultDurability = wordConfig({
   name: 'log.durability',
   words: ['disk', 'os'],
+  failSafe: 'disk',
   fallback: topicConfigs.shape.durability.fallback,
-  documentation: 'Default of the topic setting durability; memory is for single topics to ask for.',
+  documentation: 'Default of the topic setting durability. Only a topic itself can select memory.',
 })
+
+/** Kafka's dynamic tuning keys that tools and runbooks set. */
+const inertDefinitions: readonly ConfigDefinition<unknown>[] = [
+  ...Object.entries({
+    'background.threads': '10',
+    'num.io.threads': '8',
+    'num.network.threads': '3',
+    'num.recovery.threads.per.data.dir': '2',
+    'num.replica.fetchers': '1',
+    'log.cleaner.threads': '1',
+  }).map(([name, fallback]) =>
+    intConfig({
+      name,
+      min: 1,
+      fallback,
+      isInert: true,
+      documentation: 'No effect: a broker runs on one event loop.',
+    }),
+  ),
+  longConfig({
+    name: 'replica.alter.log.dirs.io.max.bytes.per.second',
+    min: 0,
+    fallback: String(INT64_MAX),
+    isInert: true,
+    documentation: 'No effect: a broker has one data directory.',
+  }),
+]
 
 /** Joins `own` (a broker's further settings) with the settings of this file. */
 export function brokerConfigTable(
   own: Readonly<Record<string, ConfigDefinition<unknown>>> = {},
 ): ConfigTable {
-  const definitions = [...topicDefaultDefinitions, defaultDurability]
-  const topicDefaults = Object.fromEntries(definitions.map((each) => [each.name, each]))
-  return new ConfigTable('broker', { ...clusterConfigShape, ...topicDefaults, ...own })
+  const definitions = [...topicDefaultDefinitions, defaultDurability, ...inertDefinitions]
+  const byName = Object.fromEntries(definitions.map((each) => [each.name, each]))
+  return new ConfigTable('broker', {
+    ...clusterConfigShape,
+    ...byName,
+    ...connectionLimitShape,
+    ...throttleRateShape,
+    ...own,
+  })
 }
 
 /** The settings of this file alone; AlterConfigs of a broker is checked against it. */

@@ -11,6 +11,7 @@ export const configSourceCodes: Readonly<Record<ConfigSource, number>> = {
   'dynamic default broker': 3,
   'static broker': 4,
   default: 5,
+  'dynamic group': 8,
 }
 
 export const configTypeCodes: Readonly<Record<ConfigType, number>> = {

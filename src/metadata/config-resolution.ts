@@ -5,10 +5,13 @@
  *     > this broker's configuration > the built-in default
  *
  * In the layers of brokers a topic's setting goes by its synonyms (`retention.ms` is `log.retention.ms` there).
+ *
+ * Resolution never fails. The metadata log is replayed at every start, so a stored value that this version cannot parse
+ * would stop the broker permanently; it is replaced by the setting's `failSafe` value, or else skipped.
  */
 import { ALL_BROKERS, BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from './cluster-image.ts'
 import type { ClusterImage } from './cluster-image.ts'
-import { ConfigError, parseConfig } from './config-table.ts'
+import { ConfigError, INT64_MAX, isValidConfig, parseConfig } from './config-table.ts'
 import type { ConfigDefinition, ConfigEntries, ConfigOf, ConfigShape, ConfigSource } from './config-table.ts'
 import { topicConfigs } from './topic-config.ts'
 import type { TopicConfig } from './topic-config.ts'
@@ -46,7 +49,9 @@ export function explainConfig(
     for (const { name, factor } of namesIn(definition, source)) {
       const text = entries.get(name)
       if (text === undefined) continue
-      candidates.push({ name, value: factor === 1 ? text.trim() : multiplied(text, factor), source })
+      const stored = factor === 1 ? text.trim() : multiplied(text, factor)
+      const value = isValidConfig(definition, stored) ? stored : definition.failSafe
+      if (value !== undefined) candidates.push({ name, value, source })
     }
   }
   const defaultName = definition.synonyms[0]?.name ?? definition.name
@@ -59,23 +64,22 @@ function namesIn(
   definition: ConfigDefinition<unknown>,
   source: ConfigSource,
 ): readonly { readonly name: string; readonly factor: number }[] {
-  const isTopicSettingInBrokerLayer = source !== 'dynamic topic' && definition.synonyms.length > 0
-  return isTopicSettingInBrokerLayer ? definition.synonyms : [{ name: definition.name, factor: 1 }]
+  const isBrokerLayer = source !== 'dynamic topic' && source !== 'dynamic group'
+  return isBrokerLayer && definition.synonyms.length > 0
+    ? definition.synonyms
+    : [{ name: definition.name, factor: 1 }]
 }
 
 /** `text` in the unit of `factor`, as text in the unit of 1; below zero stays "no limit". */
-function multiplied(text: string, factor: number): string {
+export function multiplied(text: string, factor: number): string {
   const trimmed = text.trim()
   if (!/^[+-]?\d{1,20}$/.test(trimmed)) return trimmed // left for the parser to refuse, with the text as it was
   const count = BigInt(trimmed.replace('+', ''))
-  return (count < 0n ? -1n : count * BigInt(factor)).toString()
+  const product = count < 0n ? -1n : count * BigInt(factor)
+  return (product > INT64_MAX ? INT64_MAX : product).toString()
 }
 
-/**
- * The typed settings of a topic.
- *
- * @throws {ConfigError} `CONFIG_INVALID` if a layer holds a value that was never checked.
- */
+/** The typed settings of a topic. */
 export function resolveTopicConfig(layers: readonly ConfigLayer[]): TopicConfig {
   return resolveConfigs(topicConfigs.shape, layers)
 }
@@ -92,10 +96,10 @@ export function parseTopicConfig(entries: ConfigEntries): TopicConfig {
 export function isInMemory(entries: ConfigEntries): boolean {
   const { durability } = topicConfigs.shape
   const text = entries.get(durability.name)
-  return text !== undefined && parseConfig(durability, text) === 'memory'
+  return text !== undefined && durability.parse(text.trim()) === 'memory'
 }
 
-/** The typed settings of any table. @throws {ConfigError} `CONFIG_INVALID`. */
+/** The typed settings of any table. */
 export function resolveConfigs<S extends ConfigShape>(shape: S, layers: readonly ConfigLayer[]): ConfigOf<S> {
   const resolved = Object.entries(shape).map(([property, definition]) => {
     const { candidates } = explainConfig(definition, layers)
@@ -112,7 +116,11 @@ export function resolveConfigs<S extends ConfigShape>(shape: S, layers: readonly
  */
 export function checkTopicConfig(entries: ConfigEntries, brokerLayers: readonly ConfigLayer[]): TopicConfig {
   for (const [name, value] of entries) topicConfigs.check(name, value)
-  const config = resolveTopicConfig([{ source: 'dynamic topic', entries }, ...brokerLayers])
+  return checkTopicConstraints(resolveTopicConfig([{ source: 'dynamic topic', entries }, ...brokerLayers]))
+}
+
+/** @throws {ConfigError} `CONFIG_INVALID` if two settings contradict each other. */
+export function checkTopicConstraints(config: TopicConfig): TopicConfig {
   if (config.minCompactionLagMs > config.maxCompactionLagMs) {
     throw new ConfigError(
       'CONFIG_INVALID',

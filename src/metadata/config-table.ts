@@ -7,6 +7,7 @@
  * a number, a word of a list, or text within a bound; a key that is not in the table is refused.
  */
 import { assert } from '../base/assert.ts'
+import { editDistance } from '../base/edit-distance.ts'
 
 /** Dynamic or static settings of one resource: key to text. */
 export type ConfigEntries = ReadonlyMap<string, string>
@@ -18,7 +19,12 @@ export type ConfigType = 'boolean' | 'string' | 'int' | 'long' | 'double' | 'lis
 
 /** Where a value came from, strongest first. Each becomes a code of DescribeConfigs. */
 export type ConfigSource =
-  'dynamic topic' | 'dynamic broker' | 'dynamic default broker' | 'static broker' | 'default'
+  | 'dynamic topic'
+  | 'dynamic group'
+  | 'dynamic broker'
+  | 'dynamic default broker'
+  | 'static broker'
+  | 'default'
 
 /** When a broker's setting may change: never while it runs, or for one broker or all at once by AlterConfigs. */
 export type ConfigUpdate = 'read-only' | 'dynamic'
@@ -38,7 +44,13 @@ export interface ConfigDefinition<T> {
   readonly update: ConfigUpdate
   /** A sensitive value never leaves the broker. */
   readonly isSensitive: boolean
-  /** @returns The value, or undefined when `text` is none. */
+  /** Accepted and stored for compatibility with Kafka, but without effect. */
+  readonly isInert?: boolean
+  /** Maximum length of a value in characters. Default: `CONFIG_VALUE_LENGTH_MAX`. */
+  readonly lengthMax?: number
+  /** Replaces a stored value that this version cannot parse, where inheriting the default could lose data. */
+  readonly failSafe?: string
+  /** @returns The value, or undefined when `text` is invalid. */
   readonly parse: (text: string) => T | undefined
 }
 
@@ -68,7 +80,7 @@ export class ConfigError extends Error {
   }
 }
 
-interface Options {
+interface Options extends Pick<ConfigDefinition<unknown>, 'isInert' | 'lengthMax' | 'failSafe'> {
   readonly name: string
   readonly fallback: string
   readonly documentation: string
@@ -77,7 +89,8 @@ interface Options {
   readonly isSensitive?: boolean
 }
 
-function define<T>(
+/** A setting with its own parser. */
+export function defineConfig<T>(
   options: Options,
   type: ConfigType,
   allowed: string,
@@ -85,10 +98,8 @@ function define<T>(
 ): ConfigDefinition<T> {
   assert(parse(options.fallback) !== undefined, `Default of ${options.name} must itself be valid`)
   return {
-    name: options.name,
+    ...options,
     type,
-    fallback: options.fallback,
-    documentation: options.documentation,
     allowed,
     synonyms: (options.synonyms ?? []).map((each) =>
       typeof each === 'string' ? { name: each, factor: 1 } : each,
@@ -100,7 +111,7 @@ function define<T>(
 }
 
 export function booleanConfig(options: Options): ConfigDefinition<boolean> {
-  return define(options, 'boolean', 'true or false', (text) => {
+  return defineConfig(options, 'boolean', 'true or false', (text) => {
     const word = text.toLowerCase()
     return word === 'true' ? true : word === 'false' ? false : undefined
   })
@@ -111,13 +122,13 @@ const INT32_MAX = 2 ** 31 - 1
 /** A whole number of 32 bits, from `min` to `max`, both included. */
 export function intConfig(options: Options & { min: number; max?: number }): ConfigDefinition<number> {
   const max = options.max ?? INT32_MAX
-  return define(options, 'int', `a whole number from ${options.min} to ${max}`, (text) => {
+  return defineConfig(options, 'int', `a whole number from ${options.min} to ${max}`, (text) => {
     const value = parseWhole(text)
     return value === undefined || value < options.min || value > max ? undefined : Number(value)
   })
 }
 
-const INT64_MAX = 2n ** 63n - 1n
+export const INT64_MAX = 2n ** 63n - 1n
 
 /**
  * A whole number of 64 bits from `min` to `max` (default: all). In memory a value past 2^53 - 1 becomes 2^53 - 1: as milliseconds that is
@@ -125,16 +136,25 @@ const INT64_MAX = 2n ** 63n - 1n
  */
 export function longConfig(options: Options & { min: number; max?: number }): ConfigDefinition<number> {
   const max = options.max === undefined ? INT64_MAX : BigInt(options.max)
-  return define(options, 'long', `a whole number from ${options.min} to ${max.toString()}`, (text) => {
+  return defineConfig(options, 'long', `a whole number from ${options.min} to ${max.toString()}`, (text) => {
     const value = parseWhole(text)
     if (value === undefined || value < options.min || value > max) return undefined
     return Number(value > Number.MAX_SAFE_INTEGER ? Number.MAX_SAFE_INTEGER : value)
   })
 }
 
+/** A 64-bit limit. Every negative value means "unlimited" and is parsed as -1. */
+export function limitConfig(options: Options): ConfigDefinition<number> {
+  const { parse } = longConfig({ ...options, min: -(2 ** 63) })
+  return defineConfig(options, 'long', 'a whole number, negative for no limit', (text) => {
+    const value = parse(text)
+    return value === undefined ? undefined : Math.max(value, -1)
+  })
+}
+
 /** A decimal number from `min` to `max`, both included. */
 export function doubleConfig(options: Options & { min: number; max: number }): ConfigDefinition<number> {
-  return define(options, 'double', `a number from ${options.min} to ${options.max}`, (text) => {
+  return defineConfig(options, 'double', `a number from ${options.min} to ${options.max}`, (text) => {
     if (!/^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i.test(text)) return undefined
     const value = Number(text)
     return value >= options.min && value <= options.max ? value : undefined
@@ -145,19 +165,19 @@ export function doubleConfig(options: Options & { min: number; max: number }): C
 export function wordConfig<const W extends string>(
   options: Options & { words: readonly W[] },
 ): ConfigDefinition<W> {
-  return define(options, 'string', oneOf(options.words), (text) =>
+  return defineConfig(options, 'string', oneOf(options.words), (text) =>
     options.words.find((word) => word === text),
   )
 }
 
-/** One or more different words out of `words`, separated by commas. */
+/** A comma-separated list of `words`. Duplicates are dropped, as in Kafka. */
 export function listConfig<W extends string>(
-  options: Options & { words: readonly W[] },
+  options: Options & { words: readonly W[]; allowsEmpty?: boolean },
 ): ConfigDefinition<readonly W[]> {
-  return define(options, 'list', `a list of ${options.words.join(', ')}`, (text) => {
+  return defineConfig(options, 'list', `a list of ${options.words.join(', ')}`, (text) => {
     const found = splitList(text).map((item) => options.words.find((word) => word === item))
-    if (found.length === 0 || new Set(found).size < found.length) return undefined
-    return found.every((word) => word !== undefined) ? found : undefined
+    if (found.length === 0 && (options.allowsEmpty !== true || text !== '')) return undefined
+    return found.every((word) => word !== undefined) ? [...new Set(found)] : undefined
   })
 }
 
@@ -168,8 +188,8 @@ export function listConfig<W extends string>(
 export function fixedConfig(
   options: Options & { type: ConfigType; reason: string },
 ): ConfigDefinition<string> {
-  return define(options, options.type, `${options.fallback}, because ${options.reason}`, (text) =>
-    text === options.fallback ? text : undefined,
+  return defineConfig(options, options.type, `${options.fallback}, because ${options.reason}`, (text) =>
+    text.toLowerCase() === options.fallback ? options.fallback : undefined,
   )
 }
 
@@ -243,11 +263,12 @@ export class ConfigTable<S extends ConfigShape = ConfigShape> {
  * @throws {ConfigError} `CONFIG_INVALID`.
  */
 export function parseConfig<T>(definition: ConfigDefinition<T>, text: string, name = definition.name): T {
-  if (text.length > CONFIG_VALUE_LENGTH_MAX) {
+  const { lengthMax = CONFIG_VALUE_LENGTH_MAX } = definition
+  if (text.length > lengthMax) {
     throw new ConfigError(
       'CONFIG_INVALID',
       name,
-      `Cannot set ${name}: its value has ${text.length} characters, at most ${CONFIG_VALUE_LENGTH_MAX} are allowed`,
+      `Cannot set ${name}: its value has ${text.length} characters, at most ${lengthMax} are allowed`,
     )
   }
   const value = definition.parse(text.trim())
@@ -258,6 +279,12 @@ export function parseConfig<T>(definition: ConfigDefinition<T>, text: string, na
     name,
     `Cannot set ${name} to ${shown}: it must be ${definition.allowed}`,
   )
+}
+
+/** Whether `parseConfig` accepts the text. */
+export function isValidConfig(definition: ConfigDefinition<unknown>, text: string): boolean {
+  const { lengthMax = CONFIG_VALUE_LENGTH_MAX } = definition
+  return text.length <= lengthMax && definition.parse(text.trim()) !== undefined
 }
 
 /** Longest quotation of client text in a message, in characters. */
@@ -279,18 +306,4 @@ function nearestName(name: string, known: Iterable<string>): string | null {
     if (distance < bestDistance) [best, bestDistance] = [candidate, distance]
   }
   return best
-}
-
-/** Levenshtein distance, one row at a time. */
-function editDistance(from: string, to: string): number {
-  let row = Array.from({ length: to.length + 1 }, (_, index) => index)
-  for (let i = 1; i <= from.length; i++) {
-    const next = [i]
-    for (let j = 1; j <= to.length; j++) {
-      const substitution = row[j - 1]! + (from[i - 1] === to[j - 1] ? 0 : 1)
-      next.push(Math.min(substitution, row[j]! + 1, next[j - 1]! + 1))
-    }
-    row = next
-  }
-  return row[to.length]!
 }

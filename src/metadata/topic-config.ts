@@ -2,20 +2,23 @@
  * Every setting a topic can have. One table: the typed `TopicConfig`, the checks of CreateTopics and AlterConfigs,
  * DescribeConfigs and docs/configuration.md all come from it.
  *
- * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` is ours. A Kafka
- * setting whose only supported value is its default is listed as fixed: it is shown, and another value is refused.
+ * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` is ours. Ranges
+ * are Kafka's or wider. config-levels.ts decides which keys and values need a finalized upgrade.
  */
 import {
   booleanConfig,
   ConfigTable,
+  defineConfig,
   doubleConfig,
   fixedConfig,
   intConfig,
+  limitConfig,
   listConfig,
   longConfig,
   wordConfig,
 } from './config-table.ts'
 import type { ConfigOf } from './config-table.ts'
+import { throttledReplicasConfig } from './config-throttles.ts'
 
 const HOUR_MS = 3_600_000
 const MINUTE_MS = 60_000
@@ -26,129 +29,128 @@ export const topicConfigs = new ConfigTable('topic', {
     name: 'durability',
     words: ['disk', 'os', 'memory'],
     fallback: 'disk',
+    failSafe: 'disk',
     synonyms: ['log.durability'],
     documentation:
-      'What an acknowledgement means at each in-sync replica: disk, the record is on stable storage and survives power loss; os, it is in the page cache and survives a crash of the process; memory, it is never on disk and is lost when the broker stops.',
+      'What an acknowledgement guarantees on each in-sync replica. disk: the record survives a power loss. os: it is in the page cache and survives a process crash. memory: it is never written to disk and is lost when the broker stops.',
   }),
   cleanupPolicy: listConfig({
     name: 'cleanup.policy',
     words: ['delete', 'compact'],
+    allowsEmpty: true,
     fallback: 'delete',
+    failSafe: '',
     synonyms: ['log.cleanup.policy'],
     documentation:
-      'How old records go: delete drops segments by retention.ms and retention.bytes; compact keeps of each key its newest record, and wants every record to have a key. Both may be given.',
+      'delete removes segments by retention.ms and retention.bytes. compact keeps the latest record of each key and requires keys. An empty list keeps all records.',
   }),
   retentionMs: longConfig({
     name: 'retention.ms',
     min: -1,
     fallback: '604800000',
+    failSafe: '-1',
     synonyms: [
       'log.retention.ms',
       { name: 'log.retention.minutes', factor: MINUTE_MS },
       { name: 'log.retention.hours', factor: HOUR_MS },
     ],
-    documentation:
-      'How long a segment is kept after its newest record, in ms, when cleanup.policy has delete; -1 keeps it for ever.',
+    documentation: 'How long the delete policy keeps a segment after its newest record; -1 for no limit.',
   }),
-  retentionBytes: longConfig({
+  retentionBytes: limitConfig({
     name: 'retention.bytes',
-    min: -1,
     fallback: '-1',
+    failSafe: '-1',
     synonyms: ['log.retention.bytes'],
-    documentation:
-      'How large a partition may grow before its oldest segments go, in bytes, when cleanup.policy has delete; -1 is no limit.',
+    documentation: 'Partition size above which the delete policy removes the oldest segments.',
   }),
   segmentBytes: intConfig({
     name: 'segment.bytes',
     min: 1024,
     fallback: '1073741824',
     synonyms: ['log.segment.bytes'],
-    documentation:
-      'Size in bytes at which a partition starts a new segment file. Retention drops whole segments.',
+    documentation: 'Size at which the log rolls a new segment. Retention deletes whole segments.',
   }),
   segmentMs: longConfig({
     name: 'segment.ms',
     min: 1,
     fallback: '604800000',
     synonyms: ['log.roll.ms', { name: 'log.roll.hours', factor: HOUR_MS }],
-    documentation:
-      'Age in ms at which a partition starts a new segment file even if the last one is not full.',
+    documentation: 'Age at which the log rolls a segment that is not full.',
   }),
   maxMessageBytes: intConfig({
     name: 'max.message.bytes',
     min: 0,
     fallback: '1048588',
     synonyms: ['message.max.bytes'],
-    documentation: 'Largest record batch, as sent (compressed), in bytes.',
+    documentation: 'Maximum size of a record batch after compression.',
   }),
   minInsyncReplicas: intConfig({
     name: 'min.insync.replicas',
     min: 1,
-    max: 32_767,
     fallback: '1',
+    failSafe: '32767',
     synonyms: ['min.insync.replicas'],
     documentation:
-      'How many replicas must be in sync for a write with acks=all to be accepted and acknowledged.',
+      'Minimum ISR size for a write with acks=all. A topic’s own value cannot exceed its replication factor.',
   }),
   messageTimestampType: wordConfig({
     name: 'message.timestamp.type',
     words: ['CreateTime', 'LogAppendTime'],
     fallback: 'CreateTime',
     synonyms: ['log.message.timestamp.type'],
-    documentation:
-      'Whether records keep the time the producer gave them or get the time at which the leader appended them.',
+    documentation: 'Whether records keep the producer’s timestamp or get the leader’s append time.',
   }),
   messageTimestampBeforeMaxMs: longConfig({
     name: 'message.timestamp.before.max.ms',
     min: 0,
     fallback: INT64_MAX_TEXT,
     synonyms: ['log.message.timestamp.before.max.ms'],
-    documentation:
-      'How far in the past a record may be dated, in ms before the broker’s clock, when message.timestamp.type is CreateTime.',
+    documentation: 'How far a CreateTime timestamp may be behind the broker’s clock.',
   }),
   messageTimestampAfterMaxMs: longConfig({
     name: 'message.timestamp.after.max.ms',
     min: 0,
     fallback: '3600000',
     synonyms: ['log.message.timestamp.after.max.ms'],
-    documentation:
-      'How far in the future a record may be dated, in ms after the broker’s clock, when message.timestamp.type is CreateTime.',
+    documentation: 'How far a CreateTime timestamp may be ahead of the broker’s clock.',
   }),
   uncleanLeaderElectionEnable: booleanConfig({
     name: 'unclean.leader.election.enable',
     fallback: 'false',
+    failSafe: 'false',
     synonyms: ['unclean.leader.election.enable'],
     documentation:
-      'Whether a replica that is not in sync may become leader when no other is left: records that were acknowledged are then lost.',
+      'Whether an out-of-sync replica may become leader as a last resort, which can lose acknowledged records.',
   }),
   indexIntervalBytes: intConfig({
     name: 'index.interval.bytes',
     min: 0,
     fallback: '4096',
     synonyms: ['log.index.interval.bytes'],
-    documentation: 'How many bytes of log lie between two entries of its offset index.',
+    documentation: 'Log bytes between two offset index entries.',
   }),
   segmentIndexBytes: intConfig({
     name: 'segment.index.bytes',
-    min: 1024,
+    min: 4,
     fallback: '10485760',
     synonyms: ['log.index.size.max.bytes'],
-    documentation: 'Largest offset index in bytes; a full one makes the partition start a new segment.',
+    documentation: 'Maximum size of a segment’s index. The log rolls when the index is full.',
   }),
   fileDeleteDelayMs: longConfig({
     name: 'file.delete.delay.ms',
     min: 0,
     fallback: '60000',
     synonyms: ['log.segment.delete.delay.ms'],
-    documentation: 'How long a dropped file stays on disk under another name, in ms.',
+    documentation: 'Delay before the files of a deleted segment are removed from disk.',
   }),
   deleteRetentionMs: longConfig({
     name: 'delete.retention.ms',
     min: 0,
     fallback: '86400000',
+    failSafe: INT64_MAX_TEXT,
     synonyms: ['log.cleaner.delete.retention.ms'],
     documentation:
-      'How long compaction keeps a record without value after it has removed what came before it under its key, in ms: a reader that takes longer from the beginning to the end may miss that the key was deleted.',
+      'How long a tombstone is kept after its first compaction. A consumer that takes longer to read the log can miss the deletion.',
   }),
   minCleanableDirtyRatio: doubleConfig({
     name: 'min.cleanable.dirty.ratio',
@@ -156,15 +158,15 @@ export const topicConfigs = new ConfigTable('topic', {
     max: 1,
     fallback: '0.5',
     synonyms: ['log.cleaner.min.cleanable.ratio'],
-    documentation:
-      'Share of a partition, of what compaction may look at, that must be new before it is compacted.',
+    documentation: 'Uncompacted fraction of the cleanable log that triggers compaction.',
   }),
   minCompactionLagMs: longConfig({
     name: 'min.compaction.lag.ms',
     min: 0,
     fallback: '0',
+    failSafe: INT64_MAX_TEXT,
     synonyms: ['log.cleaner.min.compaction.lag.ms'],
-    documentation: 'How long a record stays out of compaction, in ms.',
+    documentation: 'Minimum age of a record before it is compacted.',
   }),
   maxCompactionLagMs: longConfig({
     name: 'max.compaction.lag.ms',
@@ -172,54 +174,111 @@ export const topicConfigs = new ConfigTable('topic', {
     fallback: INT64_MAX_TEXT,
     synonyms: ['log.cleaner.max.compaction.lag.ms'],
     documentation:
-      'How long a record may wait for compaction, in ms, whatever the share of new ones; a segment is closed after this time.',
+      'Age of a record that triggers a segment roll and compaction, regardless of the dirty ratio.',
   }),
-  compressionType: fixedConfig({
+  compressionType: wordConfig({
     name: 'compression.type',
-    type: 'string',
+    words: ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'],
     fallback: 'producer',
     synonyms: ['compression.type'],
-    reason: 'the broker stores batches as the producer compressed them',
-    documentation: 'The broker never compresses anew: a batch keeps the codec its producer chose.',
+    documentation:
+      'Codec of stored batches. producer keeps the producer’s codec; otherwise the leader recompresses batches that use another one.',
   }),
-  flushMessages: fixedConfig({
+  compressionGzipLevel: defineConfig(
+    {
+      name: 'compression.gzip.level',
+      fallback: '-1',
+      synonyms: ['compression.gzip.level'],
+      documentation: 'Level for compression.type=gzip; -1 is the codec’s default.',
+    },
+    'int',
+    'a whole number from 1 to 9, or -1',
+    (text) => (/^(-0*1|\+?0*[1-9])$/.test(text) ? Number(text) : undefined),
+  ),
+  compressionLz4Level: intConfig({
+    name: 'compression.lz4.level',
+    min: 1,
+    max: 17,
+    fallback: '9',
+    synonyms: ['compression.lz4.level'],
+    documentation: 'Level for compression.type=lz4.',
+  }),
+  compressionZstdLevel: intConfig({
+    name: 'compression.zstd.level',
+    min: -131_072,
+    max: 22,
+    fallback: '3',
+    synonyms: ['compression.zstd.level'],
+    documentation: 'Level for compression.type=zstd.',
+  }),
+  flushMessages: longConfig({
     name: 'flush.messages',
-    type: 'long',
+    min: 1,
     fallback: INT64_MAX_TEXT,
+    failSafe: '1',
     synonyms: ['log.flush.interval.messages'],
-    reason: 'durability says when records are synced: with disk, before every acknowledgement',
-    documentation: 'Not used: durability says when records are synced to disk.',
+    documentation:
+      'With durability=os, the number of unsynced records that forces an fsync. durability=disk always syncs before it acknowledges.',
   }),
-  flushMs: fixedConfig({
+  flushMs: longConfig({
     name: 'flush.ms',
-    type: 'long',
+    min: 0,
     fallback: INT64_MAX_TEXT,
-    synonyms: ['log.flush.interval.ms'],
-    reason: 'durability says when records are synced: with disk, before every acknowledgement',
-    documentation: 'Not used: durability says when records are synced to disk.',
+    failSafe: '0',
+    synonyms: ['log.flush.interval.ms', 'log.flush.scheduler.interval.ms'],
+    documentation: 'With durability=os, the age of unsynced records that forces an fsync.',
   }),
-  segmentJitterMs: fixedConfig({
+  segmentJitterMs: longConfig({
     name: 'segment.jitter.ms',
-    type: 'long',
+    min: 0,
     fallback: '0',
-    synonyms: ['log.roll.jitter.ms'],
-    reason: 'segments roll at segment.ms exactly',
-    documentation: 'Not used: segments roll at segment.ms exactly.',
+    synonyms: ['log.roll.jitter.ms', { name: 'log.roll.jitter.hours', factor: HOUR_MS }],
+    documentation:
+      'Maximum random time subtracted from segment.ms, so that partitions do not all roll at once.',
   }),
-  preallocate: fixedConfig({
+  leaderThrottledReplicas: throttledReplicasConfig('leader'),
+  followerThrottledReplicas: throttledReplicasConfig('follower'),
+  preallocate: booleanConfig({
     name: 'preallocate',
-    type: 'boolean',
     fallback: 'false',
     synonyms: ['log.preallocate'],
-    reason: 'segment files grow as they are written',
-    documentation: 'Not used: segment files grow as they are written.',
+    isInert: true,
+    documentation: 'No effect: segment files grow as they are written.',
   }),
   remoteStorageEnable: fixedConfig({
     name: 'remote.storage.enable',
     type: 'boolean',
     fallback: 'false',
-    reason: 'there is no tiered storage',
-    documentation: 'Not used: there is no tiered storage.',
+    reason: 'tiered storage is not supported',
+    documentation: 'Whether segments are copied to remote storage.',
+  }),
+  localRetentionMs: longConfig({
+    name: 'local.retention.ms',
+    min: -2,
+    fallback: '-2',
+    synonyms: ['log.local.retention.ms'],
+    isInert: true,
+    documentation: 'No effect without tiered storage.',
+  }),
+  localRetentionBytes: longConfig({
+    name: 'local.retention.bytes',
+    min: -2,
+    fallback: '-2',
+    synonyms: ['log.local.retention.bytes'],
+    isInert: true,
+    documentation: 'No effect without tiered storage.',
+  }),
+  remoteLogCopyDisable: booleanConfig({
+    name: 'remote.log.copy.disable',
+    fallback: 'false',
+    isInert: true,
+    documentation: 'No effect without tiered storage.',
+  }),
+  remoteLogDeleteOnDisable: booleanConfig({
+    name: 'remote.log.delete.on.disable',
+    fallback: 'false',
+    isInert: true,
+    documentation: 'No effect without tiered storage.',
   }),
 })
 

@@ -55,9 +55,8 @@ describe('IncrementalAlterConfigs', () => {
     expect(configsOfTopic(test)['cleanup.policy']).toBe('compact,delete')
     await alter(test, TOPIC_RESOURCE, 't', [['cleanup.policy', SUBTRACT, 'compact']])
     expect(configsOfTopic(test)['cleanup.policy']).toBe('delete')
-    expect((await alter(test, TOPIC_RESOURCE, 't', [['cleanup.policy', SUBTRACT, 'delete']]))[0]).toBe(
-      'INVALID_CONFIG',
-    )
+    expect((await alter(test, TOPIC_RESOURCE, 't', [['cleanup.policy', SUBTRACT, 'delete']]))[0]).toBe('NONE')
+    expect(configsOfTopic(test)['cleanup.policy']).toBe('')
     expect((await alter(test, TOPIC_RESOURCE, 't', [['retention.ms', APPEND, '1']]))[0]).toBe(
       'INVALID_CONFIG',
     )

@@ -5,6 +5,7 @@
  *
  * Names are Kafka's where Kafka has one.
  */
+import { connectionLimitShape } from '../../metadata/config-limits.ts'
 import { doubleConfig, intConfig, longConfig } from '../../metadata/config-table.ts'
 import type { ConfigDefinition } from '../../metadata/config-table.ts'
 import { REGISTRATION_TEXT_LENGTH_MAX } from '../../metadata/limits.ts'
@@ -151,27 +152,7 @@ export const staticConfigShape = {
     update: 'read-only',
     documentation: 'Largest request in bytes; a connection that announces more is closed.',
   }),
-  connectionsMax: intConfig({
-    name: 'max.connections',
-    min: 1,
-    fallback: '10000',
-    update: 'read-only',
-    documentation: 'Connections that a listener keeps open at once; further ones are closed when they come.',
-  }),
-  connectionsPerAddressMax: intConfig({
-    name: 'max.connections.per.ip',
-    min: 1,
-    fallback: '10000',
-    update: 'read-only',
-    documentation: 'Connections that a listener keeps open at once from one address.',
-  }),
-  connectionsPerSecondMax: intConfig({
-    name: 'max.connection.creation.rate',
-    min: 1,
-    fallback: '5000', // Some 50 µs each: a storm takes a quarter of a core, and 1,000 clients that come back at once are welcome.
-    update: 'read-only',
-    documentation: 'Connections that a listener accepts in a second; further ones are closed when they come.',
-  }),
+  ...connectionLimitShape,
   idleMs: longConfig({
     name: 'connections.max.idle.ms',
     min: 1000,

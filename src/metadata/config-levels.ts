@@ -1,0 +1,72 @@
+/**
+ * Which settings may be written to the metadata log at each `millrace.version`. A level 1 broker exits when it replays
+ * a value or resource type that it cannot parse, and ignores a key that it does not know.
+ *
+ * The table describes released code and must not change. Anything it does not list needs level 2.
+ */
+import { BROKER_RESOURCE, TOPIC_RESOURCE } from './cluster-image.ts'
+import type { ClusterImage } from './cluster-image.ts'
+import { ConfigError, INT64_MAX, quote, splitList } from './config-table.ts'
+import type { ConfigEntries } from './config-table.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from './features.ts'
+import { topicConfigs } from './topic-config.ts'
+
+/** Whether level 1 accepts a value that is valid in this version. */
+type ValueTest = (text: string) => boolean
+
+const anyValue: ValueTest = () => true
+
+const LEVEL_1_TOPIC_KEYS = new Map<string, ValueTest>([
+  ['durability', anyValue],
+  ['retention.ms', anyValue],
+  ['segment.bytes', anyValue],
+  ['segment.ms', anyValue],
+  ['max.message.bytes', anyValue],
+  ['message.timestamp.type', anyValue],
+  ['message.timestamp.before.max.ms', anyValue],
+  ['message.timestamp.after.max.ms', anyValue],
+  ['unclean.leader.election.enable', anyValue],
+  ['index.interval.bytes', anyValue],
+  ['file.delete.delay.ms', anyValue],
+  ['delete.retention.ms', anyValue],
+  ['min.cleanable.dirty.ratio', anyValue],
+  ['min.compaction.lag.ms', anyValue],
+  ['max.compaction.lag.ms', anyValue],
+  ['cleanup.policy', (text) => text !== '' && new Set(splitList(text)).size === splitList(text).length],
+  ['retention.bytes', (text) => Number(text) >= -1],
+  ['min.insync.replicas', (text) => Number(text) <= 32_767],
+  ['segment.index.bytes', (text) => Number(text) >= 1024],
+  ['compression.type', (text) => text === 'producer'],
+  ['flush.messages', (text) => text === String(INT64_MAX)],
+  ['flush.ms', (text) => text === String(INT64_MAX)],
+  ['segment.jitter.ms', (text) => text === '0'],
+  ['preallocate', (text) => text === 'false'],
+  ['remote.storage.enable', (text) => text === 'false'],
+])
+
+/** The only dynamic broker keys of level 1 are the first synonyms of its topic keys. */
+const LEVEL_1_BROKER_KEYS = new Map(
+  [...LEVEL_1_TOPIC_KEYS].flatMap(([key, test]) => {
+    const synonym = topicConfigs.get(key).synonyms[0]
+    return synonym === undefined ? [] : [[synonym.name, test] as const]
+  }),
+)
+
+const LEVEL_1_KEYS = new Map([
+  [TOPIC_RESOURCE, LEVEL_1_TOPIC_KEYS],
+  [BROKER_RESOURCE, LEVEL_1_BROKER_KEYS],
+])
+
+/**
+ * Checks that every broker that may join the cluster can read these settings, which must already be validated.
+ *
+ * @throws {ConfigError} `CONFIG_INVALID`, with the upgrade step.
+ */
+export function checkConfigLevel(image: ClusterImage, resourceType: number, entries: ConfigEntries): void {
+  if (isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS)) return
+  for (const [name, value] of entries) {
+    if (LEVEL_1_KEYS.get(resourceType)?.get(name)?.(value.trim()) === true) continue
+    const cause = upgradeRequired(image, VersionLevel.KAFKA_CONFIGS)
+    throw new ConfigError('CONFIG_INVALID', name, `Cannot set ${name} to ${quote(value)}: ${cause}`)
+  }
+}
