@@ -45,6 +45,8 @@ export class FetchedPartition implements FollowerWatcher {
   mustBeginAnew = false
   /** Answers to requests with a smaller number do not concern what is fetched now. */
   validFrom = Infinity
+  /** Why the last fetch failed; null after a successful one. */
+  failure: string | null = null
   #leaderEpoch: number
   #isResting = false
   #isGone = false
@@ -155,6 +157,7 @@ export class FetchedPartition implements FollowerWatcher {
       return 0
     }
     this.#failureCount = 0
+    this.failure = null
     if (batches.length > 0) this.#host.changed(this)
     return batches.length
   }
@@ -165,10 +168,11 @@ export class FetchedPartition implements FollowerWatcher {
 
   rolledBack(): void {
     if (this.#isResting) this.#beginAnew()
-    else this.#rest('there was no room', NO_ROOM_PAUSE_MS)
+    else this.#rest('the disk is full', NO_ROOM_PAUSE_MS)
   }
 
   #rest(reason: string, pauseMs = backoffMs(PAUSE, ++this.#failureCount, this.#host.random)): void {
+    this.failure = reason
     const { topic, index } = this.partition
     const fields = { partition: `${topic}-${index}`, reason, againInMs: pauseMs }
     this.#host.logger.debug('Cannot fetch a partition; backing off', {

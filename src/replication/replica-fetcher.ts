@@ -85,6 +85,7 @@ export class ReplicaFetcher {
   #inFlight = 0
   #toldBytesMax = 0
   #failureCount = 0
+  #failure: string | null = 'the leader has not responded yet'
   #isResting = false
   #isScheduled = false
   #isClosed = false
@@ -139,6 +140,11 @@ export class ReplicaFetcher {
     if (!entry.isInSession) return
     this.#forgotten.push({ topicId, partitions: [index] })
     this.#schedule()
+  }
+
+  /** Why the partition is not being replicated, or null. */
+  failureOf({ topicId, index }: Partition): string | null {
+    return this.#failure ?? this.#find(topicId, index)?.failure ?? null
   }
 
   close(): void {
@@ -275,6 +281,7 @@ export class ReplicaFetcher {
       return
     }
     this.#failureCount = 0
+    this.#failure = null
     if (this.#sessionId === NO_SESSION) {
       this.#sessionId = response.sessionId
       this.#sessionEpoch = 1
@@ -305,6 +312,7 @@ export class ReplicaFetcher {
     this.#sessionId = NO_SESSION
     this.#sessionEpoch = INITIAL_EPOCH
     this.#failureCount++
+    this.#failure = reason
     const pauseMs = backoffMs(PAUSE, this.#failureCount, this.#random)
     this.#logger.debug('Cannot fetch from a leader; backing off', {
       event: 'replication.fetcher_backoff',

@@ -50,6 +50,14 @@ export class ReplicaFetchers {
     this.#fetchers.get(leaderId)!.remove(partition)
   }
 
+  /** The partitions that are not being replicated. */
+  *failures(): Iterable<{ partition: Partition; leaderId: number; reason: string }> {
+    for (const [partition, leaderId] of this.#leaders) {
+      const reason = this.#fetchers.get(leaderId)!.failureOf(partition)
+      if (reason !== null) yield { partition, leaderId, reason }
+    }
+  }
+
   close(): void {
     this.#isClosed = true
     for (const fetcher of this.#fetchers.values()) fetcher.close()
