@@ -53,6 +53,19 @@ describe('the documents', () => {
     expect(missing).toEqual([])
   })
 
+  it('define every invariant, fault and scenario ID that is cited', () => {
+    const defined = new Set(documents.get('docs/faults.md')!.match(/(?<=^\| )[A-Z][A-Z\d-]+/gm))
+    const sources = ['src', 'cli', 'test'].flatMap((folder) =>
+      readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+        .filter((name) => name.endsWith('.ts'))
+        .map((name) => readFileSync(join(root, folder, name), 'utf8')),
+    )
+    const id = /(?<![\w\\$}-])(?:(?:[RDMPTGSX]|(?:RP|ST|MQ|TX|CG|ND|NW)-)[1-9]\d?|F-[A-Z]{2,})\b(?!:\d)/g
+    const cited = new Set([...sources, ...documents.values()].flatMap((text) => text.match(id) ?? []))
+    expect(cited.size).toBeGreaterThan(100)
+    expect([...cited].filter((each) => !defined.has(each))).toEqual([])
+  })
+
   it('print the layer table that the architecture test enforces', () => {
     const inCode = (names: readonly string[]) => names.map((name) => `\`${name}\``).join(', ')
     const rows = LAYERS.map(({ level, folders, purpose, mayImport }) => [

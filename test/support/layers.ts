@@ -34,7 +34,7 @@ export const LAYERS: readonly Layer[] = [
   {
     level: 0,
     folders: ['base'],
-    purpose: 'assertions, error roots, heaps, queues, back-off; no word of the domain',
+    purpose: 'assertions, queues and backoff, with no domain logic',
     mayImport: [],
   },
   {
@@ -46,31 +46,31 @@ export const LAYERS: readonly Layer[] = [
   {
     level: 1,
     folders: ['env'],
-    purpose: 'the only door to the outside: clock, randomness, files, network, logger; interfaces',
+    purpose: 'interfaces for clock, randomness, files, network and logger',
     mayImport: ['base'],
   },
   {
     level: 1,
     folders: ['env/node'],
-    purpose: 'the real ones; the only importer of `node:` modules, timers, `process` and `ws`',
+    purpose: 'Node adapters; the only importer of `node:` modules, timers, `process` and `ws`',
     mayImport: ['env', 'bytes', 'base'],
   },
   {
     level: 1,
     folders: ['env/memory'],
-    purpose: 'files in memory and connections inside the process, for embedded brokers and `memory` topics',
+    purpose: 'in-memory files and connections, for embedded brokers and `memory` topics',
     mayImport: ['env', 'base'],
   },
   {
     level: 1,
     folders: ['env/sim'],
-    purpose: 'the deterministic ones: virtual time, seeded draws, crashable disk, faulty network',
+    purpose: 'deterministic adapters: virtual time, seeded randomness, faulty disk and network',
     mayImport: ['env', 'env/memory', 'base'],
   },
   {
     level: 1,
     folders: ['env/browser'],
-    purpose: 'what a browser has: `WebSocket`, timers, Web Crypto',
+    purpose: 'browser adapters: `WebSocket`, timers, Web Crypto',
     mayImport: ['env', 'base'],
   },
   {
@@ -94,7 +94,7 @@ export const LAYERS: readonly Layer[] = [
   {
     level: 3,
     folders: ['rpc'],
-    purpose: 'frames over a connection: correlation, pipelining, ordered answers, back-pressure; both ends',
+    purpose: 'request and response channels: correlation, pipelining, backpressure; peer connections',
     mayImport: ['protocol', ...BASE],
   },
   {
@@ -106,7 +106,7 @@ export const LAYERS: readonly Layer[] = [
   {
     level: 4,
     folders: ['metadata'],
-    purpose: 'metadata records, the immutable cluster image they fold into, snapshots',
+    purpose: 'metadata records, the immutable cluster image, snapshots',
     mayImport: ['protocol', 'bytes', 'base'],
   },
   {
@@ -131,13 +131,13 @@ export const LAYERS: readonly Layer[] = [
   {
     level: 6,
     folders: ['coordinator'],
-    purpose: 'group and transaction coordinators: state machines over internal topics',
+    purpose: 'the coordinator runtime and the group coordinator: state machines over internal topics',
     mayImport: ['metadata', 'records', 'protocol', ...BASE],
   },
   {
     level: 7,
     folders: ['broker'],
-    purpose: 'one node: assembly, lifecycle, config, sessions, quotas; one file per request in `handlers/`',
+    purpose: 'one node: construction, lifecycle, config, networking, request handlers',
     mayImport: BELOW_BROKER,
   },
   {

@@ -21,7 +21,10 @@ describe('docs/simulation.md', () => {
   it('lists the faults and the marks that there are', () => {
     const text = readFileSync(PATH, 'utf8')
     const faults = wrapText(Object.keys(FAULTS).map((name) => `\`${name}\``).join(', '), 0) // prettier-ignore
-    const marks = MARKS.map(({ name, withinSeeds }) => `- ${name} (in ${withinSeeds} lives)`)
+    const marks = [...new Set(MARKS.map(({ withinSeeds }) => withinSeeds))].map(
+      (seeds) =>
+        `- ${MARKS.filter(({ withinSeeds }) => withinSeeds === seeds).length} marks must occur within ${seeds} seeds.`,
+    )
     const wanted = fill(fill(text, 'faults', faults), 'marks', marks)
     if (process.env['UPDATE_DOCS'] !== undefined) writeFileSync(PATH, wanted)
     else expect(text).toBe(wanted)
