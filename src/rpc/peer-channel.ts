@@ -9,26 +9,32 @@
  */
 import { onAbort } from '../base/on-abort.ts'
 import type { Cancel, Clock } from '../env/index.ts'
-import { apis } from '../protocol/apis.ts'
 import type { ApiName, RequestInputOf, ResponseOf } from '../protocol/apis.ts'
 import { ChannelError, ClientChannel } from './client-channel.ts'
 import type { CallOptions } from './client-channel.ts'
 import type { PeerLink } from './peer-link.ts'
 import type { PeerLimits, PeerSession } from './peer-limits.ts'
+import { PeerVersions, UnsupportedByPeerError } from './peer-versions.ts'
 
 const STOPPING = 'this node is stopping'
+
+export interface PeerCallOptions extends CallOptions {
+  /** The exact version to send. Default: the highest that both nodes support. */
+  readonly version?: number | undefined
+}
 
 export interface PeerChannel {
   readonly nodeId: number
   readonly isConnected: boolean
 
   /**
-   * Sends a request in the highest version; its bytes are handed over until the answer is there.
+   * Sends a request in a version that the peer serves. Its bytes must not change until the response arrives.
    *
+   * @throws {UnsupportedByPeerError} if there is no such version.
    * @throws {ChannelError} As `ClientChannel.call`; `wasSent` tells whether the node may have acted on it. When no
    *   connection came about it is `CHANNEL_CLOSED` with the `PeerError` as its cause.
    */
-  call<A extends ApiName>(api: A, body: RequestInputOf<A>, options: CallOptions): Promise<ResponseOf<A>>
+  call<A extends ApiName>(api: A, body: RequestInputOf<A>, options: PeerCallOptions): Promise<ResponseOf<A>>
 
   /** Ends the present connection for a fault of the node; the next call opens another. */
   disconnect(reason: string): void
@@ -40,6 +46,8 @@ export class LinkedChannel implements PeerChannel {
   readonly #limits: PeerLimits
   readonly #clientId: string
   #channel: ClientChannel | null = null
+  /** Negotiated on the connection of `#channel`. */
+  #versions: PeerVersions | null = null
   /** Calls without a connection, oldest first. */
   readonly #waiting = new Set<WaitingCall>()
   #isClosed = false
@@ -60,11 +68,10 @@ export class LinkedChannel implements PeerChannel {
     return this.#channel !== null
   }
 
-  call<A extends ApiName>(api: A, body: RequestInputOf<A>, options: CallOptions): Promise<ResponseOf<A>> {
-    const version = apis[api].versions.last
+  call<A extends ApiName>(api: A, body: RequestInputOf<A>, options: PeerCallOptions): Promise<ResponseOf<A>> {
     const channel = this.#channel
-    if (channel !== null && !channel.isClosed) return channel.call(api, version, body, options)
-    const { signal, timeoutMs } = options
+    if (channel !== null && !channel.isClosed) return this.#send(channel, api, body, options)
+    const { signal, timeoutMs, version } = options
     return new Promise((resolve, reject) => {
       const fail = (code: ChannelError['code'], why: string, cause?: unknown): void => {
         const message = `No answer to ${api} from node ${this.nodeId}: ${why}`
@@ -96,7 +103,7 @@ export class LinkedChannel implements PeerChannel {
         send: (opened) =>
           settle(() => {
             const leftMs = Math.max(0, deadlineMs - this.#clock.monotonicMs())
-            resolve(opened.call(api, version, body, { timeoutMs: leftMs, signal }))
+            resolve(this.#send(opened, api, body, { timeoutMs: leftMs, signal, version }))
           }),
         fail: (why, cause) => settle(() => fail('CHANNEL_CLOSED', why, cause)),
       }
@@ -113,7 +120,7 @@ export class LinkedChannel implements PeerChannel {
   }
 
   /** Takes a session that the link opened. @param onClose - Told when it has ended. */
-  opened({ connection }: PeerSession, onClose: (reason: string) => void): void {
+  opened({ connection, peer }: PeerSession, onClose: (reason: string) => void): void {
     const channel = new ClientChannel(connection, this.#clock, {
       clientId: this.#clientId,
       sendHighWaterBytes: this.#limits.sendHighWaterBytes,
@@ -125,6 +132,7 @@ export class LinkedChannel implements PeerChannel {
       },
     })
     this.#channel = channel
+    this.#versions = new PeerVersions(peer.apis ?? [])
     for (const call of [...this.#waiting]) call.send(channel)
   }
 
@@ -138,6 +146,17 @@ export class LinkedChannel implements PeerChannel {
     this.#isClosed = true
     this.#channel?.close()
     this.failed(new Error(STOPPING))
+  }
+
+  #send<A extends ApiName>(
+    channel: ClientChannel,
+    api: A,
+    body: RequestInputOf<A>,
+    options: PeerCallOptions,
+  ): Promise<ResponseOf<A>> {
+    const version = this.#versions?.choose(api, options.version) ?? null
+    if (version === null) return Promise.reject(new UnsupportedByPeerError(api, this.nodeId, options.version))
+    return channel.call(api, version, body, options)
   }
 }
 

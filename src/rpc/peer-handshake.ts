@@ -24,11 +24,16 @@ import type {
   PeerMessage,
   PeerPurpose,
   PeerRefusal,
+  PeerWelcome,
   RefusalCode,
   RefusalReason,
 } from './peer-messages.ts'
 import { isSameProof, makeProof } from './peer-proof.ts'
 import type { ProverRole } from './peer-proof.ts'
+import type { ServedApi } from './peer-versions.ts'
+
+/** The levels of one feature that a node supports. */
+export type PeerFeature = Readonly<PeerHello['features'][number]>
 
 /** A node as another one knows it once it has proven itself. */
 export interface PeerIdentity {
@@ -37,6 +42,10 @@ export interface PeerIdentity {
   readonly directoryId: string
   /** The life of its process. */
   readonly incarnationId: string
+  /** Absent or empty for a node of the first release. */
+  readonly features?: readonly PeerFeature[]
+  /** The API versions that it serves; only an acceptor sends them. Absent or empty for a node of the first release. */
+  readonly apis?: readonly ServedApi[]
 }
 
 /** This node, for its handshakes. */
@@ -112,6 +121,7 @@ export class DiallerHandshake implements Handshake {
       toNodeId: this.#toNodeId,
       purpose: purposeNumber(this.#purpose),
       nonce: this.#context.nonce,
+      features: [...(this.#self.features ?? [])],
     })
     return { kind: 'say', frame: this.#hello }
   }
@@ -121,7 +131,7 @@ export class DiallerHandshake implements Handshake {
     if (message.kind === 'refuse') return message
     if (message.kind === 'PeerRefusal') return refusedBy(message)
     if (this.#challenge === null && message.kind === 'PeerChallenge') return this.#onChallenge(message, frame)
-    if (this.#challenge !== null && message.kind === 'PeerWelcome') return this.#onWelcome(message.proof)
+    if (this.#challenge !== null && message.kind === 'PeerWelcome') return this.#onWelcome(message)
     return unexpected(message)
   }
 
@@ -132,7 +142,12 @@ export class DiallerHandshake implements Handshake {
     if (nodeId !== this.#toNodeId) {
       return refuse('PEER_WRONG_NODE', `the address leads to node ${nodeId}, wanted node ${this.#toNodeId}`)
     }
-    const peer = { nodeId, directoryId: message.directoryId, incarnationId: message.incarnationId }
+    const peer = {
+      nodeId,
+      directoryId: message.directoryId,
+      incarnationId: message.incarnationId,
+      features: message.features,
+    }
     const conflict = this.#context.admits(peer)
     if (conflict !== null) return refuse('PEER_DUPLICATE_NODE', conflict)
     this.#challenge = { frame, peer }
@@ -140,14 +155,14 @@ export class DiallerHandshake implements Handshake {
     return { kind: 'say', frame: encodePeerMessage({ kind: 'PeerProof', proof }) }
   }
 
-  #onWelcome(proof: Uint8Array): HandshakeStep {
+  #onWelcome({ proof, apis }: PeerWelcome): HandshakeStep {
     const { frame, peer } = this.#challenge!
     const fault = findProofFault(proof, proofOf(this.#self, 'acceptor', this.#hello, frame))
     if (fault !== null) return refuse('PEER_WRONG_PROOF', fault)
     // Asked again: another node of that id may have come meanwhile.
     const conflict = this.#context.admits(peer)
     if (conflict !== null) return refuse('PEER_DUPLICATE_NODE', conflict)
-    return { kind: 'done', frame: null, peer, purpose: this.#purpose }
+    return { kind: 'done', frame: null, peer: { ...peer, apis }, purpose: this.#purpose }
   }
 }
 
@@ -203,11 +218,19 @@ export class AcceptorHandshake implements Handshake {
       nodeId: message.fromNodeId,
       directoryId: message.fromDirectoryId,
       incarnationId: message.fromIncarnationId,
+      features: message.features,
     }
     this.#hello = { frame, peer, purpose }
     const { nonce } = this.#context
     this.#challenge = encodePeerMessage({
-      ...{ kind: 'PeerChallenge', version, clusterId, nodeId, directoryId, incarnationId, nonce },
+      kind: 'PeerChallenge',
+      version,
+      clusterId,
+      nodeId,
+      directoryId,
+      incarnationId,
+      nonce,
+      features: [...(this.#self.features ?? [])],
     })
     return { kind: 'say', frame: this.#challenge }
   }
@@ -219,7 +242,8 @@ export class AcceptorHandshake implements Handshake {
     const conflict = this.#context.admits(peer)
     if (conflict !== null) return refuse('PEER_DUPLICATE_NODE', conflict)
     const own = proofOf(this.#self, 'acceptor', frame, this.#challenge)
-    return { kind: 'done', frame: encodePeerMessage({ kind: 'PeerWelcome', proof: own }), peer, purpose }
+    const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: own, apis: [...(this.#self.apis ?? [])] })
+    return { kind: 'done', frame: welcome, peer, purpose }
   }
 }
 

@@ -19,7 +19,7 @@ import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
 import { DecodeError } from '../bytes/decode-error.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
-import { bytes, int16, int32, int8, message, string, uuid } from '../protocol/schema/fields.ts'
+import { array, bytes, int16, int32, int8, message, string, struct, uuid } from '../protocol/schema/fields.ts'
 import type { Infer, Shape } from '../protocol/schema/fields.ts'
 
 /** Versions of what peers speak after the handshake, as far as this node knows them. */
@@ -34,6 +34,9 @@ const MAGIC = [0x4d, 0x50] as const
 const FIRST = { versions: '0', flexible: '0+' } as const
 const VERSION = 0
 
+/** The feature levels that the sender supports. The first release omits the field. */
+const features = array(struct({ name: string(), min: int16(), max: int16() }), { tag: 0 })
+
 const Hello = message('PeerHello', FIRST, {
   versionMin: int16(),
   versionMax: int16(),
@@ -47,6 +50,7 @@ const Hello = message('PeerHello', FIRST, {
   toNodeId: int32(),
   purpose: int8(),
   nonce: uuid(),
+  features,
 })
 const Challenge = message('PeerChallenge', FIRST, {
   /** The highest that both know. */
@@ -56,10 +60,15 @@ const Challenge = message('PeerChallenge', FIRST, {
   directoryId: uuid(),
   incarnationId: uuid(),
   nonce: uuid(),
+  features,
 })
 /** Empty where neither end has a secret. */
 const Proof = message('PeerProof', FIRST, { proof: bytes() })
-const Welcome = message('PeerWelcome', FIRST, { proof: bytes() })
+const Welcome = message('PeerWelcome', FIRST, {
+  proof: bytes(),
+  /** The versions that the acceptor serves (peer-versions.ts). At 5 bytes each, 94 APIs fit `HANDSHAKE_BYTES_MAX`. */
+  apis: array(struct({ key: int16(), first: int8(), last: int8() }), { tag: 0 }),
+})
 const Refusal = message('PeerRefusal', FIRST, { code: int16(), reason: string() })
 
 const MESSAGES = [

@@ -21,6 +21,7 @@ import { PeerAddresses } from './peer-addresses.ts'
 import { PeerDoor } from './peer-door.ts'
 import type { PeerPorts } from './peer-door.ts'
 import type { PeerError } from './peer-error.ts'
+import type { PeerFeature } from './peer-handshake.ts'
 import { PEER_LIMITS } from './peer-limits.ts'
 import type { PeerLimits, PeerSession } from './peer-limits.ts'
 import { PeerLink } from './peer-link.ts'
@@ -29,6 +30,8 @@ import type { PeerTransport } from './peer-mail.ts'
 import type { PeerPurpose } from './peer-messages.ts'
 import { proofKey } from './peer-proof.ts'
 import { PeerSessions } from './peer-sessions.ts'
+import { SERVED_APIS } from './peer-versions.ts'
+import type { ServedApi } from './peer-versions.ts'
 import { ServerChannel } from './server-channel.ts'
 import type { Exchange } from './server-channel.ts'
 
@@ -56,6 +59,10 @@ export interface PeersOptions {
    * that came about; null: they are connected.
    */
   readonly onAttempt?: (nodeId: number, error: PeerError | null) => void
+  /** The feature levels to announce. Default: none, as in the first release. */
+  readonly features?: readonly PeerFeature[]
+  /** The API versions to announce. Default: those of this release. */
+  readonly apis?: readonly ServedApi[]
   readonly limits?: Partial<PeerLimits>
 }
 
@@ -83,6 +90,7 @@ export class Peers {
   readonly #door: PeerDoor
   readonly #addresses: PeerAddresses
   readonly #sessions = new PeerSessions()
+  readonly #features = new Map<number, readonly PeerFeature[]>()
   readonly #mail: PeerMail
   readonly #mailLinks = new Map<number, PeerLink>()
   readonly #channels = new Map<string, { readonly link: PeerLink; readonly channel: LinkedChannel }>()
@@ -107,10 +115,10 @@ export class Peers {
     this.forwardResponseBudget = new ByteBudget(this.#limits.responseBytesMax)
     this.forwards = new ForwardChannels(ports, this.#limits, (toId, events) => this.#forwardWay(toId, events))
     this.#addresses = new PeerAddresses(options.addressesOf)
-    const { clusterId, nodeId, directoryId, secret } = options
+    const { clusterId, nodeId, directoryId, secret, features = [], apis = SERVED_APIS } = options
     const key = secret === null ? null : proofKey(secret)
     this.#door = new PeerDoor(ports, {
-      self: { clusterId, nodeId, directoryId, incarnationId: ports.random.uuid(), key },
+      self: { clusterId, nodeId, directoryId, incarnationId: ports.random.uuid(), key, features, apis },
       limits: this.#limits,
       admits: (peer) => this.#sessions.conflictWith(peer),
       onSession: (session) => this.#accepted(session),
@@ -149,6 +157,11 @@ export class Peers {
     return [...this.#sessions].map(({ connection, peer, purpose, isDialled }) => ({
       ...{ nodeId: peer.nodeId, purpose, isDialled, remote: connection.remote },
     }))
+  }
+
+  /** What the node announced in its most recent handshake; null if it has never connected. */
+  featuresOf(nodeId: number): readonly PeerFeature[] | null {
+    return this.#features.get(nodeId) ?? null
   }
 
   /** Frames of the quorum that were not sent, since the start: nodes were unreachable or too slow. */
@@ -285,6 +298,7 @@ export class Peers {
   #began(session: PeerSession): void {
     const { connection, peer, purpose, isDialled } = session
     this.#sessions.add(session)
+    this.#features.set(peer.nodeId, peer.features ?? [])
     this.#options.onAttempt?.(peer.nodeId, null)
     const fields = { nodeId: peer.nodeId, purpose, isDialled, remote: connection.remote }
     this.#ports.logger[levelOf(purpose)]('Node connected', { event: 'peer.connected', ...fields })

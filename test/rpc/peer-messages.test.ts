@@ -25,6 +25,7 @@ const MESSAGES: readonly PeerMessage[] = [
     toNodeId: 2,
     purpose: 2,
     nonce: ID,
+    features: [{ name: 'millrace.version', min: 1, max: 2 }],
   },
   {
     kind: 'PeerChallenge',
@@ -34,9 +35,10 @@ const MESSAGES: readonly PeerMessage[] = [
     directoryId: ID,
     incarnationId: ID,
     nonce: ID,
+    features: [],
   },
   { kind: 'PeerProof', proof: new Uint8Array(32).fill(7) },
-  { kind: 'PeerWelcome', proof: new Uint8Array(0) },
+  { kind: 'PeerWelcome', proof: new Uint8Array(0), apis: [{ key: 1, first: 4, last: 18 }] },
   { kind: 'PeerRefusal', code: 2, reason: 'because' },
 ]
 
