@@ -9,7 +9,6 @@
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
-import { ZERO_UUID } from '../bytes/uuid.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
 import { array, int16, int32, int64, message, struct, uuid } from '../protocol/schema/fields.ts'
 import { attributesAt, isControl } from '../records/batch-header.ts'
@@ -17,9 +16,8 @@ import { BatchBuilder } from '../records/batch-builder.ts'
 import { CodecSet } from '../records/compression/codec-set.ts'
 import { buildControlBatch, CONTROL_TYPES, readControlRecord } from '../records/control-batch.ts'
 import { decodeRecords } from '../records/record-reader.ts'
-import { endpoints } from './raft-messages.ts'
-import { VoterSet } from './voter-set.ts'
-import type { Voter } from './voter-set.ts'
+import type { Voter, VoterSet, VotersLayout } from './voter-set.ts'
+import { decodeVotersRecord, encodeVotersRecord } from './voters-record.ts'
 
 /** Batches of metadata are never compressed. */
 const NO_CODECS = new CodecSet()
@@ -31,19 +29,6 @@ const LeaderChangeMessage = message(
   'LeaderChangeMessage',
   { versions: '0-1', flexible: '0+' },
   { version: int16(), leaderId: int32(), voters: array(voter), grantingVoters: array(voter) },
-)
-
-/**
- * Who votes from here on, and where they listen (KIP-853). The first versions of Millrace wrote no endpoints and pass over
- * them: that is why they are tagged, where Kafka has them in line.
- */
-const VotersRecordMessage = message(
-  'VotersRecord',
-  { versions: '0', flexible: '0+' },
-  {
-    version: int16(),
-    voters: array(struct({ voterId: int32(), voterDirectoryId: uuid(), endpoints: endpoints(0) })),
-  },
 )
 
 const SnapshotHeaderRecord = message(
@@ -72,17 +57,20 @@ export function leaderChangeBatch(
   timestampMs: number,
 ): Uint8Array {
   const writer = new ByteWriter()
-  // Version 0 has no directory ids; a quorum whose disks are all unknown keeps to it.
-  const version = [...voters, ...granting].every(({ directoryId }) => directoryId === ZERO_UUID) ? 0 : 1
+  // Kafka's tools decode version 0 only. Version 1, which the first release wrote, adds directory ids that nothing reads.
+  const version = 0
   const value = { version, leaderId, voters: voters.map(toWire), grantingVoters: granting.map(toWire) }
   encodeMessage(LeaderChangeMessage, version, value, writer)
   return controlBatch(CONTROL_TYPES.LEADER_CHANGE, writer, timestampMs)
 }
 
-export function votersBatch(voters: readonly Voter[], timestampMs: number): Uint8Array {
+export function votersBatch(
+  voters: readonly Voter[],
+  timestampMs: number,
+  layout: VotersLayout = 'legacy',
+): Uint8Array {
   const writer = new ByteWriter()
-  const named = voters.map((each) => ({ ...toWire(each), endpoints: each.endpoints ?? [] }))
-  encodeMessage(VotersRecordMessage, 0, { version: 0, voters: named }, writer)
+  encodeVotersRecord(voters, layout, writer)
   return controlBatch(CONTROL_TYPES.KRAFT_VOTERS, writer, timestampMs)
 }
 
@@ -91,13 +79,7 @@ export function findVoters(batch: Uint8Array): VoterSet | null {
   if (!isControl(attributesAt(batch, 0))) return null
   const record = readControlRecord(batch)
   if (record?.type !== CONTROL_TYPES.KRAFT_VOTERS || record.value === null) return null
-  const { voters: named } = decodeMessage(VotersRecordMessage, 0, new ByteReader(record.value))
-  return new VoterSet(
-    named.map(({ voterId, voterDirectoryId, endpoints: found }) => ({
-      ...{ id: voterId, directoryId: voterDirectoryId },
-      ...(found.length === 0 ? {} : { endpoints: found }),
-    })),
-  )
+  return decodeVotersRecord(record.value)
 }
 
 /** Ids of those who could vote for the leader whose first record this is; null if it is none. @throws {RecordError | DecodeError} */

@@ -20,6 +20,7 @@ import type { RaftTransport } from './raft-transport.ts'
 import type { RecoveryPoint } from './recovery-point.ts'
 import { readSnapshotChunk, SnapshotReceiver } from './snapshot-install.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
+import type { VotersLayout } from './voter-set.ts'
 
 /** Operations of a follower on its log and of a leader for its followers: each node has one under way. */
 const DISK_WORK_MAX = 10_000
@@ -38,6 +39,7 @@ export interface EffectParts {
 /** The driver, as effects see it. */
 export interface EffectHost {
   isStopped(): boolean
+  votersLayout(): VotersLayout
   /** Whether this node leads that epoch now. */
   leads(epoch: number): boolean
   step(event: RaftEvent): void
@@ -112,7 +114,10 @@ export class RaftEffects {
         return
       }
       case 'appendVoters': {
-        this.#appendControl(effect.epoch, votersBatch(effect.voters, this.#ports.clock.wallTimeMs()))
+        this.#appendControl(
+          effect.epoch,
+          votersBatch(effect.voters, this.#ports.clock.wallTimeMs(), this.#host.votersLayout()),
+        )
         return
       }
       case 'appendRecords': {

@@ -23,6 +23,12 @@ export interface RaftQuorumOptions extends SnapshotLimits {
   readonly settings?: Partial<RaftSettings>
   /** Called once if what stops this node's part was a failed write or sync: the whole directory is in doubt (D4). */
   readonly onDeviceFailed?: (cause: FileError) => void
+  /**
+   * Whether every node can read voters records in Kafka's layout. Default: no.
+   *
+   * @param isNewLog - Whether the metadata log was empty when it was opened.
+   */
+  readonly allowsKafkaVoters?: (isNewLog: boolean) => boolean
   /** Segment size of the metadata log in bytes. */
   readonly segmentBytes?: number
 }

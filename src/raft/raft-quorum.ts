@@ -40,7 +40,7 @@ import type { QuorumDescription, RaftPorts, RaftQuorumOptions } from './raft-opt
 import { RecoveryPoint } from './recovery-point.ts'
 import { SnapshotTaker } from './snapshot-taker.ts'
 import { VoterHistory, VoterSet } from './voter-set.ts'
-import type { Endpoint, Voter } from './voter-set.ts'
+import type { Endpoint, Voter, VotersLayout } from './voter-set.ts'
 
 /** How long the epoch's file waits for room on a full disk before the next try, in ms. */
 const NO_ROOM_PAUSE_MS = 250
@@ -86,8 +86,17 @@ export class RaftQuorum implements MetadataQuorum {
     this.#recoveryPoint = new RecoveryPoint(ports, directory, (error) =>
       failed('its recovery point could not be written', error),
     )
+    const isNewLog = log.logEndOffset === 0
+    // After a restart, a stored record shows that the layout is allowed before the feature level has been replayed.
+    const hasKafkaVoters = voters.latest.layout === 'kafka'
+    const votersLayout = (): VotersLayout =>
+      hasKafkaVoters || options.allowsKafkaVoters?.(isNewLog) === true ? 'kafka' : 'legacy'
     this.#snapshots = new SnapshotTaker(ports, {
-      ...{ log, directory, voters, failed },
+      log,
+      directory,
+      voters,
+      votersLayout,
+      failed,
       snapshots: opened.snapshots,
       limits: options,
     })
@@ -121,6 +130,7 @@ export class RaftQuorum implements MetadataQuorum {
       },
       {
         isStopped: () => this.#isStopped,
+        votersLayout,
         leads: (epoch) => this.#core.leader !== null && this.#core.state.epoch === epoch,
         step: (event) => {
           this.#step(event)

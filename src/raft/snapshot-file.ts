@@ -33,7 +33,7 @@ import {
 } from './batches.ts'
 import { QuorumError } from './metadata-quorum.ts'
 import type { QuorumSnapshot } from './metadata-quorum.ts'
-import type { VoterSet } from './voter-set.ts'
+import type { VoterSet, VotersLayout } from './voter-set.ts'
 
 export interface SnapshotId {
   readonly endOffset: number
@@ -73,8 +73,9 @@ export async function writeSnapshot(
   snapshot: QuorumSnapshot,
   timestampMs: number,
   voters: VoterSet | null,
+  layout?: VotersLayout,
 ): Promise<void> {
-  const batches = snapshotBatches(snapshot, timestampMs, voters)
+  const batches = snapshotBatches(snapshot, timestampMs, voters, layout)
   await writeAtomically(files, directory, snapshotFileName(snapshot), batches)
 }
 
@@ -83,6 +84,7 @@ export function* snapshotBatches(
   snapshot: QuorumSnapshot,
   timestampMs: number,
   voters: VoterSet | null = null,
+  layout?: VotersLayout,
 ): IterableIterator<Uint8Array> {
   let offset = 0
   const placed = (batch: Uint8Array): Uint8Array => {
@@ -91,7 +93,7 @@ export function* snapshotBatches(
     return batch
   }
   yield placed(snapshotHeaderBatch(timestampMs))
-  if (voters !== null) yield placed(votersBatch(voters.voters, timestampMs))
+  if (voters !== null) yield placed(votersBatch(voters.voters, timestampMs, layout))
   let waiting: Uint8Array[] = []
   let waitingBytes = 0
   for (const record of snapshot.records) {

@@ -10,7 +10,7 @@ import type { PartitionLog } from '../log/partition-log.ts'
 import type { QuorumListener, QuorumSnapshot } from './metadata-quorum.ts'
 import { listSnapshots, snapshotFileName, writeSnapshot } from './snapshot-file.ts'
 import type { SnapshotId } from './snapshot-file.ts'
-import type { VoterHistory } from './voter-set.ts'
+import type { VoterHistory, VotersLayout } from './voter-set.ts'
 
 /** A replay of this many records takes about 50 ms. */
 const SNAPSHOT_RECORD_COUNT = 20_000
@@ -28,6 +28,7 @@ export class SnapshotTaker {
   readonly #log: PartitionLog
   readonly #directory: string
   readonly #voters: VoterHistory
+  readonly #votersLayout: () => VotersLayout
   readonly #recordCountMax: number
   readonly #bytesMax: number
   readonly #failed: (problem: string, cause: unknown) => void
@@ -42,6 +43,7 @@ export class SnapshotTaker {
       readonly log: PartitionLog
       readonly directory: string
       readonly voters: VoterHistory
+      readonly votersLayout: () => VotersLayout
       readonly snapshots: readonly SnapshotId[]
       readonly limits: SnapshotLimits
       readonly failed: (problem: string, cause: unknown) => void
@@ -51,6 +53,7 @@ export class SnapshotTaker {
     this.#log = options.log
     this.#directory = options.directory
     this.#voters = options.voters
+    this.#votersLayout = options.votersLayout
     this.#ids = options.snapshots
     this.#recordCountMax = options.limits.snapshotRecordCount ?? SNAPSHOT_RECORD_COUNT
     this.#bytesMax = options.limits.snapshotBytes ?? SNAPSHOT_BYTES
@@ -98,7 +101,7 @@ export class SnapshotTaker {
     const { endOffset } = snapshot
     const voters = this.#voters.isFromLog(endOffset) ? this.#voters.at(endOffset) : null
     try {
-      await writeSnapshot(files, this.#directory, snapshot, timestampMs, voters)
+      await writeSnapshot(files, this.#directory, snapshot, timestampMs, voters, this.#votersLayout())
       await this.#dropOld()
       logger.debug('Wrote a metadata snapshot', {
         event: 'raft.snapshot_written',

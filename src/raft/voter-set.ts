@@ -32,12 +32,18 @@ export interface Voter {
 /** Kafka's clusters have three or five; more only slow each change down. */
 export const VOTERS_MAX = 15
 
+/** The encodings of a voters record; see voters-record.ts. */
+export type VotersLayout = 'kafka' | 'legacy'
+
 export class VoterSet {
   /** Ascending by id. */
   readonly voters: readonly Voter[]
+  /** The layout of the record that this set was decoded from, if any. */
+  readonly layout: VotersLayout | null
 
   /** @param voters - At most `VOTERS_MAX`, each id once. */
-  constructor(voters: readonly Voter[]) {
+  constructor(voters: readonly Voter[], layout: VotersLayout | null = null) {
+    this.layout = layout
     this.voters = [...voters].sort((a, b) => a.id - b.id)
     assert(voters.length <= VOTERS_MAX, `A quorum has at most ${VOTERS_MAX} voters: got ${voters.length}`)
     assert(new Set(voters.map(({ id }) => id)).size === voters.length, 'A voter is listed once')

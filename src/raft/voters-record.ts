@@ -1,0 +1,84 @@
+/**
+ * The value of the control record that lists the voters and their endpoints (KIP-853). It has two layouts:
+ *
+ *   kafka    voter := id | directory id | endpoints | kraft.version range | tags      from millrace.version 2
+ *   legacy   voter := id | directory id | tags (tag 0: endpoints)                     Kafka's tools cannot decode it
+ *
+ * Both carry version 0, so the bytes after the first directory id identify the layout:
+ *
+ *   00         legacy, no endpoints              01 00 00   kafka, no endpoints, minimum kraft.version 0
+ *   01 00 nn   legacy, tag 0 of nn > 0 bytes     02 or more kafka, with endpoints
+ */
+import { ByteReader } from '../bytes/byte-reader.ts'
+import type { ByteWriter } from '../bytes/byte-writer.ts'
+import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
+import { array, int16, int32, message, string, struct, uint16, uuid } from '../protocol/schema/fields.ts'
+import { endpoints } from './raft-messages.ts'
+import { VoterSet } from './voter-set.ts'
+import type { Voter, VotersLayout } from './voter-set.ts'
+
+const LegacyVotersRecord = message(
+  'VotersRecord',
+  { versions: '0', flexible: '0+' },
+  {
+    version: int16(),
+    voters: array(struct({ voterId: int32(), voterDirectoryId: uuid(), endpoints: endpoints(0) })),
+  },
+)
+
+const KafkaVotersRecord = message(
+  'VotersRecord',
+  { versions: '0', flexible: '0+' },
+  {
+    version: int16(),
+    voters: array(
+      struct({
+        voterId: int32(),
+        voterDirectoryId: uuid(),
+        endpoints: array(struct({ name: string(), host: string(), port: uint16() })),
+        kraftVersionFeature: struct({ minSupportedVersion: int16(), maxSupportedVersion: int16() }),
+      }),
+    ),
+  },
+)
+
+/** Static and dynamic quorums. `layoutOf` depends on a minimum of 0. */
+const KRAFT_VERSIONS = { minSupportedVersion: 0, maxSupportedVersion: 1 }
+
+/** Version, voter count (one byte up to `VOTERS_MAX`), first id and first directory id. */
+const COMMON_PREFIX_BYTES = 2 + 1 + 4 + 16
+
+export function encodeVotersRecord(voters: readonly Voter[], layout: VotersLayout, writer: ByteWriter): void {
+  const record = {
+    version: 0,
+    voters: voters.map((voter) => ({
+      voterId: voter.id,
+      voterDirectoryId: voter.directoryId,
+      endpoints: voter.endpoints ?? [],
+      kraftVersionFeature: KRAFT_VERSIONS,
+    })),
+  }
+  if (layout === 'kafka') encodeMessage(KafkaVotersRecord, 0, record, writer)
+  else encodeMessage(LegacyVotersRecord, 0, record, writer)
+}
+
+/** Reads either layout. @throws {DecodeError} */
+export function decodeVotersRecord(value: Uint8Array): VoterSet {
+  const layout = layoutOf(value)
+  const reader = new ByteReader(value)
+  const record =
+    layout === 'kafka'
+      ? decodeMessage(KafkaVotersRecord, 0, reader)
+      : decodeMessage(LegacyVotersRecord, 0, reader)
+  const voters = record.voters.map((voter) => ({
+    id: voter.voterId,
+    directoryId: voter.voterDirectoryId,
+    ...(voter.endpoints.length === 0 ? {} : { endpoints: voter.endpoints }),
+  }))
+  return new VoterSet(voters, layout)
+}
+
+function layoutOf(value: Uint8Array): VotersLayout {
+  const [count = 0, , size] = value.subarray(COMMON_PREFIX_BYTES)
+  return count === 0 || (count === 1 && size !== 0) ? 'legacy' : 'kafka'
+}
