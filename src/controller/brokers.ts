@@ -236,7 +236,12 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
       : shouldBeFenced
         ? fence(broker, context)
         : unfence(broker, context)
-  return { records, response: beat({ isCaughtUp, isFenced: shouldBeFenced, mayShutDown: false }) }
+  // A broker whose metadata has stalled cannot detect that itself; it reports this flag in /readyz.
+  const isFollowing = isCaughtUp && !context.isDeaf(broker.id)
+  return {
+    records,
+    response: beat({ isCaughtUp: isFollowing, isFenced: shouldBeFenced, mayShutDown: false }),
+  }
 }
 
 /** Others take what they can; once all who live know that, the broker may go, and what nobody could take goes with it. */

@@ -80,6 +80,7 @@ export class Membership {
   #hasStarted = false
   #isStopped = false
   #isLive = false
+  #isCaughtUp = true
   /** When the last request was sent that the controller has answered: the session lasts from then on at least. */
   #heardAtMs = 0
   #obstacle: string | null = null
@@ -110,6 +111,15 @@ export class Membership {
   /** Whether the session lasts for certain: after it the controller fences this broker, and others lead. */
   get isHeard(): boolean {
     return this.#options.isAlone || this.#clock.monotonicMs() - this.#heardAtMs < this.#options.sessionMs
+  }
+
+  /** Why the broker is not a full member of the cluster; null if it is. */
+  unreadiness(): string | null {
+    if (!this.isHeard) return 'The broker has no live session with the controller'
+    if (!this.#isLive) return 'The controller has fenced the broker'
+    if (!this.#isCaughtUp)
+      return 'Cannot replicate the metadata log: no progress within broker.session.timeout.ms'
+    return null
   }
 
   /**
@@ -235,6 +245,7 @@ export class Membership {
     }
     if (found.errorCode !== errorCode('NONE')) return
     this.#heardAtMs = sentMs
+    this.#isCaughtUp = found.isCaughtUp
     this.#setLive(!found.isFenced)
   }
 

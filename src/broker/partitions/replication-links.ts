@@ -33,11 +33,13 @@ export class ReplicationLinks implements ClusterLinks {
   readonly replicaLagMsMax: number
   readonly fetchSessions: FetchSessions<FetchSession>
   readonly replicaSessions: ReplicaSessions
+  readonly #nodeId: number
   readonly #fetchers: ReplicaFetchers
 
   constructor(env: Pick<Env, 'clock' | 'random' | 'logger'>, options: ReplicationLinksOptions) {
     const { config, partitions, brokerEpoch, controller, peers } = options
     const { nodeId } = config
+    this.#nodeId = nodeId
     this.replicaLagMsMax = config.replicaLagMsMax
     this.isr = new IsrChanges({
       ...{ clock: env.clock, nodeId, brokerEpoch },
@@ -71,6 +73,25 @@ export class ReplicationLinks implements ClusterLinks {
       assign: (partition: Partition, leaderId: number) => this.#fetchers.assign(partition, leaderId),
       remove: (partition: Partition) => this.#fetchers.remove(partition),
     }
+  }
+
+  /**
+   * One sentence for each leader that this broker cannot replicate from. Only replicas outside the ISR count: when a
+   * leader dies, its followers stay in the ISR and must not all become unready with it. A replica that is catching up
+   * has no failure.
+   */
+  unreadiness(): string[] {
+    const byLeader = new Map<number, { readonly first: Partition; readonly reason: string; count: number }>()
+    for (const { partition, leaderId, reason } of this.#fetchers.failures()) {
+      if (partition.isr.includes(this.#nodeId)) continue
+      const failed = byLeader.get(leaderId)
+      if (failed === undefined) byLeader.set(leaderId, { first: partition, reason, count: 1 })
+      else failed.count++
+    }
+    return Array.from(byLeader, ([leaderId, { first, reason, count }]) => {
+      const others = count === 1 ? '' : ` and ${count - 1} more`
+      return `Cannot replicate partition ${first.topic}-${first.index}${others} from broker ${leaderId}: ${reason}`
+    })
   }
 
   close(): void {
