@@ -10,6 +10,7 @@ import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { brokerLayers } from '../metadata/config-resolution.ts'
 import type { ConfigLayer } from '../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../metadata/config-table.ts'
+import type { NodeFeatures } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { errorCode } from '../protocol/errors.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -47,6 +48,8 @@ export interface ControllerSettings {
   readonly cluster: ClusterConfig
   /** What the configuration of this broker sets, by key. */
   readonly staticEntries: ConfigEntries
+  /** What the voters and the connected nodes support. Default: there are no nodes but the registered brokers. */
+  readonly nodes?: () => readonly NodeFeatures[]
 }
 
 /** An outcome for one item of a request: a protocol error with words for people. */

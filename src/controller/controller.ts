@@ -38,8 +38,7 @@ import { drainBroker } from './drain.ts'
 import type { BrokerDrained } from './drain.ts'
 import { electLeaders } from './elect-leaders.ts'
 import { balanceLeaders, relieveBroker } from './elections.ts'
-import { formatCluster, updateFeature } from './features.ts'
-import type { FeatureUpdated, UpdateFeature } from './features.ts'
+import { formatCluster, updateFeatures } from './features.ts'
 import { resignReplicas } from './failed-replicas.ts'
 import type { ReplicasResigned, ResignReplicas } from './failed-replicas.ts'
 import { renewLeaderEpochs } from './leader-epochs.ts'
@@ -278,8 +277,8 @@ export class Controller {
     return this.#decider.run(allocateProducerIds, request)
   }
 
-  updateFeature(request: UpdateFeature): Promise<FeatureUpdated> {
-    return this.#decider.run(updateFeature, request)
+  updateFeatures(request: RequestOf<'UpdateFeatures'>): Promise<ResponseOf<'UpdateFeatures'>> {
+    return this.#decider.run(updateFeatures, request, request.timeoutMs)
   }
 
   #activate(epoch: number): void {

@@ -1,7 +1,9 @@
 /**
- * Levels of the cluster's features. A new cluster starts at the highest level this version has; an older one is raised
- * by hand, once no broker is left that would not understand the records of the new level. Levels never fall: records
- * of the higher level may be in the log.
+ * Finalized feature levels. A new cluster starts at the highest level that its initial nodes support; an existing one
+ * is upgraded with UpdateFeatures.
+ *
+ * Invariant M12: a level is finalized only if every registered broker (running or not), every voter and every connected
+ * node supports it. It never decreases, because records of that level may already be stored.
  *
  * The first records also set `min.insync.replicas` for all brokers, and it stays set (configs.ts): whether a replica outside
  * the in-sync set has everything hangs on it, so the controller and all leaders must read one value, in one order with the
@@ -11,31 +13,34 @@ import { ALL_BROKERS, BROKER_RESOURCE, configsOf } from '../metadata/cluster-ima
 import { explainConfig } from '../metadata/config-resolution.ts'
 import { quote } from '../metadata/config-table.ts'
 import { FEATURES, MILLRACE_VERSION } from '../metadata/features.ts'
+import type { FeatureRange, NodeFeatures, SupportedFeature } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
-import type { ErrorName } from '../protocol/errors.ts'
-import { layersBelowTopic } from './concern.ts'
+import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import { layersBelowTopic, outcomeOf, SUCCESS } from './concern.ts'
 import type { Concern, DecisionContext } from './concern.ts'
 
-export interface UpdateFeature {
-  readonly name: string
-  readonly level: number
-}
+type FeatureUpdate = RequestOf<'UpdateFeatures'>['featureUpdates'][number]
 
-export interface FeatureUpdated {
-  readonly error: ErrorName
-  readonly errorMessage: string | null
+/** Values of `upgradeType`. */
+const UPGRADE = 1
+const UNSAFE_DOWNGRADE = 3
+
+/** The level at which a new cluster starts. */
+export function initialLevel(name: string, nodes: readonly NodeFeatures[]): number {
+  const maxima = nodes.flatMap(({ features }) => (features === null ? [] : rangeOf(features, name).max))
+  return Math.min(FEATURES.get(name)?.max ?? 0, ...maxima)
 }
 
 /** The first records of a new metadata log; none in one that has them. */
 export const formatCluster: Concern<null, null> = {
   decide(_request, context) {
     const { image } = context
-    const features = [...FEATURES].map(([name, { max }]): MetadataRecordInput => ({
-      kind: 'featureLevel',
-      name,
-      featureLevel: max,
-    }))
+    const nodes = context.settings.nodes?.() ?? []
+    // A disabled feature gets no record: a node that does not know the feature could not replay it.
+    const features = [...FEATURES.keys()]
+      .map((name) => ({ kind: 'featureLevel' as const, name, featureLevel: initialLevel(name, nodes) }))
+      .filter(({ featureLevel }) => featureLevel > 0)
     const { minInsyncReplicas } = topicConfigs.shape
     const setting: MetadataRecordInput = {
       kind: 'config',
@@ -56,35 +61,74 @@ export const formatCluster: Concern<null, null> = {
   refuse: () => null,
 }
 
-export const updateFeature: Concern<UpdateFeature, FeatureUpdated> = {
+/** Applies all updates of a request, or none. */
+export const updateFeatures: Concern<RequestOf<'UpdateFeatures'>, ResponseOf<'UpdateFeatures'>> = {
   decide(request, context) {
-    const problem = findProblem(request, context)
-    if (problem !== null)
-      return { records: [], response: updateFeature.refuse(request, 'FEATURE_UPDATE_FAILED', problem) }
-    const isAtLevel = context.image.features.get(request.name) === request.level
-    const record: MetadataRecordInput = {
-      kind: 'featureLevel',
-      name: request.name,
-      featureLevel: request.level,
+    // As in Kafka, the last update of a repeated feature counts.
+    const updates = new Map(request.featureUpdates.map((update) => [update.feature, update]))
+    const records: MetadataRecordInput[] = []
+    for (const [name, update] of updates) {
+      const level = update.maxVersionLevel
+      const problem = findProblem(update, context)
+      if (problem !== null) {
+        const message = `Cannot finalize ${quote(name)} at level ${level}: ${problem}`
+        return { records: [], response: updateFeatures.refuse(request, 'INVALID_UPDATE_VERSION', message) }
+      }
+      if (level !== (context.image.features.get(name) ?? 0))
+        records.push({ kind: 'featureLevel', name, featureLevel: level })
     }
-    return { records: isAtLevel ? [] : [record], response: { error: 'NONE', errorMessage: null } }
+    const results = Array.from(updates.keys(), (feature) => ({ feature, ...SUCCESS }))
+    return {
+      records: request.validateOnly ? [] : records,
+      response: { throttleTimeMs: 0, ...SUCCESS, results },
+    }
   },
 
-  refuse: (_request, error, errorMessage) => ({ error, errorMessage }),
+  refuse: (_request, error, message) => ({ throttleTimeMs: 0, ...outcomeOf(error, message), results: [] }),
 }
 
-function findProblem({ name, level }: UpdateFeature, { image }: DecisionContext): string | null {
+function findProblem(update: FeatureUpdate, context: DecisionContext): string | null {
+  const { feature: name, maxVersionLevel: level, upgradeType, allowDowngrade } = update
+  if (upgradeType < UPGRADE || upgradeType > UNSAFE_DOWNGRADE) return `unknown upgrade type ${upgradeType}`
+  const current = context.image.features.get(name) ?? 0
+  if (level === current) return null
   const supported = FEATURES.get(name)
-  if (supported === undefined) return `There is no feature ${quote(name)}`
-  if (!Number.isInteger(level) || level < supported.min || level > supported.max) {
-    return `Feature ${name} has levels from ${supported.min} to ${supported.max}, not ${level}`
+  if (supported === undefined)
+    return `unknown feature. Supported features: ${[...FEATURES.keys()].join(', ')}`
+  if (level < current) return `the cluster is at level ${current}, and a finalized level cannot be lowered`
+  if (allowDowngrade || upgradeType !== UPGRADE)
+    return `the request is a downgrade, but the cluster is at level ${current}`
+  if (!includes(supported, level)) return `the controller supports ${describeRange(supported)}`
+  const blockers = findBlockers(name, level, context)
+  if (blockers.length === 0) return null
+  return `${blockers.join('; ')}. Start every node on the new release, or remove it from the cluster`
+}
+
+/** Describes each node that is not known to support the level. */
+function findBlockers(name: string, level: number, { image, settings }: DecisionContext): string[] {
+  const blockers = new Map<number, string>()
+  const check = (nodeId: number, features: readonly SupportedFeature[]): void => {
+    const range = rangeOf(features, name)
+    if (!includes(range, level)) blockers.set(nodeId, `node ${nodeId} supports ${describeRange(range)}`)
   }
-  const current = image.features.get(name) ?? 0
-  if (level < current) return `Feature ${name} is at level ${current} and cannot fall to ${level}`
-  const behind = [...image.brokers.values()].filter(
-    (broker) => !broker.features.some((feature) => feature.name === name && feature.max >= level),
-  )
-  if (behind.length > 0)
-    return `Broker ${behind.map(({ id }) => id).join(', ')} does not support level ${level} of ${name}`
-  return null
+  for (const broker of image.brokers.values()) check(broker.id, broker.features)
+  for (const { nodeId, isConnected, features } of settings.nodes?.() ?? []) {
+    if (isConnected) check(nodeId, features ?? [])
+    else if (!image.brokers.has(nodeId))
+      blockers.set(nodeId, `voter ${nodeId} is unreachable, so its release is unknown`)
+  }
+  return [...blockers].sort(([a], [b]) => a - b).map(([, text]) => text)
+}
+
+/** A node supports a feature that it does not know at level 0 only. */
+function rangeOf(features: readonly SupportedFeature[], name: string): FeatureRange {
+  return features.find((feature) => feature.name === name) ?? { min: 0, max: 0 }
+}
+
+function includes({ min, max }: FeatureRange, level: number): boolean {
+  return min <= level && level <= max
+}
+
+function describeRange({ min, max }: FeatureRange): string {
+  return min === max ? `only level ${max}` : `levels ${min} to ${max}`
 }

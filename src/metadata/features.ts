@@ -15,7 +15,7 @@ export const MILLRACE_VERSION = 'millrace.version'
 /** The levels of `millrace.version`. Append only: the meaning of a released level never changes. */
 export const VersionLevel = {
   INITIAL: 1,
-  /** Kafka's full set of config keys, values and resource types. */
+  /** Kafka's full set of config keys, values and resource types; voters records in Kafka's layout. */
   KAFKA_CONFIGS: 2,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
@@ -26,6 +26,28 @@ export const LATEST_VERSION_LEVEL: number = Math.max(...Object.values(VersionLev
 export const FEATURES: ReadonlyMap<string, FeatureRange> = new Map([
   [MILLRACE_VERSION, { min: VersionLevel.INITIAL, max: LATEST_VERSION_LEVEL }],
 ])
+
+export interface SupportedFeature extends FeatureRange {
+  readonly name: string
+}
+
+/** What the first release supports; its peer handshake lists no features. */
+export const FIRST_RELEASE_FEATURES: readonly SupportedFeature[] = [
+  { name: MILLRACE_VERSION, min: VersionLevel.INITIAL, max: VersionLevel.INITIAL },
+]
+
+/** What one node supported at its most recent peer handshake. */
+export interface NodeFeatures {
+  readonly nodeId: number
+  /** If false, `features` may be out of date. */
+  readonly isConnected: boolean
+  /** Null if the node has never connected to this process. */
+  readonly features: readonly SupportedFeature[] | null
+}
+
+export function listFeatures(features: ReadonlyMap<string, FeatureRange>): SupportedFeature[] {
+  return Array.from(features, ([name, { min, max }]) => ({ name, min, max }))
+}
 
 /** The part of a cluster image that holds the finalized levels. */
 export interface FinalizedFeatures {

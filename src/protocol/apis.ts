@@ -77,6 +77,7 @@ import { OffsetCommitRequest, OffsetCommitResponse } from './messages/offset-com
 import { OffsetDeleteRequest, OffsetDeleteResponse } from './messages/offset-delete.ts'
 import { OffsetFetchRequest, OffsetFetchResponse } from './messages/offset-fetch.ts'
 import { SyncGroupRequest, SyncGroupResponse } from './messages/sync-group.ts'
+import { UpdateFeaturesRequest, UpdateFeaturesResponse } from './messages/update-features.ts'
 import { assert } from '../base/assert.ts'
 import type { Infer, InferInput, Message } from './schema/fields.ts'
 import { hasVersion, parseVersions } from './schema/versions.ts'
@@ -158,6 +159,7 @@ export const apis = {
   OffsetDelete: api('OffsetDelete', 47, OffsetDeleteRequest, OffsetDeleteResponse),
   DescribeQuorum: api('DescribeQuorum', 55, DescribeQuorumRequest, DescribeQuorumResponse),
   AlterPartition: peerApi('AlterPartition', 56, AlterPartitionRequest, AlterPartitionResponse),
+  UpdateFeatures: api('UpdateFeatures', 57, UpdateFeaturesRequest, UpdateFeaturesResponse),
   DescribeCluster: api('DescribeCluster', 60, DescribeClusterRequest, DescribeClusterResponse),
   BrokerRegistration: peerApi(
     'BrokerRegistration',

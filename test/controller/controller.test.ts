@@ -141,15 +141,19 @@ describe('Controller', () => {
   it('raises features only to levels that are known, and never lowers one', async () => {
     const { controller } = await startController()
     expect(controller.image.features.get('millrace.version')).toBe(2)
-    expect((await controller.updateFeature({ name: 'millrace.version', level: 2 })).error).toBe('NONE')
-    expect((await controller.updateFeature({ name: 'millrace.version', level: 3 })).error).toBe(
-      'FEATURE_UPDATE_FAILED',
-    )
-    expect((await controller.updateFeature({ name: 'millrace.version', level: 1 })).error).toBe(
-      'FEATURE_UPDATE_FAILED',
-    )
-    expect((await controller.updateFeature({ name: '__proto__', level: 1 })).error).toBe(
-      'FEATURE_UPDATE_FAILED',
-    )
+    const update = async (feature, maxVersionLevel) => {
+      const featureUpdates = [{ feature, maxVersionLevel, upgradeType: 1, allowDowngrade: false }]
+      const response = await controller.updateFeatures({
+        timeoutMs: 1000,
+        featureUpdates,
+        validateOnly: false,
+      })
+      return response.errorCode
+    }
+    const INVALID_UPDATE_VERSION = 95
+    expect(await update('millrace.version', 2)).toBe(0)
+    for (const level of [3, 1, 0, -1])
+      expect(await update('millrace.version', level)).toBe(INVALID_UPDATE_VERSION)
+    expect(await update('__proto__', 1)).toBe(INVALID_UPDATE_VERSION)
   })
 })

@@ -11,6 +11,7 @@
  * Invariants:
  * - A request that may have reached a controller is made again only if doing it twice is the same as doing it once.
  * - A request that a peer sent is answered here or not at all: requests never go in circles.
+ * - A client's request is forwarded in the client's version: another version may lack its fields.
  */
 import type { Clock } from '../../env/index.ts'
 import type { RequestInputOf, RequestOf, ResponseOf } from '../../protocol/apis.ts'
@@ -18,6 +19,7 @@ import type { ErrorName } from '../../protocol/errors.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import type { PeerChannel } from '../../rpc/peer-channel.ts'
+import { UnsupportedByPeerError } from '../../rpc/peer-versions.ts'
 
 /** What is decided by the active controller. */
 export type ControllerApi =
@@ -40,6 +42,7 @@ export type ControllerApi =
   | 'RenewLeaderEpochs'
   | 'ResignReplicas'
   | 'UnregisterBroker'
+  | 'UpdateFeatures'
 
 /** The controller of this node, active or not. */
 export interface LocalController {
@@ -74,6 +77,7 @@ const REPEATABLE: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'BrokerRegistration',
   'DescribeQuorum',
   'ListPartitionReassignments',
+  'UpdateFeatures',
 ])
 
 /** What brokers ask for themselves; their `brokerId` says who asks. */
@@ -85,6 +89,15 @@ export const OWN_REQUESTS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'RenewLeaderEpochs',
   'ResignReplicas',
 ])
+
+/**
+ * The lowest version in which a request is forwarded. Older responses cannot carry the controller's result
+ * (DescribeQuorum's directory ids, ElectLeaders' NOT_CONTROLLER), and these versions keep every older request field.
+ */
+export const FORWARDED_VERSION_MIN: Readonly<Partial<Record<ControllerApi, number>>> = {
+  DescribeQuorum: 2,
+  ElectLeaders: 1,
+}
 
 /** Between two tries, in ms: an election takes some hundred. */
 const RETRY_MS = 25
@@ -116,23 +129,44 @@ export class ControllerGateway {
    * and REQUEST_TIMED_OUT when one was asked and what it did is not known.
    *
    * @param timeoutMs - Time in all, in ms.
+   * @param clientVersion - The version of a client's request. If the controller does not support it, the response is
+   *   UNSUPPORTED_VERSION. Omit it for this broker's own requests, whose version is negotiated.
    */
-  async call<A extends ControllerApi>(
+  call<A extends ControllerApi>(
     api: A,
     request: RequestOf<A>,
     timeoutMs: number,
+    clientVersion?: number,
+  ): Promise<ResponseOf<A>> {
+    if (clientVersion === undefined) return this.#call(api, request, timeoutMs)
+    const version = Math.max(clientVersion, FORWARDED_VERSION_MIN[api] ?? 0)
+    const response = this.#call(api, request, timeoutMs, version)
+    // ElectLeaders v0 has no top-level error code; each partition carries the error.
+    if (api === 'ElectLeaders' && clientVersion === 0)
+      return response.then((body) => ({ ...body, errorCode: 0 }))
+    return response
+  }
+
+  async #call<A extends ControllerApi>(
+    api: A,
+    request: RequestOf<A>,
+    timeoutMs: number,
+    version?: number,
   ): Promise<ResponseOf<A>> {
     const { local } = this.#options
     const deadlineMs = this.#clock.monotonicMs() + timeoutMs
     let refusal: ErrorName = 'NOT_CONTROLLER'
-    let reason = 'There is no active controller: are a majority of the voters of the metadata quorum up?'
+    let reason =
+      'There is no active controller. Check that a majority of the metadata quorum voters is running'
     for (;;) {
       const leftMs = deadlineMs - this.#clock.monotonicMs()
       if (leftMs <= 0 || this.#isClosed) return local.refuse(api, request, refusal, reason)
       try {
-        const response = await this.#try(api, request, leftMs)
+        const response = await this.#try(api, request, leftMs, version)
         if (response !== null && !isRefusedByPassive(response)) return response
       } catch (error) {
+        if (error instanceof UnsupportedByPeerError)
+          return local.refuse(api, request, 'UNSUPPORTED_VERSION', error.message)
         if (!(error instanceof ChannelError)) throw error
         reason = error.message
         if (error.wasSent) {
@@ -154,6 +188,7 @@ export class ControllerGateway {
     api: A,
     request: RequestOf<A>,
     timeoutMs: number,
+    version?: number,
   ): Promise<ResponseOf<A> | null> {
     const { nodeId, leaderId, local, control, admin } = this.#options
     const leader = leaderId()
@@ -161,7 +196,7 @@ export class ControllerGateway {
     if (leader === nodeId) return local.decide(api, request)
     // What was decoded can be encoded: both forms hold the same fields.
     const channel = OWN_REQUESTS.has(api) ? control(leader) : admin(leader)
-    return channel.call(api, request as unknown as RequestInputOf<A>, { timeoutMs })
+    return channel.call(api, request as unknown as RequestInputOf<A>, { timeoutMs, version })
   }
 
   #pause(ms: number): Promise<void> {

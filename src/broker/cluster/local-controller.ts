@@ -9,6 +9,7 @@ import { alterPartition } from '../../controller/alter-partition.ts'
 import { alterConfigs, incrementalAlterConfigs } from '../../controller/configs.ts'
 import type { Controller } from '../../controller/controller.ts'
 import { electLeaders } from '../../controller/elect-leaders.ts'
+import { updateFeatures } from '../../controller/features.ts'
 import { createPartitions } from '../../controller/partitions.ts'
 import { alterPartitionReassignments } from '../../controller/reassignments.ts'
 import { createTopics, deleteTopics } from '../../controller/topics.ts'
@@ -46,6 +47,7 @@ const SPREADS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'DeleteTopics',
   'ElectLeaders',
   'IncrementalAlterConfigs',
+  'UpdateFeatures',
 ])
 
 const served: { readonly [A in ControllerApi]: Served<A> } = {
@@ -185,6 +187,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       errorCode: errorCode(error),
       errorMessage,
     }),
+  },
+  UpdateFeatures: {
+    decide: ({ controller }, request) => controller.updateFeatures(request),
+    ...refusal(updateFeatures),
   },
 }
 

@@ -4,7 +4,7 @@
  */
 import type { Random } from '../../env/index.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
-import { FEATURES } from '../../metadata/features.ts'
+import type { SupportedFeature } from '../../metadata/features.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { Endpoint } from '../../raft/voter-set.ts'
 import { isEveryAddress } from '../network/listeners.ts'
@@ -27,14 +27,17 @@ export function registrationOf(
   { clusterId, directoryId }: Pick<LogManager, 'clusterId' | 'directoryId'>,
   listeners: readonly BoundListener[],
   random: Random,
+  features: readonly SupportedFeature[],
 ): MembershipOptions['registration'] {
   return {
     ...{ brokerId: config.nodeId, clusterId, incarnationId: random.uuid() },
     listeners: listeners.map(({ name, advertisedHost, advertisedPort }) => ({
       ...{ name, host: advertisedHost, port: advertisedPort, securityProtocol: PLAINTEXT },
     })),
-    features: Array.from(FEATURES, ([name, { min, max }]) => ({
-      ...{ name, minSupportedVersion: min, maxSupportedVersion: max },
+    features: features.map(({ name, min, max }) => ({
+      name,
+      minSupportedVersion: min,
+      maxSupportedVersion: max,
     })),
     ...{ rack: config.rack, isMigratingZkBroker: false, logDirs: [directoryId] },
   }

@@ -6,11 +6,13 @@
  * - A feature whose lowest level is 0 is left out below version 4: older Java clients fail on it.
  */
 import type { ApiVersionsRequest, ApiVersionsResponseInput } from '../../protocol/messages/api-versions.ts'
+import { FEATURES } from '../../metadata/features.ts'
 import { clientApiList } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 
 const SOFTWARE_SINCE_VERSION = 3
+const LEVEL_ZERO_SINCE_VERSION = 4
 const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?$/
 
 const ADVERTISED = clientApiList.map(({ key, advertised }) => ({
@@ -18,6 +20,8 @@ const ADVERTISED = clientApiList.map(({ key, advertised }) => ({
   minVersion: advertised.first,
   maxVersion: advertised.last,
 }))
+
+const SUPPORTED = Array.from(FEATURES, ([name, { min, max }]) => ({ name, minVersion: min, maxVersion: max }))
 
 export function handleApiVersions(
   services: BrokerServices,
@@ -35,11 +39,18 @@ export function handleApiVersions(
       finalizedFeatures: [],
     }
   }
+  const image = services.image()
   return {
     errorCode: 0,
     apiKeys: ADVERTISED,
-    supportedFeatures: [],
-    finalizedFeatures: [],
-    finalizedFeaturesEpoch: services.image().endOffset,
+    supportedFeatures: SUPPORTED.filter(
+      ({ minVersion }) => minVersion > 0 || context.apiVersion >= LEVEL_ZERO_SINCE_VERSION,
+    ),
+    finalizedFeatures: Array.from(image.features, ([name, level]) => ({
+      name,
+      minVersionLevel: level,
+      maxVersionLevel: level,
+    })),
+    finalizedFeaturesEpoch: image.endOffset,
   }
 }
