@@ -11,6 +11,7 @@ import type { RaftQuorum } from '../raft/raft-quorum.ts'
 import type { Peers } from '../rpc/peers.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
 import { ControllerGateway } from './cluster/controller-gateway.ts'
+import type { FeatureSupport } from './cluster/feature-support.ts'
 import { GroupCoordination } from './coordinator/group-coordination.ts'
 import type { Faults } from './faults.ts'
 import type { Listeners } from './network/listeners.ts'
@@ -37,6 +38,7 @@ export interface BrokerResources {
   readonly listeners: Listeners
   readonly counters: BrokerCounters
   readonly quorum: RaftQuorum
+  readonly features: FeatureSupport
   /** Null for a standalone broker. */
   readonly peers: Peers | null
 }
@@ -57,7 +59,7 @@ export class BrokerComponents {
 
   /** @param fail - Called when a component cannot continue; it must stop the broker. */
   constructor(env: Env, config: BrokerConfig, resources: BrokerResources, fail: (error: Error) => void) {
-    const { logs, quorum, peers } = resources
+    const { logs, quorum, peers, features } = resources
     this.#env = env
     this.#config = config
     this.#resources = resources
@@ -66,6 +68,7 @@ export class BrokerComponents {
       nodeId: config.nodeId,
       cluster: config,
       staticEntries: config.given,
+      nodes: () => features.nodes(),
     })
     this.controller.onFailed = fail
     this.gateway = new ControllerGateway(env, {
@@ -82,7 +85,7 @@ export class BrokerComponents {
       admin: (nodeId) => peers!.admin(nodeId),
     })
     this.membership = new Membership(env, this.gateway, {
-      registration: registrationOf(config, logs, resources.listeners.bound, env.random),
+      registration: registrationOf(config, logs, resources.listeners.bound, env.random, features.own),
       previousBrokerEpoch: logs.cleanBrokerEpoch,
       isAlone: peers === null,
       heartbeatMs: config.brokerHeartbeatIntervalMs,

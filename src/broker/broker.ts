@@ -15,9 +15,11 @@
 import type { Env, FileSystem } from '../env/index.ts'
 import { LogManager } from '../log/manager/log-manager.ts'
 import { EMPTY_IMAGE, type ClusterImage } from '../metadata/cluster-image.ts'
+import type { FeatureRange } from '../metadata/features.ts'
 import { RaftQuorum } from '../raft/raft-quorum.ts'
 import { Peers } from '../rpc/peers.ts'
 import { Admission } from './cluster/admission.ts'
+import { FeatureSupport } from './cluster/feature-support.ts'
 import { BrokerComponents, type BrokerResources } from './broker-components.ts'
 import { BrokerError } from './broker-error.ts'
 import type { BrokerView } from './broker-view.ts'
@@ -53,6 +55,8 @@ export interface BrokerOptions {
   readonly onListening?: (listeners: readonly BoundListener[]) => void
   /** Aborts a start that waits for the rest of the cluster. */
   readonly signal?: AbortSignal
+  /** The feature levels to announce to other nodes, for simulating an older release. Default: those of this release. */
+  readonly features?: ReadonlyMap<string, FeatureRange> | undefined
 }
 
 /** How long a stopping broker waits for requests that it has begun, in ms. */
@@ -115,6 +119,13 @@ export class Broker {
       const registered = newest().brokers.get(nodeId)?.listeners ?? []
       return peerAddresses(nodeId, config, { quorum: quorum?.endpointsOf(nodeId) ?? [], registered })
     }
+    const features = new FeatureSupport({
+      nodeId: config.nodeId,
+      features: options.features,
+      peers: () => peers,
+      quorum: () => quorum?.describe() ?? null,
+      image: newest,
+    })
     const admission = new Admission(env, { nodeId: config.nodeId, voterIds, addressesOf })
     try {
       if (config.quorumVoters.length > 0) {
@@ -126,6 +137,7 @@ export class Broker {
             directoryId: logs.directoryId,
             secret: config.clusterSecret,
             addressesOf,
+            features: features.own,
             limits: { sendHighWaterBytes: config.sendHighWaterBytes }, // The listeners' connections tell of room by it.
             onAttempt: (nodeId, error) => admission.onAttempt(nodeId, error),
           },
@@ -148,12 +160,13 @@ export class Broker {
           directory,
           nodeId: config.nodeId,
           snapshotBytes: config.metadataSnapshotBytes,
+          allowsKafkaVoters: (isNewLog) => features.allowsKafkaVoters(isNewLog),
           onDeviceFailed: (cause) => void logs.fail(cause),
           ...(peers === null ? {} : quorumOptions(config, logs, listeners.bound, peers)),
         },
       )
       if (logs.failure !== null) throw logs.failure
-      const started = new Broker(env, config, { logs, quorum, listeners, counters, peers })
+      const started = new Broker(env, config, { logs, quorum, listeners, counters, peers, features })
       broker = started
       await admission.until(Promise.race([started.#start(), started.#failed()]), {
         quorum: () => started.#resources.quorum.describe(),
@@ -225,11 +238,14 @@ export class Broker {
     if (this.#failure !== null) return [`The broker is stopping: ${this.#failure.message}`]
     if (this.#closing !== null) return ['The broker is stopping']
     if (!this.#isServing) return ['The broker is starting: it waits for the rest of the cluster']
-    if (!this.#components.membership.isHeard) return ['The broker has no live session with the controller']
-    return Array.from(
-      this.#components.partitions.offline(),
+    const { membership, partitions, replication } = this.#components
+    const membershipProblem = membership.unreadiness()
+    if (membershipProblem !== null) return [membershipProblem]
+    const offline = Array.from(
+      partitions.offline(),
       ({ topic, index, reason }) => `Partition ${topic}-${index} is offline: ${reason}`,
     )
+    return [...offline, ...replication.unreadiness()]
   }
 
   /** All metrics, in Prometheus' text format. */

@@ -123,7 +123,12 @@ export class SimCluster {
     host.failure = null
     const { generation } = host.node
     const isStill = (): boolean => host.node.generation === generation && host.node.isUp
-    const starting = startBroker(host.node.env, host.id, { ...this.settings, ...host.settings, ...settings })
+    const starting = startBroker(
+      host.node.env,
+      host.id,
+      { ...this.settings, ...host.settings, ...settings },
+      host.features,
+    )
     host.starting = starting
     const failed = (error: Error): void => {
       host.broker = null

@@ -1,5 +1,5 @@
 /** A simulated machine that brokers live on, one after another, and how one is started there. */
-import { Broker } from '../broker/broker.ts'
+import { Broker, type BrokerOptions } from '../broker/broker.ts'
 import { flagsOf, loadBrokerConfig, type Settings } from '../broker/config/broker-config.ts'
 import type { Env } from '../env/index.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
@@ -32,6 +32,8 @@ export class Host {
   isClosing = false
   /** Settings that its brokers have in place of the cluster's, from the next start on. */
   settings: Settings = {}
+  /** The feature levels that its broker supports from the next start on; undefined for those of this release. */
+  features: BrokerOptions['features']
 
   constructor(id: number, node: SimNode) {
     this.id = id
@@ -44,11 +46,17 @@ export class Host {
 }
 
 /** Starts a broker in an environment; resolves when it serves. */
-export function startBroker(env: Env, nodeId: number, settings: Settings): Promise<Broker> {
+export function startBroker(
+  env: Env,
+  nodeId: number,
+  settings: Settings,
+  features?: BrokerOptions['features'],
+): Promise<Broker> {
   const flags = flagsOf({ listeners: `any://b${nodeId}:${PORT}`, 'node.id': nodeId, ...settings })
   return Broker.start(env, {
     config: loadBrokerConfig({ flags }),
     directory: DIRECTORY,
     memoryFiles: new MemoryFileSystem(env),
+    features,
   })
 }

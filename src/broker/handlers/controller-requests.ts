@@ -23,8 +23,8 @@ const TIMEOUT_MS_MIN = 1000
 /** The handler that passes a request on. */
 export function askController<A extends ControllerApi & ClientApiName>(api: A): Handler<A> {
   // What was decoded can be encoded: both forms hold the same fields.
-  return ({ controller }, request) =>
-    controller.call(api, request, timeoutOf(request)) as unknown as Promise<ResponseInputOf<A>>
+  return ({ controller }, request, { apiVersion }) =>
+    controller.call(api, request, timeoutOf(request), apiVersion) as unknown as Promise<ResponseInputOf<A>>
 }
 
 function timeoutOf(request: object): number {

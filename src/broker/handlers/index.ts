@@ -68,6 +68,7 @@ const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
   ListPartitionReassignments: anyBroker(askController('ListPartitionReassignments')),
   DescribeQuorum: anyBroker(handleDescribeQuorum),
   RemoveRaftVoter: anyBroker(askController('RemoveRaftVoter')),
+  UpdateFeatures: anyBroker(askController('UpdateFeatures')),
   UnregisterBroker: anyBroker(askController('UnregisterBroker')),
   AddRaftVoter: anyBroker(askController('AddRaftVoter')),
   DrainBroker: anyBroker(askController('DrainBroker')),

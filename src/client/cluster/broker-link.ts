@@ -21,7 +21,7 @@ import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import { PING_AFTER_MS, RESPONSE_BYTES_MAX, SEND_HIGH_WATER_BYTES, SILENCE_MS } from '../client-options.ts'
 
 /** How the client presents itself (KIP-511); the version is the package's. */
-const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion: '0.1.0' }
+export const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion: '0.1.0' }
 
 /** Versions of ApiVersions that are tried: ours, the one the broker names, and 0, which every broker has. */
 const HANDSHAKE_ATTEMPTS_MAX = 3
