@@ -49,9 +49,9 @@ export class Machine {
   }
 
   /**
-   * A client in the present life of the process; it ends with it, or with the world.
+   * Creates a client that lasts until the process is killed or the world closes.
    *
-   * @param options - In place of the defaults, which are those of every client; it knows all brokers.
+   * @param options - Client options. `bootstrap` defaults to all brokers.
    * @throws {WorldError} `WORLD_MACHINE_DOWN`. @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
    */
   client(options: Partial<ClientOptions> = {}): Client {
@@ -78,13 +78,13 @@ export class Machine {
     this.#node.crash()
   }
 
-  /** Begins the next life of the process, after killing it if it lives: make new clients and call your code again. */
+  /** Restarts the process, killing it first if it is running. Create new clients afterwards. */
   restart(): void {
     if (this.isUp) this.kill()
     this.#node.restart()
   }
 
-  /** Stops the process as `SIGSTOP` or a long garbage collection does: what comes meanwhile waits for `resume`. */
+  /** Suspends the process as `SIGSTOP` does. Events queue until `resume`. */
   pause(): void {
     this.#node.pause()
   }

@@ -55,32 +55,32 @@ export class WorldBroker {
     return this.#host.failure
   }
 
-  /** `kill -9`: nobody is told but by the reset of its connections; what it wrote is in the page cache still. */
+  /** Kills the process as `kill -9` does: connections are reset and the page cache survives. */
   kill(): void {
     this.#time.checkOpen()
     this.#cluster.kill(this.#host, 'crash')
   }
 
   /**
-   * The machine loses its power: connections fall silent, and of what was not synced only what the modes say is left.
+   * Cuts the power: connections stall, and unsynced data is lost according to `modes`.
    *
-   * @param modes - Default: drawn from the seed.
+   * @param modes - Default: chosen by the seed.
    */
   powerCut(modes: PowerCutModes = {}): void {
     this.#time.checkOpen()
     this.#cluster.kill(this.#host, 'power cut', modes)
   }
 
-  /** Stops it cleanly: others lead before it goes. Resolves when it has stopped. */
+  /** Transfers leadership and shuts down. Resolves when the broker has stopped. */
   async stop(): Promise<void> {
     await this.#time.run(() => this.#cluster.end(this.#host, 'close'))
   }
 
   /**
-   * Starts it again with what its disk holds; one that runs is stopped cleanly first. Resolves when it serves, for which
-   * it needs a majority of the brokers: start several at a time with `Promise.all`.
+   * Restarts the broker on its disk, stopping it cleanly first if it is running. Resolves when it is ready. That needs a
+   * majority of the brokers, so restart several together with `Promise.all`.
    *
-   * @throws What its start fails with, such as {LogError} for a damaged disk; {WorldError} `WORLD_TIMED_OUT`.
+   * @throws The startup error, such as a `LogError` for a corrupt disk, or `WORLD_TIMED_OUT`.
    */
   async restart(): Promise<void> {
     const { node, broker } = this.#host
@@ -90,7 +90,7 @@ export class WorldBroker {
     })
   }
 
-  /** Stops its process as `SIGSTOP` or a stalled virtual machine does: what comes meanwhile waits for `resume`. */
+  /** Suspends the process as `SIGSTOP` does. Events queue until `resume`. */
   pause(): void {
     this.#time.checkOpen()
     this.#host.node.pause()
@@ -101,7 +101,7 @@ export class WorldBroker {
     this.#host.node.resume()
   }
 
-  /** Its disk takes long from now on, by default a hundred times as long as a good one. */
+  /** Slows the disk, by default a hundredfold. */
   slowDisk({ readMs, writeMs, syncMs }: DiskSlowness = {}): void {
     this.#host.node.disk.latency = {
       ...USUAL_LATENCY,
@@ -111,20 +111,17 @@ export class WorldBroker {
     }
   }
 
-  /** Its disk answers nothing from now on, neither well nor badly. */
+  /** Stalls the disk: operations neither complete nor fail. */
   stallDisk(): void {
     this.#host.node.disk.stall()
   }
 
-  /** Its disk has room for `freeBytes` more from now on. What removed files give back can be used. */
+  /** Limits free disk space to `freeBytes`. Removing files frees more. */
   fullDisk(freeBytes = 0): void {
     this.#host.node.disk.freeBytes = checkNumber('freeBytes', freeBytes, 0, VOLUME_BYTES)
   }
 
-  /**
-   * Operations of its disk fail from now on. A broker whose write or sync failed stops using that disk until it is started
-   * again: it cannot know what is on it.
-   */
+  /** Makes disk operations fail. After a failed write or sync, the broker stops until it is restarted. */
   failDisk(failure: DiskFailure = {}): void {
     const fails = failing(failure)
     for (const operation of ['read', 'write', 'sync'] as const)
@@ -134,7 +131,7 @@ export class WorldBroker {
         )
   }
 
-  /** Ends whatever `slowDisk`, `stallDisk`, `fullDisk` and `failDisk` began. */
+  /** Reverts `slowDisk`, `stallDisk`, `fullDisk` and `failDisk`. */
   healDisk(): void {
     const { disk } = this.#host.node
     disk.latency = USUAL_LATENCY
@@ -144,7 +141,7 @@ export class WorldBroker {
     this.#healers = []
   }
 
-  /** Nothing is left of its disk, as if it had been replaced. It must be down: kill it first. */
+  /** Erases the disk. The broker must be down. */
   wipeDisk(): void {
     if (this.#host.node.isUp)
       throw new WorldError(
@@ -166,5 +163,5 @@ export class WorldBroker {
 }
 
 function checkRange(name: string, [low, high]: readonly [number, number]): readonly [number, number] {
-  return [checkNumber(`the least of ${name}`, low, 0), checkNumber(`the most of ${name}`, high, low)]
+  return [checkNumber(`the minimum of ${name}`, low, 0), checkNumber(`the maximum of ${name}`, high, low)]
 }

@@ -24,34 +24,34 @@ import { WorldBroker } from './world-broker.ts'
 import { WorldError, checkNumber } from './world-error.ts'
 
 export interface SimulateOptions {
-  /** What decides all that is left to chance: any number or text. Default 1. */
+  /** Determines every random choice. Default 1. */
   readonly seed?: number | string
-  /** How many, 1 to 9. Default 3. */
+  /** Number of brokers, 1 to 9. Default 3. */
   readonly brokers?: number
   /**
-   * Settings of every broker by key, such as `{ 'num.partitions': '3' }`. The others are those of production, time-outs
-   * included; only `offsets.topic.num.partitions` is 4.
+   * Settings for every broker, such as `{ 'num.partitions': '3' }`. Other settings, including timeouts, have their
+   * production defaults, except that `offsets.topic.num.partitions` is 4.
    */
   readonly settings?: Settings
-  /** Where brokers stand, the first in the first of these and so on: their `broker.rack`. Default: nowhere. */
+  /** The `broker.rack` of each broker, in id order. Default: none. */
   readonly racks?: readonly string[]
-  /** Virtual ms after which a wait has failed, unless it says so itself. Default 60,000. */
+  /** Default timeout of a wait, in virtual ms. Default 60,000. */
   readonly limitMs?: number
   /** Wall clock of every machine at the start, ms since the Unix epoch. Default: the first instant of 2026, UTC. */
   readonly startMs?: number
   /**
-   * Real ms that virtual time may stand still while clients wait for it, before a warning says so; `Infinity` for never.
+   * Warn when clients have waited this many real ms without virtual time advancing; `Infinity` disables the warning.
    * Default 1,000.
    */
   readonly stallMs?: number
 }
 
 export interface WaitOptions {
-  /** Virtual ms after which the wait has failed; `Infinity` for never. Default: that of the world. */
+  /** Timeout in virtual ms; `Infinity` for none. Default: the world's `limitMs`. */
   readonly limitMs?: number
 }
 
-/** True virtual time; the clock of a machine may go wrong, this one cannot. */
+/** Reference virtual time, unaffected by clock drift and jumps. */
 export interface WorldClock {
   /** Virtual ms since the world began. */
   readonly elapsedMs: number
@@ -61,7 +61,7 @@ export interface WorldClock {
   advance(ms: number): Promise<void>
 }
 
-/** A link between machines: how long what is sent takes, in ms, the least and the most. */
+/** Minimum and maximum delay of a link, in ms. */
 export type LinkDelayMs = readonly [number, number]
 
 const BROKERS = 3
@@ -86,7 +86,7 @@ export class World {
     if (!Number.isInteger(brokers) || brokers < 1 || brokers > BROKERS_MAX)
       throw new WorldError(
         'WORLD_BAD_ARGUMENT',
-        `Cannot simulate ${brokers} brokers: wanted 1 to ${BROKERS_MAX}`,
+        `Cannot simulate ${brokers} brokers: expected 1 to ${BROKERS_MAX}`,
       )
     const cluster = new SimCluster({
       ...{ seed, brokers, settings: { ...SETTINGS, ...options.settings } },
@@ -122,10 +122,10 @@ export class World {
   }
 
   /**
-   * A world of which every broker serves.
+   * Creates a world and resolves when all its brokers are ready.
    *
-   * @param real - Clock and log of the real process, for the warning that virtual time stands still.
-   * @throws {WorldError} `WORLD_BAD_ARGUMENT`. @throws {ConfigError} if a setting is unknown or not allowed.
+   * @param real - The real clock and logger, for the stall warning.
+   * @throws {WorldError} `WORLD_BAD_ARGUMENT`. @throws {ConfigError} if a setting is unknown or invalid.
    */
   static async start(options: SimulateOptions, real: RealPorts): Promise<World> {
     // Loading takes real time, which must not be part of a run.
@@ -148,11 +148,11 @@ export class World {
     if (found !== undefined) return found
     throw new WorldError(
       'WORLD_BAD_ARGUMENT',
-      `There is no broker ${nodeId}: wanted 1 to ${this.brokers.length}`,
+      `There is no broker ${nodeId}: expected 1 to ${this.brokers.length}`,
     )
   }
 
-  /** The machine of that name; it is there, and its process runs, from the first time that it is asked for. */
+  /** Returns the named machine, creating and starting it on first use. */
   machine(name: string): Machine {
     this.#time.checkOpen()
     const found = this.#machines.get(name)
@@ -160,7 +160,7 @@ export class World {
     if (!/^[a-zA-Z][\w-]*$/.test(name) || this.brokers.some((broker) => broker.name === name))
       throw new WorldError(
         'WORLD_BAD_ARGUMENT',
-        `Cannot name a machine ${JSON.stringify(name)}: wanted a letter, then letters, digits, - or _, and not the name of a broker`,
+        `Cannot name a machine ${JSON.stringify(name)}: expected a letter, then letters, digits, - or _, and not the name of a broker`,
       )
     const machine = new Machine(this.#cluster.simulation.node(name), () =>
       this.brokers.map((broker) => `${broker.name}:${PORT}`),
@@ -175,10 +175,10 @@ export class World {
   }
 
   /**
-   * Lets virtual time go on until a promise has settled, or a condition holds after some event. Waits may overlap: a function
-   * given here may await anything of the world, other waits included.
+   * Advances virtual time until a promise settles or a condition holds. Waits can overlap and nest. A rejection of the
+   * promise is rethrown.
    *
-   * @throws {WorldError} `WORLD_TIMED_OUT` if it does not come in time, `WORLD_CLOSED`. What the promise rejects with.
+   * @throws {WorldError} `WORLD_TIMED_OUT` or `WORLD_CLOSED`.
    */
   run<T>(goal: PromiseLike<T> | (() => PromiseLike<T>), options?: WaitOptions): Promise<T>
   run(goal: () => boolean, options?: WaitOptions): Promise<void>
@@ -196,39 +196,39 @@ export class World {
     return this.#cluster.isWhole
   }
 
-  /** Lets virtual time go on until `isWhole`. */
+  /** Advances virtual time until `isWhole`. */
   untilWhole(options: WaitOptions = {}): Promise<void> {
     return this.run(() => this.isWhole, options)
   }
 
-  /** Id of the broker that leads a partition now, by what any broker knows; null if none does or the topic is not there. */
+  /** Id of the partition's leader; null if it has none or the topic does not exist. */
   leaderOf(topic: string, partition = 0): number | null {
     if (!this.#cluster.hasImage) return null
     return this.#cluster.image.topicsByName.get(topic)?.partitions[partition]?.leader ?? null
   }
 
-  /** Id of the broker that decides for the cluster now, or null. */
+  /** Id of the active controller, or null. */
   get controller(): number | null {
     return this.#cluster.controller?.id ?? null
   }
 
-  /** Cuts all links between the two sides, both ways: connections fall silent, and new ones cannot be made. */
+  /** Partitions the network between the two sides: connections stall, and new ones cannot be opened. */
   partition(side: readonly string[], other: readonly string[]): void {
     this.cut(side, other)
     this.cut(other, side)
   }
 
-  /** Cuts the links one way: what `from` sends to `to` does not come. */
+  /** Blocks traffic in one direction, from `from` to `to`. */
   cut(from: readonly string[], to: readonly string[]): void {
     const { network } = this.#cluster.simulation
     for (const [a, b] of this.#links(from, to)) network.cut(a, b)
   }
 
-  /** What is sent between the two sides takes this long from now on, both ways; in place of 0.02 to 0.5 ms. */
+  /** Sets the delay between the two sides, in both directions. The default is 0.02 to 0.5 ms. */
   delay(side: readonly string[], other: readonly string[], [low, high]: LinkDelayMs): void {
     const { network } = this.#cluster.simulation
-    checkNumber('the least of a delay', low, 0)
-    checkNumber('the most of a delay', high, low)
+    checkNumber('the minimum of a delay', low, 0)
+    checkNumber('the maximum of a delay', high, low)
     for (const [a, b] of [...this.#links(side, other), ...this.#links(other, side)])
       network.delay(a, b, [low, high])
   }
@@ -239,12 +239,12 @@ export class World {
     for (const [a, b] of this.#links(side, other)) network.reset(a, b)
   }
 
-  /** Ends all cuts and delays. What was sent meanwhile over a connection that still stands arrives now. */
+  /** Removes all partitions and delays. Data held on connections that are still open is delivered. */
   heal(): void {
     this.#cluster.simulation.network.heal()
   }
 
-  /** What brokers and clients have logged so far, debug lines aside, in the order of virtual time. */
+  /** The log lines of brokers and clients above debug level, in order. Match them by `fields.event`. */
   get said(): readonly Said[] {
     return this.#cluster.said
   }
@@ -268,7 +268,7 @@ export class World {
     ].join('\n')
   }
 
-  /** Ends the world and everything in it, at once: nothing of it happens any more, and nothing of it is left behind. */
+  /** Stops all machines immediately and releases their resources. */
   async close(): Promise<void> {
     if (this.#time.isClosed) return
     this.#time.close()
