@@ -150,6 +150,21 @@ describe('the checks themselves', () => {
     expect(findingsIn('src/log/segment.ts', `${header}Buffer.from(a)\n`)).toEqual([])
   })
 
+  it('find log calls without an event code', () => {
+    expect(findingsIn('src/log/segment.ts', `${header}logger.warn('a', { b })\n`)[0]).toContain(
+      'without a code',
+    )
+    expect(findingsIn('src/log/segment.ts', `${header}logger.warn('a', { event: 'b' })\n`)).toEqual([])
+  })
+
+  it('find type-only cycles across folders', () => {
+    const cycle = new Map([
+      ['src/log/read/a.ts', `${header}import type { B } from '../write/b.ts'\n`],
+      ['src/log/write/b.ts', `${header}import type { A } from '../read/a.ts'\n`],
+    ])
+    expect(formatFindings(checkArchitecture(cycle))).toContain('import cycle across folders')
+  })
+
   it('find files without a header and files that are never imported', () => {
     expect(findingsIn('src/log/segment.ts', 'export const a = 1\n')[0]).toContain('no header comment')
     expect(findingsIn('src/log/segment.ts', `#!/usr/bin/env node\n${header}`)).toEqual([])

@@ -39,6 +39,8 @@ interface SourceText {
   readonly code: string
   readonly imports: readonly Import[]
   readonly defaultExportLine: number | null
+  /** Lines of logger calls that have a literal message and no `event` field. */
+  readonly uncodedLogLines: readonly number[]
 }
 
 interface BannedText {
@@ -195,7 +197,13 @@ export function checkArchitecture(texts: ReadonlyMap<string, string>): Finding[]
     ...checkImports(file, texts),
     ...(isSource(file) ? checkForm(file) : []),
   ])
-  return [...findings, ...checkDeadFiles(files), ...checkCycles(files), ...checkSimulationLoop(files)]
+  return [
+    ...findings,
+    ...checkDeadFiles(files),
+    ...checkCycles(files),
+    ...checkFolderCycles(files),
+    ...checkSimulationLoop(files),
+  ]
 }
 
 /** One finding per line, as editors and terminals can follow it. */
@@ -209,6 +217,7 @@ function parse(path: string, text: string): SourceText {
   const lineAt = (position: number): number => tree.getLineAndCharacterOfPosition(position).line + 1
   const imports: Import[] = []
   let defaultExportLine: number | null = null
+  const uncodedLogLines: number[] = []
   const pieces: string[] = []
   let copiedTo = 0
 
@@ -242,6 +251,7 @@ function parse(path: string, text: string): SourceText {
     if (isCallExpression(node) && node.expression.kind === SyntaxKind.ImportKeyword) {
       if (node.arguments[0]) addImport(node, node.arguments[0], false, false)
     }
+    if (isCallExpression(node) && isUncodedLog(node)) uncodedLogLines.push(lineAt(node.getStart(tree)))
     const isDefault =
       isExportAssignment(node) ||
       (node.kind === SyntaxKind.DefaultKeyword && canHaveModifiers(node.parent)) ||
@@ -259,7 +269,12 @@ function parse(path: string, text: string): SourceText {
   pieces.push(text.slice(copiedTo))
   // What looks like a comment within quotes is blank by now.
   const code = pieces.join('').replace(/\/\*[^]*?\*\/|\/\/.*/g, blank)
-  return { path, text, code, imports, defaultExportLine }
+  return { path, text, code, imports, defaultExportLine, uncodedLogLines }
+}
+
+function isUncodedLog({ expression, arguments: [message, fields] }: ts.CallExpression): boolean {
+  if (!/logger\??\.(debug|info|warn|error)$/.test(expression.getText())) return false
+  return /^['"`]/.test(message?.getText() ?? '') && !/\bevent\b/.test(fields?.getText() ?? '')
 }
 
 /** Text that is no code, such as a string: names in it mean nothing. */
@@ -329,6 +344,7 @@ function checkForm(file: SourceText): Finding[] {
   if (!/^(\/\*\*|\/\/ )/.test(start)) add(1, 'no header comment; say what the file is for and its invariants')
   if (file.defaultExportLine !== null && !isDeclaration(file))
     add(file.defaultExportLine, 'default export; export by name')
+  for (const line of file.uncodedLogLines) add(line, 'log call without a code; add an event field')
   return findings
 }
 
@@ -371,6 +387,28 @@ function checkCycles(files: readonly SourceText[]): Finding[] {
   }
   for (const { path } of files) visit(path, null)
   return findings
+}
+
+/** Finds cycles between source files of different folders, counting type-only imports too. */
+function checkFolderCycles(files: readonly SourceText[]): Finding[] {
+  const byPath = new Map(files.map((file) => [file.path, file]))
+  const routeBetween = (from: string, to: string): string | undefined => {
+    const routes = new Map([[from, from]])
+    for (const [path, route] of routes) {
+      for (const { target } of byPath.get(path)?.imports ?? []) {
+        if (target !== null && !routes.has(target)) routes.set(target, `${route} -> ${target}`)
+      }
+    }
+    return routes.get(to)
+  }
+  return files.filter(isSource).flatMap(({ path, imports }) =>
+    imports.flatMap(({ target, line }) => {
+      if (target === null || posix.dirname(target) === posix.dirname(path)) return []
+      if (findFolder(target)?.folder !== findFolder(path)?.folder) return [] // The layers rule these out.
+      const route = routeBetween(target, path)
+      return route === undefined ? [] : [{ path, line, message: `import cycle across folders: ${route}` }]
+    }),
+  )
 }
 
 /** The simulation may yield to the real event loop in one place: its scheduler. */
