@@ -33,6 +33,22 @@ export default tseslint.config(
       'no-console': 'error',
     },
   },
+  {
+    // Tests need no type annotations. Type information still finds their unawaited promises.
+    files: ['test/**'],
+    rules: {
+      ...tseslint.configs.disableTypeChecked.rules,
+      '@typescript-eslint/no-floating-promises': 'error',
+      '@typescript-eslint/no-misused-promises': 'error',
+    },
+  },
+  {
+    files: ['*.config.ts', '**/*.{js,mjs,cjs}', 'examples/**'],
+    extends: [tseslint.configs.disableTypeChecked],
+  },
   { files: ['*.config.ts'], rules: { 'no-restricted-syntax': 'off' } },
-  { files: ['src/env/node/**', 'cli/**', 'bench/**', 'test/**'], rules: { 'no-console': 'off' } },
+  {
+    files: ['src/env/node/**', 'cli/**', 'bench/**', 'examples/**', 'test/**'],
+    rules: { 'no-console': 'off' },
+  },
 )

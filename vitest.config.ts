@@ -12,9 +12,13 @@ const ALONE = [
 ]
 /** What .ci/run has steps of their own for. */
 const FIRST = ['test/architecture.test.ts', 'test/docs.test.ts']
+const SLOW = ['test/**/*.slow.test.ts']
+const LONG = ['test/**/*.long.test.ts']
 const COMPAT = ['test/compat/**/*.test.ts']
 /** They put something else in the place of what the product loads. */
 const REPLACING = ['test/env/node/sync-without-room.test.ts', 'test/protocol/schema/interpreter.test.ts']
+/** Simulated clusters allocate many short-lived objects; with the default size, collection takes a tenth of the time. */
+const LARGE_NURSERY = ['--min-semi-space-size=32', '--max-semi-space-size=64']
 
 export default defineConfig(({ mode }) => {
   const plugins = mode === 'built' ? [fromBuild('dist')] : [] // what `npm test` runs, after the build
@@ -24,6 +28,7 @@ export default defineConfig(({ mode }) => {
       testTimeout: 180_000,
       hookTimeout: 180_000,
       pool: 'forks',
+      silent: 'passed-only',
       setupFiles: ['test/support/end-of-file.ts'],
       server: { deps: { external: [BUILT] } },
       // One more than the cores that it is made for: tests with real processes wait a good deal.
@@ -36,15 +41,36 @@ export default defineConfig(({ mode }) => {
           test: {
             name: 'sharing',
             include: ['test/**/*.test.ts'],
-            exclude: [...configDefaults.exclude, ...FIRST, ...ALONE, ...REPLACING, ...COMPAT],
+            exclude: [
+              ...configDefaults.exclude,
+              ...FIRST,
+              ...ALONE,
+              ...REPLACING,
+              ...COMPAT,
+              ...SLOW,
+              ...LONG,
+            ],
             isolate: false,
-            // Simulated clusters make much that lives briefly: a tenth of the time went into collecting it.
-            execArgv: ['--min-semi-space-size=32', '--max-semi-space-size=64'],
+            execArgv: LARGE_NURSERY,
           },
         },
         { extends: true, plugins, test: { name: 'alone', include: ALONE } },
         { extends: true, test: { name: 'replacing', include: REPLACING } },
-        { extends: true, test: { name: 'compat', include: COMPAT } },
+        {
+          extends: true,
+          test: { name: 'compat', include: COMPAT, exclude: [...configDefaults.exclude, ...LONG] },
+        },
+        {
+          extends: true,
+          plugins,
+          test: {
+            name: 'slow',
+            include: SLOW,
+            exclude: [...configDefaults.exclude, ...COMPAT],
+            execArgv: LARGE_NURSERY,
+          },
+        },
+        { extends: true, plugins, test: { name: 'long', include: LONG } },
       ],
     },
   }
