@@ -35,6 +35,15 @@ describe('the record of the voters', () => {
     expect(Buffer.from(votersBatch(VOTERS, WRITTEN_MS)).toString('hex')).toBe(FIRST)
   })
 
+  it.each(['kafka', 'legacy'])('recognizes the %s layout with any number of endpoints', (layout) => {
+    for (const count of [0, 1, 2, 127, 200])
+      for (const name of ['', 'x'.repeat(121), 'x'.repeat(249)]) {
+        const endpoints = Array.from({ length: count }, () => ({ name, host: '', port: 0 }))
+        const voters = [count === 0 ? VOTERS[0] : { ...VOTERS[0], endpoints }, VOTERS[1]]
+        expect({ ...findVoters(votersBatch(voters, WRITTEN_MS, layout)) }).toEqual({ voters, layout })
+      }
+  })
+
   it('holds where the voters listen, which the first versions pass over', () => {
     const endpoints = [{ name: 'inside', host: 'one.example', port: 65_535 }]
     const batch = votersBatch([{ ...VOTERS[0]!, endpoints }, VOTERS[1]!], WRITTEN_MS)

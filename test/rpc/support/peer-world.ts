@@ -8,7 +8,7 @@ import { decodeRequest, encodeResponse } from '../../../src/protocol/frame.ts'
 import type { PeerError } from '../../../src/rpc/peer-error.ts'
 import type { PeerLimits } from '../../../src/rpc/peer-limits.ts'
 import { Peers } from '../../../src/rpc/peers.ts'
-import type { RequestPurpose } from '../../../src/rpc/peers.ts'
+import type { PeersOptions, RequestPurpose } from '../../../src/rpc/peers.ts'
 import type { Exchange } from '../../../src/rpc/server-channel.ts'
 
 export const CLUSTER = 'clusterclusterclusterA'
@@ -64,6 +64,7 @@ export interface NodeOptions {
   readonly clusterId?: string
   readonly secret?: string | null
   readonly directoryId?: string
+  readonly apis?: PeersOptions['apis']
   readonly limits?: Partial<PeerLimits>
   /** Name in the world, where it is not that of the node id. */
   readonly name?: string
@@ -184,6 +185,7 @@ export class PeerCluster {
         secret: options.secret === undefined ? SECRET : options.secret,
         addressesOf: (id) => [this.addresses.get(id) ?? []].flat(),
         onAttempt: (id, error) => attempts.set(id, error),
+        apis: options.apis,
         limits: options.limits ?? {},
       },
     )

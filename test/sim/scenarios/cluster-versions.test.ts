@@ -56,6 +56,7 @@ const hello = (changes: Partial<PeerHello>): Uint8Array =>
     ...{ kind: 'PeerHello', versionMin: 1, versionMax: 1, clusterId: CLUSTER_ID, fromNodeId: 4 },
     ...{ fromDirectoryId: id('disk4'), fromIncarnationId: id('life4'), toNodeId: 1, purpose: 1 },
     nonce: id('nonce'),
+    features: [],
     ...changes,
   })
 
