@@ -80,7 +80,8 @@ export class BrokerProcess implements Measured {
       log = (log + text).slice(-LOG_SIZE_MAX)
     })
     const line = await Promise.race([firstLine(child), ended.then(() => null)])
-    if (line === null) throw new Error(`Started a broker on ${options.directory}: it ended at once\n${log}`)
+    if (line === null)
+      throw new Error(`Cannot start a broker on ${options.directory}: it exited immediately\n${log}`)
     return new BrokerProcess(child, ended, performance.now() - startMs, JSON.parse(line) as Place)
   }
 

@@ -67,7 +67,8 @@ export class ClusterProcess implements Measured {
 
   get(nodeId: number): BrokerProcess {
     const broker = this.#brokers[nodeId - 1]
-    if (broker === undefined) throw new Error(`Looked up broker ${nodeId}: wanted 1 to ${CLUSTER_SIZE}`)
+    if (broker === undefined)
+      throw new Error(`Cannot look up broker ${nodeId}: expected 1 to ${CLUSTER_SIZE}`)
     return broker
   }
 

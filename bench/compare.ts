@@ -182,7 +182,9 @@ function caseOf(
       const work = works.get(kind.name) ?? measurement.work
       works.set(kind.name, work)
       if (work !== measurement.work) {
-        throw new Error(`Compared ${kind.name}: ${name} did other work: ${measurement.work}, wanted ${work}`)
+        throw new Error(
+          `Cannot compare ${kind.name}: ${name} did other work: ${measurement.work}, expected ${work}`,
+        )
       }
       return measurement
     },

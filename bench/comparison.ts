@@ -48,7 +48,8 @@ export function requireAlike([first, ...others]: readonly CaseResult[]): void {
     const acks = first.conditions.acks === 'all' ? first.conditions.acks : other.conditions.acks
     return findCaseDifferences(first, { ...other, conditions: { ...other.conditions, acks } })
   })
-  if (differences.length > 0) throw new UnlikeError(`Compared unlike systems:\n  ${differences.join('\n  ')}`)
+  if (differences.length > 0)
+    throw new UnlikeError(`Cannot compare unlike systems:\n  ${differences.join('\n  ')}`)
 }
 
 /** Metrics of a table, as far as they were measured; the first one is what systems are ranked by. */

@@ -49,7 +49,8 @@ export function diffReports(before: Report, after: Report): string {
       differences.push(...difference(`${a.workload}, ${a.name}: work`, a.workHash, b.workHash))
   }
   if (pairs.length === 0) differences.push('no case is in both reports')
-  if (differences.length > 0) throw new UnlikeError(`Compared unlike runs:\n  ${differences.join('\n  ')}`)
+  if (differences.length > 0)
+    throw new UnlikeError(`Cannot compare unlike runs:\n  ${differences.join('\n  ')}`)
 
   const rows = pairs.flatMap(([a, b]) =>
     a.metrics.flatMap((metric) => {

@@ -136,7 +136,8 @@ interface CompareCommandOptions extends Omit<RunCommandOptions, 'profile'> {
 
 async function run(wanted: readonly string[], options: RunCommandOptions): Promise<void> {
   const unknown = wanted.filter((name) => !names.includes(name))
-  if (unknown.length > 0) program.error(`Chose workloads: no ${unknown.join(', ')}, only ${names.join(', ')}`)
+  if (unknown.length > 0)
+    program.error(`Cannot select workloads: no ${unknown.join(', ')}, only ${names.join(', ')}`)
   const profileDirectory = options.profile ? makeProfileDirectory(options.results) : null
   const chosen = workloads.filter(({ name }) => wanted.length === 0 || wanted.includes(name))
   const { report, path } = await measure(chosen, options, profileDirectory)
@@ -214,7 +215,7 @@ async function measure(
 /** The first time: ends the run in order. */
 function interrupt(): void {
   process.exitCode = INTERRUPTED_EXIT_CODE
-  interruption.abort(new Error('Ran the benchmark: it was interrupted'))
+  interruption.abort(new Error('Cannot run the benchmark: it was interrupted'))
 }
 
 function parseCount(text: string): number {

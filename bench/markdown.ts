@@ -59,7 +59,7 @@ export function replaceBlock(
   const parts = document.split(begin)
   const [before, after] = [parts[0]!, parts[1]?.split(end)]
   if (parts.length !== 2 || after?.length !== 2) {
-    throw new Error(`Wrote measurements into ${path}: wanted one ${begin} and, below it, one ${end}`)
+    throw new Error(`Cannot write measurements into ${path}: expected one ${begin} and, below it, one ${end}`)
   }
   return `${before}${begin}\n\n${block}\n\n${end}${after[1]!}`
 }

@@ -107,7 +107,7 @@ export function writeReport(report: Report, directory: string): string {
 export function readReport(path: string): Report {
   const report = JSON.parse(readFileSync(path, 'utf8')) as { readonly version?: unknown }
   if (report.version !== 1) {
-    throw new Error(`Read benchmark report ${path}: version ${String(report.version)}, wanted 1`)
+    throw new Error(`Cannot read benchmark report ${path}: version ${String(report.version)}, expected 1`)
   }
   return report as Report
 }

@@ -115,7 +115,7 @@ function fold(workload: string, { name, conditions }: Case, runs: readonly Measu
   const works = new Set(runs.map(({ work }) => work))
   if (works.size !== 1) {
     throw new Error(
-      `Repeated ${workload}, ${name}: the repetitions did different work: ${[...works].join(' | ')}`,
+      `Cannot repeat ${workload}, ${name}: the repetitions did different work: ${[...works].join(' | ')}`,
     )
   }
   const samples = Math.min(...runs.map(({ latency }) => latency?.count ?? 0))

@@ -15,7 +15,7 @@ async function answer({ call, method, argument }: CallMessage): Promise<AnswerMe
     const run = methods[method]
     if (!run)
       throw new Error(
-        `Called ${method} of ${String(process.argv[2])}: it has ${Object.keys(methods).join(', ')}`,
+        `Cannot call ${method} of ${String(process.argv[2])}: it has ${Object.keys(methods).join(', ')}`,
       )
     return { call, kind: 'result', result: await run(argument as never) }
   } catch (error) {

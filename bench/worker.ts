@@ -70,7 +70,9 @@ export class Worker {
     this.#process.on('message', (message) => this.#onAnswer(message as AnswerMessage))
     this.#ended = new Promise((resolve) => {
       const onEnd = (how: string) => {
-        this.#end ??= new Error(`Ran the benchmark worker ${task}: it ended with ${how}\n${this.#stderr}`)
+        this.#end ??= new Error(
+          `Cannot run the benchmark worker ${task}: it ended with ${how}\n${this.#stderr}`,
+        )
         for (const { reject } of this.#waiting.values()) reject(this.#end)
         this.#waiting.clear()
         resolve()

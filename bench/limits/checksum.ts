@@ -18,7 +18,7 @@ export async function checksumCases({ isToy }: WorkloadContext): Promise<Case[]>
   if (native) implementations.push(['CRC-32C, native', native])
   return implementations.flatMap(([name, checksum]) => {
     if (checksum(Buffer.from('123456789')) !== CHECK_VALUE)
-      throw new Error(`Checked ${name}: it computes something else`)
+      throw new Error(`Cannot use ${name}: it computes something else`)
     return BUFFER_BYTES.map((bytes) => checksumCase(name, checksum, bytes, totalBytes))
   })
 }

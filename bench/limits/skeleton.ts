@@ -169,7 +169,9 @@ class Skeleton {
     const receipts = (await Promise.all(this.#nodes.map((node) => node.call('end')))) as SkeletonReceipt[]
     const copies = new Set(receipts.map(({ bytes, crc }) => `${bytes} bytes, CRC-32C ${crc}`))
     if (copies.size !== 1) {
-      throw new Error(`Measured the replication skeleton: the copies differ: ${[...copies].join(' | ')}`)
+      throw new Error(
+        `Cannot measure the replication skeleton: the copies differ: ${[...copies].join(' | ')}`,
+      )
     }
     const cpuMs = receipts.reduce((total, receipt) => total + receipt.cpuMs, 0)
     const metrics: Metric[] = [

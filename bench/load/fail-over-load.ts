@@ -98,12 +98,12 @@ async function readBack(client: Client, topic: string, count: number): Promise<v
         if (value === null) continue // written to open the producer's connection
         const index = new DataView(value.buffer, value.byteOffset).getUint32(0)
         if (index !== expected)
-          throw new Error(`Read back after a fail-over: record ${index}, wanted ${expected}`)
+          throw new Error(`Cannot read back after a failover: record ${index}, expected ${expected}`)
         expected++
       }
       if (expected === count) return
     }
-    throw new Error(`Read back after a fail-over: ${expected} records came, wanted ${count}`)
+    throw new Error(`Cannot read back after a failover: ${expected} records came, expected ${count}`)
   } finally {
     clearTimeout(timer)
     await consumer.close()

@@ -58,7 +58,7 @@ export function sendWindowed(
         if (end > bytes.length) break
         const error = bytes.readInt16BE(position + ERROR_CODE_OFFSET + Buffer.byteLength(topic))
         if (error !== 0) {
-          fail(new Error(`Produced frames: the broker answered error ${error}`))
+          fail(new Error(`Cannot produce frames: the broker returned error ${error}`))
           return
         }
         answered++
@@ -68,7 +68,7 @@ export function sendWindowed(
       if (answered === count) finish()
       else send(answered - before)
     }
-    const onClose = (): void => fail(new Error('Produced frames: the broker closed the connection'))
+    const onClose = (): void => fail(new Error('Cannot produce frames: the broker closed the connection'))
     const finish = (): void => {
       socket.off('data', onData).off('close', onClose)
       resolve()

@@ -71,7 +71,9 @@ export async function groupLoad(bootstrap: string): Promise<{
         members.every(({ assignment: { length } }) => length >= least && length <= most)
       while (!isShared()) {
         if (performance.now() - startMs > SETTLE_MS_MAX)
-          throw new Error(`Waited for a group: its members own ${owned()} partitions, wanted ${partitions}`)
+          throw new Error(
+            `Cannot finish waiting for a group: its members own ${owned()} partitions, expected ${partitions}`,
+          )
         await sleep(POLL_MS)
       }
       return performance.now() - startMs
@@ -105,7 +107,7 @@ export async function groupLoad(bootstrap: string): Promise<{
         const member = members[index % groups]!
         const [partition] = member.assignment
         if (partition === undefined)
-          throw new Error('Committed for a group: its member has lost its partition')
+          throw new Error('Cannot commit for a group: its member has lost its partition')
         const committed = member.commit([{ ...partition, offset: Math.floor(index / groups) }])
         committing.push(committed.then(() => latency.recordMs(performance.now() - pace.dueMs(index))))
       })

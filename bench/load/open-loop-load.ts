@@ -118,7 +118,7 @@ async function consume(
         if (value === null) continue // written to open the producer's connection
         const index = new DataView(value.buffer, value.byteOffset).getUint32(0)
         if (index !== expected)
-          throw new Error(`Consumed in an open loop: record ${index}, wanted ${expected}`)
+          throw new Error(`Cannot consume in an open loop: record ${index}, expected ${expected}`)
         onRecord(expected++)
       }
       if (expected === count) return

@@ -45,7 +45,7 @@ export async function awaitInSync(client: Client, spec: TopicSpec): Promise<void
     if (missing === 0) return
     if (performance.now() > endMs) {
       throw new Error(
-        `Waited for replicas of '${spec.topic}': ${missing} partitions lack some in sync, wanted 0`,
+        `Cannot finish waiting for replicas of '${spec.topic}': ${missing} partitions are under-replicated, expected 0`,
       )
     }
     await sleep(POLL_MS)
@@ -57,7 +57,9 @@ export async function requireInSync(client: Client, spec: TopicSpec): Promise<vo
   if ((spec.replicas ?? 1) === 1) return
   const missing = await countOutOfSync(client, spec)
   if (missing > 0) {
-    throw new Error(`Measured '${spec.topic}': ${missing} partitions lost a replica meanwhile, wanted 0`)
+    throw new Error(
+      `Cannot measure '${spec.topic}': ${missing} partitions lost a replica meanwhile, expected 0`,
+    )
   }
 }
 
@@ -65,7 +67,7 @@ export async function requireInSync(client: Client, spec: TopicSpec): Promise<vo
 export async function leaderOf(client: Client, topic: string): Promise<number> {
   const [description] = await client.admin().describeTopics([topic])
   const leader = description?.partitions[0]?.leader ?? null
-  if (leader === null) throw new Error(`Looked for the leader of '${topic}': there is none`)
+  if (leader === null) throw new Error(`Cannot find the leader of '${topic}': there is none`)
   return leader
 }
 

@@ -48,7 +48,7 @@ export async function kafkaLoad({ bootstrap, spec, isEncodedOnce = false }: Kafk
       const stored = (end?.offset ?? 0) - OPENING_RECORDS
       if (stored !== work.records || result.records !== work.records) {
         throw new Error(
-          `Wrote to a topic: ${result.records} acknowledged, ${stored} stored, wanted ${work.records}`,
+          `Cannot write to a topic: ${result.records} acknowledged, ${stored} stored, expected ${work.records}`,
         )
       }
       return { ...result, work: producedText(work) }

@@ -39,7 +39,7 @@ export class NatsConnection {
     this.#socket = socket
     socket.on('data', (chunk) => this.#read(chunk))
     socket.on('error', (error) => this.onError(error))
-    socket.on('close', () => this.onError(new Error('Asked NATS: it closed the connection')))
+    socket.on('close', () => this.onError(new Error('Cannot query NATS: it closed the connection')))
   }
 
   static async open(port: number): Promise<NatsConnection> {
@@ -84,7 +84,7 @@ export class NatsConnection {
       })
       this.onError = reject
       timer = setTimeout(
-        () => reject(new Error(`Asked NATS ${api}: no answer in ${ASK_MS_MAX} ms`)),
+        () => reject(new Error(`Cannot query NATS ${api}: no response in ${ASK_MS_MAX} ms`)),
         ASK_MS_MAX,
       )
     })
@@ -92,7 +92,7 @@ export class NatsConnection {
     try {
       const result = JSON.parse(await answer) as Record<string, unknown>
       if (result['error'] !== undefined)
-        throw new Error(`Asked NATS ${api}: ${JSON.stringify(result['error'])}`)
+        throw new Error(`Cannot query NATS ${api}: ${JSON.stringify(result['error'])}`)
       return result
     } finally {
       clearTimeout(timer)
@@ -130,7 +130,7 @@ export class NatsConnection {
       } else if (verb === 'PONG') {
         this.#onPong()
       } else if (verb === '-ERR') {
-        this.onError(new Error(`Asked NATS: ${words.join(' ')}`))
+        this.onError(new Error(`Cannot query NATS: ${words.join(' ')}`))
       }
       position = next
     }

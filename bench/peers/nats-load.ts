@@ -44,7 +44,7 @@ export async function natsLoad(servers: readonly NatsServer[]) {
   const requireStored = async (records: number): Promise<void> => {
     const { state } = await info()
     if (state.messages !== records) {
-      throw new Error(`Wrote to NATS: ${state.messages} messages are stored, wanted ${records}`)
+      throw new Error(`Cannot write to NATS: ${state.messages} messages are stored, expected ${records}`)
     }
   }
   return {
@@ -107,7 +107,7 @@ async function awaitReplicas(info: () => Promise<StreamInfo>): Promise<string> {
 /** Null for an acknowledgement. */
 function findFailure({ payload, header }: NatsMessage): Error | null {
   const text = payload.toString('latin1')
-  return header === '' && text.includes('"seq"') ? null : new Error(`Wrote to NATS: ${text}${header}`)
+  return header === '' && text.includes('"seq"') ? null : new Error(`Cannot write to NATS: ${text}${header}`)
 }
 
 async function publishAll(

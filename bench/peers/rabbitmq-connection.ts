@@ -66,7 +66,7 @@ export class RabbitConnection {
   private constructor(socket: Socket) {
     this.#socket = socket
     socket.on('error', (error) => this.#fail(error))
-    socket.on('close', () => this.#fail(new Error('Asked RabbitMQ: it closed the connection')))
+    socket.on('close', () => this.#fail(new Error('Cannot query RabbitMQ: it closed the connection')))
   }
 
   static async open(port: number): Promise<RabbitConnection> {
@@ -176,7 +176,7 @@ export class RabbitConnection {
     const answer = new Promise<Buffer>((resolve, reject) => {
       this.#waiting.set(correlation, { resolve, reject })
       timer = setTimeout(
-        () => reject(new Error(`Asked RabbitMQ with key ${key}: no answer in ${ASK_MS_MAX} ms`)),
+        () => reject(new Error(`Cannot query RabbitMQ with key ${key}: no response in ${ASK_MS_MAX} ms`)),
         ASK_MS_MAX,
       )
     })
@@ -185,7 +185,8 @@ export class RabbitConnection {
       const body = await answer
       if (key === KEY.metadata) return body
       const code = new FieldReader(body).uint16()
-      if (code !== CODE_OK) throw new Error(`Asked RabbitMQ with key ${key}: it answered with code ${code}`)
+      if (code !== CODE_OK)
+        throw new Error(`Cannot query RabbitMQ with key ${key}: it answered with code ${code}`)
       return body.subarray(2)
     } finally {
       clearTimeout(timer)
@@ -206,9 +207,9 @@ export class RabbitConnection {
     else if (key === KEY.confirm) this.onConfirm(body)
     else if (key === KEY.tune) this.#tune(body)
     else if (key === KEY.publishError)
-      this.onError(new Error(`Wrote to RabbitMQ: it refused ${body.toString('hex')}`)) // prettier-ignore
+      this.onError(new Error(`Cannot write to RabbitMQ: it refused ${body.toString('hex')}`)) // prettier-ignore
     else if (key === KEY.close)
-      this.#fail(new Error(`Asked RabbitMQ: it closes with ${body.toString('latin1')}`)) // prettier-ignore
+      this.#fail(new Error(`Cannot query RabbitMQ: it closes with ${body.toString('latin1')}`)) // prettier-ignore
     else if (key === KEY.credit)
       return // an answer only if the subscription had ended
     else if (isAnswer) {

@@ -194,7 +194,7 @@ function requireBytes(position: number, count: number, end: number): void {
 }
 
 export const malformed = (what: string): Error =>
-  new Error(`Read a frame of RabbitMQ's stream protocol: ${what}`)
+  new Error(`Cannot read a frame of RabbitMQ's stream protocol: ${what}`)
 
 /** Reads the fields of an answer one after the other. @throws {Error} Past the end. */
 export class FieldReader {

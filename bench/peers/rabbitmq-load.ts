@@ -120,7 +120,7 @@ async function requireStored(connection: RabbitConnection, stream: string, recor
   await found.finally(() => clearTimeout(timer))
   await connection.unsubscribe()
   if (stored !== records)
-    throw new Error(`Wrote to RabbitMQ: ${stored} records are stored, wanted ${records}`)
+    throw new Error(`Cannot write to RabbitMQ: ${stored} records are stored, expected ${records}`)
 }
 
 /** The values of a chunk, as frames of about equal size. */

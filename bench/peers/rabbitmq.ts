@@ -143,7 +143,7 @@ async function awaitListening(port: number, servers: readonly ServerProcess[]): 
     })
     if (isListening) return
     if (performance.now() > endMs) {
-      throw new Error(`Started RabbitMQ: nobody listens on port ${port} after ${LISTENING_MS_MAX} ms`)
+      throw new Error(`Cannot start RabbitMQ: no listener on port ${port} after ${LISTENING_MS_MAX} ms`)
     }
     await sleep(RETRY_MS)
   }

@@ -35,7 +35,8 @@ export async function redisLoad(port: number) {
   let stream = ''
   const requireStored = async (records: number): Promise<void> => {
     const length = await reader.ask(['XLEN', stream])
-    if (length !== records) throw new Error(`Wrote to Redis: ${length} entries are stored, wanted ${records}`)
+    if (length !== records)
+      throw new Error(`Cannot write to Redis: ${length} entries are stored, expected ${records}`)
   }
   return {
     prepare: async (wanted: string): Promise<void> => {
@@ -131,11 +132,11 @@ class Connection {
     this.#socket = socket
     socket.on('data', (chunk) => {
       this.#reader.read(chunk, (token) => {
-        if (token.kind === 'error') this.#fail(new Error(`Asked Redis: ${token.text}`))
+        if (token.kind === 'error') this.#fail(new Error(`Cannot query Redis: ${token.text}`))
         else this.#onToken(token)
       })
     })
-    socket.on('close', () => this.#fail(new Error('Asked Redis: it closed the connection')))
+    socket.on('close', () => this.#fail(new Error('Cannot query Redis: it closed the connection')))
   }
 
   static async open(port: number): Promise<Connection> {
@@ -157,7 +158,7 @@ class Connection {
         }
         const confirmed = token.kind === 'number' ? token.value : 0
         if (added === records && confirmed >= REPLICAS - 1) resolve()
-        else reject(new Error(`Wrote to Redis: ${added} entries and ${confirmed} replicas, wanted ${records} and ${REPLICAS - 1}`)) // prettier-ignore
+        else reject(new Error(`Cannot write to Redis: ${added} entries and ${confirmed} replicas, expected ${records} and ${REPLICAS - 1}`)) // prettier-ignore
       }
       this.#socket.write(bytes)
     })

@@ -54,7 +54,7 @@ export class ServerProcess {
   requireRunning(): void {
     if (!this.#hasEnded) return
     const log = existsSync(this.#logPath) ? readFileSync(this.#logPath, 'utf8').slice(-LOG_SIZE_MAX) : ''
-    throw new Error(`Ran a server of another system: it ended\n${log}`)
+    throw new Error(`Cannot run a server of another system: it ended\n${log}`)
   }
 
   stop(): Promise<void> {

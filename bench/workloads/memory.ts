@@ -82,7 +82,8 @@ function hostileCase(context: WorkloadContext): Case {
       const metrics = memoryMetrics(broker)
       await connections.call('closeAll')
       await Promise.all([connections.stop(), writer.stop()])
-      if (broker.hasEnded) throw new Error('Measured memory: the broker ended under hostile connections')
+      if (broker.hasEnded)
+        throw new Error('Cannot measure memory: the broker ended under hostile connections')
       await broker.stop()
       return {
         metrics: [

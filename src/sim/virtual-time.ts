@@ -187,11 +187,11 @@ export class VirtualTime {
   #lateError(limitMs: number): WorldError {
     return new WorldError(
       'WORLD_TIMED_OUT',
-      `Ran the world of seed ${this.#simulation.seed}: what was waited for did not come within ${limitMs} ms of virtual time; raise limitMs, or see whether it waits for a process that was killed or for a clock or a socket of the real world. The world:\n${this.#options.describe()}`,
+      `Cannot complete a wait in the world of seed ${this.#simulation.seed}: timed out after ${limitMs} ms of virtual time; raise limitMs, or see whether it waits for a process that was killed or for a clock or a socket of the real world. The world:\n${this.#options.describe()}`,
     )
   }
 }
 
 function closedError(): WorldError {
-  return new WorldError('WORLD_CLOSED', 'The world is closed: begin another one with simulate()')
+  return new WorldError('WORLD_CLOSED', 'Cannot use the world: it is closed; create another with simulate()')
 }

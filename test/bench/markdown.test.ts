@@ -99,6 +99,8 @@ describe('writeDocument()', () => {
     `${END_MARKER}${BEGIN_MARKER}`,
     `${BEGIN_MARKER}${END_MARKER}`.repeat(2),
   ])('refuses a document without exactly one pair of markers: %s', (document) => {
-    expect(() => replaceBlock(document, 'x', 'd.md')).toThrow('Wrote measurements into d.md: wanted one')
+    expect(() => replaceBlock(document, 'x', 'd.md')).toThrow(
+      'Cannot write measurements into d.md: expected one',
+    )
   })
 })

@@ -75,7 +75,7 @@ describe('runWorkload()', () => {
     let count = 0
     const changing = workloadOf([caseOf('a', () => ({ metrics: [], work: `${++count} bytes` }))])
     await expect(runWorkload(changing, { ...options, directory })).rejects.toThrow(
-      'Repeated w, a: the repetitions did different work: 2 bytes | 3 bytes | 4 bytes',
+      'Cannot repeat w, a: the repetitions did different work: 2 bytes | 3 bytes | 4 bytes',
     )
   })
 

@@ -67,12 +67,12 @@ describe('npm run bench', () => {
     writeFileSync(other, readFileSync(report, 'utf8').replace(/"cores": \d+/, '"cores": 999'))
     const unlike = spawnSync(process.execPath, [main, 'diff', report, other], { encoding: 'utf8' })
     expect(unlike.status).toBe(1)
-    expect(unlike.stderr).toMatch(/Compared unlike runs:\n {2}cores: \d+ against 999/)
+    expect(unlike.stderr).toMatch(/Cannot compare unlike runs:\n {2}cores: \d+ against 999/)
   })
 
   it('refuses workloads that do not exist', () => {
     const result = spawnSync(process.execPath, [main, 'speed'], { encoding: 'utf8' })
     expect(result.status).toBe(1)
-    expect(result.stderr).toContain('Chose workloads: no speed, only limits')
+    expect(result.stderr).toContain('Cannot select workloads: no speed, only limits')
   })
 })

@@ -109,7 +109,9 @@ describe('readDelivery()', () => {
   it('refuses a chunk that ends anywhere before its data does', () => {
     const whole = deliveryOf({ entries, records: 5 })
     for (let end = 1; end < whole.length; end++) {
-      expect(() => valuesOf(whole.subarray(0, end)), `cut at ${end}`).toThrow('Read a frame of RabbitMQ')
+      expect(() => valuesOf(whole.subarray(0, end)), `cut at ${end}`).toThrow(
+        'Cannot read a frame of RabbitMQ',
+      )
     }
   })
 
@@ -143,7 +145,7 @@ describe('readDelivery()', () => {
       try {
         expect(valuesOf(body).join('').length).toBeLessThan(body.length)
       } catch (error) {
-        expect(String(error)).toContain('Read a frame of RabbitMQ')
+        expect(String(error)).toContain('Cannot read a frame of RabbitMQ')
       }
     })
     fc.assert(property, { seed: seedFromEnv('rabbitmq-frames'), numRuns: 2000 })
@@ -152,7 +154,7 @@ describe('readDelivery()', () => {
   it('refuses a format of chunks that it does not know', () => {
     const body = deliveryOf({ entries, records: 5 })
     body[1] = 0x51
-    expect(() => valuesOf(body)).toThrow('begins with 81, wanted 80')
+    expect(() => valuesOf(body)).toThrow('begins with 81, expected 80')
   })
 })
 

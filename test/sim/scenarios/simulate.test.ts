@@ -152,10 +152,10 @@ describe('simulate()', () => {
   })
 
   it.each<[SimulateOptions, string]>([
-    [{ brokers: 0 }, 'Cannot simulate 0 brokers: wanted 1 to 9'],
-    [{ brokers: 2.5 }, 'Cannot simulate 2.5 brokers: wanted 1 to 9'],
-    [{ limitMs: -1 }, 'Cannot use limitMs: -1, wanted 1 or more'],
-    [{ stallMs: NaN }, 'Cannot use stallMs: NaN, wanted 1 or more'],
+    [{ brokers: 0 }, 'Cannot simulate 0 brokers: expected 1 to 9'],
+    [{ brokers: 2.5 }, 'Cannot simulate 2.5 brokers: expected 1 to 9'],
+    [{ limitMs: -1 }, 'Cannot use limitMs: -1, expected 1 or more'],
+    [{ stallMs: NaN }, 'Cannot use stallMs: NaN, expected 1 or more'],
     [{ settings: { 'no.such': '1' } }, 'no.such'],
   ])('refuses %j and says why', async (options, message) => {
     await expect(simulate(options)).rejects.toThrow(message)
@@ -231,7 +231,7 @@ describe('world.run()', () => {
 
     await expect(late).rejects.toMatchObject({ name: 'WorldError', code: 'WORLD_TIMED_OUT' })
     const message = await late.catch((error: unknown) => (error as WorldError).message)
-    expect(message).toMatch(/^Ran the world of seed 1: what was waited for did not come within 5000 ms/)
+    expect(message).toMatch(/^Cannot complete a wait in the world of seed 1: timed out after 5000 ms/)
     expect(message).toMatch(/b1: up .*\nb2: down .*\n/)
     expect(message).toMatch(/orders-0: leader \d in \d+, isr/)
     expect(world.clock.elapsedMs - beganMs).toBe(5000)
@@ -435,7 +435,7 @@ describe('a broker of the world', () => {
   it('is told by number, and its disk is wiped only when it is off', async () => {
     await using world = await begin()
 
-    expect(() => world.broker(4)).toThrow('There is no broker 4: wanted 1 to 3')
+    expect(() => world.broker(4)).toThrow('There is no broker 4: expected 1 to 3')
     expect(() => world.broker(1).wipeDisk()).toThrow('it is up; call kill() first')
     world.broker(1).kill()
     world.broker(1).wipeDisk()
