@@ -5,7 +5,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('R', 1, 16),
   ...numbered('D', 1, 8),
   ...numbered('M', 1, 6),
-  ...numbered('M', 8, 11),
+  ...numbered('M', 8, 12),
   ...['P1', 'P2', 'P4'],
   ...numbered('G', 1, 8),
   ...['S1', 'S2', 'S3', 'S4', 'S6', 'S7', 'S8'],

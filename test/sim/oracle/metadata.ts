@@ -16,6 +16,7 @@ import type {
   TopicImage,
 } from '../../../src/metadata/cluster-image.ts'
 import type { PartitionTruth, Truths } from './truth.ts'
+import { checkFeatureLevels } from './features.ts'
 import { fail } from './violation.ts'
 
 export interface MetadataEvents {
@@ -74,6 +75,7 @@ export class MetadataRules {
   #follow(image: ClusterImage): void {
     const before = this.#newest
     this.#newest = image
+    checkFeatureLevels(before, image)
     for (const [id, broker] of image.brokers) {
       const old = before?.brokers.get(id)
       if (old !== undefined) this.#compareBroker(old, broker)

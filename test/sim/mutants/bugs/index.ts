@@ -6,6 +6,7 @@ import { GROUP_BUGS } from './groups.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
 import { RAFT_BUGS } from './raft.ts'
+import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
@@ -13,6 +14,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LOG_BUGS,
   ...LOG_CONTENT_BUGS,
   ...RAFT_BUGS,
+  ...UPGRADE_BUGS,
   ...CONTROLLER_BUGS,
   ...GROUP_BUGS,
   ...CLIENT_BUGS,
