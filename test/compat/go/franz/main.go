@@ -1,13 +1,10 @@
-// franz-go for the compatibility tests: the protocol of lines is drawn in support/driver.ts.
+// The franz-go driver of the compatibility tests.
 package main
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
-	"runtime/debug"
 	"sort"
 	"sync"
 	"time"
@@ -15,38 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/compat/lines"
 )
-
-const timeMax = 30 * time.Second
-
-type settings struct {
-	Bootstrap []string
-	Protocol  string
-}
-
-type record struct {
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
-	Value     string `json:"value"`
-}
-
-type command struct {
-	Do         string
-	Topic      string
-	Partitions int32
-	Replicas   int16
-	Codec      string
-	Idempotent bool
-	Records    []record
-	Partition  int32
-	From       struct {
-		Offset int64
-		Time   *int64
-	}
-	Group string
-	Count int
-	Ms    int
-}
 
 type producerKind struct {
 	codec      string
@@ -54,7 +22,7 @@ type producerKind struct {
 }
 
 type driver struct {
-	settings  settings
+	settings  lines.Settings
 	admin     *kadm.Client
 	producers map[producerKind]*kgo.Client
 	member    *kgo.Client
@@ -73,26 +41,9 @@ var codecs = map[string]kgo.CompressionCodec{
 }
 
 func main() {
-	d := &driver{producers: map[producerKind]*kgo.Client{}}
-	if err := json.Unmarshal([]byte(os.Args[1]), &d.settings); err != nil {
-		panic(err)
-	}
+	d := &driver{settings: lines.ReadSettings(), producers: map[producerKind]*kgo.Client{}}
 	d.admin = kadm.NewClient(d.client())
-	input := bufio.NewScanner(os.Stdin)
-	input.Buffer(nil, 64<<20)
-	output := json.NewEncoder(os.Stdout)
-	for input.Scan() {
-		var c command
-		if err := json.Unmarshal(input.Bytes(), &c); err != nil {
-			panic(err)
-		}
-		value, err := d.run(&c)
-		if err != nil {
-			_ = output.Encode(map[string]any{"error": err.Error()})
-		} else {
-			_ = output.Encode(map[string]any{"value": value})
-		}
-	}
+	lines.Serve(d.run)
 	d.close()
 }
 
@@ -107,13 +58,13 @@ func (d *driver) client(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (d *driver) run(c *command) (any, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*timeMax)
+func (d *driver) run(c *lines.Command) (any, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), lines.Timeout)
 	defer cancel()
 	switch c.Do {
 	case "connect":
 		metadata, err := d.admin.BrokerMetadata(ctx)
-		return map[string]any{"version": version(), "brokers": metadata.Brokers.NodeIDs()}, err
+		return map[string]any{"version": lines.Version("github.com/twmb/franz-go"), "brokers": metadata.Brokers.NodeIDs()}, err
 	case "create_topic":
 		_, err := d.admin.CreateTopic(ctx, c.Partitions, c.Replicas, nil, c.Topic)
 		return nil, err
@@ -150,7 +101,7 @@ func (d *driver) run(c *command) (any, error) {
 	return nil, fmt.Errorf("no such command: %s", c.Do)
 }
 
-func (d *driver) produce(ctx context.Context, c *command) []*int64 {
+func (d *driver) produce(ctx context.Context, c *lines.Command) []*int64 {
 	kind := producerKind{c.Codec, c.Idempotent}
 	producer := d.producers[kind]
 	if producer == nil {
@@ -183,14 +134,14 @@ func (d *driver) produce(ctx context.Context, c *command) []*int64 {
 	return offsets
 }
 
-func (d *driver) read(ctx context.Context, c *command) ([]record, error) {
+func (d *driver) read(ctx context.Context, c *lines.Command) ([]lines.Record, error) {
 	at := kgo.NewOffset().At(c.From.Offset)
 	if c.From.Time != nil {
 		at = kgo.NewOffset().AfterMilli(*c.From.Time)
 	}
 	consumer := d.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{c.Topic: {c.Partition: at}}))
 	defer consumer.Close()
-	records := []record{}
+	records := []lines.Record{}
 	for len(records) < c.Count {
 		fetches := consumer.PollRecords(ctx, c.Count-len(records))
 		if err := fetches.Err(); err != nil {
@@ -201,7 +152,7 @@ func (d *driver) read(ctx context.Context, c *command) ([]record, error) {
 	return records, nil
 }
 
-func (d *driver) join(c *command) {
+func (d *driver) join(c *lines.Command) {
 	d.owned = map[int32]bool{}
 	change := func(isOwned bool) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
@@ -254,10 +205,10 @@ func (d *driver) poll(until func() bool, ms int) {
 	}
 }
 
-func (d *driver) take(c *command) []record {
+func (d *driver) take(c *lines.Command) []lines.Record {
 	d.poll(func() bool { return len(d.waiting) >= c.Count }, c.Ms)
 	count := min(c.Count, len(d.waiting))
-	records := []record{}
+	records := []lines.Record{}
 	for _, each := range d.waiting[:count] {
 		records = append(records, of(each))
 	}
@@ -283,17 +234,6 @@ func (d *driver) close() {
 	d.admin.Close()
 }
 
-func of(each *kgo.Record) record {
-	return record{each.Partition, each.Offset, string(each.Value)}
-}
-
-func version() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, module := range info.Deps {
-			if module.Path == "github.com/twmb/franz-go" {
-				return module.Version
-			}
-		}
-	}
-	return "unknown"
+func of(each *kgo.Record) lines.Record {
+	return lines.Record{Partition: each.Partition, Offset: each.Offset, Value: string(each.Value)}
 }
