@@ -1,5 +1,6 @@
 /**
  * The shards that this broker leads. A shard is the state machine of one partition of an internal topic, in one leader epoch.
+ * A coordinator supplies its record type `R`, a codec for it and the state machine `S`; the runtime knows nothing of groups.
  *
  *   lead ─► waits for its turn ─► loading ──► ready ──► ended: resigned, a later epoch, something appended was lost
  *                 ▲                  │ failed             │ still leader of this epoch
@@ -18,25 +19,28 @@ import type { Cancel, Clock, Logger, Random } from '../env/index.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { AppendRounds } from './append-rounds.ts'
 import type { CoordinatorLog } from './coordinator-log.ts'
-import type { CoordinatorRecord } from './records/coordinator-record.ts'
+import type { RecordCodec } from './record-codec.ts'
 import { CoordinatorFailure } from './shard-context.ts'
-import type { ShardContext } from './shard-context.ts'
+import type { ShardWrite } from './shard-context.ts'
 import { loadShard } from './shard-loader.ts'
 import { ShardWriter } from './shard-writer.ts'
 
 /** What the runtime asks of a state machine. */
-export interface Shard {
+export interface Shard<R> {
   /** The only way in which the state changes: by a record of the log, or one that is about to be in it. */
-  replay(record: CoordinatorRecord): void
+  replay(record: R): void
   /** The log was replayed to its end: what is not in it, such as timers, begins now. */
   loaded(): void
   /** Answers all who wait, and cancels all timers. Called once; nothing is called afterwards. */
   close(error: ErrorName): void
 }
 
-export interface RuntimeOptions<S extends Shard> {
+export interface RuntimeOptions<R, S extends Shard<R>> {
+  /** Name of the internal topic, for log lines. */
+  readonly topic: string
+  readonly codec: RecordCodec<R>
   /** Makes an empty state. `write` is refused until it is loaded. */
-  readonly createShard: (index: number, write: ShardContext['write']) => S
+  readonly createShard: (index: number, write: ShardWrite<R>) => S
   /** How long a write may take to be committed, in ms. */
   readonly writeTimeoutMs: number
 }
@@ -54,28 +58,28 @@ const LOAD_BACKOFF: BackoffOptions = { initialMs: 100, maxMs: 5_000 }
 const SOUND_AFTER_MS = 30_000
 
 /** A shard that is led here, as far as it has come. */
-interface Led<S extends Shard> {
+interface Led<R, S extends Shard<R>> {
   readonly log: CoordinatorLog
   state:
     | { readonly kind: 'waiting'; readonly cancel: Cancel }
     | { readonly kind: 'loading'; readonly giveUp: AbortController; readonly shard: S }
-    | { readonly kind: 'ready'; readonly writer: ShardWriter; readonly shard: S; readonly sinceMs: number }
+    | { readonly kind: 'ready'; readonly writer: ShardWriter<R>; readonly shard: S; readonly sinceMs: number }
   /** Failures in a row, of loads and of shards that were ready for a moment. */
   failureCount: number
 }
 
-export class CoordinatorRuntime<S extends Shard> {
+export class CoordinatorRuntime<R, S extends Shard<R>> {
   readonly #ports: { readonly clock: Clock; readonly logger: Logger; readonly random: Random }
-  readonly #options: RuntimeOptions<S>
+  readonly #options: RuntimeOptions<R, S>
   readonly #rounds: AppendRounds
-  readonly #led = new Map<number, Led<S>>()
+  readonly #led = new Map<number, Led<R, S>>()
   /** Wait for a load to end. Invariant: empty while fewer than `LOADS_MAX` are under way. */
-  readonly #queue = new Set<Led<S>>()
+  readonly #queue = new Set<Led<R, S>>()
   #loadCount = 0
 
   constructor(
     ports: { readonly clock: Clock; readonly logger: Logger; readonly random: Random },
-    options: RuntimeOptions<S>,
+    options: RuntimeOptions<R, S>,
   ) {
     this.#ports = ports
     this.#rounds = new AppendRounds(ports.clock)
@@ -92,7 +96,7 @@ export class CoordinatorRuntime<S extends Shard> {
   /** Takes over a shard in the epoch of `log`. One of an earlier epoch ends. */
   lead(log: CoordinatorLog): void {
     this.resign(log.index)
-    const led: Led<S> = { log, state: { kind: 'waiting', cancel: () => undefined }, failureCount: 0 }
+    const led: Led<R, S> = { log, state: { kind: 'waiting', cancel: () => undefined }, failureCount: 0 }
     this.#led.set(log.index, led)
     this.#schedule(led)
   }
@@ -145,13 +149,13 @@ export class CoordinatorRuntime<S extends Shard> {
       if (state.kind === 'ready' && log.isLed) yield state.shard
   }
 
-  #schedule(led: Led<S>): void {
+  #schedule(led: Led<R, S>): void {
     if (this.#loadCount >= LOADS_MAX) this.#queue.add(led)
     else void this.#load(led)
   }
 
   /** Never rejects. */
-  async #load(led: Led<S>): Promise<void> {
+  async #load(led: Led<R, S>): Promise<void> {
     const { clock, logger } = this.#ports
     const { log } = led
     const { index: partition, leaderEpoch } = log
@@ -162,6 +166,7 @@ export class CoordinatorRuntime<S extends Shard> {
     const startedMs = clock.monotonicMs()
     try {
       const { endOffset, recordCount } = await loadShard(clock, log, {
+        codec: this.#options.codec,
         replay: (record) => shard.replay(record),
         signal: giveUp.signal,
       })
@@ -171,6 +176,7 @@ export class CoordinatorRuntime<S extends Shard> {
       this.#ready(led, shard, endOffset)
       logger.info('Loaded a coordinator shard', {
         event: 'coordinator.loaded',
+        topic: this.#options.topic,
         partition,
         leaderEpoch,
         recordCount,
@@ -189,10 +195,11 @@ export class CoordinatorRuntime<S extends Shard> {
     }
   }
 
-  #ready(led: Led<S>, shard: S, endOffset: number): void {
+  #ready(led: Led<R, S>, shard: S, endOffset: number): void {
     const writer = new ShardWriter({ clock: this.#ports.clock, rounds: this.#rounds }, led.log, {
       endOffset,
       timeoutMs: this.#options.writeTimeoutMs,
+      codec: this.#options.codec,
       replay: (record) => shard.replay(record),
       onEnd: (reason) => this.#ended(led, shard, reason),
     })
@@ -200,13 +207,14 @@ export class CoordinatorRuntime<S extends Shard> {
     shard.loaded()
   }
 
-  #failed(led: Led<S>, error: Error): void {
+  #failed(led: Led<R, S>, error: Error): void {
     const { index: partition, leaderEpoch, isLed } = led.log
     // Whoever leads now loads it; `lead` or `resign` will say so here.
     if (!isLed) return
     led.failureCount++
     this.#ports.logger.error('Cannot load a coordinator shard; retrying', {
       event: 'coordinator.load_failed',
+      topic: this.#options.topic,
       partition,
       leaderEpoch,
       attempt: led.failureCount,
@@ -216,10 +224,11 @@ export class CoordinatorRuntime<S extends Shard> {
   }
 
   /** The writer of a shard has ended: its state is not that of the log any more. */
-  #ended(led: Led<S>, shard: S, reason: string): void {
+  #ended(led: Led<R, S>, shard: S, reason: string): void {
     const { index: partition, leaderEpoch, isLed } = led.log
     this.#ports.logger.warn('Coordinator shard stopped', {
       event: 'coordinator.unloaded',
+      topic: this.#options.topic,
       partition,
       leaderEpoch,
       reason,
@@ -234,13 +243,13 @@ export class CoordinatorRuntime<S extends Shard> {
     clock.endOfTurn(() => shard.close('NOT_COORDINATOR'))
   }
 
-  #pause(led: Led<S>): void {
+  #pause(led: Led<R, S>): void {
     const { clock, random } = this.#ports
     const cancel = clock.after(backoffMs(LOAD_BACKOFF, led.failureCount, random), () => this.#schedule(led))
     led.state = { kind: 'waiting', cancel }
   }
 
-  async #write(led: Led<S>, shard: S, records: readonly CoordinatorRecord[]): Promise<void> {
+  async #write(led: Led<R, S>, shard: S, records: readonly R[]): Promise<void> {
     const { state } = led
     if (state.kind === 'ready' && state.shard === shard) {
       await state.writer.write(records)

@@ -1,5 +1,5 @@
 /**
- * What the state machine of one shard may use: one partition of `__consumer_offsets`, in one leader epoch. Whoever leads the
+ * What the state machine of one shard may use: one partition of an internal topic, in one leader epoch. Whoever leads the
  * partition gives it (runtime.ts); a new leader epoch has a new shard with a new context.
  *
  * Invariant (faults.md G4, G5): an answer that tells of state, or that a change was made, leaves only after a `write` that
@@ -8,27 +8,27 @@
 import type { Clock, Logger, Random } from '../env/index.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import type { GroupConfig } from './group-config.ts'
-import type { CoordinatorRecord } from './records/coordinator-record.ts'
 
-export interface ShardContext {
+/**
+ * Appends the records atomically and replays each into the state within the call. Resolves when they and all earlier
+ * records are committed in this leader epoch. Without records, it waits for the earlier ones.
+ *
+ * @throws {CoordinatorFailure} (as a rejection) if the commit cannot be confirmed. If the append was rejected, nothing was
+ *   replayed. Otherwise the shard is closed, and the records may or may not be in the log.
+ */
+export type ShardWrite<R> = (records: readonly R[]) => Promise<void>
+
+/** `R` is the coordinator's record type, and `Config` holds its settings. */
+export interface ShardContext<R, Config> {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  readonly config: GroupConfig
+  readonly config: Config
   /** The committed cluster as this broker knows it now. */
   readonly image: () => ClusterImage
   /** Most bytes that one `write` may take (batch-size.ts), as the topic is set now. */
   readonly batchBytesMax: () => number
-
-  /**
-   * Appends the records as one batch, all or none, and replays each into the state within this call; resolves when they and
-   * all that was appended before are committed in this leader epoch. No records: waits for what was appended before.
-   *
-   * @throws {CoordinatorFailure} (as a rejection) when that will not be known. If the append itself was refused, nothing was
-   *   replayed; if it was made, the shard is closed, and the records may or may not be in the log.
-   */
-  write(records: readonly CoordinatorRecord[]): Promise<void>
+  readonly write: ShardWrite<R>
 }
 
 /** Why a coordinator cannot answer: what a client is told, nearly always to look for the coordinator again. */

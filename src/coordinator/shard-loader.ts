@@ -6,24 +6,25 @@
  * - It is done only when the state has every record below the end of the log at the election, committed or not yet: this
  *   broker leads, so they are there to stay. Anything else is a failure, and a state that failed to load answers nobody.
  * - Nothing of the state holds on to what was read: values are copied out of the pieces.
- *
- * Control batches, the marks of transactions, and the batches of transactions are passed over: nobody writes any here.
+ * - No record is skipped. A state without one could return a stale offset, and its writes would let compaction remove the
+ *   newer record. So an unknown record fails the load, as do transactional and control batches, which no coordinator writes.
  */
-import { assert } from '../base/assert.ts'
 import type { Clock } from '../env/index.ts'
-import { attributesAt, isControl, isTransactional } from '../records/batch-header.ts'
+import { attributesAt, baseOffsetAt, isControl, isTransactional } from '../records/batch-header.ts'
 import { CodecSet } from '../records/compression/codec-set.ts'
 import { splitBatches } from '../records/fetched-batches.ts'
 import { readRecords } from '../records/record-reader.ts'
 import type { CoordinatorLog } from './coordinator-log.ts'
-import { decodeCoordinatorRecord } from './records/coordinator-record.ts'
-import type { CoordinatorRecord } from './records/coordinator-record.ts'
+import type { RecordCodec } from './record-codec.ts'
 
 /** Bytes that are read and replayed at a time: some 5,000 records, a few ms of work. */
 export const LOAD_PIECE_BYTES = 524_288
 
-export interface LoadOptions {
-  readonly replay: (record: CoordinatorRecord) => void
+const UPGRADE_ADVICE = 'Upgrade this broker to the version that wrote it.'
+
+export interface LoadOptions<R> {
+  readonly codec: RecordCodec<R>
+  readonly replay: (record: R) => void
   /** Ends the load: nobody wants its result. */
   readonly signal: AbortSignal
 }
@@ -34,11 +35,12 @@ export interface LoadedShard {
 }
 
 /** @throws {Error} when the log cannot be read, is damaged, has changed meanwhile, or the load was given up. */
-export async function loadShard(
+export async function loadShard<R>(
   clock: Clock,
   log: CoordinatorLog,
-  { replay, signal }: LoadOptions,
+  options: LoadOptions<R>,
 ): Promise<LoadedShard> {
+  const { signal } = options
   const endOffset = log.logEndOffset
   const codecs = new CodecSet({ canWrite: false })
   let recordCount = 0
@@ -46,14 +48,21 @@ export async function loadShard(
     const { chunks, endOffset: nextOffset } = await log.read(offset, LOAD_PIECE_BYTES)
     checkStillLed(log, endOffset, signal)
     if (nextOffset <= offset) {
-      throw new Error(`Cannot load shard ${log.index}: nothing was read at ${offset} of ${endOffset}`)
+      throw new Error(
+        `Cannot load shard ${log.index}: no batch at offset ${offset}, below the log end offset ${endOffset}`,
+      )
     }
     for (const batch of splitBatches(join(chunks))) {
       const attributes = attributesAt(batch, 0)
-      if (isControl(attributes) || isTransactional(attributes)) continue
+      if (isControl(attributes) || isTransactional(attributes)) {
+        throw unreadable(
+          baseOffsetAt(batch, 0),
+          `transactional and control batches are not supported. ${UPGRADE_ADVICE}`,
+        )
+      }
       const missing = codecs.findMissing(attributes)
       if (missing !== null) await codecs.load(missing)
-      recordCount += replayBatch(batch, codecs, offset, replay)
+      recordCount += replayBatch(batch, codecs, offset, options)
     }
     offset = nextOffset
     await nextTurn(clock)
@@ -63,35 +72,59 @@ export async function loadShard(
   return { endOffset, recordCount }
 }
 
-/** @returns How many records it had from `startOffset` on that are known here. */
-function replayBatch(
+/** @returns The number of records replayed: those from `startOffset` on. */
+function replayBatch<R>(
   batch: Uint8Array,
   codecs: CodecSet,
   startOffset: number,
-  replay: (record: CoordinatorRecord) => void,
+  { codec, replay }: LoadOptions<R>,
 ): number {
   let recordCount = 0
   for (const cursor = readRecords(batch, codecs); cursor.next();) {
     if (cursor.offset < startOffset) continue
-    assert(
-      cursor.key !== null,
-      `Expected a record of a coordinator to have a key: found none at ${cursor.offset}`,
-    )
-    const record = decodeCoordinatorRecord(cursor.key, cursor.value?.slice() ?? null)
-    if (record === null) continue
-    replay(record)
+    replay(decodeAt(cursor.offset, codec, cursor.key, cursor.value?.slice() ?? null))
     recordCount++
   }
   return recordCount
 }
 
+function decodeAt<R>(
+  offset: number,
+  codec: RecordCodec<R>,
+  key: Uint8Array | null,
+  value: Uint8Array | null,
+): R {
+  if (key === null) throw unreadable(offset, 'it has no key')
+  let record: R | null
+  try {
+    record = codec.decode(key, value)
+  } catch (cause) {
+    throw unreadable(offset, (cause as Error).message, { cause })
+  }
+  if (record !== null) return record
+  // In all of Kafka's coordinator topics a key starts with the record type, and a value with its version.
+  const version = value === null ? 'tombstone' : `version ${leadingInt16(value)}`
+  throw unreadable(
+    offset,
+    `record type ${leadingInt16(key)} (${version}) is not supported. ${UPGRADE_ADVICE}`,
+  )
+}
+
+function leadingInt16(bytes: Uint8Array): number {
+  return ((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0)
+}
+
+function unreadable(offset: number, reason: string, options?: ErrorOptions): Error {
+  return new Error(`Cannot replay the coordinator record at offset ${offset}: ${reason}`, options)
+}
+
 /** Nobody else appends, and a leader does not cut its log: an end that moved means that something was undone. */
 function checkStillLed(log: CoordinatorLog, endOffset: number, signal: AbortSignal): void {
-  if (signal.aborted) throw new Error(`Cannot load shard ${log.index}: it was given up`)
-  if (!log.isLed) throw new Error(`Cannot load shard ${log.index}: another broker leads it by now`)
+  if (signal.aborted) throw new Error(`Cannot load shard ${log.index}: the load was aborted`)
+  if (!log.isLed) throw new Error(`Cannot load shard ${log.index}: the leader epoch changed`)
   if (log.logEndOffset !== endOffset) {
     throw new Error(
-      `Cannot load shard ${log.index}: its log ends at ${log.logEndOffset}, and ended at ${endOffset}`,
+      `Cannot load shard ${log.index}: the log end offset moved from ${endOffset} to ${log.logEndOffset}`,
     )
   }
 }

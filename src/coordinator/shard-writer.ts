@@ -24,10 +24,9 @@ import { BATCH_HEADER_BYTES } from '../records/batch-header.ts'
 import type { AppendRounds } from './append-rounds.ts'
 import { recordBytesMax } from './batch-size.ts'
 import type { CoordinatorLog } from './coordinator-log.ts'
-import { encodeCoordinatorRecord } from './records/coordinator-record.ts'
-import type { CoordinatorRecord } from './records/coordinator-record.ts'
+import type { RecordCodec } from './record-codec.ts'
 import { CoordinatorFailure } from './shard-context.ts'
-import { tooLargeFailure, writeFailure } from './write-failure.ts'
+import { writeFailure } from './write-failure.ts'
 
 /**
  * Bytes of one shard that may be written and not committed. What comes on top is refused with COORDINATOR_NOT_AVAILABLE, and
@@ -38,13 +37,14 @@ export const UNCOMMITTED_BYTES_MAX = 16_777_216
 /** Room for a few commits; a batch is retained by the tail cache, so it should not be much larger than what is in it. */
 const BUILDER_BYTES = 1024
 
-export interface ShardWriterOptions {
+export interface ShardWriterOptions<R> {
+  readonly codec: RecordCodec<R>
   /** The state has every record below it, and no other. */
   readonly endOffset: number
   /** How long a write may take to be committed, in ms. */
   readonly timeoutMs: number
   /** Applies a record to the state. */
-  readonly replay: (record: CoordinatorRecord) => void
+  readonly replay: (record: R) => void
   /** Called once, in the turn in which it happens, when the shard must end. */
   readonly onEnd: (reason: string) => void
 }
@@ -60,11 +60,11 @@ interface Waiter {
   readonly reject: (failure: CoordinatorFailure) => void
 }
 
-export class ShardWriter {
+export class ShardWriter<R> {
   readonly #clock: Clock
   readonly #rounds: AppendRounds
   readonly #log: CoordinatorLog
-  readonly #options: ShardWriterOptions
+  readonly #options: ShardWriterOptions<R>
   readonly #waiters = new Deque<Waiter>()
   /** Appended and not committed. */
   readonly #batches = new Deque<{ readonly endOffset: number; readonly bytes: number }>()
@@ -84,7 +84,7 @@ export class ShardWriter {
   constructor(
     { clock, rounds }: { readonly clock: Clock; readonly rounds: AppendRounds },
     log: CoordinatorLog,
-    options: ShardWriterOptions,
+    options: ShardWriterOptions<R>,
   ) {
     this.#clock = clock
     this.#rounds = rounds
@@ -99,8 +99,8 @@ export class ShardWriter {
     return this.#batchBytes + (this.#open.recordCount === 0 ? 0 : this.#open.sizeBytes)
   }
 
-  /** As `ShardContext.write`. */
-  async write(records: readonly CoordinatorRecord[]): Promise<void> {
+  /** Implements `ShardWrite`. */
+  async write(records: readonly R[]): Promise<void> {
     this.#look()
     if (this.#ended !== null) throw this.#failure(this.#ended)
     if (records.length > 0) this.#take(records)
@@ -119,17 +119,19 @@ export class ShardWriter {
   }
 
   /** Puts the records into the state and the open batch, or throws and does neither. */
-  #take(records: readonly CoordinatorRecord[]): void {
+  #take(records: readonly R[]): void {
     const log = this.#log
+    const { codec } = this.#options
     const fault = log.findAppendFault()
-    if (fault !== null) throw writeFailure(fault, `Cannot write to the log of the coordinator: ${fault}`)
-    const encoded = records.map((record) => encodeCoordinatorRecord(record))
+    if (fault !== null) throw writeFailure(fault, `Cannot write to the coordinator log: ${fault}`)
+    const encoded = records.map((record) => codec.encode(record))
     const bytes = recordBytesMax(encoded)
     if (BATCH_HEADER_BYTES + bytes > log.batchBytesMax) {
-      throw tooLargeFailure(records, BATCH_HEADER_BYTES + bytes, log.batchBytesMax)
+      const message = `Cannot write ${records.length} coordinator records: they take up to ${BATCH_HEADER_BYTES + bytes} bytes, and max.message.bytes of the internal topic is ${log.batchBytesMax}`
+      throw new CoordinatorFailure(codec.tooLargeError(records), message)
     }
     if (this.uncommittedBytes + bytes > UNCOMMITTED_BYTES_MAX) {
-      const message = `Cannot write ${bytes} bytes: ${this.uncommittedBytes} are not committed yet, wanted at most ${UNCOMMITTED_BYTES_MAX} in all`
+      const message = `Cannot write ${bytes} bytes to the coordinator log: ${this.uncommittedBytes} bytes await replication, and the limit is ${UNCOMMITTED_BYTES_MAX}`
       throw writeFailure('REQUEST_TIMED_OUT', message)
     }
     if (this.#open.sizeBytes + bytes > log.batchBytesMax) {
@@ -145,7 +147,7 @@ export class ShardWriter {
   }
 
   /** A record that its own state does not take is a defect; the batch it is in must not come into the log. */
-  #replay(records: readonly CoordinatorRecord[]): void {
+  #replay(records: readonly R[]): void {
     try {
       for (const record of records) this.#options.replay(record)
     } catch (error) {
@@ -165,12 +167,12 @@ export class ShardWriter {
     const result = this.#log.append(batch)
     this.#isAppending = false
     if (result.kind === 'rejected') {
-      this.#end('NOT_COORDINATOR', `the log refused a batch: ${result.error}, ${result.message}`)
+      this.#end('NOT_COORDINATOR', `the log rejected a batch: ${result.error}, ${result.message}`)
       return
     }
     if (result.baseOffset !== this.#appendedEndOffset)
       broken(
-        `Expected nobody else to append to the log of a coordinator: appended at ${result.baseOffset}, its end was ${this.#appendedEndOffset}`,
+        `Expected the coordinator to be the only writer of its log: the batch got offset ${result.baseOffset} instead of ${this.#appendedEndOffset}`,
       )
     this.#appendedEndOffset = result.endOffset
     this.#batches.push({ endOffset: result.endOffset, bytes })
@@ -194,13 +196,13 @@ export class ShardWriter {
     if (this.#ended !== null || this.#isAppending) return
     const { isLed, logEndOffset, highWatermark } = this.#log
     if (!isLed) {
-      this.#end('NOT_COORDINATOR', 'another broker leads the partition, or this one in a later epoch')
+      this.#end('NOT_COORDINATOR', 'the leader epoch changed')
       return
     }
     if (logEndOffset !== this.#appendedEndOffset) {
       this.#end(
         'NOT_COORDINATOR',
-        `what was appended is gone: the log ends at ${logEndOffset}, and ended at ${this.#appendedEndOffset}`,
+        `the log end offset moved from ${this.#appendedEndOffset} to ${logEndOffset}`,
       )
       return
     }
@@ -253,7 +255,7 @@ export class ShardWriter {
 
   #failure(error: ErrorName): CoordinatorFailure {
     const { index, leaderEpoch } = this.#log
-    const message = `Cannot tell that a write to shard ${index} is committed in leader epoch ${leaderEpoch}: ${error}`
+    const message = `Cannot confirm a write to coordinator shard ${index} in leader epoch ${leaderEpoch}: ${error}`
     return new CoordinatorFailure(error, message)
   }
 }

@@ -3,25 +3,11 @@
  * what they do there. Nearly always it is to look for the coordinator again.
  */
 import type { ErrorName } from '../protocol/errors.ts'
-import type { CoordinatorRecord } from './records/coordinator-record.ts'
 import { CoordinatorFailure } from './shard-context.ts'
 
 /** @param error - Why the log did not take it, or will not tell whether it is committed. */
 export function writeFailure(error: ErrorName, message: string): CoordinatorFailure {
   return new CoordinatorFailure(coordinatorError(error), message)
-}
-
-/** The records are more than the topic takes in a batch, so they can never be written at once. */
-export function tooLargeFailure(
-  records: readonly CoordinatorRecord[],
-  bytes: number,
-  bytesMax: number,
-): CoordinatorFailure {
-  const isCommit = records.every(({ kind }) => kind === 'OffsetCommit')
-  return new CoordinatorFailure(
-    isCommit ? 'INVALID_COMMIT_OFFSET_SIZE' : 'UNKNOWN_SERVER_ERROR',
-    `Cannot write ${records.length} records at once: they take up to ${bytes} bytes, wanted at most ${bytesMax}`,
-  )
 }
 
 function coordinatorError(error: ErrorName): ErrorName {

@@ -3,11 +3,12 @@
  * loses its log or its leadership.
  */
 import { describe, expect, it } from 'vitest'
+import { GROUP_CODEC } from '../../src/coordinator/groups/group-codec.ts'
 import type { CoordinatorRecord } from '../../src/coordinator/records/coordinator-record.ts'
 import { CoordinatorRuntime, LOADS_MAX } from '../../src/coordinator/runtime.ts'
 import type { Shard } from '../../src/coordinator/runtime.ts'
 import { CoordinatorFailure } from '../../src/coordinator/shard-context.ts'
-import type { ShardContext } from '../../src/coordinator/shard-context.ts'
+import type { ShardWrite } from '../../src/coordinator/shard-context.ts'
 import { LOAD_PIECE_BYTES } from '../../src/coordinator/shard-loader.ts'
 import { UNCOMMITTED_BYTES_MAX } from '../../src/coordinator/shard-writer.ts'
 import { silentLogger } from '../../src/env/index.ts'
@@ -18,15 +19,15 @@ import { commitOf, FakeLog } from './support/fake-log.ts'
 const WRITE_TIMEOUT_MS = 5000
 
 /** A state that is the list of its records. */
-class FakeShard implements Shard {
-  readonly write: ShardContext['write']
+class FakeShard implements Shard<CoordinatorRecord> {
+  readonly write: ShardWrite<CoordinatorRecord>
   readonly state: CoordinatorRecord[] = []
   isLoaded = false
   closedWith: ErrorName | null = null
   closeCount = 0
   onReplay: (record: CoordinatorRecord) => void = () => undefined
 
-  constructor(write: ShardContext['write']) {
+  constructor(write: ShardWrite<CoordinatorRecord>) {
     this.write = write
   }
 
@@ -49,9 +50,11 @@ function stage() {
   const simulation = new Simulation({ seed: 'runtime' })
   const { clock, random } = simulation.env('broker')
   const made: FakeShard[] = []
-  const runtime = new CoordinatorRuntime<FakeShard>(
+  const runtime = new CoordinatorRuntime<CoordinatorRecord, FakeShard>(
     { clock, random, logger: silentLogger },
     {
+      topic: '__consumer_offsets',
+      codec: GROUP_CODEC,
       writeTimeoutMs: WRITE_TIMEOUT_MS,
       createShard: (_, write) => {
         const shard = new FakeShard(write)

@@ -6,9 +6,8 @@
  * followed, not decided here. It changes with each committed image, after the partitions have taken that; a log that could
  * not be opened at once, and is opened later, is found when somebody asks.
  */
-import type { NoShard, Shard } from '../../coordinator/runtime.ts'
+import type { NoShard, RuntimeOptions, Shard } from '../../coordinator/runtime.ts'
 import { CoordinatorRuntime } from '../../coordinator/runtime.ts'
-import type { ShardContext } from '../../coordinator/shard-context.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
@@ -22,25 +21,19 @@ export interface CoordinatorsPorts {
   readonly random: Random
 }
 
-export interface CoordinatorsOptions<S extends Shard> {
-  /** Name of the internal topic. */
-  readonly topic: string
+export interface CoordinatorsOptions<R, S extends Shard<R>> extends RuntimeOptions<R, S> {
   readonly image: () => ClusterImage
   readonly partitions: Pick<PartitionRegistry, 'lookup' | 'topicConfig'>
-  readonly createShard: (index: number, write: ShardContext['write']) => S
-  /** How long a write may take to be committed, in ms. */
-  readonly writeTimeoutMs: number
 }
 
-export class Coordinators<S extends Shard> {
-  readonly #options: CoordinatorsOptions<S>
-  readonly #runtime: CoordinatorRuntime<S>
+export class Coordinators<R, S extends Shard<R>> {
+  readonly #options: CoordinatorsOptions<R, S>
+  readonly #runtime: CoordinatorRuntime<R, S>
   #isClosed = false
 
-  constructor(ports: CoordinatorsPorts, options: CoordinatorsOptions<S>) {
+  constructor(ports: CoordinatorsPorts, options: CoordinatorsOptions<R, S>) {
     this.#options = options
-    const { createShard, writeTimeoutMs } = options
-    this.#runtime = new CoordinatorRuntime(ports, { createShard, writeTimeoutMs })
+    this.#runtime = new CoordinatorRuntime(ports, options)
   }
 
   /** Shards led here that do not answer yet. */

@@ -2,8 +2,10 @@
  * Groups on this broker: finds the coordinator of a group, makes the topic of groups when the first client asks, and holds the
  * shards of which this broker is the coordinator.
  */
+import { GROUP_CODEC } from '../../coordinator/groups/group-codec.ts'
 import { GroupShard } from '../../coordinator/groups/group-shard.ts'
 import type { CommittedPlace } from '../../coordinator/groups/offset-store.ts'
+import type { CoordinatorRecord } from '../../coordinator/records/coordinator-record.ts'
 import type { NoShard } from '../../coordinator/runtime.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -15,7 +17,8 @@ import { toGroupConfig } from '../config/group-settings.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import { Coordinators } from './coordinators.ts'
 import type { GroupCensus } from '../http/group-metrics.ts'
-import { OffsetsTopic } from './offsets-topic.ts'
+import { InternalTopic } from './internal-topic.ts'
+import { offsetsTopicSpec } from './offsets-topic.ts'
 
 export interface GroupCoordinationPorts {
   readonly clock: Clock
@@ -31,8 +34,8 @@ export interface GroupCoordinationParts {
 }
 
 export class GroupCoordination {
-  readonly #topic: OffsetsTopic
-  readonly #coordinators: Coordinators<GroupShard>
+  readonly #topic: InternalTopic
+  readonly #coordinators: Coordinators<CoordinatorRecord, GroupShard>
 
   constructor(
     ports: GroupCoordinationPorts,
@@ -40,10 +43,14 @@ export class GroupCoordination {
   ) {
     const groupConfig = toGroupConfig(config)
     const { clock, logger, random } = ports
-    this.#topic = new OffsetsTopic({ logger, config, image, controller })
+    this.#topic = new InternalTopic({ logger, config, image, controller }, offsetsTopicSpec(config))
     const batchBytesMax = (): number => partitions.topicConfig(CONSUMER_OFFSETS_TOPIC).maxMessageBytes
     this.#coordinators = new Coordinators(ports, {
-      ...{ topic: CONSUMER_OFFSETS_TOPIC, image, partitions, writeTimeoutMs: config.offsetsCommitTimeoutMs },
+      topic: CONSUMER_OFFSETS_TOPIC,
+      codec: GROUP_CODEC,
+      image,
+      partitions,
+      writeTimeoutMs: config.offsetsCommitTimeoutMs,
       createShard: (_index, write) =>
         new GroupShard({ clock, logger, random, config: groupConfig, image, batchBytesMax, write }),
     })

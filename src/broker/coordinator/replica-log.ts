@@ -61,7 +61,7 @@ export class ReplicaLog implements CoordinatorLog {
 
   append(batch: Uint8Array): CoordinatorAppend {
     if (!this.isLed) {
-      const message = `Appended in leader epoch ${this.leaderEpoch}: it is over`
+      const message = `Cannot append to the coordinator log: leader epoch ${this.leaderEpoch} has ended`
       return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER', message }
     }
     const result = this.partition.appendAsLeader(batch, readBatchHeader(batch, 0))

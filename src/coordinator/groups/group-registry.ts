@@ -11,7 +11,7 @@
  */
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
-import type { ShardContext } from '../shard-context.ts'
+import type { GroupContext } from './group-context.ts'
 import { ClassicGroup } from './classic/classic-group.ts'
 import { ConsumerGroup } from './consumer/consumer-group.ts'
 import type { Successor } from './consumer/consumer-group.ts'
@@ -32,12 +32,12 @@ export const GROUPS_MAX = 20_000
 const NEWCOMER_MS = 60_000
 
 export class GroupRegistry {
-  readonly #context: ShardContext
+  readonly #context: GroupContext
   readonly #patterns: PatternResolver
   readonly #classic = new Map<string, ClassicGroup>()
   readonly #consumer = new Map<string, ConsumerGroup>()
 
-  constructor(context: ShardContext) {
+  constructor(context: GroupContext) {
     this.#context = context
     this.#patterns = new PatternResolver(context)
   }

@@ -20,7 +20,7 @@ import type { RequestOf, ResponseInputOf, ResponseOf } from '../../protocol/apis
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import { mayUpgrade } from '../group-config.ts'
-import type { ShardContext } from '../shard-context.ts'
+import type { GroupContext } from './group-context.ts'
 import { heartbeatAnswer, joinFault, leaveAnswer, syncFault } from './classic/answers.ts'
 import { findTopicChanges } from './consumer/target-assignment.ts'
 import type { ConsumerGroup } from './consumer/consumer-group.ts'
@@ -71,13 +71,13 @@ const OPERATIONS_NOT_ASKED = -2_147_483_648
 const JOIN_EPOCH = 0
 
 export class GroupShard {
-  readonly #context: ShardContext
+  readonly #context: GroupContext
   readonly #groups: GroupRegistry
   readonly #offsets = new OffsetStore()
   readonly #time: RetentionClock
   readonly #housekeeping: Housekeeping
 
-  constructor(context: ShardContext) {
+  constructor(context: GroupContext) {
     this.#context = context
     this.#groups = new GroupRegistry(context)
     this.#time = new RetentionClock(context.clock)

@@ -11,7 +11,7 @@
  */
 import type { Cancel } from '../../env/index.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
-import type { ShardContext } from '../shard-context.ts'
+import type { GroupContext } from './group-context.ts'
 import type { GroupRegistry } from './group-registry.ts'
 import type { OffsetStore } from './offset-store.ts'
 import type { RetentionClock } from './retention-clock.ts'
@@ -23,13 +23,13 @@ const GROUPS_PER_TURN = 200
 const RECORDS_PER_WRITE = 1_000
 
 export class Housekeeping {
-  readonly #context: ShardContext
+  readonly #context: GroupContext
   readonly #groups: GroupRegistry
   readonly #offsets: OffsetStore
   readonly #time: RetentionClock
   #cancel: Cancel | null = null
 
-  constructor(context: ShardContext, groups: GroupRegistry, offsets: OffsetStore, time: RetentionClock) {
+  constructor(context: GroupContext, groups: GroupRegistry, offsets: OffsetStore, time: RetentionClock) {
     this.#context = context
     this.#groups = groups
     this.#offsets = offsets
@@ -100,10 +100,10 @@ export class Housekeeping {
 /**
  * Writes what need not be written all or none, and resolves when it is committed.
  *
- * @throws {CoordinatorFailure} as `ShardContext.write` does; some of the records may be written then.
+ * @throws {CoordinatorFailure} as `GroupContext.write` does; some of the records may be written then.
  */
 export async function writeInPieces(
-  context: Pick<ShardContext, 'write'>,
+  context: Pick<GroupContext, 'write'>,
   records: readonly CoordinatorRecord[],
 ): Promise<void> {
   const writes: Promise<void>[] = []

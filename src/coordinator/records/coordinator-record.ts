@@ -8,8 +8,8 @@
  * The batch that holds them has the checksum; all records of one change are in one batch, so it applies whole or not at
  * all. The topic is compacted by key: the last record of a key must say all that the earlier ones said.
  *
- * Kinds and versions that are not known here belong to a newer broker: they stay in the log and are passed over, as Kafka
- * does it. A record of a known kind and version that does not decode is damage, and is reported.
+ * An unknown kind or version comes from a newer broker and fails the load (shard-loader.ts), so a new one needs a feature
+ * level. A record of a known kind and version that does not decode is corrupt.
  */
 import { ByteReader } from '../../bytes/byte-reader.ts'
 import { ByteWriter } from '../../bytes/byte-writer.ts'
@@ -154,7 +154,7 @@ function decodeWhole(schema: Message, version: number, reader: ByteReader): unkn
   const body: unknown = decodeMessage(schema, version, reader)
   if (reader.remaining > 0) {
     throw new DecodeError(
-      `${schema.name} v${version} is malformed: ${reader.remaining} bytes follow it, wanted none`,
+      `${schema.name} v${version} is malformed: ${reader.remaining} bytes follow it`,
       reader.position,
     )
   }

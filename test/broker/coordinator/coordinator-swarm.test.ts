@@ -10,10 +10,11 @@
 import { describe, expect, it } from 'vitest'
 import { Coordinators } from '../../../src/broker/coordinator/coordinators.ts'
 import { partitionOfKey } from '../../../src/broker/coordinator/partition-of-key.ts'
+import { GROUP_CODEC } from '../../../src/coordinator/groups/group-codec.ts'
 import type { CoordinatorRecord } from '../../../src/coordinator/records/coordinator-record.ts'
 import type { Shard } from '../../../src/coordinator/runtime.ts'
 import { CoordinatorFailure } from '../../../src/coordinator/shard-context.ts'
-import type { ShardContext } from '../../../src/coordinator/shard-context.ts'
+import type { ShardWrite } from '../../../src/coordinator/shard-context.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import { commitOf } from '../../coordinator/support/fake-log.ts'
 import { TOPIC } from '../../replication/support/oracle-controller.ts'
@@ -28,13 +29,13 @@ const HEALING_MS = 60_000
 const GROUPS = ['alpha', 'beta', 'gamma', 'delta']
 
 /** The last number committed by each group. */
-class Numbers implements Shard {
-  readonly write: ShardContext['write']
+class Numbers implements Shard<CoordinatorRecord> {
+  readonly write: ShardWrite<CoordinatorRecord>
   readonly values = new Map<string, number>()
   isLoaded = false
   isClosed = false
 
-  constructor(write: ShardContext['write']) {
+  constructor(write: ShardWrite<CoordinatorRecord>) {
     this.write = write
   }
 
@@ -57,7 +58,7 @@ class World {
   readonly cluster: ReplicaCluster
   readonly random: Prng
   readonly counts = new Map<string, number>()
-  readonly #coordinators = new Map<NodeLife, Coordinators<Numbers>>()
+  readonly #coordinators = new Map<NodeLife, Coordinators<CoordinatorRecord, Numbers>>()
 
   constructor(cluster: ReplicaCluster) {
     this.cluster = cluster
@@ -68,11 +69,13 @@ class World {
     this.counts.set(what, (this.counts.get(what) ?? 0) + 1)
   }
 
-  coordinators(life: NodeLife): Coordinators<Numbers> {
+  coordinators(life: NodeLife): Coordinators<CoordinatorRecord, Numbers> {
     let known = this.#coordinators.get(life)
     if (known === undefined) {
-      known = new Coordinators<Numbers>(life.env, {
-        ...{ topic: TOPIC, writeTimeoutMs: 1000 },
+      known = new Coordinators<CoordinatorRecord, Numbers>(life.env, {
+        topic: TOPIC,
+        codec: GROUP_CODEC,
+        writeTimeoutMs: 1000,
         image: () => life.follower.image,
         partitions: life.registry,
         createShard: (_index, write) => new Numbers(write),

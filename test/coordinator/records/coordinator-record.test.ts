@@ -109,13 +109,13 @@ describe.each(kinds)('%s', (kind) => {
 })
 
 describe('decodeCoordinatorRecord()', () => {
-  test('passes over kinds that are not known here, whatever follows', () => {
+  test('returns null for an unknown kind, whatever follows', () => {
     for (const number of [0, 9, 15, 17, 255, 256 * 127])
       expect(decodeCoordinatorRecord(bytesOf(number >> 8, number & 255, 1, 2), bytesOf(0, 0))).toBeNull()
     expect(decodeCoordinatorRecord(bytesOf(255, 255), null)).toBeNull()
   })
 
-  test('passes over values of versions that are not known here', () => {
+  test('returns null for an unknown value version', () => {
     const { key } = encodeCoordinatorRecord(recordOf('OffsetCommit', 'sample'))
     expect(decodeCoordinatorRecord(key, bytesOf(0, 5, 1, 2))).toBeNull()
     expect(decodeCoordinatorRecord(key, bytesOf(255, 255))).toBeNull()

@@ -19,7 +19,7 @@ import {
 } from '../../../src/coordinator/records/coordinator-record.ts'
 import type { CoordinatorRecord } from '../../../src/coordinator/records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../../src/coordinator/shard-context.ts'
-import type { ShardContext } from '../../../src/coordinator/shard-context.ts'
+import type { GroupContext } from '../../../src/coordinator/groups/group-context.ts'
 
 export const GROUP = 'g'
 
@@ -214,7 +214,7 @@ export class ClassicBench {
     return ids
   }
 
-  #context(): ShardContext {
+  #context(): GroupContext {
     const { clock, random } = this.simulation.env('broker')
     const epoch = this.#epoch
     return {

@@ -3,7 +3,7 @@
  * successor can read anew; and requests as clients send them.
  */
 import { ZERO_UUID } from '../../../src/bytes/uuid.ts'
-import { batchBytesOf } from '../../../src/coordinator/batch-size.ts'
+import { batchBytesOf } from '../../../src/coordinator/groups/group-codec.ts'
 import { DEFAULT_GROUP_CONFIG } from '../../../src/coordinator/group-config.ts'
 import type { GroupConfig } from '../../../src/coordinator/group-config.ts'
 import { GroupShard } from '../../../src/coordinator/groups/group-shard.ts'

@@ -11,6 +11,7 @@ export const idOf = (name: string): string => name.replaceAll(/[^a-zA-Z0-9]/g, '
 /** @param topics - Number of partitions by name; or with an id that is not `idOf(name)`. */
 export function imageWith(
   topics: Readonly<Record<string, number | { readonly id: string; readonly partitionCount: number }>>,
+  otherRecords: readonly MetadataRecordInput[] = [],
 ): ClusterImage {
   const builder = new ImageBuilder(EMPTY_IMAGE)
   let endOffset = 0
@@ -29,5 +30,6 @@ export function imageWith(
       })
     }
   }
+  otherRecords.forEach(replay)
   return builder.finish(endOffset, 1).image
 }

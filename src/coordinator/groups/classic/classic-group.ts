@@ -24,7 +24,7 @@ import type { SyncGroupRequest, SyncGroupResponse } from '../../../protocol/mess
 import { errorCode } from '../../../protocol/errors.ts'
 import type { CoordinatorRecord, CoordinatorRecordOf } from '../../records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../shard-context.ts'
-import type { ShardContext } from '../../shard-context.ts'
+import type { GroupContext } from '../group-context.ts'
 import type { CommittingMember, Group } from '../group.ts'
 import {
   LEAVE_MANY_VERSION,
@@ -71,11 +71,11 @@ const REASON_CHARACTERS_MAX = 255
 export class ClassicGroup implements Group {
   readonly groupId: string
   readonly kind = 'classic'
-  readonly #context: ShardContext
+  readonly #context: GroupContext
   readonly #life: GroupLifecycle
   readonly #topics = new TopicsOfMembers()
 
-  constructor(context: ShardContext, groupId: string) {
+  constructor(context: GroupContext, groupId: string) {
     this.groupId = groupId
     this.#context = context
     this.#life = new GroupLifecycle(context, groupId)

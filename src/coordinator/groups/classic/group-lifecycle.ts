@@ -29,7 +29,7 @@
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { JoinGroupResponse } from '../../../protocol/messages/join-group.ts'
 import type { SyncGroupRequest } from '../../../protocol/messages/sync-group.ts'
-import type { ShardContext } from '../../shard-context.ts'
+import type { GroupContext } from '../group-context.ts'
 import { assignmentAnswer, generationAnswer } from './answers.ts'
 import { NOTHING_ASSIGNED } from './classic-member.ts'
 import type { ClassicMember, Waiter } from './classic-member.ts'
@@ -81,7 +81,7 @@ export class GroupLifecycle {
   /** Counts what changes the members or what they want, which makes a generation that is being written out of date. */
   changeCount = 0
 
-  readonly #context: ShardContext
+  readonly #context: GroupContext
   readonly #sessions: MemberSessions
   /** The last number taken for a generation, told or not. Only changed here. */
   numberTaken = 0
@@ -100,7 +100,7 @@ export class GroupLifecycle {
   #assignedBytes = 0
   readonly #takeOvers: TakeOvers
 
-  constructor(context: ShardContext, groupId: string) {
+  constructor(context: GroupContext, groupId: string) {
     this.#context = context
     this.groupId = groupId
     this.#sessions = new MemberSessions(context.clock, this.members, (memberId) => this.#expire(memberId))

@@ -1,7 +1,7 @@
 /** Writes a classic group into the log of its shard, and says what became of it. */
 import type { ErrorName } from '../../../protocol/errors.ts'
 import { CoordinatorFailure } from '../../shard-context.ts'
-import type { ShardContext } from '../../shard-context.ts'
+import type { GroupContext } from '../group-context.ts'
 import { groupRecord, groupRecordValue } from './group-record.ts'
 import type { GroupSnapshot } from './group-record.ts'
 
@@ -13,7 +13,7 @@ import type { GroupSnapshot } from './group-record.ts'
  *   who leads.
  */
 export function writeGroup(
-  context: ShardContext,
+  context: GroupContext,
   groupId: string,
   snapshot: GroupSnapshot,
   done: (error: ErrorName | null) => void,

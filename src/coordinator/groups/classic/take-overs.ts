@@ -9,7 +9,7 @@
  * and what is written here is of no more interest.
  */
 import type { JoinGroupResponse } from '../../../protocol/messages/join-group.ts'
-import type { ShardContext } from '../../shard-context.ts'
+import type { GroupContext } from '../group-context.ts'
 import type { GenerationView } from './answers.ts'
 import type { ClassicMember } from './classic-member.ts'
 import { writeGroup } from './group-writer.ts'
@@ -21,14 +21,14 @@ interface Stable extends GenerationView {
 }
 
 export class TakeOvers {
-  readonly #context: ShardContext
+  readonly #context: GroupContext
   readonly #group: Stable
   readonly #sessions: MemberSessions
   /** Who waits for the next record, with the answer. */
   readonly #waiting = new Map<ClassicMember, JoinGroupResponse>()
   #isWriting = false
 
-  constructor(context: ShardContext, group: Stable, sessions: MemberSessions) {
+  constructor(context: GroupContext, group: Stable, sessions: MemberSessions) {
     this.#context = context
     this.#group = group
     this.#sessions = sessions

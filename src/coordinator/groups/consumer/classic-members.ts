@@ -19,7 +19,7 @@ import type { JoinGroupRequest, JoinGroupResponse } from '../../../protocol/mess
 import type { LeaveGroupRequest, LeaveGroupResponse } from '../../../protocol/messages/leave-group.ts'
 import type { SyncGroupRequest, SyncGroupResponse } from '../../../protocol/messages/sync-group.ts'
 import { CoordinatorFailure } from '../../shard-context.ts'
-import type { ShardContext } from '../../shard-context.ts'
+import type { GroupContext } from '../group-context.ts'
 import {
   LEAVE_MANY_VERSION,
   heartbeatAnswer,
@@ -72,12 +72,12 @@ interface Joining {
 }
 
 export class ClassicMembers {
-  readonly #context: ShardContext
+  readonly #context: GroupContext
   readonly #host: ClassicHost
   /** Ids given out and not used yet (KIP-394), in the order of their age, and until when they are good: monotonic ms. */
   readonly #pendingIds = new Map<string, number>()
 
-  constructor(context: ShardContext, host: ClassicHost) {
+  constructor(context: GroupContext, host: ClassicHost) {
     this.#context = context
     this.#host = host
   }

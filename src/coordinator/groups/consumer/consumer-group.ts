@@ -16,11 +16,11 @@ import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponseInput,
 } from '../../../protocol/messages/consumer-group-heartbeat.ts'
-import { batchBytesOf } from '../../batch-size.ts'
+import { batchBytesOf } from '../group-codec.ts'
 import { mayDowngrade } from '../../group-config.ts'
 import type { CoordinatorRecord } from '../../records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../shard-context.ts'
-import type { ShardContext } from '../../shard-context.ts'
+import type { GroupContext } from '../group-context.ts'
 import { groupRecord } from '../classic/group-record.ts'
 import type { GroupRecordValue } from '../classic/group-record.ts'
 import type { CommittingMember, Group } from '../group.ts'
@@ -78,7 +78,7 @@ export class ConsumerGroup implements Group {
   readonly state = new GroupState()
   /** Members that speak the classic protocol, and their requests. */
   readonly classic: ClassicMembers
-  readonly #context: ShardContext
+  readonly #context: GroupContext
   readonly #patterns: PatternResolver
   readonly #deadlines: MemberDeadlines
   readonly #successor: Successor
@@ -92,7 +92,7 @@ export class ConsumerGroup implements Group {
   #loadedMs: number | null = null
 
   /** @param patterns - Of the shard, for all its groups. */
-  constructor(context: ShardContext, groupId: string, patterns: PatternResolver, successor: Successor) {
+  constructor(context: GroupContext, groupId: string, patterns: PatternResolver, successor: Successor) {
     this.groupId = groupId
     this.#context = context
     this.#patterns = patterns

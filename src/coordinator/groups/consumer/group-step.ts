@@ -9,7 +9,7 @@
  */
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import type { CoordinatorRecord } from '../../records/coordinator-record.ts'
-import type { ShardContext } from '../../shard-context.ts'
+import type { GroupContext } from '../group-context.ts'
 import { EMPTY_ASSIGNMENT } from '../assignors/assignor.ts'
 import { isSameAssignment } from './assignment-sets.ts'
 import type { TopicPartitions } from './assignment-sets.ts'
@@ -23,7 +23,7 @@ import { chooseAssignor, computeTargets, hashTopics, namesOf, subscribesAlike } 
 
 /** What a step is made on, whoever makes it. */
 export interface StepGround {
-  readonly context: ShardContext
+  readonly context: GroupContext
   readonly groupId: string
   readonly state: GroupState
   readonly patterns: PatternResolver

@@ -10,7 +10,7 @@
  */
 import type { Cancel } from '../../../env/index.ts'
 import { isInternalTopic } from '../../../metadata/topic-name.ts'
-import type { ShardContext } from '../../shard-context.ts'
+import type { GroupContext } from '../group-context.ts'
 import { SubscriptionPattern } from '../subscription-pattern.ts'
 
 /** One turn's share of matching, in ms: some thousand names for a usual expression, at worst one name more than that. */
@@ -31,13 +31,13 @@ interface Entry {
 }
 
 export class PatternResolver {
-  readonly #context: Pick<ShardContext, 'clock' | 'image'>
+  readonly #context: Pick<GroupContext, 'clock' | 'image'>
   readonly #entries = new Map<string, Entry>()
   /** Entries with names to look at, in the order in which they came to have some. */
   readonly #queue = new Set<Entry>()
   #cancel: Cancel | null = null
 
-  constructor(context: Pick<ShardContext, 'clock' | 'image'>) {
+  constructor(context: Pick<GroupContext, 'clock' | 'image'>) {
     this.#context = context
   }
 

@@ -1,7 +1,7 @@
 /** How much the log of groups holds of the largest ones. */
 import { expect, test } from 'vitest'
 import { OFFSETS_BATCH_BYTES_MAX } from '../../../../src/broker/coordinator/offsets-topic.ts'
-import { batchBytesOf } from '../../../../src/coordinator/batch-size.ts'
+import { batchBytesOf } from '../../../../src/coordinator/groups/group-codec.ts'
 import { DEFAULT_GROUP_CONFIG } from '../../../../src/coordinator/group-config.ts'
 import { ClassicMember } from '../../../../src/coordinator/groups/classic/classic-member.ts'
 import { groupRecord, groupRecordValue } from '../../../../src/coordinator/groups/classic/group-record.ts'

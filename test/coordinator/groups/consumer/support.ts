@@ -18,7 +18,7 @@ import {
 } from '../../../../src/coordinator/records/coordinator-record.ts'
 import type { CoordinatorRecord } from '../../../../src/coordinator/records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../../../src/coordinator/shard-context.ts'
-import type { ShardContext } from '../../../../src/coordinator/shard-context.ts'
+import type { GroupContext } from '../../../../src/coordinator/groups/group-context.ts'
 import { silentLogger } from '../../../../src/env/index.ts'
 import type { Clock } from '../../../../src/env/index.ts'
 import { errorByCode } from '../../../../src/protocol/errors.ts'
@@ -166,7 +166,7 @@ export class TestShard {
     return { group, patterns }
   }
 
-  #context(write: ShardContext['write']): ShardContext {
+  #context(write: GroupContext['write']): GroupContext {
     return {
       clock: this.clock,
       random: this.sim.env('coordinator').random,

@@ -53,6 +53,18 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     },
   },
   {
+    id: 'transactional-offsets-skipped',
+    file: 'src/coordinator/shard-loader.ts',
+    find: 'if (isControl(attributes) || isTransactional(attributes)) {',
+    replace: 'if (isTransactional(attributes)) continue\n if (isControl(attributes)) {',
+    what: 'a coordinator skips batches that it does not support and serves older offsets',
+    breaks: ['G6', 'G4'],
+    scenarios: ['CG-1'],
+    catcher: {
+      test: { file: 'test/coordinator/shard-loader.test.ts', name: 'instead of serving an older offset' },
+    },
+  },
+  {
     id: 'stale-members-commit',
     file: 'src/coordinator/groups/consumer/consumer-group.ts',
     find: `      return 'UNSUPPORTED_VERSION'

@@ -1,0 +1,99 @@
+/**
+ * Creates a coordinator's internal topic when the first client looks for that coordinator.
+ *
+ * The replication factor decides what a crash can lose, so it is not lowered because some brokers have not started yet
+ * (KAFKA-3959). Registered brokers and voters count towards the cluster's size whether they are live or not.
+ */
+import type { Logger } from '../../env/index.ts'
+import { liveBrokers } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import type { ControllerGateway } from '../cluster/controller-gateway.ts'
+
+/** Time for the creation, in ms; below what clients wait for an answer, who then ask again. */
+const CREATION_MS = 10_000
+
+export interface InternalTopicSpec {
+  readonly name: string
+  readonly partitions: number
+  /** Capped at the size of the cluster. */
+  readonly replicationFactor: number
+  /** The broker setting that `replicationFactor` comes from, for log lines. */
+  readonly replicationFactorSetting: string
+  readonly configs: Readonly<Record<string, string>>
+}
+
+export interface InternalTopicPorts {
+  readonly logger: Logger
+  readonly config: Pick<BrokerConfig, 'quorumVoters'>
+  readonly image: () => ClusterImage
+  readonly controller: Pick<ControllerGateway, 'call'>
+}
+
+export class InternalTopic {
+  readonly #ports: InternalTopicPorts
+  readonly #spec: InternalTopicSpec
+  /** The creation in progress, which concurrent callers share. */
+  #creation: Promise<void> | null = null
+
+  constructor(ports: InternalTopicPorts, spec: InternalTopicSpec) {
+    this.#spec = spec
+    this.#ports = ports
+  }
+
+  /** Creates the topic unless it is there, and resolves when that is done or has failed. */
+  async ensure(): Promise<void> {
+    if (this.#ports.image().topicsByName.has(this.#spec.name)) return
+    this.#creation ??= this.#create().finally(() => (this.#creation = null))
+    await this.#creation
+  }
+
+  async #create(): Promise<void> {
+    const { controller, logger } = this.#ports
+    const replicationFactor = this.#replicationFactor()
+    if (replicationFactor === null) return
+    const request = {
+      topics: [
+        {
+          name: this.#spec.name,
+          numPartitions: this.#spec.partitions,
+          replicationFactor,
+          assignments: [],
+          configs: Object.entries(this.#spec.configs).map(([name, value]) => ({ name, value })),
+        },
+      ],
+      timeoutMs: CREATION_MS,
+      validateOnly: false,
+    }
+    const { topics } = await controller.call('CreateTopics', request, CREATION_MS)
+    const error: ErrorName = errorByCode(topics[0]!.errorCode).name
+    // Another broker may have been faster.
+    if (error === 'NONE' || error === 'TOPIC_ALREADY_EXISTS') return
+    logger.warn(
+      'Cannot create an internal topic: the controller rejected it; its coordinator is unavailable',
+      {
+        event: 'coordinator.topic_creation_failed',
+        topic: this.#spec.name,
+        error,
+        reason: topics[0]!.errorMessage,
+      },
+    )
+  }
+
+  /** @returns Null while too few brokers are up. */
+  #replicationFactor(): number | null {
+    const { config, image: imageNow, logger } = this.#ports
+    const image = imageNow()
+    const known = new Set([...image.brokers.keys(), ...config.quorumVoters.map(({ nodeId }) => nodeId)])
+    const wanted = Math.min(this.#spec.replicationFactor, known.size)
+    const liveCount = liveBrokers(image).length
+    if (liveCount >= wanted) return wanted
+    logger.warn(
+      `Cannot create an internal topic: fewer live brokers than ${this.#spec.replicationFactorSetting}; start more brokers or lower the setting`,
+      { event: 'coordinator.too_few_brokers', topic: this.#spec.name, wanted, live: liveCount },
+    )
+    return null
+  }
+}
