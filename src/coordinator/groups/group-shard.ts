@@ -24,10 +24,10 @@ import type { GroupContext } from './group-context.ts'
 import { heartbeatAnswer, joinFault, leaveAnswer, syncFault } from './classic/answers.ts'
 import { findTopicChanges } from './consumer/target-assignment.ts'
 import type { ConsumerGroup } from './consumer/consumer-group.ts'
-import type { CommittingMember, Group } from './group.ts'
+import type { CommittedPartition, CommittingMember, Group } from './group.ts'
 import { GroupRegistry } from './group-registry.ts'
 import { Housekeeping, writeInPieces } from './housekeeping.ts'
-import { OffsetStore } from './offset-store.ts'
+import { existingPartitions, OffsetStore, rejectCommit } from './offset-store.ts'
 import type { CommittedPlace, FetchedTopic, FetchTopic } from './offset-store.ts'
 import { RetentionClock } from './retention-clock.ts'
 
@@ -247,19 +247,14 @@ export class GroupShard {
     const { groupId, memberId, groupInstanceId, generationIdOrMemberEpoch, topics } = request
     const { apiVersion } = client
     const member = { memberId, groupInstanceId, generationIdOrMemberEpoch }
-    const fault = this.#findCommitFault(groupId, member, apiVersion)
-    if (fault !== null) {
-      const code = errorCode(fault)
-      const refused = topics.map(({ name, topicId, partitions }) => ({
-        ...{ name, topicId },
-        partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: code })),
-      }))
-      return { throttleTimeMs: 0, topics: refused }
-    }
+    const image = this.#context.image()
+    const byId = apiVersion >= COMMIT_BY_ID_VERSION
+    const fault = this.#findCommitFault(groupId, member, apiVersion, existingPartitions(topics, image, byId))
+    if (fault !== null) return { throttleTimeMs: 0, topics: rejectCommit(topics, image, byId, fault) }
     this.#groups.find(groupId)?.keepAlive(memberId)
     const { records, topics: committed } = this.#offsets.commit(groupId, topics, {
-      image: this.#context.image(),
-      byId: apiVersion >= COMMIT_BY_ID_VERSION,
+      image,
+      byId,
       metadataBytesMax: this.#context.config.offsetMetadataBytesMax,
       nowMs: this.#time.stampMs(),
     })
@@ -378,9 +373,14 @@ export class GroupShard {
     return group?.isEmpty === false ? group : null
   }
 
-  #findCommitFault(groupId: string, member: CommittingMember, apiVersion: number): ErrorName | null {
+  #findCommitFault(
+    groupId: string,
+    member: CommittingMember,
+    apiVersion: number,
+    partitions: Iterable<CommittedPartition>,
+  ): ErrorName | null {
     const group = this.#groups.find(groupId)
-    if (group !== null) return group.findCommitFault(member, apiVersion, false)
+    if (group !== null) return group.findCommitFault(member, apiVersion, false, partitions)
     // Without a group there can be no member of it; anybody else may commit (tools, and consumers that assign themselves).
     if (member.generationIdOrMemberEpoch < 0) return null
     return apiVersion >= COMMIT_GROUP_NOT_FOUND_VERSION ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION'

@@ -25,8 +25,14 @@ export interface Group {
    *
    * @param member - `generationIdOrMemberEpoch` is negative and `memberId` empty for a client that is no member.
    * @param apiVersion - Of the request: which errors its sender knows.
+   * @param partitions - The existing partitions that the request commits.
    */
-  findCommitFault(member: CommittingMember, apiVersion: number, isTransactional: boolean): ErrorName | null
+  findCommitFault(
+    member: CommittingMember,
+    apiVersion: number,
+    isTransactional: boolean,
+    partitions: Iterable<CommittedPartition>,
+  ): ErrorName | null
   /** Why committed offsets must not be told, or null. `memberId` is null and the epoch negative for no member. */
   findFetchFault(member: { readonly memberId: string | null; readonly memberEpoch: number }): ErrorName | null
   /** Why the group cannot be deleted, such as NON_EMPTY_GROUP, or null. */
@@ -38,6 +44,11 @@ export interface Group {
   loaded(): void
   /** Ends all timers, and answers all who wait with the error. Nothing is called afterwards. */
   close(error: ErrorName): void
+}
+
+export interface CommittedPartition {
+  readonly topicId: string
+  readonly partition: number
 }
 
 export interface CommittingMember {

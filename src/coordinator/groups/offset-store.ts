@@ -16,11 +16,12 @@
 import { utf8Size } from '../../bytes/utf8.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
-import type { Group } from './group.ts'
+import type { CommittedPartition, Group } from './group.ts'
 
 export type OffsetRecord = CoordinatorRecordOf<'OffsetCommit'>
 type CommittedOffset = CoordinatorValueOf<'OffsetCommit'>
@@ -117,7 +118,7 @@ export class OffsetStore {
       const topic = findTopic(image, requested, byId)
       const partitions = requested.partitions.map((partition) => {
         const fault = this.#findCommitFault(groupId, topic, partition, records.length, options)
-        if (fault === null) records.push(commitRecord(groupId, topic!, partition, options.nowMs))
+        if (fault === null) records.push(commitRecord(groupId, topic!, partition, options))
         return { partitionIndex: partition.partitionIndex, errorCode: errorCode(fault ?? 'NONE') }
       })
       return { name: requested.name, topicId: requested.topicId, partitions }
@@ -211,8 +212,7 @@ export class OffsetStore {
     recordCount: number,
     { byId, metadataBytesMax }: CommitOptions,
   ): ErrorName | null {
-    if (topic === undefined) return byId ? 'UNKNOWN_TOPIC_ID' : 'UNKNOWN_TOPIC_OR_PARTITION'
-    if (topic.partitions[partition.partitionIndex] === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
+    if (topic?.partitions[partition.partitionIndex] === undefined) return unknownPartitionError(topic, byId)
     const metadata = partition.committedMetadata
     if (metadata !== null && utf8Size(metadata) > metadataBytesMax) return 'OFFSET_METADATA_TOO_LARGE'
     const isFull = this.#bytes + recordCount * OFFSET_BYTES > this.#bytesMax
@@ -235,6 +235,41 @@ export class OffsetStore {
   }
 }
 
+/** The partitions of a commit that exist. */
+export function* existingPartitions(
+  topics: readonly CommitTopic[],
+  image: ClusterImage,
+  byId: boolean,
+): IterableIterator<CommittedPartition> {
+  for (const requested of topics) {
+    const topic = findTopic(image, requested, byId)
+    for (const { partitionIndex: partition } of requested.partitions) {
+      if (topic?.partitions[partition] !== undefined) yield { topicId: topic.id, partition }
+    }
+  }
+}
+
+/** The response to a commit that the group rejects. As in Kafka, a partition that does not exist reports that instead. */
+export function rejectCommit(
+  topics: readonly CommitTopic[],
+  image: ClusterImage,
+  byId: boolean,
+  error: ErrorName,
+): CommittedTopic[] {
+  return topics.map((requested) => {
+    const topic = findTopic(image, requested, byId)
+    const partitions = requested.partitions.map(({ partitionIndex }) => {
+      const exists = topic?.partitions[partitionIndex] !== undefined
+      return { partitionIndex, errorCode: errorCode(exists ? error : unknownPartitionError(topic, byId)) }
+    })
+    return { name: requested.name, topicId: requested.topicId, partitions }
+  })
+}
+
+function unknownPartitionError(topic: TopicImage | undefined, byId: boolean): ErrorName {
+  return topic === undefined && byId ? 'UNKNOWN_TOPIC_ID' : 'UNKNOWN_TOPIC_OR_PARTITION'
+}
+
 /** Whether an offset was committed for the topic that has the name now. Records before v4 do not say, and are believed. */
 function isOf(topic: TopicImage | undefined, offset: CommittedOffset): boolean {
   return topic !== undefined && (offset.topicId === topic.id || offset.topicId === ZERO_UUID)
@@ -252,13 +287,13 @@ function commitRecord(
   groupId: string,
   topic: TopicImage,
   partition: CommitTopic['partitions'][number],
-  nowMs: number,
+  { image, nowMs }: CommitOptions,
 ): OffsetRecord {
   return {
     kind: 'OffsetCommit',
     key: { group: groupId, topic: topic.name, partition: partition.partitionIndex },
     value: {
-      offset: partition.committedOffset,
+      offset: storableOffset(partition.committedOffset, image),
       leaderEpoch: partition.committedLeaderEpoch,
       metadata: partition.committedMetadata ?? '',
       commitTimestamp: nowMs,
@@ -266,6 +301,15 @@ function commitRecord(
       topicId: topic.id,
     },
   }
+}
+
+/**
+ * A broker that supports only millrace.version 1 cannot load an offset beyond ±(2^53-1). The clamped offset is just as far
+ * outside every log, so a consumer that resumes from it behaves the same.
+ */
+function storableOffset(offset: number, image: ClusterImage): number {
+  if (Number.isSafeInteger(offset) || isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS)) return offset
+  return Math.sign(offset) * Number.MAX_SAFE_INTEGER
 }
 
 function tombstone(group: string, topic: string, partition: number): OffsetRecord {

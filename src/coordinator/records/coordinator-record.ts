@@ -135,6 +135,7 @@ export function decodeCoordinatorRecord(key: Uint8Array, value: Uint8Array | nul
   let decodedValue: unknown = null
   if (value !== null) {
     const valueReader = new ByteReader(value)
+    valueReader.allowsUnsafeIntegers = true
     const version = valueReader.int16()
     if (!hasVersion(row.value.versions, version)) return null
     decodedValue = decodeWhole(row.value, version, valueReader)
@@ -145,6 +146,8 @@ export function decodeCoordinatorRecord(key: Uint8Array, value: Uint8Array | nul
 
 function encode(prefix: number, schema: Message, version: number, body: unknown): Uint8Array {
   const writer = new ByteWriter()
+  // Clients may commit any int64 as an offset.
+  writer.allowsUnsafeIntegers = true
   writer.int16(prefix)
   encodeMessage(schema, version, body as never, writer)
   return join(writer.finish())

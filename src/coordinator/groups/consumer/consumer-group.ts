@@ -23,43 +23,32 @@ import { CoordinatorFailure } from '../../shard-context.ts'
 import type { GroupContext } from '../group-context.ts'
 import { groupRecord } from '../classic/group-record.ts'
 import type { GroupRecordValue } from '../classic/group-record.ts'
-import type { CommittingMember, Group } from '../group.ts'
+import type { CommittedPartition, CommittingMember, Group } from '../group.ts'
 import { isWithin, listPartitions } from './assignment-sets.ts'
 import { speaksClassic } from './classic-claim.ts'
 import type { ClassicSpeakingMember } from './classic-claim.ts'
 import { ClassicMembers } from './classic-members.ts'
 import type { Written } from './classic-members.ts'
 import { downgradedGroup } from './conversion.ts'
-import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH, currentRecord, memberTombstones } from './consumer-member.ts'
+import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH, currentRecord } from './consumer-member.ts'
 import type { ConsumerMember } from './consumer-member.ts'
 import { describeGroup } from './describe-group.ts'
 import type { DescribedConsumerGroup } from './describe-group.ts'
-import { epochRecords, patternTombstones, targetMetadataRecord } from './group-step.ts'
+import { groupTombstones, planRemoval } from './group-removal.ts'
 import type { StepDecision, StepGround } from './group-step.ts'
-import { GroupState, isConsumerGroupRecord, namesRead } from './group-state.ts'
+import { GroupState, isConsumerGroupRecord } from './group-state.ts'
 import type { ConsumerGroupRecord } from './group-state.ts'
+import { GroupTiming } from './group-timing.ts'
 import { findRequestFault } from './heartbeat-checks.ts'
 import type { Refusal } from './heartbeat-checks.ts'
 import { decideHeartbeat, fencedInstance, mustTellAssignment, unknownMember } from './heartbeat-decision.ts'
 import type { HeartbeatClient } from './heartbeat-decision.ts'
 import { MemberDeadlines } from './member-deadlines.ts'
 import type { DeadlineKind } from './member-deadlines.ts'
+import { findCommitFault, findFetchFault } from './offset-fencing.ts'
 import type { PatternResolver } from './pattern-resolver.ts'
-import { chooseAssignor, hashTopics } from './target-assignment.ts'
+import { chooseAssignor } from './target-assignment.ts'
 
-/** From this version on OffsetCommit knows STALE_MEMBER_EPOCH. */
-const MEMBER_EPOCH_COMMIT_VERSION = 9
-/** After a target assignment, for this many times what it took, in ms, there is no other: assignments get 5 % of the time. */
-const PAUSE_PER_ASSIGNMENT = 19
-/**
- * While members are on their way to their targets, and for one usual interval after the group's epoch rose, they are told to
- * send heartbeats this often, in ms: a partition changes hands by three heartbeats of two members, which at the usual 5 s
- * takes 10 s. Large groups are told one ms more for each member, so that they send no more than 1,000 in a second.
- */
-const RESTLESS_HEARTBEAT_MS = 200
-const RESTLESS_MS_PER_MEMBER = 1
-/** How long a group that cannot write its next assignment goes on with the present one before it tries again, in ms. */
-const TOO_LARGE_PAUSE_MS = 10_000
 /** When to try again to remove the expired, in ms, after their removal could not be written. */
 const REMOVAL_RETRY_MS = 1000
 
@@ -85,9 +74,7 @@ export class ConsumerGroup implements Group {
   #replayCount = 0
   /** A load may have passed over changes of topics, too. */
   #isRefreshDue = true
-  /** Monotonic ms. */
-  #nextTargetMs = 0
-  #restlessEndMs = 0
+  readonly #timing: GroupTiming
   /** Wall clock, ms; for groups whose log does not say since when they are empty. */
   #loadedMs: number | null = null
 
@@ -97,10 +84,13 @@ export class ConsumerGroup implements Group {
     this.#context = context
     this.#patterns = patterns
     this.#successor = successor
+    this.#timing = new GroupTiming(context, groupId)
     const deadlines = new MemberDeadlines(context.clock, (expired) => this.#removeExpired(expired))
     this.#deadlines = deadlines
     this.classic = new ClassicMembers(context, {
-      ...{ groupId, deadlines, state: this.state },
+      groupId,
+      deadlines,
+      state: this.state,
       ground: () => this.#ground(this.state),
       apply: (decision) => this.#apply(decision),
       remove: (members) => this.#remove(members),
@@ -142,7 +132,7 @@ export class ConsumerGroup implements Group {
     this.state.rebuildOwners()
     this.#loadedMs = this.#context.clock.wallTimeMs()
     for (const member of this.state.members.values()) {
-      this.#deadlines.set(member.memberId, 'session', this.#sessionMs(member))
+      this.#deadlines.set(member.memberId, 'session', this.#timing.sessionMs(member))
       if (member.state === 'unrevoked') {
         this.#deadlines.set(member.memberId, 'revocation', member.rebalanceTimeoutMs)
       }
@@ -178,7 +168,7 @@ export class ConsumerGroup implements Group {
     const { memberEpoch } = request
     const isLeaving = memberEpoch === LEAVE_EPOCH || memberEpoch === STATIC_LEAVE_EPOCH
     try {
-      return await (isLeaving ? this.#leave(request) : this.#goOn(request, client, upgrade))
+      return await (isLeaving ? this.#leave(request) : this.#joinOrContinue(request, client, upgrade))
     } catch (error) {
       if (error instanceof CoordinatorFailure) return refuse({ error: error.error, message: error.message })
       throw error
@@ -191,17 +181,13 @@ export class ConsumerGroup implements Group {
     return describeGroup(this.groupId, this.state, assignorName, this.#context.image())
   }
 
-  findCommitFault(member: CommittingMember, apiVersion: number, isTransactional: boolean): ErrorName | null {
-    const { memberId, groupInstanceId, generationIdOrMemberEpoch: epoch } = member
-    // Tools, and consumers that assign partitions to themselves, may commit while nobody else is there to.
-    if (epoch < 0 && this.isEmpty) return null
-    if (isTransactional && epoch < 0 && memberId === '' && groupInstanceId === null) return null
-    const known = this.state.members.get(memberId)
-    if (known === undefined) return 'UNKNOWN_MEMBER_ID'
-    const isClassic = known.classicMetadata !== null
-    if (!isTransactional && !isClassic && apiVersion < MEMBER_EPOCH_COMMIT_VERSION)
-      return 'UNSUPPORTED_VERSION'
-    return findEpochMismatch(known, epoch)
+  findCommitFault(
+    member: CommittingMember,
+    apiVersion: number,
+    isTransactional: boolean,
+    partitions: Iterable<CommittedPartition>,
+  ): ErrorName | null {
+    return findCommitFault(this.state, member, apiVersion, isTransactional, partitions)
   }
 
   /** A member that commits is alive; one of the consumer protocol says so by its heartbeats alone. */
@@ -214,38 +200,18 @@ export class ConsumerGroup implements Group {
     readonly memberId: string | null
     readonly memberEpoch: number
   }): ErrorName | null {
-    if (member.memberId === null && member.memberEpoch < 0) return null
-    const known = this.state.members.get(member.memberId ?? '')
-    return known === undefined ? 'UNKNOWN_MEMBER_ID' : findEpochMismatch(known, member.memberEpoch)
+    return findFetchFault(this.state, member.memberId, member.memberEpoch)
   }
 
   findDeleteFault(): ErrorName | null {
     return this.isEmpty ? null : 'NON_EMPTY_GROUP'
   }
 
-  /** In Kafka's order: what hangs on others goes before them, the group's epoch last. */
   tombstones(): CoordinatorRecord[] {
-    const { groupId, state } = this
-    const memberKeys = [...state.members.keys()].map((memberId) => ({ groupId, memberId }))
-    const targetKeys = [...state.targets.keys()].map((memberId) => ({ groupId, memberId }))
-    const records: CoordinatorRecord[] = []
-    for (const key of memberKeys) {
-      records.push({ kind: 'ConsumerGroupCurrentMemberAssignment', key, value: null })
-    }
-    for (const key of targetKeys) {
-      records.push({ kind: 'ConsumerGroupTargetAssignmentMember', key, value: null })
-    }
-    records.push({ kind: 'ConsumerGroupTargetAssignmentMetadata', key: { groupId }, value: null })
-    for (const key of memberKeys) records.push({ kind: 'ConsumerGroupMemberMetadata', key, value: null })
-    records.push(...patternTombstones(groupId, state, new Set()))
-    if (state.hasPartitionMetadata) {
-      records.push({ kind: 'ConsumerGroupPartitionMetadata', key: { groupId }, value: null })
-    }
-    records.push({ kind: 'ConsumerGroupMetadata', key: { groupId }, value: null })
-    return records
+    return groupTombstones(this.groupId, this.state)
   }
 
-  async #goOn(
+  async #joinOrContinue(
     request: ConsumerGroupHeartbeatRequest,
     client: HeartbeatClient,
     upgrade: readonly CoordinatorRecord[],
@@ -271,7 +237,7 @@ export class ConsumerGroup implements Group {
       errorCode: errorCode('NONE'),
       memberId: after.memberId,
       memberEpoch: after.epoch,
-      heartbeatIntervalMs: this.#heartbeatIntervalMs(),
+      heartbeatIntervalMs: this.#timing.heartbeatIntervalMs(this.state, this.#deadlines),
       assignment: mustTellAssignment(request, before, after)
         ? { topicPartitions: listPartitions(after.assigned) }
         : null,
@@ -282,9 +248,12 @@ export class ConsumerGroup implements Group {
 
   #ground(state: GroupState): StepGround {
     return {
-      ...{ context: this.#context, groupId: this.groupId, patterns: this.#patterns, state },
+      context: this.#context,
+      groupId: this.groupId,
+      patterns: this.#patterns,
+      state,
       isRefreshDue: this.#isRefreshDue,
-      mustDeferTarget: this.#context.clock.monotonicMs() < this.#nextTargetMs,
+      mustDeferTarget: this.#timing.mustDeferTarget,
     }
   }
 
@@ -304,15 +273,14 @@ export class ConsumerGroup implements Group {
         'Cannot update a group: its records exceed the batch size limit of the offsets topic',
         { event: 'group.update_too_large', groupId },
       )
-      this.#nextTargetMs = this.#context.clock.monotonicMs() + TOO_LARGE_PAUSE_MS
+      this.#timing.targetTooLarge()
       return null
     }
     const written = this.#write(records)
     if (!written.isReplayed) return written
-    const nowMs = this.#context.clock.monotonicMs()
     this.#isRefreshDue = !decision.isRefreshed
-    if (decision.targetMs !== null) this.#nextTargetMs = nowMs + decision.targetMs * PAUSE_PER_ASSIGNMENT
-    if (decision.raisesEpoch) this.#restlessEndMs = nowMs + this.#context.config.consumerHeartbeatIntervalMs
+    if (decision.targetMs !== null) this.#timing.targetComputed(decision.targetMs)
+    if (decision.raisesEpoch) this.#timing.epochRaised()
     if (decision.replacedId !== null) this.#deadlines.remove(decision.replacedId)
     return written
   }
@@ -360,18 +328,7 @@ export class ConsumerGroup implements Group {
     const left = [...state.members.values()].filter((member) => !removed.has(member))
     const downgraded = left.length > 0 && left.every(speaksClassic) ? this.#downgrade(left) : null
     if (downgraded !== null) return downgraded
-    const patterns = new Set(left.flatMap(({ pattern }) => pattern ?? []))
-    const epoch = state.epoch + 1
-    const hash = hashTopics(namesRead(left, state.patterns), this.#context.image())
-    const records = [
-      ...members.flatMap(({ memberId }) => memberTombstones(groupId, memberId)),
-      ...patternTombstones(groupId, state, patterns),
-      ...epochRecords(groupId, state, epoch, hash),
-    ]
-    // Of nobody, the target is at once what it shall be; its time is since when the group is empty.
-    if (left.length === 0) {
-      records.push(targetMetadataRecord(groupId, epoch, this.#context.clock.wallTimeMs()))
-    }
+    const { records, patterns } = planRemoval(this.#context, groupId, state, members, left)
     if (members.length > 1 && batchBytesOf(records) > this.#context.batchBytesMax()) {
       // Each for itself is as good: what must be one batch is the removal of one member.
       const half = Math.ceil(members.length / 2)
@@ -384,8 +341,7 @@ export class ConsumerGroup implements Group {
     if (written.isReplayed) {
       for (const { memberId } of members) this.#deadlines.remove(memberId)
       this.#patterns.keepOnly(groupId, patterns)
-      this.#restlessEndMs =
-        this.#context.clock.monotonicMs() + this.#context.config.consumerHeartbeatIntervalMs
+      this.#timing.epochRaised()
     }
     return written
   }
@@ -456,29 +412,13 @@ export class ConsumerGroup implements Group {
 
   /** Sets the deadlines of a member that has just been heard. */
   #watch(before: ConsumerMember, after: ConsumerMember): void {
-    this.#deadlines.set(after.memberId, 'session', this.#sessionMs(after))
+    this.#deadlines.set(after.memberId, 'session', this.#timing.sessionMs(after))
     if (after.state !== 'unrevoked') {
       this.#deadlines.set(after.memberId, 'revocation', Infinity)
     } else if (before.state !== 'unrevoked' || !isWithin(before.revoking, after.revoking)) {
       // Only who has just begun, or has given up something, gets the whole time.
       this.#deadlines.set(after.memberId, 'revocation', after.rebalanceTimeoutMs)
     }
-  }
-
-  #sessionMs(member: ConsumerMember): number {
-    return member.classicMetadata?.sessionTimeoutMs ?? this.#context.config.consumerSessionTimeoutMs
-  }
-
-  /** Short while there is something to be told soon, or will be: when a member is about to be given up. */
-  #heartbeatIntervalMs(): number {
-    const usualMs = this.#context.config.consumerHeartbeatIntervalMs
-    const isAtRest =
-      this.state.name === 'Stable' &&
-      this.#context.clock.monotonicMs() >= this.#restlessEndMs &&
-      !this.#deadlines.isAnyOverdue(2 * usualMs)
-    if (isAtRest) return usualMs
-    const restlessMs = Math.max(RESTLESS_HEARTBEAT_MS, this.state.members.size * RESTLESS_MS_PER_MEMBER)
-    return Math.min(usualMs, restlessMs)
   }
 }
 
@@ -495,10 +435,4 @@ function refuse({ error, message }: Refusal): ConsumerGroupHeartbeatResponseInpu
     memberEpoch: 0,
     heartbeatIntervalMs: 0,
   }
-}
-
-/** G3: only who is at the present epoch may go on; a classic member is told so in its own words. */
-function findEpochMismatch(member: ConsumerMember, epoch: number): ErrorName | null {
-  if (epoch >= 0 && epoch === member.epoch) return null
-  return member.classicMetadata === null ? 'STALE_MEMBER_EPOCH' : 'ILLEGAL_GENERATION'
 }

@@ -57,7 +57,16 @@ export interface ConsumerMember {
   readonly assigned: Assignment
   /** What it was told to give up and may be using still. */
   readonly revoking: Assignment
+  /**
+   * The member epoch in which it received each partition of `assigned` and `revoking`, by topic ID and partition. Set by
+   * replay only: `currentRecord` gives a partition that is missing here the member's current epoch.
+   */
+  readonly assignmentEpochs: AssignmentEpochs
 }
+
+type AssignmentEpochs = ReadonlyMap<string, ReadonlyMap<number, number>>
+
+const NO_ASSIGNMENT_EPOCHS: AssignmentEpochs = new Map()
 
 export function newMember(memberId: string): ConsumerMember {
   return {
@@ -76,6 +85,7 @@ export function newMember(memberId: string): ConsumerMember {
     state: 'stable',
     assigned: EMPTY_ASSIGNMENT,
     revoking: EMPTY_ASSIGNMENT,
+    assignmentEpochs: NO_ASSIGNMENT_EPOCHS,
   }
 }
 
@@ -103,7 +113,22 @@ export function withCurrent(member: ConsumerMember, value: CurrentValue): Consum
     state: states.find((state) => STATE_CODES[state] === value.state) ?? 'unknown',
     assigned: gatherPartitions(value.assignedPartitions),
     revoking: gatherPartitions(value.partitionsPendingRevocation),
+    assignmentEpochs: assignmentEpochsOf(value),
   }
+}
+
+/** A topic without stored epochs was assigned in the record's member epoch, or written by an older broker. */
+function assignmentEpochsOf(value: CurrentValue): AssignmentEpochs {
+  const fallback = Math.max(value.memberEpoch, JOIN_EPOCH)
+  const byTopic = new Map<string, Map<number, number>>()
+  for (const topic of [...value.assignedPartitions, ...value.partitionsPendingRevocation]) {
+    const epochs = byTopic.get(topic.topicId) ?? new Map<number, number>()
+    byTopic.set(topic.topicId, epochs)
+    for (const [index, partition] of topic.partitions.entries()) {
+      epochs.set(partition, topic.assignmentEpochs?.[index] ?? fallback)
+    }
+  }
+  return byTopic
 }
 
 /** What is left of a member whose assignment was removed, until its metadata goes, too. */
@@ -115,6 +140,7 @@ export function withoutCurrent(member: ConsumerMember): ConsumerMember {
     state: 'stable',
     assigned: EMPTY_ASSIGNMENT,
     revoking: EMPTY_ASSIGNMENT,
+    assignmentEpochs: NO_ASSIGNMENT_EPOCHS,
   }
 }
 
@@ -138,7 +164,12 @@ export function metadataRecord(groupId: string, member: ConsumerMember): Coordin
 
 export function currentRecord(groupId: string, member: ConsumerMember): CoordinatorRecord {
   const list = (assignment: Assignment) =>
-    listPartitions(assignment).map((topic) => ({ ...topic, assignmentEpochs: null }))
+    listPartitions(assignment).map(({ topicId, partitions }) => {
+      const known = member.assignmentEpochs.get(topicId)
+      const epochs = partitions.map((partition) => known?.get(partition) ?? member.epoch)
+      const isImplied = epochs.every((epoch) => epoch === member.epoch)
+      return { topicId, partitions, assignmentEpochs: isImplied ? null : epochs }
+    })
   return {
     kind: 'ConsumerGroupCurrentMemberAssignment',
     key: { groupId, memberId: member.memberId },

@@ -125,13 +125,14 @@ class Run {
     const owners = new Map<string, string>()
     for (const { memberId, epoch, owned } of this.live) {
       const member = { memberId, groupInstanceId: null, generationIdOrMemberEpoch: epoch }
-      const mayCommit = group.findCommitFault(member, 9, false) === null
+      // Only the current epoch may commit a partition that the member does not hold.
+      const mayCommit = group.findCommitFault(member, 9, false, [{ topicId: 'none', partition: 0 }]) === null
       const present = state.members.get(memberId)
       must(epoch === 0 || mayCommit === (present?.epoch === epoch), 'G3', memberId, epoch)
       if (present === undefined) continue
       for (const partition of owned) {
-        if (present.epoch === epoch) {
-          const [topicId, index] = partition.split('/') as [string, string]
+        const [topicId, index] = partition.split('/') as [string, string]
+        if (group.findCommitFault(member, 9, false, [{ topicId, partition: Number(index) }]) === null) {
           must(
             state.ownerOf(topicId, Number(index)) === memberId,
             'G1: owns what it was not given',

@@ -1,5 +1,6 @@
 /** Groups of the consumer protocol, step by step (KIP-848; faults.md G1, G2, G3, G8, CG-3, CG-4, CG-7). */
 import { describe, expect, it } from 'vitest'
+import { idOf } from '../../support/topics-image.ts'
 import { TestShard, assignedBy, contentOf, own } from './support.ts'
 
 const SESSION_MS = 45_000
@@ -342,7 +343,7 @@ describe('leaving', () => {
     await shard.sim.run(SESSION_MS + 1)
 
     const x = { memberId: 'x', groupInstanceId: null, generationIdOrMemberEpoch: epoch }
-    expect(shard.group.findCommitFault(x, 9, false)).toBe('UNKNOWN_MEMBER_ID')
+    expect(shard.group.findCommitFault(x, 9, false, [])).toBe('UNKNOWN_MEMBER_ID')
     expect((await shard.send({ memberId: 'x', memberEpoch: epoch })).error).toBe('UNKNOWN_MEMBER_ID')
     expect(assignedBy(await shard.send({ memberId: 'y', memberEpoch: epoch }))).toEqual({ t: [0, 1, 2, 3] })
   })
@@ -487,7 +488,7 @@ describe('target assignments that take long', () => {
 })
 
 describe('offsets', () => {
-  it('G3: may be committed and fetched by a member at its present epoch alone', async () => {
+  it('G3: may be committed and fetched by a member at its present epoch alone, once a partition has moved', async () => {
     const { shard, epoch } = await pair()
     const commit = (
       memberId: string,
@@ -499,6 +500,7 @@ describe('offsets', () => {
         { memberId, groupInstanceId: null, generationIdOrMemberEpoch },
         version,
         isTransactional,
+        [0, 1, 2, 3].map((partition) => ({ topicId: idOf('t'), partition })),
       )
 
     expect(commit('x', epoch)).toBeNull()
@@ -520,7 +522,7 @@ describe('offsets', () => {
 
   it('may be committed by anybody while the group is empty', () => {
     const nobody = { memberId: '', groupInstanceId: null, generationIdOrMemberEpoch: -1 }
-    expect(new TestShard().group.findCommitFault(nobody, 2, false)).toBeNull()
+    expect(new TestShard().group.findCommitFault(nobody, 2, false, [])).toBeNull()
   })
 })
 

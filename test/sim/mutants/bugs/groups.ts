@@ -66,11 +66,9 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'stale-members-commit',
-    file: 'src/coordinator/groups/consumer/consumer-group.ts',
-    find: `      return 'UNSUPPORTED_VERSION'
-    return findEpochMismatch(known, epoch)`,
-    replace: `      return 'UNSUPPORTED_VERSION'
-    return null`,
+    file: 'src/coordinator/groups/consumer/offset-fencing.ts',
+    find: 'return findEpochMismatch(known, epoch)',
+    replace: 'return null',
     what: 'an offset commit is taken from a member of whatever epoch',
     breaks: ['G3', 'G4'],
     scenarios: ['CG-3', 'CG-4'],
@@ -83,8 +81,23 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     },
   },
   {
+    id: 'commit-from-an-earlier-assignment',
+    file: 'src/coordinator/groups/consumer/offset-fencing.ts',
+    find: 'assignmentEpoch === undefined || assignmentEpoch > epoch',
+    replace: 'assignmentEpoch === undefined',
+    what: 'a delayed commit is accepted although another member owned the partition in between',
+    breaks: ['G3', 'G4'],
+    scenarios: ['CG-3'],
+    catcher: {
+      test: {
+        file: 'test/coordinator/groups/offset-commit.test.ts',
+        name: 'G3: is rejected for a partition that moved away, even after it came back',
+      },
+    },
+  },
+  {
     id: 'removed-members-commit',
-    file: 'src/coordinator/groups/consumer/consumer-group.ts',
+    file: 'src/coordinator/groups/consumer/offset-fencing.ts',
     find: `    if (known === undefined) return 'UNKNOWN_MEMBER_ID'
     const isClassic`,
     replace: `    if (known === undefined) return null
@@ -135,7 +148,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'dead-members-stay',
     file: 'src/coordinator/groups/consumer/consumer-group.ts',
-    find: `      this.#deadlines.set(member.memberId, 'session', this.#sessionMs(member))
+    find: `      this.#deadlines.set(member.memberId, 'session', this.#timing.sessionMs(member))
       if (member.state === 'unrevoked') {`,
     replace: "      if (member.state === 'unrevoked') {",
     what: 'a coordinator that takes a group over waits for ever for members that died with its predecessor',
