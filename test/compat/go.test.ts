@@ -1,19 +1,13 @@
-/** franz-go, in groups of both protocols. */
-import { existsSync } from 'node:fs'
+/** The Go clients: franz-go with both group protocols, two versions of Sarama, and kafka-go. */
 import { testClient } from './support/capabilities.ts'
-import { LineDriver } from './support/line-driver.ts'
+import { goClient } from './support/go-client.ts'
 
-/** The built driver. */
-const program = process.env['COMPAT_GO'] ?? ''
-
-for (const [protocol, name] of [
-  ['classic', 'franz-go'],
-  ['consumer', 'franz-go, ServerSideBalancer'],
-] as const) {
-  testClient({
-    name,
-    missing: existsSync(program) ? null : 'COMPAT_GO names no built driver',
-    protocol,
-    open: (settings) => new LineDriver([program], settings),
-  })
-}
+testClient({ name: 'franz-go', ...goClient('franz') })
+testClient({ name: 'franz-go, ServerSideBalancer', protocol: 'consumer', ...goClient('franz') })
+testClient({ name: 'Sarama', ...goClient('sarama') })
+testClient({ name: 'Sarama 1.43', ...goClient('sarama-1.43') })
+testClient({
+  name: 'kafka-go',
+  cannot: { idempotence: 'it has no idempotent producer' },
+  ...goClient('kafkago'),
+})

@@ -23,6 +23,8 @@ export interface Settings {
 export interface SentRecord {
   readonly partition: number
   readonly value: string
+  /** In ms since 1970. Only the Sarama and kafka-go drivers use it. */
+  readonly timestamp?: number
 }
 
 export interface ReadRecord {
@@ -51,6 +53,8 @@ export interface Commands {
       readonly topic: string
       readonly codec: CodecName
       readonly idempotent: boolean
+      /** kafka-go only: writes one batch with `Conn` instead of `Writer`. */
+      readonly lowLevel?: boolean
       readonly records: readonly SentRecord[]
     },
     answer: readonly (number | null)[],
