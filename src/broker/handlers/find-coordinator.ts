@@ -43,7 +43,11 @@ export async function handleFindCoordinator(
   if (keyType === GROUP) await services.groups.ensureTopic()
   const found = keys.map((key) =>
     keys.length > KEYS_MAX
-      ? failure(key, 'INVALID_REQUEST', `Expected at most ${KEYS_MAX} keys: found ${keys.length}`)
+      ? failure(
+          key,
+          'INVALID_REQUEST',
+          `Cannot find coordinators for ${keys.length} keys: the limit is ${KEYS_MAX} per request`,
+        )
       : find(services, key, keyType, context),
   )
   if (isSeveral) return { throttleTimeMs: 0, coordinators: found }
@@ -57,17 +61,29 @@ function find(services: BrokerServices, key: string, keyType: number, context: R
       context.apiVersion === LIBRDKAFKA_VERSION
         ? 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
         : 'UNSUPPORTED_VERSION'
-    return failure(key, error, 'There are no transactions here: produce without a transactional id')
+    return failure(
+      key,
+      error,
+      'Cannot find a transaction coordinator: transactions are not supported; remove transactional.id',
+    )
   }
   if (keyType !== GROUP) {
-    return failure(key, 'UNSUPPORTED_VERSION', `Expected key type ${GROUP} (groups): found ${keyType}`)
+    return failure(
+      key,
+      'UNSUPPORTED_VERSION',
+      `Cannot find a coordinator for key type ${keyType}: only type ${GROUP} (group) is supported`,
+    )
   }
   const id = services.groups.findCoordinator(key)
   const broker = id === null ? undefined : services.image().brokers.get(id)
   const isLive = broker !== undefined && !broker.isFenced
   const address = isLive ? findClientAddress(services.config, context, broker) : null
   if (broker === undefined || address === null) {
-    return failure(key, 'COORDINATOR_NOT_AVAILABLE', 'The group has no coordinator that can be reached')
+    return failure(
+      key,
+      'COORDINATOR_NOT_AVAILABLE',
+      'Cannot find the group coordinator: its partition of __consumer_offsets has no reachable leader',
+    )
   }
   return { key, nodeId: broker.id, ...address, errorCode: errorCode('NONE'), errorMessage: null }
 }

@@ -189,13 +189,19 @@ export class GroupShard {
     const groups = this.#groups
     const isNew = groups.findConsumer(groupId) === null
     if (isNew && memberEpoch !== JOIN_EPOCH) {
-      return consumerFault('GROUP_ID_NOT_FOUND', 'Sent a heartbeat: there is no such consumer group')
+      return consumerFault(
+        'GROUP_ID_NOT_FOUND',
+        'Cannot accept the heartbeat: the consumer group does not exist',
+      )
     }
     if (memberEpoch === JOIN_EPOCH && groups.findClassic(groupId)?.isEmpty === false) {
       return this.#upgrade(request, client)
     }
     if (isNew && groups.isFull)
-      return consumerFault(this.#reportFull(groupId), 'Joined a group: there are too many')
+      return consumerFault(
+        this.#reportFull(groupId),
+        'Cannot create the group: the coordinator has reached its group limit',
+      )
     const answer = groups.obtainConsumer(groupId).heartbeat(request, client)
     // What a heartbeat writes is replayed within the call: the log says nothing of a group whose first member was refused.
     groups.dropConsumer(groupId)
@@ -210,10 +216,11 @@ export class GroupShard {
     const { groupId } = request
     const groups = this.#groups
     const refuse = (why: string) => {
-      const message = `Joined a group: its members speak the classic protocol, and ${why}`
+      const message = `Cannot join the group: it uses the classic protocol, and ${why}`
       return Promise.resolve(consumerFault('GROUP_ID_NOT_FOUND', message))
     }
-    if (!mayUpgrade(this.#context.config)) return refuse('only when they have left it can be joined')
+    if (!mayUpgrade(this.#context.config))
+      return refuse('group.consumer.migration.policy does not allow an online upgrade')
     const records = groups.upgradeRecords(groupId)
     if (typeof records === 'string') return refuse(records)
     const consumer = groups.obtainConsumer(groupId)
@@ -232,7 +239,7 @@ export class GroupShard {
         : {
             ...{ groupId, groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] },
             errorCode: errorCode('GROUP_ID_NOT_FOUND'),
-            errorMessage: 'Described a group: there is no such consumer group',
+            errorMessage: 'Cannot describe the group: no consumer-protocol group has this ID',
           }
     await this.#context.write([])
     return described
@@ -323,7 +330,7 @@ export class GroupShard {
     const isTold = !isSimple && apiVersion >= DESCRIBE_GROUP_NOT_FOUND_VERSION
     return {
       errorCode: errorCode(isTold ? 'GROUP_ID_NOT_FOUND' : 'NONE'),
-      errorMessage: isTold ? 'Described a group: there is no such classic group' : null,
+      errorMessage: isTold ? 'Cannot describe the group: no classic group has this ID' : null,
       ...{ groupId, protocolType: '', protocolData: '', members: [], authorizedOperations },
       groupState: isSimple ? 'Empty' : 'Dead',
     }

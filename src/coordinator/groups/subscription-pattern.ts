@@ -24,18 +24,18 @@ export class SubscriptionPattern {
   /** @returns The compiled expression, or what is wrong with it, for people. */
   static compile(text: string): SubscriptionPattern | string {
     if (text.length > PATTERN_LENGTH_MAX) {
-      return `Subscribed with a regular expression: it has ${text.length} characters, at most ${PATTERN_LENGTH_MAX} are allowed`
+      return `Cannot subscribe with a regular expression: it has ${text.length} characters, at most ${PATTERN_LENGTH_MAX} are allowed`
     }
     let program: RE2JS
     try {
       program = RE2JS.compile(text)
     } catch (error) {
       // Whatever the parser throws at a text, it says that the text is no expression.
-      return `Subscribed with a regular expression: ${error instanceof Error ? error.message : String(error)}`
+      return `Cannot subscribe with a regular expression: ${error instanceof Error ? error.message : String(error)}`
     }
     const size = program.programSize()
     if (size > PATTERN_PROGRAM_SIZE_MAX) {
-      return `Subscribed with a regular expression: it compiles to ${size} instructions, at most ${PATTERN_PROGRAM_SIZE_MAX} are allowed`
+      return `Cannot subscribe with a regular expression: it compiles to ${size} instructions, at most ${PATTERN_PROGRAM_SIZE_MAX} are allowed`
     }
     return new SubscriptionPattern(program)
   }

@@ -97,7 +97,7 @@ describe('FindCoordinator', () => {
     for (const version of versionsOf('FindCoordinator', 1, 3)) {
       const answer = await host.call('FindCoordinator', version, { key: 't', keyType: 1 })
       expect(answer).toMatchObject({ nodeId: -1, port: -1 })
-      expect(answer.errorMessage).toMatch('no transactions')
+      expect(answer.errorMessage).toMatch('transactions are not supported')
       expect(nameOf(answer.errorCode)).toBe(
         version === 2 ? 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED' : 'UNSUPPORTED_VERSION',
       )

@@ -287,7 +287,7 @@ describe('upgrade', () => {
     expect(error).toBe('NONE')
     const refused = await world.consumerHeartbeat(GROUP, 'm')
     expect(nameOf(refused)).toBe('GROUP_ID_NOT_FOUND')
-    expect(refused.errorMessage).toContain('assignment that is none of consumers')
+    expect(refused.errorMessage).toContain('has a malformed assignment')
     expect(await world.listed()).toEqual({ [GROUP]: 'classic Stable' })
     expect(await world.commitOffset(GROUP, 1, { memberId, generation: generationId })).toBe('NONE')
   })

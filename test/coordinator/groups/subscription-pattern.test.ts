@@ -35,7 +35,7 @@ describe('SubscriptionPattern.compile()', () => {
   it.each([['('], ['a**'], ['(?=a)'], ['\\1'], ['[z-a]'], ['a{2000}'], ['(?<n'], ['\\']])(
     'says what is wrong with %s',
     (text) => {
-      expect(SubscriptionPattern.compile(text)).toMatch(/^Subscribed with a regular expression: ./)
+      expect(SubscriptionPattern.compile(text)).toMatch(/^Cannot subscribe with a regular expression: ./)
     },
   )
 

@@ -7,7 +7,7 @@ import type { LeaveGroupResponse } from '../../../protocol/messages/leave-group.
 import type { SyncGroupResponse } from '../../../protocol/messages/sync-group.ts'
 import { NOTHING_ASSIGNED } from './classic-member.ts'
 import type { ClassicMember } from './classic-member.ts'
-import type { MemberTable } from './member-table.ts'
+import type { ReadonlyMemberTable } from './member-table.ts'
 
 /** What tells a generation that there is none. */
 export const NO_GENERATION = -1
@@ -54,7 +54,7 @@ export interface GenerationView {
   readonly generation: number
   readonly protocolType: string
   readonly protocolName: string | null
-  readonly members: MemberTable
+  readonly members: ReadonlyMemberTable
 }
 
 /** Tells a member of the present generation; the leader of all members too, so that it can assign. */

@@ -1,6 +1,6 @@
 /**
  * A group of the classic protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup), in which clients assign: what each request
- * means in each state. Rounds, time-outs and records are group-lifecycle.ts's.
+ * means in each state. JoinGroup is in join-handler.ts. Both only read the state; group-lifecycle.ts owns and changes it.
  *
  * Invariants:
  * - Who is not in the group, speaks for an instance that another process has taken over, or names another generation is
@@ -23,62 +23,42 @@ import type { LeaveGroupRequest, LeaveGroupResponse } from '../../../protocol/me
 import type { SyncGroupRequest, SyncGroupResponse } from '../../../protocol/messages/sync-group.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { CoordinatorRecord, CoordinatorRecordOf } from '../../records/coordinator-record.ts'
-import { CoordinatorFailure } from '../../shard-context.ts'
 import type { GroupContext } from '../group-context.ts'
 import type { CommittingMember, Group } from '../group.ts'
 import {
   LEAVE_MANY_VERSION,
   assignmentAnswer,
-  generationAnswer,
   heartbeatAnswer,
   isOther,
-  joinFault,
   leaveAnswer,
   syncFault,
 } from './answers.ts'
-import { ClassicMember, NOTHING_ASSIGNED, hasSameProtocols } from './classic-member.ts'
-import type { ClassicPresent, MemberClaim, Waiter } from './classic-member.ts'
+import { NOTHING_ASSIGNED } from './classic-member.ts'
+import type { ClassicPresent, ReadonlyMember } from './classic-member.ts'
+import { waitFor, whenCommitted } from './deferred-response.ts'
 import { GroupLifecycle } from './group-lifecycle.ts'
 import { groupRecord } from './group-record.ts'
-import { MEMBER_ID_REQUIRED_VERSION, claimOf, findJoinFault, newMemberId } from './join-request.ts'
-import { RecordRoom } from './record-room.ts'
-import { TopicsOfMembers, isSameSubscription } from './subscribed-topics.ts'
-
-/** Who sent a request. */
-export interface ClassicClient {
-  /** Version of the request. */
-  readonly apiVersion: number
-  /** As it names itself; empty if it does not. Part of the ids it is given, and for descriptions. */
-  readonly clientId: string
-  /** Its address, for descriptions. */
-  readonly clientHost: string
-}
+import { JoinHandler } from './join-handler.ts'
+import type { ClassicClient } from './join-handler.ts'
+import { truncateReason } from './join-request.ts'
+import { TopicsOfMembers } from './subscribed-topics.ts'
 
 /** What DescribeGroups says of a group; the shard adds what the request asked for. */
 export type ClassicDescription = Omit<DescribeGroupsResponse['groups'][number], 'authorizedOperations'>
-
-/** First version whose leader can be told not to assign (KIP-814). */
-const SKIP_ASSIGNMENT_VERSION = 9
-/**
- * Ids given out and not used yet, of one group. The oldest goes when there are more: its client will be told that the id is
- * unknown, and asks for another one. Ids are used at once by clients that mean it.
- */
-export const PENDING_MEMBERS_MAX = 10_000
-
-/** Characters of a client's reason that are logged. */
-const REASON_CHARACTERS_MAX = 255
 
 export class ClassicGroup implements Group {
   readonly groupId: string
   readonly kind = 'classic'
   readonly #context: GroupContext
   readonly #life: GroupLifecycle
+  readonly #joins: JoinHandler
   readonly #topics = new TopicsOfMembers()
 
   constructor(context: GroupContext, groupId: string) {
     this.groupId = groupId
     this.#context = context
     this.#life = new GroupLifecycle(context, groupId)
+    this.#joins = new JoinHandler(context, this.#life)
   }
 
   get stateName(): string {
@@ -119,12 +99,12 @@ export class ClassicGroup implements Group {
 
   /** Lets newcomers join with ids that they were given before the group became this one. @param timeoutMs - For so long. */
   expect(memberId: string, timeoutMs: number): void {
-    this.#addPending(memberId, timeoutMs)
+    this.#life.addPending(memberId, timeoutMs)
   }
 
   /** Applies a record of this group; the last one says all. Null: it is no longer in the log. */
   replay(value: CoordinatorRecordOf<'GroupMetadata'>['value']): void {
-    this.#life.record = value
+    this.#life.replay(value)
   }
 
   loaded(): void {
@@ -148,44 +128,7 @@ export class ClassicGroup implements Group {
 
   /** JoinGroup: answered when the next generation begins, unless there is something else to say. */
   join(request: JoinGroupRequest, client: ClassicClient): Promise<JoinGroupResponse> {
-    const { apiVersion } = client
-    const { memberId, groupInstanceId } = request
-    const refuse = (error: ErrorName, id = memberId) => Promise.resolve(joinFault(error, id, apiVersion))
-    const life = this.#life
-    if (life.state === 'Dead') return refuse(life.closedWith)
-    const fault = findJoinFault(request, this.#context.config)
-    if (fault !== null) return refuse(fault)
-
-    const known = this.#findJoining(memberId, groupInstanceId)
-    if (typeof known === 'string') return refuse(known)
-    const claim = claimOf(request, client)
-    if (!this.#hasRoom(known, memberId) || !this.#room(request.protocolType).fits(known, request, claim)) {
-      const message = 'A member was refused: the group is as large as allowed'
-      this.#context.logger.info(message, {
-        event: 'group.member_joined',
-        groupId: this.groupId,
-        memberId,
-        size: life.members.size,
-      })
-      if (known !== null) life.remove(known, 'the group has more members than allowed')
-      life.removePending(memberId)
-      return refuse('GROUP_MAX_SIZE_REACHED', '')
-    }
-    if (!this.#canSpeak(request)) return refuse('INCONSISTENT_GROUP_PROTOCOL')
-
-    if (known === null) {
-      const id = memberId === '' ? this.#newId(groupInstanceId ?? client.clientId) : memberId
-      if (memberId === '' && groupInstanceId === null && apiVersion >= MEMBER_ID_REQUIRED_VERSION) {
-        this.#addPending(id, claim.sessionTimeoutMs)
-        return refuse('MEMBER_ID_REQUIRED', id)
-      }
-      const member = new ClassicMember(id, groupInstanceId, claim)
-      return waitFor(apiVersion, (waiter) =>
-        life.admit(member, request.protocolType, waiter, this.#why(request, `member ${id} joins`)),
-      )
-    }
-    if (memberId === '') return this.#takeOver(known, claim, request, apiVersion)
-    return this.#rejoin(known, claim, request, apiVersion)
+    return this.#joins.join(request, client)
   }
 
   /** SyncGroup: answered with the assignment once the leader has said it and it is committed. */
@@ -207,7 +150,7 @@ export class ClassicGroup implements Group {
       case 'CompletingRebalance':
         if (
           member.id === life.members.leaderId &&
-          !this.#room(life.protocolType).canHold(request.assignments)
+          !life.recordRoom(life.protocolType).canHold(request.assignments)
         ) {
           this.#context.logger.warn(
             'Cannot store a group assignment: it exceeds the batch size limit of the offsets topic',
@@ -219,7 +162,7 @@ export class ClassicGroup implements Group {
       case 'Stable':
         life.settleSync(member)
         life.touch(member)
-        return this.#whenCommitted(assignmentAnswer(life, member), syncFault)
+        return whenCommitted(this.#context, assignmentAnswer(life, member), syncFault)
       case 'Empty':
       case 'Dead':
         return refuse('UNKNOWN_MEMBER_ID')
@@ -236,7 +179,7 @@ export class ClassicGroup implements Group {
     }
     life.touch(member)
     const error = life.state === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE'
-    return this.#whenCommitted(heartbeatAnswer(error), heartbeatAnswer)
+    return whenCommitted(this.#context, heartbeatAnswer(error), heartbeatAnswer)
   }
 
   /** LeaveGroup: takes each member out that can be found; the others rebalance once for all of them. */
@@ -247,11 +190,11 @@ export class ClassicGroup implements Group {
     const leaving = isMany
       ? request.members
       : [{ memberId: request.memberId, groupInstanceId: null, reason: null }]
-    const gone = new Set<ClassicMember>()
+    const gone = new Set<ReadonlyMember>()
     const answers = leaving.map(({ memberId, groupInstanceId, reason }) => {
       const error = this.#findLeaving(memberId, groupInstanceId, gone)
       if (error === 'NONE') {
-        const because = brief(reason)
+        const because = truncateReason(reason)
         this.#context.logger.info('Member left the group', {
           event: 'group.member_left',
           groupId: this.groupId,
@@ -262,7 +205,7 @@ export class ClassicGroup implements Group {
       }
       return { memberId, groupInstanceId, errorCode: errorCode(error), error }
     })
-    life.removeAll([...gone], `${gone.size} members leave`)
+    life.removeAll([...gone], `${gone.size} members left`)
     const first = answers[0]
     const answer = isMany
       ? leaveAnswer(
@@ -274,7 +217,7 @@ export class ClassicGroup implements Group {
           })),
         )
       : leaveAnswer(first?.error ?? 'NONE', [])
-    return this.#whenCommitted(answer, (error) => leaveAnswer(error, []))
+    return whenCommitted(this.#context, answer, (error) => leaveAnswer(error, []))
   }
 
   /** As it is now; to be told after what was written so far is committed. */
@@ -336,140 +279,16 @@ export class ClassicGroup implements Group {
     if (member !== undefined) this.#life.touch(member)
   }
 
-  // Joining
-
-  /** The member that joins again, null for a newcomer (who may have been given its id), or why it cannot be either. */
-  #findJoining(memberId: string, instanceId: string | null): ClassicMember | null | ErrorName {
-    const { members, pendingIds } = this.#life
-    if (memberId === '') return instanceId === null ? null : (members.findStatic(instanceId) ?? null)
-    if (instanceId === null && pendingIds.has(memberId)) return null
-    return members.identify(memberId, instanceId)
-  }
-
-  /**
-   * Whether the group may have this member, beside those that keep their place whatever happens: in a round those that have
-   * joined it, else all members. So the last ones to rejoin go when the limit was lowered. Ids that were given out count
-   * against newcomers, or a limit could be passed by asking for many at once.
-   */
-  #hasRoom(known: ClassicMember | null, memberId: string): boolean {
-    const { state, members, pendingIds } = this.#life
-    const isJoining = state === 'PreparingRebalance'
-    if (known !== null && (!isJoining || known.join !== null)) return true
-    const taken = isJoining ? members.awaitingJoinCount : members.size
-    const promised = known !== null ? 0 : pendingIds.size - (pendingIds.has(memberId) ? 1 : 0)
-    return taken + promised < this.#context.config.groupSizeMax
-  }
-
-  #room(protocolType: string): RecordRoom {
-    return new RecordRoom(this.#life.members, this.groupId, protocolType, this.#context.batchBytesMax())
-  }
-
-  #canSpeak({ protocolType, protocols }: JoinGroupRequest): boolean {
-    const { members } = this.#life
-    if (members.size === 0) return true
-    const names = new Map(protocols.map(({ name }) => [name, null]))
-    return protocolType === this.#life.protocolType && members.supportsAny(names)
-  }
-
-  #newId(prefix: string): string {
-    return newMemberId(prefix, this.#context.random)
-  }
-
-  #addPending(memberId: string, timeoutMs: number): void {
-    const { pendingIds } = this.#life
-    if (pendingIds.size >= PENDING_MEMBERS_MAX) {
-      for (const oldest of pendingIds) {
-        this.#life.removePending(oldest)
-        break
-      }
-    }
-    this.#life.addPending(memberId, timeoutMs)
-  }
-
-  /** A member that has its id joins again: for the round, because it wants something else, or since it missed the answer. */
-  #rejoin(
-    member: ClassicMember,
-    claim: MemberClaim,
-    request: JoinGroupRequest,
-    apiVersion: number,
-  ): Promise<JoinGroupResponse> {
-    const life = this.#life
-    const isSame = hasSameProtocols(member.claim, claim)
-    // A leader that joins again while all is stable wants to assign anew: topics have changed, for one.
-    const wantsNothing =
-      isSame &&
-      member.join === null &&
-      (life.state === 'CompletingRebalance' ||
-        (life.state === 'Stable' && member.id !== life.members.leaderId))
-    if (wantsNothing) {
-      life.touch(member)
-      return this.#whenCommitted(generationAnswer(life, member), (error) =>
-        joinFault(error, member.id, apiVersion),
-      )
-    }
-    const isWaiting = isSame && life.state === 'PreparingRebalance' && member.join !== null
-    life.members.update(member, claim)
-    return waitFor(apiVersion, (waiter) => {
-      if (isWaiting) life.replaceJoin(member, waiter)
-      else life.awaitNext(member, waiter, this.#why(request, `member ${member.id} joins again`))
-    })
-  }
-
-  /**
-   * A static member comes back without its id (KIP-345). A stable group goes on if nothing changes for the others; the process
-   * then gets the assignment that its place has. Otherwise, and always when the leader may be at work on an assignment for the
-   * old id, all join again.
-   */
-  #takeOver(
-    member: ClassicMember,
-    claim: MemberClaim,
-    request: JoinGroupRequest,
-    apiVersion: number,
-  ): Promise<JoinGroupResponse> {
-    const life = this.#life
-    const { members, protocolName } = life
-    const oldId = member.id
-    const oldLeaderId = members.leaderId
-    const oldMetadata = member.metadata(protocolName)
-    const id = this.#newId(request.groupInstanceId ?? '')
-    this.#context.logger.info('Static member replaced by a new instance', {
-      event: 'group.static_member_replaced',
-      groupId: this.groupId,
-      oldId,
-      id,
-    })
-    life.takeOver(member, id)
-    members.update(member, claim)
-    const goesOn =
-      life.state === 'Stable' &&
-      members.selectProtocol() === protocolName &&
-      isSameSubscription(life.protocolType, oldMetadata, member.metadata(protocolName))
-    return waitFor(apiVersion, (waiter) => {
-      if (!goesOn) {
-        life.awaitNext(member, waiter, this.#why(request, `static member ${id} came back`))
-        return
-      }
-      const answer = generationAnswer(life, member)
-      const canSkip = apiVersion >= SKIP_ASSIGNMENT_VERSION && id === members.leaderId
-      // An old client that leads is told the leader's former id, or it would assign for a generation that is assigned.
-      life.answerTakeOver(
-        member,
-        waiter,
-        canSkip ? { ...answer, skipAssignment: true } : { ...answer, leader: oldLeaderId ?? '', members: [] },
-      )
-    })
-  }
-
   // Helpers
 
   /** The member that sends a sync or a heartbeat, or why it may not. */
-  #findSpeaker(request: { memberId: string; groupInstanceId: string | null }): ClassicMember | ErrorName {
+  #findSpeaker(request: { memberId: string; groupInstanceId: string | null }): ReadonlyMember | ErrorName {
     const { state, closedWith, members } = this.#life
     return state === 'Dead' ? closedWith : members.identify(request.memberId, request.groupInstanceId)
   }
 
   /** Finds who leaves and puts it into `gone`, or forgets its pending id. */
-  #findLeaving(memberId: string, instanceId: string | null, gone: Set<ClassicMember>): ErrorName {
+  #findLeaving(memberId: string, instanceId: string | null, gone: Set<ReadonlyMember>): ErrorName {
     const { members, pendingIds } = this.#life
     if (instanceId === null && pendingIds.has(memberId)) {
       this.#life.removePending(memberId)
@@ -484,28 +303,4 @@ export class ClassicGroup implements Group {
     gone.add(found)
     return 'NONE'
   }
-
-  #why({ reason }: JoinGroupRequest, event: string): string {
-    return reason === null || reason === '' ? event : `${event}: ${brief(reason)}`
-  }
-
-  /** Gives the answer when what was written before is committed, or the error that says why that is not known. */
-  async #whenCommitted<Response>(answer: Response, fail: (error: ErrorName) => Response): Promise<Response> {
-    try {
-      await this.#context.write([])
-      return answer
-    } catch (failure) {
-      if (failure instanceof CoordinatorFailure) return fail(failure.error)
-      throw failure
-    }
-  }
-}
-
-/** A promise for the answer that the waiter is given. */
-function waitFor<Response>(apiVersion: number, begin: (waiter: Waiter<Response>) => void): Promise<Response> {
-  return new Promise((resolve) => begin({ apiVersion, answer: resolve }))
-}
-
-function brief(reason: string | null): string | null {
-  return reason === null ? null : reason.slice(0, REASON_CHARACTERS_MAX)
 }

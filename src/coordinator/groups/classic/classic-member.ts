@@ -52,6 +52,9 @@ export class ClassicMember {
   }
 }
 
+/** A member as code outside the group's transitions sees it. */
+export type ReadonlyMember = Readonly<ClassicMember>
+
 /** A group as another one can be made of it. */
 export interface ClassicPresent {
   readonly members: Iterable<

@@ -105,8 +105,7 @@ function readTopics(reader: ByteReader): NamedPartitions[] {
 /** @param itemBytesMin - What an item takes at least: so many that cannot be there are not looked for. */
 function readArray<T>(reader: ByteReader, itemBytesMin: number, item: () => T): T[] {
   const count = reader.int32()
-  if (count < 0 || count * itemBytesMin > reader.remaining)
-    reader.fail('an array', `announces ${count} items`)
+  if (count < 0 || count * itemBytesMin > reader.remaining) reader.fail('an array', `declares ${count} items`)
   const items: T[] = []
   for (let index = 0; index < count; index++) items.push(item())
   return items
@@ -118,12 +117,12 @@ function readString(reader: ByteReader): string {
 
 function readNullableString(reader: ByteReader): string | null {
   const size = reader.int16()
-  if (size < NULL_LENGTH) reader.fail('a string', `announces ${size} bytes`)
+  if (size < NULL_LENGTH) reader.fail('a string', `declares ${size} bytes`)
   return size === NULL_LENGTH ? null : reader.string(size)
 }
 
 function skipBytes(reader: ByteReader): void {
   const size = reader.int32()
-  if (size < NULL_LENGTH) reader.fail('bytes', `announce ${size} bytes`)
+  if (size < NULL_LENGTH) reader.fail('bytes', `declare ${size} bytes`)
   if (size > 0) reader.skip(size)
 }

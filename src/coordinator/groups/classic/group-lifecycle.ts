@@ -15,6 +15,7 @@
  * or mean two things (docs/faults.md G1, G3). A coordinator that loads such a record asks everybody to join again.
  *
  * Invariants:
+ * - Only the methods of this class change the group. Callers get read-only views.
  * - A generation, an assignment and an emptied group are told only when they are committed in this leader epoch.
  * - `state` is PreparingRebalance while `#begin` writes; whoever joins, changes or goes meanwhile makes it begin once more.
  * - A member that waits (join or sync) is answered when its round ends, whichever way, when it goes, and by `close`.
@@ -32,13 +33,15 @@ import type { SyncGroupRequest } from '../../../protocol/messages/sync-group.ts'
 import type { GroupContext } from '../group-context.ts'
 import { assignmentAnswer, generationAnswer } from './answers.ts'
 import { NOTHING_ASSIGNED } from './classic-member.ts'
-import type { ClassicMember, Waiter } from './classic-member.ts'
+import type { ClassicMember, MemberClaim, Waiter } from './classic-member.ts'
 import { memberOf } from './group-record.ts'
 import type { GroupRecordValue, GroupSnapshot } from './group-record.ts'
 import { writeGroup } from './group-writer.ts'
 import { InitialDelay } from './initial-delay.ts'
 import { MemberSessions } from './member-sessions.ts'
 import { MemberTable } from './member-table.ts'
+import type { ReadonlyMemberTable } from './member-table.ts'
+import { RecordRoom } from './record-room.ts'
 import { RoundTimer } from './round-timer.ts'
 import { TakeOvers } from './take-overs.ts'
 
@@ -59,32 +62,38 @@ const BEGIN_DELAY_MS_MAX = 1_000
 /** Generations are int32; after the last one it begins anew, once in the two thousand million rebalances of a group. */
 const GENERATION_MAX = 2 ** 31 - 1
 
+/**
+ * Ids given out and not used yet, of one group. The oldest goes when there are more: its client will be told that the id is
+ * unknown, and asks for another one. Ids are used at once by clients that mean it.
+ */
+export const PENDING_MEMBERS_MAX = 10_000
+
 export class GroupLifecycle {
   readonly groupId: string
-  readonly members = new MemberTable()
+  readonly #members = new MemberTable()
   /** Dynamic members that were given an id and have not come back with it yet (KIP-394), in the order of their age. */
-  readonly pendingIds = new Set<string>()
+  readonly #pendingIds = new Set<string>()
   /** The last record of the group in the log, or on its way into it; null when there is none. */
-  record: GroupRecordValue | null = null
-  state: ClassicState = 'Empty'
+  #record: GroupRecordValue | null = null
+  #state: ClassicState = 'Empty'
   /** Wall clock, ms; null when nobody wrote down when the group came into this state. */
-  stateSinceMs: number | null = null
+  #stateSinceMs: number | null = null
   /** The last one that members were told of; 0 before the first. */
-  generation = 0
+  #generation = 0
   /** Empty until the first member comes. */
-  protocolType = ''
+  #protocolType = ''
   /** Of the generation; null before the first and without members. */
-  protocolName: string | null = null
+  #protocolName: string | null = null
   /** What those who come after `close` are told. */
-  closedWith: ErrorName = 'COORDINATOR_NOT_AVAILABLE'
+  #closedWith: ErrorName = 'COORDINATOR_NOT_AVAILABLE'
 
   /** Counts what changes the members or what they want, which makes a generation that is being written out of date. */
-  changeCount = 0
+  #changeCount = 0
 
   readonly #context: GroupContext
   readonly #sessions: MemberSessions
-  /** The last number taken for a generation, told or not. Only changed here. */
-  numberTaken = 0
+  /** The last number taken for a generation, told or not. */
+  #numberTaken = 0
   /** The next generation is being written, or is about to be again. */
   #isBeginning = false
   /** Generations of this round that were out of date when they were written. */
@@ -103,63 +112,119 @@ export class GroupLifecycle {
   constructor(context: GroupContext, groupId: string) {
     this.#context = context
     this.groupId = groupId
-    this.#sessions = new MemberSessions(context.clock, this.members, (memberId) => this.#expire(memberId))
+    this.#sessions = new MemberSessions(context.clock, this.#members, (memberId) => this.#expire(memberId))
     this.#joinTimer = new RoundTimer(context.clock)
     this.#initialDelay = new InitialDelay(this.#joinTimer)
     this.#syncTimer = new RoundTimer(context.clock)
     this.#takeOvers = new TakeOvers(context, this, this.#sessions)
   }
 
+  get members(): ReadonlyMemberTable {
+    return this.#members
+  }
+
+  get pendingIds(): ReadonlySet<string> {
+    return this.#pendingIds
+  }
+
+  get record(): GroupRecordValue | null {
+    return this.#record
+  }
+
+  get state(): ClassicState {
+    return this.#state
+  }
+
+  get stateSinceMs(): number | null {
+    return this.#stateSinceMs
+  }
+
+  get generation(): number {
+    return this.#generation
+  }
+
+  get protocolType(): string {
+    return this.#protocolType
+  }
+
+  get protocolName(): string | null {
+    return this.#protocolName
+  }
+
+  get closedWith(): ErrorName {
+    return this.#closedWith
+  }
+
+  get changeCount(): number {
+    return this.#changeCount
+  }
+
+  get numberTaken(): number {
+    return this.#numberTaken
+  }
+
+  /** The space that is left in the group's record. */
+  recordRoom(protocolType: string): RecordRoom {
+    return new RecordRoom(this.#members, this.groupId, protocolType, this.#context.batchBytesMax())
+  }
+
+  /** Keeps the group's latest record, or null after a tombstone. */
+  replay(record: GroupRecordValue | null): void {
+    this.#record = record
+  }
+
   /** Builds the live state from the record that the log ended with. */
   load(): void {
     const { record } = this
     if (record === null) return
-    this.generation = record.generation
-    this.numberTaken = record.generation
-    this.protocolType = record.protocolType
-    this.protocolName = record.protocol
+    this.#generation = record.generation
+    this.#numberTaken = record.generation
+    this.#protocolType = record.protocolType
+    this.#protocolName = record.protocol
     for (const stored of record.members) {
       const member = memberOf(stored, record.protocol)
-      this.members.add(member)
+      this.#members.add(member)
       this.#sessions.start(member)
     }
-    this.members.leaderId =
-      record.leader !== null && this.members.find(record.leader) !== undefined ? record.leader : null
-    const isAssigned = this.members.size === 0 || record.leader !== null
-    this.state = this.members.size === 0 ? 'Empty' : 'Stable'
-    this.stateSinceMs = record.currentStateTimestamp < 0 ? null : record.currentStateTimestamp
+    this.#members.leaderId =
+      record.leader !== null && this.#members.find(record.leader) !== undefined ? record.leader : null
+    const isAssigned = this.#members.size === 0 || record.leader !== null
+    this.#state = this.#members.size === 0 ? 'Empty' : 'Stable'
+    this.#stateSinceMs = record.currentStateTimestamp < 0 ? null : record.currentStateTimestamp
     if (!isAssigned) this.rebalance('the coordinator was loaded before the generation was assigned')
-    else if (this.members.size > this.#context.config.groupSizeMax) {
-      this.rebalance('the group that was loaded has more members than allowed')
+    else if (this.#members.size > this.#context.config.groupSizeMax) {
+      this.rebalance('the loaded group exceeds group.max.size')
     }
   }
 
   /** Ends everything; all who wait are answered. Nothing is called afterwards, but writes may still come back. */
   close(error: ErrorName): void {
-    if (this.state === 'Dead') return
+    if (this.#state === 'Dead') return
     this.#enter('Dead')
-    this.closedWith = error
+    this.#closedWith = error
     this.#joinTimer.stop()
     this.#stopSyncRound()
     this.#takeOvers.clear()
-    this.pendingIds.clear()
-    for (const member of [...this.members]) {
+    this.#pendingIds.clear()
+    for (const member of [...this.#members]) {
       this.#sessions.failJoin(member, error)
       this.#sessions.failSync(member, error)
-      this.members.remove(member)
+      this.#members.remove(member)
     }
     this.#sessions.clear()
   }
 
   /** Keeps an id for a newcomer for so long. */
   addPending(memberId: string, timeoutMs: number): void {
-    this.pendingIds.add(memberId)
+    const [oldest] = this.#pendingIds
+    if (oldest !== undefined && this.#pendingIds.size >= PENDING_MEMBERS_MAX) this.removePending(oldest)
+    this.#pendingIds.add(memberId)
     this.#sessions.startFor(memberId, timeoutMs)
   }
 
   /** Forgets a pending id, for whose join a round may have waited. */
   removePending(memberId: string): void {
-    if (!this.pendingIds.delete(memberId)) return
+    if (!this.#pendingIds.delete(memberId)) return
     this.#sessions.drop(memberId)
     this.#completeIfAllJoined()
   }
@@ -171,16 +236,21 @@ export class GroupLifecycle {
     waiter: Waiter<JoinGroupResponse>,
     reason: string,
   ): void {
-    if (this.members.size === 0) this.protocolType = protocolType
-    this.pendingIds.delete(member.id)
-    this.members.add(member)
+    if (this.#members.size === 0) this.#protocolType = protocolType
+    this.#pendingIds.delete(member.id)
+    this.#members.add(member)
     this.#initialDelay.noteNewcomer()
     this.awaitNext(member, waiter, reason)
   }
 
+  /** Stores the protocols and timeouts of a member's latest JoinGroup. */
+  updateClaim(member: ClassicMember, claim: MemberClaim): void {
+    this.#members.update(member, claim)
+  }
+
   /** Lets a member, whose claim may have changed, wait for the next generation; begins a round if none is under way. */
   awaitNext(member: ClassicMember, waiter: Waiter<JoinGroupResponse>, reason: string): void {
-    this.changeCount++
+    this.#changeCount++
     this.replaceJoin(member, waiter)
     this.rebalance(reason)
   }
@@ -189,7 +259,7 @@ export class GroupLifecycle {
   replaceJoin(member: ClassicMember, waiter: Waiter<JoinGroupResponse>): void {
     const { isNew } = member
     this.#sessions.failJoin(member, 'REBALANCE_IN_PROGRESS')
-    this.members.awaitJoin(member, waiter)
+    this.#members.awaitJoin(member, waiter)
     member.isNew = isNew
     if (isNew) this.#sessions.startFor(member.id, NEW_MEMBER_JOIN_TIMEOUT_MS)
   }
@@ -200,8 +270,8 @@ export class GroupLifecycle {
     this.#sessions.failJoin(member, 'FENCED_INSTANCE_ID')
     this.#sessions.failSync(member, 'FENCED_INSTANCE_ID')
     this.#takeOvers.forget(member)
-    this.changeCount++
-    this.members.rename(member, newId)
+    this.#changeCount++
+    this.#members.rename(member, newId)
     this.#sessions.drop(oldId)
     this.#sessions.start(member)
     if (this.#owingSync.delete(oldId)) this.#owingSync.add(newId)
@@ -226,7 +296,7 @@ export class GroupLifecycle {
 
   /** Begins a round; if one is under way, looks whether it is complete. */
   rebalance(reason: string): void {
-    switch (this.state) {
+    switch (this.#state) {
       case 'Empty':
       case 'CompletingRebalance':
       case 'Stable':
@@ -260,19 +330,20 @@ export class GroupLifecycle {
     this.#sessions.failSync(member, 'REBALANCE_IN_PROGRESS')
     member.sync = waiter
     this.settleSync(member)
-    if (member.id === this.members.leaderId && !this.#isAssigning) this.#assign(said)
+    if (member.id === this.#members.leaderId && !this.#isAssigning) this.#assign(said)
   }
 
   /** About what the group takes, in bytes, without the overhead of objects. */
   get memoryBytes(): number {
-    return this.members.claimBytes + this.#assignedBytes
+    return this.#members.claimBytes + this.#assignedBytes
   }
 
   // Joining
 
   #prepare(reason: string): void {
-    const wasEmpty = this.state === 'Empty'
-    const { groupId, generation, members } = this
+    const wasEmpty = this.#state === 'Empty'
+    const { groupId, generation } = this
+    const members = this.#members
     this.#context.logger.info('Group rebalance started', {
       event: 'group.rebalance_started',
       groupId,
@@ -280,7 +351,7 @@ export class GroupLifecycle {
       members: members.size,
       reason,
     })
-    if (this.state === 'CompletingRebalance') {
+    if (this.#state === 'CompletingRebalance') {
       for (const member of members) this.#sessions.failSync(member, 'REBALANCE_IN_PROGRESS')
     }
     this.#stopSyncRound()
@@ -306,7 +377,7 @@ export class GroupLifecycle {
 
   /** How long a round may take: as long as the member that wants most, in ms. */
   #roundMs(): number {
-    return Math.max(ROUND_MS_MIN, this.members.rebalanceTimeoutMs())
+    return Math.max(ROUND_MS_MIN, this.#members.rebalanceTimeoutMs())
   }
 
   #setJoinDeadline(): void {
@@ -314,18 +385,18 @@ export class GroupLifecycle {
   }
 
   get #haveAllJoined(): boolean {
-    return this.members.awaitingJoinCount === this.members.size && this.pendingIds.size === 0
+    return this.#members.awaitingJoinCount === this.#members.size && this.#pendingIds.size === 0
   }
 
   #completeIfAllJoined(): void {
-    if (this.state !== 'PreparingRebalance' || this.#initialDelay.isRunning || this.#isBeginning) return
+    if (this.#state !== 'PreparingRebalance' || this.#initialDelay.isRunning || this.#isBeginning) return
     if (this.#haveAllJoined) this.#complete()
   }
 
   /** Ends the joining: who has not joined goes, but for static members, which have their session's time to come back. */
   #complete(): void {
     this.#joinTimer.stop()
-    for (const member of [...this.members]) {
+    for (const member of [...this.#members]) {
       if (member.join !== null || member.instanceId !== null) continue
       this.#context.logger.info('Removing a member that did not rejoin within the rebalance timeout', {
         event: 'group.rejoin_timeout',
@@ -334,19 +405,19 @@ export class GroupLifecycle {
       })
       this.#drop(member)
     }
-    if (this.members.size === 0) this.#becomeEmpty()
-    else if (this.members.electLeader()) this.#begin()
+    if (this.#members.size === 0) this.#becomeEmpty()
+    else if (this.#members.electLeader()) this.#begin()
     else this.#awaitJoins() // Static members alone are left, and none of them is here to lead.
   }
 
   #becomeEmpty(): void {
-    this.generation = this.#takeNumber()
-    this.protocolName = null
+    this.#generation = this.#takeNumber()
+    this.#protocolName = null
     this.#enter('Empty')
     // If it fails, nobody waits for it: members that the log still has go when their sessions end after a fail-over.
     const assigned = () => NOTHING_ASSIGNED
     this.#write(
-      { generation: this.generation, protocolName: null, leaderId: null, assigned },
+      { generation: this.#generation, protocolName: null, leaderId: null, assigned },
       () => undefined,
     )
   }
@@ -354,17 +425,17 @@ export class GroupLifecycle {
   /** Writes the next generation down, so that no other can have its number, and announces it. */
   #begin(): void {
     const generation = this.#takeNumber()
-    const protocolName = this.members.selectProtocol()
-    const changeCount = this.changeCount
+    const protocolName = this.#members.selectProtocol()
+    const changeCount = this.#changeCount
     this.#isBeginning = true
     const assigned = () => NOTHING_ASSIGNED
     this.#write({ generation, protocolName, leaderId: null, assigned }, (error) => {
-      if (this.state !== 'PreparingRebalance') return
+      if (this.#state !== 'PreparingRebalance') return
       this.#isBeginning = false
       if (error !== null) {
-        for (const member of this.members) this.#sessions.failJoin(member, error)
+        for (const member of this.#members) this.#sessions.failJoin(member, error)
         this.#awaitJoins()
-      } else if (changeCount === this.changeCount) this.#announce(generation, protocolName)
+      } else if (changeCount === this.#changeCount) this.#announce(generation, protocolName)
       else this.#beginLater()
     })
   }
@@ -386,9 +457,10 @@ export class GroupLifecycle {
   }
 
   #announce(generation: number, protocolName: string): void {
-    const { groupId, members } = this
-    this.generation = generation
-    this.protocolName = protocolName
+    const { groupId } = this
+    const members = this.#members
+    this.#generation = generation
+    this.#protocolName = protocolName
     this.#isAssigning = false
     this.#enter('CompletingRebalance')
     this.#context.logger.info('New group generation started', {
@@ -411,7 +483,8 @@ export class GroupLifecycle {
 
   /** Writes what the leader assigned, then answers the syncs. Members it left out get nothing; names it invented are ignored. */
   #assign(said: SyncGroupRequest['assignments']): void {
-    const { generation, protocolName, members } = this
+    const { generation, protocolName } = this
+    const members = this.#members
     const assignments = new Map<string, Uint8Array>()
     for (const { memberId, assignment } of said) {
       // Copied, since the bytes are a view of a frame that may be far larger.
@@ -420,7 +493,7 @@ export class GroupLifecycle {
     const assigned = ({ id }: ClassicMember) => assignments.get(id) ?? NOTHING_ASSIGNED
     this.#isAssigning = true
     this.#write({ generation, protocolName, leaderId: members.leaderId, assigned }, (error) => {
-      if (this.state !== 'CompletingRebalance' || this.generation !== generation) return
+      if (this.#state !== 'CompletingRebalance' || this.#generation !== generation) return
       this.#isAssigning = false
       if (error !== null) {
         for (const member of members) this.#sessions.failSync(member, error)
@@ -439,10 +512,10 @@ export class GroupLifecycle {
 
   /** Those who were told the generation and never asked what they have are taken for dead. */
   #expireSyncs(): void {
-    const late = Array.from(this.#owingSync, (id) => this.members.find(id)).filter(
+    const late = Array.from(this.#owingSync, (id) => this.#members.find(id)).filter(
       (member) => member !== undefined,
     )
-    this.removeAll(late, `${late.length} members did not ask for their assignment in time`)
+    this.removeAll(late, `${late.length} members did not send SyncGroup within the rebalance timeout`)
   }
 
   #stopSyncRound(): void {
@@ -455,7 +528,7 @@ export class GroupLifecycle {
   /** The deadline of a member or of a pending id has come. */
   #expire(memberId: string): void {
     const { groupId } = this
-    if (this.pendingIds.has(memberId)) {
+    if (this.#pendingIds.has(memberId)) {
       this.#context.logger.info('Removing a pending member that did not rejoin with its member id', {
         event: 'group.pending_member_expired',
         groupId,
@@ -464,7 +537,7 @@ export class GroupLifecycle {
       this.removePending(memberId)
       return
     }
-    const member = this.members.find(memberId)
+    const member = this.#members.find(memberId)
     if (member === undefined) return
     // Who waits is silent because of us. Its session starts anew with the answer; a newcomer's join has had its time.
     if (member.isWaiting && !member.isNew) return
@@ -473,35 +546,36 @@ export class GroupLifecycle {
       groupId,
       memberId,
     })
-    this.remove(member, `the session of member ${memberId} has ended`)
+    this.remove(member, `the session of member ${memberId} expired`)
   }
 
   /** Takes a member out. What it waits for is answered in a way that lets it join as a new one, should it be alive. */
   #drop(member: ClassicMember): void {
-    this.changeCount++
+    this.#changeCount++
     this.#sessions.failJoin(member, 'UNKNOWN_MEMBER_ID')
     this.#sessions.failSync(member, 'UNKNOWN_MEMBER_ID')
     this.#takeOvers.forget(member)
     this.#owingSync.delete(member.id)
     this.#sessions.drop(member.id)
-    this.members.remove(member)
+    this.#members.remove(member)
   }
 
   // Timers, numbers and records
 
   #enter(state: ClassicState): void {
-    this.state = state
-    this.stateSinceMs = this.#context.clock.wallTimeMs()
+    this.#state = state
+    this.#stateSinceMs = this.#context.clock.wallTimeMs()
   }
 
   #takeNumber(): number {
-    this.numberTaken = this.numberTaken === GENERATION_MAX ? 1 : this.numberTaken + 1
-    return this.numberTaken
+    this.#numberTaken = this.#numberTaken === GENERATION_MAX ? 1 : this.#numberTaken + 1
+    return this.#numberTaken
   }
 
   /** Writes the group as it is, but for what `change` says; `done` is as in group-writer.ts. */
   #write(change: RecordChange, done: (error: ErrorName | null) => void): void {
-    const { protocolType, members } = this
+    const { protocolType } = this
+    const members = this.#members
     const stateSinceMs = this.#context.clock.wallTimeMs()
     writeGroup(this.#context, this.groupId, { protocolType, members, stateSinceMs, ...change }, done)
   }

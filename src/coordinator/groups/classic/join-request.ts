@@ -66,3 +66,10 @@ export function claimOf(
     protocols,
   }
 }
+
+const REASON_CHARACTERS_MAX = 255
+
+/** A client's reason for joining or leaving (KIP-800), shortened for the log. */
+export function truncateReason(reason: string | null): string | null {
+  return reason === null ? null : reason.slice(0, REASON_CHARACTERS_MAX)
+}

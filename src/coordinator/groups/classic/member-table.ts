@@ -13,10 +13,23 @@
 import { assert } from '../../../base/assert.ts'
 import type { JoinGroupResponse } from '../../../protocol/messages/join-group.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
-import type { ClassicMember, MemberClaim, Waiter } from './classic-member.ts'
+import type { ClassicMember, MemberClaim, ReadonlyMember, Waiter } from './classic-member.ts'
 import { recordBytesOf } from './group-record.ts'
 
-export class MemberTable implements Iterable<ClassicMember> {
+/** The table without its mutators, for code outside the group's transitions. */
+export interface ReadonlyMemberTable extends Iterable<ReadonlyMember> {
+  readonly size: number
+  readonly awaitingJoinCount: number
+  readonly recordBytes: number
+  readonly leaderId: string | null
+  find(memberId: string): ReadonlyMember | undefined
+  findStatic(instanceId: string): ReadonlyMember | undefined
+  identify(memberId: string, instanceId: string | null): ReadonlyMember | ErrorName
+  supportsAny(protocols: ReadonlyMap<string, unknown>): boolean
+  selectProtocol(): string
+}
+
+export class MemberTable implements ReadonlyMemberTable {
   readonly #members = new Map<string, ClassicMember>()
   readonly #idByInstance = new Map<string, string>()
   readonly #supporters = new Map<string, number>()
@@ -68,12 +81,12 @@ export class MemberTable implements Iterable<ClassicMember> {
   }
 
   add(member: ClassicMember): void {
-    assert(!this.#members.has(member.id), `Expected a new member: ${member.id} is there`)
+    assert(!this.#members.has(member.id), `Cannot add member ${member.id}: it already exists`)
     this.#members.set(member.id, member)
     if (member.instanceId !== null) {
       assert(
         !this.#idByInstance.has(member.instanceId),
-        `Expected a new instance: ${member.instanceId} is there`,
+        `Cannot add instance ${member.instanceId}: it already exists`,
       )
       this.#idByInstance.set(member.instanceId, member.id)
     }
@@ -83,8 +96,11 @@ export class MemberTable implements Iterable<ClassicMember> {
   }
 
   remove(member: ClassicMember): void {
-    assert(member.join === null && member.sync === null, `Expected nothing to wait: ${member.id} is removed`)
-    assert(this.#members.delete(member.id), `Expected a member: ${member.id} is not there`)
+    assert(
+      member.join === null && member.sync === null,
+      `Cannot remove member ${member.id}: it has a pending request`,
+    )
+    assert(this.#members.delete(member.id), `Cannot remove member ${member.id}: it does not exist`)
     if (member.instanceId !== null) this.#idByInstance.delete(member.instanceId)
     this.#count(member.claim, -1)
     this.#recordBytes -= recordBytesOf(member, member.claim)
@@ -111,7 +127,7 @@ export class MemberTable implements Iterable<ClassicMember> {
   }
 
   awaitJoin(member: ClassicMember, waiter: Waiter<JoinGroupResponse>): void {
-    assert(member.join === null, `Expected no join to wait: one of ${member.id} does`)
+    assert(member.join === null, `Cannot queue a JoinGroup of member ${member.id}: one is pending`)
     member.join = waiter
     this.#awaitingJoinCount++
   }

@@ -10,7 +10,7 @@ import type { SyncGroupRequest } from '../../../protocol/messages/sync-group.ts'
 import type { ClassicMember, MemberClaim } from './classic-member.ts'
 import { recordBytesOf } from './group-record.ts'
 import { NAME_CHARACTERS_MAX } from './join-request.ts'
-import type { MemberTable } from './member-table.ts'
+import type { ReadonlyMemberTable } from './member-table.ts'
 
 /** Of a batch and a record, beside members and names: headers, generation, time, lengths; generously. */
 const GROUP_BYTES = 256
@@ -21,11 +21,11 @@ const MEMBERS_SHARE = 0.5
 const ID_SUFFIX = '-'.padEnd(23)
 
 export class RecordRoom {
-  readonly #members: MemberTable
+  readonly #members: ReadonlyMemberTable
   /** For members and what they are assigned, in bytes. */
   readonly #bytesMax: number
 
-  constructor(members: MemberTable, groupId: string, protocolType: string, batchBytesMax: number) {
+  constructor(members: ReadonlyMemberTable, groupId: string, protocolType: string, batchBytesMax: number) {
     this.#members = members
     this.#bytesMax =
       batchBytesMax - GROUP_BYTES - NAMES_BYTES_MAX - utf8Size(groupId) - utf8Size(protocolType)

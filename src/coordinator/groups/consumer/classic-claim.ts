@@ -25,12 +25,12 @@ export function readClaim({ protocols }: MemberClaim): ReadClaim | string {
   const subscriptions: ConsumerSubscription[] = []
   for (const [name, metadata] of protocols) {
     const subscription = readSubscription(metadata)
-    if (subscription === null) return `its metadata for ${JSON.stringify(name)} is no subscription`
+    if (subscription === null) return `its metadata for ${JSON.stringify(name)} is not a valid subscription`
     subscriptions.push(subscription)
   }
   const { topics, rackId } = subscriptions[0]!
   if (!isSubscriptionWithinBounds(topics))
-    return `it subscribes to ${topics.length} topics, which are too many`
+    return `its subscription to ${topics.length} topics exceeds the size limit`
   return {
     ...{ topics, rackId },
     owned: subscriptions.flatMap(({ owned }) => owned),

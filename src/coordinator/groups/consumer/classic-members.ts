@@ -28,7 +28,7 @@ import {
   leaveAnswer,
   syncFault,
 } from '../classic/answers.ts'
-import { PENDING_MEMBERS_MAX } from '../classic/classic-group.ts'
+import { PENDING_MEMBERS_MAX } from '../classic/group-lifecycle.ts'
 import type { MemberClaim } from '../classic/classic-member.ts'
 import { writeAssignment } from '../classic/consumer-protocol.ts'
 import { MEMBER_ID_REQUIRED_VERSION, claimOf, findJoinFault, newMemberId } from '../classic/join-request.ts'

@@ -381,7 +381,7 @@ export class ConsumerGroup implements Group {
     const members: ConsumerMember[] = []
     for (const [memberId, kind] of expired) {
       const member = this.state.members.get(memberId)
-      assert(member !== undefined, `Only members have deadlines: ${memberId} is none`)
+      assert(member !== undefined, `Cannot expire member ${memberId}: it is not in the group`)
       members.push(member)
       this.#context.logger.info('Removed a group member after a timeout', {
         event: 'group.member_timeout',
@@ -423,7 +423,7 @@ export class ConsumerGroup implements Group {
 }
 
 function tooLarge(groupId: string): Refusal {
-  const message = `Joined group ${JSON.stringify(groupId)}: with all its members it takes more than a batch of the log may hold`
+  const message = `Cannot join group ${JSON.stringify(groupId)}: its records would exceed max.message.bytes of __consumer_offsets`
   return { error: 'GROUP_MAX_SIZE_REACHED', message }
 }
 

@@ -46,16 +46,16 @@ export function upgradeRecords(
   { image, wallTimeMs }: { readonly image: ClusterImage; readonly wallTimeMs: number },
 ): CoordinatorRecord[] | string {
   if (present.protocolType !== CONSUMER_PROTOCOL_TYPE) {
-    return `its members are no consumers, but of protocol type ${JSON.stringify(present.protocolType)}`
+    return `its protocol type is ${JSON.stringify(present.protocolType)} instead of "consumer"`
   }
   const converts: Convert[] = []
   for (const classic of present.members) {
     // Whom no join was answered has nothing, and may not know its id: it joins anew.
     if (classic.isNew) continue
     const claim = readClaim(classic.claim)
-    if (typeof claim === 'string') return `member ${classic.id} cannot be read: ${claim}`
+    if (typeof claim === 'string') return `member ${classic.id} cannot be converted: ${claim}`
     const named = readAssignment(classic.assignment)
-    if (named === null) return `member ${classic.id} has an assignment that is none of consumers`
+    if (named === null) return `member ${classic.id} has a malformed assignment`
     const base = { ...newMember(classic.id), epoch: present.generation, previousEpoch: present.generation }
     const member = withClaim(base, classic.instanceId, classic.claim, claim)
     converts.push({ member, claim, assigned: toAssignment(named, image) })

@@ -35,42 +35,43 @@ export function findRequestFault(
   const { memberEpoch, memberId, instanceId, rackId, serverAssignor, subscribedTopicNames } = request
   const needsId =
     apiVersion >= OWN_MEMBER_ID_VERSION || memberEpoch > JOIN_EPOCH || memberEpoch === LEAVE_EPOCH
-  if (needsId && memberId === '') return invalid('member id is empty')
-  if (request.groupId === '') return invalid('group id is empty')
-  if (instanceId === '') return invalid('instance id is empty')
-  if (rackId === '') return invalid('rack id is empty')
+  if (needsId && memberId === '') return invalid('MemberId is empty')
+  if (request.groupId === '') return invalid('GroupId is empty')
+  if (instanceId === '') return invalid('InstanceId is empty')
+  if (rackId === '') return invalid('RackId is empty')
   for (const id of [memberId, instanceId, rackId]) {
     if (id !== null && id.length > ID_LENGTH_MAX) {
-      return invalid(`an id has ${id.length} characters, at most ${ID_LENGTH_MAX} are allowed`)
+      return invalid(`an ID has ${id.length} characters, and the limit is ${ID_LENGTH_MAX}`)
     }
   }
-  if (memberEpoch < STATIC_LEAVE_EPOCH) return invalid(`member epoch ${memberEpoch} means nothing`)
+  if (memberEpoch < STATIC_LEAVE_EPOCH) return invalid(`MemberEpoch ${memberEpoch} is invalid`)
   if (memberEpoch === STATIC_LEAVE_EPOCH && instanceId === null) {
-    return invalid('only a static member, with its instance id, leaves for a while')
+    return invalid('MemberEpoch -2 requires an InstanceId')
   }
   if (memberEpoch === JOIN_EPOCH) {
-    if (request.rebalanceTimeoutMs === -1) return invalid('whoever joins gives its rebalance timeout')
-    if (request.topicPartitions?.length !== 0) return invalid('whoever joins owns no partitions, and says so')
+    if (request.rebalanceTimeoutMs === -1) return invalid('RebalanceTimeoutMs is required when joining')
+    if (request.topicPartitions?.length !== 0)
+      return invalid('TopicPartitions must be an empty list when joining')
     if (subscribedTopicNames === null && request.subscribedTopicRegex === null) {
-      return invalid('whoever joins subscribes to names or to a regular expression')
+      return invalid('SubscribedTopicNames or SubscribedTopicRegex is required when joining')
     }
   }
   // Whoever leaves waits for nobody: @platformatic/kafka sends 0 then, and Kafka lets it go.
   const isLeaving = memberEpoch < JOIN_EPOCH
   if (!isLeaving && request.rebalanceTimeoutMs !== -1 && request.rebalanceTimeoutMs <= 0) {
-    return invalid(`rebalance timeout is ${request.rebalanceTimeoutMs} ms, wanted more than 0`)
+    return invalid(`RebalanceTimeoutMs is ${request.rebalanceTimeoutMs}, but must be positive`)
   }
   if (subscribedTopicNames !== null && !isSubscriptionWithinBounds(subscribedTopicNames)) {
     return invalid(
-      `subscribed to ${subscribedTopicNames.length} topics, ` +
-        `at most ${SUBSCRIBED_TOPICS_MAX} of ${SUBSCRIPTION_LENGTH_MAX} characters in all are allowed`,
+      `the subscription to ${subscribedTopicNames.length} topics exceeds the limit of ` +
+        `${SUBSCRIBED_TOPICS_MAX} topics or ${SUBSCRIPTION_LENGTH_MAX} characters`,
     )
   }
   if (serverAssignor !== null && !config.consumerAssignors.includes(serverAssignor)) {
     const offered = config.consumerAssignors.join(', ')
     return {
       error: 'UNSUPPORTED_ASSIGNOR',
-      message: `Sent a heartbeat: assignor ${JSON.stringify(serverAssignor)} is not on offer, only ${offered}`,
+      message: `Cannot use assignor ${JSON.stringify(serverAssignor)}: group.consumer.assignors allows only ${offered}`,
     }
   }
   return null
@@ -103,11 +104,11 @@ export function findEpochFault(
   return {
     error: 'FENCED_MEMBER_EPOCH',
     message:
-      `Sent a heartbeat: member ${member.memberId} came with epoch ${memberEpoch}, ` +
-      `it is at ${member.epoch}, and has to give up its partitions and join anew`,
+      `Cannot accept the heartbeat: member ${member.memberId} sent epoch ${memberEpoch}, ` +
+      `but its epoch is ${member.epoch}; it must release its partitions and rejoin`,
   }
 }
 
 function invalid(problem: string): Refusal {
-  return { error: 'INVALID_REQUEST', message: `Sent a heartbeat: ${problem}` }
+  return { error: 'INVALID_REQUEST', message: `Cannot accept the heartbeat: ${problem}` }
 }

@@ -52,7 +52,7 @@ export function decideHeartbeat(input: HeartbeatInput): StepDecision | Refusal {
 }
 
 export function fullGroup(groupId: string, state: GroupState): Refusal {
-  const message = `Joined group ${JSON.stringify(groupId)}: it has ${state.members.size} members, no more are allowed`
+  const message = `Cannot join group ${JSON.stringify(groupId)}: its ${state.members.size} members reach group.consumer.max.size`
   return { error: 'GROUP_MAX_SIZE_REACHED', message }
 }
 
@@ -69,7 +69,7 @@ function findMember({ state, request, memberId }: HeartbeatInput): Found | Refus
   if (holder.epoch !== STATIC_LEAVE_EPOCH) {
     return {
       error: 'UNRELEASED_INSTANCE_ID',
-      message: `Joined as ${JSON.stringify(instanceId)}: member ${holder.memberId} has that instance id`,
+      message: `Cannot join as instance ${JSON.stringify(instanceId)}: member ${holder.memberId} still uses that group.instance.id`,
     }
   }
   return { base: { ...atTheDoor(holder), memberId }, replaced: holder }
@@ -97,14 +97,17 @@ export function atTheDoor(member: ConsumerMember): ConsumerMember {
 }
 
 export function unknownMember(memberId: string): Refusal {
-  return { error: 'UNKNOWN_MEMBER_ID', message: `Sent a heartbeat: the group has no member ${memberId}` }
+  return {
+    error: 'UNKNOWN_MEMBER_ID',
+    message: `Cannot accept the heartbeat: the group has no member ${memberId}`,
+  }
 }
 
 export function fencedInstance(memberId: string, holder: ConsumerMember): Refusal {
   return {
     error: 'FENCED_INSTANCE_ID',
     message:
-      `Sent a heartbeat: member ${holder.memberId} has taken the place of ${memberId} ` +
+      `Cannot accept the heartbeat: member ${holder.memberId} has replaced ${memberId} ` +
       `as instance ${JSON.stringify(holder.instanceId)}`,
   }
 }
@@ -142,7 +145,7 @@ function findPatternFault(state: GroupState, base: ConsumerMember, updated: Cons
   if (others.has(pattern) || others.size < PATTERNS_PER_GROUP_MAX) return null
   return {
     error: 'INVALID_REGULAR_EXPRESSION',
-    message: `Subscribed with a regular expression: the group has ${others.size} others, no more are allowed`,
+    message: `Cannot subscribe with a regular expression: the group has reached the limit of ${PATTERNS_PER_GROUP_MAX} different expressions`,
   }
 }
 
