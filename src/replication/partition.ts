@@ -41,6 +41,7 @@ import { IDLE, lagOf } from './partition-role.ts'
 import type { Role } from './partition-role.ts'
 import type { PartitionOptions, PartitionState } from './partition-state.ts'
 import { PartitionWaiters } from './partition-waiters.ts'
+import type { RateLimiter } from './rate-limiter.ts'
 import { AckWaiter } from './waiting-acks.ts'
 import type { AckFailure } from './waiting-acks.ts'
 
@@ -51,6 +52,9 @@ export class Partition {
   readonly topicId: string
   readonly index: number
   readonly log: PartitionLog
+  /** The broker's rate limiter for each role, if the topic lists this replica as throttled. */
+  leaderThrottle: RateLimiter | null = null
+  followerThrottle: RateLimiter | null = null
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
   readonly #options: PartitionOptions
   #role: Role = IDLE
@@ -227,7 +231,7 @@ export class Partition {
   /** Takes a checked batch into the log, in this turn; the bytes are handed over. */
   appendAsLeader(batch: Uint8Array, header: BatchHeader): AppendResult {
     if (this.#role.kind !== 'leader') {
-      const message = `Appended to ${this.topic}-${this.index}: this broker does not lead it`
+      const message = `Cannot append to ${this.topic}-${this.index}: this broker is not the leader`
       return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER', message }
     }
     this.#role.state.appending()
@@ -421,7 +425,8 @@ export class Partition {
   #following(): { readonly kind: 'follower'; readonly state: FollowerState } {
     const role = this.#role
     if (role.kind !== 'follower') broken(`Expected ${this.topic}-${this.index} to follow: it is ${role.kind}`)
-    if (this.#surgery !== null) broken(`Expected ${this.topic}-${this.index} not to be cut meanwhile`)
+    if (this.#surgery !== null)
+      broken(`Expected ${this.topic}-${this.index} to have no truncation in progress`)
     return role
   }
 

@@ -27,6 +27,7 @@ const NO_RECORDS: readonly Uint8Array[] = []
 
 /** The session of an entry. */
 export interface ReplicaEntryHost {
+  readonly from: ReplicaIdentity
   /** Puts an entry that has something to say into the queue; `isUrgent` if it is more than marks. */
   enqueue(entry: ReplicaEntry, isUrgent: boolean): void
 }
@@ -52,6 +53,8 @@ export class ReplicaEntry implements ReplicaWatcher {
   /** Whose marks go with a refusal: a follower that is out of range learns from them where to go on. */
   #refusing: Partition | null = null
   #fetchOffset = Infinity
+  /** Waits for the leader throttle. The high watermark and errors are still sent. */
+  #isThrottled = false
   #sentHighWatermark = NONE
   #sentLogStartOffset = NONE
 
@@ -66,6 +69,7 @@ export class ReplicaEntry implements ReplicaWatcher {
     this.verdict = null
     this.error = null
     this.#refusing = null
+    this.#isThrottled = false // This fetch may add the follower to the ISR.
     this.bytesMax = Math.max(0, request.partitionMaxBytes)
     if (typeof found === 'string') {
       this.release()
@@ -106,6 +110,7 @@ export class ReplicaEntry implements ReplicaWatcher {
   }
 
   get hasRecords(): boolean {
+    if (this.#isThrottled) return false
     return this.bytesMax > 0 && this.partition !== null && this.nextOffset < this.partition.log.logEndOffset
   }
 
@@ -118,7 +123,7 @@ export class ReplicaEntry implements ReplicaWatcher {
   }
 
   appended(): void {
-    if (this.bytesMax > 0) this.#session.enqueue(this, true)
+    if (this.bytesMax > 0 && !this.#isThrottled) this.#session.enqueue(this, true)
   }
 
   moved(): void {
@@ -140,7 +145,16 @@ export class ReplicaEntry implements ReplicaWatcher {
   /** Reads what the follower lacks; null when that is nothing, or it will take nothing. */
   read(bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> | null {
     if (this.error !== null || this.verdict !== null || !this.hasRecords) return null
-    const wanted = Math.min(this.bytesMax, bytesMax)
+    let wanted = Math.min(this.bytesMax, bytesMax)
+    const throttle = this.partition!.leaderThrottle
+    if (throttle !== null && !this.#isInSync()) {
+      if (throttle.isExhausted) {
+        this.#isThrottled = true
+        throttle.whenAvailable(this.#unthrottle)
+        return null
+      }
+      wanted = Math.min(wanted, throttle.burstBytes)
+    }
     return this.partition!.readForReplica(this.nextOffset, wanted, atLeastOneBatch)
   }
 
@@ -151,6 +165,7 @@ export class ReplicaEntry implements ReplicaWatcher {
       this.#sentHighWatermark = partition.highWatermark
       this.#sentLogStartOffset = partition.log.logStartOffset
       if (slice !== null && slice.bytes > 0) this.nextOffset = slice.endOffset
+      partition.leaderThrottle?.take(slice?.bytes ?? 0, this.#isInSync())
     }
     return {
       partitionIndex: this.index,
@@ -166,6 +181,16 @@ export class ReplicaEntry implements ReplicaWatcher {
       preferredReadReplica: NONE,
       records: slice?.chunks ?? NO_RECORDS,
     }
+  }
+
+  /** Whether the high watermark waits for this follower. */
+  #isInSync(): boolean {
+    return this.partition?.leaderState?.maximalIsr.includes(this.#session.from.nodeId) === true
+  }
+
+  readonly #unthrottle = (): void => {
+    this.#isThrottled = false
+    if (this.hasRecords) this.#session.enqueue(this, true)
   }
 
   #refuse(error: ErrorName): void {

@@ -19,7 +19,7 @@ import { backoffMs } from '../base/backoff.ts'
 import type { Cancel, Clock, Logger, Random } from '../env/index.ts'
 import type { RequestInputOf, ResponseOf } from '../protocol/apis.ts'
 import { errorByCode } from '../protocol/errors.ts'
-import type { CatchUpThrottle } from './catch-up-throttle.ts'
+import type { RateLimiter } from './rate-limiter.ts'
 import { FetchedPartition } from './fetched-partition.ts'
 import { INITIAL_EPOCH, NO_SESSION } from './fetch-sessions.ts'
 import type { FetchPosition } from './leader-state.ts'
@@ -36,7 +36,7 @@ export interface ReplicaFetcherOptions {
   /** Of this broker's registration. */
   readonly brokerEpoch: () => number
   readonly link: FetchLink
-  readonly throttle: CatchUpThrottle
+  readonly throttle: RateLimiter
 }
 
 export interface ReplicaFetcherPorts {
@@ -109,6 +109,7 @@ export class ReplicaFetcher {
     const known = this.#find(topicId, index)
     if (known?.partition === partition) {
       known.follow(partition.leaderEpoch)
+      if (this.#throttled.has(known)) this.#tell(known) // It may have joined the ISR.
       return
     }
     if (known !== undefined) this.remove(known.partition)
@@ -247,13 +248,16 @@ export class ReplicaFetcher {
 
   #bytesMaxOf(entry: FetchedPartition): number {
     const { throttle, nodeId } = this.#options
-    if (!throttle.isExhausted || entry.partition.isr.includes(nodeId)) return PARTITION_BYTES_MAX
-    if (this.#throttled.size === 0) throttle.whenAvailable(() => this.#unthrottle())
+    const { isr, followerThrottle } = entry.partition
+    if (isr.includes(nodeId)) return PARTITION_BYTES_MAX
+    const limiter = followerThrottle?.isExhausted === true ? followerThrottle : throttle
+    if (!limiter.isExhausted) return Math.min(PARTITION_BYTES_MAX, followerThrottle?.burstBytes ?? Infinity)
+    limiter.whenAvailable(this.#unthrottle)
     this.#throttled.add(entry)
     return 0
   }
 
-  #unthrottle(): void {
+  readonly #unthrottle = (): void => {
     for (const entry of this.#throttled) this.#changed.add(entry)
     this.#throttled.clear()
     this.#schedule()
@@ -293,7 +297,9 @@ export class ReplicaFetcher {
         const bytes = entry.take(answer)
         if (bytes === 0) continue
         this.#unsettled.add(entry)
-        if (!entry.partition.isr.includes(this.#options.nodeId)) this.#options.throttle.take(bytes)
+        const isInSync = entry.partition.isr.includes(this.#options.nodeId)
+        if (!isInSync) this.#options.throttle.take(bytes)
+        entry.partition.followerThrottle?.take(bytes, isInSync)
       }
     }
     this.#schedule()

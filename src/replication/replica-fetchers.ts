@@ -3,7 +3,7 @@
  *
  * Invariant: a partition is fetched from one leader at most, in the leader epoch of the image that is in effect.
  */
-import { CatchUpThrottle } from './catch-up-throttle.ts'
+import { RateLimiter } from './rate-limiter.ts'
 import type { Partition } from './partition.ts'
 import { ReplicaFetcher } from './replica-fetcher.ts'
 import type { FetchLink, ReplicaFetcherPorts } from './replica-fetcher.ts'
@@ -21,7 +21,7 @@ export interface ReplicaFetchersOptions {
 export class ReplicaFetchers {
   readonly #ports: ReplicaFetcherPorts
   readonly #options: ReplicaFetchersOptions
-  readonly #throttle: CatchUpThrottle
+  readonly #throttle: RateLimiter
   readonly #fetchers = new Map<number, ReplicaFetcher>()
   readonly #leaders = new Map<Partition, number>()
   #isClosed = false
@@ -29,7 +29,7 @@ export class ReplicaFetchers {
   constructor(ports: ReplicaFetcherPorts, options: ReplicaFetchersOptions) {
     this.#ports = ports
     this.#options = options
-    this.#throttle = new CatchUpThrottle(ports.clock, options.catchUpBytesPerSecond)
+    this.#throttle = new RateLimiter(ports.clock, options.catchUpBytesPerSecond)
   }
 
   /** Fetches `partition`, which follows, from `leaderId`; again for a new leader epoch. After `close`: does nothing. */

@@ -18,14 +18,16 @@ import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { BROKER_RESOURCE, EMPTY_IMAGE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
-import { resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
+import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { Partition } from '../../replication/partition.ts'
 import type { StopReason } from '../../replication/partition-events.ts'
 import type { IsrPort } from '../../replication/partition-state.ts'
+import { reportUnreadableConfigs } from '../config/unreadable-configs.ts'
 import { hasOtherInSync, isCountedOn, isDamaged, isLedWithout } from './replica-status.ts'
+import { ReplicationThrottles } from './replication-throttles.ts'
 import { createLog } from './stray-logs.ts'
 
 /** What replication needs of the rest of the cluster. */
@@ -92,6 +94,7 @@ export class PartitionRegistry {
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
   readonly #options: PartitionRegistryOptions
   readonly #cluster: ClusterLinks
+  readonly #throttles: ReplicationThrottles
   /** Of the delta that is being prepared or applied, or was last. */
   #image: ClusterImage = EMPTY_IMAGE
   #cancelReview: Cancel = () => undefined
@@ -103,6 +106,7 @@ export class PartitionRegistry {
     this.#ports = ports
     this.#options = options
     this.#cluster = options.cluster ?? ALONE
+    this.#throttles = new ReplicationThrottles(ports.clock, options.nodeId)
     if (Number.isFinite(this.#cluster.replicaLagMsMax)) this.#scheduleReview()
   }
 
@@ -205,6 +209,7 @@ export class PartitionRegistry {
    */
   async prepare(delta: ImageDelta): Promise<void> {
     this.#image = delta.after
+    reportUnreadableConfigs(this.#ports.logger, delta)
     for (const topic of delta.deletedTopics) await this.#drop(topic)
     for (const [name, served] of this.#reconfigured(delta)) served.config = this.#resolve(name, delta.after)
     for (const [topic, indexes] of replicasIn(delta)) await this.#openReplicas(topic, delta.after, indexes)
@@ -223,8 +228,10 @@ export class PartitionRegistry {
         if (typeof partition === 'string') continue
         partition.log.updateConfig(this.#options.toLogConfig(config))
         partition.updateMinInsyncReplicas(config.minInsyncReplicas)
+        this.#throttles.attach(partition, config)
       }
     }
+    this.#throttles.update(brokerLayers(delta.after, this.#options.nodeId, this.#options.staticEntries))
     await Promise.all(changing)
     // A broker that came back may join in-sync sets that it has caught up with.
     if (delta.changedBrokers.length > 0) this.#reviewAll()
@@ -254,6 +261,7 @@ export class PartitionRegistry {
   /** Ends the service of every partition: waiting requests are told, new ones refused. */
   stop(): void {
     this.#cancelReview()
+    this.#throttles.close()
     for (const partition of this.partitions()) this.#cluster.fetchers.remove(partition)
     for (const partition of this.partitions()) partition.stop('NOT_LEADER_OR_FOLLOWER')
   }
@@ -326,6 +334,7 @@ export class PartitionRegistry {
         partition.stop('NOT_LEADER_OR_FOLLOWER')
         moved.push(partition)
       } else if (typeof partition !== 'string') {
+        this.#throttles.attach(partition, served.config)
         const whenChanged = partition.update(state, served.config.minInsyncReplicas)
         if (whenChanged === undefined) this.#assign(partition)
         else changing.push(whenChanged.then(() => this.#assign(partition)))
