@@ -1,5 +1,5 @@
 /**
- * DescribeConfigs (API key 32): the settings in force of topics and of this broker, with where each comes from.
+ * DescribeConfigs (API key 32): the settings in force of topics, groups, this broker and its loggers, with where each comes from.
  *
  * A sensitive value is never sent. A broker that is not this one cannot be asked about here: its static settings are
  * known to itself only.
@@ -8,16 +8,25 @@ import type {
   DescribeConfigsRequest,
   DescribeConfigsResponseInput,
 } from '../../protocol/messages/describe-configs.ts'
-import { ALL_BROKERS, BROKER_RESOURCE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
+import {
+  ALL_BROKERS,
+  BROKER_RESOURCE,
+  configsOf,
+  GROUP_RESOURCE,
+  TOPIC_RESOURCE,
+} from '../../metadata/cluster-image.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { describeConfig } from '../../metadata/config-codes.ts'
+import { groupConfigs, groupLayers } from '../../metadata/config-groups.ts'
 import { brokerLayers, explainConfig, topicLayers } from '../../metadata/config-resolution.ts'
 import type { ConfigLayer } from '../../metadata/config-resolution.ts'
+import { quote } from '../../metadata/config-table.ts'
 import type { ConfigTable } from '../../metadata/config-table.ts'
 import { topicConfigs } from '../../metadata/topic-config.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { brokerTable } from '../config/broker-config.ts'
+import { BROKER_LOGGER_RESOURCE, describeLoggers, findLogLevels } from '../config/broker-loggers.ts'
 import type { BrokerServices } from '../services.ts'
 
 type Request = DescribeConfigsRequest
@@ -50,12 +59,18 @@ function describe(
   resource: ResourceRequest,
   request: Request,
 ): ResourceResponse {
+  const keys = resource.configurationKeys
+  const isRequested = ({ name }: { readonly name: string }): boolean =>
+    keys === null || keys.length === 0 || keys.includes(name)
+  if (resource.resourceType === BROKER_LOGGER_RESOURCE) {
+    const levels = findLogLevels(services.logger, services.config.nodeId, resource.resourceName)
+    if ('error' in levels) return answer(resource, levels.error, levels.message)
+    return { ...answer(resource, 'NONE', null), configs: describeLoggers(levels).filter(isRequested) }
+  }
   const found = locate(services, image, resource)
   if ('error' in found) return answer(resource, found.error, found.message)
-  const keys = resource.configurationKeys
-  const isAll = keys === null || keys.length === 0
-  const definitions = found.table.definitions.filter(({ name }) => isAll || keys.includes(name))
-  const configs = definitions
+  const configs = found.table.definitions
+    .filter(isRequested)
     .map((definition) => explainConfig(definition, found.layers))
     .filter(({ source }) => !found.onlyDynamic || source === 'dynamic default broker')
     .map((explained) =>
@@ -78,7 +93,7 @@ function locate(services: BrokerServices, image: ClusterImage, resource: Resourc
     if (!image.topicsByName.has(resourceName)) {
       return {
         error: 'UNKNOWN_TOPIC_OR_PARTITION',
-        message: `There is no topic ${JSON.stringify(resourceName)}`,
+        message: `Cannot describe configs of topic ${quote(resourceName)}: it does not exist`,
       }
     }
     return {
@@ -90,12 +105,21 @@ function locate(services: BrokerServices, image: ClusterImage, resource: Resourc
   if (resourceType === BROKER_RESOURCE) {
     const isShared = resourceName === ALL_BROKERS
     if (!isShared && resourceName !== String(nodeId)) {
-      const message = `Expected the id of the broker that is asked, ${nodeId}: found ${JSON.stringify(resourceName)}`
+      const message = `Cannot describe configs of broker ${quote(resourceName)}: the request was sent to broker ${nodeId}`
       return { error: 'INVALID_REQUEST', message }
     }
-    return { table: brokerTable, layers: brokerLayers(image, nodeId, given), onlyDynamic: isShared }
+    const layers = brokerLayers(image, nodeId, given).filter(
+      ({ source }) => !isShared || source !== 'dynamic broker',
+    )
+    return { table: brokerTable, layers, onlyDynamic: isShared }
   }
-  const message = `Expected resource type ${TOPIC_RESOURCE} (topic) or ${BROKER_RESOURCE} (broker): found ${resourceType}`
+  if (resourceType === GROUP_RESOURCE) {
+    if (resourceName === '')
+      return { error: 'INVALID_REQUEST', message: 'Cannot describe group configs: the group ID is empty' }
+    const entries = configsOf(image, { type: GROUP_RESOURCE, name: resourceName })
+    return { table: groupConfigs, layers: groupLayers(entries, given), onlyDynamic: false }
+  }
+  const message = `Cannot describe configs of resource type ${resourceType}: expected topic (2), broker (4), broker logger (8) or group (32)`
   return { error: 'INVALID_REQUEST', message }
 }
 

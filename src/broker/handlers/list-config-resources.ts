@@ -6,13 +6,17 @@ import type {
   ListConfigResourcesRequest,
   ListConfigResourcesResponseInput,
 } from '../../protocol/messages/list-config-resources.ts'
-import { BROKER_RESOURCE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
+import {
+  BROKER_RESOURCE,
+  GROUP_RESOURCE,
+  resourceOfKey,
+  TOPIC_RESOURCE,
+} from '../../metadata/cluster-image.ts'
 import { errorCode } from '../../protocol/errors.ts'
+import { BROKER_LOGGER_RESOURCE } from '../config/broker-loggers.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 
-const BROKER_LOGGER_RESOURCE = 8
 const CLIENT_METRICS_RESOURCE = 16
-const GROUP_RESOURCE = 32
 const KNOWN_TYPES: readonly number[] = [
   TOPIC_RESOURCE,
   BROKER_RESOURCE,
@@ -33,7 +37,9 @@ export function handleListConfigResources(
   const types = new Set(asked.length === 0 ? KNOWN_TYPES : asked)
   const image = services.image()
   const brokerIds = [...image.brokers.keys()].map(String)
+  const groups = [...image.configs.keys()].map(resourceOfKey).filter(({ type }) => type === GROUP_RESOURCE)
   const resources = [
+    ...groups.map(({ name }) => ({ resourceName: name, resourceType: GROUP_RESOURCE })),
     ...[...image.topicsByName.keys()].map((name) => ({ resourceName: name, resourceType: TOPIC_RESOURCE })),
     ...brokerIds.map((id) => ({ resourceName: id, resourceType: BROKER_RESOURCE })),
     ...brokerIds.map((id) => ({ resourceName: id, resourceType: BROKER_LOGGER_RESOURCE })),

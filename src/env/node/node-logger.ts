@@ -6,18 +6,21 @@
  * Nothing in a line can end it or move a terminal's cursor: control characters, line separators and marks that
  * reverse text are written as escapes, whatever a peer sent (faults.md X27).
  */
-import type { LogFields, Logger } from '../logger.ts'
+import { LogLevels } from '../log-levels.ts'
+import type { AdjustableLogger } from '../log-levels.ts'
+import type { LogFields } from '../logger.ts'
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent'
 
-const RANKS: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3, silent: 4 }
+const LEVELS = { debug: 'DEBUG', info: 'INFO', warn: 'WARN', error: 'ERROR', silent: 'OFF' } as const
 
 /** @param write - Gets each line without its line end. */
-export function lineLogger(level: LogLevel, write: (line: string) => void): Logger {
+export function lineLogger(level: LogLevel, write: (line: string) => void): AdjustableLogger {
+  const levels = new LogLevels(LEVELS[level])
   const at =
     (own: 'debug' | 'info' | 'warn' | 'error') =>
     (message: string, fields: LogFields = {}) => {
-      if (RANKS[own] < RANKS[level]) return
+      if (!levels.isEnabled(LEVELS[own], fields['event'])) return
       const time = new Date().toISOString()
       let line = `${time} ${own.toUpperCase().padEnd(5)} ${escape(message)}`
       for (const [key, value] of Object.entries(fields)) {
@@ -25,7 +28,7 @@ export function lineLogger(level: LogLevel, write: (line: string) => void): Logg
       }
       write(line)
     }
-  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') }
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), levels }
 }
 
 function fieldText(value: Exclude<LogFields[string], undefined>, withStack: boolean): string {
