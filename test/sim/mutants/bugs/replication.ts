@@ -314,4 +314,34 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
       },
     },
   },
+  {
+    id: 'throttle-delays-the-isr',
+    file: 'src/replication/replica-entry.ts',
+    find: 'throttle !== null && !this.#isInSync()',
+    replace: 'throttle !== null',
+    what: 'the leader throttle also delays in-sync followers, and with them acks=all',
+    breaks: ['R17'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/replication-throttles.test.ts',
+        name: 'never delays in-sync replicas',
+      },
+    },
+  },
+  {
+    id: 'throttle-change-wakes-no-replica',
+    file: 'src/broker/partitions/replication-throttles.ts',
+    find: 'limiter.wake()',
+    replace: '',
+    what: 'a replica keeps waiting after its throttle is removed',
+    breaks: ['R17'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/replication-throttles.test.ts',
+        name: 'resumes at once when the rate is removed',
+      },
+    },
+  },
 ]
