@@ -100,7 +100,7 @@ export class IsrState {
   }
 
   propose(members: readonly IsrMember[]): Proposal {
-    assert(this.mayPropose, 'One change of the in-sync replicas at a time')
+    assert(this.mayPropose, 'Expected no other ISR change to be in flight')
     this.#proposal = { partitionEpoch: this.#partitionEpoch, members }
     this.#isDoubtful = false
     this.#count()

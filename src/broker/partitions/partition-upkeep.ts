@@ -46,12 +46,12 @@ export class PartitionUpkeep {
         onRefused: (error, againInMs) =>
           ports.logger.warn(problem, { event: 'partition.controller_request_failed', error, againInMs }),
       })
-    this.#renewal = insist('Asked for new leader epochs: refused, their partitions take no records', () =>
-      this.#renewEpochs(),
+    this.#renewal = insist(
+      'Cannot renew leader epochs; the partitions reject writes until the controller accepts the request',
+      () => this.#renewEpochs(),
     )
-    this.#resignation = insist(
-      'Gave up replicas that cannot be used: the controller did not hear of it',
-      () => this.#resign(),
+    this.#resignation = insist('Cannot report failed replicas to the controller; retrying', () =>
+      this.#resign(),
     )
   }
 
