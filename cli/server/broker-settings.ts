@@ -2,19 +2,24 @@
  * A broker's settings from the command line, for `start` and `config explain`: both read the same sources in the same
  * way, so that what is explained is what would run.
  */
+import { isUtf8 } from 'node:buffer'
+import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
+import { hostname } from 'node:os'
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { BrokerConfig, ConfigSources } from '../../src/index.ts'
 import { parsePort, parseSetting } from '../arguments.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
+import { formatListeners } from './listener-flags.ts'
 
 export interface BrokerOptions {
   readonly port?: number
   readonly host?: string
   readonly dataDir?: string
   readonly config?: string
+  readonly kafkaEnv?: boolean
   readonly set?: ReadonlyMap<string, string>
 }
 
@@ -27,15 +32,20 @@ const CONFIG_FILE_BYTES_MAX = 1_048_576
 export function addBrokerOptions(command: Command): Command {
   return command
     .addOption(
-      new Option('-p, --port <number>', 'port to listen on; 0 takes any free one').argParser(parsePort),
+      new Option('-p, --port <number>', 'port to listen on; 0 picks a free port').argParser(parsePort),
     )
-    .option('--host <name>', 'address to listen on; 0.0.0.0 lets others in, and nobody is asked who they are')
-    .option('-d, --data-dir <path>', 'directory of all data; created when missing')
-    .addOption(new Option('-c, --config <file>', 'settings file of key=value lines').env('MILLRACE_CONFIG'))
+    .option('--host <name>', 'address to listen on; 0.0.0.0 accepts remote clients, without authentication')
+    .option('-d, --data-dir <path>', 'data directory; created if missing')
+    .addOption(
+      new Option('-c, --config <file>', "Java properties file, such as Kafka's server.properties").env(
+        'MILLRACE_CONFIG',
+      ),
+    )
+    .option('--kafka-env', "apply KAFKA_* environment variables, as Kafka's container images do")
     .addOption(
       new Option(
         '-s, --set <key=value>',
-        'any setting, may be repeated; sizes as 10GiB and times as 7d are understood',
+        'broker setting (repeatable); accepts sizes such as 10GiB and durations such as 7d',
       ).argParser(parseSetting),
     )
 }
@@ -51,51 +61,82 @@ export async function brokerSources(
 ): Promise<ConfigSources> {
   const flags: Flags = new Map()
   for (const [key, value] of options.set ?? []) flags.set(key, { value, flag: `--set ${key}` })
-  if (options.dataDir !== undefined) flags.set('log.dir', { value: options.dataDir, flag: '--data-dir' })
+  if (options.dataDir !== undefined) {
+    flags.delete('log.dirs')
+    flags.set('log.dir', { value: options.dataDir, flag: '--data-dir' })
+  }
   const given = Object.entries(environment).filter(
     (entry): entry is [string, string] => entry[1] !== undefined,
   )
   const file = options.config === undefined ? {} : { file: await readSettingsFile(options.config) }
-  const sources = { flags, environment: new Map(given), ...file }
-  await setListeners(flags, options, sources)
-  return sources
+  const sources = {
+    flags,
+    environment: new Map(given),
+    kafkaEnvironment: options.kafkaEnv === true,
+    hostName: hostname(),
+    ...file,
+  }
+  const { loadBrokerConfig } = await import('../../src/index.ts')
+  const config = loadBrokerConfig(sources)
+  setListeners(flags, options, config)
+  const { literalDataDirectory } = config
+  return { ...sources, literalLogDir: literalDataDirectory !== null && existsSync(literalDataDirectory) }
 }
 
 /** `--port` and `--host` change the one listener that the other sources say; which one is unclear when they say more. */
-async function setListeners(flags: Flags, options: BrokerOptions, sources: ConfigSources): Promise<void> {
+function setListeners(
+  flags: Flags,
+  options: BrokerOptions,
+  { listeners, advertisedListeners }: BrokerConfig,
+): void {
   if (options.port === undefined && options.host === undefined) return
   const flag = options.port === undefined ? '--host' : '--port'
-  const { loadBrokerConfig } = await import('../../src/index.ts')
-  const { listeners } = loadBrokerConfig(sources)
   const [listener] = listeners
   if (listener === undefined || listeners.length > 1) {
     throw new CommandError(
       EXIT.usage,
-      `Cannot use ${flag}: there are ${listeners.length} listeners, wanted one`,
+      `Cannot use ${flag}: there are ${listeners.length} listeners, expected one`,
       'Change the setting itself with --set listeners=…; see `millrace config explain listeners`',
     )
   }
   const changed = { ...listener, port: options.port ?? listener.port, host: options.host ?? listener.host }
-  flags.set('listeners', { value: formatListener(changed), flag })
+  flags.set('listeners', { value: formatListeners([changed]), flag })
+  if (listener.isKafkaStyle !== true) return
+  // A server.properties repeats the bound address in advertised.listeners, which has to follow the flags.
+  const advertised = advertisedListeners.map((each) => ({
+    ...each,
+    host:
+      [listener.host, hostname()].includes(each.host) && !/^(0\.0\.0\.0|\[?::\]?)$/.test(changed.host)
+        ? changed.host
+        : each.host,
+    port: each.port === listener.port ? changed.port : each.port,
+  }))
+  flags.set('advertised.listeners', { value: formatListeners(advertised), flag })
 }
 
-function formatListener({ name, protocol, host, port }: BrokerConfig['listeners'][number]): string {
-  const isAddressV6 = host.includes(':') && !host.startsWith('[')
-  return `${name === protocol ? '' : `${name}=`}${protocol}://${isAddressV6 ? `[${host}]` : host}:${port}`
+/** UTF-16 with or without a byte order mark, UTF-8, or else ISO 8859-1, the encoding in which Kafka reads the file. */
+function decodeSettings(content: Buffer): string {
+  const [first, second] = content
+  if ((first === 0xff && second === 0xfe) || second === 0)
+    return new TextDecoder('utf-16le', { fatal: true }).decode(content)
+  if ((first === 0xfe && second === 0xff) || first === 0)
+    return new TextDecoder('utf-16be', { fatal: true }).decode(content)
+  return content.toString(isUtf8(content) ? 'utf8' : 'latin1')
 }
 
 async function readSettingsFile(path: string): Promise<{ readonly path: string; readonly text: string }> {
   try {
     const content = await readFile(path)
-    if (content.length > CONFIG_FILE_BYTES_MAX) throw new Error(`it has ${content.length} bytes`)
-    return { path, text: new TextDecoder('utf-8', { fatal: true }).decode(content) }
+    if (content.length > CONFIG_FILE_BYTES_MAX)
+      throw new Error(`it has ${content.length} bytes, and the limit is ${CONFIG_FILE_BYTES_MAX}`)
+    return { path, text: decodeSettings(content) }
   } catch (error) {
     const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT'
     const found = isMissing ? 'there is no such file' : String(error instanceof Error ? error.message : error)
     throw new CommandError(
       isMissing ? EXIT.notFound : EXIT.failed,
-      `Cannot read the settings file ${path}: ${found}, wanted text lines of key=value`,
-      'Name another with --config (or MILLRACE_CONFIG), or leave it out',
+      `Cannot read the settings file ${path}: ${found}`,
+      'Check the path in --config or MILLRACE_CONFIG',
       { cause: error },
     )
   }

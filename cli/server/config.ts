@@ -9,6 +9,7 @@ import { EXIT } from '../exit-codes.ts'
 import { nearestName } from '../nearest.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column, OutputFormat } from '../terminal/output.ts'
+import { printable } from '../terminal/terminal.ts'
 
 interface ExplainOptions extends BrokerOptions {
   readonly given?: boolean
@@ -36,14 +37,14 @@ const COLUMNS: readonly Column<ExplainedSetting>[] = [
 
 export function configCommand(context: Context): Command {
   const explain = new Command('explain')
-    .summary('show each setting, its value and where that comes from')
+    .summary('show each setting with its value and source')
     .description(
-      'Show each setting of a broker, its value and where that comes from: a flag, an environment variable ' +
+      'Show each setting of a broker with its value and source: a flag, an environment variable ' +
         '(MILLRACE_ and the key in capitals, dots as underscores), the settings file, or the default. ' +
-        'Takes the flags of `start`. With keys, tells what they mean.',
+        'Accepts the setting flags of `start`. With keys, also prints their descriptions.',
     )
-    .argument('[keys...]', 'settings to tell more about')
-    .option('--given', 'only what was set by somebody')
+    .argument('[keys...]', 'settings to describe')
+    .option('--given', 'show only explicitly set values')
   addBrokerOptions(explain)
   addOutputOption(explain)
   explain.action((keys: string[], options: ExplainOptions) => explainConfig(context, keys, options))
@@ -56,8 +57,10 @@ async function explainConfig(
   options: ExplainOptions,
 ): Promise<void> {
   const sources = await brokerSources(options, context.environment)
-  const { explainBrokerConfig } = await import('../../src/index.ts')
+  const { explainBrokerConfig, loadBrokerConfig } = await import('../../src/index.ts')
   const all = explainBrokerConfig(sources)
+  for (const warning of loadBrokerConfig(sources).warnings)
+    await context.err.line(`warning: ${printable(warning)}`)
   const named = keys.length === 0 ? all : keys.map((key) => findSetting(all, key))
   const settings = options.given === true ? named.filter((setting) => !isDefault(setting)) : named
   const format = outputFormat(options.output, context.out)
@@ -67,8 +70,10 @@ async function explainConfig(
   }
   for (const [index, { name, value, source, documentation }] of settings.entries()) {
     if (index > 0) await context.out.line()
-    await context.out.line(`${context.out.style('bold', name)} = ${value === '' ? '(empty)' : value}`)
-    await context.out.line(context.out.style('dim', `from ${source}`))
+    await context.out.line(
+      `${context.out.style('bold', name)} = ${value === '' ? '(empty)' : printable(value)}`,
+    )
+    await context.out.line(context.out.style('dim', `from ${printable(source)}`))
     await context.out.line(documentation)
   }
 }

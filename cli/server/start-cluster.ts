@@ -17,8 +17,9 @@ import { createInterface } from 'node:readline'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { freePorts } from '../free-ports.ts'
 import { onInterrupt } from '../interrupts.ts'
+import { formatListeners, planAddresses } from './listener-flags.ts'
+import type { ListenerSettings, NodeAddresses } from './listener-flags.ts'
 import type { Place } from './startup-banner.ts'
 
 /** A machine runs one broker per core; more than this on one is a typo. */
@@ -43,12 +44,8 @@ const RESTART_MAX_MS = 30_000
 /** A broker that lived for this long, in ms, was well. */
 const WELL_MS = 60_000
 
-export interface ClusterOptions {
+export interface ClusterOptions extends ListenerSettings {
   readonly brokers: number
-  /** Port of the first broker; 0 takes any free ones. */
-  readonly port: number
-  /** Address to listen on. */
-  readonly host: string
   readonly dataDirectory: string
   /** Empty: the one in the directories of an earlier run, or a new one. */
   readonly clusterId: string
@@ -76,30 +73,34 @@ export async function runCluster(
   onReady: (place: ClusterPlace) => Promise<void>,
 ): Promise<void> {
   for (let tries = 1; ; tries++) {
-    const ports = await portsFor(options)
+    const nodes = await planAddresses(options, options.brokers)
     try {
-      await runOn(ports, context, options, onReady)
+      await runOn(nodes, context, options, onReady)
       return
     } catch (error) {
       // Between the choice of a free port and its use anybody may take it. A port that was asked for is not ours to change.
-      const isChosenHere = error instanceof PortTakenError && options.port === 0
+      const isChosenHere = error instanceof PortTakenError && options.listeners.some(({ port }) => port === 0)
       if (!isChosenHere || tries === PORT_TRIES_MAX) throw error
-      await context.err.line('Another process took a port that was free; the brokers begin again on others')
+      await context.err.line('Another process took a selected port; retrying on other ports')
     }
   }
 }
 
-/** Runs the cluster on these ports. */
+/** Runs the cluster on these addresses. */
 async function runOn(
-  ports: readonly number[],
+  nodes: readonly NodeAddresses[],
   context: Context,
   options: ClusterOptions,
   onReady: (place: ClusterPlace) => Promise<void>,
 ): Promise<void> {
   const clusterId = await clusterIdOf(options)
-  const voters = ports.map((port, index) => `${index + 1}@${options.host}:${port}`).join(',')
+  const voters = nodes.map(({ peerAddress }, index) => `${index + 1}@${peerAddress}`).join(',')
+  // Nodes require a secret on any address but loopback. They all start from here, so one for this run is enough.
+  const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\]):/i.test(nodes[0]!.peerAddress)
+  const needsSecret = !isLoopback && (options.given.get('cluster.secret') ?? '') === ''
+  const variables = needsSecret ? { MILLRACE_CLUSTER_SECRET: randomBytes(32).toString('base64url') } : {}
   const defaults = Object.entries(clusterDefaults(options.brokers))
-  const children = ports.map((port, index) => {
+  const children = nodes.map(({ listeners, advertisedListeners }, index) => {
     const nodeId = index + 1
     const settings = [
       ['node.id', String(nodeId)],
@@ -108,11 +109,13 @@ async function runOn(
       // As flags they would beat what the user has said in a file or the environment.
       ...defaults.filter(([key]) => !options.given.has(key)),
     ]
-    return new BrokerChild(context, nodeId, [
-      ...['start', '--output', 'json', '--host', options.host, '--port', String(port)],
+    return new BrokerChild(context, nodeId, variables, [
+      ...['start', '--output', 'json'],
       ...['--data-dir', directoryOf(options, nodeId)],
       ...settings.flatMap(([key, value]) => ['--set', `${key}=${value}`]),
       ...options.passedOn,
+      `--set=listeners=${formatListeners(listeners)}`,
+      `--set=advertised.listeners=${formatListeners(advertisedListeners)}`,
     ])
   })
   const stop = (): void => {
@@ -148,6 +151,7 @@ class PortTakenError extends CommandError {}
 class BrokerChild {
   readonly #context: Context
   readonly #nodeId: number
+  readonly #variables: NodeJS.ProcessEnv
   readonly #commandLine: readonly string[]
   #process: ChildProcess | null = null
   #isStopping = false
@@ -159,8 +163,14 @@ class BrokerChild {
   /** Resolves when the process has ended and will not be started again. */
   readonly stopped: Promise<void>
 
-  constructor(context: Context, nodeId: number, commandLine: readonly string[]) {
+  constructor(
+    context: Context,
+    nodeId: number,
+    variables: NodeJS.ProcessEnv,
+    commandLine: readonly string[],
+  ) {
     this.#context = context
+    this.#variables = variables
     this.#nodeId = nodeId
     this.#commandLine = commandLine
     this.stopped = new Promise((resolve) => (this.#resolveStopped = resolve))
@@ -188,7 +198,7 @@ class BrokerChild {
     // A group of its own: Ctrl-C goes to this process only, which stops the brokers.
     const child = spawn(process.execPath, [process.argv[1]!, ...this.#commandLine], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-      env: { ...process.env, [PARENT_VARIABLE]: String(process.pid) },
+      env: { ...process.env, ...this.#variables, [PARENT_VARIABLE]: String(process.pid) },
       detached: true,
     })
     this.#process = child
@@ -218,12 +228,12 @@ class BrokerChild {
       if (code === 0) {
         // Somebody stopped it, and not this process: it is wanted stopped (`broker decommission`).
         this.#isStopping = true
-        void this.#say('was stopped, and stays so')
+        void this.#say('stopped cleanly and will not be restarted')
         this.#resolveStopped()
         return
       }
       if (performance.now() - startedMs > WELL_MS) this.#restartMs = RESTART_MIN_MS
-      void this.#say(`ended ${how}; it starts again in ${this.#restartMs / 1000} s`)
+      void this.#say(`ended ${how}; restarting in ${this.#restartMs / 1000} s`)
       this.#restart = setTimeout(() => this.#start(resolve, reject), this.#restartMs)
       this.#restartMs = Math.min(this.#restartMs * 2, RESTART_MAX_MS)
     })
@@ -247,8 +257,4 @@ async function clusterIdOf(options: ClusterOptions): Promise<string> {
     if (found !== undefined) return found.trim()
   }
   return randomBytes(16).toString('base64url')
-}
-
-async function portsFor({ brokers, port, host }: ClusterOptions): Promise<readonly number[]> {
-  return port === 0 ? freePorts(brokers, host) : Array.from({ length: brokers }, (_, index) => port + index)
 }

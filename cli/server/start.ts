@@ -25,7 +25,7 @@ interface StartOptions extends BrokerOptions {
 
 export function startCommand(context: Context): Command {
   const command = new Command('start').description(
-    'Run a broker until Ctrl-C: Kafka over TCP and over WebSocket on one port. A second Ctrl-C ends it at once; the ' +
+    'Run a broker until Ctrl-C: Kafka over TCP and over WebSocket on one port. A second Ctrl-C exits immediately; the ' +
       'next start then checks the logs. Settings come from flags, MILLRACE_… variables, a file, and defaults: see ' +
       '`millrace config explain`.',
   )
@@ -33,22 +33,16 @@ export function startCommand(context: Context): Command {
     .addOption(
       new Option(
         '--brokers <number>',
-        'run a cluster on this machine: so many brokers, a process each, on the ports from --port on',
+        'run a local cluster with one process per broker, on consecutive ports starting at --port',
       ).argParser((text) => parseWhole(text, 1, BROKERS_MAX)),
     )
     .option('--ephemeral', 'keep everything in memory; nothing is read from or written to disk')
     .addOption(
-      new Option(
-        '--log-level <level>',
-        'the least that is logged (default: warn on a terminal, else info)',
-      ).choices(LOG_LEVELS),
+      new Option('--log-level <level>', 'minimum log level (default: warn on a terminal, else info)').choices(
+        LOG_LEVELS,
+      ),
     )
-    .addOption(
-      new Option('-o, --output <format>', 'how to print the addresses; json: one line').choices([
-        'text',
-        'json',
-      ]),
-    )
+    .addOption(new Option('-o, --output <format>', 'format of the startup summary').choices(['text', 'json']))
   return command.action((options: StartOptions) => start(context, options))
 }
 
@@ -57,8 +51,8 @@ async function start(context: Context, options: StartOptions): Promise<void> {
   if (options.ephemeral === true && options.dataDir !== undefined) {
     throw new CommandError(
       EXIT.usage,
-      'Cannot start: --ephemeral has no use for --data-dir',
-      'Leave one of them out',
+      'Cannot start: --ephemeral conflicts with --data-dir',
+      'Remove one of the options',
     )
   }
   context.onBrokenPipe = () => undefined // Nobody reads the addresses any more; the broker serves on.
@@ -114,34 +108,31 @@ async function start(context: Context, options: StartOptions): Promise<void> {
       return
     }
     await printError(err, describeError(reason))
-    await err.line('The broker stopped by itself; the next start checks its logs')
+    await err.line('The broker stopped after a failure; the next start checks its logs')
     context.exitCode = EXIT.failed
   } catch (error) {
     if (codeOf(error) === 'NETWORK_ADDRESS_IN_USE') process.send?.(PORT_TAKEN)
     if (broker !== null || !asked.toStop) throw error
-    await err.line('Stopped before it served')
+    await err.line('Stopped during startup')
     context.exitCode = EXIT.interrupted
   } finally {
     release()
   }
 }
 
-/** Kafka's. */
-const DEFAULT_PORT = 9092
-
 async function startCluster(context: Context, options: StartOptions, brokers: number): Promise<void> {
   if (options.ephemeral === true) {
     throw new CommandError(
       EXIT.usage,
-      'Cannot start: --brokers keeps its data on disk, and --ephemeral wants none',
-      'Leave one of them out; give a topic the setting durability=memory for data that need not last',
+      'Cannot start: --brokers stores data on disk and conflicts with --ephemeral',
+      'Remove one of the options; set durability=memory on topics that need no persistence',
     )
   }
   const { loadBrokerConfig } = await import('../../src/index.ts')
   const config = loadBrokerConfig(await brokerSources(options, context.environment))
-  const [listener] = config.listeners
   const passedOn = [
     ...(options.config === undefined ? [] : ['--config', options.config]),
+    ...(options.kafkaEnv === true ? ['--kafka-env'] : []),
     ...[...(options.set ?? [])].flatMap(([key, value]) => ['--set', `${key}=${value}`]),
     ...['--log-level', options.logLevel ?? 'warn'],
   ]
@@ -149,8 +140,8 @@ async function startCluster(context: Context, options: StartOptions, brokers: nu
     context,
     {
       brokers,
-      port: options.port ?? listener?.port ?? DEFAULT_PORT,
-      host: options.host ?? listener?.host ?? '127.0.0.1',
+      listeners: config.listeners,
+      advertisedListeners: config.advertisedListeners,
       dataDirectory: config.dataDirectory,
       clusterId: config.clusterId,
       given: config.given,

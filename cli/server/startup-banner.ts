@@ -11,7 +11,7 @@ import { packageVersion } from '../version.ts'
 /** What an acknowledgement of a broker's topics means unless they say otherwise. */
 const DURABILITY_MEANINGS: ReadonlyMap<string, string> = new Map([
   ['disk', 'an acknowledged record is on stable storage'],
-  ['os', 'an acknowledged record is in the page cache: it survives the process, not a power cut'],
+  ['os', 'an acknowledged record is in the page cache: it survives a process crash, but not a power loss'],
   ['memory', 'records are gone when the broker stops'],
 ])
 
@@ -58,7 +58,10 @@ export async function describePlace(
         host,
         port,
         bootstrap: protocol === 'http' ? null : address,
-        url: protocol === 'kafka' ? null : `ws://${address}`,
+        url:
+          protocol === 'kafka'
+            ? null
+            : `ws://${address}${config.webSocketPath === '/' ? '' : config.webSocketPath}`,
       }
     }),
     dataDirectory: isEphemeral ? null : resolve(config.dataDirectory),
@@ -126,7 +129,7 @@ export async function printClusterPlace(
   const where = listeners[0]?.port === KAFKA_PORT ? '' : ` -b ${bootstrap}`
   await row('Try it', `npx millrace topic create events${where}`)
   await row('', `npx millrace topic describe events${where}`)
-  await row('', `kill -9 one of them, and look again`)
+  await row('', `kill -9 one broker, then describe the topic again`)
   await row('Stop it', 'Ctrl-C')
   await out.line()
 }

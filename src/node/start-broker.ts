@@ -6,8 +6,8 @@ import './native.ts'
 import { Broker } from '../broker/broker.ts'
 import { loadBrokerConfig } from '../broker/config/broker-config.ts'
 import type { ConfigSources } from '../broker/config/broker-config.ts'
+import { checkNotKafkaDirectory } from '../broker/config/cluster-config.ts'
 import type { Env } from '../env/index.ts'
-import { silentLogger } from '../env/index.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
 import { nodeEnv, tuneBrokerHeap } from '../env/node/index.ts'
@@ -16,35 +16,46 @@ import { checkOptions } from '../client/check-options.ts'
 import { inProcessNetwork, joinNetworks } from './in-process.ts'
 
 export interface StartBrokerOptions extends ConfigSources {
-  /** Keep everything in memory: no file is read or written, and all is gone when the broker stops. */
+  /** Keep everything in memory: no file is read or written, and all data is lost when the broker stops. */
   readonly ephemeral?: boolean
-  /** The memory to keep it in: a broker that starts again finds there what the last one left. Default: a new one. */
+  /** The in-memory file system to use. Reuse it to restart a broker with its data. Default: a new one. */
   readonly files?: MemoryFileSystem
-  /** Where other nodes listen, as URLs, if the settings do not say it. */
+  /** Returns the URL of another node, or null to use the configured address. */
   readonly addressOf?: (nodeId: number) => string | null
-  /** This process is the broker's alone: V8 may collect as suits it (env/node/broker-heap.ts). Default false. */
+  /** The process runs only this broker, so V8's heap may be tuned for it. Default false. */
   readonly ownsProcess?: boolean
-  /** Gives up a start that waits for the rest of the cluster. */
+  /** Aborts a start that is waiting for the rest of the cluster. */
   readonly signal?: AbortSignal
-  /** The least that is logged; `silent` for nothing. Default `info`. */
+  /** Initial log level. Default `info`. */
   readonly logLevel?: LogLevel | 'silent'
-  /** Gets each line of the log, without its end; standard error by default. */
+  /** Receives each log line without its line break. Default: standard error. */
   readonly logTo?: (line: string) => void
 }
 
 const OPTIONS: Readonly<Record<keyof StartBrokerOptions, true>> = {
-  ...{ flags: true, environment: true, file: true, ephemeral: true, files: true, addressOf: true },
-  ...{ ownsProcess: true, signal: true, logLevel: true, logTo: true },
+  flags: true,
+  environment: true,
+  file: true,
+  kafkaEnvironment: true,
+  hostName: true,
+  literalLogDir: true,
+  ephemeral: true,
+  files: true,
+  addressOf: true,
+  ownsProcess: true,
+  signal: true,
+  logLevel: true,
+  logTo: true,
 }
 
 /** Where an ephemeral broker's data would be. */
 const EPHEMERAL_DIRECTORY = '/millrace'
 
 /**
- * Starts a broker; resolves when it serves.
+ * Starts a broker; resolves when it accepts requests.
  *
- * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, for an option that is none.
- * @throws {BrokerError} if the cluster does not take it, or cannot be told from the settings.
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, for an unknown option.
+ * @throws {BrokerError} if the cluster rejects the broker, or the cluster settings are incomplete.
  * @throws {ConfigError} if a setting is unknown or not allowed; the message says which, and where it came from.
  * @throws {LogError | FileError} if the data directory is in use, of another cluster or node, damaged, or not readable.
  * @throws {NetworkError} if a listener cannot be opened.
@@ -65,24 +76,32 @@ export async function startBrokerOn(
   isGuest: boolean,
   adapt: (env: Env) => Env,
 ): Promise<Broker> {
-  const config = loadBrokerConfig(options)
+  let config = loadBrokerConfig(options)
   const { logLevel = 'info', logTo, ephemeral = false } = options
   const machine = nodeEnv({
     isGuest,
-    ...(logLevel === 'silent' ? {} : { logLevel }),
+    logLevel,
     ...(logTo === undefined ? {} : { logTo }),
   })
   const memoryFiles = options.files ?? new MemoryFileSystem(machine)
   const env = {
     ...machine,
-    logger: logLevel === 'silent' ? silentLogger : machine.logger,
     files: ephemeral ? memoryFiles : machine.files,
     network: joinNetworks(inProcessNetwork(machine.clock), machine.network),
   }
+  if (!ephemeral && config.literalDataDirectory !== null) {
+    // Earlier releases took log.dir literally, so that is where their data is. The name may be invalid on this system.
+    const existing = await env.files.stat(absolutePath(config.literalDataDirectory)).catch(() => null)
+    if (existing !== null) config = loadBrokerConfig({ ...options, literalLogDir: true })
+  }
+  for (const warning of config.warnings) env.logger.warn(warning, { event: 'config.warning' })
   const directory = ephemeral ? EPHEMERAL_DIRECTORY : absolutePath(config.dataDirectory)
+  await checkNotKafkaDirectory(env.files, directory)
   const { addressOf, signal } = options
   return Broker.start(adapt(env), {
-    ...{ config, directory, memoryFiles },
+    config,
+    directory,
+    memoryFiles,
     ...(addressOf === undefined ? {} : { addressOf }),
     ...(signal === undefined ? {} : { signal }),
   })

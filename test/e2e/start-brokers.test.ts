@@ -111,7 +111,7 @@ it('begins again on other ports when somebody takes one that was free', async ()
 
   const said = started.errLines.join('\n')
   expect(said).toMatch(/broker 1 \| error: .*: the address is in use\n/)
-  expect(said).toContain('Another process took a port that was free; the brokers begin again on others')
+  expect(said).toContain('Another process took a selected port; retrying on other ports')
   expect((await started.kill('SIGINT')).code).toBe(0)
 })
 
@@ -165,7 +165,7 @@ it('starts a broker again that was killed, says so, and finds the data of the ru
     process.kill(pid, 'SIGKILL')
 
     expect(await first.process.errLine((line) => line.includes('SIGKILL'))).toBe(
-      `broker ${leader} | ended by SIGKILL; it starts again in 1 s`,
+      `broker ${leader} | ended by SIGKILL; restarting in 1 s`,
     )
     await producer.send({ topic: 'kept', value: 'while one is down' })
     await inSync(first.bootstrap, 'kept')
@@ -194,7 +194,7 @@ it('keeps each record at two of three brokers or more, and one that was told to 
   expect(described!.configs[0]!.value).toBe('2')
 
   process.kill(pidOf(3), 'SIGTERM')
-  await cluster.process.errLine((line) => line === 'broker 3 | was stopped, and stays so')
+  await cluster.process.errLine((line) => line === 'broker 3 | stopped cleanly and will not be restarted')
   process.kill(pidOf(2), 'SIGKILL')
   await cluster.process.errLine((line) => line.startsWith('broker 2 | ended by SIGKILL; it starts again'))
   // Had broker 3 been started again, it would have been before broker 2.
@@ -268,6 +268,6 @@ it('refuses counts that are none, and memory without disk', async () => {
   }
   const { code, err } = await run(process.execPath, [MAIN, 'start', '--brokers', '3', '--ephemeral'])
   expect(code).toBe(2)
-  expect(err).toMatch(/^error: Cannot start: --brokers keeps its data on disk, and --ephemeral wants none\n/)
+  expect(err).toMatch(/^error: Cannot start: --brokers stores data on disk and conflicts with --ephemeral\n/)
   expect(existsSync(directory)).toBe(false)
 })

@@ -1,21 +1,35 @@
 /**
  * A broker's configuration: where each setting comes from, and the typed object that comes of it.
  *
- * Sources, strongest first: flags of the command line, environment (`MILLRACE_` and the key in capitals, dots as
- * underscores: `log.dir` is `MILLRACE_LOG_DIR`), file (`key=value` lines, `#` comments), default. Every source is
- * checked against one table; a key that is not in it stops the start, with the nearest key in the message.
+ * Sources, highest precedence first: flags, `MILLRACE_*` variables, `KAFKA_*` variables if enabled, the properties file,
+ * defaults. Every source is checked against one table, and all errors are reported together.
  */
 import { brokerConfigTable, clusterConfigShape } from '../../metadata/broker-config.ts'
 import type { ClusterConfig } from '../../metadata/broker-config.ts'
-import { ConfigError, parseConfig, quote } from '../../metadata/config-table.ts'
-import type { ConfigDefinition, ConfigEntries, ConfigOf, ConfigTable } from '../../metadata/config-table.ts'
+import { findLockout } from '../../metadata/config-limits.ts'
+import { multiplied, resolveConfigs } from '../../metadata/config-resolution.ts'
+import { ConfigError, isValidConfig, quote, splitList } from '../../metadata/config-table.ts'
+import type { ConfigEntries, ConfigOf, ConfigTable } from '../../metadata/config-table.ts'
+import { topicConfigs } from '../../metadata/topic-config.ts'
+import { isKnownKey, readKafkaVariables, readMillraceVariables } from './environment-source.ts'
+import { ConfigReport } from './given-setting.ts'
+import type { GivenSetting, GivenSettings } from './given-setting.ts'
+import { findUnsupported, isKafkaKey, KEY_ALIASES, TOPOLOGY_KEYS, UNLIMITED_VALUES } from './kafka-keys.ts'
+import { resolveTopology } from './kafka-topology.ts'
+import type { Topology } from './kafka-topology.ts'
+import { readProperties } from './properties-source.ts'
+import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts'
 import { staticConfigShape } from './static-config.ts'
 
 export const brokerTable: ConfigTable = brokerConfigTable(staticConfigShape)
 
-export interface BrokerConfig extends ConfigOf<typeof staticConfigShape>, ClusterConfig {
+export interface BrokerConfig extends ConfigOf<typeof staticConfigShape>, ClusterConfig, Topology {
   /** The settings that were given, by any source: the static defaults of topics are among them. */
   readonly given: ConfigEntries
+  /** Ignored settings and ambiguous values. `startBroker` logs them. */
+  readonly warnings: readonly string[]
+  /** `log.dir` as written, if quotes, escapes, a comment or `~` make it differ from `dataDirectory`; otherwise null. */
+  readonly literalDataDirectory: string | null
 }
 
 export interface ConfigSources {
@@ -23,6 +37,12 @@ export interface ConfigSources {
   readonly flags?: ReadonlyMap<string, { readonly value: string; readonly flag: string }>
   readonly environment?: ReadonlyMap<string, string>
   readonly file?: { readonly path: string; readonly text: string }
+  /** Also apply the `KAFKA_*` variables of `environment`, as Kafka's container images do. Default false. */
+  readonly kafkaEnvironment?: boolean
+  /** Advertised for a listener without a host, such as `PLAINTEXT://:9092`. Default `localhost`. */
+  readonly hostName?: string
+  /** Use `log.dir` exactly as written. `startBroker` does so by itself if that directory exists. Default false. */
+  readonly literalLogDir?: boolean
 }
 
 /** Settings as a program gives them, by key, such as `{ 'num.partitions': 3 }`. */
@@ -42,93 +62,170 @@ export interface ExplainedSetting {
   readonly documentation: string
 }
 
-const ENVIRONMENT_PREFIX = 'MILLRACE_'
-/** Variables with the prefix that are no broker settings: they belong to the command line. */
-const RESERVED_VARIABLES: ReadonlySet<string> = new Set([
-  'MILLRACE_BOOTSTRAP',
-  'MILLRACE_CONFIG',
-  'MILLRACE_PARENT',
-])
-
-interface Given {
-  readonly value: string
-  readonly source: string
-}
-
 /**
  * Reads the configuration.
  *
- * @throws {ConfigError} `CONFIG_UNKNOWN`, `CONFIG_INVALID`: the message names the source, the value found and what
- *   is allowed.
+ * @throws {ConfigError} `CONFIG_UNKNOWN`, `CONFIG_INVALID`. The message has one line per error, with its source.
  */
 export function loadBrokerConfig(sources: ConfigSources = {}): BrokerConfig {
-  const given = collect(sources)
-  return {
-    ...(typed(staticConfigShape, given) as ConfigOf<typeof staticConfigShape>),
-    ...(typed(clusterConfigShape, given) as ClusterConfig),
-    given: new Map([...given].map(([name, { value }]) => [name, value])),
-  }
+  return load(sources).config
 }
 
-/** Every setting with its value and where that came from, in the order of the table. @throws {ConfigError} as above. */
+/** Every setting with its value and source, then the Kafka-only keys that were given. @throws {ConfigError} as above. */
 export function explainBrokerConfig(sources: ConfigSources = {}): readonly ExplainedSetting[] {
-  const given = collect(sources)
-  return brokerTable.definitions.map(({ name, fallback, documentation, isSensitive }) => {
+  const { given } = load(sources)
+  const rows = brokerTable.definitions.map(({ name, fallback, documentation, isSensitive }) => {
     const found = given.get(name)
     const value = isSensitive ? '(hidden)' : (found?.value ?? fallback)
     return { name, value, source: found?.source ?? 'default', documentation }
   })
-}
-
-/** Merges the sources, weakest first, and checks each setting with the name of its source. */
-function collect({ flags, environment, file }: ConfigSources): ReadonlyMap<string, Given> {
-  const given = new Map<string, Given>()
-  const add = (name: string, value: string, source: string): void => {
-    try {
-      parseConfig(brokerTable.get(name), value)
-    } catch (error) {
-      if (!(error instanceof ConfigError)) throw error
-      throw new ConfigError(error.code, name, `${error.message} (from ${source})`)
-    }
-    given.set(name, { value: value.trim(), source })
+  for (const [name, { value, source }] of given) {
+    if (brokerTable.find(name) !== undefined) continue
+    const documentation = TOPOLOGY_KEYS.get(name)
+    // The value of an inert key is not shown: it may be a password.
+    if (documentation === undefined)
+      rows.push({ name, value: '(ignored)', source, documentation: 'No effect.' })
+    else rows.push({ name, value, source, documentation })
   }
-  for (const { name, value, line } of parseProperties(file)) add(name, value, `${file?.path ?? ''}:${line}`)
-  for (const [variable, value] of environment ?? []) {
-    if (!variable.startsWith(ENVIRONMENT_PREFIX) || RESERVED_VARIABLES.has(variable)) continue
-    add(variable.slice(ENVIRONMENT_PREFIX.length).toLowerCase().replaceAll('_', '.'), value, variable)
+  return rows
+}
+
+function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSettings } {
+  const report = new ConfigReport()
+  const { given, literalDataDirectory } = merge(sources, report)
+  const own = [...given].filter(([name]) => brokerTable.find(name) !== undefined)
+  const entries = new Map(own.map(([name, { value }]) => [name, value]))
+  const typed = resolveConfigs({ ...staticConfigShape, ...clusterConfigShape }, [
+    { source: 'static broker', entries },
+  ])
+  const topology = resolveTopology(typed, given, sources.hostName, report)
+  checkKafkaKeys(given, report)
+  checkScaledDefaults(given, report)
+  const lockout = findLockout(typed)
+  if (lockout !== null) report.add(new ConfigError('CONFIG_INVALID', 'max.connections.per.ip', lockout))
+  report.throwIfAny()
+  return {
+    config: { ...typed, ...topology, given: entries, warnings: report.warnings, literalDataDirectory },
+    given,
   }
-  for (const [name, { value, flag }] of flags ?? []) add(name, value, flag)
-  return given
 }
 
-function typed(
-  shape: typeof staticConfigShape | typeof clusterConfigShape,
-  given: ReadonlyMap<string, Given>,
-): Record<string, unknown> {
-  return Object.fromEntries(
-    Object.entries<ConfigDefinition<unknown>>(shape).map(([property, definition]) => [
-      property,
-      parseConfig<unknown>(definition, given.get(definition.name)?.value ?? definition.fallback),
-    ]),
-  )
+/** The settings of each source, lowest precedence first. */
+function readSources(sources: ConfigSources, report: ConfigReport): GivenSetting[][] {
+  const { file, flags, environment = new Map<string, string>() } = sources
+  return [
+    file === undefined ? [] : readProperties(file, (name) => isKnownKey(brokerTable, name), report),
+    readKafkaVariables(environment, sources.kafkaEnvironment === true, brokerTable, report),
+    readMillraceVariables(environment, brokerTable, report),
+    [...(flags ?? [])].map(([name, { value, flag }]) => ({ name, value: value.trim(), source: flag })),
+  ]
 }
 
-/** Lines of `key=value`; blank lines and lines that begin with `#` or `!` are comments. */
-function parseProperties(file: ConfigSources['file']): { name: string; value: string; line: number }[] {
-  if (file === undefined) return []
-  return file.text.split(/\r?\n/).flatMap((text, index) => {
-    const content = text.trim()
-    if (content === '' || content.startsWith('#') || content.startsWith('!')) return []
-    const separator = content.indexOf('=')
-    if (separator <= 0) {
-      const where = `${file.path}:${index + 1}`
-      throw new ConfigError(
-        'CONFIG_INVALID',
-        content,
-        `Cannot read ${where}: expected key=value, found ${quote(content)}`,
+/** The valid settings by canonical key, with their intended values. */
+function merge(
+  sources: ConfigSources,
+  report: ConfigReport,
+): { given: GivenSettings; literalDataDirectory: string | null } {
+  const given = new Map<string, GivenSetting>()
+  let literalDataDirectory: string | null = null
+  for (const setting of readSources(sources, report).flatMap((each) =>
+    withoutShadowedAliases(each, report),
+  )) {
+    const { name, source } = setting
+    const key = KEY_ALIASES.get(name) ?? name
+    if (brokerTable.find(key) === undefined && isKafkaKey(key)) {
+      given.set(key, { ...setting, value: plainValue(setting) })
+    } else if (UNLIMITED_VALUES.get(key) === plainValue(setting)) {
+      given.delete(key)
+      report.warnings.push(
+        `Cannot make ${key} unlimited: using the default, ${brokerTable.get(key).fallback} (from ${source})`,
       )
+    } else {
+      try {
+        const value =
+          key === 'log.dir'
+            ? directoryOf(setting, sources, report)
+            : intendedValue(setting, brokerTable.get(key), report)
+        brokerTable.check(key, value)
+        given.set(key, { ...setting, value })
+        if (key === 'log.dir')
+          literalDataDirectory = name === key && value !== setting.value ? setting.value : null
+      } catch (error) {
+        if (!(error instanceof ConfigError)) throw error
+        report.add(new ConfigError(error.code, key, `${error.message} (from ${source})`))
+      }
     }
-    const name = content.slice(0, separator).trim()
-    return [{ name, value: content.slice(separator + 1).trim(), line: index + 1 }]
+  }
+  return { given, literalDataDirectory }
+}
+
+/** Kafka's rules within one source: log.dirs overrides log.dir, and broker.id is -1 or equal to node.id. */
+function withoutShadowedAliases(settings: readonly GivenSetting[], report: ConfigReport): GivenSetting[] {
+  const byName = new Map(settings.map((setting) => [setting.name, setting]))
+  return settings.filter((setting) => {
+    if (setting.name === 'log.dir' && byName.has('log.dirs')) {
+      report.warnings.push(`Ignoring log.dir: log.dirs takes precedence (from ${setting.source})`)
+      return false
+    }
+    if (setting.name !== 'broker.id') return true
+    if (plainValue(setting) === '-1') return false
+    const nodeId = byName.get('node.id')
+    if (nodeId !== undefined && plainValue(nodeId) !== plainValue(setting))
+      report.reject(setting, `it differs from node.id, which is ${quote(nodeId.value)}`)
+    return nodeId === undefined
   })
+}
+
+function directoryOf(
+  setting: GivenSetting,
+  { environment, literalLogDir }: ConfigSources,
+  report: ConfigReport,
+): string {
+  const { name, value, source } = setting
+  const home = environment?.get('HOME') ?? environment?.get('USERPROFILE')
+  const isLiteral = name === 'log.dir' && literalLogDir === true
+  const path = intendedDirectory(setting, home, isLiteral ? new ConfigReport() : report)
+  if (isLiteral && path !== value) {
+    report.warnings.push(
+      `Using the existing directory ${quote(value)}, with quotes, escapes, # and ~ taken literally. To use ${quote(path)}, stop the broker and move the directory there (from ${source})`,
+    )
+    return value
+  }
+  if (name === 'log.dir') return path
+  const paths = splitList(path)
+  if (paths.length > 1)
+    report.reject(
+      setting,
+      `it lists ${paths.length} directories, but a broker has only one. Combine the disks in one volume, or run one broker per disk`,
+    )
+  return paths[0] ?? ''
+}
+
+/** Runs after the merge, so that a flag can turn off what the file requests. */
+function checkKafkaKeys(given: GivenSettings, report: ConfigReport): void {
+  const inert: string[] = []
+  for (const [name, setting] of given) {
+    const definition = brokerTable.find(name)
+    if (TOPOLOGY_KEYS.has(name) || (definition !== undefined && definition.isInert !== true)) continue
+    const cause = findUnsupported(name, setting.value)
+    if (cause === null) inert.push(name)
+    else report.reject(setting, `${cause}. Remove the setting to start without it`)
+  }
+  if (inert.length > 0)
+    report.warnings.push(`Ignoring Kafka settings that have no effect in Millrace: ${inert.join(', ')}`)
+  if (inert.some((name) => /(^|\.)(ssl|sasl)\./.test(name)))
+    report.warnings.push(
+      'TLS and SASL are not supported: client connections are neither encrypted nor authenticated',
+    )
+}
+
+/** A default in hours or minutes must be in the range of the topic setting that it provides. */
+function checkScaledDefaults(given: GivenSettings, report: ConfigReport): void {
+  for (const definition of topicConfigs.definitions) {
+    const synonym = definition.synonyms.find(({ name }) => given.has(name))
+    if (synonym === undefined || synonym.factor === 1) continue
+    const setting = given.get(synonym.name)!
+    if (!isValidConfig(definition, multiplied(setting.value, synonym.factor)))
+      report.reject(setting, `it is the default of ${definition.name}, which must be ${definition.allowed}`)
+  }
 }

@@ -4,14 +4,14 @@
  */
 import type { FileSystem, LogFields } from '../../env/index.ts'
 import { META_PROPERTIES } from '../../log/fs/file-names.ts'
+import { ConfigError } from '../../metadata/config-table.ts'
 import { hasNoPart, METADATA_DIRECTORY } from '../../raft/metadata-log.ts'
 import type { Endpoint } from '../../raft/voter-set.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import { BrokerError } from '../broker-error.ts'
+import { isLoopbackHost } from './listener-spec.ts'
 import { peerUrl } from './quorum-voters.ts'
 
-/** Names and addresses that no other machine can mean. */
-const LOOPBACK = /^(localhost|127(\.\d{1,3}){3}|::1)$|\.in-process$/i
 /** Listeners without a socket take nodes of the same process whatever they speak. */
 const IN_PROCESS = /\.in-process$/
 
@@ -30,20 +30,39 @@ export async function checkClusterConfig(
   const refuse = (problem: string): never => {
     throw new BrokerError('BROKER_CLUSTER_UNCLEAR', `Cannot start node ${nodeId} of a cluster: ${problem}`)
   }
-  if (clusterId === '' && (await files.stat(`${directory}/${META_PROPERTIES}`)) === null) {
+  // A sole voter can choose the cluster ID, and connects to no other voter.
+  const isSoleVoter = quorumVoters.every((voter) => voter.nodeId === nodeId)
+  if (!isSoleVoter && clusterId === '' && (await files.stat(`${directory}/${META_PROPERTIES}`)) === null) {
     refuse(
-      'cluster.id is not set, and the data directory is new. Set the same on every node, 22 letters, digits, dashes or underscores of your choice',
+      'cluster.id is not set, and the data directory is new. Set the same ID on every node: 22 letters, digits, dashes or underscores of your choice',
     )
   }
-  const away = quorumVoters.find(({ host }) => !LOOPBACK.test(host))
-  if (clusterSecret === null && away !== undefined) {
+  const away = quorumVoters.find(({ host }) => !isLoopbackHost(host))
+  if (!isSoleVoter && clusterSecret === null && away !== undefined) {
     refuse(
-      `cluster.secret is not set, and node ${away.nodeId} is on ${away.host}. Set the same secret on every node, so that they can prove to each other who they are`,
+      `cluster.secret is not set, and node ${away.nodeId} is on ${away.host}. Set the same secret on every node, so that they can authenticate each other`,
     )
   }
   if (listeners.every(({ protocol, host }) => protocol === 'kafka' && !IN_PROCESS.test(host))) {
-    refuse('no listener takes WebSockets, by which nodes talk to each other. Use any:// or http:// for one')
+    refuse(
+      'no listener accepts WebSocket connections, which nodes use between them. Add an any:// or http:// listener',
+    )
   }
+}
+
+/**
+ * The log.dirs of a reused server.properties still points at Kafka's data. Its file names are the same as ours, but its
+ * metadata is not, so opening it could damage it.
+ *
+ * @throws {ConfigError} `CONFIG_INVALID`.
+ */
+export async function checkNotKafkaDirectory(files: FileSystem, directory: string): Promise<void> {
+  if ((await files.stat(`${directory}/bootstrap.checkpoint`).catch(() => null)) === null) return
+  throw new ConfigError(
+    'CONFIG_INVALID',
+    'log.dir',
+    `Cannot use the data directory ${directory}: Apache Kafka formatted it (it contains bootstrap.checkpoint). Use an empty directory, which needs no formatting, and copy topics with MirrorMaker`,
+  )
 }
 
 /**
@@ -68,7 +87,7 @@ export function votersProblem({ quorumVoters }: BrokerConfig, voterIds: readonly
   const own = quorumVoters.map(({ nodeId }) => nodeId).sort((a, b) => a - b)
   const actual = [...voterIds].sort((a, b) => a - b)
   if (own.length === 0 || own.join() === actual.join()) return null
-  return `controller.quorum.voters names the nodes ${own.join(', ')}, and the voters of the cluster are ${actual.join(', ')}: correct the setting, or the cluster if that is what is wrong`
+  return `controller.quorum.voters names the nodes ${own.join(', ')}, and the voters of the cluster are ${actual.join(', ')}: correct the setting, or change the voters with "millrace cluster quorum"`
 }
 
 /** That the settings say that this node votes, and the cluster knows better: harmless, and hardly what was meant. */
@@ -80,7 +99,7 @@ export function notVotingProblem(
   if (!isMeantToVote || voters.some(({ id }) => id === nodeId)) return null
   return {
     message:
-      'controller.quorum.voters names this node, and the cluster does not let it vote: give it the list of the others',
+      'controller.quorum.voters lists this node, but it is not a voter; use the same list as the other nodes',
     fields: {
       nodeId,
       given: quorumVoters.map((voter) => voter.nodeId).join(),
@@ -95,16 +114,25 @@ export function notVotingProblem(
  */
 export function peerAddresses(
   nodeId: number,
-  config: Pick<BrokerConfig, 'quorumVoters' | 'listeners'>,
+  config: Pick<BrokerConfig, 'quorumVoters' | 'listeners' | 'interBrokerListener'> & {
+    readonly webSocketPath?: string
+  },
   known: { readonly quorum: readonly Endpoint[]; readonly registered: readonly Endpoint[] },
 ): readonly string[] {
   // Listeners of one name are alike on all brokers: that is how clients find their way, too.
   const names = new Set(
     config.listeners.flatMap(({ name, protocol }) => (protocol === 'kafka' ? [] : [name])),
   )
+  const rank = ({ name }: Endpoint): number => (name === config.interBrokerListener ? 0 : 1)
   const urlsOf = (listeners: readonly Endpoint[]): string[] =>
-    listeners.filter(({ name }) => names.has(name)).map(peerUrl)
+    listeners
+      .filter(({ name }) => names.has(name))
+      .sort((a, b) => rank(a) - rank(b))
+      .map(peerUrl)
   const given = config.quorumVoters.filter((voter) => voter.nodeId === nodeId).map(peerUrl)
   const urls = [...new Set([...given, ...urlsOf(known.quorum)])]
-  return urls.length > 0 ? urls : [...new Set(urlsOf(known.registered))]
+  const roots = urls.length > 0 ? urls : [...new Set(urlsOf(known.registered))]
+  // Nodes normally share one websocket.path; the root remains for those that have not changed it yet.
+  const path = config.webSocketPath?.slice(1) ?? ''
+  return path === '' ? roots : [...roots.map((url) => url + path), ...roots]
 }

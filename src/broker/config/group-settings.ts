@@ -21,7 +21,7 @@ export const groupSettingsShape = {
     fallback: '16',
     update: 'read-only',
     documentation:
-      'Partitions of `__consumer_offsets` when it is created, with the first group; groups are spread over them, so that many brokers share the work of coordinating. They cannot be added to later.',
+      'Partitions of `__consumer_offsets`, which is created for the first group. Cannot be changed afterwards.',
   }),
   offsetsTopicReplicationFactor: intConfig({
     name: 'offsets.topic.replication.factor',
@@ -30,14 +30,14 @@ export const groupSettingsShape = {
     fallback: '3',
     update: 'read-only',
     documentation:
-      'Replicas of `__consumer_offsets` when it is created; a cluster of fewer brokers has as many as it has brokers. It is not created while too few of them are up.',
+      'Replication factor of `__consumer_offsets` at creation, capped at the cluster size. Creation waits until that many brokers are up.',
   }),
   offsetsTopicSegmentBytes: intConfig({
     name: 'offsets.topic.segment.bytes',
     min: 1_048_576,
     fallback: '104857600',
     update: 'read-only',
-    documentation: 'Size of a segment of `__consumer_offsets`, in bytes, when it is created.',
+    documentation: 'Segment size of `__consumer_offsets` at creation.',
   }),
   offsetsCommitTimeoutMs: intConfig({
     name: 'offsets.commit.timeout.ms',
@@ -45,7 +45,7 @@ export const groupSettingsShape = {
     fallback: '5000',
     update: 'read-only',
     documentation:
-      'How long a change of a group or of its offsets may take to be on all in-sync replicas, in ms, before the client is told to try again.',
+      'Time for a group or offset change to reach the ISR before the client gets a retriable error.',
   }),
   offsetMetadataBytesMax: intConfig({
     name: 'offset.metadata.max.bytes',
@@ -53,7 +53,7 @@ export const groupSettingsShape = {
     max: 32_767,
     fallback: String(DEFAULTS.offsetMetadataBytesMax),
     update: 'read-only',
-    documentation: 'What a client may attach to a committed offset, in bytes.',
+    documentation: 'Maximum size of the metadata of a committed offset.',
   }),
   offsetsRetentionMinutes: intConfig({
     name: 'offsets.retention.minutes',
@@ -61,36 +61,35 @@ export const groupSettingsShape = {
     max: MINUTES_MAX,
     fallback: String(DEFAULTS.offsetsRetentionMs / MINUTE_MS),
     update: 'read-only',
-    documentation: 'How long the offsets of a group without members are kept, in minutes.',
+    documentation: 'How long the offsets of an empty group are kept.',
   }),
   offsetsRetentionCheckMs: intConfig({
     name: 'offsets.retention.check.interval.ms',
     min: 1,
     fallback: String(DEFAULTS.offsetsRetentionCheckMs),
     update: 'read-only',
-    documentation: 'How often that is looked at, in ms.',
+    documentation: 'Interval between checks for expired offsets.',
   }),
   sessionTimeoutMsMin: intConfig({
     name: 'group.min.session.timeout.ms',
     min: 1,
     fallback: String(DEFAULTS.sessionTimeoutMsMin),
     update: 'read-only',
-    documentation: 'Shortest session time-out that a member of a classic group may ask for, in ms.',
+    documentation: 'Minimum session timeout in a classic group.',
   }),
   sessionTimeoutMsMax: intConfig({
     name: 'group.max.session.timeout.ms',
     min: 1,
     fallback: String(DEFAULTS.sessionTimeoutMsMax),
     update: 'read-only',
-    documentation: 'Longest session time-out that a member of a classic group may ask for, in ms.',
+    documentation: 'Maximum session timeout in a classic group.',
   }),
   initialRebalanceDelayMs: intConfig({
     name: 'group.initial.rebalance.delay.ms',
     min: 0,
     fallback: String(DEFAULTS.initialRebalanceDelayMs),
     update: 'read-only',
-    documentation:
-      'How long a classic group that was empty waits for more members before it assigns partitions, in ms.',
+    documentation: 'How long an empty classic group waits for more members before its first assignment.',
   }),
   groupSizeMax: intConfig({
     name: 'group.max.size',
@@ -98,15 +97,14 @@ export const groupSettingsShape = {
     max: DEFAULTS.groupSizeMax,
     fallback: String(DEFAULTS.groupSizeMax),
     update: 'read-only',
-    documentation: 'Members that a classic group may have.',
+    documentation: 'Maximum members of a classic group.',
   }),
   consumerSessionTimeoutMs: intConfig({
     name: 'group.consumer.session.timeout.ms',
     min: 1,
     fallback: String(DEFAULTS.consumerSessionTimeoutMs),
     update: 'read-only',
-    documentation:
-      'A member of the consumer protocol that was silent for this long, in ms, is taken for dead.',
+    documentation: 'Default session timeout of the consumer protocol.',
   }),
   consumerHeartbeatIntervalMs: intConfig({
     name: 'group.consumer.heartbeat.interval.ms',
@@ -114,7 +112,7 @@ export const groupSettingsShape = {
     fallback: String(DEFAULTS.consumerHeartbeatIntervalMs),
     update: 'read-only',
     documentation:
-      'How often members of the consumer protocol are told to send heartbeats, in ms; several times in a session.',
+      'Default heartbeat interval of the consumer protocol. Keep it well below the session timeout.',
   }),
   consumerGroupSizeMax: intConfig({
     name: 'group.consumer.max.size',
@@ -122,15 +120,14 @@ export const groupSettingsShape = {
     max: DEFAULTS.consumerGroupSizeMax,
     fallback: String(DEFAULTS.consumerGroupSizeMax),
     update: 'read-only',
-    documentation: 'Members that a group of the consumer protocol may have.',
+    documentation: 'Maximum members of a consumer protocol group.',
   }),
   consumerAssignors: listConfig({
     name: 'group.consumer.assignors',
     words: ['uniform', 'range'],
     fallback: DEFAULTS.consumerAssignors.join(),
     update: 'read-only',
-    documentation:
-      'Ways to spread partitions over the members of a group of the consumer protocol; the first is the default.',
+    documentation: 'Server-side assignors. The first is the default.',
   }),
   consumerMigrationPolicy: wordConfig({
     name: 'group.consumer.migration.policy',
@@ -138,14 +135,14 @@ export const groupSettingsShape = {
     fallback: DEFAULTS.consumerMigrationPolicy,
     update: 'read-only',
     documentation:
-      'Which way a group may go between the classic and the consumer protocol while members are online: `upgrade` to the consumer protocol when a member of that joins, `downgrade` when the last one has left, `bidirectional` both, `disabled` neither: it has to be empty once.',
+      'Which online protocol changes are allowed: upgrade when a consumer protocol member joins a classic group, downgrade when the last one leaves. An empty group can always change.',
   }),
   consumerRegexRefreshMs: intConfig({
     name: 'group.consumer.regex.refresh.interval.ms',
     min: 10_000,
     fallback: String(DEFAULTS.consumerRegexRefreshMs),
     update: 'read-only',
-    documentation: 'How old the topics that a regular expression matched may get, in ms.',
+    documentation: 'Maximum age of the topic list that a subscription pattern matched.',
   }),
 } as const
 

@@ -2,6 +2,7 @@
  * The text form of a listener, in the `listeners` and `advertised.listeners` settings:
  *
  *   spec      := [ name '=' ] protocol '://' host ':' port
+ *              | name '://' [ host ] ':' port      Kafka's form, with the protocol 'any'; see kafka-topology.ts
  *   protocol  := 'any'      Kafka over TCP, WebSocket and HTTP on one port; the first byte decides
  *              | 'kafka'    Kafka over TCP only
  *              | 'http'     WebSocket and HTTP only
@@ -18,6 +19,8 @@ export interface ListenerSpec {
   readonly host: string
   /** 0 takes any free port. */
   readonly port: number
+  /** Written as `NAME://HOST:PORT`. */
+  readonly isKafkaStyle?: boolean
 }
 
 export type ListenerProtocol = 'any' | 'kafka' | 'http'
@@ -31,14 +34,32 @@ export const portProtocols: Readonly<Record<ListenerProtocol, readonly PortProto
 
 const SPEC =
   /^(?:([A-Za-z0-9._-]{1,64})=)?(any|kafka|http):\/\/(\[[0-9a-fA-F:.]+\]|[^[\]:/=]{1,253}):(\d{1,5})$/
+const KAFKA_SPEC = /^([\w-]{1,64}):\/\/(\[[0-9a-fA-F:.]+\]|[^[\]:/=\s]{0,253}):(\d{1,5})$/
+/** In lower case these are mistaken URL schemes, not listener names. */
+const URL_SCHEME = /^(any|kafka|https?|wss?|tcp|tls)$/
 const PORT_MAX = 65_535
 
 /** @returns The listener, or undefined when `text` is none. */
 export function parseListenerSpec(text: string): ListenerSpec | undefined {
   const [, name, protocol, host, digits] = SPEC.exec(text.trim()) ?? []
   const port = Number(digits)
-  if (protocol === undefined || host === undefined || port > PORT_MAX) return undefined
+  if (protocol === undefined || host === undefined) return parseKafkaListener(text.trim())
+  if (port > PORT_MAX) return undefined
   return { name: name ?? protocol, protocol: protocol as ListenerProtocol, host: unbracketed(host), port }
+}
+
+function parseKafkaListener(text: string): ListenerSpec | undefined {
+  const [, name, host = '', digits] = KAFKA_SPEC.exec(text) ?? []
+  const port = Number(digits)
+  if (name === undefined || URL_SCHEME.test(name) || port > PORT_MAX) return undefined
+  return { name: name.toUpperCase(), protocol: 'any', host: unbracketed(host), port, isKafkaStyle: true }
+}
+
+/** Whether a connection to `host` stays on loopback. That includes the wildcard addresses. */
+export function isLoopbackHost(host: string): boolean {
+  const url = `ws://${host.includes(':') ? `[${host}]` : host}`
+  const canonical = URL.canParse(url) ? new URL(url).hostname : host
+  return /^(localhost|127(\.\d+){3}|0\.0\.0\.0|\[::1?\])$|\.in-process$/.test(canonical)
 }
 
 /** @returns The listeners of a comma-separated list, or undefined when one is none or two have one name. */

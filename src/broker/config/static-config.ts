@@ -41,7 +41,7 @@ function listenersConfig(name: string, fallback: string, documentation: string) 
     fallback,
     documentation,
     allowed:
-      'a comma-separated list of any://HOST:PORT, kafka://HOST:PORT or http://HOST:PORT, each NAME=… if two are alike',
+      'a comma-separated list of any://HOST:PORT, kafka://HOST:PORT, http://HOST:PORT (each with an optional NAME= prefix) or NAME://HOST:PORT, with distinct names',
     parse: parseListenerSpecs,
   })
 }
@@ -53,14 +53,14 @@ export const staticConfigShape = {
     fallback: '1',
     update: 'read-only',
     documentation:
-      'The broker’s number, unique in its cluster; a data directory belongs to one number for good.',
+      'Unique ID of the node. A data directory is permanently bound to one ID. Alias: broker.id.',
   }),
   clusterId: textConfig({
     name: 'cluster.id',
     fallback: '',
     allowed: 'empty or an id of 22 letters, digits, dashes and underscores',
     documentation:
-      'The cluster to belong to. Empty: the one of the data directory, or a new one for an empty directory.',
+      'ID of the cluster. Empty: the ID in the data directory, or a new one for a standalone broker.',
     parse: (text) => (/^([A-Za-z0-9_-]{22})?$/.test(text) ? text : undefined),
   }),
   quorumVoters: textConfig<readonly QuorumVoter[]>({
@@ -68,7 +68,7 @@ export const staticConfigShape = {
     fallback: '',
     allowed: `a comma-separated list of at most ${VOTERS_MAX} NODE_ID@HOST:PORT, each node and address once`,
     documentation:
-      'The nodes that decide about metadata in a new cluster, with the address of a listener of each that takes WebSockets; the same on every node. Three survive the loss of one, five of two. Empty: this node alone. Later the cluster itself knows who they are and where; a node that has never been part of it needs one node here that is.',
+      'Initial voters of the metadata quorum, each with a listener that accepts WebSocket; the same on every node. Three tolerate one failure, five tolerate two. Empty: standalone. Later the metadata log defines the voters, and a new node needs only one current member here.',
     parse: parseQuorumVoters,
   }),
   clusterSecret: textConfig<string | null>({
@@ -76,7 +76,7 @@ export const staticConfigShape = {
     fallback: '',
     allowed: `empty or at least ${SECRET_LENGTH_MIN} characters`,
     documentation:
-      'What the nodes of the cluster know and nobody else: by it they prove to each other who they are. The same on every node; give it by file or environment, since command lines are seen by others. Empty: nodes talk to each other over loopback only.',
+      'Shared secret with which nodes authenticate each other. Set it in a file or the environment, because command lines are visible to other users. Empty: nodes connect over loopback only.',
     isSensitive: true,
     parse: (text) => (text === '' ? null : text.length >= SECRET_LENGTH_MIN ? text : undefined),
   }),
@@ -85,7 +85,7 @@ export const staticConfigShape = {
     fallback: '',
     allowed: `empty or a name of at most ${REGISTRATION_TEXT_LENGTH_MAX} characters`,
     documentation:
-      'Where the broker stands: a machine, a rack, a zone. Replicas of a partition are spread over racks, and consumers that name one read from replicas in it. Empty: none.',
+      'Rack or zone. Replicas are spread across racks, and consumers that set a rack read from replicas in it.',
     parse: (text) => (text === '' ? null : text.length <= REGISTRATION_TEXT_LENGTH_MAX ? text : undefined),
   }),
   dataDirectory: textConfig({
@@ -93,25 +93,25 @@ export const staticConfigShape = {
     fallback: 'millrace-data',
     allowed: 'a path',
     documentation:
-      'Directory of all data; relative to where the broker is started. It is created when missing.',
+      'Data directory, relative to the working directory; created if missing. Alias: log.dirs, with one directory.',
     parse: (text) => (text === '' || text.includes('\0') ? undefined : text),
   }),
   listeners: listenersConfig(
     'listeners',
     'any://127.0.0.1:9092',
-    'Where to listen. “any” takes Kafka over TCP, WebSocket and HTTP on one port; “kafka” only TCP, “http” only WebSocket and HTTP. Port 0 takes a free one. Nothing asks clients who they are: listen beyond loopback only in a network you trust.',
+    'Addresses to bind. any and named listeners serve Kafka over TCP, WebSocket and HTTP on one port; kafka serves only TCP; http only WebSocket and HTTP. Port 0 picks a free port. Clients are not authenticated: bind beyond loopback only in a trusted network.',
   ),
   advertisedListeners: listenersConfig(
     'advertised.listeners',
     '',
-    'The addresses that clients are told, by listener name, where they differ from `listeners` (proxies, containers). For one that listens on every address (0.0.0.0) that is localhost unless it is named here.',
+    'Addresses returned to clients, by listener name, where they differ from listeners. By default 0.0.0.0 is advertised as localhost.',
   ),
   webSocketAddress: textConfig<ClientAddress | null>({
     name: 'websocket.advertised.address',
     fallback: '',
     allowed: 'empty or HOST:PORT',
     documentation:
-      'The one address that WebSocket clients are told for every broker, such as that of an ingress or load balancer in front of all of them; the same on every broker. Any broker then answers for any other. Scheme and path are those by which the client came. kafkajs, which takes brokers of one address for one broker, is told the own of each (docs/operations.md). Empty: each broker’s own. TCP clients are always told each broker’s own.',
+      'One address, such as a load balancer, advertised to WebSocket clients for every broker; the same on every node. Brokers then forward requests. Clients keep their scheme and path. TCP clients and kafkajs always get each broker’s own address.',
     parse: parseClientAddress,
   }),
   origins: textConfig<readonly string[]>({
@@ -120,7 +120,7 @@ export const staticConfigShape = {
     allowed:
       'a comma-separated list of origins such as https://app.example.com, http://localhost:* for any port, or * for any origin',
     documentation:
-      'Web pages that may open a WebSocket, by origin. Programs send no origin and are not concerned.',
+      'Origins of web pages that may open a WebSocket. Clients that send no Origin header are not affected.',
     parse: (text) => {
       const parts = text.split(',').map((part) => part.trim()).filter((part) => part !== '') // prettier-ignore
       return parts.every((part) => /^(\*|https?:\/\/[^/\s]+)$/.test(part)) ? parts : undefined
@@ -131,7 +131,7 @@ export const staticConfigShape = {
     fallback: '',
     allowed: 'a comma-separated list of host names, without port',
     documentation:
-      'Host names under which web pages may address this broker, beside localhost, IP addresses and those of `listeners`, `advertised.listeners` and `websocket.advertised.address`; others are refused, against DNS rebinding. Needed behind a proxy with a name of its own.',
+      'Host names that web pages may use in addition to localhost, IP addresses and the bound and advertised names. Others are rejected to prevent DNS rebinding.',
     parse: (text) => {
       const parts = text.split(',').map((part) => part.trim()).filter((part) => part !== '') // prettier-ignore
       return parts.every((part) => /^[A-Za-z0-9._-]+$/.test(part)) ? parts : undefined
@@ -141,7 +141,7 @@ export const staticConfigShape = {
     name: 'websocket.path',
     fallback: '/',
     allowed: 'a path that begins with a slash',
-    documentation: 'The one path at which a WebSocket may be opened.',
+    documentation: 'URL path of the WebSocket endpoint; the same on every node.',
     parse: (text) => (/^\/[\x21-\x22\x24-\x3e\x40-\x7e]*$/.test(text) ? text : undefined),
   }),
   messageBytesMax: intConfig({
@@ -150,7 +150,7 @@ export const staticConfigShape = {
     max: 1024 * MIB - 1,
     fallback: String(100 * MIB),
     update: 'read-only',
-    documentation: 'Largest request in bytes; a connection that announces more is closed.',
+    documentation: 'Maximum request size. A larger request closes the connection.',
   }),
   ...connectionLimitShape,
   idleMs: longConfig({
@@ -158,94 +158,91 @@ export const staticConfigShape = {
     min: 1000,
     fallback: String(10 * MINUTE_MS),
     update: 'read-only',
-    documentation:
-      'A connection that was silent for this long, in ms, is closed; over WebSocket it is asked for a sign of life first.',
+    documentation: 'Idle time after which a connection is closed. A WebSocket is pinged first.',
   }),
   handshakeMs: intConfig({
     name: 'connection.handshake.timeout.ms',
     min: 100,
     fallback: '10000',
     update: 'read-only',
-    documentation: 'A new connection must send its first whole request within this time, in ms.',
+    documentation: 'Time for a new connection to send its first complete request.',
   }),
   messageMs: intConfig({
     name: 'connection.message.timeout.ms',
     min: 100,
     fallback: '30000',
     update: 'read-only',
-    documentation: 'A request that has begun to arrive must be whole after this time, in ms.',
+    documentation: 'Time from the first to the last byte of a request.',
   }),
   sendStallMs: intConfig({
     name: 'connection.send.stall.timeout.ms',
     min: 100,
     fallback: '30000',
     update: 'read-only',
-    documentation: 'A peer that takes nothing of its answers for this long, in ms, is disconnected.',
+    documentation: 'Time after which a client that reads no response bytes is disconnected.',
   }),
   sendHighWaterBytes: intConfig({
     name: 'connection.send.buffer.max.bytes',
     min: 1024,
     fallback: String(MIB),
     update: 'read-only',
-    documentation: 'Bytes of answers that may lie unsent before the next request of the connection waits.',
+    documentation: 'Unsent response bytes at which the next request of a connection waits.',
   }),
   inFlightMax: intConfig({
     name: 'connection.requests.in.flight.max',
     min: 1,
     fallback: '1000',
     update: 'read-only',
-    documentation: 'Requests of one connection that may be unanswered before the broker stops reading it.',
+    documentation: 'In-flight requests at which the broker stops reading from a connection.',
   }),
   requestBytesMax: intConfig({
     name: 'queued.max.request.bytes',
     min: 1024,
     fallback: String(64 * MIB),
     update: 'read-only',
-    documentation: 'Bytes of unanswered requests, over all connections, before the broker stops reading.',
+    documentation: 'Total size of in-flight requests at which the broker stops reading.',
   }),
   unfinishedBytesMax: intConfig({
     name: 'queued.max.unfinished.bytes',
     min: 1024,
     fallback: String(64 * MIB),
     update: 'read-only',
-    documentation:
-      'Bytes of requests that are still arriving at a listener before long ones are read in turn.',
+    documentation: 'Total size of partly received requests at which further large requests wait to be read.',
   }),
   responseBytesMax: intConfig({
     name: 'queued.max.response.bytes',
     min: 1024,
     fallback: String(64 * MIB),
     update: 'read-only',
-    documentation: 'Bytes of answers lying at slow readers, over all connections, before fetches wait.',
+    documentation: 'Total size of unsent responses at which fetches wait.',
   }),
   fetchBytesMax: intConfig({
     name: 'fetch.max.bytes',
     min: 1024,
     fallback: String(8 * MIB),
     update: 'read-only',
-    documentation: 'Largest answer to one fetch in bytes, whatever the client allows; one batch always fits.',
+    documentation: 'Maximum size of a fetch response. The first batch is always returned.',
   }),
   tailCacheBytes: longConfig({
     name: 'log.tail.cache.bytes',
     min: 0,
     fallback: String(64 * MIB),
     update: 'read-only',
-    documentation:
-      'Memory for the newest batches of all partitions, in bytes; consumers at the tail are served from it.',
+    documentation: 'Memory that caches the newest batches of all partitions.',
   }),
   retentionCheckMs: longConfig({
     name: 'log.retention.check.interval.ms',
     min: 100,
     fallback: String(5 * MINUTE_MS),
     update: 'read-only',
-    documentation: 'How often segments are checked against retention, in ms.',
+    documentation: 'Interval between retention checks.',
   }),
   cleanerIntervalMs: longConfig({
     name: 'log.cleaner.backoff.ms',
     min: 100,
     fallback: '15000',
     update: 'read-only',
-    documentation: 'How often this broker looks for a partition to compact, in ms.',
+    documentation: 'Interval between searches for a partition to compact.',
   }),
   cleanerMapBytes: longConfig({
     name: 'log.cleaner.dedupe.buffer.size',
@@ -254,7 +251,7 @@ export const staticConfigShape = {
     fallback: String(32 * MIB),
     update: 'read-only',
     documentation:
-      'Memory for the keys of one pass of compaction, in bytes: 32 for each key. A pass takes no more than its keys need; a partition with more keys takes several passes.',
+      'Maximum memory of a compaction pass, at 32 bytes per key. A partition with more keys takes several passes.',
   }),
   cleanerBytesPerSecond: doubleConfig({
     name: 'log.cleaner.io.max.bytes.per.second',
@@ -262,7 +259,7 @@ export const staticConfigShape = {
     max: Number.MAX_VALUE,
     fallback: '1.7976931348623157E308',
     update: 'read-only',
-    documentation: 'What compaction may read on this broker, in bytes a second; it writes no more than that.',
+    documentation: 'Maximum read rate of compaction, which also bounds its writes.',
   }),
   checkpointMs: longConfig({
     name: 'log.flush.offset.checkpoint.interval.ms',
@@ -270,37 +267,35 @@ export const staticConfigShape = {
     fallback: '5000',
     update: 'read-only',
     documentation:
-      'How often logs are synced and recovery points written, in ms: a start after a crash checks what came later. A log with durability os is left alone for the first 10 s of a burst.',
+      'Interval at which logs are synced and recovery points written; crash recovery checks only later data. With durability=os the first 10 s of a burst are not synced.',
   }),
   replicaLagMsMax: longConfig({
     name: 'replica.lag.time.max.ms',
     min: 100,
     fallback: '30000',
     update: 'read-only',
-    documentation:
-      'A follower that has lacked something for this long, in ms, is not in sync any more: acknowledgements do not wait for it.',
+    documentation: 'Time after which a follower that has not caught up is removed from the ISR.',
   }),
   catchUpBytesPerSecond: longConfig({
     name: 'replica.catch.up.bytes.per.second',
     min: -1,
     fallback: '-1',
     update: 'read-only',
-    documentation:
-      'What this broker fetches for replicas that are out of sync, in bytes a second in all, so that catching up leaves room for clients; -1 for no bound.',
+    documentation: 'Total fetch rate of all out-of-sync replicas on this broker; -1 for no limit.',
   }),
   fetchSessionsMax: intConfig({
     name: 'max.incremental.fetch.session.cache.slots',
     min: 0,
     fallback: '1000',
     update: 'read-only',
-    documentation: 'Fetch sessions of consumers that the broker remembers; further ones fetch without.',
+    documentation: 'Maximum consumer fetch sessions. Further consumers fetch without a session.',
   }),
   quorumElectionTimeoutMs: intConfig({
     name: 'controller.quorum.election.timeout.ms',
     min: 20,
     fallback: '300',
     update: 'read-only',
-    documentation: 'How long an election of the controller waits for votes before it is tried again, in ms.',
+    documentation: 'Time that a candidate waits for votes before it retries.',
   }),
   quorumFetchTimeoutMs: intConfig({
     name: 'controller.quorum.fetch.timeout.ms',
@@ -308,22 +303,21 @@ export const staticConfigShape = {
     fallback: '2000',
     update: 'read-only',
     documentation:
-      'A controller that was not heard of for this long, in ms, is taken for dead by the other voters.',
+      'Time without a response from the active controller after which a voter starts an election.',
   }),
   metadataSnapshotBytes: longConfig({
     name: 'metadata.log.max.record.bytes.between.snapshots',
     min: 1,
     fallback: '8388608',
     update: 'read-only',
-    documentation:
-      'A snapshot of the metadata is written after so many bytes of their log, and what is older than the last two is deleted. A start replays the log from the newest one on.',
+    documentation: 'Metadata log bytes between snapshots. Data older than the last two snapshots is deleted.',
   }),
   producerIdExpirationMs: longConfig({
     name: 'producer.id.expiration.ms',
     min: 1000,
     fallback: '86400000',
     update: 'read-only',
-    documentation: 'How long a partition remembers an idempotent producer that is silent, in ms.',
+    documentation: 'How long a partition keeps the state of an idle idempotent producer.',
   }),
   ...groupSettingsShape,
 } as const

@@ -1,0 +1,74 @@
+/**
+ * Reads settings from `MILLRACE_*` variables, and from `KAFKA_*` variables as Kafka's container images define them. The
+ * environment is shared with other software, so a variable that names no setting is not an error.
+ */
+import { editDistance } from '../../base/edit-distance.ts'
+import { isValidConfig } from '../../metadata/config-table.ts'
+import type { ConfigTable } from '../../metadata/config-table.ts'
+import type { ConfigReport, GivenSetting } from './given-setting.ts'
+import { isKafkaKey } from './kafka-keys.ts'
+
+type Environment = ReadonlyMap<string, string>
+
+/** Kubernetes injects these for every Service whose name starts with the prefix. */
+const SERVICE_LINK = /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)$/
+const CLI_VARIABLE = /^MILLRACE_(BOOTSTRAP|CONFIG|PARENT)$/
+const JVM_VARIABLE = /^KAFKA_(\w*OPTS|\w*LOG4J\w*|JMX_\w+|HOME|VERSION|DEBUG)$/
+const TYPO_DISTANCE_MAX = 1
+
+export function readMillraceVariables(
+  environment: Environment,
+  table: ConfigTable,
+  report: ConfigReport,
+): GivenSetting[] {
+  const settings: GivenSetting[] = []
+  for (const [source, value] of environment) {
+    if (!source.startsWith('MILLRACE_') || CLI_VARIABLE.test(source) || SERVICE_LINK.test(source)) continue
+    const setting = { name: keyOf(source), value: value.trim(), source }
+    // A misspelled setting is passed on to be rejected: ignoring it could mean default retention or the wrong directory.
+    if (isKnownKey(table, setting.name) || isTypo(table, setting)) settings.push(setting)
+    else report.warnings.push(`Ignoring ${source}: there is no setting ${setting.name}`)
+  }
+  return settings
+}
+
+/** @param isEnabled - False only warns if there are variables that would apply. */
+export function readKafkaVariables(
+  environment: Environment,
+  isEnabled: boolean,
+  table: ConfigTable,
+  report: ConfigReport,
+): GivenSetting[] {
+  const settings: GivenSetting[] = []
+  for (const [source, value] of environment) {
+    const isCandidate = source.startsWith('KAFKA_') || (isEnabled && source === 'CLUSTER_ID')
+    if (!isCandidate || JVM_VARIABLE.test(source) || SERVICE_LINK.test(source)) continue
+    const name = source === 'KAFKA_KRAFT_CLUSTER_ID' ? 'cluster.id' : keyOf(source)
+    if (isKnownKey(table, name)) settings.push({ name, value: value.trim(), source })
+    else if (isEnabled) report.warnings.push(`Ignoring ${source}: there is no setting ${name}`)
+  }
+  if (isEnabled || settings.length === 0) return settings
+  const names = settings.map(({ source }) => source).join(', ')
+  report.warnings.push(`Ignoring ${names}: KAFKA_* variables apply only with --kafka-env`)
+  return []
+}
+
+export function isKnownKey(table: ConfigTable, name: string): boolean {
+  return table.find(name) !== undefined || isKafkaKey(name)
+}
+
+/** One underscore is a dot, two are an underscore, and three are a dash. */
+function keyOf(variable: string): string {
+  return variable
+    .replace(/^(MILLRACE|KAFKA_CFG|KAFKA)_/, '')
+    .toLowerCase()
+    .replace(/_{1,3}/g, ({ length }) => '._-'.charAt(length - 1))
+}
+
+/** The value must fit too: MILLRACE_NODE_IP=10.0.0.1 is not a misspelled node.id. */
+function isTypo(table: ConfigTable, { name, value }: GivenSetting): boolean {
+  return table.definitions.some(
+    (definition) =>
+      editDistance(name, definition.name) <= TYPO_DISTANCE_MAX && isValidConfig(definition, value),
+  )
+}

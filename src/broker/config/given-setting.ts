@@ -1,0 +1,39 @@
+/** What the readers of the broker configuration produce, and where they report problems. */
+import { ConfigError } from '../../metadata/config-table.ts'
+
+export interface GivenSetting {
+  readonly name: string
+  /** As written, without surrounding whitespace. */
+  readonly value: string
+  /** Such as `--port`, `MILLRACE_LOG_DIR` or `broker.properties:3`. */
+  readonly source: string
+  /** From a file only: the value as Java reads it, with escapes resolved. */
+  readonly javaValue?: string
+}
+
+export type GivenSettings = ReadonlyMap<string, GivenSetting>
+
+/** Collects problems, so that one start reports all of them. */
+export class ConfigReport {
+  readonly warnings: string[] = []
+  readonly #errors: ConfigError[] = []
+
+  add(error: ConfigError): void {
+    this.#errors.push(error)
+  }
+
+  reject({ name, source }: GivenSetting, cause: string): void {
+    this.add(new ConfigError('CONFIG_INVALID', name, `Cannot set ${name}: ${cause} (from ${source})`))
+  }
+
+  hasRejected(name: string): boolean {
+    return this.#errors.some(({ key }) => key === name)
+  }
+
+  /** @throws {ConfigError} With the code and key of the first error, and one line for each. */
+  throwIfAny(): void {
+    const [first] = this.#errors
+    if (first === undefined) return
+    throw new ConfigError(first.code, first.key, this.#errors.map(({ message }) => message).join('\n'))
+  }
+}

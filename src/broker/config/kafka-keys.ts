@@ -1,0 +1,192 @@
+/**
+ * Kafka's broker keys that are not in Millrace's own table. Each is an alias, describes the topology (kafka-topology.ts),
+ * is inert, or promises a protection that Millrace lacks and is therefore rejected.
+ */
+
+export const KEY_ALIASES: ReadonlyMap<string, string> = new Map([
+  ['broker.id', 'node.id'],
+  ['log.dirs', 'log.dir'],
+])
+
+/** Their descriptions, by key. */
+export const TOPOLOGY_KEYS: ReadonlyMap<string, string> = new Map([
+  [
+    'process.roles',
+    'Must include broker: every node stores partitions. Includes controller exactly if the node is a voter.',
+  ],
+  [
+    'controller.listener.names',
+    'Listeners for traffic between nodes. They accept WebSocket and HTTP only, and are not opened on a standalone broker.',
+  ],
+  [
+    'inter.broker.listener.name',
+    'The listener that other nodes try first, unless controller.quorum.voters gives the address.',
+  ],
+  [
+    'listener.security.protocol.map',
+    'Security protocol of each named listener. Every listener in use must be PLAINTEXT.',
+  ],
+  [
+    'controller.quorum.bootstrap.servers',
+    'Without controller.quorum.voters it may only name this node, which then runs standalone.',
+  ],
+])
+
+interface UnsupportedKey {
+  /** The values that leave the feature off, in lower case. */
+  readonly harmless: readonly string[]
+  readonly cause: string
+}
+
+const JAVA_PLUGIN = { harmless: [''], cause: 'Java plugins cannot be loaded, so it would not be enforced' }
+
+export const UNSUPPORTED_KEYS: ReadonlyMap<string, UnsupportedKey> = new Map([
+  [
+    'authorizer.class.name',
+    { harmless: [''], cause: 'ACLs are not supported, so every client would have full access' },
+  ],
+  [
+    'security.inter.broker.protocol',
+    {
+      harmless: ['plaintext'],
+      cause: 'TLS and SASL are not supported; nodes authenticate with cluster.secret',
+    },
+  ],
+  [
+    'ssl.client.auth',
+    { harmless: ['', 'none'], cause: 'TLS is not supported, so clients would not be authenticated' },
+  ],
+  ['alter.config.policy.class.name', JAVA_PLUGIN],
+  ['create.topic.policy.class.name', JAVA_PLUGIN],
+  ['client.quota.callback.class', JAVA_PLUGIN],
+  [
+    'config.providers',
+    { harmless: [''], cause: 'placeholders are not resolved; pass such values in environment variables' },
+  ],
+  ['cordoned.log.dirs', { harmless: [''], cause: 'new replicas would still be placed on this broker' }],
+  [
+    'log.cleaner.enable',
+    { harmless: ['true'], cause: 'compaction cannot be disabled for a whole broker; change cleanup.policy' },
+  ],
+  ['remote.log.storage.system.enable', { harmless: ['false'], cause: 'tiered storage is not supported' }],
+  [
+    'zookeeper.connect',
+    {
+      harmless: [''],
+      cause: 'ZooKeeper is not used, so this node would not join a cluster; set controller.quorum.voters',
+    },
+  ],
+])
+
+/** Kafka's values for "unlimited" where Millrace always has a limit. Millrace's default applies instead. */
+export const UNLIMITED_VALUES: ReadonlyMap<string, string> = new Map([
+  ['queued.max.request.bytes', '-1'],
+  ['connections.max.idle.ms', '-1'],
+  ['group.max.size', '2147483647'],
+  ['group.consumer.max.size', '2147483647'],
+])
+
+/** Families of keys that tune the JVM broker, or a feature that is off. */
+export const INERT_PREFIXES: readonly string[] = [
+  'add.partitions.to.txn.',
+  'alter.log.dirs.',
+  'controller.performance.',
+  'controller.quota.',
+  'delegation.token.',
+  'group.coordinator.',
+  'group.share.',
+  'group.streams.',
+  'internal.metadata.',
+  'kafka.metrics.',
+  'listener.name.',
+  'metrics.',
+  'quota.window.',
+  'remote.log.',
+  'replica.fetch.',
+  'replica.socket.',
+  'replication.quota.',
+  'sasl.',
+  'share.',
+  'ssl.',
+  'transaction.',
+  'unstable.',
+  'zookeeper.',
+]
+
+export const INERT_KEYS: ReadonlySet<string> = new Set([
+  'allow.everyone.if.no.acl.found',
+  'connection.failed.authentication.delay.ms',
+  'connections.max.reauth.ms',
+  'controlled.shutdown.enable',
+  'controller.quorum.append.linger.ms',
+  'controller.quorum.auto.join.enable',
+  'controller.quorum.election.backoff.max.ms',
+  'controller.quorum.fetch.max.bytes',
+  'controller.quorum.fetch.snapshot.max.bytes',
+  'controller.quorum.request.timeout.ms',
+  'controller.quorum.retry.backoff.ms',
+  'controller.socket.timeout.ms',
+  'delete.records.purgatory.purge.interval.requests',
+  'early.start.listeners',
+  'fetch.purgatory.purge.interval.requests',
+  'follower.fetch.last.tiered.offset.enable',
+  'group.consumer.assignment.interval.ms',
+  'group.consumer.max.assignment.interval.ms',
+  'group.consumer.min.assignment.interval.ms',
+  'initial.broker.registration.timeout.ms',
+  'inter.broker.protocol.version',
+  'log.cleaner.io.buffer.load.factor',
+  'log.cleaner.io.buffer.size',
+  'log.dir.failure.timeout.ms',
+  'log.flush.start.offset.checkpoint.interval.ms',
+  'log.initial.task.delay.ms',
+  'log.message.format.version',
+  'max.request.partition.size.limit',
+  'metadata.log.dir',
+  'metadata.log.max.snapshot.interval.ms',
+  'metadata.log.segment.bytes',
+  'metadata.log.segment.ms',
+  'metadata.max.idle.interval.ms',
+  'metadata.max.retention.bytes',
+  'metadata.max.retention.ms',
+  'metric.reporters',
+  'num.replica.alter.log.dirs.threads',
+  'offsets.load.buffer.size',
+  'offsets.topic.compression.codec',
+  'principal.builder.class',
+  'producer.id.expiration.check.interval.ms',
+  'producer.purgatory.purge.interval.requests',
+  'queued.max.requests',
+  'remote.fetch.max.wait.ms',
+  'remote.list.offsets.request.timeout.ms',
+  'replica.high.watermark.checkpoint.interval.ms',
+  'replica.selector.class',
+  'request.timeout.ms',
+  'security.providers',
+  'server.max.startup.time.ms',
+  'socket.connection.setup.timeout.max.ms',
+  'socket.connection.setup.timeout.ms',
+  'socket.listen.backlog.size',
+  'socket.receive.buffer.bytes',
+  'socket.send.buffer.bytes',
+  'super.users',
+  'telemetry.max.bytes',
+  'transactional.id.expiration.ms',
+  'unclean.leader.election.interval.ms',
+])
+
+export function isKafkaKey(name: string): boolean {
+  if ([KEY_ALIASES, TOPOLOGY_KEYS, UNSUPPORTED_KEYS, INERT_KEYS].some((keys) => keys.has(name))) return true
+  return INERT_PREFIXES.some((prefix) => name.startsWith(prefix))
+}
+
+/** Why it is not safe to ignore a Kafka setting, or null if it is. */
+export function findUnsupported(name: string, value: string): string | null {
+  const key = name.replace(/^listener\.name\.[^.]+\./, '')
+  if (key !== name && key.startsWith('max.connection'))
+    return `limits for a single listener are not supported; set ${key}`
+  const unsupported = UNSUPPORTED_KEYS.get(key)
+  return unsupported === undefined || unsupported.harmless.includes(value.toLowerCase())
+    ? null
+    : unsupported.cause
+}

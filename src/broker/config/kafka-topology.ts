@@ -1,0 +1,169 @@
+/**
+ * Translates how a Kafka configuration describes a node (named listeners, security protocols, roles) into Millrace's
+ * listeners. It rejects a listener that promises TLS or SASL, and a node that would silently form a cluster of its own.
+ */
+import { quote, splitList } from '../../metadata/config-table.ts'
+import type { ConfigReport, GivenSettings } from './given-setting.ts'
+import { isLoopbackHost, parseListenerSpec } from './listener-spec.ts'
+import type { ListenerSpec } from './listener-spec.ts'
+import type { QuorumVoter } from './quorum-voters.ts'
+
+const SECURITY_PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
+
+interface NodeListeners {
+  readonly listeners: readonly ListenerSpec[]
+  readonly advertisedListeners: readonly ListenerSpec[]
+}
+
+interface NodeSettings extends NodeListeners {
+  readonly nodeId: number
+  readonly quorumVoters: readonly QuorumVoter[]
+}
+
+export interface Topology extends NodeListeners {
+  /** The listener that `inter.broker.listener.name` selects. */
+  readonly interBrokerListener?: string | undefined
+}
+
+/** @param hostName - Advertised for a listener with an empty host, as in Kafka. */
+export function resolveTopology(
+  node: NodeSettings,
+  given: GivenSettings,
+  hostName: string | undefined,
+  report: ConfigReport,
+): Topology {
+  const controllerNames = upperCaseList(given, 'controller.listener.names')
+  const isController = ({ name }: ListenerSpec): boolean => controllerNames.includes(name.toUpperCase())
+  checkSecurity(node, given, controllerNames, report)
+  if (!report.hasRejected('controller.quorum.voters') && !report.hasRejected('node.id')) {
+    checkRoles(node, given, report)
+    checkBootstrapServers(node, given, isController, report)
+  }
+  const forClients = node.listeners.filter((spec) => !isController(spec))
+  const forNodes = node.listeners
+    .filter(isController)
+    .map((spec): ListenerSpec => ({ ...spec, protocol: 'http' }))
+  if (forClients.length === 0 && forNodes.length > 0)
+    report.reject(given.get('controller.listener.names')!, 'no listener is left for clients')
+  const listeners = node.quorumVoters.length === 0 ? forClients : [...forClients, ...forNodes]
+  const advertised = node.advertisedListeners.filter(
+    (spec) => !isController(spec) || node.quorumVoters.length > 0,
+  )
+  for (const { name, isKafkaStyle } of advertised) {
+    if (
+      isKafkaStyle === true &&
+      !report.hasRejected('listeners') &&
+      !listeners.some((spec) => spec.name === name)
+    )
+      report.reject(
+        given.get('advertised.listeners')!,
+        `there is no listener named ${name}. Add it to listeners`,
+      )
+  }
+  const implied = listeners.filter(
+    ({ name, host }) =>
+      host === '' && hostName !== undefined && !advertised.some((spec) => spec.name === name),
+  )
+  const [interBrokerName] = upperCaseList(given, 'inter.broker.listener.name')
+  return {
+    listeners: withDefaultHost(listeners, '0.0.0.0'),
+    advertisedListeners: withDefaultHost([...advertised, ...implied], hostName ?? 'localhost'),
+    interBrokerListener: listeners.find(({ name }) => name.toUpperCase() === interBrokerName)?.name,
+  }
+}
+
+function checkSecurity(
+  node: NodeListeners,
+  given: GivenSettings,
+  controllerNames: readonly string[],
+  report: ConfigReport,
+): void {
+  const mapKey = 'listener.security.protocol.map'
+  const mapped = new Map<string, string>()
+  for (const pair of upperCaseList(given, mapKey)) {
+    const [name = '', protocol = ''] = pair.split(':').map((part) => part.trim())
+    if (SECURITY_PROTOCOLS.includes(protocol)) mapped.set(name, protocol)
+    else
+      report.reject(
+        given.get(mapKey)!,
+        `${quote(pair)} is not NAME:PROTOCOL with one of ${SECURITY_PROTOCOLS.join(', ')}`,
+      )
+  }
+  const protocolOf = (name: string, isKafkaStyle: boolean): string | undefined => {
+    if (mapped.has(name)) return mapped.get(name)
+    if (isKafkaStyle && SECURITY_PROTOCOLS.includes(name)) return name
+    return !isKafkaStyle || controllerNames.includes(name) ? 'PLAINTEXT' : undefined
+  }
+  const insecure = (name: string, protocol: string): string =>
+    `listener ${name} uses ${protocol}, but TLS and SASL are not supported. Use PLAINTEXT in a trusted network or behind a proxy`
+  for (const { name, isKafkaStyle = false } of node.listeners) {
+    const protocol = protocolOf(name.toUpperCase(), isKafkaStyle)
+    if (protocol === 'PLAINTEXT') continue
+    const unmapped = `listener ${name} has no security protocol. Add ${name}:PLAINTEXT to ${mapKey}`
+    report.reject(
+      given.get('listeners') ?? given.get(mapKey)!,
+      protocol === undefined ? unmapped : insecure(name, protocol),
+    )
+  }
+  // A node that is not a voter has no controller listener, but connects to those of others.
+  for (const name of controllerNames) {
+    const protocol = protocolOf(name, true)!
+    if (protocol !== 'PLAINTEXT' && !report.hasRejected('listeners'))
+      report.reject(given.get('controller.listener.names')!, insecure(name, protocol))
+  }
+}
+
+function checkRoles(
+  { nodeId, quorumVoters }: NodeSettings,
+  given: GivenSettings,
+  report: ConfigReport,
+): void {
+  const setting = given.get('process.roles')
+  if (setting === undefined) return
+  const roles = splitList(setting.value)
+  const isVoter = quorumVoters.length === 0 || quorumVoters.some((voter) => voter.nodeId === nodeId)
+  if (roles.length === 0 || roles.some((role) => role !== 'broker' && role !== 'controller'))
+    report.reject(setting, 'it must be "broker" or "broker,controller"')
+  else if (!roles.includes('broker'))
+    report.reject(
+      setting,
+      'dedicated controllers are not supported, because every node stores partitions. Use broker,controller',
+    )
+  else if (isVoter && !roles.includes('controller'))
+    report.reject(
+      setting,
+      'without the controller role, controller.quorum.voters must list other nodes and not this one',
+    )
+  else if (!isVoter && roles.includes('controller'))
+    report.reject(setting, `the controller role requires node ${nodeId} in controller.quorum.voters`)
+}
+
+function checkBootstrapServers(
+  node: NodeSettings,
+  given: GivenSettings,
+  isController: (spec: ListenerSpec) => boolean,
+  report: ConfigReport,
+): void {
+  const setting = given.get('controller.quorum.bootstrap.servers')
+  if (setting === undefined || node.quorumVoters.length > 0) return
+  const own = [...node.listeners, ...node.advertisedListeners]
+  const ports = own.filter(isController).map(({ port }) => port)
+  const servers = splitList(setting.value).map((address) => parseListenerSpec(`any://${address}`))
+  const isThisNode = (server: ListenerSpec | undefined): boolean =>
+    server !== undefined &&
+    (isLoopbackHost(server.host) || own.some(({ host }) => host === server.host)) &&
+    (ports.length === 0 || ports.includes(server.port))
+  if (servers.length > 1 || !servers.every(isThisNode))
+    report.reject(
+      setting,
+      'other nodes cannot be found by address alone. Set controller.quorum.voters to a list of NODE_ID@HOST:PORT',
+    )
+}
+
+function upperCaseList(given: GivenSettings, key: string): string[] {
+  return splitList(given.get(key)?.value.toUpperCase() ?? '')
+}
+
+function withDefaultHost(specs: readonly ListenerSpec[], host: string): ListenerSpec[] {
+  return specs.map((spec) => (spec.host === '' ? { ...spec, host } : spec))
+}

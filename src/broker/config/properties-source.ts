@@ -1,0 +1,61 @@
+/**
+ * Reads a Java properties file. Files with unescaped Windows paths are accepted too, so two kinds of backslash stay
+ * literal: one that ends a free-text value which nothing continues (`C:\data\`), and a malformed Unicode escape
+ * (`C:\users`). setting-value.ts decides about the other escapes.
+ */
+import { Properties } from 'properties-file/parser'
+import { ConfigError, quote } from '../../metadata/config-table.ts'
+import type { ConfigReport, GivenSetting } from './given-setting.ts'
+
+/** Hides a literal backslash from the parser. Files that contain it are rejected. */
+const MASK = '\0'
+const FREE_TEXT_LINE = /^(log\.dirs?|broker\.rack|cluster\.secret|websocket\.path)\s*=/
+
+export function readProperties(
+  { path, text }: { readonly path: string; readonly text: string },
+  isKnownKey: (name: string) => boolean,
+  report: ConfigReport,
+): GivenSetting[] {
+  if (text.includes(MASK)) {
+    const cause =
+      'it contains NUL characters, so it is binary or was decoded with the wrong encoding. Save it as UTF-8'
+    report.add(new ConfigError('CONFIG_INVALID', '', `Cannot read ${path}: ${cause}`))
+    return []
+  }
+  const settings: GivenSetting[] = []
+  for (const node of new Properties(maskLiteralBackslashes(text, isKnownKey)).nodes) {
+    if (node.type !== 'property') continue
+    const name = unmask(node.key)
+    const source = `${path}:${node.startingLineNumber}`
+    // Java reads a lone key as an empty value, but that would silently disable settings such as log.cleanup.policy.
+    if (name === '' || (node.separatorChar === undefined && node.escapedValue === '')) {
+      const found = quote(unmask(node.rawLines[0]!))
+      report.add(
+        new ConfigError('CONFIG_INVALID', name, `Cannot read ${source}: expected key=value, found ${found}`),
+      )
+    } else settings.push({ name, source, value: unmask(node.escapedValue), javaValue: unmask(node.value) })
+  }
+  if (/^\s*[#!][^\n]*\r\s*log\.dir\s*=/.test(text.split('\n', 1)[0]!)) {
+    report.warnings.push(
+      `${path} has CR line ends, and earlier releases ignored its settings, including log.dir. Any data they wrote is in the default directory, millrace-data. Save the file with LF line ends to remove this warning`,
+    )
+  }
+  return settings
+}
+
+function maskLiteralBackslashes(text: string, isKnownKey: (name: string) => boolean): string {
+  const lines = text.split(/\r\n|\r|\n/).map((line) => line.trimStart())
+  const masked = lines.map((line, index) => {
+    const next = lines[index + 1] ?? ''
+    const isContinued = !/^($|[#!])/.test(next) && !isKnownKey(next.split(/[\s=:]/, 1)[0]!)
+    if (isContinued || !FREE_TEXT_LINE.test(line)) return line
+    return line.replace(/\\\\|\\$/g, (match) => (match.length === 1 ? MASK : match))
+  })
+  return masked
+    .join('\n')
+    .replace(/\\\\|\\(?=u(?![\da-fA-F]{4}))/g, (match) => (match.length === 1 ? MASK : match))
+}
+
+function unmask(text: string): string {
+  return text.replaceAll(MASK, '\\').trim()
+}
