@@ -67,3 +67,17 @@ export function fetchRequest(
     })),
   }
 }
+
+/** The broker to fetch from, or -1. @param nowMs - On the monotonic clock. */
+export function sourceOf(
+  cluster: Cluster,
+  { topic, partition, source }: AssignedPartition,
+  nowMs: number,
+): number {
+  const known = cluster.findPartition(topic, partition)
+  const replicaId = source.replicaId(nowMs)
+  // A topic that was made anew may have fewer partitions: then there is nothing to ask a replica for, either.
+  if (known !== null && replicaId !== null && cluster.nodes.has(replicaId)) return replicaId
+  source.forget()
+  return known?.leaderId ?? -1
+}

@@ -35,7 +35,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'answers-from-before-a-seek',
-    file: 'src/client/consumer/fetcher.ts',
+    file: 'src/client/consumer/fetch-responses.ts',
     find: 'if (partition === undefined || as?.generation !== partition.generation) continue',
     replace: 'if (partition === undefined || as === undefined) continue',
     what: 'a consumer takes the answer to a fetch from before it went elsewhere',
@@ -50,7 +50,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'lag-by-the-last-answer',
-    file: 'src/client/consumer/fetcher.ts',
+    file: 'src/client/consumer/fetch-responses.ts',
     find: 'Math.max(partition.highWatermark, one.highWatermark)',
     replace: 'one.highWatermark',
     what: 'what a consumer is told of the high watermark falls when a new leader does not know yet how far the last one had come',

@@ -1,0 +1,217 @@
+/**
+ * Applies Fetch responses to the assigned partitions: buffers records, follows leader and replica redirects, and decides whether an
+ * error is retried or reported.
+ *
+ * Invariant: a response to a request from before a seek is dropped.
+ */
+import type { ResponseOf } from '../../protocol/apis.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import { findCutBatchSize } from '../../records/fetched-batches.ts'
+import type { AssignedPartition } from './assigned-partition.ts'
+import { nameOf } from './assigned-partition.ts'
+import { backoffMs } from '../../base/backoff.ts'
+import { brokerError, ClientError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { ConsumerConfig } from './consumer-options.ts'
+import { sourceOf } from './fetch-request.ts'
+import type { AskedTopic } from './fetch-request.ts'
+import { FetchedChunk } from './fetched-chunk.ts'
+import { logCut, mayLagBehind, positionGone, topicRemade } from './offset-reset.ts'
+import { isAboutLeader } from '../producer/produce-outcome.ts'
+import { hasTopicId } from '../cluster/topic-info.ts'
+import type { TopicInfo } from '../cluster/topic-info.ts'
+
+/** How long a partition may be unknown to all brokers before that is an error, in ms: a leader may be moving. */
+const UNKNOWN_PARTITION_WAIT_MS = 10_000
+/** Largest batch that is asked for after a cut one, in bytes; brokers take 1 MiB unless told otherwise. */
+const CUT_BATCH_BYTES_MAX = 64 * 1024 * 1024
+
+type PartitionAnswer = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
+
+/** A partition as it was when it was asked for. */
+export interface Asked {
+  readonly partition: AssignedPartition
+  readonly generation: number
+  /** The broker was asked because the leader has said that it is closer. */
+  readonly isAtReplica: boolean
+}
+
+export interface SentFetch {
+  readonly asked: readonly Asked[]
+  readonly namesRack: boolean
+}
+
+type ResponseConfig = Pick<
+  ConsumerConfig<never, never>,
+  'isReadCommitted' | 'onOutOfRange' | 'partitionBytesMax'
+>
+
+export class FetchResponses {
+  readonly #cluster: Cluster
+  readonly #config: ResponseConfig
+
+  constructor(cluster: Cluster, config: ResponseConfig) {
+    this.#cluster = cluster
+    this.#config = config
+  }
+
+  take(answer: ResponseOf<'Fetch'>, topics: readonly AskedTopic[], fetch: SentFetch): void {
+    const nowMs = this.#cluster.ports.clock.monotonicMs()
+    const asked = new Map(fetch.asked.map((each) => [each.partition, each]))
+    let mustRefresh = false
+    for (const topic of answer.responses) {
+      const found = topics.find(({ info }) =>
+        topic.topic === '' ? info.topicId === topic.topicId : info.name === topic.topic,
+      )
+      for (const one of topic.partitions) {
+        const partition = found?.partitions.find((candidate) => candidate.partition === one.partitionIndex)
+        const as = partition && asked.get(partition)
+        if (partition === undefined || as?.generation !== partition.generation) continue
+        if (this.#isAnotherLog(partition, found!.info, one)) continue
+        if (fetch.namesRack && this.#isForLeader(as, one, nowMs)) continue
+        if (one.errorCode === 0) this.#takeRecords(partition, one)
+        else {
+          const { topicId } = found!.info
+          const askedFor = { topic: partition.topic, topicId, partition: partition.partition }
+          const hasNews = this.#cluster.learnLeader(askedFor, one.currentLeader, answer.nodeEndpoints)
+          mustRefresh = this.#refused(partition, one, nowMs) && !hasNews ? true : mustRefresh
+        }
+      }
+    }
+    if (mustRefresh) this.#cluster.refreshSoon()
+  }
+
+  /** Whether a leader has answered for a topic that was made anew under the name: the position is none in its log (RP-21). */
+  #isAnotherLog(partition: AssignedPartition, info: TopicInfo, one: PartitionAnswer): boolean {
+    const { name } = errorByCode(one.errorCode)
+    if (!hasTopicId(info) || (name !== 'NONE' && name !== 'OFFSET_OUT_OF_RANGE')) return false
+    partition.topicId ??= info.topicId
+    if (partition.topicId === info.topicId) return false
+    topicRemade(partition, this.#config.onOutOfRange, this.#cluster.ports.logger)
+    return true
+  }
+
+  /**
+   * Whether the answer to a fetch that named the rack is to be had from elsewhere, or again of the leader alone; false: it
+   * counts. A replica that is behind could make a log look cut, or an offset out of range.
+   */
+  #isForLeader({ partition, isAtReplica }: Asked, one: PartitionAnswer, nowMs: number): boolean {
+    const { source } = partition
+    const { preferredReadReplica } = one
+    const { name } = errorByCode(one.errorCode)
+    if (name === 'OFFSET_OUT_OF_RANGE' || one.divergingEpoch.endOffset >= 0) {
+      source.stayWithLeader(nowMs)
+      return true
+    }
+    if (name === 'NONE' && preferredReadReplica >= 0) {
+      const isSound = !isAtReplica && sourceOf(this.#cluster, partition, nowMs) !== preferredReadReplica
+      if (isSound && this.#cluster.nodes.has(preferredReadReplica))
+        source.sentOn(preferredReadReplica, nowMs, this.#cluster.config.metadataMaxAgeMs)
+      else source.stayWithLeader(nowMs) // sent in a circle, or to a broker of which nobody knows where it is
+      return true
+    }
+    if (name === 'NONE') source.served(one.records?.length ?? 0, nowMs)
+    else if (isAtReplica || name === 'OFFSET_NOT_AVAILABLE') source.refused(nowMs)
+    return false
+  }
+
+  #takeRecords(partition: AssignedPartition, one: PartitionAnswer): void {
+    partition.failureCount = 0
+    partition.unknownSinceMs = Infinity
+    // A new leader learns late how far its predecessor had come (docs/faults.md R7): what was committed once, is.
+    partition.highWatermark = Math.max(partition.highWatermark, one.highWatermark)
+    partition.beyondEndSinceMs = Infinity
+    if (one.divergingEpoch.endOffset >= 0) {
+      logCut(partition, one.divergingEpoch.endOffset, this.#config.onOutOfRange)
+      return
+    }
+    const { records } = one
+    if (records === null || records.length === 0) return
+    const cutSize = findCutBatchSize(records)
+    if (cutSize !== null) {
+      if (cutSize > CUT_BATCH_BYTES_MAX) {
+        partition.error = new ClientError(
+          'CLIENT_CORRUPT_BATCH',
+          `Cannot read the batch at offset ${partition.fetchOffset} of ${nameOf(partition)}: it claims ${cutSize} bytes, wanted at most ${CUT_BATCH_BYTES_MAX}`,
+        )
+      }
+      partition.fetchBytesMax = Math.max(partition.fetchBytesMax, cutSize)
+      return
+    }
+    partition.fetchBytesMax = this.#config.partitionBytesMax
+    const aborted = this.#config.isReadCommitted ? (one.abortedTransactions ?? []) : null
+    try {
+      const { topic, fetchOffset } = partition
+      const chunk = new FetchedChunk(
+        topic,
+        partition.partition,
+        records,
+        fetchOffset,
+        partition.highWatermark,
+        aborted,
+      )
+      partition.chunks.push(chunk)
+      partition.bufferedBytes += chunk.size
+      partition.fetchOffset = chunk.nextFetchOffset
+      partition.lastFetchedEpoch = chunk.lastLeaderEpoch
+    } catch (thrown) {
+      if (!(thrown instanceof ClientError)) throw thrown
+      partition.error = thrown
+    }
+  }
+
+  /** Handles an error that concerns one partition; returns whether to look for its leader again. */
+  #refused(partition: AssignedPartition, one: PartitionAnswer, nowMs: number): boolean {
+    const { name, retriable } = errorByCode(one.errorCode)
+    if (name === 'OFFSET_OUT_OF_RANGE') {
+      if (this.#cluster.nodes.size > 1 && mayLagBehind(partition, one.highWatermark, nowMs)) {
+        this.backOff(partition, nowMs)
+        this.#cluster.refreshSoon(
+          this.#cluster.findLeaderLink(partition.topic, partition.partition, 'requests'),
+        )
+        return false
+      }
+      if (this.#config.onOutOfRange !== 'error' && partition.position < partition.fetchOffset) {
+        this.backOff(partition, nowMs) // what was fetched is handed out first: it is nowhere else any more
+        return false
+      }
+      positionGone(partition, one.logStartOffset, this.#config.onOutOfRange, this.#cluster.ports.logger)
+      return false
+    }
+    const error = brokerError(`Cannot fetch from ${nameOf(partition)}`, one.errorCode)
+    this.backOff(partition, nowMs)
+    if (name === 'UNKNOWN_TOPIC_OR_PARTITION' || name === 'UNKNOWN_TOPIC_ID') {
+      partition.unknownSinceMs = Math.min(partition.unknownSinceMs, nowMs)
+      if (nowMs - partition.unknownSinceMs >= UNKNOWN_PARTITION_WAIT_MS) partition.error = error
+      return true
+    }
+    if (isAboutLeader(one.errorCode)) return true
+    if (!retriable) partition.error = error
+    return retriable
+  }
+
+  requestFailed(asked: readonly Asked[], error: Error): void {
+    const nowMs = this.#cluster.ports.clock.monotonicMs()
+    const isFinal = !(error instanceof ClientError) || !error.retriable
+    for (const { partition, generation, isAtReplica } of asked) {
+      if (partition.generation !== generation) continue
+      if (isAtReplica) partition.source.stayWithLeader(nowMs)
+      if (isAtReplica && !isFinal) continue // its leader can be asked at once
+      this.backOff(partition, nowMs)
+      if (isFinal)
+        partition.error =
+          error instanceof ClientError
+            ? error
+            : new ClientError('CLIENT_PROTOCOL_VIOLATED', error.message, { cause: error })
+    }
+    if (isFinal) return
+    this.#cluster.ports.logger.warn('Cannot fetch records; retrying', { event: 'client.fetch_retry', error })
+    this.#cluster.refreshSoon()
+  }
+
+  backOff(partition: AssignedPartition, nowMs: number): void {
+    partition.failureCount++
+    const { config, ports } = this.#cluster
+    partition.notBeforeMs = nowMs + backoffMs(config.backoff, partition.failureCount, ports.random)
+  }
+}
