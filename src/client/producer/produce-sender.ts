@@ -1,6 +1,6 @@
 /**
  * Sends the batches of a producer: gathers once a turn what may leave, one request per broker, keeps the number of
- * requests in flight, and decides by each outcome what becomes of a batch. Order and numbers are `PartitionQueue`'s.
+ * requests in flight, and hands each response to `BatchOutcomes`. Order and numbers are `PartitionQueue`'s.
  *
  * Hot path per request, not per record.
  *
@@ -12,30 +12,26 @@
  */
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import type { Codec } from '../../records/compression/codec.ts'
-import { ChannelError } from '../../rpc/client-channel.ts'
 import { Alarm } from '../../base/alarm.ts'
-import { backoffMs } from '../../base/backoff.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
-import { splitBatch } from './batch-split.ts'
 import type { BuilderPool } from './builder-pool.ts'
-import { brokerError, ClientError, toError } from '../client-error.ts'
+import { toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { deliveryTimedOut, deliveryUnknown, describeBatch, noLeader, noteTrouble } from './delivery-errors.ts'
+import { deliveryUnknown, noLeader } from './delivery-errors.ts'
 import type { PartitionQueue } from './partition-queue.ts'
-import { produceOutcome } from './produce-outcome.ts'
-import type { PartitionAnswer, ProduceAnswer, SentBatch } from './produce-request.ts'
+import type { ProduceAnswer } from './produce-request.ts'
 import { ProduceRequest } from './produce-request.ts'
 import { ProduceTarget, UnansweredRequest } from './produce-target.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 import { IdentitySource } from './producer-identity.ts'
 import type { ProducerConfig } from './producer-options.ts'
+import { BatchOutcomes, NO_OFFSET } from './batch-outcomes.ts'
 
 /** Bytes of batches in one request: enough to fill a link, small beside what a broker accepts (100 MiB). */
 const REQUEST_BYTES_MAX = 1024 * 1024
 /** Share of the request's time-out that the broker may wait for replicas: its answer must arrive before we give up. */
 const ACK_WAIT_SHARE = 0.8
 const WIRE_ACKS = { all: -1, 1: 1, 0: 0 } as const
-const NO_OFFSET = -1
 
 type SenderConfig = Pick<
   ProducerConfig<never, never>,
@@ -51,11 +47,10 @@ interface Route {
 export class ProduceSender {
   readonly #cluster: Cluster
   readonly #config: SenderConfig
-  readonly #pool: BuilderPool
+  readonly #outcomes: BatchOutcomes
   readonly #onSettled: (batch: ProducerBatch, isMemoryFree: boolean) => void
   readonly #onHeldUp: (queue: PartitionQueue) => void
   readonly #identities: IdentitySource
-  readonly #codecs: CodecSet
   /** Compresses; set before the first batch is added, and loaded in the set of codecs. */
   codec: Codec | null = null
   /** Somebody waits for everything to leave. */
@@ -90,11 +85,18 @@ export class ProduceSender {
     this.#cluster = cluster
     this.#alarm = new Alarm(cluster.ports.clock, () => this.schedule())
     this.#config = config
-    this.#pool = pool
-    this.#codecs = codecs
     this.#onSettled = onSettled
     this.#onHeldUp = onHeldUp
     this.#identities = new IdentitySource(cluster)
+    this.#outcomes = new BatchOutcomes(cluster, config, {
+      pool,
+      codecs,
+      identities: this.#identities,
+      isClosed: () => this.#isClosed,
+      onRequeued: (queue) => this.#active.add(queue),
+      onSettled,
+      onHeldUp,
+    })
   }
 
   /** The queue has something to send. Cheap when it is known. */
@@ -173,7 +175,7 @@ export class ProduceSender {
   /** Puts the queue's next batch into its leader's request if it may leave; returns when to look again at the latest. */
   #choose(queue: PartitionQueue, nowMs: number): number {
     const { deliveryTimeoutMs, idempotent, lingerMs } = this.#config
-    this.#expire(queue, nowMs)
+    this.#outcomes.expire(queue, nowMs)
     const expiresAtMs = queue.oldestUnsentAtMs + deliveryTimeoutMs
     if (idempotent && queue.needsIdentity && !this.#giveIdentity(queue)) return expiresAtMs
     if (queue.isFull(this.#config)) return expiresAtMs
@@ -185,7 +187,7 @@ export class ProduceSender {
     }
     const route = this.#routeOf(queue)
     if (route === null) {
-      this.#postpone(queue, 1, noLeader(queue))
+      this.#outcomes.postpone(queue, 1, noLeader(queue))
       this.#cluster.refreshSoon()
       return Math.min(queue.notBeforeMs, expiresAtMs)
     }
@@ -254,7 +256,8 @@ export class ProduceSender {
         }
         this.#cluster.refreshSoon()
         for (const queue of this.#active)
-          if (this.#findRoute(queue)?.target.link === target.link) this.#postpone(queue, 1, toError(error))
+          if (this.#findRoute(queue)?.target.link === target.link)
+            this.#outcomes.postpone(queue, 1, toError(error))
         this.schedule()
       },
     )
@@ -281,7 +284,7 @@ export class ProduceSender {
       if (acks === 0) {
         ready.channel.send('Produce', version, body)
         // What the connection took counts as delivered, at an offset that nobody will tell.
-        request.forEach(({ queue, batch }) => this.#written(queue, batch, NO_OFFSET, NO_OFFSET))
+        request.forEach(({ queue, batch }) => this.#outcomes.written(queue, batch, NO_OFFSET, NO_OFFSET))
       } else {
         const sentAtMs = this.#cluster.ports.clock.monotonicMs()
         const unanswered = new UnansweredRequest(target, ready, request, sentAtMs, this.#finished)
@@ -289,7 +292,7 @@ export class ProduceSender {
         target.sent(unanswered)
       }
     } catch (thrown) {
-      this.#failed(request, target.link.requestError(toError(thrown)))
+      this.#outcomes.requestFailed(request, target.link.requestError(toError(thrown)))
     }
   }
 
@@ -302,18 +305,13 @@ export class ProduceSender {
     const { target, ready, request } = unanswered
     target.settled(unanswered)
     if (this.#isClosed) return
-    if (answer === null) this.#failed(request, target.link.requestError(error!))
+    if (answer === null) this.#outcomes.requestFailed(request, target.link.requestError(error!))
     else {
       target.isLate = false
       ready.honourThrottle(answer)
-      this.#handle(answer, request, target.link)
+      this.#outcomes.handle(answer, request, target.link)
     }
     this.schedule()
-  }
-
-  #failed(request: ProduceRequest, error: Error): void {
-    request.forEach(({ queue, batch }) => this.#unanswered(queue, batch, error))
-    if (error instanceof ClientError && error.retriable) this.#cluster.refreshSoon()
   }
 
   #seal(batch: ProducerBatch): void {
@@ -325,122 +323,6 @@ export class ProduceSender {
       producerEpoch: identity?.producerEpoch,
       baseSequence,
     })
-  }
-
-  #handle(answer: ProduceAnswer, request: ProduceRequest, link: BrokerLink): void {
-    let wrongLeaderCount = 0
-    request.match(answer, (sent, one) => {
-      if (this.#settle(answer, sent, one)) wrongLeaderCount++
-    })
-    if (wrongLeaderCount > 0) this.#cluster.refreshSoon(link)
-  }
-
-  /** Returns whether the client should look for the leader again. */
-  #settle(answer: ProduceAnswer, sent: SentBatch, one: PartitionAnswer | null): boolean {
-    const { queue, batch, topicId } = sent
-    if (one === null) {
-      const message = `Cannot tell whether ${describeBatch(batch)} was written: the broker's answer leaves it out`
-      this.#unanswered(queue, batch, new ClientError('CLIENT_PROTOCOL_VIOLATED', message))
-      return false
-    }
-    const asked = { topic: queue.topic, topicId, partition: queue.partition }
-    const hasNews = this.#cluster.learnLeader(asked, one.currentLeader, answer.nodeEndpoints)
-    return this.#decide(queue, batch, one) && !hasNews
-  }
-
-  /** Does with a batch what its answer says; returns whether the client should look for the leader again. */
-  #decide(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer): boolean {
-    const outcome = produceOutcome(one.errorCode)
-    const error = (): ClientError =>
-      brokerError(`Cannot write ${describeBatch(batch)}`, one.errorCode, one.errorMessage)
-    switch (outcome.kind) {
-      case 'written':
-        this.#written(queue, batch, one.errorCode === 0 ? one.baseOffset : NO_OFFSET, one.logAppendTimeMs)
-        return false
-      case 'too-large':
-        this.#tooLarge(queue, batch, error())
-        return false
-      case 'out-of-order':
-        // By itself: its predecessor is on its way again, or fails.
-        if (queue.hasGapBefore(batch)) this.#again(queue, batch)
-        else this.#lostTrack(queue, batch, error())
-        return false
-      case 'fenced':
-        this.#identities.abandon(batch.identity)
-        this.#lostTrack(queue, batch, error())
-        return false
-      case 'retriable':
-        batch.mayBeInLog ||= outcome.mayBeInLog
-        this.#retry(queue, batch, error())
-        return outcome.isAboutLeader
-      case 'final':
-        batch.mayBeInLog ||= outcome.mayBeInLog
-        this.#fail(queue, batch, error())
-        return false
-    }
-  }
-
-  /** No answer came; the request may have arrived all the same. */
-  #unanswered(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
-    const wasSent = !(error.cause instanceof ChannelError) || error.cause.wasSent
-    batch.mayBeInLog ||= wasSent
-    if (error instanceof ClientError && error.retriable && !this.#isClosed) this.#retry(queue, batch, error)
-    else this.#fail(queue, batch, error)
-  }
-
-  #written(queue: PartitionQueue, batch: ProducerBatch, baseOffset: number, appendTimeMs: number): void {
-    queue.acknowledged(batch, this.#cluster.ports.clock.monotonicMs())
-    batch.settle(baseOffset, appendTimeMs)
-    // An answer to the only attempt says that the broker has read all of it, so no socket still holds the memory.
-    this.#onSettled(batch, this.#config.acks !== 0 && batch.attemptCount === 1)
-  }
-
-  #retry(queue: PartitionQueue, batch: ProducerBatch, cause: ClientError): void {
-    batch.lastFailure = cause
-    const nowMs = this.#cluster.ports.clock.monotonicMs()
-    if (nowMs - batch.createdAtMs >= this.#config.deliveryTimeoutMs) {
-      this.#fail(queue, batch, deliveryTimedOut(batch, this.#config.deliveryTimeoutMs))
-      return
-    }
-    this.#again(queue, batch)
-    this.#postpone(queue, batch.attemptCount, cause)
-  }
-
-  #again(queue: PartitionQueue, batch: ProducerBatch): void {
-    queue.retry(batch)
-    this.#active.add(queue)
-  }
-
-  /** The broker's memory of the producer does not fit ours though nothing before the batch is missing. */
-  #lostTrack(queue: PartitionQueue, batch: ProducerBatch, cause: ClientError): void {
-    queue.lostTrack()
-    if (!batch.mayBeInLog) this.#again(queue, batch)
-    else this.#fail(queue, batch, deliveryUnknown(batch, cause))
-  }
-
-  #tooLarge(queue: PartitionQueue, batch: ProducerBatch, error: ClientError): void {
-    if (batch.recordCount < 2 || batch.mayBeInLog) {
-      this.#fail(queue, batch, error)
-      return
-    }
-    const [head, tail] = splitBatch(batch, this.#pool, this.#codecs)
-    queue.replace(batch, head, tail)
-    this.#active.add(queue)
-  }
-
-  #fail(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
-    queue.drop(batch)
-    batch.fail(error)
-    this.#onSettled(batch, false)
-  }
-
-  /** Fails what waited too long and is not in flight: at the very time for which `#choose` has the timer set. */
-  #expire(queue: PartitionQueue, nowMs: number): void {
-    if (nowMs < queue.oldestUnsentAtMs + this.#config.deliveryTimeoutMs) return
-    for (const batch of queue.unsent()) {
-      if (nowMs < batch.createdAtMs + this.#config.deliveryTimeoutMs) break
-      this.#fail(queue, batch, deliveryTimedOut(batch, this.#config.deliveryTimeoutMs, queue.trouble))
-    }
   }
 
   #giveIdentity(queue: PartitionQueue): boolean {
@@ -475,15 +357,6 @@ export class ProduceSender {
   failAll(error: Error): void {
     const queues = [...this.#active]
     this.#active.clear() // before: what fails makes room, and who waited for that has a queue with something to send again
-    for (const queue of queues) for (const batch of queue.unsent()) this.#fail(queue, batch, error)
-  }
-
-  /** Sends nothing to the partition for a while, the longer the more often it came to nothing. */
-  #postpone(queue: PartitionQueue, failureCount: number, cause: Error): void {
-    const { clock, random, logger } = this.#cluster.ports
-    const nowMs = clock.monotonicMs()
-    queue.notBeforeMs = nowMs + backoffMs(this.#cluster.config.backoff, failureCount, random)
-    noteTrouble(queue, cause, nowMs, logger)
-    this.#onHeldUp(queue)
+    for (const queue of queues) for (const batch of queue.unsent()) this.#outcomes.fail(queue, batch, error)
   }
 }

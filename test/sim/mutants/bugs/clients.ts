@@ -4,7 +4,7 @@ import type { PlantedBug } from '../planted-bug.ts'
 export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'no-answer-is-a-no',
-    file: 'src/client/producer/produce-sender.ts',
+    file: 'src/client/producer/batch-outcomes.ts',
     find: `    batch.mayBeInLog ||= wasSent
 `,
     replace: '',
@@ -65,7 +65,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'refused-and-forgotten',
-    file: 'src/client/producer/produce-sender.ts',
+    file: 'src/client/producer/batch-outcomes.ts',
     find: 'if (queue.hasGapBefore(batch)) this.#again(queue, batch)',
     replace: 'if (queue.hasGapBefore(batch)) queue.retry(batch)',
     what: 'a batch that was refused behind one without an answer waits for it, and nobody looks at it again when that one has failed',

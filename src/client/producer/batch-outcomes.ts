@@ -1,0 +1,177 @@
+/**
+ * Decides what happens to a batch after a Produce response, a failed request or its delivery timeout: it is acknowledged, retried,
+ * split or failed. Hot path per request.
+ */
+import type { CodecSet } from '../../records/compression/codec-set.ts'
+import { ChannelError } from '../../rpc/client-channel.ts'
+import { backoffMs } from '../../base/backoff.ts'
+import type { BrokerLink } from '../cluster/broker-link.ts'
+import { splitBatch } from './batch-split.ts'
+import type { BuilderPool } from './builder-pool.ts'
+import { brokerError, ClientError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { deliveryTimedOut, deliveryUnknown, describeBatch, noteTrouble } from './delivery-errors.ts'
+import type { PartitionQueue } from './partition-queue.ts'
+import { produceOutcome } from './produce-outcome.ts'
+import type { PartitionAnswer, ProduceAnswer, SentBatch, ProduceRequest } from './produce-request.ts'
+import type { ProducerBatch } from './producer-batch.ts'
+import type { IdentitySource } from './producer-identity.ts'
+import type { ProducerConfig } from './producer-options.ts'
+
+export const NO_OFFSET = -1
+
+type OutcomeConfig = Pick<ProducerConfig<never, never>, 'acks' | 'deliveryTimeoutMs'>
+
+interface OutcomePorts {
+  readonly pool: BuilderPool
+  readonly codecs: CodecSet
+  readonly identities: IdentitySource
+  readonly isClosed: () => boolean
+  /** The queue has a batch to send again. */
+  readonly onRequeued: (queue: PartitionQueue) => void
+  readonly onSettled: (batch: ProducerBatch, isMemoryFree: boolean) => void
+  readonly onHeldUp: (queue: PartitionQueue) => void
+}
+
+export class BatchOutcomes {
+  readonly #cluster: Cluster
+  readonly #config: OutcomeConfig
+  readonly #ports: OutcomePorts
+
+  constructor(cluster: Cluster, config: OutcomeConfig, ports: OutcomePorts) {
+    this.#cluster = cluster
+    this.#config = config
+    this.#ports = ports
+  }
+
+  requestFailed(request: ProduceRequest, error: Error): void {
+    request.forEach(({ queue, batch }) => this.#unanswered(queue, batch, error))
+    if (error instanceof ClientError && error.retriable) this.#cluster.refreshSoon()
+  }
+
+  handle(answer: ProduceAnswer, request: ProduceRequest, link: BrokerLink): void {
+    let wrongLeaderCount = 0
+    request.match(answer, (sent, one) => {
+      if (this.#settle(answer, sent, one)) wrongLeaderCount++
+    })
+    if (wrongLeaderCount > 0) this.#cluster.refreshSoon(link)
+  }
+
+  /** Returns whether the client should look for the leader again. */
+  #settle(answer: ProduceAnswer, sent: SentBatch, one: PartitionAnswer | null): boolean {
+    const { queue, batch, topicId } = sent
+    if (one === null) {
+      const message = `Cannot tell whether ${describeBatch(batch)} was written: the broker's answer leaves it out`
+      this.#unanswered(queue, batch, new ClientError('CLIENT_PROTOCOL_VIOLATED', message))
+      return false
+    }
+    const asked = { topic: queue.topic, topicId, partition: queue.partition }
+    const hasNews = this.#cluster.learnLeader(asked, one.currentLeader, answer.nodeEndpoints)
+    return this.#decide(queue, batch, one) && !hasNews
+  }
+
+  /** Does with a batch what its answer says; returns whether the client should look for the leader again. */
+  #decide(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer): boolean {
+    const outcome = produceOutcome(one.errorCode)
+    const error = (): ClientError =>
+      brokerError(`Cannot write ${describeBatch(batch)}`, one.errorCode, one.errorMessage)
+    switch (outcome.kind) {
+      case 'written':
+        this.written(queue, batch, one.errorCode === 0 ? one.baseOffset : NO_OFFSET, one.logAppendTimeMs)
+        return false
+      case 'too-large':
+        this.#tooLarge(queue, batch, error())
+        return false
+      case 'out-of-order':
+        // By itself: its predecessor is on its way again, or fails.
+        if (queue.hasGapBefore(batch)) this.#again(queue, batch)
+        else this.#lostTrack(queue, batch, error())
+        return false
+      case 'fenced':
+        this.#ports.identities.abandon(batch.identity)
+        this.#lostTrack(queue, batch, error())
+        return false
+      case 'retriable':
+        batch.mayBeInLog ||= outcome.mayBeInLog
+        this.#retry(queue, batch, error())
+        return outcome.isAboutLeader
+      case 'final':
+        batch.mayBeInLog ||= outcome.mayBeInLog
+        this.fail(queue, batch, error())
+        return false
+    }
+  }
+
+  /** No answer came; the request may have arrived all the same. */
+  #unanswered(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
+    const wasSent = !(error.cause instanceof ChannelError) || error.cause.wasSent
+    batch.mayBeInLog ||= wasSent
+    if (error instanceof ClientError && error.retriable && !this.#ports.isClosed())
+      this.#retry(queue, batch, error)
+    else this.fail(queue, batch, error)
+  }
+
+  written(queue: PartitionQueue, batch: ProducerBatch, baseOffset: number, appendTimeMs: number): void {
+    queue.acknowledged(batch, this.#cluster.ports.clock.monotonicMs())
+    batch.settle(baseOffset, appendTimeMs)
+    // An answer to the only attempt says that the broker has read all of it, so no socket still holds the memory.
+    this.#ports.onSettled(batch, this.#config.acks !== 0 && batch.attemptCount === 1)
+  }
+
+  #retry(queue: PartitionQueue, batch: ProducerBatch, cause: ClientError): void {
+    batch.lastFailure = cause
+    const nowMs = this.#cluster.ports.clock.monotonicMs()
+    if (nowMs - batch.createdAtMs >= this.#config.deliveryTimeoutMs) {
+      this.fail(queue, batch, deliveryTimedOut(batch, this.#config.deliveryTimeoutMs))
+      return
+    }
+    this.#again(queue, batch)
+    this.postpone(queue, batch.attemptCount, cause)
+  }
+
+  #again(queue: PartitionQueue, batch: ProducerBatch): void {
+    queue.retry(batch)
+    this.#ports.onRequeued(queue)
+  }
+
+  /** The broker's memory of the producer does not fit ours though nothing before the batch is missing. */
+  #lostTrack(queue: PartitionQueue, batch: ProducerBatch, cause: ClientError): void {
+    queue.lostTrack()
+    if (!batch.mayBeInLog) this.#again(queue, batch)
+    else this.fail(queue, batch, deliveryUnknown(batch, cause))
+  }
+
+  #tooLarge(queue: PartitionQueue, batch: ProducerBatch, error: ClientError): void {
+    if (batch.recordCount < 2 || batch.mayBeInLog) {
+      this.fail(queue, batch, error)
+      return
+    }
+    const [head, tail] = splitBatch(batch, this.#ports.pool, this.#ports.codecs)
+    queue.replace(batch, head, tail)
+    this.#ports.onRequeued(queue)
+  }
+
+  fail(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
+    queue.drop(batch)
+    batch.fail(error)
+    this.#ports.onSettled(batch, false)
+  }
+
+  /** Fails what waited too long and is not in flight: at the very time for which the sender has the timer set. */
+  expire(queue: PartitionQueue, nowMs: number): void {
+    if (nowMs < queue.oldestUnsentAtMs + this.#config.deliveryTimeoutMs) return
+    for (const batch of queue.unsent()) {
+      if (nowMs < batch.createdAtMs + this.#config.deliveryTimeoutMs) break
+      this.fail(queue, batch, deliveryTimedOut(batch, this.#config.deliveryTimeoutMs, queue.trouble))
+    }
+  }
+
+  /** Sends nothing to the partition for a while, the longer the more often it came to nothing. */
+  postpone(queue: PartitionQueue, failureCount: number, cause: Error): void {
+    const { clock, random, logger } = this.#cluster.ports
+    const nowMs = clock.monotonicMs()
+    queue.notBeforeMs = nowMs + backoffMs(this.#cluster.config.backoff, failureCount, random)
+    noteTrouble(queue, cause, nowMs, logger)
+    this.#ports.onHeldUp(queue)
+  }
+}
