@@ -3,7 +3,6 @@
  * later, or never be missed.
  */
 import { ClientError } from './client-error.ts'
-import type { ProducerRecord } from './producer/producer-options.ts'
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkObject(what: string, value: unknown): void {
@@ -88,39 +87,6 @@ export function checkList(
   if (Array.isArray(list) && list.every(isAlike)) return
   const message = `${attempted}: ${show(list)}, wanted an array such as ${JSON.stringify([example])}`
   throw new ClientError('CLIENT_BAD_ARGUMENT', message)
-}
-
-const RECORD_PARTS: Readonly<Record<keyof ProducerRecord, true>> = {
-  ...{ topic: true, partition: true, key: true, value: true, headers: true, timestamp: true },
-}
-
-/** Why something cannot be sent as a record; null: it may be one. Called for every record. */
-export function recordFault(record: unknown): ClientError | null {
-  const { topic, value } = (record ?? {}) as Partial<ProducerRecord<unknown, unknown>>
-  if (typeof topic === 'string' && topic !== '') {
-    if (value !== undefined) return null
-    // A deletion, unless the value has another name here, such as the `messages` of kafkajs.
-    const other = Object.keys(record as object).find((name) => !Object.hasOwn(RECORD_PARTS, name))
-    if (other === undefined) return null
-    const message = `Cannot send a record without value to '${topic}': it has '${other}', wanted { topic: 'events', value: 'text' }, or value: null`
-    return new ClientError('CLIENT_BAD_ARGUMENT', message)
-  }
-  const found = topic === undefined ? show(record) : `a record with topic ${show(topic)}`
-  const message = `Cannot send ${found}: wanted a record such as { topic: 'events', value: 'text' }`
-  return new ClientError('CLIENT_BAD_ARGUMENT', message)
-}
-
-/** As `recordFault`, for many: the first that there is. */
-export function recordsFault(records: unknown): ClientError | null {
-  if (!Array.isArray(records)) {
-    const message = `Cannot send ${show(records)}: wanted an array of records`
-    return new ClientError('CLIENT_BAD_ARGUMENT', message)
-  }
-  for (const record of records as readonly unknown[]) {
-    const fault = recordFault(record)
-    if (fault !== null) return fault
-  }
-  return null
 }
 
 /** Longest text in a message, in characters. */

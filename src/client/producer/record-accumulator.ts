@@ -1,0 +1,417 @@
+/**
+ * Puts a producer's records into batches by partition, and queues those that must wait for metadata or buffer space.
+ *
+ * Hot path: `sendAll` costs a record the look-up of its topic, the choice of a partition and its encoding into the open
+ * batch; `send` one promise more. Batches leave at the end of the turn, so what a loop sends goes together.
+ *
+ * Invariants:
+ * - Records of one topic enter their partitions in the order of the calls; those that must wait (for metadata, for room)
+ *   wait in line, and later ones behind them.
+ * - Bytes in batches stay within `bufferBytesMax`, but for the one record that is larger than that alone.
+ */
+import { onAbort } from '../../base/on-abort.ts'
+import type { Cancel } from '../../env/index.ts'
+import type { Codec } from '../../records/compression/codec.ts'
+import { CodecSet } from '../../records/compression/codec-set.ts'
+import { abortable } from '../backoff.ts'
+import { BuilderPool } from './builder-pool.ts'
+import { abortedError, ClientError, codecError, toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { lineTimedOut, sendError } from './delivery-errors.ts'
+import { drawPartition } from './keyless-partition.ts'
+import type { PartitionQueue } from './partition-queue.ts'
+import { ProduceSender } from './produce-sender.ts'
+import { ProducerBatch, SendGroup } from './producer-batch.ts'
+import type { DeliveredRange, Delivery, ProducerRecord, ProducerConfig } from './producer-options.ts'
+import { RecordEncoder } from './record-encoder.ts'
+import { TopicSlot } from './topic-slot.ts'
+import type { Waiting } from './pending-records.ts'
+import { failWaiting, recordsByTopic } from './pending-records.ts'
+
+/** Room that a batch begins with, in bytes; it doubles from there, and its memory is used again. */
+const INITIAL_BATCH_BYTES = 16 * 1024
+
+export class RecordAccumulator<K, V> {
+  readonly #cluster: Cluster
+  readonly #config: ProducerConfig<K, V>
+  readonly #sender: ProduceSender
+  readonly #pool: BuilderPool
+  readonly #codecs = new CodecSet()
+  /** Null while it encodes a record, whose serializers and partitioner may send others meanwhile. */
+  #encoder: RecordEncoder<K, V> | null
+  readonly #slots = new Map<string, TopicSlot<K, V>>()
+  /** Topics in whose line somebody waits for room, in turn. */
+  readonly #crowded = new Set<TopicSlot<K, V>>()
+  #bufferedBytes = 0
+  /** What no record can be sent without: a codec that loads. */
+  #preparing: Promise<void> | null
+  /** Why there will be none. */
+  #codecError: ClientError | null = null
+  #cancelLineTimer: Cancel | null = null
+  #flushCount = 0
+  #isClosed = false
+  readonly #unwatch: () => void
+
+  constructor(cluster: Cluster, config: ProducerConfig<K, V>) {
+    this.#cluster = cluster
+    this.#config = config
+    this.#pool = new BuilderPool(Math.min(INITIAL_BATCH_BYTES, this.#config.batchBytesMax))
+    this.#encoder = new RecordEncoder(this.#config)
+    this.#sender = new ProduceSender(
+      cluster,
+      this.#config,
+      this.#pool,
+      this.#codecs,
+      (batch, isMemoryFree) => this.#settled(batch, isMemoryFree),
+      (queue) => this.#heldUp(queue),
+    )
+    const { compression } = this.#config
+    this.#preparing = compression === 'none' ? null : this.#prepare(this.#codecs.load(compression))
+    this.#unwatch = cluster.watch(() => this.#learned())
+  }
+
+  /** Bytes in batches without an outcome. */
+  get bufferedBytes(): number {
+    return this.#bufferedBytes
+  }
+
+  /** Set when the compression codec failed to load: no record can be sent. */
+  get codecError(): ClientError | null {
+    return this.#codecError
+  }
+
+  add(record: ProducerRecord<K, V>, signal: AbortSignal | undefined): Promise<Delivery> {
+    const promise = new Promise<Delivery>(captureSettlers)
+    const resolve = capturedResolve
+    const reject = capturedReject
+    const slot = this.#slot(record.topic)
+    if (this.#mustWait(slot)) {
+      const waiting: Waiting<K, V> = {
+        records: [record],
+        nextIndex: 0,
+        group: null,
+        resolve,
+        reject,
+        outcome: promise,
+        deadlineMs: this.#lineDeadlineMs(),
+      }
+      this.#queueUp(slot, waiting, signal)
+    } else {
+      const nowMs = this.#cluster.ports.clock.wallTimeMs()
+      this.#append(slot, record, nowMs, null, resolve, reject)
+    }
+    return signal === undefined
+      ? promise
+      : abortable(promise, `Cannot tell the outcome of a send to '${record.topic}'`, signal)
+  }
+
+  addAll(
+    records: readonly ProducerRecord<K, V>[],
+    signal: AbortSignal | undefined,
+  ): Promise<readonly DeliveredRange[]> {
+    const group = new SendGroup()
+    group.expect(records.length)
+    const deadlineMs = this.#lineDeadlineMs()
+    const outcome = group.promise
+    this.#enter(
+      { records, nextIndex: 0, group, resolve: null, reject: null, outcome, deadlineMs },
+      null,
+      signal,
+    )
+    group.handedOver()
+    return abortable(group.promise, 'Cannot tell the outcome of a send', signal)
+  }
+
+  /** Resolves when every record sent before has an outcome. */
+  async flush(signal: AbortSignal | undefined): Promise<void> {
+    this.#flushCount++
+    this.#sender.isFlushing = true
+    try {
+      await abortable(this.#settlement(), 'Cannot flush', signal)
+    } finally {
+      this.#flushCount--
+      this.#sender.isFlushing = this.#flushCount > 0
+    }
+  }
+
+  /** Fails every record without an outcome and stops sending. */
+  close(error: ClientError): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#cancelLineTimer?.()
+    this.#unwatch()
+    for (const slot of this.#slots.values()) {
+      slot.line.failAll(error)
+      for (const queue of slot.queues) {
+        for (const batch of queue.batches()) {
+          queue.drop(batch)
+          batch.fail(error)
+        }
+      }
+    }
+    this.#sender.close()
+    this.#bufferedBytes = 0
+  }
+
+  #slot(topic: string): TopicSlot<K, V> {
+    let slot = this.#slots.get(topic)
+    if (slot === undefined) {
+      slot = new TopicSlot(topic)
+      this.#slots.set(topic, slot)
+      this.#updateQueues(slot)
+    }
+    return slot
+  }
+
+  #mustWait(slot: TopicSlot<K, V>): boolean {
+    return (
+      slot.partitionCount === 0 ||
+      slot.line.count > 0 ||
+      this.#bufferedBytes >= this.#config.bufferBytesMax ||
+      this.#preparing !== null
+    )
+  }
+
+  /**
+   * Puts records into batches until one must wait; the rest gets in line, each behind its own topic.
+   *
+   * @param own - The slot whose turn it is: its line does not make it wait. Null for newcomers.
+   */
+  #enter(waiting: Waiting<K, V>, own: TopicSlot<K, V> | null, signal?: AbortSignal): void {
+    const { records, group, resolve, reject } = waiting
+    const nowMs = this.#cluster.ports.clock.wallTimeMs()
+    let slot: TopicSlot<K, V> | null = null
+    for (; waiting.nextIndex < records.length; waiting.nextIndex++) {
+      const record = records[waiting.nextIndex]!
+      if (slot?.name !== record.topic) slot = this.#slot(record.topic)
+      if (slot === own ? this.#bufferedBytes >= this.#config.bufferBytesMax : this.#mustWait(slot)) break
+      this.#append(slot, record, nowMs, group, resolve, reject)
+    }
+    if (waiting.nextIndex < records.length && own === null) this.#queueUpByTopic(waiting, signal)
+  }
+
+  #queueUpByTopic(waiting: Waiting<K, V>, signal: AbortSignal | undefined): void {
+    for (const [topic, records] of recordsByTopic(waiting))
+      this.#queueUp(this.#slot(topic), { ...waiting, records, nextIndex: 0 }, signal)
+    this.#admit() // those whose topic has nobody to wait for
+  }
+
+  #queueUp(slot: TopicSlot<K, V>, waiting: Waiting<K, V>, signal: AbortSignal | undefined): void {
+    slot.line.push(waiting)
+    this.#watchLines(waiting.deadlineMs)
+    if (signal !== undefined) {
+      const forget = onAbort(signal, () => failWaiting(waiting, abortedError('Cannot send', signal)))
+      waiting.outcome.then(forget, forget)
+    }
+    if (slot.partitionCount === 0) this.#lookUp(slot)
+    else this.#crowded.add(slot)
+  }
+
+  #lineDeadlineMs(): number {
+    return this.#cluster.ports.clock.monotonicMs() + this.#config.lineTimeoutMs
+  }
+
+  /** Fails those whose time in line is over, and comes back for the next. */
+  #expireLines(): void {
+    const nowMs = this.#cluster.ports.clock.monotonicMs()
+    let nextMs = Infinity
+    for (const slot of this.#slots.values()) {
+      const isKnown = slot.partitionCount > 0
+      slot.line.expire(nowMs, () => lineTimedOut(slot.name, isKnown, this.#bufferedBytes, this.#config))
+      nextMs = Math.min(nextMs, slot.line.deadlineMs)
+    }
+    if (nextMs < Infinity) this.#watchLines(nextMs)
+  }
+
+  /** One timer for all lines: all who wait have the same time, so the first to come is the first to go. */
+  #watchLines(atMs: number): void {
+    if (this.#cancelLineTimer !== null) return
+    const { clock } = this.#cluster.ports
+    this.#cancelLineTimer = clock.after(Math.max(0, atMs - clock.monotonicMs()), () => {
+      this.#cancelLineTimer = null
+      this.#expireLines()
+    })
+  }
+
+  #lookUp(slot: TopicSlot<K, V>): void {
+    if (slot.isLookingUp) return
+    slot.isLookingUp = true
+    const { mayCreateTopics } = this.#config
+    const deadlineMs = this.#lineDeadlineMs()
+    this.#cluster
+      .topic(slot.name, { mayCreate: mayCreateTopics, deadlineMs })
+      .finally(() => (slot.isLookingUp = false)) // first: who hears that it failed may send again at once
+      .then(
+        () => {
+          this.#updateQueues(slot)
+          this.#admit()
+        },
+        (thrown: unknown) => slot.line.failAll(toError(thrown)),
+      )
+  }
+
+  #updateQueues(slot: TopicSlot<K, V>): void {
+    slot.learn(this.#cluster.countPartitions(slot.name))
+    if (slot.line.count > 0) this.#crowded.add(slot)
+  }
+
+  #learned(): void {
+    let hasForgotten = false
+    for (const slot of this.#slots.values()) {
+      this.#updateQueues(slot)
+      if (!slot.isIdle)
+        this.#cluster.findTopic(slot.name) // it is in use
+      else if (slot.partitionCount === 0) hasForgotten = this.#slots.delete(slot.name)
+    }
+    this.#sender.learned(hasForgotten)
+    this.#admit() // those who waited for room when their topic was gone for a while
+  }
+
+  /** Lets in those in line, a topic after the other, while there is room. */
+  #admit(): void {
+    // Within a serializer, whoever waits is let in later: perhaps it is the very record that is first in line.
+    if (this.#preparing !== null || this.#isClosed || this.#encoder === null) return
+    for (const slot of this.#crowded) {
+      if (slot.partitionCount === 0) {
+        this.#crowded.delete(slot) // until the topic is there: not for those who came before it was gone is it created anew
+        continue
+      }
+      for (let waiting = slot.line.peek(); waiting !== undefined; waiting = slot.line.peek()) {
+        this.#enter(waiting, slot)
+        if (waiting.nextIndex < waiting.records.length) break
+        slot.line.shift()
+      }
+      this.#crowded.delete(slot)
+      if (slot.line.count === 0) continue
+      this.#crowded.add(slot) // behind the others
+      return
+    }
+  }
+
+  #append(
+    slot: TopicSlot<K, V>,
+    record: ProducerRecord<K, V>,
+    nowMs: number,
+    group: SendGroup | null,
+    resolve: ((delivery: Delivery) => void) | null,
+    reject: ((error: Error) => void) | null,
+  ): void {
+    let queue: PartitionQueue | null = null
+    const free = this.#encoder
+    this.#encoder = null
+    try {
+      const encoder = free ?? new RecordEncoder(this.#config)
+      const input = encoder.encode(record, nowMs)
+      queue = this.#chooseQueue(slot, record, input.key)
+      if (this.#isClosed) throw closedError() // by one of these functions
+      const { sizeMax } = encoder
+      let batch = queue.open
+      if (batch !== null && batch.builder.sizeBytes + sizeMax > this.#config.batchBytesMax) {
+        queue.open = batch = null
+        this.#sender.schedule()
+        if (queue.partition === slot.stickyPartition) slot.stickyPartition = -1
+      }
+      batch ??= this.#begin(queue)
+      const { builder } = batch
+      const before = batch.recordCount === 0 ? 0 : builder.sizeBytes
+      builder.append(input)
+      const index = batch.recordCount++
+      const grown = builder.sizeBytes - before
+      batch.bufferedBytes += grown
+      this.#bufferedBytes += grown
+      if (index === 0) this.#sender.activate(queue)
+      if (index === 0 && grown >= this.#config.batchBytesMax) queue.open = null // it need not wait for company
+      if (group !== null) batch.awaitGroup(group, index)
+      else batch.awaitOne(index, input.timestamp, resolve!, reject!)
+    } catch (thrown) {
+      const error = sendError(record.topic, toError(thrown))
+      if (queue?.open?.recordCount === 0) queue.drop(queue.open)
+      if (group !== null) group.failed(1, error)
+      else reject!(error)
+    } finally {
+      this.#encoder = free
+    }
+  }
+
+  #begin(queue: PartitionQueue): ProducerBatch {
+    const nowMs = this.#cluster.ports.clock.monotonicMs()
+    const batch = new ProducerBatch(queue.topic, queue.partition, this.#pool.take(), nowMs)
+    queue.add(batch)
+    return batch
+  }
+
+  #chooseQueue(slot: TopicSlot<K, V>, record: ProducerRecord<K, V>, key: Uint8Array | null): PartitionQueue {
+    const { queues, partitionCount } = slot
+    const chosen = record.partition ?? this.#config.partitioner(slot.name, key, partitionCount)
+    if (chosen === null) return queues[this.#sticky(slot)]!
+    const queue = queues[chosen]
+    if (queue !== undefined && chosen < partitionCount) return queue
+    throw new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      `Cannot send to partition ${chosen} of '${slot.name}': it has partitions 0 to ${partitionCount - 1}`,
+    )
+  }
+
+  /** The partition for records without a key: the same while its batch is open, unless it is held up; then another. */
+  #sticky(slot: TopicSlot<K, V>): number {
+    const { queues, partitionCount, stickyPartition } = slot
+    if (stickyPartition >= 0 && queues[stickyPartition]!.open !== null) return stickyPartition
+    if (partitionCount === 1) return 0
+    const { random } = this.#cluster.ports
+    slot.stickyPartition = drawPartition(queues, partitionCount, stickyPartition, random, this.#sender.isFree)
+    return slot.stickyPartition
+  }
+
+  /** Lets records without a key leave a partition before its batch does. */
+  #heldUp(queue: PartitionQueue): void {
+    const slot = this.#slots.get(queue.topic)
+    if (slot?.stickyPartition === queue.partition) slot.stickyPartition = -1
+  }
+
+  #settled(batch: ProducerBatch, isMemoryFree: boolean): void {
+    this.#bufferedBytes -= batch.bufferedBytes
+    if (batch.bytes !== null) this.#pool.give(batch.builder, isMemoryFree ? batch.bytes : null)
+    if (this.#crowded.size > 0) this.#admit()
+  }
+
+  /** Settles when all that was sent before has an outcome. */
+  async #settlement(): Promise<void> {
+    const outcomes: Promise<unknown>[] = []
+    for (const { line, queues } of this.#slots.values()) {
+      outcomes.push(...line.outcomes())
+      for (const queue of queues) {
+        for (const batch of queue.batches())
+          outcomes.push(new Promise<void>((resolve) => batch.whenSettled(resolve)))
+      }
+    }
+    this.#sender.schedule()
+    await Promise.all(outcomes)
+  }
+
+  #prepare(loading: Promise<Codec>): Promise<void> {
+    return loading.then(
+      (codec) => {
+        this.#sender.codec = codec
+        this.#preparing = null
+        this.#admit()
+      },
+      (thrown: unknown) => {
+        this.#codecError = codecError('Cannot send', toError(thrown))
+        for (const slot of this.#slots.values()) slot.line.failAll(this.#codecError)
+      },
+    )
+  }
+}
+
+export function closedError(): ClientError {
+  return new ClientError('CLIENT_CLOSED', 'Cannot send: the producer is closed')
+}
+
+let capturedResolve: (delivery: Delivery) => void
+let capturedReject: (error: Error) => void
+
+/** The executor of every promise of `send`: one function for all, where a closure for each would be made otherwise. */
+function captureSettlers(resolve: (delivery: Delivery) => void, reject: (error: Error) => void): void {
+  capturedResolve = resolve
+  capturedReject = reject
+}
