@@ -7,7 +7,6 @@
  * - A position moves when a record (or a batch) is handed to the loop; what the loop has not taken is handed out again.
  * - Records of a partition come in ascending order of offset, none below the position asked for.
  */
-import { backoffMs } from '../../base/backoff.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
@@ -31,10 +30,8 @@ import { checkStart, consumerConfig } from './consumer-options.ts'
 import { Fetcher } from './fetcher.ts'
 import { batchLoop, recordLoop } from './consumer-loops.ts'
 import type { Current, LoopSource } from './consumer-loops.ts'
-import type { OffsetQuery } from '../offset-lookup.ts'
-import { LATEST, lookUpOffsets } from '../offset-lookup.ts'
-import type { LookUp } from './start-lookup.ts'
-import { lookUpStarts } from './start-lookup.ts'
+import { LATEST } from '../offset-lookup.ts'
+import { PositionResolver } from './position-resolver.ts'
 
 export interface ReadOptions {
   /** Ends the loop with `CLIENT_ABORTED`. */
@@ -58,6 +55,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #config: ConsumerConfig<K, V>
   readonly #topics: readonly string[]
   readonly #fetcher: Fetcher
+  readonly #resolver: PositionResolver
   readonly #codecs = new CodecSet({ canWrite: false })
   readonly #onClosed: (consumer: Consumer<K, V>) => void
   readonly #unwatch: () => void
@@ -69,14 +67,6 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   #leftovers: Current<K, V>[] = []
   #isIterating = false
   #wake: (() => void) | null = null
-  /** Finding out where to begin: the topics' partitions, and positions by time or end. */
-  #starting: Promise<void> | null = null
-  #mustStartAgain = false
-  /** The application has changed what is to be found out: an error of the attempt under way does not count. */
-  #isStartOutdated = false
-  #startError: Error | null = null
-  #isStartErrorTold = false
-  #hasFoundTopics = false
   /** It was told what to read, be it nothing: then more will follow. */
   #isAssigned: boolean
   /** Bytes of the chunks that the loop has finished in this turn. */
@@ -104,8 +94,15 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#isAssigned = this.#topics.length > 0
     this.#onClosed = onClosed
     this.#fetcher = new Fetcher(cluster, this.#config, String(nextConsumerId++), () => this.#progressed())
-    this.#unwatch = cluster.watch(() => this.#learned())
-    this.#start()
+    this.#resolver = new PositionResolver(cluster, this.#config, this.#topics, {
+      fetcher: this.#fetcher,
+      signal: this.#closing.signal,
+      partitions: () => this.#partitions,
+      add: (partition) => this.#partitions.push(partition),
+      onResolved: () => this.#wakeUp(),
+    })
+    this.#unwatch = cluster.watch(() => this.#resolver.metadataChanged())
+    this.#resolver.start()
   }
 
   get isClosed(): boolean {
@@ -122,9 +119,10 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
    * @throws {ClientError} Why that cannot be found out; the loop would throw it, too.
    */
   async ready(options: ReadOptions = {}): Promise<void> {
-    this.#tryAgain()
-    while (this.#starting !== null) await abortable(this.#starting, 'Cannot start to consume', options.signal)
-    this.#tellStartError()
+    this.#resolver.retryIfReported()
+    while (this.#resolver.attempt !== null)
+      await abortable(this.#resolver.attempt, 'Cannot start to consume', options.signal)
+    this.#resolver.throwIfFailed()
     this.#checkOpen()
   }
 
@@ -140,7 +138,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
       ({ topic, partition, from = this.#config.from }) =>
         new AssignedPartition({ topic, partition }, from, this.#config.partitionBytesMax),
     )
-    this.#startAnew()
+    this.#resolver.restart()
   }
 
   /** Adds to what was assigned; the others keep their places. A partition that is assigned already starts over. */
@@ -154,7 +152,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
       const { from = this.#config.from } = assignment
       this.#partitions.push(new AssignedPartition(assignment, from, this.#config.partitionBytesMax))
     }
-    this.#startAnew()
+    this.#resolver.restart()
   }
 
   /** Takes partitions away; the others keep their places. A loop gets nothing more of them. */
@@ -179,7 +177,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     checkStart(to)
     this.#get(topic, partition).seek(to)
     this.#dropStaleLeftovers()
-    this.#startAnew()
+    this.#resolver.restart()
   }
 
   /** Hands out nothing more of these partitions until `resume`; what was fetched is kept. */
@@ -212,7 +210,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
    */
   async endOffsets(options: ReadOptions = {}): Promise<(TopicPartition & { readonly offset: number })[]> {
     await this.ready(options)
-    const answers = await this.#lookUp(
+    const answers = await this.#resolver.lookUp(
       this.assignment.map((one) => ({ ...one, timestamp: LATEST })),
       options.signal,
     )
@@ -260,7 +258,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
       if (signal?.aborted === true) throw abortedError('Cannot read on', signal)
       if (this.isClosed || isLeft()) return null
       if (!this.#isAssigned) throw new ClientError('CLIENT_BAD_ARGUMENT', NOTHING_TO_READ)
-      this.#tellStartError()
+      this.#resolver.throwIfFailed()
       if (this.#turnBytes >= TURN_BYTES_MAX) {
         await this.#endTurn()
         continue
@@ -336,7 +334,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   }
 
   #hasEnded(): boolean {
-    if (!this.#config.untilEnd || this.#starting !== null || this.#leftovers.length > 0) return false
+    if (!this.#config.untilEnd || this.#resolver.attempt !== null || this.#leftovers.length > 0) return false
     return this.#partitions.every(
       ({ position, endOffset }) => endOffset !== UNKNOWN && position !== UNKNOWN && position >= endOffset,
     )
@@ -351,18 +349,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
       )
     }
     this.#isIterating = true
-    this.#tryAgain()
-  }
-
-  #tellStartError(): void {
-    if (this.#startError === null) return
-    this.#isStartErrorTold = true
-    throw this.#startError
-  }
-
-  /** Who was told why it cannot begin, and comes back, means to try again: the topic may be there by now. */
-  #tryAgain(): void {
-    if (this.#startError !== null && this.#isStartErrorTold) this.#start()
+    this.#resolver.retryIfReported()
   }
 
   async #sleep(signal: AbortSignal | undefined): Promise<void> {
@@ -384,91 +371,9 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   #progressed(): void {
     this.#dropStaleLeftovers() // the fetcher may have moved a partition that is not where it was in the log
     // A partition that was out of range was sent back to an end of the log: that must be looked up.
-    if (this.#partitions.some(({ position }) => position === UNKNOWN)) this.#start()
+    if (this.#partitions.some(({ position }) => position === UNKNOWN)) this.#resolver.start()
     this.#fetcher.schedule()
     this.#wakeUp()
-  }
-
-  #learned(): void {
-    for (const { topic } of this.#partitions) this.#cluster.findTopic(topic) // it is in use, also while nothing is fetched
-    if (this.#hasFoundTopics && this.#starting === null && this.#newPartitions().length > 0) this.#start()
-    this.#fetcher.schedule()
-  }
-
-  /** Partitions of the consumer's topics that it does not have. */
-  #newPartitions(): TopicPartition[] {
-    return this.#topics.flatMap((topic) => {
-      const known = this.#partitions.filter((one) => one.topic === topic).length
-      const { partitions = [] } = this.#cluster.findTopic(topic) ?? {}
-      return partitions.slice(known).map(({ partition }) => ({ topic, partition }))
-    })
-  }
-
-  /** The application moved: what stood in its way counts no more. */
-  #startAnew(): void {
-    this.#isStartOutdated = this.#starting !== null
-    this.#start()
-  }
-
-  /** Finds out what is not known yet, in the background. */
-  #start(): void {
-    if (this.isClosed) return
-    if (this.#starting !== null) {
-      this.#mustStartAgain = true
-      return
-    }
-    this.#startError = null
-    this.#isStartErrorTold = false
-    this.#mustStartAgain = false
-    this.#starting = this.#findStarts()
-      .catch((thrown: unknown) => {
-        if (!this.#isStartOutdated) this.#startError = toError(thrown)
-      })
-      .finally(() => {
-        this.#starting = null
-        this.#isStartOutdated = false
-        if (this.#mustStartAgain && this.#startError === null) this.#start()
-        this.#fetcher.assign(this.#partitions)
-        this.#wakeUp()
-      })
-  }
-
-  async #findStarts(): Promise<void> {
-    const signal = this.#closing.signal
-    const { clock, random } = this.#cluster.ports
-    const { requestTimeoutMs, backoff } = this.#cluster.config
-    for (let attempt = 1; ; attempt++) {
-      // Each time anew: `assign` may have brought other topics meanwhile.
-      const deadlineMs = clock.monotonicMs() + requestTimeoutMs
-      for (const topic of new Set([...this.#topics, ...this.#partitions.map((one) => one.topic)])) {
-        await this.#cluster.topic(topic, { mayCreate: false, deadlineMs, signal })
-      }
-      this.#addPartitions()
-      this.#fetcher.assign(this.#partitions) // those that know where they begin need not wait for the others
-      const { untilEnd } = this.#config
-      const lookUp: LookUp = (queries) => this.#lookUp(queries, signal)
-      if (!(await lookUpStarts(this.#cluster, this.#partitions, untilEnd, lookUp))) return
-      await pause(clock, backoffMs(backoff, attempt, random), 'Cannot start to consume', signal)
-    }
-  }
-
-  /** Takes on new partitions; those added later are read from the beginning. */
-  #addPartitions(): void {
-    const from = this.#hasFoundTopics ? 'beginning' : this.#config.from
-    for (const one of this.#newPartitions())
-      this.#partitions.push(new AssignedPartition(one, from, this.#config.partitionBytesMax))
-    this.#hasFoundTopics = true
-  }
-
-  #lookUp(
-    queries: readonly OffsetQuery[],
-    signal: AbortSignal | undefined,
-  ): ReturnType<typeof lookUpOffsets> {
-    const deadlineMs = this.#cluster.ports.clock.monotonicMs() + this.#cluster.config.requestTimeoutMs
-    const { isReadCommitted } = this.#config
-    return queries.length === 0
-      ? Promise.resolve([])
-      : lookUpOffsets(this.#cluster, queries, { isReadCommitted, deadlineMs, signal })
   }
 
   #get(topic: string, partition: number): AssignedPartition {

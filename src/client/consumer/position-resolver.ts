@@ -1,0 +1,149 @@
+/**
+ * Finds, in the background, the partitions of a consumer's topics and the offsets at which they start.
+ *
+ * Invariant: one attempt runs at a time. A change during an attempt starts another one after it.
+ */
+import { backoffMs } from '../../base/backoff.ts'
+import { AssignedPartition } from './assigned-partition.ts'
+import { pause } from '../backoff.ts'
+import { toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { ConsumerConfig, TopicPartition } from './consumer-options.ts'
+import type { Fetcher } from './fetcher.ts'
+import type { OffsetQuery } from '../offset-lookup.ts'
+import { lookUpOffsets } from '../offset-lookup.ts'
+import type { LookUp } from './start-lookup.ts'
+import { lookUpStarts } from './start-lookup.ts'
+
+type ResolverConfig = Pick<
+  ConsumerConfig<never, never>,
+  'from' | 'isReadCommitted' | 'partitionBytesMax' | 'untilEnd'
+>
+
+/** The consumer, which owns the assignment. */
+interface ResolverHost {
+  readonly fetcher: Fetcher
+  /** Aborted when the consumer closes. */
+  readonly signal: AbortSignal
+  partitions(): readonly AssignedPartition[]
+  add(partition: AssignedPartition): void
+  /** An attempt has succeeded or failed. */
+  onResolved(): void
+}
+
+export class PositionResolver {
+  readonly #cluster: Cluster
+  readonly #config: ResolverConfig
+  readonly #topics: readonly string[]
+  readonly #host: ResolverHost
+  /** Finding out where to begin: the topics' partitions, and positions by time or end. */
+  #starting: Promise<void> | null = null
+  #mustStartAgain = false
+  /** The application has changed what is to be found out: an error of the attempt under way does not count. */
+  #isStartOutdated = false
+  #startError: Error | null = null
+  #isStartErrorTold = false
+  #hasFoundTopics = false
+
+  constructor(cluster: Cluster, config: ResolverConfig, topics: readonly string[], host: ResolverHost) {
+    this.#cluster = cluster
+    this.#config = config
+    this.#topics = topics
+    this.#host = host
+  }
+
+  /** The attempt in progress, which never rejects; or null. */
+  get attempt(): Promise<void> | null {
+    return this.#starting
+  }
+
+  throwIfFailed(): void {
+    if (this.#startError === null) return
+    this.#isStartErrorTold = true
+    throw this.#startError
+  }
+
+  /** A call after a reported failure tries again: the topic may exist by now. */
+  retryIfReported(): void {
+    if (this.#startError !== null && this.#isStartErrorTold) this.start()
+  }
+
+  metadataChanged(): void {
+    for (const { topic } of this.#host.partitions()) this.#cluster.findTopic(topic) // it is in use, also while nothing is fetched
+    if (this.#hasFoundTopics && this.#starting === null && this.#newPartitions().length > 0) this.start()
+    this.#host.fetcher.schedule()
+  }
+
+  /** Partitions of the consumer's topics that it does not have. */
+  #newPartitions(): TopicPartition[] {
+    return this.#topics.flatMap((topic) => {
+      const known = this.#host.partitions().filter((one) => one.topic === topic).length
+      const { partitions = [] } = this.#cluster.findTopic(topic) ?? {}
+      return partitions.slice(known).map(({ partition }) => ({ topic, partition }))
+    })
+  }
+
+  /** After a seek or a new assignment: a failure of the attempt in progress no longer counts. */
+  restart(): void {
+    this.#isStartOutdated = this.#starting !== null
+    this.start()
+  }
+
+  /** Finds out what is not known yet, in the background. */
+  start(): void {
+    if (this.#host.signal.aborted) return
+    if (this.#starting !== null) {
+      this.#mustStartAgain = true
+      return
+    }
+    this.#startError = null
+    this.#isStartErrorTold = false
+    this.#mustStartAgain = false
+    this.#starting = this.#findStarts()
+      .catch((thrown: unknown) => {
+        if (!this.#isStartOutdated) this.#startError = toError(thrown)
+      })
+      .finally(() => {
+        this.#starting = null
+        this.#isStartOutdated = false
+        if (this.#mustStartAgain && this.#startError === null) this.start()
+        this.#host.fetcher.assign(this.#host.partitions())
+        this.#host.onResolved()
+      })
+  }
+
+  async #findStarts(): Promise<void> {
+    const signal = this.#host.signal
+    const { clock, random } = this.#cluster.ports
+    const { requestTimeoutMs, backoff } = this.#cluster.config
+    for (let attempt = 1; ; attempt++) {
+      // Each time anew: `assign` may have brought other topics meanwhile.
+      const deadlineMs = clock.monotonicMs() + requestTimeoutMs
+      for (const topic of new Set([...this.#topics, ...this.#host.partitions().map((one) => one.topic)])) {
+        await this.#cluster.topic(topic, { mayCreate: false, deadlineMs, signal })
+      }
+      this.#addPartitions()
+      this.#host.fetcher.assign(this.#host.partitions()) // those that know where they begin need not wait for the others
+      const { untilEnd } = this.#config
+      const lookUp: LookUp = (queries) => this.lookUp(queries, signal)
+      if (!(await lookUpStarts(this.#cluster, this.#host.partitions(), untilEnd, lookUp))) return
+      await pause(clock, backoffMs(backoff, attempt, random), 'Cannot start to consume', signal)
+    }
+  }
+
+  /** Takes on new partitions; those added later are read from the beginning. */
+  #addPartitions(): void {
+    const from = this.#hasFoundTopics ? 'beginning' : this.#config.from
+    for (const one of this.#newPartitions())
+      this.#host.add(new AssignedPartition(one, from, this.#config.partitionBytesMax))
+    this.#hasFoundTopics = true
+  }
+
+  lookUp(queries: readonly OffsetQuery[], signal: AbortSignal | undefined): ReturnType<typeof lookUpOffsets> {
+    const deadlineMs = this.#cluster.ports.clock.monotonicMs() + this.#cluster.config.requestTimeoutMs
+    const { isReadCommitted } = this.#config
+    return queries.length === 0
+      ? Promise.resolve([])
+      : lookUpOffsets(this.#cluster, queries, { isReadCommitted, deadlineMs, signal })
+  }
+}
