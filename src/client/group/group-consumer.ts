@@ -9,7 +9,6 @@
  * - Nothing of a partition is handed out before it is owned, or after it began to be given back.
  * - A member that was given up has lost everything before it joins again, and cannot commit what it read before (G3).
  */
-import type { Cancel } from '../../env/index.ts'
 import { abortable, settledBy } from '../backoff.ts'
 import { show } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
@@ -30,13 +29,14 @@ import { checkSubscription, groupConfig, isPattern } from './group-options.ts'
 import type { GroupConfig, GroupConsumerOptions, GroupListener, Subscription } from './group-options.ts'
 import { Membership } from './membership.ts'
 import { GroupOffsets, notAMember } from './offsets.ts'
-import type { CommittedOffset, OffsetOptions, OffsetToCommit, OwnedOffset } from './offsets.ts'
+import type { CommittedOffset, OffsetOptions, OffsetToCommit } from './offsets.ts'
 import { Progress } from './progress.ts'
 import type { Owned } from './progress.ts'
 import { Rebalance } from './rebalance.ts'
 import { tellMissing } from './topic-names.ts'
 import { runWorkers } from './workers.ts'
 import type { RecordHandler } from './workers.ts'
+import { AutoCommit } from './auto-commit.ts'
 
 export interface RunOptions extends ReadOptions {
   /** Partitions whose records are handled at the same time. Default 8. */
@@ -65,8 +65,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #rebalance: Rebalance
   readonly #onClosed: (consumer: GroupConsumer<K, V>) => void
   readonly #closing = new AbortController()
-  /** Fires some time after the consumer began to close: what is not committed by then is not. */
-  readonly #commitsEnd = new AbortController()
+  readonly #autoCommit: AutoCommit
   #isSubscribed = false
   /** What it has subscribed to by name. */
   #topics: readonly string[] = []
@@ -76,7 +75,6 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   /** What was in hand for too long, since when this member has left its group. */
   #overdue: { readonly number: number; readonly isListener: boolean } | null = null
   #hasLeft = false
-  #cancelCommit: Cancel = () => undefined
   #closed: Promise<void> | null = null
 
   /** @param onClosed - Tells the owner, once. */
@@ -103,16 +101,26 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#progress = new Progress(cluster.ports.clock, config.handlerTimeoutMs, (number, owned) =>
       this.#tooSlow(number, owned),
     )
+    const ports = {
+      cluster,
+      config,
+      engine: this.#engine,
+      membership: this.#membership,
+      offsets: this.#offsets,
+      progress: this.#progress,
+      signal: this.#closing.signal,
+      onFailed: (error: unknown) => this.#failed(error),
+    }
+    this.#autoCommit = new AutoCommit(ports)
     this.#rebalance = new Rebalance({
-      ...{ cluster, config, from: options.from ?? 'end', engine: this.#engine, signal: this.#closing.signal },
-      ...{ membership: this.#membership, offsets: this.#offsets, progress: this.#progress },
-      commitDone: (partitions) => this.#commitDone(partitions),
+      ...ports,
+      from: options.from ?? 'end',
+      commitDone: (partitions) => this.#autoCommit.commitDone(partitions),
       tell: (what, partitions) => this.#tell(what, partitions),
       onSettled: () => this.#settled(),
-      onFailed: (error) => this.#failed(error),
     })
     if (topics !== undefined) this.subscribe(topics)
-    if (config.isAuto) this.#scheduleCommit()
+    if (config.isAuto) this.#autoCommit.schedule()
   }
 
   get group(): string {
@@ -216,7 +224,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
         options.signal,
       )
     } finally {
-      if (!this.isClosed) await this.#commitDone(this.#progress.all())
+      if (!this.isClosed) await this.#autoCommit.commitDone(this.#progress.all())
     }
     if (this.#failure !== null) throw this.#failure
   }
@@ -232,7 +240,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     if (this.#hasLeft) this.#checkOpen() // a listener may commit until the end
     const wanted =
       offsets === undefined
-        ? this.#doneOf(this.#progress.all())
+        ? this.#autoCommit.doneOf(this.#progress.all())
         : offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
     for (const { offset } of wanted) wholeNumber('an offset', offset, 0, Number.MAX_SAFE_INTEGER)
     if (offsets !== undefined) this.#progress.noteDone(wanted)
@@ -313,11 +321,11 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   }
 
   async #close(): Promise<void> {
-    this.#cancelCommit()
+    this.#autoCommit.stop()
     this.#closing.abort()
     this.#progress.releaseAll() // whoever holds something now has not finished it
     const { ports, config } = this.#cluster
-    const cancelEnd = ports.clock.after(config.requestTimeoutMs, () => this.#commitsEnd.abort())
+    const cancelEnd = ports.clock.after(config.requestTimeoutMs, () => this.#autoCommit.abort())
     const endMs = ports.clock.monotonicMs() + this.#config.handlerTimeoutMs
     try {
       // A listener that never ends must not keep the member in its group, nor one that waits for this very call.
@@ -386,51 +394,6 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     if (this.#membership.epoch === 0 && this.#isSubscribed) throw notAMember(attempted)
     const message = `${attempted}: this member of group '${this.group}' does not own it`
     throw new ClientError('CLIENT_BAD_ARGUMENT', message)
-  }
-
-  /** What is to be committed of these partitions. */
-  #doneOf(partitions: readonly Owned[]): OwnedOffset[] {
-    for (const owned of partitions) {
-      // Where a group begins is committed as well: or else its next member would begin at another end of the log. Not the
-      // position: that is past a record which the loop is about to get.
-      if (!owned.isLeaving) this.#progress.noteOrigin(owned, this.#engine.originOf(owned))
-    }
-    return this.#progress.toCommit(partitions)
-  }
-
-  /** Of these partitions, what is done, if that is not the application's business; a failure is told where it matters. */
-  async #commitDone(partitions: readonly Owned[]): Promise<void> {
-    const { signal } = this.#commitsEnd
-    try {
-      if (!this.#config.isAuto) {
-        await abortable(this.#offsets.settled(), 'Cannot commit', signal)
-        return
-      }
-      const offsets = this.#doneOf(partitions)
-      const options = { timeoutMs: this.#config.handlerTimeoutMs, signal }
-      await abortable(this.#offsets.commit(offsets, options), 'Cannot commit', signal)
-      this.#progress.noteCommitted(offsets)
-    } catch (thrown) {
-      const error = toError(thrown)
-      const fields = { group: this.group, error }
-      this.#cluster.ports.logger.warn('Cannot commit offsets; processed records may be delivered again', {
-        event: 'client.commit_failed',
-        ...fields,
-      })
-      const isPassing =
-        error instanceof ClientError && (error.retriable || error.code === 'CLIENT_NOT_A_MEMBER')
-      if (!isPassing && !this.isClosed) this.#failed(error)
-    }
-  }
-
-  #scheduleCommit(): void {
-    this.#cancelCommit = this.#cluster.ports.clock.after(this.#config.commitIntervalMs, () => {
-      const isDue = this.#membership.epoch > 0 && !this.isClosed
-      const committing = isDue ? this.#commitDone(this.#progress.all()) : Promise.resolve()
-      void committing.then(() => {
-        if (!this.isClosed) this.#scheduleCommit()
-      })
-    })
   }
 
   /** Calls a listener. It has the time that a record has: what it holds up others shall have after that. */

@@ -1,0 +1,91 @@
+/** Commits the offsets that a group member has processed: periodically, before a revocation and on close. */
+import type { Cancel } from '../../env/index.ts'
+import { abortable } from '../backoff.ts'
+import { ClientError, toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { GroupConfig } from './group-options.ts'
+import type { Membership } from './membership.ts'
+import type { GroupOffsets, OwnedOffset } from './offsets.ts'
+import type { Progress, Owned } from './progress.ts'
+import type { AssignmentEngine } from './rebalance.ts'
+
+interface AutoCommitPorts {
+  readonly cluster: Cluster
+  readonly config: GroupConfig
+  readonly engine: AssignmentEngine
+  readonly membership: Membership
+  readonly offsets: GroupOffsets
+  readonly progress: Progress
+  /** Aborted when the consumer begins to close. */
+  readonly signal: AbortSignal
+  /** A commit failed with an error that a retry cannot fix. */
+  readonly onFailed: (error: Error) => void
+}
+
+export class AutoCommit {
+  readonly #ports: AutoCommitPorts
+  readonly #commitsEnd = new AbortController()
+  #cancelCommit: Cancel = () => undefined
+
+  constructor(ports: AutoCommitPorts) {
+    this.#ports = ports
+  }
+
+  /** Stops the periodic commits. */
+  stop(): void {
+    this.#cancelCommit()
+  }
+
+  /** Abandons the commits in progress and all later ones. */
+  abort(): void {
+    this.#commitsEnd.abort()
+  }
+
+  /** What is to be committed of these partitions. */
+  doneOf(partitions: readonly Owned[]): OwnedOffset[] {
+    for (const owned of partitions) {
+      // Where a group begins is committed as well: or else its next member would begin at another end of the log. Not the
+      // position: that is past a record which the loop is about to get.
+      if (!owned.isLeaving) this.#ports.progress.noteOrigin(owned, this.#ports.engine.originOf(owned))
+    }
+    return this.#ports.progress.toCommit(partitions)
+  }
+
+  /** Commits the processed offsets. In manual mode, only waits for pending commits. Never rejects. */
+  async commitDone(partitions: readonly Owned[]): Promise<void> {
+    const { signal } = this.#commitsEnd
+    try {
+      if (!this.#ports.config.isAuto) {
+        await abortable(this.#ports.offsets.settled(), 'Cannot commit', signal)
+        return
+      }
+      const offsets = this.doneOf(partitions)
+      const options = { timeoutMs: this.#ports.config.handlerTimeoutMs, signal }
+      await abortable(this.#ports.offsets.commit(offsets, options), 'Cannot commit', signal)
+      this.#ports.progress.noteCommitted(offsets)
+    } catch (thrown) {
+      const error = toError(thrown)
+      const fields = { group: this.#ports.config.group, error }
+      this.#ports.cluster.ports.logger.warn(
+        'Cannot commit offsets; processed records may be delivered again',
+        {
+          event: 'client.commit_failed',
+          ...fields,
+        },
+      )
+      const isPassing =
+        error instanceof ClientError && (error.retriable || error.code === 'CLIENT_NOT_A_MEMBER')
+      if (!isPassing && !this.#ports.signal.aborted) this.#ports.onFailed(error)
+    }
+  }
+
+  schedule(): void {
+    this.#cancelCommit = this.#ports.cluster.ports.clock.after(this.#ports.config.commitIntervalMs, () => {
+      const isDue = this.#ports.membership.epoch > 0 && !this.#ports.signal.aborted
+      const committing = isDue ? this.commitDone(this.#ports.progress.all()) : Promise.resolve()
+      void committing.then(() => {
+        if (!this.#ports.signal.aborted) this.schedule()
+      })
+    })
+  }
+}
