@@ -31,9 +31,9 @@ it.each([
         buildEndTransactionMarker({
           producerId: 1,
           producerEpoch: 0,
-          isCommit: true,
+          verdict: 'commit',
           coordinatorEpoch: 0,
-          timestamp: 0,
+          timestampMs: 0,
         }),
       ),
   ],
