@@ -38,7 +38,15 @@ export type ClientErrorCode =
   /** What a broker sent breaks the protocol. */
   | 'CLIENT_PROTOCOL_VIOLATED'
 
-export interface ClientErrorOptions extends ErrorOptions {
+/** The topic, partition and offset that an error is about. */
+export interface ErrorLocation {
+  readonly topic?: string | undefined
+  readonly partition?: number | undefined
+  readonly offset?: number | undefined
+}
+
+/** Options of the `ClientError` constructor. */
+export interface ClientErrorOptions extends ErrorOptions, ErrorLocation {
   readonly retriable?: boolean
   readonly failures?: readonly ItemFailure[]
 }
@@ -57,12 +65,21 @@ export class ClientError extends Error {
   readonly retriable: boolean
   /** When several things were asked for at once: those that failed. The others were done. Else empty. */
   readonly failures: readonly ItemFailure[]
+  /** The topic that the error is about, if any. With several `failures`, that of the first. */
+  declare readonly topic?: string
+  /** The partition that the error is about, if any. */
+  declare readonly partition?: number
+  /** The offset of the record, batch or position that the error is about, if any. */
+  declare readonly offset?: number
 
   constructor(code: ClientErrorCode | ErrorName, message: string, options: ClientErrorOptions = {}) {
     super(message, options)
     this.code = code
     this.retriable = options.retriable ?? false
     this.failures = options.failures ?? []
+    if (options.topic !== undefined) this.topic = options.topic
+    if (options.partition !== undefined) this.partition = options.partition
+    if (options.offset !== undefined) this.offset = options.offset
   }
 }
 
@@ -72,15 +89,23 @@ export class ClientError extends Error {
  * @param attempted - What could not be done, such as `Cannot create topic 'events'`.
  * @param detail - The broker's own words, if it gave any.
  */
-export function brokerError(attempted: string, errorCode: number, detail: string | null = null): ClientError {
+export function brokerError(
+  attempted: string,
+  errorCode: number,
+  detail: string | null = null,
+  location: ErrorLocation = {},
+): ClientError {
   const { name, retriable, description } = errorByCode(errorCode)
   const told = detail === null || detail === '' ? description : detail
-  return new ClientError(name, `${attempted}: ${told} (${name})`, { retriable })
+  return new ClientError(name, `${attempted}: ${told} (${name})`, { retriable, ...locationOf(location) })
 }
 
 /** A codec that is needed cannot be loaded; the cause says why. */
-export function codecError(attempted: string, cause: Error): ClientError {
-  return new ClientError('CLIENT_CODEC_UNAVAILABLE', `${attempted}: ${cause.message}`, { cause })
+export function codecError(attempted: string, cause: Error, location: ErrorLocation = {}): ClientError {
+  return new ClientError('CLIENT_CODEC_UNAVAILABLE', `${attempted}: ${cause.message}`, {
+    cause,
+    ...locationOf(location),
+  })
 }
 
 export function abortedError(attempted: string, signal: AbortSignal): ClientError {
@@ -97,7 +122,12 @@ export function throwFailures(attempted: string, failures: readonly ItemFailure[
   if (first === undefined) return
   if (failures.length === 1) {
     const { code, message, retriable } = first.error
-    throw new ClientError(code, message, { retriable, failures, cause: first.error })
+    throw new ClientError(code, message, {
+      retriable,
+      failures,
+      cause: first.error,
+      ...locationOf(first.error),
+    })
   }
   const all = failures.map(({ item, error }) => `${item}: ${error.message}`).join('; ')
   const retriable = failures.every(({ error }) => error.retriable)
@@ -105,7 +135,19 @@ export function throwFailures(attempted: string, failures: readonly ItemFailure[
     retriable,
     failures,
     cause: first.error,
+    ...locationOf(first.error),
   })
+}
+
+/** Picks the location fields of a record, batch, partition or error. */
+export function locationOf({ topic, partition, offset }: ErrorLocation): ErrorLocation {
+  return { topic, partition, offset }
+}
+
+/** Copies an error that several partitions share, such as a failed request, for one of them. */
+export function errorAt(error: ClientError, location: ErrorLocation): ClientError {
+  const { code, message, retriable, cause } = error
+  return new ClientError(code, message, { retriable, cause, ...locationOf(location) })
 }
 
 /** What was thrown, as an `Error`. */

@@ -7,7 +7,7 @@ import type { ResponseOf } from '../protocol/apis.ts'
 import { errorByCode } from '../protocol/errors.ts'
 import { abortable, pause, settledBy } from './backoff.ts'
 import type { BrokerLink } from './cluster/broker-link.ts'
-import { brokerError, ClientError, throwIfAborted, toError } from './client-error.ts'
+import { brokerError, ClientError, throwIfAborted, toError, errorAt } from './client-error.ts'
 import type { Cluster } from './cluster/cluster.ts'
 
 /** In place of a timestamp. */
@@ -164,7 +164,7 @@ function tooLate(query: OffsetQuery): OffsetAnswer {
 }
 
 function failure(query: OffsetQuery, error: ClientError): OffsetAnswer {
-  return { query, offset: -1, timestamp: -1, leaderEpoch: -1, error }
+  return { query, offset: -1, timestamp: -1, leaderEpoch: -1, error: errorAt(error, query) }
 }
 
 function attempt({ topic, partition }: OffsetQuery): string {

@@ -4,7 +4,7 @@ import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ConfigDescription, ConfigSource, OffsetSpec, PartitionDescription } from './admin-types.ts'
 import { oneOf } from '../check-options.ts'
-import type { ItemFailure } from '../client-error.ts'
+import type { ItemFailure, ErrorLocation } from '../client-error.ts'
 import { brokerError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import { EARLIEST, LATEST, MAX_TIMESTAMP } from '../offset-lookup.ts'
@@ -22,13 +22,13 @@ interface ItemAnswer {
 
 export function failuresOf<T extends ItemAnswer>(
   answers: readonly T[],
-  describe: (one: T) => readonly [item: string, attempted: string],
+  describe: (one: T) => readonly [item: string, attempted: string, location: ErrorLocation],
 ): ItemFailure[] {
   return answers
     .filter(({ errorCode }) => errorCode !== 0)
     .map((one) => {
-      const [item, attempted] = describe(one)
-      return { item, error: brokerError(attempted, one.errorCode, one.errorMessage ?? null) }
+      const [item, attempted, location] = describe(one)
+      return { item, error: brokerError(attempted, one.errorCode, one.errorMessage ?? null, location) }
     })
 }
 

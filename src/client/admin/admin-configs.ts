@@ -41,6 +41,7 @@ export async function describeConfigs(
       failuresOf(answer.results, (one) => [
         one.resourceName,
         `Cannot describe the configuration of ${describeResource(one)}`,
+        one.resourceType === RESOURCE_TYPES.topic ? { topic: one.resourceName } : {},
       ]),
     )
     for (const { resourceType, resourceName, configs } of answer.results) {
@@ -86,6 +87,7 @@ export async function alterConfigs(
       failuresOf(answer.responses, (one) => [
         one.resourceName,
         `Cannot alter the configuration of ${describeResource(one)}`,
+        one.resourceType === RESOURCE_TYPES.topic ? { topic: one.resourceName } : {},
       ]),
     )
   }

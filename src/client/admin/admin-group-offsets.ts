@@ -50,7 +50,8 @@ export async function listGroupOffsets(
       for (const { name: topic, partitions } of group.topics) {
         for (const { partitionIndex: partition, committedOffset, metadata, errorCode } of partitions) {
           if (coordinator.isPassing(errorCode)) return null
-          if (errorCode !== 0) throw brokerError(`${attempted} in ${topic}-${partition}`, errorCode)
+          if (errorCode !== 0)
+            throw brokerError(`${attempted} in ${topic}-${partition}`, errorCode, null, { topic, partition })
           const isNone = committedOffset < 0
           const [offset, words] = isNone ? [null, null] : [committedOffset, metadata]
           offsets.push({ topic, partition, offset, metadata: words })
@@ -115,7 +116,13 @@ export async function alterGroupOffsets(
         if (errorByCode(errorCode).name === 'UNKNOWN_MEMBER_ID')
           throw await nonEmptyError(requests, coordinator, attempted, options)
         const item = `${name}-${partitionIndex}`
-        failures.push({ item, error: brokerError(`${attempted} in ${item}`, errorCode) })
+        failures.push({
+          item,
+          error: brokerError(`${attempted} in ${item}`, errorCode, null, {
+            topic: name,
+            partition: partitionIndex,
+          }),
+        })
       }
     }
   }
@@ -165,7 +172,17 @@ export async function deleteGroupOffsets(
   const failures = answer.topics.flatMap(({ name, partitions: answers }) =>
     answers.flatMap(({ partitionIndex, errorCode }) => {
       const item = `${name}-${partitionIndex}`
-      return errorCode === 0 ? [] : [{ item, error: brokerError(`${attempted} in ${item}`, errorCode) }]
+      return errorCode === 0
+        ? []
+        : [
+            {
+              item,
+              error: brokerError(`${attempted} in ${item}`, errorCode, null, {
+                topic: name,
+                partition: partitionIndex,
+              }),
+            },
+          ]
     }),
   )
   throwFailures(attempted, failures)

@@ -14,7 +14,7 @@ import type {
 } from './admin-types.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
 import type { ItemFailure } from '../client-error.ts'
-import { brokerError, ClientError, throwFailures } from '../client-error.ts'
+import { brokerError, ClientError, throwFailures, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 import { EARLIEST, LATEST, lookUpOffsets } from '../offset-lookup.ts'
@@ -43,7 +43,7 @@ export async function deleteRecords(
       throw new ClientError(
         'LEADER_NOT_AVAILABLE',
         `Cannot delete records of ${deletion.topic}-${deletion.partition}: it has no leader now`,
-        { retriable: true },
+        { retriable: true, ...locationOf(deletion) },
       )
     }
     groups.set(link, [...(groups.get(link) ?? []), deletion])
@@ -74,7 +74,14 @@ export async function deleteRecords(
           const item = `${name}-${partitionIndex}`
           if (errorCode === 0)
             remaining.push({ topic: name, partition: partitionIndex, logStartOffset: lowWatermark })
-          else failures.push({ item, error: brokerError(`Cannot delete records of ${item}`, errorCode) })
+          else
+            failures.push({
+              item,
+              error: brokerError(`Cannot delete records of ${item}`, errorCode, null, {
+                topic: name,
+                partition: partitionIndex,
+              }),
+            })
         }
       }
     }),

@@ -47,6 +47,7 @@ export async function electLeaders(
       ({ topic, partitionId }) => [
         `${topic}-${partitionId}`,
         `Cannot elect a leader for ${topic}-${partitionId}`,
+        { topic, partition: partitionId },
       ],
     ),
   )
@@ -80,6 +81,7 @@ export async function alterPartitionReassignments(
     failuresOf(results, ({ name, partitionIndex }) => [
       `${name}-${partitionIndex}`,
       `Cannot move ${name}-${partitionIndex}`,
+      { topic: name, partition: partitionIndex },
     ]),
   )
 }

@@ -58,7 +58,7 @@ export async function createTopics(
       : answer.topics
   throwFailures(
     attempted,
-    failuresOf(answers, ({ name }) => [name, `Cannot create topic '${name}'`]),
+    failuresOf(answers, ({ name }) => [name, `Cannot create topic '${name}'`, { topic: name }]),
   )
   return answers.map(({ name, topicId, numPartitions, replicationFactor }) => ({
     name,
@@ -84,6 +84,7 @@ export async function deleteTopics(
   const failures = failuresOf(answer.responses, ({ name }) => [
     name ?? '',
     `Cannot delete topic '${name ?? ''}'`,
+    { topic: name ?? undefined },
   ])
   throwFailures(attempted, failures)
 }
@@ -116,7 +117,11 @@ export async function describeTopics(
   if (names !== null) checkTopics(names)
   if (names?.length === 0) return []
   const topics = await describedTopics(requests, names, options)
-  const failures = failuresOf(topics, ({ name }) => [name ?? '', `Cannot describe topic '${name ?? ''}'`])
+  const failures = failuresOf(topics, ({ name }) => [
+    name ?? '',
+    `Cannot describe topic '${name ?? ''}'`,
+    { topic: name ?? undefined },
+  ])
   throwFailures('Cannot describe topics', failures)
   const wanted = names ?? topics.map(({ name }) => name ?? '').sort()
   return wanted.map((name) => {
@@ -149,7 +154,7 @@ export async function createPartitions(
   }))
   throwFailures(
     attempted,
-    failuresOf(answer.results, ({ name }) => [name, `Cannot add partitions to '${name}'`]),
+    failuresOf(answer.results, ({ name }) => [name, `Cannot add partitions to '${name}'`, { topic: name }]),
   )
 }
 

@@ -184,7 +184,8 @@ export class Cluster {
   ): Promise<TopicInfo> {
     const { clock, random } = this.ports
     const attempted = `Cannot find topic '${name.slice(0, TOPIC_NAME_LENGTH_MAX)}'`
-    if (name.length > TOPIC_NAME_LENGTH_MAX) throw brokerError(attempted, INVALID_TOPIC)
+    if (name.length > TOPIC_NAME_LENGTH_MAX)
+      throw brokerError(attempted, INVALID_TOPIC, null, { topic: name })
     const startMs = clock.monotonicMs()
     for (let attempt = 1; ; attempt++) {
       const topic = this.#topics.use(name, clock.monotonicMs()) // each time: it may have been forgotten
@@ -212,7 +213,12 @@ export class Cluster {
         : options.deadlineMs
       if (!retriable || clock.monotonicMs() >= giveUpMs) {
         topic.mayCreate = false
-        throw brokerError(attempted, topic.errorCode, isUnknown ? 'no broker has it; create it first' : null)
+        throw brokerError(
+          attempted,
+          topic.errorCode,
+          isUnknown ? 'no broker has it; create it first' : null,
+          { topic: name },
+        )
       }
       await pause(clock, backoffMs(this.config.backoff, attempt, random), attempted, options.signal)
     }

@@ -5,7 +5,7 @@
  * position, so that an answer to a fetch from before the jump is known and dropped.
  */
 import { Deque } from '../../base/deque.ts'
-import type { ClientError } from '../client-error.ts'
+import type { ClientError, ErrorLocation } from '../client-error.ts'
 import type { StartPosition, TopicPartition } from './consumer-options.ts'
 import type { FetchedChunk } from './fetched-chunk.ts'
 import { ReadSource } from './read-source.ts'
@@ -122,4 +122,9 @@ export class AssignedPartition {
 
 export function nameOf(partition: AssignedPartition): string {
   return `${partition.topic}-${partition.partition}`
+}
+
+/** The location of an error about the next fetch. */
+export function fetchLocation({ topic, partition, fetchOffset }: AssignedPartition): ErrorLocation {
+  return { topic, partition, offset: fetchOffset }
 }

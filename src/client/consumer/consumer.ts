@@ -275,7 +275,11 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     try {
       await this.#codecs.load(codec)
     } catch (thrown) {
-      throw codecError(`Cannot read ${topic}-${partition} at offset ${position}`, toError(thrown))
+      throw codecError(`Cannot read ${topic}-${partition} at offset ${position}`, toError(thrown), {
+        topic,
+        partition,
+        offset: position,
+      })
     }
   }
 
@@ -382,6 +386,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     throw new ClientError(
       'CLIENT_BAD_ARGUMENT',
       `Cannot use ${topic}-${partition}: it is not assigned to this consumer`,
+      { topic, partition },
     )
   }
 

@@ -8,9 +8,9 @@ import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { findCutBatchSize } from '../../records/fetched-batches.ts'
 import type { AssignedPartition } from './assigned-partition.ts'
-import { nameOf } from './assigned-partition.ts'
+import { nameOf, fetchLocation } from './assigned-partition.ts'
 import { backoffMs } from '../../base/backoff.ts'
-import { brokerError, ClientError } from '../client-error.ts'
+import { brokerError, ClientError, errorAt } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
 import { sourceOf } from './fetch-request.ts'
@@ -133,6 +133,7 @@ export class FetchResponses {
         partition.error = new ClientError(
           'CLIENT_CORRUPT_BATCH',
           `Cannot read the batch at offset ${partition.fetchOffset} of ${nameOf(partition)}: it claims ${cutSize} bytes, wanted at most ${CUT_BATCH_BYTES_MAX}`,
+          fetchLocation(partition),
         )
       }
       partition.fetchBytesMax = Math.max(partition.fetchBytesMax, cutSize)
@@ -178,7 +179,12 @@ export class FetchResponses {
       positionGone(partition, one.logStartOffset, this.#config.onOutOfRange, this.#cluster.ports.logger)
       return false
     }
-    const error = brokerError(`Cannot fetch from ${nameOf(partition)}`, one.errorCode)
+    const error = brokerError(
+      `Cannot fetch from ${nameOf(partition)}`,
+      one.errorCode,
+      null,
+      fetchLocation(partition),
+    )
     this.backOff(partition, nowMs)
     if (name === 'UNKNOWN_TOPIC_OR_PARTITION' || name === 'UNKNOWN_TOPIC_ID') {
       partition.unknownSinceMs = Math.min(partition.unknownSinceMs, nowMs)
@@ -201,8 +207,11 @@ export class FetchResponses {
       if (isFinal)
         partition.error =
           error instanceof ClientError
-            ? error
-            : new ClientError('CLIENT_PROTOCOL_VIOLATED', error.message, { cause: error })
+            ? errorAt(error, fetchLocation(partition))
+            : new ClientError('CLIENT_PROTOCOL_VIOLATED', error.message, {
+                cause: error,
+                ...fetchLocation(partition),
+              })
     }
     if (isFinal) return
     this.#cluster.ports.logger.warn('Cannot fetch records; retrying', { event: 'client.fetch_retry', error })

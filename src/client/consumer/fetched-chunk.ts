@@ -188,7 +188,7 @@ export class FetchedChunk {
         value = deserializeValue(batch.value)
       } catch (thrown) {
         const message = `Cannot deserialize the record at offset ${offset} of ${topic}-${partition}: ${toError(thrown).message}`
-        throw new ClientError('CLIENT_BAD_FORMAT', message, { cause: thrown })
+        throw new ClientError('CLIENT_BAD_FORMAT', message, { cause: thrown, topic, partition, offset })
       }
       // Not `push`, which is a call here, and a tenth of what a record costs.
       records[records.length] = { topic, partition, offset, timestamp, key, value, headers }
@@ -223,7 +223,12 @@ export class FetchedChunk {
     return new ClientError(
       'CLIENT_CORRUPT_BATCH',
       `Cannot read the batch at offset ${baseOffset} of ${this.topic}-${this.partition}: ${what}; seek past it, or read it from another replica`,
-      cause === undefined ? {} : { cause },
+      {
+        ...(cause === undefined ? {} : { cause }),
+        topic: this.topic,
+        partition: this.partition,
+        offset: baseOffset,
+      },
     )
   }
 }

@@ -6,7 +6,7 @@
  */
 import type { Logger } from '../../env/index.ts'
 import type { AssignedPartition } from './assigned-partition.ts'
-import { nameOf, UNKNOWN } from './assigned-partition.ts'
+import { nameOf, UNKNOWN, fetchLocation } from './assigned-partition.ts'
 import { ClientError } from '../client-error.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
 
@@ -57,6 +57,7 @@ export function positionGone(
   partition.error = new ClientError(
     'OFFSET_OUT_OF_RANGE',
     `Cannot read ${nameOf(partition)} at offset ${fetchOffset}: the log does not have it${start}; seek, or set onOutOfRange`,
+    fetchLocation(partition),
   )
 }
 
@@ -70,6 +71,7 @@ export function logCut(partition: AssignedPartition, endOffset: number, onOutOfR
   partition.error = new ClientError(
     'CLIENT_LOG_TRUNCATED',
     `Cannot read ${nameOf(partition)} at offset ${partition.fetchOffset}: the log was cut at ${endOffset}, records read from there on are gone; seek to go on`,
+    fetchLocation(partition),
   )
 }
 
@@ -89,5 +91,6 @@ export function topicRemade(partition: AssignedPartition, onOutOfRange: OnOutOfR
   partition.error = new ClientError(
     'CLIENT_LOG_TRUNCATED',
     `Cannot read ${nameOf(partition)} at offset ${partition.fetchOffset}: the topic was deleted and created anew; seek to its beginning to go on`,
+    fetchLocation(partition),
   )
 }

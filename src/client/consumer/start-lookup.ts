@@ -60,7 +60,7 @@ function findAbsence(cluster: Cluster, { topic, partition }: AssignedPartition):
   const count = cluster.findTopic(topic)!.partitions.length
   if (partition < count) return null
   const message = `Cannot read ${topic}-${partition}: the topic has partitions 0 to ${count - 1}`
-  return new ClientError('UNKNOWN_TOPIC_OR_PARTITION', message)
+  return new ClientError('UNKNOWN_TOPIC_OR_PARTITION', message, { topic, partition })
 }
 
 function queryFor({ topic, partition }: TopicPartition, start: StartPosition): OffsetQuery {

@@ -11,7 +11,7 @@
  */
 import { abortable, settledBy } from '../backoff.ts'
 import { show } from '../check-options.ts'
-import { ClientError, toError } from '../client-error.ts'
+import { ClientError, toError, errorAt, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { Consumer } from '../consumer/consumer.ts'
@@ -391,9 +391,9 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     const owned = this.#progress.get(partition)
     if (owned !== null) return owned
     const attempted = `Cannot ${what} in ${partition.topic}-${partition.partition}`
-    if (this.#membership.epoch === 0 && this.#isSubscribed) throw notAMember(attempted)
+    if (this.#membership.epoch === 0 && this.#isSubscribed) throw errorAt(notAMember(attempted), partition)
     const message = `${attempted}: this member of group '${this.group}' does not own it`
-    throw new ClientError('CLIENT_BAD_ARGUMENT', message)
+    throw new ClientError('CLIENT_BAD_ARGUMENT', message, locationOf(partition))
   }
 
   /** Calls a listener. It has the time that a record has: what it holds up others shall have after that. */

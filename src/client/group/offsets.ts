@@ -18,6 +18,7 @@ import type { GroupCoordinator } from './group-coordinator.ts'
 import { isRetriable } from './group-coordinator.ts'
 import type { Membership } from './membership.ts'
 import type { Owned } from './progress.ts'
+import type { ErrorLocation } from '../client-error.ts'
 
 /** A partition of the topic that had this id when it was assigned. */
 export interface OwnedPartition extends TopicPartition {
@@ -193,11 +194,16 @@ export class GroupOffsets {
         signal: limits.signal,
       })
       let hasVanished = false
-      for (const { partitions } of answer.topics) {
-        for (const { errorCode } of partitions) {
+      for (const { name, topicId, partitions } of answer.topics) {
+        for (const { errorCode, partitionIndex } of partitions) {
+          if (errorCode === 0) continue
+          const failed = present.find(
+            ({ topic, partition, owned }) =>
+              partition === partitionIndex && (topic === name || owned.topicId === topicId),
+          )
           // Its coordinator has known every topic that it assigned: one that it does not know is no more, and will not be again.
           if (errorCode === UNKNOWN_TOPIC_ID) hasVanished = true
-          else if (!(await this.#mayGoOn(attempted, errorCode))) return null
+          else if (!(await this.#mayGoOn(attempted, errorCode, failed))) return null
         }
       }
       return hasVanished ? 'but for topics that are no more' : 'all'
@@ -206,7 +212,7 @@ export class GroupOffsets {
   }
 
   /** False: the same may be asked again. @throws {ClientError} If that is of no use. */
-  async #mayGoOn(attempted: string, code: number): Promise<boolean> {
+  async #mayGoOn(attempted: string, code: number, location?: ErrorLocation): Promise<boolean> {
     if (code === 0) return true
     const { name } = errorByCode(code)
     if (this.#coordinator.isPassing(code)) return false
@@ -219,7 +225,7 @@ export class GroupOffsets {
       throw notAMember(attempted, brokerError(attempted, code))
     }
     if (isRetriable(code)) return false
-    throw brokerError(attempted, code)
+    throw brokerError(attempted, code, null, location)
   }
 
   #limits({ timeoutMs, signal }: OffsetOptions): Limits {

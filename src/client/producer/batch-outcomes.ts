@@ -74,7 +74,7 @@ export class BatchOutcomes {
   #decide(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer): boolean {
     const outcome = produceOutcome(one.errorCode)
     const error = (): ClientError =>
-      brokerError(`Cannot write ${describeBatch(batch)}`, one.errorCode, one.errorMessage)
+      brokerError(`Cannot write ${describeBatch(batch)}`, one.errorCode, one.errorMessage, batch)
     switch (outcome.kind) {
       case 'written':
         this.written(queue, batch, one.errorCode === 0 ? one.baseOffset : NO_OFFSET, one.logAppendTimeMs)

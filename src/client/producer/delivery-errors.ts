@@ -1,6 +1,6 @@
 /** Why a record or a batch was not delivered, in words that say whether it may be in the log. */
 import type { Logger } from '../../env/index.ts'
-import { ClientError } from '../client-error.ts'
+import { ClientError, errorAt, locationOf } from '../client-error.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 
@@ -16,7 +16,7 @@ export function deliveryTimedOut(
   return new ClientError(
     'CLIENT_DELIVERY_TIMED_OUT',
     `Cannot write ${describeBatch(batch)} within ${deliveryTimeoutMs} ms: ${fate} after ${batch.attemptCount} attempts${last}`,
-    { retriable: !batch.mayBeInLog, cause },
+    { retriable: !batch.mayBeInLog, cause, ...locationOf(batch) },
   )
 }
 
@@ -33,7 +33,7 @@ export function noteTrouble(queue: PartitionQueue, cause: Error, nowMs: number, 
 
 export function noLeader({ topic, partition }: PartitionQueue): ClientError {
   const message = `Cannot write to ${topic}-${partition}: it has no leader now`
-  return new ClientError('LEADER_NOT_AVAILABLE', message, { retriable: true })
+  return new ClientError('LEADER_NOT_AVAILABLE', message, { retriable: true, topic, partition })
 }
 
 /** An answer was lost, and with it what the broker knew. */
@@ -42,7 +42,7 @@ export function deliveryUnknown(batch: ProducerBatch, cause: ClientError | null)
   return new ClientError(
     'CLIENT_DELIVERY_UNKNOWN',
     `Cannot tell whether ${describeBatch(batch)} was written: an answer was lost, and the broker does not remember${told}; read the partition's end before sending it again`,
-    { cause },
+    { cause, ...locationOf(batch) },
   )
 }
 
@@ -62,13 +62,14 @@ export function lineTimedOut(
     ? `${bufferedBytes} of ${bufferBytesMax} bytes (bufferBytesMax) wait for acknowledgement`
     : 'no broker has told of its partitions'
   const message = `Cannot send to '${topic}' within ${lineTimeoutMs} ms (lineTimeoutMs): ${reason}; it was not sent`
-  return new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
+  return new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, topic })
 }
 
 /** What came in the way of a record before it was in a batch, in the client's words. */
 export function sendError(topic: string, error: Error): Error {
-  if (error instanceof ClientError) return error
+  if (error instanceof ClientError) return error.topic === undefined ? errorAt(error, { topic }) : error
   return new ClientError('CLIENT_BAD_ARGUMENT', `Cannot send a record to '${topic}': ${error.message}`, {
     cause: error,
+    topic,
   })
 }

@@ -6,7 +6,7 @@
  * Invariants: records are appended until the batch is sealed and never after; who waits is told once, by the first `settle` or
  * `fail`, and the batch may still be in flight then.
  */
-import type { ClientError } from '../client-error.ts'
+import { ClientError, errorAt } from '../client-error.ts'
 import type { BatchBuilder } from '../../records/batch-builder.ts'
 import type { DeliveredRange, Delivery } from './producer-options.ts'
 
@@ -169,8 +169,9 @@ export class ProducerBatch {
     this.#notify()
   }
 
-  fail(error: Error): void {
+  fail(cause: Error): void {
     if (this.hasOutcome) return
+    const error = cause instanceof ClientError && cause.topic === undefined ? errorAt(cause, this) : cause
     for (let waiter = this.#firstWaiter; waiter !== null; waiter = waiter.next) waiter.reject(error)
     for (const { group, count } of this.#shares ?? []) group.failed(count, error)
     this.#notify()

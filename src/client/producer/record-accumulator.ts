@@ -349,6 +349,7 @@ export class RecordAccumulator<K, V> {
     throw new ClientError(
       'CLIENT_BAD_ARGUMENT',
       `Cannot send to partition ${chosen} of '${slot.name}': it has partitions 0 to ${partitionCount - 1}`,
+      { topic: slot.name, partition: chosen },
     )
   }
 
