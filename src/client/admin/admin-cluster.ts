@@ -37,7 +37,7 @@ export async function describeLogDirs(
   brokerIds: readonly number[] | null,
   options: AdminOptions,
 ): Promise<LogDirDescription[]> {
-  await requests.cluster.connect(options.signal)
+  await requests.refresh(options)
   const ids = brokerIds ?? [...requests.cluster.nodes.keys()].sort((a, b) => a - b)
   const found = await Promise.all(ids.map((id) => logDirsOf(requests, id, options)))
   return found.flat()

@@ -99,6 +99,9 @@ async function byOwner<R extends ConfigResource>(
   resources: readonly R[],
   options: AdminOptions,
 ): Promise<Map<number | null, R[]>> {
-  await requests.cluster.connect(options.signal)
-  return groupBy(resources, ({ type, name }) => (type === 'topic' || name === '' ? null : Number(name)))
+  const owners = groupBy(resources, ({ type, name }) =>
+    type === 'topic' || name === '' ? null : Number(name),
+  )
+  if ([...owners.keys()].some((id) => id !== null)) await requests.refresh(options)
+  return owners
 }

@@ -49,7 +49,7 @@ export async function listGroups(
   const { cluster } = requests
   const { clock, random } = cluster.ports
   const attempted = 'Cannot list groups'
-  await cluster.connect(options.signal)
+  await requests.refresh(options)
   const deadlineMs = clock.monotonicMs() + requests.timeoutMs(options)
   for (let attempt = 1; ; attempt++) {
     const leftMs = Math.max(1, deadlineMs - clock.monotonicMs())

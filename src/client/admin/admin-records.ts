@@ -19,6 +19,7 @@ import { wholeNumber } from '../client-options.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 import { EARLIEST, LATEST, lookUpOffsets } from '../offset-lookup.ts'
 import type { OffsetAnswer, OffsetQuery } from '../offset-lookup.ts'
+import { hasPartition } from '../cluster/stale-metadata.ts'
 
 /** "The high watermark". */
 const UNTIL_END = -1
@@ -32,10 +33,15 @@ export async function deleteRecords(
   for (const { before } of deletions)
     if (before !== 'end') wholeNumber('before', before, 0, Number.MAX_SAFE_INTEGER) // -1 would delete everything
   const { cluster } = requests
+  if (deletions.some(({ topic }) => cluster.countPartitions(topic) > 0)) await requests.refresh(options)
   await requests.discover(deletions, options)
   const timeoutMs = requests.timeoutMs(options)
   const groups = new Map<BrokerLink, RecordDeletion[]>()
   for (const deletion of deletions) {
+    if (!hasPartition(cluster, deletion)) {
+      const message = `Cannot delete records of ${deletion.topic}-${deletion.partition}: there is no such partition`
+      throw new ClientError('UNKNOWN_TOPIC_OR_PARTITION', message, locationOf(deletion))
+    }
     const link = cluster.findLeaderLink(deletion.topic, deletion.partition, 'requests')
     if (link === null) {
       // Whoever tries again must not be told the same of a leader that is there by then.

@@ -132,7 +132,7 @@ export async function describeReplicas(
   const brokerIds = [...new Set(replicas.map(({ brokerId }) => brokerId))]
   const { clock } = requests.cluster.ports
   const deadlineMs = clock.monotonicMs() + requests.timeoutMs(options)
-  await requests.cluster.connect(options.signal)
+  if (brokerIds.some((id) => !requests.cluster.nodes.has(id))) await requests.refresh(options)
   const told = new Map<string, { readonly sizeBytes: number; readonly offsetLag: number | null }>()
   const asked = Promise.all(
     brokerIds.map(async (brokerId) => {

@@ -12,6 +12,8 @@ import { abortable, pause } from '../backoff.ts'
 import type { BrokerLink, ReadyLink } from '../cluster/broker-link.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { awaitPartitions, tryRefresh } from '../cluster/stale-metadata.ts'
+import type { TopicPartition } from '../consumer/consumer-options.ts'
 
 /** Room that the request's time-out leaves the answer to come back after the cluster's own time is over, in ms. */
 export const ANSWER_GRACE_MS = 5_000
@@ -73,11 +75,20 @@ export class AdminRequests {
   }
 
   /** Makes topics known to the cluster, so that their leaders can be found. */
-  async discover(items: readonly { readonly topic: string }[], options: AdminOptions): Promise<void> {
+  async discover(items: readonly TopicPartition[], options: AdminOptions): Promise<void> {
     const deadlineMs = this.cluster.ports.clock.monotonicMs() + this.timeoutMs(options)
     for (const name of new Set(items.map(({ topic }) => topic))) {
       await this.cluster.topic(name, { mayCreate: false, deadlineMs, signal: options.signal })
     }
+    await awaitPartitions(this.cluster, items, { deadlineMs, signal: options.signal })
+  }
+
+  /** Connects, or refreshes cached metadata: for calls that go to particular brokers. */
+  async refresh(options: AdminOptions): Promise<void> {
+    const { cluster } = this
+    if (cluster.nodes.size === 0) return cluster.connect(options.signal)
+    const deadlineMs = cluster.ports.clock.monotonicMs() + this.timeoutMs(options)
+    return tryRefresh(cluster, { deadlineMs, signal: options.signal })
   }
 
   /** The way to one broker. @throws {ClientError} `CLIENT_BAD_ARGUMENT` if no live broker has that id. */

@@ -156,6 +156,11 @@ export async function createPartitions(
     attempted,
     failuresOf(answer.results, ({ name }) => [name, `Cannot add partitions to '${name}'`, { topic: name }]),
   )
+  if (options.validateOnly === true) return
+  // This client's producers and consumers use the new partitions at once. The change is made whether or not this lookup succeeds.
+  const inUse = topics.filter(({ name }) => requests.cluster.countPartitions(name) > 0)
+  const added = inUse.map(({ name, count }) => ({ topic: name, partition: count - 1 }))
+  await requests.discover(added, options).catch(() => undefined)
 }
 
 /** A topic as either request tells it. */

@@ -92,6 +92,11 @@ export class Cluster {
     return this.#clusterId
   }
 
+  /** The broker that supplied the cached metadata. */
+  get informant(): BrokerLink | null {
+    return this.#informant
+  }
+
   get isClosed(): boolean {
     return this.#closing.signal.aborted
   }

@@ -14,6 +14,7 @@ import type { OffsetQuery } from '../offset-lookup.ts'
 import { lookUpOffsets } from '../offset-lookup.ts'
 import type { LookUp } from './start-lookup.ts'
 import { lookUpStarts } from './start-lookup.ts'
+import { tryRefresh } from '../cluster/stale-metadata.ts'
 
 type ResolverConfig = Pick<
   ConsumerConfig<never, never>,
@@ -116,6 +117,8 @@ export class PositionResolver {
     const signal = this.#host.signal
     const { clock, random } = this.#cluster.ports
     const { requestTimeoutMs, backoff } = this.#cluster.config
+    let isCached =
+      !this.#hasFoundTopics && this.#topics.some((topic) => this.#cluster.countPartitions(topic) > 0)
     for (let attempt = 1; ; attempt++) {
       // Each time anew: `assign` may have brought other topics meanwhile.
       const deadlineMs = clock.monotonicMs() + requestTimeoutMs
@@ -123,10 +126,18 @@ export class PositionResolver {
         await this.#cluster.topic(topic, { mayCreate: false, deadlineMs, signal })
       }
       this.#addPartitions()
+      if (!isCached) this.#hasFoundTopics = true
       this.#host.fetcher.assign(this.#host.partitions()) // those that know where they begin need not wait for the others
       const { untilEnd } = this.#config
       const lookUp: LookUp = (queries) => this.lookUp(queries, signal)
-      if (!(await lookUpStarts(this.#cluster, this.#host.partitions(), untilEnd, lookUp))) return
+      if (!(await lookUpStarts(this.#cluster, this.#host.partitions(), untilEnd, lookUp, signal))) {
+        if (!isCached) return
+        // After the first lookup, so that `from: 'end'` is fixed as early as possible.
+        await tryRefresh(this.#cluster, { deadlineMs, signal })
+        isCached = false
+        continue
+      }
+      isCached = false // a failed lookup refreshes metadata
       await pause(clock, backoffMs(backoff, attempt, random), 'Cannot start to consume', signal)
     }
   }
@@ -136,7 +147,6 @@ export class PositionResolver {
     const from = this.#hasFoundTopics ? 'beginning' : this.#config.from
     for (const one of this.#newPartitions())
       this.#host.add(new AssignedPartition(one, from, this.#config.partitionBytesMax))
-    this.#hasFoundTopics = true
   }
 
   lookUp(queries: readonly OffsetQuery[], signal: AbortSignal | undefined): ReturnType<typeof lookUpOffsets> {

@@ -11,6 +11,7 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { StartPosition, TopicPartition } from './consumer-options.ts'
 import type { OffsetAnswer, OffsetQuery } from '../offset-lookup.ts'
 import { EARLIEST, LATEST } from '../offset-lookup.ts'
+import { awaitPartitions, hasPartition } from '../cluster/stale-metadata.ts'
 
 /** Answers queries in their order. */
 export type LookUp = (queries: readonly OffsetQuery[]) => Promise<readonly OffsetAnswer[]>
@@ -21,8 +22,22 @@ export async function lookUpStarts(
   partitions: readonly AssignedPartition[],
   untilEnd: boolean,
   lookUp: LookUp,
+  signal: AbortSignal,
 ): Promise<boolean> {
-  const sound = partitions.filter(({ topic, error }) => error === null && cluster.findTopic(topic) !== null)
+  const known = partitions.filter(({ topic, error }) => error === null && cluster.findTopic(topic) !== null)
+  if (!known.every((partition) => hasPartition(cluster, partition))) {
+    const deadlineMs = cluster.ports.clock.monotonicMs() + cluster.config.requestTimeoutMs
+    try {
+      await awaitPartitions(cluster, known, { deadlineMs, signal })
+    } catch (error) {
+      if (error instanceof ClientError && error.retriable) return true
+      throw error
+    }
+  }
+  // A partition that the coordinator assigned exists, or will be revoked: the metadata is behind.
+  const sound = known.filter(
+    (partition) => partition.error === null && (!partition.isTopicGiven || hasPartition(cluster, partition)),
+  )
   for (const partition of sound) partition.error = findAbsence(cluster, partition)
   const unknown = sound.filter(({ position, error }) => position === UNKNOWN && error === null)
   const endless = untilEnd
@@ -50,6 +65,7 @@ export async function lookUpStarts(
       partition.jump(end.offset) // nothing at or after that time
     else if (error !== null && !error.retriable) partition.error = error
   }
+  if (sound.length < known.length) return true
   return partitions.some(
     ({ position, endOffset, error }) =>
       error === null && (position === UNKNOWN || (untilEnd && endOffset === UNKNOWN)),
@@ -57,7 +73,7 @@ export async function lookUpStarts(
 }
 
 function findAbsence(cluster: Cluster, { topic, partition }: AssignedPartition): ClientError | null {
-  const count = cluster.findTopic(topic)!.partitions.length
+  const count = cluster.findTopic(topic)?.partitions.length ?? 0
   if (partition < count) return null
   const message = `Cannot read ${topic}-${partition}: the topic has partitions 0 to ${count - 1}`
   return new ClientError('UNKNOWN_TOPIC_OR_PARTITION', message, { topic, partition })

@@ -27,6 +27,7 @@ import { RecordEncoder } from './record-encoder.ts'
 import { TopicSlot } from './topic-slot.ts'
 import type { Waiting } from './pending-records.ts'
 import { failWaiting, recordsByTopic } from './pending-records.ts'
+import { awaitPartitions } from '../cluster/stale-metadata.ts'
 
 /** Room that a batch begins with, in bytes; it doubles from there, and its memory is used again. */
 const INITIAL_BATCH_BYTES = 16 * 1024
@@ -85,7 +86,7 @@ export class RecordAccumulator<K, V> {
     const resolve = capturedResolve
     const reject = capturedReject
     const slot = this.#slot(record.topic)
-    if (this.#mustWait(slot)) {
+    if (this.#mustWait(slot) || slot.lacks(record.partition)) {
       const waiting: Waiting<K, V> = {
         records: [record],
         nextIndex: 0,
@@ -185,6 +186,8 @@ export class RecordAccumulator<K, V> {
       const record = records[waiting.nextIndex]!
       if (slot?.name !== record.topic) slot = this.#slot(record.topic)
       if (slot === own ? this.#bufferedBytes >= this.#config.bufferBytesMax : this.#mustWait(slot)) break
+      if (slot.lacks(record.partition) && (own === null || waiting.deadlineMs > slot.verifiedDeadlineMs))
+        break
       this.#append(slot, record, nowMs, group, resolve, reject)
     }
     if (waiting.nextIndex < records.length && own === null) this.#queueUpByTopic(waiting, signal)
@@ -204,7 +207,7 @@ export class RecordAccumulator<K, V> {
       waiting.outcome.then(forget, forget)
     }
     if (slot.partitionCount === 0) this.#lookUp(slot)
-    else this.#crowded.add(slot)
+    else if (!this.#awaitsPartition(slot)) this.#crowded.add(slot)
   }
 
   #lineDeadlineMs(): number {
@@ -250,6 +253,30 @@ export class RecordAccumulator<K, V> {
       )
   }
 
+  /** Whether the first waiting record names a partition that may be newer than the metadata. Starts the lookup if so. */
+  #awaitsPartition(slot: TopicSlot<K, V>): boolean {
+    const waiting = slot.line.peek()!
+    const partition = waiting.records[waiting.nextIndex]?.partition
+    if (!slot.lacks(partition) || waiting.deadlineMs <= slot.verifiedDeadlineMs) return false
+    if (!slot.isLookingUp) void this.#lookUpPartition(slot, partition)
+    return true
+  }
+
+  async #lookUpPartition(slot: TopicSlot<K, V>, partition: number): Promise<void> {
+    slot.isLookingUp = true
+    const deadlineMs = this.#lineDeadlineMs()
+    try {
+      const exists = await awaitPartitions(this.#cluster, [{ topic: slot.name, partition }], { deadlineMs })
+      if (!exists) slot.verifiedDeadlineMs = deadlineMs
+    } catch (thrown) {
+      // Otherwise the records wait until their own deadlines.
+      if (!(thrown instanceof ClientError && thrown.retriable)) slot.line.failAll(toError(thrown))
+    }
+    slot.isLookingUp = false
+    this.#updateQueues(slot)
+    this.#admit()
+  }
+
   #updateQueues(slot: TopicSlot<K, V>): void {
     slot.learn(this.#cluster.countPartitions(slot.name))
     if (slot.line.count > 0) this.#crowded.add(slot)
@@ -282,7 +309,7 @@ export class RecordAccumulator<K, V> {
         slot.line.shift()
       }
       this.#crowded.delete(slot)
-      if (slot.line.count === 0) continue
+      if (slot.line.count === 0 || this.#awaitsPartition(slot)) continue
       this.#crowded.add(slot) // behind the others
       return
     }

@@ -17,6 +17,8 @@ export class TopicSlot<K, V> {
   /** Who waits for metadata or room. */
   readonly line = new WaitingLine<K, V>()
   isLookingUp = false
+  /** Records whose waiting deadline is at most this were queued before a refresh that showed a partition to be missing. */
+  verifiedDeadlineMs = -Infinity
 
   constructor(name: string) {
     this.name = name
@@ -26,6 +28,11 @@ export class TopicSlot<K, V> {
   get isIdle(): boolean {
     const isSettled = (queue: PartitionQueue): boolean => queue.isIdle && queue.inFlightCount === 0
     return this.line.count === 0 && !this.isLookingUp && this.queues.every(isSettled)
+  }
+
+  /** Whether a record names a partition beyond the cached count. */
+  lacks(partition: number | undefined): partition is number {
+    return partition !== undefined && partition >= this.partitionCount
   }
 
   /** Takes on how many partitions the topic has. */

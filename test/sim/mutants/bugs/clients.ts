@@ -96,15 +96,15 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'deletion-goes-by-old-leaders',
     file: 'src/client/admin/admin-records.ts',
-    find: 'if (error instanceof ClientError && error.retriable) cluster.refreshSoon(link)',
-    replace: 'if (error instanceof ClientError && error.retriable) cluster.keepFresh(0)',
-    what: 'a deletion that fails leaves what is known of leaders as it is',
+    find: 'await requests.refresh(options)',
+    replace: 'await cluster.connect(options.signal)',
+    what: 'deleteRecords is sent to the cached leaders',
     breaks: ['S3'],
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/client/admin/admin.test.ts',
-        name: 'S3: knows of the next leader, after the connection to the last one has failed',
+        file: 'test/client/cluster/stale-metadata.test.ts',
+        name: 'S3: deleteRecords goes to the current leader',
       },
     },
   },

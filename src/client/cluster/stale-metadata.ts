@@ -1,0 +1,63 @@
+/** Refreshes cached metadata before the client concludes that a partition does not exist, or that a list is complete. */
+import { backoffMs } from '../../base/backoff.ts'
+import { abortable, pause, settledBy } from '../backoff.ts'
+import { ClientError } from '../client-error.ts'
+import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { Cluster } from './cluster.ts'
+
+/** How long brokers must keep reporting that a partition does not exist, in ms: one of them may lag behind the controller. */
+const NEW_PARTITION_WAIT_MS = 1_000
+
+interface Limits {
+  /** On the monotonic clock. */
+  readonly deadlineMs: number
+  readonly signal?: AbortSignal | undefined
+}
+
+/**
+ * Refreshes metadata until it has all of the partitions. Their topics must be known.
+ *
+ * @returns False if one of them does not exist.
+ * @throws {ClientError} If no broker responds before the deadline; `CLIENT_ABORTED`, `CLIENT_CLOSED`.
+ */
+export async function awaitPartitions(
+  cluster: Cluster,
+  partitions: readonly TopicPartition[],
+  { deadlineMs, signal }: Limits,
+): Promise<boolean> {
+  const { clock, random } = cluster.ports
+  const attempted = 'Cannot look up partitions'
+  const exist = (): boolean => partitions.every((one) => hasPartition(cluster, one))
+  let missingSinceMs = Infinity
+  for (let attempt = 0; !exist(); attempt++) {
+    if (attempt > 0) await pause(clock, backoffMs(cluster.config.backoff, attempt, random), attempted, signal)
+    try {
+      await abortable(cluster.refresh(cluster.informant), attempted, signal)
+    } catch (error) {
+      if (!isRetriable(error) || clock.monotonicMs() >= deadlineMs) throw error
+      continue
+    }
+    const nowMs = clock.monotonicMs()
+    missingSinceMs = Math.min(missingSinceMs, nowMs)
+    if (nowMs >= Math.min(deadlineMs, missingSinceMs + NEW_PARTITION_WAIT_MS)) break
+  }
+  return exist()
+}
+
+export function hasPartition(cluster: Cluster, { topic, partition }: TopicPartition): boolean {
+  return partition < (cluster.findTopic(topic)?.partitions.length ?? 0)
+}
+
+/**
+ * Refreshes metadata once. If no broker responds in time, the cache stays as it is and the caller's next request reports that.
+ *
+ * @throws {ClientError} `CLIENT_ABORTED`.
+ */
+export function tryRefresh(cluster: Cluster, { deadlineMs, signal }: Limits): Promise<void> {
+  const refreshing = cluster.refresh().catch(() => undefined)
+  return settledBy(cluster.ports.clock, deadlineMs, abortable(refreshing, 'Cannot refresh metadata', signal))
+}
+
+function isRetriable(error: unknown): boolean {
+  return error instanceof ClientError && error.retriable
+}
