@@ -89,12 +89,32 @@ export function checkList(
   throw new ClientError('CLIENT_BAD_ARGUMENT', message)
 }
 
+/** The largest offset or timestamp: Kafka's 2^63 - 1, which rounds to this number. */
+export const INT64_MAX = 2 ** 63
+
+/** Unlike `instanceof`, this also recognizes a value from another realm, such as a Jest sandbox. */
+export function isDate(value: unknown): value is Date {
+  return Object.prototype.toString.call(value) === '[object Date]'
+}
+
+export function isRegExp(value: unknown): value is RegExp {
+  return Object.prototype.toString.call(value) === '[object RegExp]'
+}
+
+/** A point in time in ms since the Unix epoch. Not validated. */
+export function millisecondsOf(time: Date | { readonly timestamp: number | Date }): number {
+  const value = isDate(time) ? time : time.timestamp
+  return isDate(value) ? value.getTime() : value
+}
+
 /** Longest text in a message, in characters. */
 const SHOWN_MAX = 60
 
 /** Never fails, whatever it is given: `JSON.stringify` does for what refers to itself. */
 export function show(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.slice(0, SHOWN_MAX))
+  if (typeof value === 'bigint') return `the BigInt ${value}`
+  if (isDate(value) || isRegExp(value)) return String(value)
   if (typeof value === 'function') return 'a function'
   if (Array.isArray(value)) return `an array of ${value.length}`
   if (typeof value === 'object' && value !== null) {

@@ -3,7 +3,7 @@ import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ConfigDescription, ConfigSource, OffsetSpec, PartitionDescription } from './admin-types.ts'
-import { oneOf } from '../check-options.ts'
+import { oneOf, INT64_MAX, millisecondsOf } from '../check-options.ts'
 import type { ItemFailure, ErrorLocation } from '../client-error.ts'
 import { brokerError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -92,7 +92,7 @@ const ENDS = { earliest: EARLIEST, latest: LATEST, 'max-timestamp': MAX_TIMESTAM
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`, for a time below 0, too, which would be one of those. */
 export function timestampFor(at: OffsetSpec): number {
-  if (typeof at === 'object') return wholeNumber('timestamp', at.timestamp, 0, Number.MAX_SAFE_INTEGER)
+  if (typeof at === 'object') return wholeNumber('timestamp', millisecondsOf(at), 0, INT64_MAX)
   return ENDS[oneOf('at', at, ['earliest', 'latest', 'max-timestamp'])]
 }
 

@@ -3,7 +3,7 @@
  *
  * Topics are named, not told by id: who sets offsets means the topics that have the names now.
  */
-import { checkPartitions } from '../check-options.ts'
+import { checkPartitions, INT64_MAX } from '../check-options.ts'
 import type { RequestInputOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { groupBy } from './admin-answers.ts'
@@ -87,7 +87,7 @@ export async function alterGroupOffsets(
 ): Promise<void> {
   const attempted = `Cannot set offsets of group '${groupId}'`
   checkPartitions(attempted, offsets)
-  for (const { offset } of offsets) wholeNumber('an offset', offset, 0, Number.MAX_SAFE_INTEGER)
+  for (const { offset } of offsets) wholeNumber('an offset', offset, 0, INT64_MAX)
   await requests.cluster.connect(options.signal)
   const coordinator = new GroupCoordinator(requests.cluster, groupId)
   const failures: ItemFailure[] = []

@@ -1,5 +1,5 @@
 /** Administration of records: which offsets there are, and deletion from the beginning; both by the leaders. Control plane. */
-import { checkPartitions } from '../check-options.ts'
+import { checkPartitions, INT64_MAX } from '../check-options.ts'
 import { countOrNull, groupBy, timestampFor } from './admin-answers.ts'
 import { ANSWER_GRACE_MS } from './admin-requests.ts'
 import type { AdminRequests } from './admin-requests.ts'
@@ -30,8 +30,7 @@ export async function deleteRecords(
   options: AdminOptions,
 ): Promise<RemainingRecords[]> {
   checkPartitions('Cannot delete records', deletions)
-  for (const { before } of deletions)
-    if (before !== 'end') wholeNumber('before', before, 0, Number.MAX_SAFE_INTEGER) // -1 would delete everything
+  for (const { before } of deletions) if (before !== 'end') wholeNumber('before', before, 0, INT64_MAX) // -1 would delete everything
   const { cluster } = requests
   if (deletions.some(({ topic }) => cluster.countPartitions(topic) > 0)) await requests.refresh(options)
   await requests.discover(deletions, options)

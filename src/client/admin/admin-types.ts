@@ -116,7 +116,8 @@ export interface ConfigChange extends ConfigResource {
 }
 
 /** What to look up: an end of the log, the record with the largest timestamp, or the first at or after a time in ms. */
-export type OffsetSpec = 'earliest' | 'latest' | 'max-timestamp' | { readonly timestamp: number }
+export type OffsetSpec =
+  'earliest' | 'latest' | 'max-timestamp' | Date | { readonly timestamp: number | Date }
 
 export interface ListOffsetsQuery extends TopicPartition {
   readonly at: OffsetSpec

@@ -1,13 +1,14 @@
 /** What a consumer is given and gives back, and its options with their defaults. */
 import type { RecordHeader } from '../../records/batch-builder.ts'
-import { checkTopics, flag, functionOf, oneOf, show } from '../check-options.ts'
+import { flag, functionOf, oneOf, show, INT64_MAX, millisecondsOf } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { Deserializer } from '../serde.ts'
 import { bytes } from '../serde.ts'
+import type { Topics } from './topic-selection.ts'
 
 /** Where to read from: an offset, the first record at or after a time (in ms since the Unix epoch), or an end of the log. */
-export type StartPosition = 'beginning' | 'end' | number | { readonly timestamp: number }
+export type StartPosition = 'beginning' | 'end' | number | Date | { readonly timestamp: number | Date }
 
 export interface TopicPartition {
   readonly topic: string
@@ -56,7 +57,7 @@ export interface ConsumerBatch<K = Uint8Array | null, V = Uint8Array | null> {
 
 export interface ConsumerOptions<K = Uint8Array | null, V = Uint8Array | null> {
   /** Reads all partitions of these topics, also those added later (from their beginning). Or use `assign`. */
-  readonly topics?: readonly string[]
+  readonly topics?: Topics
   /** Where partitions begin that say nothing else. Default 'end'. */
   readonly from?: StartPosition
   /** Ends the loop once every partition has been read to where it ended when the consumer first saw it. Default false. */
@@ -136,7 +137,6 @@ const ISOLATIONS = ['read_uncommitted', 'read_committed'] as const
 export function consumerConfig<K, V>(options: ConsumerOptions<K, V>): ConsumerConfig<K, V> {
   const from = options.from ?? 'end'
   checkStart(from)
-  if (options.topics !== undefined) checkTopics(options.topics)
   return {
     from,
     untilEnd: flag('untilEnd', options.untilEnd ?? false),
@@ -164,11 +164,10 @@ export function rackOf(rack: string | undefined): string | null {
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkStart(from: StartPosition): void {
   if (from === 'beginning' || from === 'end') return
-  const number: unknown =
-    typeof from === 'number' ? from : (from as typeof from | null | undefined)?.timestamp
-  if (Number.isSafeInteger(number) && Number(number) >= 0) return
+  const number = typeof from === 'object' && (from as unknown) !== null ? millisecondsOf(from) : from
+  if (Number.isInteger(number) && Number(number) >= 0 && Number(number) <= INT64_MAX) return
   throw new ClientError(
     'CLIENT_BAD_ARGUMENT',
-    `Cannot read from ${show(from)}: wanted 'beginning', 'end', an offset, or { timestamp } in ms`,
+    `Cannot read from ${show(from)}: wanted 'beginning', 'end', an offset, a Date, or { timestamp } in ms`,
   )
 }

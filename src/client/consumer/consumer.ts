@@ -32,6 +32,8 @@ import { batchLoop, recordLoop } from './consumer-loops.ts'
 import type { Current, LoopSource } from './consumer-loops.ts'
 import { LATEST } from '../offset-lookup.ts'
 import { PositionResolver } from './position-resolver.ts'
+import { TopicMatcher } from './topic-matcher.ts'
+import { selectTopics } from './topic-selection.ts'
 
 export interface ReadOptions {
   /** Ends the loop with `CLIENT_ABORTED`. */
@@ -53,7 +55,7 @@ let nextConsumerId = 0
 export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #cluster: Cluster
   readonly #config: ConsumerConfig<K, V>
-  readonly #topics: readonly string[]
+  readonly #topics: TopicMatcher
   readonly #fetcher: Fetcher
   readonly #resolver: PositionResolver
   readonly #codecs = new CodecSet({ canWrite: false })
@@ -90,8 +92,11 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   ) {
     this.#cluster = cluster
     this.#config = consumerConfig(options)
-    this.#topics = [...new Set(options.topics ?? [])]
-    this.#isAssigned = this.#topics.length > 0
+    const { topics = [] } = options
+    this.#topics = new TopicMatcher(cluster, selectTopics(topics), this.#closing.signal, () =>
+      this.#resolver.start(),
+    )
+    this.#isAssigned = !this.#topics.isEmpty
     this.#onClosed = onClosed
     this.#fetcher = new Fetcher(cluster, this.#config, String(nextConsumerId++), () => this.#progressed())
     this.#resolver = new PositionResolver(cluster, this.#config, this.#topics, {
@@ -99,6 +104,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
       signal: this.#closing.signal,
       partitions: () => this.#partitions,
       add: (partition) => this.#partitions.push(partition),
+      dropIfDeleted: (topic, error) => this.#dropIfDeleted(topic, error),
       onResolved: () => this.#wakeUp(),
     })
     this.#unwatch = cluster.watch(() => this.#resolver.metadataChanged())
@@ -309,9 +315,18 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
         this.#turn = (this.#turn + step + 1) % count
         return { partition, generation: partition.generation, batch, index: 0 }
       }
-      if (partition.error !== null) throw partition.error
+      if (partition.error === null) continue
+      if (this.#dropIfDeleted(partition.topic, partition.error)) return this.#find()
+      throw partition.error
     }
     return null
+  }
+
+  #dropIfDeleted(topic: string, error: unknown): boolean {
+    if (this.#topics.dropIfDeleted(topic, error))
+      this.unassign(this.#partitions.filter((one) => one.topic === topic))
+    // It may have been dropped already, while a lookup was in progress.
+    return !this.#topics.isEmpty && !this.#topics.names.includes(topic)
   }
 
   #endTurn(): Promise<void> {
@@ -392,7 +407,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
 
   #checkAssignable(): void {
     this.#checkOpen()
-    if (this.#topics.length === 0) return
+    if (this.#topics.isEmpty) return
     const message = 'Cannot assign partitions: the consumer was made for whole topics'
     throw new ClientError('CLIENT_BAD_ARGUMENT', message)
   }

@@ -15,6 +15,7 @@ import { lookUpOffsets } from '../offset-lookup.ts'
 import type { LookUp } from './start-lookup.ts'
 import { lookUpStarts } from './start-lookup.ts'
 import { tryRefresh } from '../cluster/stale-metadata.ts'
+import type { TopicMatcher } from './topic-matcher.ts'
 
 type ResolverConfig = Pick<
   ConsumerConfig<never, never>,
@@ -28,6 +29,8 @@ interface ResolverHost {
   readonly signal: AbortSignal
   partitions(): readonly AssignedPartition[]
   add(partition: AssignedPartition): void
+  /** Returns true if the consumer continues without the topic. */
+  dropIfDeleted(topic: string, error: unknown): boolean
   /** An attempt has succeeded or failed. */
   onResolved(): void
 }
@@ -35,7 +38,7 @@ interface ResolverHost {
 export class PositionResolver {
   readonly #cluster: Cluster
   readonly #config: ResolverConfig
-  readonly #topics: readonly string[]
+  readonly #topics: TopicMatcher
   readonly #host: ResolverHost
   /** Finding out where to begin: the topics' partitions, and positions by time or end. */
   #starting: Promise<void> | null = null
@@ -46,7 +49,7 @@ export class PositionResolver {
   #isStartErrorTold = false
   #hasFoundTopics = false
 
-  constructor(cluster: Cluster, config: ResolverConfig, topics: readonly string[], host: ResolverHost) {
+  constructor(cluster: Cluster, config: ResolverConfig, topics: TopicMatcher, host: ResolverHost) {
     this.#cluster = cluster
     this.#config = config
     this.#topics = topics
@@ -77,7 +80,7 @@ export class PositionResolver {
 
   /** Partitions of the consumer's topics that it does not have. */
   #newPartitions(): TopicPartition[] {
-    return this.#topics.flatMap((topic) => {
+    return this.#topics.names.flatMap((topic) => {
       const known = this.#host.partitions().filter((one) => one.topic === topic).length
       const { partitions = [] } = this.#cluster.findTopic(topic) ?? {}
       return partitions.slice(known).map(({ partition }) => ({ topic, partition }))
@@ -117,13 +120,21 @@ export class PositionResolver {
     const signal = this.#host.signal
     const { clock, random } = this.#cluster.ports
     const { requestTimeoutMs, backoff } = this.#cluster.config
+    if (this.#topics.needsStart) await this.#topics.start()
     let isCached =
-      !this.#hasFoundTopics && this.#topics.some((topic) => this.#cluster.countPartitions(topic) > 0)
+      !this.#hasFoundTopics && this.#topics.names.some((topic) => this.#cluster.countPartitions(topic) > 0)
     for (let attempt = 1; ; attempt++) {
       // Each time anew: `assign` may have brought other topics meanwhile.
       const deadlineMs = clock.monotonicMs() + requestTimeoutMs
-      for (const topic of new Set([...this.#topics, ...this.#host.partitions().map((one) => one.topic)])) {
-        await this.#cluster.topic(topic, { mayCreate: false, deadlineMs, signal })
+      for (const topic of new Set([
+        ...this.#topics.names,
+        ...this.#host.partitions().map((one) => one.topic),
+      ])) {
+        try {
+          await this.#cluster.topic(topic, { mayCreate: false, deadlineMs, signal })
+        } catch (error) {
+          if (!this.#host.dropIfDeleted(topic, error)) throw error
+        }
       }
       this.#addPartitions()
       if (!isCached) this.#hasFoundTopics = true

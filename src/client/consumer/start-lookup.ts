@@ -12,6 +12,7 @@ import type { StartPosition, TopicPartition } from './consumer-options.ts'
 import type { OffsetAnswer, OffsetQuery } from '../offset-lookup.ts'
 import { EARLIEST, LATEST } from '../offset-lookup.ts'
 import { awaitPartitions, hasPartition } from '../cluster/stale-metadata.ts'
+import { millisecondsOf } from '../check-options.ts'
 
 /** Answers queries in their order. */
 export type LookUp = (queries: readonly OffsetQuery[]) => Promise<readonly OffsetAnswer[]>
@@ -86,7 +87,7 @@ function queryFor({ topic, partition }: TopicPartition, start: StartPosition): O
       : start === 'end'
         ? LATEST
         : typeof start === 'object'
-          ? start.timestamp
+          ? millisecondsOf(start)
           : LATEST
   return { topic, partition, timestamp }
 }

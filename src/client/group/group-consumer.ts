@@ -10,7 +10,7 @@
  * - A member that was given up has lost everything before it joins again, and cannot commit what it read before (G3).
  */
 import { abortable, settledBy } from '../backoff.ts'
-import { show } from '../check-options.ts'
+import { show, INT64_MAX } from '../check-options.ts'
 import { ClientError, toError, errorAt, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -25,7 +25,7 @@ import type {
 } from '../consumer/consumer-options.ts'
 import { GroupCoordinator } from './group-coordinator.ts'
 import { groupLoop } from './group-loop.ts'
-import { checkSubscription, groupConfig, isPattern } from './group-options.ts'
+import { groupConfig, subscriptionFields } from './group-options.ts'
 import type { GroupConfig, GroupConsumerOptions, GroupListener, Subscription } from './group-options.ts'
 import { Membership } from './membership.ts'
 import { GroupOffsets, notAMember } from './offsets.ts'
@@ -88,7 +88,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#config = config
     this.#onClosed = onClosed
     const { topics, ...engineOptions } = options
-    if (topics !== undefined) checkSubscription(topics)
+    if (topics !== undefined) subscriptionFields(topics) // throws before anything has started
     this.#engine = new Consumer<K, V>(cluster, engineOptions, () => undefined)
     this.#engine.assign([]) // the group will
     const coordinator = new GroupCoordinator(cluster, config.group)
@@ -148,11 +148,11 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
    */
   subscribe(to: Subscription): void {
     this.#checkOpen()
-    checkSubscription(to)
+    const fields = subscriptionFields(to)
     this.#isSubscribed = true
     this.#isSettled = false
-    this.#topics = isPattern(to) ? [] : to
-    this.#membership.subscribe(to)
+    this.#topics = fields.subscribedTopicNames
+    this.#membership.subscribe(fields)
   }
 
   /**
@@ -242,7 +242,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
       offsets === undefined
         ? this.#autoCommit.doneOf(this.#progress.all())
         : offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
-    for (const { offset } of wanted) wholeNumber('an offset', offset, 0, Number.MAX_SAFE_INTEGER)
+    for (const { offset } of wanted) wholeNumber('an offset', offset, 0, INT64_MAX)
     if (offsets !== undefined) this.#progress.noteDone(wanted)
     await this.#offsets.commit(wanted, options)
     this.#progress.noteCommitted(wanted)

@@ -1,15 +1,17 @@
 /** Options of a consumer that is a member of a group, with their defaults. */
-import { checkOptions, checkTopics, oneOf } from '../check-options.ts'
+import { checkOptions, oneOf } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import { rackOf, SHARED_OPTIONS } from '../consumer/consumer-options.ts'
 import type { ConsumerOptions, TopicPartition } from '../consumer/consumer-options.ts'
+import { selectTopics, toRe2 } from '../consumer/topic-selection.ts'
+import type { Topics } from '../consumer/topic-selection.ts'
 
 /** What a member reads: topics by name, or all whose names match, now or later. */
 export type Subscription =
-  | readonly string[]
+  | Topics
   /** In the syntax of RE2, matched against whole names by the broker. Internal topics never match. */
-  | { readonly pattern: string }
+  | { readonly pattern: string | RegExp }
 
 /**
  * Told in order, one at a time. What they return is awaited before the group goes on, at most until the group gives the member
@@ -48,6 +50,12 @@ export interface GroupConsumerOptions<K = Uint8Array | null, V = Uint8Array | nu
   readonly handlerTimeoutMs?: number
   /** How the broker spreads partitions: `uniform` or `range`; default is the broker's. */
   readonly assignor?: string
+}
+
+/** A subscription as a heartbeat carries it. */
+export interface SubscriptionFields {
+  readonly subscribedTopicNames: readonly string[]
+  readonly subscribedTopicRegex: string
 }
 
 export interface GroupConfig {
@@ -90,16 +98,18 @@ export function groupConfig<K, V>(options: GroupConsumerOptions<K, V>): GroupCon
 }
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
-export function checkSubscription(to: Subscription): void {
-  const isByPattern = typeof to === 'object' && isPattern(to)
-  if (!isByPattern) checkTopics(to)
-  if (isByPattern ? typeof to.pattern === 'string' && to.pattern !== '' : to.length > 0) return
+export function subscriptionFields(to: Subscription): SubscriptionFields {
+  const given = hasPattern(to) ? to.pattern : to
+  const isRe2 = hasPattern(to) && typeof given === 'string'
+  const { names, patterns } = selectTopics(isRe2 ? [] : (given as Topics))
+  const regex = isRe2 ? given : toRe2(patterns)
+  if (names.length > 0 || regex !== '') return { subscribedTopicNames: names, subscribedTopicRegex: regex }
   throw new ClientError(
     'CLIENT_BAD_ARGUMENT',
-    'Cannot subscribe to nothing: wanted at least one topic, or { pattern }',
+    'Cannot subscribe to nothing: expected at least one topic or a pattern',
   )
 }
 
-export function isPattern(to: Subscription): to is { readonly pattern: string } {
-  return !Array.isArray(to)
+function hasPattern(to: unknown): to is Exclude<Subscription, Topics> {
+  return typeof to === 'object' && to !== null && 'pattern' in to
 }

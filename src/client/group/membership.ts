@@ -19,8 +19,7 @@ import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
-import type { GroupConfig, Subscription } from './group-options.ts'
-import { isPattern } from './group-options.ts'
+import type { GroupConfig, SubscriptionFields } from './group-options.ts'
 
 export interface TopicIdPartitions {
   readonly topicId: string
@@ -66,8 +65,8 @@ export class Membership {
   #memberId: string
   #epoch = JOINING
   #life = 0
-  #subscription: Subscription | null = null
-  #toldSubscription: Subscription | null = null
+  #subscription: SubscriptionFields | null = null
+  #toldSubscription: SubscriptionFields | null = null
   #owned: readonly TopicIdPartitions[] = []
   #toldOwned: readonly TopicIdPartitions[] | null = null
   #mustTellAll = true
@@ -116,7 +115,7 @@ export class Membership {
   }
 
   /** Joins with the first subscription, changes it with a later one. */
-  subscribe(subscription: Subscription): void {
+  subscribe(subscription: SubscriptionFields): void {
     this.#subscription = subscription
     if (this.#running === null) this.#running = this.#run()
     else this.#hurry()
@@ -255,9 +254,7 @@ export class Membership {
     return {
       ...identity,
       ...(tellsAll ? { rackId: rack, rebalanceTimeoutMs: handlerTimeoutMs, serverAssignor: assignor } : {}),
-      ...(tellsAll || this.#subscription !== this.#toldSubscription
-        ? subscriptionOf(this.#subscription!)
-        : {}),
+      ...(tellsAll || this.#subscription !== this.#toldSubscription ? this.#subscription : {}),
       ...(tellsAll || this.#owned !== this.#toldOwned ? { topicPartitions: this.#owned } : {}),
     }
   }
@@ -335,10 +332,4 @@ export class Membership {
       cancel()
     }
   }
-}
-
-function subscriptionOf(subscription: Subscription): Partial<Heartbeat> {
-  return isPattern(subscription)
-    ? { subscribedTopicNames: [], subscribedTopicRegex: subscription.pattern }
-    : { subscribedTopicNames: subscription, subscribedTopicRegex: '' }
 }

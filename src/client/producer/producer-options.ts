@@ -21,7 +21,7 @@ export interface ProducerRecord<K = Payload, V = Payload> {
   readonly value?: V | undefined
   readonly headers?: HeadersInput | undefined
   /** In ms since the Unix epoch; default: the wall clock when it is sent. */
-  readonly timestamp?: number | undefined
+  readonly timestamp?: number | Date | undefined
 }
 
 /** Where a record is. Offsets and timestamps are numbers, proven to be safe integers when they are decoded. */

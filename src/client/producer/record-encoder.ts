@@ -4,7 +4,7 @@
  */
 import { utf8Size } from '../../bytes/utf8.ts'
 import type { RecordHeader, RecordInput } from '../../records/batch-builder.ts'
-import { show } from '../check-options.ts'
+import { show, isDate } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { HeadersInput, ProducerConfig, ProducerRecord } from './producer-options.ts'
 import type { Payload, Serializer } from '../serde.ts'
@@ -59,7 +59,8 @@ export class RecordEncoder<K, V> {
         : this.#bytes(record, 'value', this.#serializeValue, value, this.#valueText)
     input.key = keyBytes
     input.value = valueBytes
-    input.timestamp = timestamp ?? nowMs
+    input.timestamp =
+      typeof timestamp === 'object' && isDate(timestamp) ? timestamp.getTime() : (timestamp ?? nowMs)
     this.sizeMax = FRAMING_BYTES_MAX + (keyBytes?.length ?? 0) + (valueBytes?.length ?? 0)
     input.headers = headers === undefined ? undefined : this.#headers(record, headers)
     return input

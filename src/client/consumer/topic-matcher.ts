@@ -1,0 +1,92 @@
+/**
+ * Tracks the topics of a consumer without a group. With regular expressions it lists the cluster's topics periodically.
+ *
+ * A listing only adds topics: one from a lagging broker must not cost the consumer its positions.
+ */
+import { pause } from '../backoff.ts'
+import { ClientError, toError } from '../client-error.ts'
+import { askAnyBroker } from '../cluster/any-broker.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { TopicSelection } from './topic-selection.ts'
+
+/** Time between listings, in ms, unless `metadataMaxAgeMs` is shorter. Each returns the metadata of every topic. */
+const LIST_INTERVAL_MS = 30_000
+
+export class TopicMatcher {
+  readonly #cluster: Cluster
+  readonly #selection: TopicSelection
+  readonly #signal: AbortSignal
+  readonly #onAdded: () => void
+  readonly #matched = new Set<string>()
+  #isPolling = false
+
+  /** @param signal - Stops the listings. */
+  constructor(cluster: Cluster, selection: TopicSelection, signal: AbortSignal, onAdded: () => void) {
+    this.#cluster = cluster
+    this.#selection = selection
+    this.#signal = signal
+    this.#onAdded = onAdded
+  }
+
+  /** The consumer was given neither names nor patterns. */
+  get isEmpty(): boolean {
+    return this.#selection.names.length + this.#selection.patterns.length === 0
+  }
+
+  get names(): readonly string[] {
+    return [...this.#selection.names, ...this.#matched]
+  }
+
+  get needsStart(): boolean {
+    return this.#selection.patterns.length > 0 && !this.#isPolling
+  }
+
+  /** Takes the first listing, then polls in the background. @throws {ClientError} If no broker responds. */
+  async start(): Promise<void> {
+    await this.#list()
+    this.#isPolling = true
+    void this.#poll()
+  }
+
+  /** Forgets a topic that only a pattern selected, if the error shows that it was deleted. Returns whether it did. */
+  dropIfDeleted(topic: string, error: unknown): boolean {
+    const isDeleted =
+      error instanceof ClientError && ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID'].includes(error.code)
+    return isDeleted && this.#matched.delete(topic)
+  }
+
+  async #poll(): Promise<void> {
+    const { ports, config } = this.#cluster
+    for (;;) {
+      try {
+        await pause(
+          ports.clock,
+          Math.min(LIST_INTERVAL_MS, config.metadataMaxAgeMs),
+          'Cannot list topics',
+          this.#signal,
+        )
+        if (await this.#list()) this.#onAdded()
+      } catch (thrown) {
+        if (this.#signal.aborted) return
+        ports.logger.warn('Cannot list the topics that match a pattern; retrying', {
+          event: 'client.list_topics_retry',
+          error: toError(thrown),
+        })
+      }
+    }
+  }
+
+  /** Returns whether a topic was added. */
+  async #list(): Promise<boolean> {
+    const body = { topics: null, allowAutoTopicCreation: false }
+    const { topics } = await askAnyBroker(this.#cluster, 'Metadata', () => body, { signal: this.#signal })
+    const { names, patterns } = this.#selection
+    const countBefore = this.#matched.size
+    for (const { name, isInternal } of topics) {
+      if (name === null || isInternal || names.includes(name)) continue
+      // Unlike `test`, `search` ignores the `lastIndex` of a global pattern.
+      if (patterns.some((pattern) => name.search(pattern) >= 0)) this.#matched.add(name)
+    }
+    return this.#matched.size > countBefore
+  }
+}

@@ -1,0 +1,31 @@
+/** The topics that a consumer reads: names and regular expressions. */
+import { checkTopics, isRegExp } from '../check-options.ts'
+
+/**
+ * Topic names, regular expressions, or both. A `RegExp` matches as its `test` method does: anywhere in the name, unless it is
+ * anchored. It also selects topics created later, and never internal topics.
+ */
+export type Topics = RegExp | readonly (string | RegExp)[]
+
+export interface TopicSelection {
+  readonly names: readonly string[]
+  readonly patterns: readonly RegExp[]
+}
+
+/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+export function selectTopics(topics: Topics): TopicSelection {
+  if (isRegExp(topics)) return { names: [], patterns: [topics] }
+  const list: unknown = topics
+  checkTopics(Array.isArray(list) ? list.filter((one) => !isRegExp(one)) : list)
+  return {
+    names: [...new Set(topics.filter((one) => typeof one === 'string'))],
+    patterns: topics.filter(isRegExp),
+  }
+}
+
+/** One RE2 expression that a coordinator, which matches whole names, evaluates as JavaScript would the patterns. '' for none. */
+export function toRe2(patterns: readonly RegExp[]): string {
+  return patterns
+    .map(({ source, ignoreCase, sticky }) => `${sticky ? '' : '.*'}(?${ignoreCase ? 'i' : ''}:${source}).*`)
+    .join('|')
+}
