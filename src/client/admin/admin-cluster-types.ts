@@ -1,5 +1,5 @@
 /** What administration of brokers, replicas and the metadata quorum gives back. Absent is null; the wire's sentinels stay inside. */
-import type { AdminOptions } from './admin-types.ts'
+import type { ValidatingOptions } from './admin-types.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 
 export interface ClusterDescription {
@@ -63,7 +63,7 @@ export interface QuorumReplica {
   readonly lastCaughtUpTimestamp: number | null
 }
 
-export interface ElectLeadersOptions extends AdminOptions {
+export interface ElectLeadersOptions extends ValidatingOptions {
   /**
    * `preferred` (default): the first replica, if it is in sync. `unclean`: where there is no leader, any live replica, which
    * loses every committed record that it lacks.
@@ -81,7 +81,7 @@ export interface NewReassignment extends TopicPartition {
   readonly replicas: readonly number[] | null
 }
 
-export interface ReassignOptions extends AdminOptions {
+export interface ReassignOptions extends ValidatingOptions {
   /** Whether the number of replicas may change. Default true. */
   readonly allowReplicationFactorChange?: boolean | undefined
 }

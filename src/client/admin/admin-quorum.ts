@@ -2,7 +2,7 @@
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { describeQuorum } from './admin-cluster.ts'
 import type { AdminRequests } from './admin-requests.ts'
-import type { AdminOptions } from './admin-types.ts'
+import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import { pause } from '../backoff.ts'
 
@@ -12,7 +12,7 @@ const FOLLOWERS_KNOWN_MS = 3000
 const LOOK_MS = 100
 
 /** The disk that a vote belongs to. */
-export interface VoterOptions extends AdminOptions {
+export interface VoterOptions extends ValidatingOptions {
   /** Id of its data directory, 22 characters. Default: the one that the node has now. */
   readonly directoryId?: string
 }
@@ -44,7 +44,7 @@ export async function removeVoter(
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode, answer.errorMessage)
 }
 
-async function directoryOf(
+export async function directoryOf(
   requests: AdminRequests,
   nodeId: number,
   attempted: string,

@@ -24,13 +24,18 @@ import { hasPartition } from '../cluster/stale-metadata.ts'
 /** "The high watermark". */
 const UNTIL_END = -1
 
+/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+export function checkDeletions(deletions: readonly RecordDeletion[]): void {
+  checkPartitions('Cannot delete records', deletions)
+  for (const { before } of deletions) if (before !== 'end') wholeNumber('before', before, 0, INT64_MAX) // -1 would delete everything
+}
+
 export async function deleteRecords(
   requests: AdminRequests,
   deletions: readonly RecordDeletion[],
   options: AdminOptions,
 ): Promise<RemainingRecords[]> {
-  checkPartitions('Cannot delete records', deletions)
-  for (const { before } of deletions) if (before !== 'end') wholeNumber('before', before, 0, INT64_MAX) // -1 would delete everything
+  checkDeletions(deletions)
   const { cluster } = requests
   if (deletions.some(({ topic }) => cluster.countPartitions(topic) > 0)) await requests.refresh(options)
   await requests.discover(deletions, options)

@@ -58,6 +58,7 @@ import type {
   TopicListing,
   ValidatingOptions,
 } from './admin-types.ts'
+import * as validation from './admin-validation.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 import type { OffsetToCommit } from '../group/offsets.ts'
@@ -70,8 +71,12 @@ export class Admin {
   }
 
   /** Creates topics; they can be used at once when it resolves. @throws {ClientError} `TOPIC_ALREADY_EXISTS` and others. */
-  createTopics(wanted: readonly NewTopic[], options: CreateTopicsOptions = {}): Promise<CreatedTopic[]> {
-    return topics.createTopics(this.#requests, wanted, options)
+  async createTopics(
+    wanted: readonly NewTopic[],
+    options: CreateTopicsOptions = {},
+  ): Promise<CreatedTopic[]> {
+    const validateOnly = validation.isRequested(options)
+    return topics.createTopics(this.#requests, wanted, { ...options, validateOnly })
   }
 
   /**
@@ -80,8 +85,9 @@ export class Admin {
    *
    * @throws {ClientError} `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
-  deleteTopics(names: readonly string[], options: AdminOptions = {}): Promise<void> {
-    return topics.deleteTopics(this.#requests, names, options)
+  async deleteTopics(names: readonly string[], options: ValidatingOptions = {}): Promise<void> {
+    const calls = validation.isRequested(options) ? validation : topics
+    return calls.deleteTopics(this.#requests, names, options)
   }
 
   /** Every topic of the cluster, by name. */
@@ -99,8 +105,9 @@ export class Admin {
   }
 
   /** Adds partitions to topics. @throws {ClientError} `INVALID_PARTITIONS` and others. */
-  createPartitions(wanted: readonly NewPartitions[], options: ValidatingOptions = {}): Promise<void> {
-    return topics.createPartitions(this.#requests, wanted, options)
+  async createPartitions(wanted: readonly NewPartitions[], options: ValidatingOptions = {}): Promise<void> {
+    const validateOnly = validation.isRequested(options)
+    return topics.createPartitions(this.#requests, wanted, { ...options, validateOnly })
   }
 
   /** Configurations in the order of the resources. */
@@ -112,16 +119,18 @@ export class Admin {
   }
 
   /** Sets and removes single keys; what is not named stays as it is. @throws {ClientError} `INVALID_CONFIG` and others. */
-  alterConfigs(changes: readonly ConfigChange[], options: ValidatingOptions = {}): Promise<void> {
-    return configs.alterConfigs(this.#requests, changes, options)
+  async alterConfigs(changes: readonly ConfigChange[], options: ValidatingOptions = {}): Promise<void> {
+    const validateOnly = validation.isRequested(options)
+    return configs.alterConfigs(this.#requests, changes, { ...options, validateOnly })
   }
 
   /** Deletes records from the beginning of partitions, in the order given. */
-  deleteRecords(
+  async deleteRecords(
     deletions: readonly RecordDeletion[],
-    options: AdminOptions = {},
+    options: ValidatingOptions = {},
   ): Promise<RemainingRecords[]> {
-    return records.deleteRecords(this.#requests, deletions, options)
+    const calls = validation.isRequested(options) ? validation : records
+    return calls.deleteRecords(this.#requests, deletions, options)
   }
 
   /** Offsets in the order of the queries. */
@@ -163,11 +172,12 @@ export class Admin {
    * @throws {ClientError} `PREFERRED_LEADER_NOT_AVAILABLE`, `ELIGIBLE_LEADERS_NOT_AVAILABLE`,
    *   `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
-  electLeaders(
+  async electLeaders(
     partitions: readonly TopicPartition[] | null,
     options: ElectLeadersOptions = {},
   ): Promise<ElectionResult[]> {
-    return replicas.electLeaders(this.#requests, partitions, options)
+    const calls = validation.isRequested(options) ? validation : replicas
+    return calls.electLeaders(this.#requests, partitions, options)
   }
 
   /**
@@ -177,11 +187,12 @@ export class Admin {
    * @throws {ClientError} `INVALID_REPLICA_ASSIGNMENT`, `INVALID_REPLICATION_FACTOR`, `NO_REASSIGNMENT_IN_PROGRESS`,
    *   `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
-  alterPartitionReassignments(
+  async alterPartitionReassignments(
     moves: readonly NewReassignment[],
     options: ReassignOptions = {},
   ): Promise<void> {
-    return replicas.alterPartitionReassignments(this.#requests, moves, options)
+    const calls = validation.isRequested(options) ? validation : replicas
+    return calls.alterPartitionReassignments(this.#requests, moves, options)
   }
 
   /** The partitions that are moving now. @param partitions - Null (default): of all. */
@@ -216,8 +227,9 @@ export class Admin {
    *
    * @throws {ClientError} `NON_EMPTY_GROUP` while a group has members, whom the message names; `GROUP_ID_NOT_FOUND` and others.
    */
-  deleteGroups(groupIds: readonly string[], options: AdminOptions = {}): Promise<void> {
-    return groups.deleteGroups(this.#requests, groupIds, options)
+  async deleteGroups(groupIds: readonly string[], options: ValidatingOptions = {}): Promise<void> {
+    const calls = validation.isRequested(options) ? validation : groups
+    return calls.deleteGroups(this.#requests, groupIds, options)
   }
 
   /** What groups have committed, in the order of the groups, each by topic and partition. @throws {ClientError} */
@@ -235,12 +247,13 @@ export class Admin {
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT` for a negative offset; `NON_EMPTY_GROUP` while the group has members, whom the
    *   message names; of single partitions `UNKNOWN_TOPIC_OR_PARTITION`, `OFFSET_METADATA_TOO_LARGE`, and others.
    */
-  alterGroupOffsets(
+  async alterGroupOffsets(
     groupId: string,
     offsets: readonly OffsetToCommit[],
-    options: AdminOptions = {},
+    options: ValidatingOptions = {},
   ): Promise<void> {
-    return groupOffsets.alterGroupOffsets(this.#requests, groupId, offsets, options)
+    const calls = validation.isRequested(options) ? validation : groupOffsets
+    return calls.alterGroupOffsets(this.#requests, groupId, offsets, options)
   }
 
   /**
@@ -248,12 +261,13 @@ export class Admin {
    *
    * @throws {ClientError} `GROUP_SUBSCRIBED_TO_TOPIC`, `GROUP_ID_NOT_FOUND`, `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
-  deleteGroupOffsets(
+  async deleteGroupOffsets(
     groupId: string,
     partitions: readonly TopicPartition[],
-    options: AdminOptions = {},
+    options: ValidatingOptions = {},
   ): Promise<void> {
-    return groupOffsets.deleteGroupOffsets(this.#requests, groupId, partitions, options)
+    const calls = validation.isRequested(options) ? validation : groupOffsets
+    return calls.deleteGroupOffsets(this.#requests, groupId, partitions, options)
   }
 
   /** The cluster as one of its brokers knows it. */
@@ -289,8 +303,9 @@ export class Admin {
    *
    * @throws {ClientError} `BROKER_ID_NOT_REGISTERED`, `CLIENT_UNSUPPORTED_BY_BROKER` and others.
    */
-  drainBroker(brokerId: number, options: AdminOptions = {}): Promise<DrainProgress> {
-    return nodes.drainBroker(this.#requests, brokerId, options)
+  async drainBroker(brokerId: number, options: ValidatingOptions = {}): Promise<DrainProgress> {
+    const calls = validation.isRequested(options) ? validation : nodes
+    return calls.drainBroker(this.#requests, brokerId, options)
   }
 
   /**
@@ -298,8 +313,9 @@ export class Admin {
    *
    * @throws {ClientError} `INVALID_REQUEST` while it lives or holds replicas, `BROKER_ID_NOT_REGISTERED` and others.
    */
-  unregisterBroker(brokerId: number, options: AdminOptions = {}): Promise<void> {
-    return nodes.unregisterBroker(this.#requests, brokerId, options)
+  async unregisterBroker(brokerId: number, options: ValidatingOptions = {}): Promise<void> {
+    const calls = validation.isRequested(options) ? validation : nodes
+    return calls.unregisterBroker(this.#requests, brokerId, options)
   }
 
   /**
@@ -309,8 +325,9 @@ export class Admin {
    * @throws {ClientError} `DUPLICATE_VOTER` if it votes already, perhaps with a directory that is lost; `REQUEST_TIMED_OUT`
    *   if it has not caught up, or another change is under way; `CLIENT_BAD_ARGUMENT` and others.
    */
-  addVoter(nodeId: number, options: VoterOptions = {}): Promise<void> {
-    return quorum.addVoter(this.#requests, nodeId, options)
+  async addVoter(nodeId: number, options: VoterOptions = {}): Promise<void> {
+    const calls = validation.isRequested(options) ? validation : quorum
+    return calls.addVoter(this.#requests, nodeId, options)
   }
 
   /**
@@ -319,7 +336,8 @@ export class Admin {
    * @throws {ClientError} `INVALID_REQUEST` if the voters left could not agree on anything, since too few of them run;
    *   `VOTER_NOT_FOUND`, `REQUEST_TIMED_OUT` and others.
    */
-  removeVoter(nodeId: number, options: VoterOptions = {}): Promise<void> {
-    return quorum.removeVoter(this.#requests, nodeId, options)
+  async removeVoter(nodeId: number, options: VoterOptions = {}): Promise<void> {
+    const calls = validation.isRequested(options) ? validation : quorum
+    return calls.removeVoter(this.#requests, nodeId, options)
   }
 }

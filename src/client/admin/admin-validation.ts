@@ -1,0 +1,307 @@
+/**
+ * `validateOnly` for the calls whose Kafka request has no such field. Each function checks the arguments against the cluster's
+ * current state and fails with the code that the real call would return.
+ *
+ * Invariant: only read requests are sent.
+ */
+import { editDistance } from '../../base/edit-distance.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import { checkPartitions, checkTopics, flag, INT64_MAX } from '../check-options.ts'
+import { brokerError, ClientError, throwFailures } from '../client-error.ts'
+import { wholeNumber } from '../client-options.ts'
+import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { OffsetToCommit } from '../group/offsets.ts'
+import { describeCluster, describeQuorum } from './admin-cluster.ts'
+import type {
+  BrokerDescription,
+  DrainProgress,
+  ElectionResult,
+  ElectLeadersOptions,
+  NewReassignment,
+  ReassignOptions,
+} from './admin-cluster-types.ts'
+import { describeConfigs } from './admin-configs.ts'
+import { describeGroups, forEachGroup } from './admin-groups.ts'
+import { directoryOf } from './admin-quorum.ts'
+import type { VoterOptions } from './admin-quorum.ts'
+import { checkDeletions, listOffsets } from './admin-records.ts'
+import { listPartitionReassignments } from './admin-replicas.ts'
+import type { AdminRequests } from './admin-requests.ts'
+import { describeTopics } from './admin-topics.ts'
+import type {
+  AdminOptions,
+  OffsetSpec,
+  PartitionDescription,
+  RecordDeletion,
+  RemainingRecords,
+  ValidatingOptions,
+} from './admin-types.ts'
+
+const DRY_RUN_NAMES = ['validateonly', 'validate', 'dryrun']
+
+/**
+ * Whether the call must change nothing. A misspelled request for that is rejected: ignoring it would make the change.
+ *
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+ */
+export function isRequested(options: ValidatingOptions): boolean {
+  for (const [name, value] of Object.entries(options)) {
+    if (name === 'validateOnly' || value === undefined || value === false) continue
+    if (DRY_RUN_NAMES.some((known) => editDistance(name.toLowerCase(), known) <= 2))
+      throw new ClientError(
+        'CLIENT_BAD_ARGUMENT',
+        `Cannot use option '${name}': did you mean 'validateOnly'?`,
+      )
+  }
+  return flag('validateOnly', options.validateOnly ?? false)
+}
+
+export async function deleteTopics(
+  requests: AdminRequests,
+  names: readonly string[],
+  options: AdminOptions,
+): Promise<void> {
+  checkTopics(names)
+  await describeTopics(requests, names, options)
+}
+
+export async function deleteRecords(
+  requests: AdminRequests,
+  deletions: readonly RecordDeletion[],
+  options: AdminOptions,
+): Promise<RemainingRecords[]> {
+  checkDeletions(deletions)
+  const offsetsAt = (at: OffsetSpec) =>
+    listOffsets(
+      requests,
+      deletions.map((one) => ({ ...one, at })),
+      options,
+    )
+  const [starts, ends] = await Promise.all([offsetsAt('earliest'), offsetsAt('latest')])
+  const remaining = deletions.map(({ topic, partition, before }, index) => ({
+    topic,
+    partition,
+    logStartOffset: Math.max(starts[index]!.offset!, before === 'end' ? ends[index]!.offset! : before),
+  }))
+  const resources = topicsOf(deletions).map((name) => ({ type: 'topic' as const, name }))
+  const policies = await describeConfigs(requests, resources, { ...options, keys: ['cleanup.policy'] })
+  checkEach('Cannot delete records', remaining, ({ topic, logStartOffset }, index) => {
+    if (policies.some(({ name, configs }) => name === topic && configs[0]?.value === 'compact'))
+      return 'POLICY_VIOLATION'
+    return logStartOffset > ends[index]!.offset! ? 'OFFSET_OUT_OF_RANGE' : null
+  })
+  return remaining
+}
+
+export async function electLeaders(
+  requests: AdminRequests,
+  partitions: readonly TopicPartition[] | null,
+  options: ElectLeadersOptions,
+): Promise<ElectionResult[]> {
+  const attempted = 'Cannot elect leaders'
+  const states =
+    partitions === null
+      ? await allPartitions(requests, options)
+      : await describePartitions(requests, attempted, partitions, options)
+  const isUnclean = options.election === 'unclean'
+  const isNeeded = ({ leader, replicas }: PartitionState): boolean =>
+    isUnclean ? leader === null : leader !== replicas[0]
+  const needed = states.filter(isNeeded)
+  checkEach(attempted, needed, ({ replicas, isr, offlineReplicas }) => {
+    if (isUnclean) return offlineReplicas.length < replicas.length ? null : 'ELIGIBLE_LEADERS_NOT_AVAILABLE'
+    return isr.includes(replicas[0]!) && !offlineReplicas.includes(replicas[0]!)
+      ? null
+      : 'PREFERRED_LEADER_NOT_AVAILABLE'
+  })
+  return (partitions === null ? needed : states).map((one) => ({
+    topic: one.topic,
+    partition: one.partition,
+    isElected: isNeeded(one),
+  }))
+}
+
+export async function alterPartitionReassignments(
+  requests: AdminRequests,
+  moves: readonly NewReassignment[],
+  options: ReassignOptions,
+): Promise<void> {
+  const attempted = 'Cannot reassign replicas'
+  const states = await describePartitions(requests, attempted, moves, options)
+  const { brokers } = await describeCluster(requests, options)
+  const active = await listPartitionReassignments(requests, moves, options)
+  checkEach(attempted, moves, ({ topic, partition, replicas }, index) => {
+    const current = active.find((one) => one.topic === topic && one.partition === partition)
+    if (replicas === null) return current === undefined ? 'NO_REASSIGNMENT_IN_PROGRESS' : null
+    const brokerCount = brokers.filter(({ id }) => replicas.includes(id)).length
+    if (brokerCount === 0 || brokerCount !== replicas.length) return 'INVALID_REPLICA_ASSIGNMENT'
+    const factor = states[index]!.replicas.length - (current?.removing.length ?? 0)
+    return options.allowReplicationFactorChange === false && factor !== replicas.length
+      ? 'INVALID_REPLICATION_FACTOR'
+      : null
+  })
+}
+
+export async function deleteGroups(
+  requests: AdminRequests,
+  groupIds: readonly string[],
+  options: AdminOptions,
+): Promise<void> {
+  await forEachGroup(requests, 'Cannot delete groups', groupIds, options, ({ groupId }) =>
+    checkEmpty(requests, `Cannot delete group '${groupId}'`, groupId, options),
+  )
+}
+
+export async function alterGroupOffsets(
+  requests: AdminRequests,
+  groupId: string,
+  offsets: readonly OffsetToCommit[],
+  options: AdminOptions,
+): Promise<void> {
+  const attempted = `Cannot set offsets of group '${groupId}'`
+  await describePartitions(requests, attempted, offsets, options)
+  for (const { offset } of offsets) wholeNumber('an offset', offset, 0, INT64_MAX)
+  try {
+    await checkEmpty(requests, attempted, groupId, options)
+  } catch (error) {
+    // The real call creates the group.
+    if (!(error instanceof ClientError && error.code === 'GROUP_ID_NOT_FOUND')) throw error
+  }
+}
+
+export async function deleteGroupOffsets(
+  requests: AdminRequests,
+  groupId: string,
+  partitions: readonly TopicPartition[],
+  options: AdminOptions,
+): Promise<void> {
+  const attempted = `Cannot delete offsets of group '${groupId}'`
+  await describePartitions(requests, attempted, partitions, options)
+  const [group] = await describeGroups(requests, [groupId], options)
+  const inUse = topicsOf(group!.members.flatMap(({ assignment }) => assignment ?? []))
+  checkEach(attempted, partitions, ({ topic }) =>
+    inUse.includes(topic) ? 'GROUP_SUBSCRIBED_TO_TOPIC' : null,
+  )
+}
+
+export async function drainBroker(
+  requests: AdminRequests,
+  brokerId: number,
+  options: AdminOptions,
+): Promise<DrainProgress> {
+  const { brokers, hosted } = await describeBroker(
+    requests,
+    `Cannot drain broker ${brokerId}`,
+    brokerId,
+    options,
+  )
+  const stuck = hosted.filter(({ replicas }) =>
+    brokers.every(({ id, isFenced }) => isFenced || replicas.includes(id)),
+  )
+  return { startedCount: 0, leftCount: hosted.length, stuckCount: stuck.length }
+}
+
+export async function unregisterBroker(
+  requests: AdminRequests,
+  brokerId: number,
+  options: AdminOptions,
+): Promise<void> {
+  const attempted = `Cannot remove broker ${brokerId}`
+  const { brokers, hosted } = await describeBroker(requests, attempted, brokerId, options)
+  if (hosted.length > 0 || brokers.some(({ id, isFenced }) => id === brokerId && !isFenced))
+    throw brokerError(
+      attempted,
+      errorCode('INVALID_REQUEST'),
+      'it is running or has replicas; drain and stop it first',
+    )
+}
+
+export async function addVoter(
+  requests: AdminRequests,
+  nodeId: number,
+  options: VoterOptions,
+): Promise<void> {
+  const attempted = `Cannot add voter ${nodeId}`
+  const { voters } = await describeQuorum(requests, options)
+  if (voters.some((voter) => voter.nodeId === nodeId))
+    throw brokerError(attempted, errorCode('DUPLICATE_VOTER'))
+  await directoryOf(requests, nodeId, attempted, options)
+}
+
+export async function removeVoter(
+  requests: AdminRequests,
+  nodeId: number,
+  options: VoterOptions,
+): Promise<void> {
+  const attempted = `Cannot remove voter ${nodeId}`
+  const { voters } = await describeQuorum(requests, options)
+  const voter = voters.find((one) => one.nodeId === nodeId)
+  if (voter === undefined || (options.directoryId ?? voter.directoryId) !== voter.directoryId)
+    throw brokerError(attempted, errorCode('VOTER_NOT_FOUND'))
+  if (voters.length === 1) throw brokerError(attempted, errorCode('INVALID_REQUEST'), 'it is the only voter')
+}
+
+type PartitionState = TopicPartition & PartitionDescription
+
+/** In the order given. @throws {ClientError} `UNKNOWN_TOPIC_OR_PARTITION`. */
+async function describePartitions(
+  requests: AdminRequests,
+  attempted: string,
+  partitions: readonly TopicPartition[],
+  options: AdminOptions,
+): Promise<PartitionState[]> {
+  checkPartitions(attempted, partitions)
+  const topics = await describeTopics(requests, topicsOf(partitions), options)
+  const byName = new Map(topics.map((topic) => [topic.name, topic.partitions]))
+  const find = ({ topic, partition }: TopicPartition) => byName.get(topic)?.[partition]
+  checkEach(attempted, partitions, (one) => (find(one) === undefined ? 'UNKNOWN_TOPIC_OR_PARTITION' : null))
+  return partitions.map((one) => ({ topic: one.topic, ...find(one)! }))
+}
+
+async function allPartitions(requests: AdminRequests, options: AdminOptions): Promise<PartitionState[]> {
+  const topics = await describeTopics(requests, null, options)
+  return topics.flatMap(({ name, partitions }) => partitions.map((one) => ({ topic: name, ...one })))
+}
+
+/** All brokers, and the partitions with a replica on this one. @throws {ClientError} `BROKER_ID_NOT_REGISTERED`. */
+async function describeBroker(
+  requests: AdminRequests,
+  attempted: string,
+  brokerId: number,
+  options: AdminOptions,
+): Promise<{ brokers: readonly BrokerDescription[]; hosted: PartitionState[] }> {
+  const { brokers } = await describeCluster(requests, options)
+  if (!brokers.some(({ id }) => id === brokerId))
+    throw brokerError(attempted, errorCode('BROKER_ID_NOT_REGISTERED'))
+  const partitions = await allPartitions(requests, options)
+  return { brokers, hosted: partitions.filter(({ replicas }) => replicas.includes(brokerId)) }
+}
+
+async function checkEmpty(
+  requests: AdminRequests,
+  attempted: string,
+  groupId: string,
+  options: AdminOptions,
+): Promise<void> {
+  const [group] = await describeGroups(requests, [groupId], options)
+  if (group!.members.length > 0) throw brokerError(attempted, errorCode('NON_EMPTY_GROUP'))
+}
+
+function checkEach<T extends TopicPartition>(
+  attempted: string,
+  partitions: readonly T[],
+  errorOf: (one: T, index: number) => ErrorName | null,
+): void {
+  const failures = partitions.flatMap((one, index) => {
+    const name = errorOf(one, index)
+    const item = `${one.topic}-${one.partition}`
+    return name === null
+      ? []
+      : [{ item, error: brokerError(`${attempted} in ${item}`, errorCode(name), null, one) }]
+  })
+  throwFailures(attempted, failures)
+}
+
+function topicsOf(partitions: readonly TopicPartition[]): string[] {
+  return [...new Set(partitions.map(({ topic }) => topic))]
+}
