@@ -8,7 +8,12 @@ export type * from './client/admin/admin-cluster-types.ts'
 export type * from './client/admin/admin-group-types.ts'
 export type * from './client/admin/admin-types.ts'
 export { ClientError } from './client/client-error.ts'
-export type { ClientErrorCode, ItemFailure } from './client/client-error.ts'
+export type {
+  ClientErrorCode,
+  ClientErrorOptions,
+  ErrorLocation,
+  ItemFailure,
+} from './client/client-error.ts'
 export type { ClientOptions, ClientPorts } from './client/client-options.ts'
 export { Consumer } from './client/consumer/consumer.ts'
 export type { ReadOptions } from './client/consumer/consumer.ts'
@@ -18,6 +23,7 @@ export type {
   ConsumerOptions,
   ConsumerRecord,
   StartPosition,
+  TopicIdAssignment,
   TopicPartition,
 } from './client/consumer/consumer-options.ts'
 export { GroupConsumer } from './client/group/group-consumer.ts'
@@ -39,3 +45,11 @@ export type {
 } from './client/producer/producer-options.ts'
 export { bytes, json, text } from './client/serde.ts'
 export type { Deserializer, Payload, Serde, Serializer } from './client/serde.ts'
+export type { FeatureDescription, UpdateFeaturesOptions } from './client/admin/admin-features.ts'
+export type { VoterOptions } from './client/admin/admin-quorum.ts'
+export type { Origin } from './client/consumer/assigned-partition.ts'
+export type { Topics } from './client/consumer/topic-selection.ts'
+export type { LogFields, Logger } from './env/index.ts'
+export type { ErrorName } from './protocol/errors.ts'
+export type { RecordHeader } from './records/batch-builder.ts'
+export type { CodecName } from './records/compression/codec.ts'

@@ -15,7 +15,6 @@ export type { BrokerConfig, ConfigSources, ExplainedSetting } from './broker/con
 export type { BoundListener } from './broker/network/listeners.ts'
 export { ConfigError } from './metadata/config-table.ts'
 export { FileError, NetworkError } from './env/index.ts'
-export type { LogFields, Logger } from './env/index.ts'
 export { silentLogger } from './env/index.ts'
 export { LogError } from './log/log-error.ts'
 export type { DumpedBatch } from './log/inspect/dump.ts'
@@ -23,51 +22,5 @@ export type { VerifiedDirectory, VerifiedLog, VerifyFault } from './log/inspect/
 export { describeAttributes, dumpSegmentFile, readBatchRecords, verifyDataDirectory } from './node/inspect.ts'
 export type { BatchAttributes } from './node/inspect.ts'
 
-export {
-  Admin,
-  bytes,
-  ClientError,
-  Consumer,
-  GroupConsumer,
-  json,
-  keyPartitioner,
-  murmur2,
-  Producer,
-  text,
-} from './client.ts'
-export type {
-  Acks,
-  Assignment,
-  ClientErrorCode,
-  ClientOptions,
-  CommittedOffset,
-  ConsumerBatch,
-  ConsumerOptions,
-  ConsumerRecord,
-  DeliveredRange,
-  Delivery,
-  Deserializer,
-  GroupConsumerOptions,
-  GroupListener,
-  HeadersInput,
-  ItemFailure,
-  OffsetOptions,
-  OffsetToCommit,
-  PartitionLag,
-  Partitioner,
-  Payload,
-  ProducerOptions,
-  ProducerRecord,
-  ReadOptions,
-  RecordHandler,
-  RunOptions,
-  SendOptions,
-  Serde,
-  Serializer,
-  StartPosition,
-  Subscription,
-  TopicPartition,
-} from './client.ts'
-export type * from './client/admin/admin-cluster-types.ts'
-export type * from './client/admin/admin-group-types.ts'
-export type * from './client/admin/admin-types.ts'
+// Everything but `Client`, which this module defines for its platform.
+export * from './client.ts'

@@ -18,6 +18,8 @@ import type {
   ListGroupsOptions,
 } from './admin-group-types.ts'
 import * as groupOffsets from './admin-group-offsets.ts'
+import * as features from './admin-features.ts'
+import type { FeatureDescription, UpdateFeaturesOptions } from './admin-features.ts'
 import * as groups from './admin-groups.ts'
 import * as quorum from './admin-quorum.ts'
 import type { VoterOptions } from './admin-quorum.ts'
@@ -268,6 +270,24 @@ export class Admin {
   ): Promise<void> {
     const calls = validation.isRequested(options) ? validation : groupOffsets
     return calls.deleteGroupOffsets(this.#requests, groupId, partitions, options)
+  }
+
+  /** Lists the features that a broker supports, with the levels finalized in the cluster. */
+  describeFeatures(options: AdminOptions = {}): Promise<FeatureDescription[]> {
+    return features.describeFeatures(this.#requests, options)
+  }
+
+  /**
+   * Finalizes feature levels, all or none. This cannot be undone.
+   *
+   * @throws {ClientError} `INVALID_UPDATE_VERSION` if a node does not support a level, or a level is below the finalized one.
+   */
+  async updateFeatures(
+    levels: Readonly<Record<string, number>>,
+    options: UpdateFeaturesOptions = {},
+  ): Promise<void> {
+    const validateOnly = validation.isRequested(options)
+    return features.updateFeatures(this.#requests, levels, { ...options, validateOnly })
   }
 
   /** The cluster as one of its brokers knows it. */

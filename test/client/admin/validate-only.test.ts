@@ -32,7 +32,7 @@ beforeAll(async () => {
   await cluster.run(cluster.begin(cluster.addHost()))
   const stopped = cluster.addHost()
   await cluster.run(cluster.begin(stopped))
-  await cluster.end(stopped, 'close')
+  await cluster.run(cluster.end(stopped, 'close'))
   await cluster.pass(3000)
 })
 

@@ -348,7 +348,7 @@ describe('A consumer in a group', () => {
   it('says what is wrong: nothing to subscribe to, partitions of others, a closed consumer', async () => {
     await createTopic('t', 1)
     expect(() => member({ topics: [] })).toThrow(
-      'Cannot subscribe to nothing: wanted at least one topic, or { pattern }',
+      'Cannot subscribe to nothing: expected at least one topic or a pattern',
     )
     const unsubscribed = client.consumer({ group: 'g' })
     await expect(unsubscribed.records().next()).rejects.toThrow(
