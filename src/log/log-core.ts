@@ -1,11 +1,10 @@
 /**
- * The inside of a log: the state that appends, reads and surgery share, and the small steps that change it. Seen by
- * `partition-log.ts` (what others may do with a log) and `log-surgery.ts` (what takes a log apart), and by nobody else.
+ * The state that appends, reads and maintenance of one log share. Code outside `src/log` uses `PartitionLog`.
  *
  * Invariants:
  * - `logStartOffset <= durableEndOffset <= writer.writtenEndOffset <= logEndOffset`
  * - `recoveryPoint <= writer.syncedEndOffset`, and there is a producer snapshot at it unless there was no room for one.
- * - Steps here are synchronous, but for writes of caches; whatever awaits between them belongs into the surgery.
+ * - Steps here are synchronous, but for writes of caches; operations that await the disk run on `maintenance`.
  *
  * Data plane.
  */
@@ -30,6 +29,8 @@ import type { ProducerState } from './state/producer-state.ts'
 import { Segment } from './segment/segment.ts'
 import { SnapshotStore } from './state/snapshot-store.ts'
 import { CachedBatch, TailCache } from './write/tail-cache.ts'
+import { SegmentList } from './segment/segment-list.ts'
+import { LogOffsets } from './state/log-offsets.ts'
 
 /** Operations that may wait for one another: retention, checkpoints, segment snapshots, a truncation. */
 const MAINTENANCE_WAITING_MAX = 10_000
@@ -60,26 +61,14 @@ export class LogCore {
   config: LogConfig
   state: LogState = OPEN
   readonly maintenance = new SerialQueue(MAINTENANCE_WAITING_MAX)
-  /** Oldest first; the last one is active. Invariant: at least one. */
-  readonly segments: Segment[]
+  readonly segments: SegmentList
+  readonly offsets: LogOffsets
   readonly epochs: EpochStore
   producers: ProducerState
   readonly snapshots: SnapshotStore
   readonly cache: TailCache
   readonly writer: LogWriter
-  /** Raised whenever bytes that were there go away: reads under way then begin anew. */
-  generation = 0
-  /** Raised whenever the log is cut or begun anew: what was read of its batches before may not be there any more. */
-  cutCount = 0
-  /** Compaction has judged all below it; 0 when nobody knows. Too high or too low costs room only: `compaction-pass.ts`. */
-  cleanedEndOffset: number
-  logStartOffset: number
-  logEndOffset: number
-  durableEndOffset: number
-  recoveryPoint: number
-  /** Offset after the last batch that others may have: what a rollback can no longer undo in secret. */
-  exposedEndOffset = 0
-  /** Leaders of this epoch or an older one may not append: see `LogSurgery.undo`. */
+  /** Leaders of this epoch or an older one may not append: see `LogTruncation.undo`. */
   fencedEpoch = -1
   rollback: { readonly fromOffset: number; readonly error: LogError } | null = null
   refusesUntilMs = 0
@@ -98,15 +87,16 @@ export class LogCore {
     this.#events = events
     this.checkpoints = options.checkpoints ?? NO_CHECKPOINTS
     this.config = options.config
-    this.segments = recovered.segments
+    this.segments = new SegmentList(recovered.segments)
     this.epochs = new EpochStore(ports.files, ports.directory, recovered.epochs, recovered.areEpochsStale)
     this.producers = recovered.producers
     this.snapshots = new SnapshotStore(ports, recovered.snapshots)
-    this.logStartOffset = recovered.logStartOffset
-    this.logEndOffset = recovered.logEndOffset
-    this.cleanedEndOffset = Math.min(options.cleanedEndOffset ?? 0, recovered.logEndOffset)
-    this.durableEndOffset = recovered.logEndOffset
-    this.recoveryPoint = Math.min(options.recoveryPoint, recovered.logEndOffset)
+    this.offsets = new LogOffsets({
+      start: recovered.logStartOffset,
+      end: recovered.logEndOffset,
+      recoveryPoint: options.recoveryPoint,
+      cleanedEnd: options.cleanedEndOffset ?? 0,
+    })
     this.cache = new TailCache(ports.cacheBudget, options.config.tailCacheBytes, recovered.logEndOffset)
     const host = {
       written: (endOffset: number) => this.#written(endOffset),
@@ -128,7 +118,7 @@ export class LogCore {
 
   /** End of what the files hold. */
   get writtenEndOffset(): number {
-    return Math.min(this.writer.writtenEndOffset, this.logEndOffset)
+    return Math.min(this.writer.writtenEndOffset, this.offsets.end)
   }
 
   /** The ends have just gone back; nobody may see them before the owner has. */
@@ -145,7 +135,7 @@ export class LogCore {
    * batches still wait to be written here.
    */
   startEpoch(epoch: number, startOffset: number): void {
-    this.exposedEndOffset = Math.max(this.exposedEndOffset, startOffset)
+    this.offsets.expose(startOffset)
     if (!this.epochs.assign(epoch, startOffset)) return
     if (this.state.kind === 'open') this.#saveEpochs()
   }
@@ -173,27 +163,26 @@ export class LogCore {
     const nowMs = this.ports.clock.monotonicMs()
     if (leaderEpoch > this.epochs.cache.latestEpoch) this.epochs.assign(leaderEpoch, baseOffset)
     if (this.epochs.isDirty) this.#saveEpochs()
-    let segment = this.segments[this.segments.length - 1]!
+    let segment = this.segments.active
     if (segment.isFullFor(size, lastOffset, this.config, nowMs)) segment = this.roll(baseOffset, nowMs)
     segment.addBatch(lastOffset, size, header.maxTimestamp)
     this.producers.update(header, baseOffset, nowMs)
     const batch = new CachedBatch(bytes, start, size, baseOffset, lastOffset + 1, segment, isCopied)
     this.cache.add(batch)
-    this.logEndOffset = lastOffset + 1
+    this.offsets.advanceEnd(lastOffset + 1)
     this.writer.enqueue(batch)
   }
 
   /** Begins a segment, in memory: the writer creates its file. The producer state of this moment is saved beside it. */
   roll(baseOffset: number, nowMs: number): Segment {
-    this.segments.at(-1)!.seal()
     const segment = Segment.fresh(this.ports, baseOffset, this.config, nowMs)
-    this.segments.push(segment)
+    this.segments.roll(segment)
     // A writer that begins segments faster than the disk takes this must not fill the queue with it.
     if (this.maintenance.depth >= SPARE_WAITING_MAX) return segment
     const snapshot = this.snapshotAt(baseOffset)
-    const { cutCount } = this
+    const { cutCount } = this.segments
     this.later('Saved the producer state of', async () => {
-      if (cutCount === this.cutCount) await this.snapshots.write(baseOffset, snapshot)
+      if (cutCount === this.segments.cutCount) await this.snapshots.write(baseOffset, snapshot)
     })
     return segment
   }
@@ -201,7 +190,7 @@ export class LogCore {
   #written(endOffset: number): void {
     this.cache.written(endOffset)
     if (this.config.durability !== 'disk') this.raiseDurable(endOffset)
-    const active = this.segments.at(-1)!
+    const active = this.segments.active
     if (this.#isFlushDue || !active.offsetIndex.needsFlush) return
     this.#isFlushDue = true
     this.later('Wrote the index of', async () => {
@@ -215,19 +204,8 @@ export class LogCore {
   }
 
   raiseDurable(endOffset: number): void {
-    if (endOffset <= this.durableEndOffset || this.state.kind === 'failed') return
-    this.durableEndOffset = endOffset
+    if (this.state.kind === 'failed' || !this.offsets.advanceDurableEnd(endOffset)) return
     this.#events.onDurable(endOffset)
-  }
-
-  /** Readers see the log end at `offset` from now on. */
-  endAt(offset: number): void {
-    this.generation++
-    this.cutCount++
-    this.cleanedEndOffset = Math.min(this.cleanedEndOffset, offset)
-    this.logEndOffset = Math.min(this.logEndOffset, offset)
-    this.exposedEndOffset = Math.min(this.exposedEndOffset, offset)
-    this.cache.truncate(offset)
   }
 
   /** @param producers - As all batches below `offset` leave them. Default: of this moment, in which the log ends there. */
@@ -239,7 +217,7 @@ export class LogCore {
   /** @returns False if that is not possible now: there is no room, or the log is about to be cut. */
   async flushIndexes(segment: Segment, syncs: boolean): Promise<boolean> {
     if (this.state.kind !== 'open') return false
-    if (!this.segments.includes(segment)) return true
+    if (!this.segments.all.includes(segment)) return true
     try {
       await segment.flushIndexes(syncs)
       return true
@@ -256,7 +234,7 @@ export class LogCore {
 
   replayProducers(endOffset: number): Promise<ProducerState> {
     const { producerCountMax } = this.config
-    return replayProducers(this.ports, this.segments, this.snapshots.offsets, endOffset, producerCountMax)
+    return replayProducers(this.ports, this.segments.all, this.snapshots.offsets, endOffset, producerCountMax)
   }
 
   /** Queues work that nobody waits for. */
@@ -295,6 +273,11 @@ export class LogCore {
     this.state = { kind: 'failed', error }
     this.writer.stop()
     this.#events.onFailed(error)
+  }
+
+  /** A method, so that the compiler does not assume that the state survives an `await`. */
+  isOpen(): boolean {
+    return this.state.kind === 'open'
   }
 
   assertUsable(): void {

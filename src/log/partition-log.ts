@@ -13,7 +13,7 @@
  *
  * Failures:
  * - Disk full, or no file handle left: what was appended and not yet written is undone, on disk for good, and then
- *   `onRolledBack` tells from which offset. Everything at or above that offset failed; nothing below did. See `LogSurgery.undo`.
+ *   `onRolledBack` tells from which offset. Everything at or above that offset failed; nothing below did. See `LogTruncation.undo`.
  * - Any other failed write, or a failed sync: `onFailed`, once. Nothing is ever appended again, here and in all logs of
  *   the directory (D4).
  *
@@ -37,7 +37,7 @@ import type { LogConfig, LogPorts } from './log-config.ts'
 import { closedError, LogError } from './log-error.ts'
 import { type LogSurroundings, type PartitionLogOptions, shareOn } from './log-options.ts'
 import { CUTTING, LogCore, type LogEvents } from './log-core.ts'
-import { LogSurgery, NO_SPACE_PAUSE_MS } from './log-surgery.ts'
+import { LogTruncation, NO_SPACE_PAUSE_MS } from './log-truncation.ts'
 import { LogLookup } from './read/log-lookup.ts'
 import { LogReader } from './read/log-reader.ts'
 import { recoverLog, type RecoveredLog, type RecoveryCut } from './recovery/log-recovery.ts'
@@ -46,6 +46,8 @@ import { claimDirectory } from './partition-metadata.ts'
 import type { ProducerState } from './state/producer-state.ts'
 import { TailCacheBudget } from './write/tail-cache.ts'
 import type { TimestampedOffset } from './read/timestamp-lookup.ts'
+import { deleteExpiredSegments, deleteSegmentsBelowStart, raiseLogStart } from './cleanup/segment-deletion.ts'
+import { checkpointLog, closeLog, releaseLog } from './log-checkpoint.ts'
 
 export type { AppendResult, LogError, LogSlice, PartitionLogOptions, RecoveryCut, TimestampedOffset }
 
@@ -90,7 +92,7 @@ export class PartitionLog implements LogEvents {
   readonly #core: LogCore
   #isFollowing = false
   #damage: LogError | null = null
-  readonly #surgery: LogSurgery
+  readonly #truncation: LogTruncation
   readonly #reader: LogReader
   readonly #lookup: LogLookup
 
@@ -99,12 +101,12 @@ export class PartitionLog implements LogEvents {
     this.partition = options.partition
     this.topicId = options.topicId
     this.recoveryCut = recovered.cut
-    this.#core = new LogCore(ports, options, recovered, this, (error) => this.#surgery.undo(error))
-    this.#surgery = new LogSurgery(this.#core)
+    this.#core = new LogCore(ports, options, recovered, this, (error) => this.#truncation.undo(error))
+    this.#truncation = new LogTruncation(this.#core)
     const damaged = (error: LogError): void => this.#damaged(error)
     this.#reader = new LogReader(this.#core, damaged)
     this.#lookup = new LogLookup(this.#core, damaged)
-    this.compaction = new LogCompaction(this.#core, this.#surgery, damaged)
+    this.compaction = new LogCompaction(this.#core, damaged)
   }
 
   /**
@@ -133,22 +135,22 @@ export class PartitionLog implements LogEvents {
 
   /** First offset that can be read. */
   get logStartOffset(): number {
-    return this.#core.logStartOffset
+    return this.#core.offsets.start
   }
 
   /** Offset that the next record gets. */
   get logEndOffset(): number {
-    return this.#core.logEndOffset
+    return this.#core.offsets.end
   }
 
   /** Offset below which everything is as durable as the configuration asks, and may be acknowledged. */
   get durableEndOffset(): number {
-    return this.#core.durableEndOffset
+    return this.#core.offsets.durableEnd
   }
 
   /** Offset below which everything is synced and a start need not look; what the checkpoint may say. */
   get recoveryPoint(): number {
-    return this.#core.recoveryPoint
+    return this.#core.offsets.recoveryPoint
   }
 
   /** Bytes appended and not yet durable: the broker stops reading producers above a bound. */
@@ -170,11 +172,11 @@ export class PartitionLog implements LogEvents {
   }
 
   get sizeBytes(): number {
-    return this.#core.segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    return this.#core.segments.all.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   }
 
   get segmentCount(): number {
-    return this.#core.segments.length
+    return this.#core.segments.all.length
   }
 
   get producerCount(): number {
@@ -225,7 +227,7 @@ export class PartitionLog implements LogEvents {
       const { baseOffset, lastOffset, timestampMs } = check
       return { kind: 'duplicate', baseOffset, lastOffset, appendTimeMs: timestampMs }
     }
-    const baseOffset = this.#core.logEndOffset
+    const baseOffset = this.#core.offsets.end
     const lastOffset = baseOffset + header.lastOffsetDelta
     if (lastOffset >= Number.MAX_SAFE_INTEGER) return storageError('the log has no offsets left')
     assignOffsets(batch, 0, baseOffset, leaderEpoch)
@@ -243,13 +245,13 @@ export class PartitionLog implements LogEvents {
    */
   appendAsFollower(fetched: Uint8Array): void {
     this.#core.assertUsable()
-    const batches = continuedFrom(fetched, this.#core.logEndOffset)
+    const batches = continuedFrom(fetched, this.#core.offsets.end)
     if (this.#core.state.kind !== 'open')
       throw new LogError('LOG_BUSY', `Appended to ${this.directory}: it is being cut`)
     // An epoch that this replica led without writing in it ends where the leader's batches go on.
     if (firstEpochOf(batches) < this.#core.epochs.cache.latestEpoch)
-      this.#core.epochs.truncateFromEnd(this.#core.logEndOffset, false)
-    const fault = findFetchedFault(batches, this.#core.logEndOffset, this.#core.epochs.cache.latestEpoch)
+      this.#core.epochs.truncateFromEnd(this.#core.offsets.end, false)
+    const fault = findFetchedFault(batches, this.#core.offsets.end, this.#core.epochs.cache.latestEpoch)
     if (fault !== null)
       throw new LogError('LOG_BAD_BATCH', `Appended to ${this.directory} what the leader sent: ${fault}`)
     const isCopied = isPoorTenant(batches.length, batches)
@@ -287,11 +289,11 @@ export class PartitionLog implements LogEvents {
   ): LogSlice | Promise<LogSlice> {
     if (this.#core.state.kind === 'closed') throw closedError(this.directory)
     const readableEnd =
-      this.#core.state.kind === 'failed' ? this.#core.durableEndOffset : this.#core.logEndOffset
-    if (startOffset < this.#core.logStartOffset || startOffset > this.#core.logEndOffset) {
+      this.#core.state.kind === 'failed' ? this.#core.offsets.durableEnd : this.#core.offsets.end
+    if (startOffset < this.#core.offsets.start || startOffset > this.#core.offsets.end) {
       throw new LogError(
         'LOG_OFFSET_OUT_OF_RANGE',
-        `Read offset ${startOffset}: the log holds ${this.#core.logStartOffset} to ${this.#core.logEndOffset}`,
+        `Read offset ${startOffset}: the log holds ${this.#core.offsets.start} to ${this.#core.offsets.end}`,
       )
     }
     const limit = Math.min(endOffset, readableEnd)
@@ -300,7 +302,7 @@ export class PartitionLog implements LogEvents {
       return this.#reader.read(startOffset, limit, bytesMax, atLeastOneBatch)
     }
     const slice = this.#core.cache.read(startOffset, limit, bytesMax, atLeastOneBatch)
-    if (slice.endOffset > this.#core.exposedEndOffset) this.#core.exposedEndOffset = slice.endOffset
+    this.#core.offsets.expose(slice.endOffset)
     return slice
   }
 
@@ -326,7 +328,7 @@ export class PartitionLog implements LogEvents {
 
   /** The end of the largest epoch at or below `epoch` (KIP-279); null when `epoch` is newer than all known here. */
   endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | null {
-    return this.#core.epochs.cache.endOffsetForEpoch(epoch, this.#core.logEndOffset)
+    return this.#core.epochs.cache.endOffsetForEpoch(epoch, this.#core.offsets.end)
   }
 
   /**
@@ -336,12 +338,12 @@ export class PartitionLog implements LogEvents {
    * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`.
    */
   truncateTo(offset: number): Promise<void> {
-    return this.#cutInTime((tries, isLast) => this.#surgery.truncate(offset, tries, isLast))
+    return this.#cutInTime((tries, isLast) => this.#truncation.truncate(offset, tries, isLast))
   }
 
   /** As `truncateTo`: drops everything and goes on at `offset`, as a follower whose leader's log begins past its own. Epochs stay. */
   truncateFullyAndStartAt(offset: number): Promise<void> {
-    return this.#cutInTime((_tries, isLast) => this.#surgery.restart(offset, isLast))
+    return this.#cutInTime((_tries, isLast) => this.#truncation.restart(offset, isLast))
   }
 
   async #cutInTime(cut: (tries: number, isLast: boolean) => Promise<boolean>): Promise<void> {
@@ -359,10 +361,10 @@ export class PartitionLog implements LogEvents {
    * @param offset - At most the high watermark.
    */
   async deleteRecordsBefore(offset: number): Promise<void> {
-    this.#surgery.raiseLogStart(offset)
+    raiseLogStart(this.#core, offset)
     // Also when it was raised before: who did may still wait for this, or may have waited in vain on a full disk.
     await this.#core.checkpoints.saveLogStart()
-    await this.#core.maintain('Deleted records of', () => this.#surgery.deleteSegmentsBelowStart())
+    await this.#core.maintain('Deleted records of', () => deleteSegmentsBelowStart(this.#core))
   }
 
   /**
@@ -371,7 +373,9 @@ export class PartitionLog implements LogEvents {
    * @param nowMs - Wall clock, as trusted by the caller (S8). @returns Segments deleted.
    */
   async applyRetention(nowMs: number, highWatermark: number): Promise<number> {
-    return this.#core.maintain('Deleted what expired of', () => this.#surgery.expire(nowMs, highWatermark))
+    return this.#core.maintain('Deleted what expired of', () =>
+      deleteExpiredSegments(this.#core, nowMs, highWatermark),
+    )
   }
 
   /** Forgets producers that have been silent for the configured time. @returns How many. */
@@ -413,7 +417,7 @@ export class PartitionLog implements LogEvents {
     if (config.durability !== 'disk') this.#core.raiseDurable(this.#core.writtenEndOffset)
   }
 
-  /** Whether a checkpoint is better left for later: see `sync-debt.ts`. */
+  /** Whether a checkpoint is better left for later: see `flush-policy.ts`. */
   get isInBurst(): boolean {
     return this.#core.writer.isInBurst
   }
@@ -425,7 +429,7 @@ export class PartitionLog implements LogEvents {
    * @throws {LogError} `LOG_FAILED`.
    */
   async checkpoint(): Promise<void> {
-    await this.#core.maintain('Saved the producer state of', () => this.#surgery.checkpoint())
+    await this.#core.maintain('Saved the producer state of', () => checkpointLog(this.#core))
   }
 
   /** Takes the log out of service, since the directory it is in has failed (D4). What is durable can still be read. */
@@ -436,27 +440,7 @@ export class PartitionLog implements LogEvents {
   /** Writes and syncs everything, and lets go of all files. @throws {LogError} `LOG_FAILED` if that did not work. */
   async close(): Promise<void> {
     await this.compaction.abort()
-    await this.#core.maintain('Closed', async () => {
-      if (this.#core.state.kind === 'closed') return
-      try {
-        if (this.#core.state.kind === 'open') {
-          await this.#surgery.checkpoint()
-          await this.#core.epochs.settle()
-          if (this.#core.epochs.isDirty) await this.#core.epochs.save()
-          await this.#core.segments.at(-1)!.flushIndexes(true)
-        }
-        const failure = this.failure
-        if (failure !== null) throw failure
-        // While a cut waits for room the files are longer than the log.
-        const { state, recoveryPoint, logEndOffset } = this.#core
-        if (state.kind === 'cutting' || recoveryPoint !== logEndOffset) {
-          const what = `what it knows of offsets from ${recoveryPoint} on could not be saved`
-          throw new LogError('LOG_FAILED', `Closed ${this.directory}: ${what}`)
-        }
-      } finally {
-        await this.#surgery.release()
-      }
-    })
+    await this.#core.maintain('Closed', () => closeLog(this.#core))
   }
 
   /** Closes without saving anything, for a log that is to be deleted. */
@@ -464,7 +448,7 @@ export class PartitionLog implements LogEvents {
     if (this.#core.state.kind === 'open') this.#core.state = CUTTING
     this.#core.writer.stop()
     await this.compaction.abort()
-    await this.#core.maintenance.run(() => this.#surgery.release())
+    await this.#core.maintenance.run(() => releaseLog(this.#core))
   }
 
   #findRefusal(leaderEpoch: number): AppendResult | null {

@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest'
 import type { FileErrorCode, FileSystem } from '../../src/env/index.ts'
 import { FileError } from '../../src/env/index.ts'
-import { NO_SPACE_PAUSE_MS } from '../../src/log/log-surgery.ts'
+import { NO_SPACE_PAUSE_MS } from '../../src/log/log-truncation.ts'
 import type { PartitionLog } from '../../src/log/partition-log.ts'
 import { append, faultsIn, logConfig, openHome, readAll, simulate, TOPIC_ID, whenDurable } from './support.ts'
 

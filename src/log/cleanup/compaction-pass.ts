@@ -127,7 +127,7 @@ export class CompactionPass {
       bytesBefore += bytes
       bytesAfter += await this.#rewrite(group, bytes)
     }
-    this.#core.cleanedEndOffset = this.#notedEndOffset
+    this.#core.offsets.cleanedTo(this.#notedEndOffset)
     return {
       cleanedEndOffset: this.#notedEndOffset,
       bytesBefore,
@@ -226,7 +226,7 @@ export class CompactionPass {
       const cleaned = await this.#writing(() => writer.finish())
       await this.#core.maintain('Compacted', async () => {
         this.#check()
-        if (!group.every((segment) => this.#core.segments.includes(segment))) throw new CompactionEnded()
+        if (!group.every((segment) => this.#core.segments.all.includes(segment))) throw new CompactionEnded()
         await replaceSegments(this.#core, group, cleaned)
       })
       return cleaned.sizeBytes
@@ -328,7 +328,7 @@ export class CompactionPass {
   }
 
   #check(): void {
-    const isCut = this.#core.cutCount !== this.#plan.cutCount
+    const isCut = this.#core.segments.cutCount !== this.#plan.cutCount
     if (isCut || this.#isAborted() || this.#core.state.kind !== 'open') throw new CompactionEnded()
   }
 

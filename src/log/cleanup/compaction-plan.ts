@@ -24,7 +24,7 @@ export interface CompactionPlan {
   readonly dirtyRatio: number
   /** A record has waited for `max.compaction.lag.ms`. */
   readonly isOverdue: boolean
-  /** `LogCore.cutCount` when it was made. */
+  /** `SegmentList.cutCount` when it was made. */
   readonly cutCount: number
 }
 
@@ -37,16 +37,17 @@ export async function planCompaction(
   nowMs: number,
   highWatermark: number,
 ): Promise<CompactionPlan | null> {
-  const { config, cutCount } = core
+  const { config } = core
+  const { cutCount } = core.segments
   const { files } = core.ports
-  const all = [...core.segments]
-  const boundOffset = Math.min(highWatermark, core.durableEndOffset, firstOpenOffset(core))
+  const all = [...core.segments.all]
+  const boundOffset = Math.min(highWatermark, core.offsets.durableEnd, firstOpenOffset(core))
   const segments: Segment[] = []
   for (const [index, segment] of all.slice(0, -1).entries()) {
     if (segment.appendFile !== null || segment.writtenBytes < segment.sizeBytes) break
     if (all[index + 1]!.baseOffset > boundOffset) break
     const { minCompactionLagMs } = config
-    const isDirty = all[index + 1]!.baseOffset > core.cleanedEndOffset
+    const isDirty = all[index + 1]!.baseOffset > core.offsets.cleanedEnd
     if (
       isDirty &&
       minCompactionLagMs > 0 &&
@@ -56,14 +57,14 @@ export async function planCompaction(
     segments.push(segment)
   }
   const endOffset = all[segments.length]!.baseOffset
-  const firstDirtyOffset = Math.min(Math.max(core.cleanedEndOffset, core.logStartOffset), endOffset)
+  const firstDirtyOffset = Math.min(Math.max(core.offsets.cleanedEnd, core.offsets.start), endOffset)
   const dirty = segments.filter((_, index) => all[index + 1]!.baseOffset > firstDirtyOffset)
   if (dirty.length === 0) return null
   const sum = (some: readonly Segment[]) => some.reduce((bytes, { sizeBytes }) => bytes + sizeBytes, 0)
   const { maxCompactionLagMs } = config
   const isOverdue =
     maxCompactionLagMs < Infinity && nowMs - (await oldestMs(core, dirty[0]!, nowMs)) > maxCompactionLagMs
-  if (core.cutCount !== cutCount) return null
+  if (core.segments.cutCount !== cutCount) return null
   return {
     segments,
     firstDirtyOffset,

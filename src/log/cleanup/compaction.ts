@@ -18,26 +18,24 @@ import {
 import { type CompactionPlan, planCompaction } from './compaction-plan.ts'
 import type { LogCore } from '../log-core.ts'
 import { isDamage, type LogError } from '../log-error.ts'
-import type { LogSurgery } from '../log-surgery.ts'
+import { beginSegment } from './segment-deletion.ts'
 import { segmentMsMax } from '../segment/segment.ts'
 
 export class LogCompaction {
   readonly #core: LogCore
-  readonly #surgery: LogSurgery
   readonly #onDamage: (error: LogError) => void
   #running: Promise<unknown> | null = null
   #isAborted = false
 
   /** @param onDamage - Told each `LOG_CORRUPT` that a pass ends with. */
-  constructor(core: LogCore, surgery: LogSurgery, onDamage: (error: LogError) => void) {
+  constructor(core: LogCore, onDamage: (error: LogError) => void) {
     this.#core = core
-    this.#surgery = surgery
     this.#onDamage = onDamage
   }
 
   /** What the checkpoint may say: compaction has judged all below. */
   get cleanedEndOffset(): number {
-    return this.#core.cleanedEndOffset
+    return this.#core.offsets.cleanedEnd
   }
 
   /**
@@ -45,7 +43,7 @@ export class LogCompaction {
    * compacted no more have gone, too.
    */
   get mayHaveJudged(): boolean {
-    return this.#core.config.isCompacted || this.#core.cleanedEndOffset > 0
+    return this.#core.config.isCompacted || this.#core.offsets.cleanedEnd > 0
   }
 
   /**
@@ -57,11 +55,11 @@ export class LogCompaction {
    */
   async plan(nowMs: number, highWatermark: number): Promise<CompactionPlan | null> {
     const { config, segments, ports } = this.#core
-    if (!config.isCompacted || this.#isAborted || this.#running !== null || !this.#isOpen()) return null
-    const active = segments.at(-1)!
+    if (!config.isCompacted || this.#isAborted || this.#running !== null || !this.#core.isOpen()) return null
+    const active = segments.active
     const isWaiting = active.sizeBytes > 0 && config.maxCompactionLagMs < Infinity
     if (isWaiting && ports.clock.monotonicMs() - active.openedMs > segmentMsMax(config)) {
-      await this.#core.maintain('Began a segment of', () => this.#surgery.beginSegment(highWatermark))
+      await this.#core.maintain('Began a segment of', () => beginSegment(this.#core, highWatermark))
     }
     return planCompaction(this.#core, nowMs, highWatermark)
   }
@@ -77,7 +75,7 @@ export class LogCompaction {
     } catch (error) {
       if (error instanceof CompactionEnded) return null
       // A log that is cut or loses segments beside the pass gives it bytes and names that are not what they were.
-      if (plan.cutCount !== this.#core.cutCount || !this.#isOpen()) return null
+      if (plan.cutCount !== this.#core.segments.cutCount || !this.#core.isOpen()) return null
       if (error instanceof FileError && error.code === 'FILE_NOT_FOUND') return null
       if (isDamage(error)) this.#onDamage(error)
       throw error
@@ -90,9 +88,5 @@ export class LogCompaction {
   async abort(): Promise<void> {
     this.#isAborted = true
     await this.#running
-  }
-
-  #isOpen(): boolean {
-    return this.#core.state.kind === 'open'
   }
 }

@@ -10,8 +10,13 @@ import { CodecSet } from '../../records/compression/codec-set.ts'
 import { isLackOfRoom } from '../fs/atomic-file.ts'
 import type { CompactionPlan } from './compaction-plan.ts'
 import { LogError } from '../log-error.ts'
-import type { LogManagerPorts } from '../manager/log-manager-options.ts'
+import type { Random } from '../../env/index.ts'
+import type { LogPorts } from '../log-config.ts'
 import type { PartitionLog } from '../partition-log.ts'
+
+interface CleanerPorts extends LogPorts {
+  readonly random: Random
+}
 
 export interface LogCleanerOptions {
   /** `log.cleaner.dedupe.buffer.size`: bytes that the keys of one pass may take. */
@@ -26,7 +31,7 @@ export interface LogCleanerOptions {
 }
 
 export class LogCleaner {
-  readonly #ports: LogManagerPorts
+  readonly #ports: CleanerPorts
   readonly #options: LogCleanerOptions
   readonly #codecs = new CodecSet()
   /** Left alone until the next start. */
@@ -35,7 +40,7 @@ export class LogCleaner {
   /** Ends the pause under way. */
   #wake: () => void = () => undefined
 
-  constructor(ports: LogManagerPorts, options: LogCleanerOptions) {
+  constructor(ports: CleanerPorts, options: LogCleanerOptions) {
     this.#ports = ports
     this.#options = options
   }

@@ -17,22 +17,9 @@
  *
  * @see Kafka has the same names and steps, so either finishes what the other began.
  */
-import { assert } from '../../base/assert.ts'
-import type { FileSystem } from '../../env/index.ts'
-import { lastOffsetAt } from '../../records/batch-header.ts'
 import { isLackOfRoom } from '../fs/atomic-file.ts'
-import { scanBatches } from '../segment/batch-scan.ts'
-import {
-  CLEANED_SUFFIX,
-  LOG_SUFFIX,
-  OFFSET_INDEX_SUFFIX,
-  offsetFileName,
-  parseOffsetFileName,
-  SWAP_SUFFIX,
-  TIME_INDEX_SUFFIX,
-} from '../fs/file-names.ts'
+import { CLEANED_SUFFIX, SWAP_SUFFIX } from '../fs/file-names.ts'
 import type { LogCore } from '../log-core.ts'
-import { LogError } from '../log-error.ts'
 import type { Segment } from '../segment/segment.ts'
 
 /** Tries of a step for which there is no room, or no file handle, and the ms between them: half a minute. */
@@ -54,19 +41,12 @@ export async function replaceSegments(
   const { files, pool, directory } = core.ports
   const logPath = old[0]!.path
   const swapPath = logPath + SWAP_SUFFIX
-  const first = core.segments.indexOf(old[0]!)
-  assert(
-    old.every((segment, index) => segment === core.segments[first + index]),
-    'Segments that are replaced are neighbours in the log',
-  )
-  assert(first + old.length < core.segments.length, 'The active segment is never replaced')
-  assert(cleaned.baseOffset === old[0]!.baseOffset, 'A cleaned segment begins where the first old one did')
+  core.segments.assertReplaceable(old, cleaned)
   await files.rename(logPath + CLEANED_SUFFIX, swapPath)
   try {
     await insist(core, () => files.syncDirectory(directory))
     cleaned.path = swapPath
-    core.segments.splice(core.segments.indexOf(old[0]!), old.length, cleaned)
-    core.generation++
+    core.segments.replace(old, cleaned)
     const gone = old.flatMap(({ paths }) => paths).filter((path) => path !== logPath)
     for (const path of gone.reverse()) {
       await insist(core, () => files.remove(path))
@@ -78,8 +58,7 @@ export async function replaceSegments(
       pool.withFile(swapPath, async () => {
         if (cleaned.path === swapPath) await files.rename(swapPath, logPath)
         const retired = pool.retire(logPath)
-        cleaned.path = logPath
-        core.generation++
+        core.segments.moved(cleaned, logPath)
         await retired
       }),
     )
@@ -111,65 +90,5 @@ export async function insist(core: LogCore, step: () => Promise<void>): Promise<
       if (!isLackOfRoom(error) || tries === TRIES_MAX) throw error
       await new Promise<void>((resolve) => core.ports.clock.after(TRY_AGAIN_MS, resolve))
     }
-  }
-}
-
-/** A replacement past step 2. */
-export interface UnfinishedSwap {
-  readonly baseOffset: number
-  /** Old segments that begin below it must go. */
-  readonly endOffset: number
-  /** Name of the swap file. */
-  readonly name: string
-}
-
-/**
- * The replacements that a stop has cut short. Reads only.
- *
- * @throws {LogError} `LOG_CORRUPT` if a swap file is not sound to its end: it was synced before it got its name.
- */
-export async function findUnfinishedSwaps(files: FileSystem, directory: string): Promise<UnfinishedSwap[]> {
-  const swaps: UnfinishedSwap[] = []
-  for (const name of await files.list(directory)) {
-    if (!name.endsWith(LOG_SUFFIX + SWAP_SUFFIX)) continue
-    const parsed = parseOffsetFileName(name.slice(0, -SWAP_SUFFIX.length))
-    if (parsed === null) continue
-    const file = await files.open(`${directory}/${name}`, 'read')
-    try {
-      let endOffset = parsed.offset
-      const range = { startPosition: 0, endPosition: await file.size(), verifies: true }
-      const { position, fault } = await scanBatches(file, range, (bytes, at) => {
-        endOffset = lastOffsetAt(bytes, at) + 1
-        return true
-      })
-      if (fault !== null) {
-        const where = `${directory}/${name} position ${position}`
-        throw new LogError('LOG_CORRUPT', `Opened the log ${directory}: ${where}: ${fault}`)
-      }
-      swaps.push({ baseOffset: parsed.offset, endOffset, name })
-    } finally {
-      await file.close()
-    }
-  }
-  return swaps
-}
-
-/** Steps 3 and 4 for what a stop has cut short, before anything else of the log is looked at. @throws As above. */
-export async function finishSwaps(files: FileSystem, directory: string): Promise<void> {
-  const swaps = await findUnfinishedSwaps(files, directory)
-  for (const { baseOffset, endOffset, name } of swaps) {
-    const gone = (await files.list(directory)).filter((other) => {
-      const parsed = parseOffsetFileName(other)
-      if (parsed === null) return false
-      const isIndex = parsed.suffix === OFFSET_INDEX_SUFFIX || parsed.suffix === TIME_INDEX_SUFFIX
-      if (parsed.offset === baseOffset) return isIndex
-      return (
-        parsed.offset > baseOffset && parsed.offset < endOffset && (isIndex || parsed.suffix === LOG_SUFFIX)
-      )
-    })
-    for (const other of gone.reverse()) await files.remove(`${directory}/${other}`)
-    await files.syncDirectory(directory)
-    await files.rename(`${directory}/${name}`, `${directory}/${offsetFileName(baseOffset, LOG_SUFFIX)}`)
-    await files.syncDirectory(directory)
   }
 }

@@ -37,7 +37,7 @@ import { parseMetaProperties } from '../manager/meta-properties.ts'
 import { readTopicId } from '../partition-metadata.ts'
 import { decodeProducerSnapshot } from '../state/producer-snapshot.ts'
 import type { SnapshotIdentity } from '../state/producer-snapshot.ts'
-import { findUnfinishedSwaps } from '../cleanup/segment-swap.ts'
+import { findUnfinishedSwaps } from '../recovery/unfinished-swaps.ts'
 import { IndexChecker } from './verify-indexes.ts'
 
 export interface VerifyFault {

@@ -33,10 +33,10 @@ export class LogLookup {
   #scope(endOffset: number): LookupScope {
     const writtenEnd = this.#core.writer.writtenEndOffset
     return {
-      segments: [...this.#core.segments],
+      segments: [...this.#core.segments.all],
       unwritten: [...this.#core.cache.batchesFrom(writtenEnd)],
-      startOffset: this.#core.logStartOffset,
-      endOffset: Math.min(endOffset, this.#core.logEndOffset),
+      startOffset: this.#core.offsets.start,
+      endOffset: Math.min(endOffset, this.#core.offsets.end),
     }
   }
 
@@ -44,12 +44,12 @@ export class LogLookup {
   async #stable<T>(lookup: () => Promise<T>): Promise<T> {
     for (;;) {
       if (this.#core.state.kind === 'closed') throw closedError(this.#core.directory)
-      const generation = this.#core.generation
+      const generation = this.#core.segments.generation
       try {
         const result = await lookup()
-        if (generation === this.#core.generation) return result
+        if (generation === this.#core.segments.generation) return result
       } catch (error) {
-        if (generation !== this.#core.generation) continue
+        if (generation !== this.#core.segments.generation) continue
         if (isDamage(error)) this.#onDamage(error)
         throw error
       }

@@ -23,6 +23,8 @@ import { corruptAt, isDamage, LogError } from '../log-error.ts'
 import { emptySlice, type LogSlice } from './log-slice.ts'
 import { segmentIndexOf } from '../recovery/log-replay.ts'
 import type { Segment } from '../segment/segment.ts'
+import type { SegmentList } from '../segment/segment-list.ts'
+import type { LogOffsets } from '../state/log-offsets.ts'
 
 /**
  * A read takes what was asked for, within these bounds unless a batch is larger. The least gets from an index entry to its batch in
@@ -39,9 +41,8 @@ const ATTEMPTS_MAX = 16
 
 /** What the reader sees of its log; getters, for they change under it. */
 export interface ReadableLog {
-  readonly generation: number
-  readonly segments: readonly Segment[]
-  readonly logStartOffset: number
+  readonly segments: SegmentList
+  readonly offsets: LogOffsets
   readonly writtenEndOffset: number
 }
 
@@ -76,18 +77,18 @@ export class LogReader {
     atLeastOneBatch: boolean,
   ): Promise<LogSlice> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const generation = this.#log.generation
+      const generation = this.#log.segments.generation
       const limit = Math.min(endOffset, this.#log.writtenEndOffset)
-      if (startOffset < this.#log.logStartOffset || startOffset > this.#log.writtenEndOffset)
+      if (startOffset < this.#log.offsets.start || startOffset > this.#log.writtenEndOffset)
         throw this.#outOfRange(startOffset)
       if (startOffset >= limit) return emptySlice(startOffset)
       try {
         const { slice, place } = await this.#read(startOffset, limit, bytesMax, atLeastOneBatch)
-        if (generation !== this.#log.generation) continue
+        if (generation !== this.#log.segments.generation) continue
         if (place !== null) this.#remember(slice.endOffset, place)
         return slice
       } catch (error) {
-        if (generation !== this.#log.generation) continue
+        if (generation !== this.#log.segments.generation) continue
         if (isDamage(error)) this.#onDamage(error)
         throw error
       }
@@ -109,7 +110,7 @@ export class LogReader {
     let firstOffset = startOffset
     let nextOffset = startOffset
     const place = this.#findPlace(startOffset)
-    const segments = this.#log.segments
+    const segments = this.#log.segments.all
     let index = place === undefined ? segmentIndexOf(segments, startOffset) : segments.indexOf(place.segment)
     let position = place?.position ?? -1
     /** Where the batch at `position` must begin; -1 if that is not known. */
@@ -160,18 +161,18 @@ export class LogReader {
   }
 
   #findPlace(offset: number): Place | undefined {
-    if (this.#placesGeneration !== this.#log.generation) {
-      this.#placesGeneration = this.#log.generation
+    if (this.#placesGeneration !== this.#log.segments.generation) {
+      this.#placesGeneration = this.#log.segments.generation
       this.#places.clear()
     }
     return this.#places.get(offset)
   }
 
   #outOfRange(offset: number): LogError {
-    const { logStartOffset, writtenEndOffset } = this.#log
+    const { offsets, writtenEndOffset } = this.#log
     return new LogError(
       'LOG_OFFSET_OUT_OF_RANGE',
-      `Read offset ${offset}: the log holds ${logStartOffset} to ${writtenEndOffset}`,
+      `Read offset ${offset}: the log holds ${offsets.start} to ${writtenEndOffset}`,
     )
   }
 }

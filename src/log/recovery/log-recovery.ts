@@ -38,7 +38,7 @@ import { loadSnapshot, replayEpochs, replayProducers, segmentIndexOf } from './l
 import { encodeProducerSnapshot } from '../state/producer-snapshot.ts'
 import type { ProducerState } from '../state/producer-state.ts'
 import { Segment } from '../segment/segment.ts'
-import { finishSwaps } from '../cleanup/segment-swap.ts'
+import { finishSwaps } from './unfinished-swaps.ts'
 
 export interface RecoveryOptions {
   readonly config: LogConfig

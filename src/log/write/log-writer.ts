@@ -10,7 +10,7 @@
  *   under way, so a late completion says nothing about bytes that came after a truncation (docs/faults.md D8, RP-18).
  * - A sync covers, in this order, segments that were closed since the last, the active one, and the directory if a
  *   file was created in it: all of an offset's bytes, and the names that lead to them (D1, ST-6).
- * - Where a sync is due, at most `UNSYNCED_BYTES_MAX` wait for it. When one is due that nobody asks for: `sync-debt.ts`.
+ * - Where a sync is due, at most `UNSYNCED_BYTES_MAX` wait for it. When one is due that nobody asks for: `flush-policy.ts`.
  * - The first failed sync or failed write that is no lack of room ends the writer for good (D4). Lack of room stops
  *   it until `resume`, with whatever it left in the file still there for `PartitionLog` to cut.
  *

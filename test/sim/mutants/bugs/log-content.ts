@@ -4,7 +4,7 @@ import type { PlantedBug } from '../planted-bug.ts'
 export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'producers-outlive-a-cut',
-    file: 'src/log/log-surgery.ts',
+    file: 'src/log/log-truncation.ts',
     find: '    this.#core.producers = await this.#core.replayProducers(boundary.offset)\n',
     replace: '',
     what: 'what was known of producers is not rolled back when a log is cut',
@@ -19,7 +19,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'snapshots-outlive-a-cut',
-    file: 'src/log/log-surgery.ts',
+    file: 'src/log/log-truncation.ts',
     find: 'this.#core.snapshots.take((candidate) => candidate > boundary.offset)',
     replace: 'this.#core.snapshots.take((candidate) => candidate > boundary.offset + 2 ** 40)',
     what: 'producer snapshots above a cut stay, and are believed when the log has grown past them again',
@@ -136,9 +136,9 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'snapshot-of-the-first-segment-goes',
-    file: 'src/log/log-surgery.ts',
-    find: 'this.#core.snapshots.take((offset) => offset < firstOffset),',
-    replace: 'this.#core.snapshots.take((offset) => offset <= firstOffset),',
+    file: 'src/log/cleanup/segment-deletion.ts',
+    find: 'core.snapshots.take((offset) => offset < firstOffset),',
+    replace: 'core.snapshots.take((offset) => offset <= firstOffset),',
     what: 'with deleted segments goes the snapshot that stands for what their batches said of producers',
     breaks: ['P1', 'P2'],
     scenarios: ['TX-5'],

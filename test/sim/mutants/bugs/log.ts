@@ -49,7 +49,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'cut-without-room-is-final',
-    file: 'src/log/log-surgery.ts',
+    file: 'src/log/log-truncation.ts',
     find: '      }, !isLast)\n',
     replace: '      }, false)\n',
     what: 'a follower that has to cut its log on a full disk gives it up until the next start',
@@ -188,7 +188,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'cut-unsynced',
-    file: 'src/log/log-surgery.ts',
+    file: 'src/log/log-truncation.ts',
     find: `    await segment.appendFile.truncate(segment.writtenBytes)
     await segment.appendFile.sync()
     segment.mayBeTorn = false`,
@@ -206,7 +206,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'recovery-point-above-the-cut',
-    file: 'src/log/log-surgery.ts',
+    file: 'src/log/log-truncation.ts',
     find: '    if (this.#mustSaveRecoveryPoint) await this.#core.checkpoints.saveRecoveryPoint()\n',
     replace: '',
     what: 'the recovery point on disk is not lowered before the log is cut below it',
@@ -336,8 +336,8 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'undone-batches-in-the-same-epoch',
-    file: 'src/log/log-surgery.ts',
-    find: 'if (this.#core.exposedEndOffset > fromOffset) this.#core.fencedEpoch = this.#core.epochs.cache.latestEpoch',
+    file: 'src/log/log-truncation.ts',
+    find: 'if (this.#core.offsets.exposedEnd > fromOffset) this.#core.fencedEpoch = this.#core.epochs.cache.latestEpoch',
     replace: '',
     what: 'after a full disk a leader writes other batches at the same offsets in the same leader epoch',
     breaks: ['R4', 'R6', 'R16'],
@@ -381,7 +381,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'begun-anew-in-vain',
-    file: 'src/log/log-surgery.ts',
+    file: 'src/log/log-truncation.ts',
     find: 'return this.#tried(isLast, () => this.#restartAt(offset))',
     replace: 'return this.#tried(true || isLast, () => this.#restartAt(offset))',
     what: 'a follower that has to begin its log anew fails for good when it finds no room or no handle for that',
@@ -396,7 +396,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'clean-stop-with-a-cut-due',
-    file: 'src/log/partition-log.ts',
+    file: 'src/log/log-checkpoint.ts',
     find: "if (state.kind === 'cutting' || recoveryPoint !== logEndOffset) {",
     replace: 'if (recoveryPoint !== logEndOffset) {',
     what: 'a stop while a cut waits for room leaves the clean mark, and the files still hold what was to be cut',

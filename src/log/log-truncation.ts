@@ -1,7 +1,6 @@
 /**
- * What takes a log apart: truncation, undoing a write that found no room, starting anew, deleting segments,
- * checkpoints, release. Each runs alone, on the log's maintenance queue, and awaits the disk; whatever it read before an
- * `await` it reads again after it.
+ * Truncation of a log: by a follower, as the rollback of a write to a full disk, or fully. Each runs alone on the log's
+ * maintenance queue and rereads the log's state after every `await`.
  *
  * Invariants:
  * - While the end of a log is cut it takes no appends (`cutting`), and no write or sync is under way.
@@ -12,12 +11,10 @@
 import type { FileError } from '../env/index.ts'
 import { isLackOfRoom } from './fs/atomic-file.ts'
 import { CUTTING, type LogCore, OPEN } from './log-core.ts'
-import { isLost, LogError } from './log-error.ts'
+import { LogError } from './log-error.ts'
 import { createSegmentFile, removeLogFiles } from './fs/log-files.ts'
 import { findBoundary } from './recovery/log-replay.ts'
-import { countExpiredSegments } from './cleanup/retention.ts'
 import { Segment } from './segment/segment.ts'
-import { insist } from './cleanup/segment-swap.ts'
 
 /** Ms for which appends are refused after the disk was full: each try costs a truncation and a sync. */
 export const NO_SPACE_PAUSE_MS = 250
@@ -25,7 +22,7 @@ export const NO_SPACE_PAUSE_MS = 250
 /** How often a log says that it finds no room, in ms: whoever looks at the last lines is to find it. */
 const NO_SPACE_TOLD_MS = 60_000
 
-export class LogSurgery {
+export class LogTruncation {
   readonly #core: LogCore
   /** When it was said last that there is no room, on the monotonic clock. */
   #toldNoSpaceAtMs = -Infinity
@@ -65,11 +62,14 @@ export class LogSurgery {
    */
   undo(error: FileError): void {
     const fromOffset = this.#core.writer.writtenEndOffset
-    if (this.#core.exposedEndOffset > fromOffset) this.#core.fencedEpoch = this.#core.epochs.cache.latestEpoch
+    if (this.#core.offsets.exposedEnd > fromOffset)
+      this.#core.fencedEpoch = this.#core.epochs.cache.latestEpoch
     const message = `Wrote to ${this.#core.directory}: no room, all from offset ${fromOffset} on is undone`
     this.#core.rollback = { fromOffset, error: new LogError('LOG_NO_SPACE', message, { cause: error }) }
     if (this.#core.state.kind === 'open') this.#core.state = CUTTING
-    this.#core.endAt(fromOffset)
+    this.#core.segments.beginTruncation()
+    this.#core.offsets.rollBackTo(fromOffset)
+    this.#core.cache.truncate(fromOffset)
     this.#tellNoSpace(error)
     this.#undoLater()
   }
@@ -142,25 +142,21 @@ export class LogSurgery {
     await this.#core.writer.settle()
     if (this.#core.state.kind === 'failed') throw this.#core.state.error
     const wanted = Math.min(offset, this.#core.writer.writtenEndOffset)
-    const boundary = await findBoundary(this.#core.segments, wanted, this.#core.writer.writtenEndOffset)
+    const boundary = await findBoundary(this.#core.segments.all, wanted, this.#core.writer.writtenEndOffset)
     const { index, position } = boundary
     // The log start lies within the batch that goes, and with it all that can be read.
-    if (boundary.offset < this.#core.logStartOffset) return this.#restartAt(this.#core.logStartOffset)
-    this.#core.endAt(boundary.offset)
-    this.#core.logEndOffset = boundary.offset
-    this.#core.durableEndOffset = Math.min(this.#core.durableEndOffset, boundary.offset)
+    if (boundary.offset < this.#core.offsets.start) return this.#restartAt(this.#core.offsets.start)
+    this.#core.segments.beginTruncation()
+    if (this.#core.offsets.lowerRecoveryPoint(boundary.offset)) this.#mustSaveRecoveryPoint = true
+    this.#core.offsets.truncateTo(boundary.offset)
+    this.#core.cache.truncate(boundary.offset)
     this.#core.wasCut()
-    if (this.#core.recoveryPoint > boundary.offset) {
-      this.#core.recoveryPoint = boundary.offset
-      this.#mustSaveRecoveryPoint = true
-    }
     if (this.#mustSaveRecoveryPoint) await this.#core.checkpoints.saveRecoveryPoint()
     this.#mustSaveRecoveryPoint = false
     this.#core.epochs.truncateFromEnd(boundary.offset, keepsEpochAt)
     const { segments, snapshots } = this.#doomed
-    const last = this.#core.segments[index]!
-    segments.push(...this.#core.segments.splice(index + 1).reverse())
-    last.endAt(position)
+    segments.push(...this.#core.segments.truncate(index, position))
+    const last = this.#core.segments.active
     this.#core.writer.cut(boundary.offset, (segment) => !segments.includes(segment))
     snapshots.push(...this.#core.snapshots.take((candidate) => candidate > boundary.offset))
     await removeLogFiles(this.#core.ports, segments, snapshots)
@@ -190,8 +186,8 @@ export class LogSurgery {
   async truncate(offset: number, tries: number, isLast: boolean): Promise<boolean> {
     this.#core.assertUsable()
     const isFirst = tries === 1
-    if (isFirst && offset >= this.#core.logEndOffset) return true
-    const { logStartOffset } = this.#core
+    if (isFirst && offset >= this.#core.offsets.end) return true
+    const logStartOffset = this.#core.offsets.start
     // Nothing that can be read is left: the log begins anew, so that it does not end below its start.
     if (this.#isRestarting || offset < logStartOffset)
       return this.restart(Math.min(offset, logStartOffset), isLast)
@@ -232,175 +228,29 @@ export class LogSurgery {
     this.#isRestarting = true
     this.#core.writer.stop()
     await this.#core.writer.settle()
-    this.#core.generation++
-    this.#core.cutCount++
-    this.#core.cleanedEndOffset = Math.min(this.#core.cleanedEndOffset, offset)
-    this.#core.recoveryPoint = Math.min(this.#core.recoveryPoint, this.#core.segments[0]!.baseOffset, offset)
+    this.#core.segments.beginTruncation()
+    this.#core.offsets.lowerRecoveryPoint(Math.min(this.#core.segments.first.baseOffset, offset))
     await this.#core.checkpoints.saveRecoveryPoint()
     // Before the log start moves: recovery believes snapshots below it, and these may tell of batches that were cut.
     const { segments, snapshots } = this.#doomed
     snapshots.push(...this.#core.snapshots.take(() => true))
     await removeLogFiles(this.#core.ports, [], snapshots)
-    this.#core.logStartOffset = offset
-    this.#core.logEndOffset = offset
-    this.#core.durableEndOffset = offset
+    this.#core.offsets.restartAt(offset)
     this.#core.wasCut()
-    this.#core.exposedEndOffset = Math.min(this.#core.exposedEndOffset, offset)
     this.#core.cache.clear(offset)
     this.#core.epochs.truncateFromEnd(offset, true)
     this.#core.epochs.restart(offset)
     await this.#core.checkpoints.saveLogStart()
     const { ports, config } = this.#core
     const segment = Segment.fresh(ports, offset, config, ports.clock.monotonicMs())
-    segments.push(...this.#core.segments.splice(0, Infinity, segment).reverse())
-    // Once more: reads have gone on in what goes only now.
-    this.#core.generation++
+    segments.push(...this.#core.segments.reset(segment))
     this.#core.writer.cut(offset, () => false)
     await removeLogFiles(ports, segments, [])
     await createSegmentFile(ports, segment)
     this.#doomed = { segments: [], snapshots: [] }
     this.#core.producers = await this.#core.replayProducers(offset)
     this.#core.writer.resume(offset)
-    this.#core.recoveryPoint = offset
+    this.#core.offsets.checkpointAt(offset)
     this.#isRestarting = false
-  }
-
-  raiseLogStart(offset: number): boolean {
-    const startOffset = Math.min(offset, this.#core.logEndOffset)
-    if (startOffset <= this.#core.logStartOffset || this.#core.state.kind === 'closed') return false
-    this.#core.logStartOffset = startOffset
-    this.#core.epochs.truncateFromStart(startOffset)
-    return true
-  }
-
-  /** Deletes the segments that time and size no longer cover. @returns How many. */
-  async expire(nowMs: number, highWatermark: number): Promise<number> {
-    const { ports, segments, config, checkpoints, state } = this.#core
-    if (state.kind !== 'open') return 0
-    const count = await countExpiredSegments(ports.files, segments, config, nowMs, highWatermark)
-    if (count === segments.length && !(await this.beginSegment(highWatermark))) return 0
-    if (count > 0 && this.raiseLogStart(segments[count]!.baseOffset)) {
-      try {
-        await checkpoints.saveLogStart()
-      } catch (error) {
-        // It is what goes now that makes room. The log begins with its first file then, also for a start.
-        if (!isLackOfRoom(error)) throw error
-      }
-    }
-    return this.deleteSegmentsBelowStart() // Also what a full disk kept back before.
-  }
-
-  /** An empty active segment for a log that has expired as a whole; false if it is not committed as a whole any more. */
-  async beginSegment(highWatermark: number): Promise<boolean> {
-    await this.#core.writer.drain()
-    if (this.#core.state.kind !== 'open' || this.#core.logEndOffset > highWatermark) return false
-    const segment = this.#core.roll(this.#core.logEndOffset, this.#core.ports.clock.monotonicMs())
-    await createSegmentFile(this.#core.ports, segment)
-    await this.#core.writer.closeSegmentsBefore(segment)
-    return true
-  }
-
-  async deleteSegmentsBelowStart(): Promise<number> {
-    if (this.#core.state.kind !== 'open') return 0
-    let count = 0
-    while (
-      count + 1 < this.#core.segments.length &&
-      this.#core.segments[count + 1]!.baseOffset <= this.#core.logStartOffset
-    ) {
-      // One that is still being written or synced goes next time.
-      if (this.#core.segments[count]!.appendFile !== null) break
-      count++
-    }
-    while (count > 0 && !(await this.#remembersProducersBelow(this.#core.segments[count]!.baseOffset)))
-      count--
-    // Re-read: meanwhile the log may have failed. Segments come and go on this queue alone, but for new ones at the end.
-    if (count === 0 || !this.#isOpen()) return 0
-    // Each for good before the next one goes: of several a power cut could bring back one and not the one behind it. Where no log start
-    // is written down, as of the metadata log, the next start would take that for a hole.
-    for (let removedCount = 0; removedCount < count; removedCount++) {
-      this.#core.generation++
-      const removed = this.#core.segments.splice(0, 1)
-      await insist(this.#core, () => removeLogFiles(this.#core.ports, removed, []))
-    }
-    const firstOffset = this.#core.segments[0]!.baseOffset
-    await removeLogFiles(
-      this.#core.ports,
-      [],
-      this.#core.snapshots.take((offset) => offset < firstOffset),
-    )
-    return count
-  }
-
-  async checkpoint(): Promise<void> {
-    const offset = this.#core.logEndOffset
-    const generation = this.#core.generation
-    const isDone =
-      offset === this.#core.recoveryPoint &&
-      (this.#core.producers.count === 0 || this.#core.snapshots.has(offset))
-    if (this.#core.state.kind !== 'open' || isDone) return
-    const snapshot = this.#core.snapshotAt(offset)
-    const active = this.#core.segments.at(-1)!
-    await this.#core.writer.flushTo(offset)
-    // Re-read: meanwhile the log may have failed, or been undone to below `offset`.
-    if (this.#core.writer.syncedEndOffset < offset || generation !== this.#core.generation) return
-    if (!(await this.#core.snapshots.write(offset, snapshot))) return
-    // Below the recovery point nobody looks whether an index is whole, but for the segment in which it lies. Taken down first:
-    // what is rolled meanwhile begins above `offset`.
-    const unwritten = this.#core.segments.filter(
-      (segment) => segment.baseOffset < active.baseOffset && !segment.areIndexesFlushed,
-    )
-    for (const segment of unwritten) if (!(await this.#core.flushIndexes(segment, true))) return
-    await this.#core.flushIndexes(active, false)
-    this.#core.recoveryPoint = offset
-    await this.#core.snapshots.prune(new Set(this.#core.segments.map(({ baseOffset }) => baseOffset)))
-  }
-
-  async release(): Promise<void> {
-    await this.#core.writer.end()
-    await this.#core.epochs.settle()
-    for (const segment of this.#core.segments) {
-      await segment.appendFile?.close()
-      segment.appendFile = null
-    }
-    await this.#core.ports.pool.close()
-    this.#core.cache.clear(this.#core.logEndOffset)
-    this.#core.state = { kind: 'closed' }
-  }
-
-  /** A method, so that the compiler does not take the state for unchanged by a wait. */
-  #isOpen(): boolean {
-    return this.#core.state.kind === 'open'
-  }
-
-  /**
-   * Whether a snapshot stands for all batches below `offset`, where the log will begin; if there is none, it is made. Without it
-   * segments must stay: what their batches say of producers would go with them, and a producer's last batch, sent again after a crash,
-   * would be appended a second time (docs/faults.md TX-5). A later one does not do: the log may be cut below it. A disk without room
-   * for a snapshot still gets back the segments below an older one: each segment began with one.
-   */
-  async #remembersProducersBelow(offset: number): Promise<boolean> {
-    const { producers, snapshots, ports } = this.#core
-    if (producers.count === 0 || snapshots.has(offset)) return true
-    let state
-    try {
-      state = await this.#core.replayProducers(offset)
-    } catch (error) {
-      const fields = { directory: ports.directory, offset, error: error as Error }
-      if (isLackOfRoom(error)) {
-        ports.logger.warn(
-          'Cannot read segments before deletion: no file descriptor is available; keeping them',
-          { event: 'log.deletion_postponed', ...fields },
-        )
-        return false
-      }
-      // One that cannot be read must not stay for ever, nor all that came after it.
-      if (!isLost(error)) throw error
-      ports.logger.warn('Cannot read segments before deletion; their producer state may be lost', {
-        event: 'log.deletion_read_failed',
-        ...fields,
-      })
-      return true
-    }
-    return snapshots.write(offset, this.#core.snapshotAt(offset, state))
   }
 }

@@ -1,0 +1,63 @@
+/** Checkpoints a log, which advances its recovery point, and closes it. Runs on the log's maintenance queue. */
+import type { LogCore } from './log-core.ts'
+import { LogError } from './log-error.ts'
+
+/** See `PartitionLog.checkpoint`. */
+export async function checkpointLog(core: LogCore): Promise<void> {
+  const offset = core.offsets.end
+  const generation = core.segments.generation
+  const isDone =
+    offset === core.offsets.recoveryPoint && (core.producers.count === 0 || core.snapshots.has(offset))
+  if (core.state.kind !== 'open' || isDone) return
+  const snapshot = core.snapshotAt(offset)
+  const active = core.segments.active
+  await core.writer.flushTo(offset)
+  // Re-read: meanwhile the log may have failed, or been undone to below `offset`.
+  if (core.writer.syncedEndOffset < offset || generation !== core.segments.generation) return
+  if (!(await core.snapshots.write(offset, snapshot))) return
+  // Below the recovery point nobody looks whether an index is whole, but for the segment in which it lies. Taken down first:
+  // what is rolled meanwhile begins above `offset`.
+  const unwritten = core.segments.all.filter(
+    (segment) => segment.baseOffset < active.baseOffset && !segment.areIndexesFlushed,
+  )
+  for (const segment of unwritten) if (!(await core.flushIndexes(segment, true))) return
+  await core.flushIndexes(active, false)
+  core.offsets.checkpointAt(offset)
+  await core.snapshots.prune(new Set(core.segments.all.map(({ baseOffset }) => baseOffset)))
+}
+
+/** See `PartitionLog.close`. */
+export async function closeLog(core: LogCore): Promise<void> {
+  if (core.state.kind === 'closed') return
+  try {
+    if (core.state.kind === 'open') {
+      await checkpointLog(core)
+      await core.epochs.settle()
+      if (core.epochs.isDirty) await core.epochs.save()
+      await core.segments.active.flushIndexes(true)
+    }
+    core.assertUsable()
+    // While a cut waits for room the files are longer than the log.
+    const { state } = core
+    const { recoveryPoint, end: logEndOffset } = core.offsets
+    if (state.kind === 'cutting' || recoveryPoint !== logEndOffset) {
+      const what = `what it knows of offsets from ${recoveryPoint} on could not be saved`
+      throw new LogError('LOG_FAILED', `Closed ${core.directory}: ${what}`)
+    }
+  } finally {
+    await releaseLog(core)
+  }
+}
+
+/** Closes all files without saving anything. */
+export async function releaseLog(core: LogCore): Promise<void> {
+  await core.writer.end()
+  await core.epochs.settle()
+  for (const segment of core.segments.all) {
+    await segment.appendFile?.close()
+    segment.appendFile = null
+  }
+  await core.ports.pool.close()
+  core.cache.clear(core.offsets.end)
+  core.state = { kind: 'closed' }
+}
