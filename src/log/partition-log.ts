@@ -44,7 +44,7 @@ import { recoverLog, type RecoveredLog, type RecoveryCut } from './recovery/log-
 import { emptySlice, type LogSlice } from './read/log-slice.ts'
 import { claimDirectory } from './partition-metadata.ts'
 import type { ProducerState } from './state/producer-state.ts'
-import { TailCacheBudget } from './write/tail-cache.ts'
+import { type CachedBatch, TailCacheBudget } from './write/tail-cache.ts'
 import type { TimestampedOffset } from './read/timestamp-lookup.ts'
 import { deleteExpiredSegments, deleteSegmentsBelowStart, raiseLogStart } from './cleanup/segment-deletion.ts'
 import { checkpointLog, closeLog, releaseLog } from './log-checkpoint.ts'
@@ -205,6 +205,11 @@ export class PartitionLog implements LogEvents {
   /** Producers remembered, for DescribeProducers and for tests that compare two logs. */
   producers(): ProducerState {
     return this.#core.producers
+  }
+
+  /** The tail cache's batches, for the simulator to compare with the disk. */
+  cachedBatches(): Iterable<CachedBatch> {
+    return this.#core.cache.batchesFrom(this.logStartOffset)
   }
 
   /** Leader epochs and where they begin, oldest first. */

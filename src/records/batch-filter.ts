@@ -33,6 +33,7 @@ import {
 } from './batch-header.ts'
 import type { CodecSet } from './compression/codec-set.ts'
 import { RecordSpans } from './record-span.ts'
+import { RecordError } from './record-error.ts'
 
 export type FilteredBatch =
   /** Nothing is to change. */
@@ -57,7 +58,7 @@ export function filterBatch(
   keeps: (record: RecordSpans) => boolean,
   horizonMs: number | null,
 ): FilteredBatch {
-  const header = readBatchHeader(batch)
+  const stored = readBatchHeader(batch)
   const spans = new RecordSpans(batch, codecs)
   /** Of each record that stays: attributes, timestamp, start and end of its rest. */
   const kept: number[] = []
@@ -68,8 +69,13 @@ export function filterBatch(
     if (spans.isTombstone) hasTombstone = true
   }
   if (kept.length === 0) return EMPTY
+  // The first release wrote such horizons for delete.retention.ms=2^63-1, and its clients cannot read the deltas to them.
+  const dropsHorizon = hasDeleteHorizon(stored.attributes) && !Number.isSafeInteger(stored.baseTimestamp)
+  const header = dropsHorizon
+    ? { ...stored, attributes: stored.attributes & ~withDeleteHorizon(0), baseTimestamp: kept[1]! }
+    : stored
   const setsHorizon = hasTombstone && horizonMs !== null && !hasDeleteHorizon(header.attributes)
-  if (kept.length / 4 === header.recordCount && !setsHorizon) return WHOLE
+  if (kept.length / 4 === header.recordCount && !setsHorizon && !dropsHorizon) return WHOLE
   return {
     kind: 'rewritten',
     batch: rebuild(header, spans.bytes, kept, codecs, setsHorizon ? horizonMs : null),
@@ -88,6 +94,12 @@ function rebuild(
   let maxTimestamp = NO_TIMESTAMP
   for (let at = 0; at < kept.length; at += 4) {
     const timestamp = kept[at + 1]!
+    if (!Number.isSafeInteger(timestamp) || !Number.isSafeInteger(timestamp - baseTimestamp)) {
+      throw new RecordError(
+        'RECORDS_RECORD_MALFORMED',
+        `Cannot rewrite the batch at offset ${header.baseOffset}: timestamp ${timestamp} is out of range`,
+      )
+    }
     const body = 1 + varlongSize(timestamp - baseTimestamp) + kept[at + 3]! - kept[at + 2]!
     size += varintSize(body) + body
     maxTimestamp = Math.max(maxTimestamp, timestamp)

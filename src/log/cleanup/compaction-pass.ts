@@ -49,6 +49,12 @@ import { replaceSegments } from './segment-swap.ts'
 /** Bytes of log looked at, and of its successor held, before others get their turn: some 20 ms of work. */
 const STEP_BYTES = 2 ** 21
 
+/**
+ * A longer `delete.retention.ms` (100 years) sets no horizon, so tombstones stay until it is lowered. Record timestamps are
+ * stored as deltas to the horizon, and Go clients hold a delta in a type that ends at 292 years.
+ */
+const DELETE_RETENTION_MS_MAX = 100 * 365 * 86_400_000
+
 /** What a pass is lent by its process. */
 export interface CompactionTools {
   readonly codecs: CodecSet
@@ -259,7 +265,9 @@ export class CompactionPass {
     const isCertain = countsForCertain(batch)
     const mayForget = isCertain && this.#opaqueCount === 0 && this.#isExpired(batch, 0)
     const isJudged = lastOffsetAt(batch, 0) < this.#notedEndOffset
-    const horizonMs = isCertain && isJudged ? this.#nowMs + this.#core.config.deleteRetentionMs : null
+    const { deleteRetentionMs } = this.#core.config
+    const expires = isCertain && isJudged && deleteRetentionMs <= DELETE_RETENTION_MS_MAX
+    const horizonMs = expires ? Math.floor(this.#nowMs) + deleteRetentionMs : null
     try {
       return filterBatch(
         batch,

@@ -42,6 +42,7 @@ export async function replaceSegments(
   const logPath = old[0]!.path
   const swapPath = logPath + SWAP_SUFFIX
   core.segments.assertReplaceable(old, cleaned)
+  core.cache.evictBelow(cleaned.endOffset)
   await files.rename(logPath + CLEANED_SUFFIX, swapPath)
   try {
     await insist(core, () => files.syncDirectory(directory))

@@ -1,6 +1,6 @@
 /** What a read of a log gives: whole batches, as they lie in the log. */
 export interface LogSlice {
-  /** Pieces in order, cut anywhere; shared with the log, so nobody may change them. */
+  /** Pieces in order, each of whole batches; shared with the log, so nobody may change them. */
   readonly chunks: readonly Uint8Array[]
   readonly bytes: number
   /** Base offset of the first batch, which may lie below the offset asked for; that offset itself when empty. */

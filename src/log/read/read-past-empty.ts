@@ -1,13 +1,13 @@
 /**
- * Reads for consumers: past batches that hold no record.
+ * Reads for consumers, which omit the empty batches that compaction leaves. Followers read the log unfiltered.
  *
- * Compaction leaves such batches, and an answer may be made of nothing else. Kafka's clients go on behind them; kafkajs
- * takes an answer without records for one without news, and asks for the same offset again, for ever. So a consumer is
- * given batches without records only together with others, or where nothing else is left below `endOffset`.
+ * segmentio/kafka-go panics on consecutive empty batches, and kafkajs refetches a response without records forever. A
+ * response therefore has at most one empty batch, as its last, where it advances the consumer's position. It consists of
+ * that batch alone only if no record is left below `endOffset`.
  *
- * Data plane: for a slice that begins with a record, which is nearly every one, one look at its first header.
+ * Data plane: two header fields per batch; nothing is copied.
  */
-import { batchSizeAt, recordCountAt } from '../../records/batch-header.ts'
+import { baseOffsetAt, batchSizeAt, recordCountAt } from '../../records/batch-header.ts'
 import type { LogSlice } from './log-slice.ts'
 
 /** The part of a log that is read here. */
@@ -31,10 +31,10 @@ export function readPastEmpty(
   const slice = log.read(startOffset, endOffset, bytesMax, atLeastOneBatch)
   if (slice instanceof Promise) {
     return slice.then((read) =>
-      hasRecord(read) ? read : goOn(log, read, endOffset, bytesMax, atLeastOneBatch),
+      hasRecord(read) ? withoutEmpty(read) : goOn(log, read, endOffset, bytesMax, atLeastOneBatch),
     )
   }
-  return hasRecord(slice) ? slice : goOn(log, slice, endOffset, bytesMax, atLeastOneBatch)
+  return hasRecord(slice) ? withoutEmpty(slice) : goOn(log, slice, endOffset, bytesMax, atLeastOneBatch)
 }
 
 /** The next slice with a record; `empty`, which has none, if there is no such slice. */
@@ -47,10 +47,33 @@ async function goOn(
 ): Promise<LogSlice> {
   for (let { endOffset: offset } = empty; ;) {
     const slice = await log.read(offset, endOffset, bytesMax, atLeastOneBatch)
-    if (slice.bytes === 0) return empty
-    if (hasRecord(slice)) return slice
+    if (slice.bytes === 0) return withoutEmpty(empty)
+    if (hasRecord(slice)) return withoutEmpty(slice)
     offset = slice.endOffset
   }
+}
+
+/** Removes every empty batch except one that ends the slice. */
+function withoutEmpty(slice: LogSlice): LogSlice {
+  const chunks: Uint8Array[] = []
+  let remaining = slice.bytes
+  let bytes = slice.bytes
+  for (const chunk of slice.chunks) {
+    let start = 0
+    for (let at = 0; at < chunk.length;) {
+      const size = batchSizeAt(chunk, at)
+      remaining -= size
+      if (recordCountAt(chunk, at) === 0 && remaining > 0) {
+        if (at > start) chunks.push(chunk.subarray(start, at))
+        start = at + size
+        bytes -= size
+      }
+      at += size
+    }
+    if (start < chunk.length) chunks.push(start === 0 ? chunk : chunk.subarray(start))
+  }
+  if (bytes === slice.bytes) return slice
+  return { chunks, bytes, startOffset: baseOffsetAt(chunks[0]!, 0), endOffset: slice.endOffset }
 }
 
 /** Also of a slice without batches: there is nothing to go past. */

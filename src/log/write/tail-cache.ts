@@ -150,6 +150,16 @@ export class TailCache {
     }
   }
 
+  /** Drops the written batches below `offset`, because compaction is about to change them on disk (docs/faults.md D9). */
+  evictBelow(offset: number): void {
+    let bytes = 0
+    for (const batch of this.batchesFrom(0)) {
+      if (batch.baseOffset >= offset) break
+      bytes += batch.size
+    }
+    this.evict(bytes)
+  }
+
   /** Drops the batches at and above `offset`, which is where the log ends now. */
   truncate(offset: number): void {
     while (!this.isEmpty && this.#batches.at(-1)!.endOffset > offset) {

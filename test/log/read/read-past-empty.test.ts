@@ -28,7 +28,12 @@ it('goes past answers without any record, however small they must be, and gives 
     simulation.runUntil(Promise.resolve(readPastEmpty(log, offset, end, bytesMax, true)))
   expect(await read(0)).toMatchObject({ startOffset: 6, endOffset: 7 })
   expect(await read(3)).toMatchObject({ startOffset: 6, endOffset: 7 })
-  expect(await read(3, 12, 1e6)).toMatchObject({ startOffset: 0, endOffset: 12 })
+  expect(await read(3, 12, 1e6)).toMatchObject({
+    startOffset: 6,
+    endOffset: 12,
+    bytes: 2 * makeBatch().length + 61,
+  })
+  expect(await read(0, 6, 1e6)).toMatchObject({ bytes: 61, endOffset: 6 })
   expect(await read(7)).toMatchObject({ startOffset: 9, endOffset: 10 })
   expect(await read(10)).toMatchObject({ startOffset: 10, endOffset: 12 })
   expect(await read(0, 6)).toMatchObject({ bytes: 61, startOffset: 0 })

@@ -28,7 +28,7 @@ import { ReplicaRules } from './replicas.ts'
 import type { Life } from './replicas.ts'
 import { checkNobodyWaits, checkNothingLeft, checkStill, STILL_MS } from './rest.ts'
 import type { Stillness } from './rest.ts'
-import { checkCheckpoints, inodeOf, LeftoverRule, partsOf } from './storage.ts'
+import { checkCheckpoints, checkTailCache, inodeOf, LeftoverRule, partsOf } from './storage.ts'
 import { Truths } from './truth.ts'
 import type { PartitionTruth } from './truth.ts'
 import { fail, Violation } from './violation.ts'
@@ -108,7 +108,12 @@ export class Oracle {
     for (const host of this.#cluster.hosts) {
       const { broker, node } = host
       if (broker === null) continue
-      for (const log of this.#logsOf(host)) if (!log.disk.look().isRotten) this.#logs.check(log)
+      for (const log of this.#logsOf(host)) {
+        if (log.disk.look().isRotten) continue
+        this.#logs.check(log)
+        const partition = this.#partitionOf(host.id, log.truth)
+        if (partition !== null) checkTailCache(host.name, partition.log, log.disk)
+      }
       const { quarantined } = broker.view.logs
       checkCheckpoints(node, DIRECTORY, (name) =>
         quarantined.has(name) ? null : this.#logOf(host.id, name, 'durable'),

@@ -3,6 +3,7 @@
  *
  *   D6   no checkpoint on the platter says more than its log has there: recovery point, high watermark
  *   D7   a broker that serves has removed what its earlier lives left half done
+ *   D9   the tail cache holds the same batches as the segment files
  */
 import type { DirectoryInode, Inode } from '../../../src/env/sim/disk-image.ts'
 import type { SimNode } from '../../../src/env/sim/sim-node.ts'
@@ -15,6 +16,8 @@ import {
 } from '../../../src/log/fs/file-names.ts'
 import type { DiskLog, Layer } from './disk-log.ts'
 import { fail } from './violation.ts'
+import type { PartitionLog } from '../../../src/log/partition-log.ts'
+import { crcAt, leaderEpochAt } from '../../../src/records/batch-header.ts'
 
 export type Machine = Pick<SimNode, 'name' | 'disk'>
 
@@ -74,6 +77,17 @@ export function checkCheckpoints(
         `${name} of ${node.name} says ${offset} for ${log}, whose log on the platter ends at ${platter.endOffset}`,
       )
     }
+  }
+}
+
+/** D9. @throws Violation */
+export function checkTailCache(host: string, log: PartitionLog, disk: DiskLog): void {
+  const stored = new Map(Array.from(disk.batches(), (batch) => [batch.base, batch]))
+  for (const { baseOffset, endOffset, bytes, start } of log.cachedBatches()) {
+    if (endOffset > Math.min(log.durableEndOffset, disk.endOffset)) return
+    const batch = stored.get(baseOffset)
+    if (batch?.crc !== crcAt(bytes, start) || batch.epoch !== leaderEpochAt(bytes, start))
+      fail('D9', `${log.directory} of ${host} caches a batch at ${baseOffset} that is not on its disk`)
   }
 }
 

@@ -194,4 +194,19 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
       },
     },
   },
+  {
+    id: 'tail-cache-outlives-compaction',
+    file: 'src/log/cleanup/segment-swap.ts',
+    find: 'core.cache.evictBelow(cleaned.endOffset)',
+    replace: '',
+    what: 'the tail cache serves records that compaction removed',
+    breaks: ['D9'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/log/cleanup/compacted-reads.test.ts',
+        name: 'D9: the tail cache does not serve records that compaction removed',
+      },
+    },
+  },
 ]
