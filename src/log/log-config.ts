@@ -17,8 +17,14 @@ export interface LogConfig {
   readonly durability: 'disk' | 'os' | 'memory'
   /** Largest segment in bytes; a larger batch gets a segment of its own. At most 2^31 - 1: positions are int32 in the index. */
   readonly segmentBytes: number
-  /** A segment takes appends for at most this many ms of the broker's (monotonic) time. */
+  /** A segment takes appends for at most this many ms, restarts included. */
   readonly segmentMs: number
+  /** Each segment rolls up to this many ms before `segmentMs`. */
+  readonly segmentJitterMs: number
+  /** With `os` durability, the append that leaves this many records unsynced waits for a sync. Infinity: no limit. */
+  readonly flushMessages: number
+  /** With `os` durability, a sync starts at most this many ms after a write; with 0, appends wait for it. Infinity: no limit. */
+  readonly flushMs: number
   /** Age in ms at which a segment is deleted; -1: never. */
   readonly retentionMs: number
   /** Size in bytes above which the oldest segments are deleted; -1: unlimited. */
@@ -59,6 +65,9 @@ export const DEFAULT_LOG_CONFIG: LogConfig = {
   durability: 'disk',
   segmentBytes: 1024 * MIB,
   segmentMs: 7 * DAY_MS,
+  segmentJitterMs: 0,
+  flushMessages: Infinity,
+  flushMs: Infinity,
   retentionMs: 7 * DAY_MS,
   retentionBytes: -1,
   indexIntervalBytes: 4096,

@@ -100,14 +100,14 @@ export class LogCore {
     this.cache = new TailCache(ports.cacheBudget, options.config.tailCacheBytes, recovered.logEndOffset)
     const host = {
       written: (endOffset: number) => this.#written(endOffset),
-      synced: (endOffset: number) => this.#synced(endOffset),
+      synced: () => this.followWriter(),
       noSpace,
       failed: (error: unknown) => void this.fail('Wrote to', error),
     }
     this.writer = new LogWriter(ports, host, {
       directory: ports.directory,
       tailBuffer: this.cache.buffer,
-      syncsWrites: options.config.durability === 'disk',
+      config: options.config,
       endOffset: recovered.logEndOffset,
     })
   }
@@ -189,7 +189,7 @@ export class LogCore {
 
   #written(endOffset: number): void {
     this.cache.written(endOffset)
-    if (this.config.durability !== 'disk') this.raiseDurable(endOffset)
+    this.followWriter()
     const active = this.segments.active
     if (this.#isFlushDue || !active.offsetIndex.needsFlush) return
     this.#isFlushDue = true
@@ -199,8 +199,9 @@ export class LogCore {
     })
   }
 
-  #synced(endOffset: number): void {
-    if (this.config.durability === 'disk') this.raiseDurable(endOffset)
+  /** Advances the durable end offset to the writer's, which is ahead of the log end while a truncation is in progress. */
+  followWriter(): void {
+    this.raiseDurable(Math.min(this.writer.durableEndOffset, this.offsets.end))
   }
 
   raiseDurable(endOffset: number): void {

@@ -418,8 +418,8 @@ export class PartitionLog implements LogEvents {
     this.#core.config = config
     this.#shareCache()
     this.#core.producers.countMax = config.producerCountMax
-    this.#core.writer.syncsWrites = config.durability === 'disk'
-    if (config.durability !== 'disk') this.#core.raiseDurable(this.#core.writtenEndOffset)
+    this.#core.writer.configure(config)
+    this.#core.followWriter()
   }
 
   /** Whether a checkpoint is better left for later: see `flush-policy.ts`. */

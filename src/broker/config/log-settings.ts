@@ -21,6 +21,10 @@ export function toLogConfig(topic: TopicConfig, broker: BrokerConfig): LogConfig
     durability: topic.durability,
     segmentBytes: Math.min(topic.segmentBytes, SEGMENT_BYTES_MAX),
     segmentMs: topic.segmentMs,
+    segmentJitterMs: topic.segmentJitterMs,
+    indexBytesMax: topic.segmentIndexBytes,
+    flushMessages: boundOf(topic.flushMessages),
+    flushMs: boundOf(topic.flushMs),
     retentionMs: topic.retentionMs,
     retentionBytes: topic.retentionBytes,
     indexIntervalBytes: topic.indexIntervalBytes,
@@ -40,8 +44,12 @@ export function toUpkeep(broker: BrokerConfig): Pick<LogManagerOptions, Upkeep> 
   const { tailCacheBytes, retentionCheckMs, checkpointMs } = broker
   const { cleanerIntervalMs, cleanerMapBytes, cleanerBytesPerSecond } = broker
   return {
-    ...{ tailCacheBytes, retentionCheckMs, checkpointMs },
-    ...{ cleanerIntervalMs, cleanerMapBytes, cleanerBytesPerSecond },
+    tailCacheBytes,
+    retentionCheckMs,
+    checkpointMs,
+    cleanerIntervalMs,
+    cleanerMapBytes,
+    cleanerBytesPerSecond,
   }
 }
 

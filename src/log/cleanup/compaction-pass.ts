@@ -123,6 +123,7 @@ export class CompactionPass {
     const limits = {
       bytesMax: Math.min(config.segmentBytes, SEGMENT_BYTES_MAX),
       offsetsMax: RELATIVE_OFFSET_MAX,
+      indexBytesMax: config.indexBytesMax,
       periodMs: expiryPeriodMs(config),
     }
     if (limits.periodMs < Infinity) for (const segment of segments) await segment.load()

@@ -9,10 +9,10 @@
  * The end is always one of a segment, and never above the high watermark or the first offset of an open transaction: what
  * may still be cut or aborted must not make a committed record go. Ages are those that retention goes by (ST-15).
  */
-import { BATCH_HEADER_BYTES, maxTimestampAt } from '../../records/batch-header.ts'
 import type { LogCore } from '../log-core.ts'
 import { newestMs } from './retention.ts'
 import type { Segment } from '../segment/segment.ts'
+import { firstTimestampMs } from '../segment/segment-age.ts'
 
 export interface CompactionPlan {
   /** From the first of the log on; all closed and synced. At least one holds offsets that are dirty. */
@@ -86,8 +86,7 @@ function firstOpenOffset(core: LogCore): number {
 
 /** Age of the first batch of a segment, as ms since the epoch. */
 async function oldestMs(core: LogCore, segment: Segment, nowMs: number): Promise<number> {
-  const header = await segment.read(0, BATCH_HEADER_BYTES)
-  const timestampMs = header.length < BATCH_HEADER_BYTES ? -1 : maxTimestampAt(header, 0)
+  const timestampMs = await firstTimestampMs(segment)
   if (timestampMs >= 0 && timestampMs <= nowMs) return timestampMs
   return (await core.ports.files.stat(segment.path))?.modifiedMs ?? nowMs
 }
@@ -96,6 +95,7 @@ async function oldestMs(core: LogCore, segment: Segment, nowMs: number): Promise
 export interface GroupLimits {
   readonly bytesMax: number
   readonly offsetsMax: number
+  readonly indexBytesMax: number
   /**
    * Ms that the newest records of its predecessors lie apart at most; Infinity: any. It goes by age when its newest record does, and
    * one that took in new neighbours in each pass would never.
@@ -112,28 +112,33 @@ export interface GroupLimits {
 export function groupSegments(
   segments: readonly Segment[],
   endOffset: number,
-  { bytesMax, offsetsMax, periodMs }: GroupLimits,
+  { bytesMax, offsetsMax, indexBytesMax, periodMs }: GroupLimits,
 ): Segment[][] {
   const groups: Segment[][] = []
   let bytes = 0
+  let indexBytes = 0
   let period: number | null = null
   for (const [index, segment] of segments.entries()) {
     const group = groups.at(-1)
     const segmentEnd = segments[index + 1]?.baseOffset ?? endOffset
+    const ownIndexBytes = Math.max(segment.offsetIndex.sizeBytes, segment.timeIndex.sizeBytes)
     // One of which nothing is left has no time of its own.
     const ownPeriod = segment.maxTimestampMs < 0 ? null : Math.floor(segment.maxTimestampMs / periodMs)
     if (
       group !== undefined &&
       bytes + segment.sizeBytes <= bytesMax &&
+      indexBytes + ownIndexBytes <= indexBytesMax &&
       segmentEnd - group[0]!.baseOffset <= offsetsMax &&
       (period === null || ownPeriod === null || ownPeriod === period)
     ) {
       group.push(segment)
       bytes += segment.sizeBytes
+      indexBytes += ownIndexBytes
       period ??= ownPeriod
     } else {
       groups.push([segment])
       bytes = segment.sizeBytes
+      indexBytes = ownIndexBytes
       period = ownPeriod
     }
   }

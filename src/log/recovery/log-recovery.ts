@@ -39,6 +39,7 @@ import { encodeProducerSnapshot } from '../state/producer-snapshot.ts'
 import type { ProducerState } from '../state/producer-state.ts'
 import { Segment } from '../segment/segment.ts'
 import { finishSwaps } from './unfinished-swaps.ts'
+import { activeSegmentAgeMs } from '../segment/segment-age.ts'
 
 export interface RecoveryOptions {
   readonly config: LogConfig
@@ -128,6 +129,8 @@ export async function recoverLog(ports: LogSurroundings, options: RecoveryOption
   })
   epochs.truncateFromEnd(logEndOffset, true)
   epochs.truncateFromStart(logStartOffset)
+  const ageMs = await activeSegmentAgeMs(ports, segments, ports.clock.wallTimeMs())
+  segments.at(-1)!.openedMs = ports.clock.monotonicMs() - ageMs
   const areEpochsStale = savedEpochs === null || !haveSameEpochs(savedEpochs, epochs.entries)
   return { segments, logStartOffset, logEndOffset, epochs, areEpochsStale, producers, snapshots, cut }
 }

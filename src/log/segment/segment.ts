@@ -31,6 +31,7 @@ import {
   TIME_INDEX_ENTRY_BYTES,
   truncateTimeIndex,
 } from './time-index.ts'
+import { crc32c } from '../../bytes/crc32c.ts'
 
 export interface SegmentPorts {
   readonly files: FileSystem
@@ -54,8 +55,8 @@ export class Segment {
   path: string
   readonly offsetIndex: IndexFile
   readonly timeIndex: IndexFile
-  /** Monotonic ms when this process began to append to it. */
-  readonly openedMs: number
+  /** When it was created, on the monotonic clock. Recovery backdates the active segment: see `segment-age.ts`. */
+  openedMs: number
   sizeBytes: number
   writtenBytes: number
   /** Offset after its last batch, its base offset when it has none; right once `load` resolved. */
@@ -72,6 +73,8 @@ export class Segment {
 
   readonly #ports: SegmentPorts
   readonly #indexIntervalBytes: number
+  /** Its share of `segment.jitter.ms`, 0 to 1. A hash of the path, so that a restart keeps it. */
+  readonly #jitterShare: number
   #bytesSinceIndexEntry = 0
   #lastIndexedTimestampMs = NO_TIMESTAMP
   #loading: Promise<void> | null
@@ -91,6 +94,7 @@ export class Segment {
     this.#indexIntervalBytes = config.indexIntervalBytes
     const pathOf = (suffix: string) => `${ports.directory}/${offsetFileName(baseOffset, suffix)}`
     this.path = pathOf(LOG_SUFFIX)
+    this.#jitterShare = crc32c(new TextEncoder().encode(this.path)) / 2 ** 32
     this.sizeBytes = sizes.log
     this.writtenBytes = sizes.log
     this.offsetIndex = openIndex(
@@ -130,9 +134,11 @@ export class Segment {
   isFullFor(batchBytes: number, lastOffset: number, config: LogConfig, nowMs: number): boolean {
     if (lastOffset - this.baseOffset > RELATIVE_OFFSET_MAX) return true
     if (this.sizeBytes === 0) return false
+    const ageMsMax = segmentMsMax(config)
+    const jitterMs = this.#jitterShare * Math.min(config.segmentJitterMs, ageMsMax)
     return (
       this.sizeBytes + batchBytes > Math.min(config.segmentBytes, SEGMENT_BYTES_MAX) ||
-      nowMs - this.openedMs > segmentMsMax(config) ||
+      nowMs - this.openedMs > ageMsMax - jitterMs ||
       this.offsetIndex.sizeBytes + OFFSET_INDEX_ENTRY_BYTES > config.indexBytesMax ||
       this.timeIndex.sizeBytes + 2 * TIME_INDEX_ENTRY_BYTES > config.indexBytesMax
     )

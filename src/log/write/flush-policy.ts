@@ -10,7 +10,8 @@
  *
  * Data plane: a few numbers a write.
  */
-import type { Clock } from '../../env/index.ts'
+import type { Cancel, Clock } from '../../env/index.ts'
+import type { LogConfig } from '../log-config.ts'
 
 /** Fewer bytes are not worth a sync that nobody waits for. */
 const STEP_BYTES = 8 * 2 ** 20
@@ -20,6 +21,49 @@ const REST_MS = 10_000
 
 /** Ms for which a burst is left alone. */
 const BURST_MS = 10_000
+
+/** The longest timer that is set; syncing earlier than `flush.ms` is harmless. */
+const FLUSH_DELAY_MS_MAX = 2 ** 31 - 1
+
+/** A topic's `flush.messages` and `flush.ms`. They matter with `os` durability only: `disk` syncs every write. */
+export class FlushLimits {
+  readonly #clock: Clock
+  readonly #sync: () => void
+  #messages = Infinity
+  #delayMs = Infinity
+  #cancel: Cancel | null = null
+
+  constructor(clock: Clock, sync: () => void) {
+    this.#clock = clock
+    this.#sync = sync
+  }
+
+  configure({ durability, flushMessages, flushMs }: LogConfig): void {
+    const applies = durability === 'os'
+    const delayMs = applies ? flushMs : Infinity
+    if (delayMs !== this.#delayMs) this.cancelTimer()
+    this.#delayMs = delayMs
+    this.#messages = applies ? flushMessages : Infinity
+  }
+
+  isReached(unsyncedMessages: number): boolean {
+    return unsyncedMessages >= (this.#delayMs === 0 ? 1 : this.#messages)
+  }
+
+  /** Call when there are unsynced writes. A running timer keeps its deadline. */
+  startTimer(): void {
+    if (this.#cancel !== null || this.#delayMs === Infinity) return
+    this.#cancel = this.#clock.after(Math.min(this.#delayMs, FLUSH_DELAY_MS_MAX), () => {
+      this.#cancel = null
+      this.#sync()
+    })
+  }
+
+  cancelTimer(): void {
+    this.#cancel?.()
+    this.#cancel = null
+  }
+}
 
 /** What the logs of one file system owe together. */
 export class SyncDebtBudget {

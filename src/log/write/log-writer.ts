@@ -22,9 +22,10 @@ import type { FileError } from '../../env/index.ts'
 import { isLackOfRoom } from '../fs/atomic-file.ts'
 import { gather } from './gather-write.ts'
 import type { Segment } from '../segment/segment.ts'
-import { SyncDebt, type SyncDebtBudget } from './flush-policy.ts'
+import { FlushLimits, SyncDebt, type SyncDebtBudget } from './flush-policy.ts'
 import type { TailBuffer } from './tail-buffer.ts'
 import type { CachedBatch } from './tail-cache.ts'
+import type { LogConfig } from '../log-config.ts'
 
 /** One write takes at most this: it may hold up the event loop, 0.3 to 3 ms per MiB on pages that are new. */
 const WRITE_BYTES_MAX = 2 ** 20
@@ -50,8 +51,7 @@ export interface LogWriterOptions {
   readonly directory: string
   /** Where batches go that must not keep their buffers alive. */
   readonly tailBuffer: TailBuffer
-  /** Sync as soon as something is written, and not only when asked to. */
-  readonly syncsWrites: boolean
+  readonly config: LogConfig
   readonly endOffset: number
 }
 
@@ -64,7 +64,9 @@ export class LogWriter {
   readonly #host: LogWriterHost
   readonly #directory: string
   readonly #tailBuffer: TailBuffer
-  #syncsWrites: boolean
+  /** Sync every write, not only on request. */
+  #syncsWrites = false
+  readonly #flushLimits: FlushLimits
   #state: State = 'open'
   readonly #queue = new Deque<CachedBatch>()
   /** Resolves when the write loop ends; null while none runs. */
@@ -107,9 +109,12 @@ export class LogWriter {
     this.#debt = new SyncDebt(ports.clock, ports.debtBudget)
     this.#directory = options.directory
     this.#tailBuffer = options.tailBuffer
-    this.#syncsWrites = options.syncsWrites
+    this.#flushLimits = new FlushLimits(ports.clock, () => {
+      if (this.#isOpen() && this.#unsynced.length > 0) this.#requestSync()
+    })
     this.#writtenEndOffset = options.endOffset
     this.#syncedEndOffset = options.endOffset
+    this.configure(options.config)
   }
 
   get writtenEndOffset(): number {
@@ -139,10 +144,18 @@ export class LogWriter {
     return this.#state === 'failed'
   }
 
-  set syncsWrites(syncsWrites: boolean) {
-    this.#syncsWrites = syncsWrites
-    // Who cuts the log syncs what is left, and takes the count of what is owed back to nothing.
-    if (syncsWrites && this.#isOpen() && this.#unsynced.length > 0) this.#requestSync()
+  /** Records below this offset are as durable as the configuration requires. */
+  get durableEndOffset(): number {
+    return this.#awaitsSync() ? this.#syncedEndOffset : this.#writtenEndOffset
+  }
+
+  configure(config: LogConfig): void {
+    this.#syncsWrites = config.durability === 'disk'
+    this.#flushLimits.configure(config)
+    // A stopped writer is being truncated, which syncs what remains.
+    if (!this.#isOpen() || this.#unsynced.length === 0) return
+    if (this.#awaitsSync()) this.#requestSync()
+    else this.#flushLimits.startTimer()
   }
 
   /** Takes a batch; it is written at the end of this turn, together with all that comes until then. */
@@ -251,6 +264,7 @@ export class LogWriter {
   async end(): Promise<void> {
     this.stop()
     await this.settle()
+    this.#flushLimits.cancelTimer()
     this.#debt.pay(this.#debt.bytes)
   }
 
@@ -330,11 +344,16 @@ export class LogWriter {
     }
     this.#host.written(this.#writtenEndOffset)
     if (this.#isSyncDue()) this.#requestSync()
+    else this.#flushLimits.startTimer()
     this.#tellWaiting()
   }
 
+  #awaitsSync(): boolean {
+    return this.#syncsWrites || this.#flushLimits.isReached(this.#writtenEndOffset - this.#syncedEndOffset)
+  }
+
   #isSyncDue(): boolean {
-    return this.#syncsWrites || this.#closing.length > 0 || this.#debt.isDue
+    return this.#awaitsSync() || this.#closing.length > 0 || this.#debt.isDue
   }
 
   /** The batches at the head of the queue that go to `segment` in one write. */

@@ -5,8 +5,8 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   {
     id: 'durable-when-written',
     file: 'src/log/log-core.ts',
-    find: "if (this.config.durability !== 'disk') this.raiseDurable(endOffset)",
-    replace: 'this.raiseDurable(endOffset)',
+    find: 'this.writer.durableEndOffset',
+    replace: 'this.writer.writtenEndOffset',
     what: 'records count as durable when the operating system has them',
     breaks: ['M5', 'D1', 'R2', 'R13'],
     scenarios: ['RP-13'],
