@@ -13,7 +13,7 @@
  * - `LOG_BUSY`: an append while the log is being truncated. - `LOG_CLOSED`: the log was closed or deleted.
  * - `LOG_NOT_CLEANABLE`: compaction cannot go on with this log. It stays as it is, and sound.
  * - `LOG_WRONG_TOPIC`: the directory belongs to another incarnation of the topic.
- * - `LOG_DIRECTORY_MISMATCH`: the data directory belongs to another cluster or node.
+ * - `LOG_DIRECTORY_MISMATCH`: the data directory belongs to another cluster or node, or a foreign entry has a log's name.
  */
 import { isUnreadable } from './fs/atomic-file.ts'
 

@@ -49,10 +49,37 @@ export const LEFTOVER_SUFFIXES: readonly string[] = [
 const OFFSET_DIGITS = 20
 const NAME_LENGTH_MAX = 255
 const TOPIC_NAME = /^[a-zA-Z0-9._-]{1,249}$/
-const LOG_DIRECTORY_NAME = /^(.+)-(\d{1,10})$/
-const DELETED_DIRECTORY_NAME = /^.+\.[0-9a-f]{32}-delete$/
+const LOG_DIRECTORY_NAME = /^(.+)-(0|[1-9]\d{0,9})$/
+const DELETED_DIRECTORY_NAME = /^[\w.-]+-\d+\.[0-9a-f]{32}-delete$/
 const MOVED_DIRECTORY_NAME = /\.([0-9a-f]{32})-(?:delete|stray)$/
 const OFFSET_FILE_NAME = /^(\d{20})(\.log|\.index|\.timeindex|\.snapshot)$/
+
+/** Files named after an offset, with Kafka's transaction index and the metadata log's snapshots. */
+const OWN_OFFSET_FILE_NAME = /^\d{20}(\.(log|index|timeindex|txnindex|snapshot)|-\d{10}\.checkpoint)$/
+const OWN_FILE_NAMES: ReadonlySet<string> = new Set([
+  EPOCH_CHECKPOINT,
+  PARTITION_METADATA,
+  RECOVERY_POINT_CHECKPOINT,
+  HIGH_WATERMARK_CHECKPOINT,
+  LOG_START_CHECKPOINT,
+  CLEANER_CHECKPOINT,
+  META_PROPERTIES,
+  CLEAN_SHUTDOWN,
+  NO_FAILURE,
+  'quorum-state',
+])
+
+/** Whether a broker writes files of this name. Files of any other name belong to the user. */
+export function isOwnFileName(name: string): boolean {
+  return OWN_FILE_NAMES.has(name) || OWN_OFFSET_FILE_NAME.test(name)
+}
+
+/** Whether an interrupted operation of a broker leaves a file of this name. */
+export function isLeftoverName(name: string): boolean {
+  return LEFTOVER_SUFFIXES.some(
+    (suffix) => name.endsWith(suffix) && isOwnFileName(name.slice(0, -suffix.length)),
+  )
+}
 
 /** @param suffix - One of the suffixes above. */
 export function offsetFileName(offset: number, suffix: string): string {

@@ -6,7 +6,7 @@
  */
 import type { FileSystem } from '../../env/index.ts'
 import {
-  LEFTOVER_SUFFIXES,
+  isLeftoverName,
   LOG_SUFFIX,
   OFFSET_INDEX_SUFFIX,
   offsetFileName,
@@ -38,7 +38,7 @@ export async function listLogFiles(files: FileSystem, directory: string): Promis
     const isOrphan =
       (file?.suffix === OFFSET_INDEX_SUFFIX || file?.suffix === TIME_INDEX_SUFFIX) &&
       !withLog.has(file.offset)
-    return isOrphan || LEFTOVER_SUFFIXES.some((suffix) => name.endsWith(suffix)) ? [name] : []
+    return isOrphan || isLeftoverName(name) ? [name] : []
   })
   return { baseOffsets, snapshots: offsetsOf(SNAPSHOT_SUFFIX), leftovers }
 }

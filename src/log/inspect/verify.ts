@@ -39,6 +39,7 @@ import { decodeProducerSnapshot } from '../state/producer-snapshot.ts'
 import type { SnapshotIdentity } from '../state/producer-snapshot.ts'
 import { findUnfinishedSwaps } from '../recovery/unfinished-swaps.ts'
 import { IndexChecker } from './verify-indexes.ts'
+import { classifyEntry } from '../fs/directory-entries.ts'
 
 export interface VerifyFault {
   readonly severity: 'damage' | 'unfinished'
@@ -103,9 +104,10 @@ export async function* verifyDirectory(
     yield { kind: 'directory', clusterId, nodeId, wasClosedCleanly, faults }
     for (const name of names) {
       const found = parseLogDirectoryName(name)
-      if (found === null || (await files.stat(`${directory}/${name}`))?.kind !== 'directory') continue
-      if ((await files.stat(`${directory}/${name}/${META_PROPERTIES}`)) !== null) continue // another broker's data
+      if (found === null) continue
       const key = partitionKey(found.topic, found.partition)
+      const kind = await classifyEntry(files, `${directory}/${name}`)
+      if ((kind === 'foreign' || kind === 'empty') && recoveryPoints?.has(key) !== true) continue
       yield await new LogVerifier(files, `${directory}/${name}`, {
         recoveryPoint:
           recoveryPoints?.get(key) ?? (await ownRecoveryPoint(files, `${directory}/${name}`, key)),

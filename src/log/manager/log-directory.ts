@@ -23,7 +23,7 @@ import {
   META_PROPERTIES,
   NO_FAILURE,
   RECOVERY_POINT_CHECKPOINT,
-  TEMPORARY_SUFFIX,
+  isLeftoverName,
 } from '../fs/file-names.ts'
 import { LogError } from '../log-error.ts'
 import { formatMetaProperties, type MetaProperties, parseMetaProperties } from './meta-properties.ts'
@@ -113,7 +113,7 @@ export class LogDirectory {
       const probe = META_PROPERTIES.toUpperCase()
       const isCaseInsensitive = !names.includes(probe) && (await files.stat(`${path}/${probe}`)) !== null
       for (const name of names) {
-        if (name.endsWith(TEMPORARY_SUFFIX)) await files.remove(`${path}/${name}`)
+        if (isLeftoverName(name)) await files.remove(`${path}/${name}`)
       }
       await files.syncDirectory(path)
       const hasMark = (await files.stat(`${path}/${NO_FAILURE}`)) !== null

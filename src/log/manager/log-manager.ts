@@ -22,15 +22,10 @@ import {
   CLEANER_CHECKPOINT,
   deletedDirectoryName,
   HIGH_WATERMARK_CHECKPOINT,
-  isDeletedDirectoryName,
   LOG_START_CHECKPOINT,
   logDirectoryName,
-  METADATA_TOPIC,
-  META_PROPERTIES,
-  parseLogDirectoryName,
   RECOVERY_POINT_CHECKPOINT,
   strayDirectoryName,
-  TEMPORARY_SUFFIX,
   uniqueDigits,
 } from '../fs/file-names.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../log-config.ts'
@@ -42,11 +37,11 @@ import { forEachInParallel } from './parallel.ts'
 import { LogUpkeep } from './maintenance.ts'
 import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-manager-options.ts'
 import { PartitionLog } from '../partition-log.ts'
-import { readTopicId } from '../partition-metadata.ts'
 import { Quarantine } from './quarantine.ts'
 import { removeTree } from '../fs/remove-tree.ts'
-import { rewriteTails } from '../recovery/tail-rewrite.ts'
 import { TailCacheBudget } from '../write/tail-cache.ts'
+import { findNameConflict } from '../fs/directory-entries.ts'
+import { loadLogs } from './log-loader.ts'
 
 /** Handles of cold segments and indexes kept open. */
 const OPEN_FILES_MAX = 512
@@ -210,6 +205,9 @@ export class LogManager {
       }
       const quarantine = this.#quarantine.errors.get(key)
       if (quarantine !== undefined) throw quarantine
+      const conflict = await findNameConflict(this.#filesFor(config), this.#home.path, key)
+      if (conflict !== null)
+        throw new LogError('LOG_DIRECTORY_MISMATCH', `Cannot create the log ${directory}: ${conflict}`)
       if (this.#hasStaleMarks) await this.#dropMarks()
       return this.#open(topic, partition, topicId, config, {
         recoveryPoint: 0,
@@ -325,68 +323,16 @@ export class LogManager {
     await this.#changes.idle()
   }
 
-  async #openAll(): Promise<void> {
-    const { files, logger } = this.#ports
-    const path = this.#home.path
-    const found = new Map<CheckpointName, OffsetCheckpoint>()
-    for (const name of [RECOVERY_POINT_CHECKPOINT, LOG_START_CHECKPOINT, CLEANER_CHECKPOINT] as const)
-      found.set(name, await this.#home.readCheckpoint(name))
-    const recoveryPoints = found.get(RECOVERY_POINT_CHECKPOINT)!
-    const names = await files.list(path)
-    for (const name of names.filter(isDeletedDirectoryName)) await this.#removeTree(files, `${path}/${name}`)
-    const logs = names.flatMap((name) => parseLogDirectoryName(name) ?? [])
-    const keys = logs.map(({ topic, partition }) => partitionKey(topic, partition))
-    const doubts = this.#home.trustsCache ? [] : await rewriteTails(this.#ports, path, keys, recoveryPoints)
-    if (doubts.length > 0) this.#home.distrust() // Nor is the next start to believe them.
-    const own = logs.filter(({ topic }) => topic !== METADATA_TOPIC) // The metadata quorum opens that itself.
-    if (own.length > 0 && !this.#home.wasClosedCleanly)
-      logger.info('The last shutdown was unclean; recovering logs from their recovery points', {
-        event: 'log.unclean_shutdown',
-        directory: path,
-        logs: own.length,
-      })
-    await forEachInParallel(own, async ({ topic, partition }) => {
-      const key = partitionKey(topic, partition)
-      try {
-        for (const doubt of doubts) if (doubt.key === key) throw doubt.error
-        const topicId = await readTopicId(files, `${path}/${key}`)
-        if (topicId === null) {
-          await this.#dropUnborn(`${path}/${key}`)
-          return
-        }
-        await this.#open(topic, partition, topicId, this.#options.configFor?.(topic) ?? DEFAULT_LOG_CONFIG, {
-          recoveryPoint: recoveryPoints.get(key) ?? 0,
-          logStartOffset: found.get(LOG_START_CHECKPOINT)!.get(key) ?? 0,
-          cleanedEndOffset: found.get(CLEANER_CHECKPOINT)!.get(key) ?? 0,
-          isClean: this.#home.wasClosedCleanly && this.#highWatermarks.has(key), // see `quarantine.ts`
-        })
-      } catch (error) {
-        const fault = this.#quarantine.add(topic, partition, error, found)
-        logger.error('Cannot open a log; leaving it unchanged and offline', {
-          event: 'log.open_failed',
-          log: key,
-          error: fault,
-        })
-      }
+  #openAll(): Promise<void> {
+    return loadLogs(this.#ports, {
+      home: this.#home,
+      quarantine: this.#quarantine,
+      logs: this.#logs,
+      highWatermarks: this.#highWatermarks,
+      open: (topic, partition, topicId, marks) =>
+        this.#open(topic, partition, topicId, this.#options.configFor?.(topic) ?? DEFAULT_LOG_CONFIG, marks),
+      removeTree: (directory) => this.#removeTree(this.#ports.files, directory),
     })
-    this.#home.noteLostLogs([...this.#logs.keys(), ...this.#quarantine.errors.keys()], recoveryPoints)
-    for (const error of this.#quarantine.addGone(path, names, this.#logs, found))
-      logger.error('Cannot find a log that was flushed; another replica must lead', {
-        event: 'log.lost',
-        error,
-      })
-  }
-
-  /** A directory without `partition.metadata`: its creation was cut short, unless there is data in it, or it is another broker's. */
-  async #dropUnborn(directory: string): Promise<void> {
-    const names = await this.#ports.files.list(directory)
-    if (names.includes(META_PROPERTIES)) return
-    if (names.every((name) => name.endsWith(TEMPORARY_SUFFIX))) {
-      await this.#removeTree(this.#ports.files, directory)
-      return
-    }
-    const message = `Opened the log ${directory}: it has data and no readable partition.metadata`
-    throw new LogError('LOG_CORRUPT', message)
   }
 
   async #open(
@@ -437,6 +383,7 @@ export class LogManager {
     this.#highWatermarks.delete(key)
     await log?.abandon()
     if ((await files.stat(from)) === null) return null
+    if (log === undefined && (await findNameConflict(files, this.#home.path, key)) !== null) return null
     await files.rename(from, to)
     this.#hasStaleMarks = true
     await files.syncDirectory(this.#home.path)

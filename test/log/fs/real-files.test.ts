@@ -1,5 +1,5 @@
 /** The same log on a real file system: what the simulation says of it holds there too. */
-import { mkdtempSync, rmSync, truncateSync, statSync } from 'node:fs'
+import { mkdtempSync, rmSync, truncateSync, statSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -48,6 +48,19 @@ describe('A log on a real file system', () => {
     expect(again.producers().find(1)?.lastSequence).toBe(349)
     expect(again.segmentCount).toBeGreaterThan(3)
     await manager.close()
+  })
+
+  it('deletes a topic without following symbolic links in its directory', async () => {
+    const manager = await open()
+    const log = await manager.create('orders', 0, TOPIC_ID, logConfig())
+    mkdirSync(join(home, 'photos-2024'))
+    writeFileSync(join(home, 'photos-2024', 'cat.jpg'), 'mine')
+    symlinkSync(join(home, 'photos-2024'), join(log.directory, 'link'))
+    await manager.remove('orders', 0)
+    await manager.close()
+    await (await open()).close()
+    expect((await env.files.list(home)).filter((name) => name.startsWith('orders'))).toEqual([])
+    expect(statSync(join(home, 'photos-2024', 'cat.jpg')).size).toBe(4)
   })
 
   it('ST-1: cuts a torn tail, and `dump` shows each batch and the fault', async () => {

@@ -61,8 +61,8 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'clean-mark-of-what-is-gone',
-    file: 'src/log/manager/log-manager.ts',
-    find: '    this.#home.noteLostLogs([...this.#logs.keys(), ...this.#quarantine.errors.keys()], recoveryPoints)\n',
+    file: 'src/log/manager/log-loader.ts',
+    find: '    host.home.noteLostLogs([...host.logs.keys(), ...host.quarantine.errors.keys()], recoveryPoints)\n',
     replace: '',
     what: 'a broker whose log somebody has removed counts as one that stopped cleanly, and may be elected without it',
     breaks: ['R2'],

@@ -1,0 +1,49 @@
+/**
+ * Tells log directories from entries that only have such a name, like `photos-2024`. The content decides: a broker never
+ * opens, renames or removes an entry that holds none of its files. Control plane.
+ */
+import { FileError, type FileSystem } from '../../env/index.ts'
+import { isUnreadable } from './atomic-file.ts'
+import { isLeftoverName, isOwnFileName, META_PROPERTIES, PARTITION_METADATA } from './file-names.ts'
+
+/** `unfinished`: the creation of a log was interrupted. `inaccessible`: the permissions forbid listing it. */
+export type EntryKind = 'log' | 'unfinished' | 'empty' | 'foreign' | 'inaccessible'
+
+/** @param path - An existing entry of the data directory, named `<topic>-<partition>`. */
+export async function classifyEntry(files: FileSystem, path: string): Promise<EntryKind> {
+  let names
+  try {
+    names = await files.list(path)
+  } catch (error) {
+    // Opening the log reports the device error.
+    if (isUnreadable(error)) return 'log'
+    if (error instanceof FileError && error.code === 'FILE_NO_ACCESS') return 'inaccessible'
+    // Not a directory.
+    if (error instanceof FileError && error.code === 'FILE_NOT_FOUND') return 'foreign'
+    throw error
+  }
+  if (names.length === 0) return 'empty'
+  // The data directory of another broker.
+  if (names.includes(META_PROPERTIES) && !names.includes(PARTITION_METADATA)) return 'foreign'
+  if (names.some(isOwnFileName)) return 'log'
+  return names.every(isLeftoverName) ? 'unfinished' : 'foreign'
+}
+
+/** Why the entry `name` cannot be the directory of the log of that name; null if it can, or does not exist. */
+export async function findNameConflict(
+  files: FileSystem,
+  home: string,
+  name: string,
+): Promise<string | null> {
+  if ((await files.stat(`${home}/${name}`)) === null) return null
+  const names = await files.list(home)
+  if (!names.includes(name)) {
+    const other = names.find((each) => each.toLowerCase() === name.toLowerCase()) ?? name
+    return `${other} exists and the file system ignores case. Use another topic name or a case-sensitive volume`
+  }
+  const kind = await classifyEntry(files, `${home}/${name}`)
+  if (kind === 'inaccessible')
+    return 'it exists and access is denied. Correct its permissions and restart the broker'
+  if (kind === 'foreign') return 'it exists and is not a log directory. Move it away and restart the broker'
+  return null
+}

@@ -1,0 +1,92 @@
+/** Finds and opens the logs of a data directory at startup, and quarantines those that are corrupt or missing. Control plane. */
+import { type OffsetCheckpoint, partitionKey } from './checkpoint-file.ts'
+import {
+  CLEANER_CHECKPOINT,
+  isDeletedDirectoryName,
+  LOG_START_CHECKPOINT,
+  METADATA_TOPIC,
+  parseLogDirectoryName,
+  RECOVERY_POINT_CHECKPOINT,
+} from '../fs/file-names.ts'
+import type { CheckpointName, LogDirectory } from './log-directory.ts'
+import type { LogMarks } from './checkpoint-offsets.ts'
+import { LogError } from '../log-error.ts'
+import { forEachInParallel } from './parallel.ts'
+import type { LogManagerPorts } from './log-manager-options.ts'
+import { readTopicId } from '../partition-metadata.ts'
+import type { Quarantine } from './quarantine.ts'
+import { rewriteTails } from '../recovery/tail-rewrite.ts'
+import { classifyEntry } from '../fs/directory-entries.ts'
+
+/** The parts of `LogManager` that loading uses. */
+export interface LoaderHost {
+  readonly home: LogDirectory
+  readonly quarantine: Quarantine
+  /** Filled by `open`. */
+  readonly logs: ReadonlyMap<string, unknown>
+  readonly highWatermarks: OffsetCheckpoint
+  open(topic: string, partition: number, topicId: string, marks: LogMarks): Promise<unknown>
+  removeTree(directory: string): Promise<void>
+}
+
+export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promise<void> {
+  const { files, logger } = ports
+  const path = host.home.path
+  const found = new Map<CheckpointName, OffsetCheckpoint>()
+  for (const name of [RECOVERY_POINT_CHECKPOINT, LOG_START_CHECKPOINT, CLEANER_CHECKPOINT] as const)
+    found.set(name, await host.home.readCheckpoint(name))
+  const recoveryPoints = found.get(RECOVERY_POINT_CHECKPOINT)!
+  const names = await files.list(path)
+  for (const name of names.filter(isDeletedDirectoryName)) await host.removeTree(`${path}/${name}`)
+  const logNames = new Set<string>()
+  await forEachInParallel(names, async (name) => {
+    const topic = parseLogDirectoryName(name)?.topic
+    if (topic === undefined) return
+    const kind = topic === METADATA_TOPIC ? 'log' : await classifyEntry(files, `${path}/${name}`)
+    if (kind === 'unfinished') await host.removeTree(`${path}/${name}`)
+    // A known log with wrong permissions must stop the start instead of counting as lost.
+    if (kind === 'log' || (kind === 'inaccessible' && recoveryPoints.has(name))) logNames.add(name)
+  })
+  const logs = [...logNames].sort().flatMap((name) => parseLogDirectoryName(name) ?? [])
+  const keys = logs.map(({ topic, partition }) => partitionKey(topic, partition))
+  const doubts = host.home.trustsCache ? [] : await rewriteTails(ports, path, keys, recoveryPoints)
+  if (doubts.length > 0) host.home.distrust() // Nor is the next start to believe them.
+  const own = logs.filter(({ topic }) => topic !== METADATA_TOPIC) // The metadata quorum opens that itself.
+  if (own.length > 0 && !host.home.wasClosedCleanly)
+    logger.info('The last shutdown was unclean; recovering logs from their recovery points', {
+      event: 'log.unclean_shutdown',
+      directory: path,
+      logs: own.length,
+    })
+  await forEachInParallel(own, async ({ topic, partition }) => {
+    const key = partitionKey(topic, partition)
+    try {
+      for (const doubt of doubts) if (doubt.key === key) throw doubt.error
+      const topicId = await readTopicId(files, `${path}/${key}`)
+      if (topicId === null)
+        throw new LogError(
+          'LOG_CORRUPT',
+          `Cannot open the log ${path}/${key}: it has data and no readable partition.metadata`,
+        )
+      await host.open(topic, partition, topicId, {
+        recoveryPoint: recoveryPoints.get(key) ?? 0,
+        logStartOffset: found.get(LOG_START_CHECKPOINT)!.get(key) ?? 0,
+        cleanedEndOffset: found.get(CLEANER_CHECKPOINT)!.get(key) ?? 0,
+        isClean: host.home.wasClosedCleanly && host.highWatermarks.has(key), // see `quarantine.ts`
+      })
+    } catch (error) {
+      const fault = host.quarantine.add(topic, partition, error, found)
+      logger.error('Cannot open a log; leaving it unchanged and offline', {
+        event: 'log.open_failed',
+        log: key,
+        error: fault,
+      })
+    }
+  })
+  host.home.noteLostLogs([...host.logs.keys(), ...host.quarantine.errors.keys()], recoveryPoints)
+  for (const error of host.quarantine.addGone(path, names, host.logs, found))
+    logger.error('Cannot find a log that was flushed; another replica must lead', {
+      event: 'log.lost',
+      error,
+    })
+}
