@@ -154,6 +154,7 @@ export function troubledFiles(files: FileSystem, trouble: DiskTrouble): FileSyst
   }
   return {
     unsyncedBytesMax: files.unsyncedBytesMax,
+    openFilesMax: files.openFilesMax,
     open: async (path, mode) =>
       new TroubledFile(
         await perform(mode === 'read' ? 'read' : 'write', path, () => files.open(path, mode)),

@@ -21,6 +21,7 @@ import { DiskGauge } from './disk-gauge.ts'
 import { errnoOf, toFileError, toReadError, toSyncError } from './file-errors.ts'
 import { HeldDirectories } from './held-directories.ts'
 import { NodeFile } from './node-file.ts'
+import { openFileLimit } from './file-limit.ts'
 
 const open = promisify(openDescriptor)
 const close = promisify(closeDescriptor)
@@ -48,6 +49,10 @@ export class NodeFileSystem implements FileSystem {
   readonly unsyncedBytesMax = Math.min(UNSYNCED_BYTES_MAX, Math.floor(memoryBytes() * UNSYNCED_SHARE))
   readonly #gauges = { reads: new DiskGauge(), writes: new DiskGauge() }
   readonly #held = new HeldDirectories()
+
+  get openFilesMax(): number {
+    return openFileLimit()
+  }
 
   async open(path: string, mode: OpenMode): Promise<File> {
     this.#check(path)

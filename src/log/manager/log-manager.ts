@@ -42,6 +42,7 @@ import { removeTree } from '../fs/remove-tree.ts'
 import { TailCacheBudget } from '../write/tail-cache.ts'
 import { findNameConflict } from '../fs/directory-entries.ts'
 import { loadLogs } from './log-loader.ts'
+import { BoundedFileSystem } from '../fs/bounded-files.ts'
 
 /** Handles of cold segments and indexes kept open. */
 const OPEN_FILES_MAX = 512
@@ -85,7 +86,7 @@ export class LogManager {
     home: LogDirectory,
     highWatermarks: OffsetCheckpoint,
   ) {
-    this.#ports = ports
+    this.#ports = { ...ports, files: new BoundedFileSystem(ports.files, (cause) => void this.fail(cause)) }
     this.#options = options
     this.#home = home
     this.#checkpoints = new CheckpointSaver(home, (name) => [
@@ -94,7 +95,7 @@ export class LogManager {
     ])
     this.#highWatermarks = new Map(highWatermarks)
     const cacheBudget = new TailCacheBudget(options.tailCacheBytes ?? DEFAULTS.tailCacheBytes)
-    this.#shared = shareOn(ports.files, OPEN_FILES_MAX, cacheBudget)
+    this.#shared = shareOn(this.#ports.files, OPEN_FILES_MAX, cacheBudget)
     this.#memoryShared = shareOn(options.memoryFiles, OPEN_FILES_MAX, cacheBudget)
     this.#upkeep = new LogUpkeep(ports, options, {
       lastLivedMs: home.lastLivedMs,
@@ -118,6 +119,7 @@ export class LogManager {
     try {
       manager = new LogManager(ports, options, home, await home.readCheckpoint(HIGH_WATERMARK_CHECKPOINT))
       await manager.#openAll()
+      if (manager.#failure !== null) throw manager.#failure
       await home.trust()
       return manager
     } catch (error) {

@@ -106,6 +106,7 @@ async function rewrite(files: FileSystem, directory: string, baseOffset: number)
       for (let position = 0; position < size; position += STEP_BYTES)
         await to.append([await from.read(position, Math.min(STEP_BYTES, size - position))])
       await to.sync()
+      await from.close() // Windows cannot replace an open file.
       await files.rename(temporaryPath, path)
       return size
     } finally {

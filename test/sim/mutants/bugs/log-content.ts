@@ -209,4 +209,16 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
       },
     },
   },
+  {
+    id: 'evicted-without-sync',
+    file: 'src/log/fs/reopening-file.ts',
+    find: 'if (this.#isDirty) await file.sync()',
+    replace: '',
+    what: 'a descriptor is closed with unsynced writes, which a later sync then skips',
+    breaks: ['D1'],
+    scenarios: [],
+    catcher: {
+      test: { file: 'test/log/fs/bounded-files.test.ts', name: 'D1 ST-9: 20 logs share 8 descriptors' },
+    },
+  },
 ]

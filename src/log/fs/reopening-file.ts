@@ -1,0 +1,245 @@
+/**
+ * A file handle whose descriptor may be closed between operations and is reopened on demand.
+ *
+ * Invariants:
+ * - Operations start in call order.
+ * - Unsynced writes are synced before eviction: the kernel may not report a writeback error to a later descriptor. If that
+ *   sync fails, so does every later operation (docs/faults.md D4).
+ * - A handle never reopens a name that now belongs to another file.
+ *
+ * Data plane: while the descriptor is open, a call passes straight through.
+ */
+import { type File, FileError, type OpenMode } from '../../env/index.ts'
+import type { DescriptorBudget, Evictable } from './descriptor-budget.ts'
+
+export interface ReopeningHost {
+  readonly budget: DescriptorBudget
+  open(path: string, mode: OpenMode): Promise<File>
+  /** Resolves when the rename that affects `path` has ended; undefined if there is none. */
+  pendingRename(path: string): Promise<void> | undefined
+  evictionFailed(error: FileError): void
+  closed(file: ReopeningFile): void
+}
+
+export class ReopeningFile implements File, Evictable {
+  path: string
+  lastUse = 0
+  readonly #host: ReopeningHost
+  #mode: OpenMode
+  #file: File | null = null
+  #hasOpened = false
+  #isUnlinked = false
+  /** True at first for a writable file: an earlier process may have left unsynced pages. */
+  #isDirty: boolean
+  /** The size of a writable file when it was last evicted. */
+  #evictedSize: number | null = null
+  #failure: FileError | null = null
+  /** Rejects appends until `truncate`, as the descriptor that saw the failure would. */
+  #appendFailure: Promise<void> | null = null
+  readonly #inFlight = new Set<Promise<unknown>>()
+  /** Resolves when the last operation that waits for a descriptor has started; null if none waits. */
+  #queue: Promise<unknown> | null = null
+  #opening: Promise<void> | null = null
+  #evicting: Promise<void> | null = null
+  #closing: Promise<void> | null = null
+
+  constructor(host: ReopeningHost, path: string, mode: OpenMode) {
+    this.#host = host
+    this.path = path
+    this.#mode = mode
+    this.#isDirty = mode !== 'read'
+  }
+
+  /** Opens the file for the first time. */
+  async open(): Promise<void> {
+    await this.#run(() => undefined)
+  }
+
+  async read(position: number, length: number, memory?: Uint8Array): Promise<Uint8Array> {
+    return this.#run((file) => file.read(position, length, memory))
+  }
+
+  append(chunks: readonly Uint8Array[]): Promise<void> | undefined {
+    return this.#run((file) => {
+      if (this.#appendFailure !== null) return this.#appendFailure
+      this.#isDirty = true
+      const appending = file.append(chunks)
+      appending?.catch(() => {
+        this.#appendFailure = appending
+      })
+      return appending
+    })
+  }
+
+  async truncate(size: number): Promise<void> {
+    await this.#run((file) => {
+      this.#isDirty = true
+      return file.truncate(size)
+    })
+    this.#appendFailure = null
+  }
+
+  async sync(): Promise<void> {
+    if (this.#file === null && this.#queue === null && this.#closing === null) {
+      // Eviction syncs the file. Not reopening also means that a sync cannot fail for lack of descriptors.
+      await this.#evicting
+      if (this.#failure !== null) throw this.#failure
+      return
+    }
+    if (this.#queue !== null) {
+      await this.#queue
+      return this.sync()
+    }
+    await this.#run((file) => {
+      this.#isDirty = false
+      return file.sync()
+    })
+  }
+
+  async size(): Promise<number> {
+    return this.#run((file) => file.size())
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  /** Resolves when no `open` call for this handle is in the file system. */
+  async settleOpen(): Promise<void> {
+    await this.#opening?.catch(() => undefined) // Reported to the operation that needed it.
+  }
+
+  /** The file no longer has its name, so it is usable only as long as its descriptor stays open. */
+  unlinked(): void {
+    this.#isUnlinked = this.#hasOpened
+  }
+
+  async evict(): Promise<void> {
+    const file = this.#take()
+    if (file !== null) this.#evicting = this.#evict(file)
+    await this.#evicting
+  }
+
+  async #evict(file: File): Promise<void> {
+    try {
+      try {
+        await Promise.allSettled(this.#inFlight)
+        if (this.#isDirty) await file.sync()
+        this.#isDirty = false
+        if (this.#mode !== 'read') this.#evictedSize = await file.size()
+      } finally {
+        await file.close()
+      }
+    } catch (cause) {
+      if (this.#mode === 'read') return
+      this.#failure = new FileError(
+        'FILE_IO',
+        `Cannot sync and close ${this.path}: ${String(cause)}`,
+        this.path,
+        { cause },
+      )
+      this.#host.evictionFailed(this.#failure)
+    } finally {
+      this.#host.budget.release()
+    }
+  }
+
+  async #close(): Promise<void> {
+    await this.#queue
+    const file = this.#take()
+    try {
+      if (file !== null) {
+        const closing = file.close().finally(() => this.#host.budget.release())
+        // A rename that waits for `evict` also waits for this.
+        this.#evicting = closing.catch(() => undefined)
+        await closing
+      }
+      await this.#evicting
+    } finally {
+      this.#host.closed(this)
+    }
+  }
+
+  #take(): File | null {
+    const file = this.#file
+    this.#file = null
+    this.#host.budget.evictable.delete(this)
+    return file
+  }
+
+  #run<T extends Promise<unknown> | undefined>(operation: (file: File) => T): T | Promise<Awaited<T>> {
+    if (this.#closing !== null)
+      return Promise.reject(new FileError('FILE_CLOSED', `Cannot use ${this.path}: it is closed`, this.path))
+    if (this.#file !== null && this.#queue === null) return this.#start(this.#file, operation)
+    const started = this.#startAfter(this.#queue, operation)
+    const dequeue = (): void => {
+      if (this.#queue === queue) this.#queue = null
+    }
+    const queue = started.then(dequeue, dequeue)
+    this.#queue = queue
+    return started.then(({ result }) => Promise.resolve(result))
+  }
+
+  /** The result is wrapped so that the next operation waits for this one's start and not for its end. */
+  async #startAfter<T extends Promise<unknown> | undefined>(
+    previous: Promise<unknown> | null,
+    operation: (file: File) => T,
+  ): Promise<{ readonly result: T }> {
+    await previous
+    while (this.#file === null) await this.#reopen()
+    const result = this.#start(this.#file, operation)
+    this.#host.budget.evictable.add(this)
+    this.#host.budget.evictForWaiters()
+    return { result }
+  }
+
+  #start<T extends Promise<unknown> | undefined>(file: File, operation: (file: File) => T): T {
+    this.lastUse = this.#host.budget.tick()
+    const result = operation(file)
+    if (result !== undefined) {
+      const done = (): boolean => this.#inFlight.delete(result)
+      this.#inFlight.add(result)
+      result.then(done, done)
+    }
+    return result
+  }
+
+  async #reopen(): Promise<void> {
+    await this.#evicting
+    if (this.#failure !== null) throw this.#failure
+    await this.#host.budget.acquire()
+    try {
+      while (this.#host.pendingRename(this.path) !== undefined) await this.#host.pendingRename(this.path)
+      if (this.#isUnlinked)
+        throw new FileError(
+          'FILE_NOT_FOUND',
+          `Cannot reopen ${this.path}: it was removed or replaced`,
+          this.path,
+        )
+      this.#opening = this.#openDescriptor()
+      await this.#opening
+    } catch (error) {
+      this.#host.budget.release()
+      throw error
+    }
+  }
+
+  async #openDescriptor(): Promise<void> {
+    const file = await this.#host.open(this.path, this.#mode)
+    try {
+      if (this.#evictedSize !== null && (await file.size()) !== this.#evictedSize)
+        throw new FileError(
+          'FILE_IO',
+          `Cannot reopen ${this.path}: its size changed outside the broker`,
+          this.path,
+        )
+    } catch (error) {
+      await file.close()
+      throw error
+    }
+    if (this.#mode === 'create') this.#mode = 'append'
+    this.#hasOpened = true
+    this.#file = file
+  }
+}
