@@ -31,6 +31,7 @@ import { SnapshotStore } from './state/snapshot-store.ts'
 import { CachedBatch, TailCache } from './write/tail-cache.ts'
 import { SegmentList } from './segment/segment-list.ts'
 import { LogOffsets } from './state/log-offsets.ts'
+import { TimestampTrust } from './state/timestamp-trust.ts'
 
 /** Operations that may wait for one another: retention, checkpoints, segment snapshots, a truncation. */
 const MAINTENANCE_WAITING_MAX = 10_000
@@ -63,6 +64,7 @@ export class LogCore {
   readonly maintenance = new SerialQueue(MAINTENANCE_WAITING_MAX)
   readonly segments: SegmentList
   readonly offsets: LogOffsets
+  readonly timestamps: TimestampTrust
   readonly epochs: EpochStore
   producers: ProducerState
   readonly snapshots: SnapshotStore
@@ -97,6 +99,7 @@ export class LogCore {
       recoveryPoint: options.recoveryPoint,
       cleanedEnd: options.cleanedEndOffset ?? 0,
     })
+    this.timestamps = new TimestampTrust(this.segments, this.offsets, options.trustedFromOffset)
     this.cache = new TailCache(ports.cacheBudget, options.config.tailCacheBytes, recovered.logEndOffset)
     const host = {
       written: (endOffset: number) => this.#written(endOffset),

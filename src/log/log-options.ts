@@ -60,6 +60,8 @@ export interface PartitionLogOptions {
   readonly logStartOffset: number
   /** From the checkpoint: compaction has judged all below. Default: nothing. */
   readonly cleanedEndOffset?: number
+  /** From the checkpoint: see `timestamp-trust.ts`. Default: no header is trusted. */
+  readonly trustedFromOffset?: number
   readonly wasClosedCleanly: boolean
   readonly checkpoints?: LogCheckpoints
   readonly shared?: LogShared

@@ -46,8 +46,9 @@ import { claimDirectory } from './partition-metadata.ts'
 import type { ProducerState } from './state/producer-state.ts'
 import { type CachedBatch, TailCacheBudget } from './write/tail-cache.ts'
 import type { TimestampedOffset } from './read/timestamp-lookup.ts'
-import { deleteExpiredSegments, deleteSegmentsBelowStart, raiseLogStart } from './cleanup/segment-deletion.ts'
+import { applyRetention, deleteSegmentsBelowStart, raiseLogStart } from './cleanup/segment-deletion.ts'
 import { checkpointLog, closeLog, releaseLog } from './log-checkpoint.ts'
+import type { TimestampTrust } from './state/timestamp-trust.ts'
 
 export type { AppendResult, LogError, LogSlice, PartitionLogOptions, RecoveryCut, TimestampedOffset }
 
@@ -181,6 +182,10 @@ export class PartitionLog implements LogEvents {
 
   get producerCount(): number {
     return this.#core.producers.count
+  }
+
+  get timestamps(): TimestampTrust {
+    return this.#core.timestamps
   }
 
   get config(): LogConfig {
@@ -378,9 +383,7 @@ export class PartitionLog implements LogEvents {
    * @param nowMs - Wall clock, as trusted by the caller (S8). @returns Segments deleted.
    */
   async applyRetention(nowMs: number, highWatermark: number): Promise<number> {
-    return this.#core.maintain('Deleted what expired of', () =>
-      deleteExpiredSegments(this.#core, nowMs, highWatermark),
-    )
+    return applyRetention(this.#core, nowMs, highWatermark)
   }
 
   /** Forgets producers that have been silent for the configured time. @returns How many. */

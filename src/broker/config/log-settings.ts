@@ -6,6 +6,9 @@ import type { LogConfig } from '../../log/log-config.ts'
 import type { LogManagerOptions } from '../../log/manager/log-manager-options.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { BrokerConfig } from './broker-config.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 
 type Upkeep =
   | 'tailCacheBytes'
@@ -51,6 +54,15 @@ export function toUpkeep(broker: BrokerConfig): Pick<LogManagerOptions, Upkeep> 
     cleanerMapBytes,
     cleanerBytesPerSecond,
   }
+}
+
+/**
+ * See `LogManagerOptions`. Once the level is finalized, every leader validates timestamps, and an in-sync replica already
+ * has the batches from before.
+ */
+export function receivesValidatedBatches(image: ClusterImage, nodeId: number, log: PartitionLog): boolean {
+  const isr = image.topicsById.get(log.topicId)?.partitions[log.partition]?.isr ?? []
+  return isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS) && isr.includes(nodeId)
 }
 
 /** The largest values are Kafka's way to say "no bound". */

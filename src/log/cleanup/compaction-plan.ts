@@ -10,7 +10,7 @@
  * may still be cut or aborted must not make a committed record go. Ages are those that retention goes by (ST-15).
  */
 import type { LogCore } from '../log-core.ts'
-import { newestMs } from './retention.ts'
+import { isOlderThan } from './retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import { firstTimestampMs } from '../segment/segment-age.ts'
 
@@ -39,7 +39,6 @@ export async function planCompaction(
 ): Promise<CompactionPlan | null> {
   const { config } = core
   const { cutCount } = core.segments
-  const { files } = core.ports
   const all = [...core.segments.all]
   const boundOffset = Math.min(highWatermark, core.offsets.durableEnd, firstOpenOffset(core))
   const segments: Segment[] = []
@@ -48,11 +47,7 @@ export async function planCompaction(
     if (all[index + 1]!.baseOffset > boundOffset) break
     const { minCompactionLagMs } = config
     const isDirty = all[index + 1]!.baseOffset > core.offsets.cleanedEnd
-    if (
-      isDirty &&
-      minCompactionLagMs > 0 &&
-      nowMs - (await newestMs(files, segment, nowMs)) < minCompactionLagMs
-    )
+    if (isDirty && minCompactionLagMs > 0 && !(await isOlderThan(core, segment, nowMs, minCompactionLagMs)))
       break
     segments.push(segment)
   }

@@ -8,22 +8,22 @@
  *
  * Compaction is the second way for records to go: `compaction-plan.ts`.
  */
-import type { FileSystem } from '../../env/index.ts'
-import type { LogConfig } from '../log-config.ts'
 import { isLost } from '../log-error.ts'
 import type { Segment } from '../segment/segment.ts'
+import type { LogCore } from '../log-core.ts'
+import { NO_TIMESTAMP } from '../../records/batch-header.ts'
 
 /**
  * @param nowMs - Wall clock ms.
  * @returns How many of the oldest segments may go; all of them only if the last has expired by age.
  */
 export async function countExpiredSegments(
-  files: FileSystem,
-  segments: readonly Segment[],
-  config: LogConfig,
+  core: LogCore,
   nowMs: number,
   highWatermark: number,
 ): Promise<number> {
+  const { config } = core
+  const segments = core.segments.all
   if (!config.deletesOldSegments) return 0
   const isCommitted = (index: number) =>
     (segments[index + 1]?.baseOffset ?? segments[index]!.endOffset) <= highWatermark
@@ -31,7 +31,7 @@ export async function countExpiredSegments(
   if (config.retentionMs >= 0) {
     while (count < segments.length && segments[count]!.sizeBytes > 0 && isCommitted(count)) {
       const segment = segments[count]!
-      if (nowMs - (await newestMs(files, segment, nowMs)) <= config.retentionMs) break
+      if (!(await isOlderThan(core, segment, nowMs, config.retentionMs))) break
       // Re-read: the last one may have taken more meanwhile, and another have begun behind it.
       if (!isCommitted(count)) break
       count++
@@ -50,14 +50,26 @@ export async function countExpiredSegments(
   return count
 }
 
-/** Age that a segment goes by, as ms since the epoch. */
-export async function newestMs(files: FileSystem, segment: Segment, nowMs: number): Promise<number> {
+/** Whether every record of the segment is more than `ageMs` old. Records are decoded only if the headers say so (D10). */
+export async function isOlderThan(
+  core: LogCore,
+  segment: Segment,
+  nowMs: number,
+  ageMs: number,
+): Promise<boolean> {
+  const isOld = async (timestampMs: number): Promise<boolean> => {
+    if (timestampMs >= 0 && timestampMs <= nowMs) return nowMs - timestampMs > ageMs
+    return nowMs - ((await core.ports.files.stat(segment.path))?.modifiedMs ?? nowMs) > ageMs
+  }
   try {
     await segment.load()
-    if (segment.maxTimestampMs >= 0 && segment.maxTimestampMs <= nowMs) return segment.maxTimestampMs
+    if (!(await isOld(segment.maxTimestampMs))) return false
+    for (const { timestampMs } of await segment.audit.spansBelow(core.timestamps.trustedFromOffset))
+      if (!(await isOld(timestampMs))) return false
+    return true
   } catch (error) {
-    // One that cannot be read must not stay for ever, nor all that came after it.
+    // An unreadable segment must not block the deletion of later ones forever.
     if (!isLost(error)) throw error
+    return isOld(NO_TIMESTAMP)
   }
-  return (await files.stat(segment.path))?.modifiedMs ?? nowMs
 }

@@ -1,6 +1,6 @@
 /**
- * Advances the log start offset and deletes the segments below it, for retention and DeleteRecords. The asynchronous
- * functions run on the log's maintenance queue.
+ * Advances the log start offset and deletes the segments below it, for retention and DeleteRecords. Files change
+ * only on the log's maintenance queue.
  */
 import { isLackOfRoom } from '../fs/atomic-file.ts'
 import { createSegmentFile, removeLogFiles } from '../fs/log-files.ts'
@@ -16,15 +16,18 @@ export function raiseLogStart(core: LogCore, offset: number): boolean {
 }
 
 /** Deletes the segments that time and size no longer cover. @returns How many. */
-export async function deleteExpiredSegments(
-  core: LogCore,
-  nowMs: number,
-  highWatermark: number,
-): Promise<number> {
-  const { ports, config, checkpoints, state } = core
+export async function applyRetention(core: LogCore, nowMs: number, highWatermark: number): Promise<number> {
+  // An audit can read whole segments, so it runs before the maintenance queue is held. The second count reports any failure.
+  if (core.isOpen() && core.timestamps.trustedFromOffset > core.segments.first.baseOffset)
+    await countExpiredSegments(core, nowMs, highWatermark).catch(() => undefined)
+  return core.maintain('Deleted what expired of', () => deleteExpiredSegments(core, nowMs, highWatermark))
+}
+
+async function deleteExpiredSegments(core: LogCore, nowMs: number, highWatermark: number): Promise<number> {
+  const { checkpoints, state } = core
   const segments = core.segments.all
   if (state.kind !== 'open') return 0
-  const count = await countExpiredSegments(ports.files, segments, config, nowMs, highWatermark)
+  const count = await countExpiredSegments(core, nowMs, highWatermark)
   if (count === segments.length && !(await beginSegment(core, highWatermark))) return 0
   if (count > 0 && raiseLogStart(core, segments[count]!.baseOffset)) {
     try {

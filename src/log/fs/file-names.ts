@@ -31,6 +31,7 @@ export const RECOVERY_POINT_CHECKPOINT = 'recovery-point-offset-checkpoint'
 export const HIGH_WATERMARK_CHECKPOINT = 'replication-offset-checkpoint'
 export const LOG_START_CHECKPOINT = 'log-start-offset-checkpoint'
 export const CLEANER_CHECKPOINT = 'cleaner-offset-checkpoint'
+export const TIMESTAMP_CHECKPOINT = 'timestamp-offset-checkpoint'
 export const META_PROPERTIES = 'meta.properties'
 export const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 export const NO_FAILURE = '.millrace_no_failure'
@@ -63,6 +64,7 @@ const OWN_FILE_NAMES: ReadonlySet<string> = new Set([
   HIGH_WATERMARK_CHECKPOINT,
   LOG_START_CHECKPOINT,
   CLEANER_CHECKPOINT,
+  TIMESTAMP_CHECKPOINT,
   META_PROPERTIES,
   CLEAN_SHUTDOWN,
   NO_FAILURE,

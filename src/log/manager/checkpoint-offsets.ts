@@ -7,6 +7,7 @@ import {
   HIGH_WATERMARK_CHECKPOINT,
   LOG_START_CHECKPOINT,
   RECOVERY_POINT_CHECKPOINT,
+  TIMESTAMP_CHECKPOINT,
 } from '../fs/file-names.ts'
 import type { CheckpointName } from './log-directory.ts'
 import type { PartitionLog } from '../partition-log.ts'
@@ -16,6 +17,7 @@ export interface LogMarks {
   readonly recoveryPoint: number
   readonly logStartOffset: number
   readonly cleanedEndOffset: number
+  readonly trustedFromOffset: number
   readonly isClean: boolean
 }
 
@@ -35,6 +37,7 @@ export function* marksOf(
     if (log.config.durability === 'memory') continue
     const { topic, partition } = log
     if (name === CLEANER_CHECKPOINT && log.compaction.cleanedEndOffset === 0) continue
+    if (name === TIMESTAMP_CHECKPOINT && log.timestamps.trustedFromOffset === Infinity) continue
     yield { topic, partition, offset: markOf(name, log, highWatermarkOf) }
   }
 }
@@ -52,6 +55,8 @@ function markOf(
     case HIGH_WATERMARK_CHECKPOINT:
       // No more than the log is sure to have after a power cut.
       return Math.min(highWatermarkOf(log), log.recoveryPoint)
+    case TIMESTAMP_CHECKPOINT:
+      return log.timestamps.trustedFromOffset
     case CLEANER_CHECKPOINT:
       return log.compaction.cleanedEndOffset
   }

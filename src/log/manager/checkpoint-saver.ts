@@ -17,6 +17,11 @@ export class CheckpointSaver {
     this.#entries = entries
   }
 
+  /** Whether the checkpoint has entries on disk, or a write that has started may give it some. */
+  async mayExist(name: CheckpointName): Promise<boolean> {
+    return this.#saves.has(name) || (await this.#home.readCheckpoint(name)).size > 0
+  }
+
   /** Resolves when the values of now, or later ones, survive a power cut. @throws {FileError} */
   async save(name: CheckpointName): Promise<void> {
     const save = this.#saves.get(name) ?? { running: null, next: null }

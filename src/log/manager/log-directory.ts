@@ -17,7 +17,12 @@
 import { FileError, type FileSystem, type Logger, type Random } from '../../env/index.ts'
 import { isLackOfRoom, readCache, readWhole, writeAtomically } from '../fs/atomic-file.ts'
 import { formatOffsetCheckpoint, type OffsetCheckpoint, parseOffsetCheckpoint } from './checkpoint-file.ts'
-import type { CLEANER_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT, LOG_START_CHECKPOINT } from '../fs/file-names.ts'
+import type {
+  CLEANER_CHECKPOINT,
+  TIMESTAMP_CHECKPOINT,
+  HIGH_WATERMARK_CHECKPOINT,
+  LOG_START_CHECKPOINT,
+} from '../fs/file-names.ts'
 import {
   CLEAN_SHUTDOWN,
   META_PROPERTIES,
@@ -46,6 +51,7 @@ export type CheckpointName =
   | typeof LOG_START_CHECKPOINT
   | typeof HIGH_WATERMARK_CHECKPOINT
   | typeof CLEANER_CHECKPOINT
+  | typeof TIMESTAMP_CHECKPOINT
 
 /** Bytes of a clean mark, at most; a longer file is none of ours and Kafka's. */
 const CLEAN_MARK_BYTES_MAX = 256

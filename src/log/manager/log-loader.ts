@@ -7,6 +7,7 @@ import {
   METADATA_TOPIC,
   parseLogDirectoryName,
   RECOVERY_POINT_CHECKPOINT,
+  TIMESTAMP_CHECKPOINT,
 } from '../fs/file-names.ts'
 import type { CheckpointName, LogDirectory } from './log-directory.ts'
 import type { LogMarks } from './checkpoint-offsets.ts'
@@ -33,7 +34,12 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
   const { files, logger } = ports
   const path = host.home.path
   const found = new Map<CheckpointName, OffsetCheckpoint>()
-  for (const name of [RECOVERY_POINT_CHECKPOINT, LOG_START_CHECKPOINT, CLEANER_CHECKPOINT] as const)
+  for (const name of [
+    RECOVERY_POINT_CHECKPOINT,
+    LOG_START_CHECKPOINT,
+    CLEANER_CHECKPOINT,
+    TIMESTAMP_CHECKPOINT,
+  ] as const)
     found.set(name, await host.home.readCheckpoint(name))
   const recoveryPoints = found.get(RECOVERY_POINT_CHECKPOINT)!
   const names = await files.list(path)
@@ -72,6 +78,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         recoveryPoint: recoveryPoints.get(key) ?? 0,
         logStartOffset: found.get(LOG_START_CHECKPOINT)!.get(key) ?? 0,
         cleanedEndOffset: found.get(CLEANER_CHECKPOINT)!.get(key) ?? 0,
+        trustedFromOffset: found.get(TIMESTAMP_CHECKPOINT)!.get(key) ?? Infinity,
         isClean: host.home.wasClosedCleanly && host.highWatermarks.has(key), // see `quarantine.ts`
       })
     } catch (error) {

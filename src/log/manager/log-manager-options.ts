@@ -27,6 +27,8 @@ export interface LogManagerOptions {
    * the checkpoint said stays. Default: its durable end.
    */
   readonly highWatermarkOf?: (log: PartitionLog) => number | null
+  /** Whether every future batch of the log has a `maxTimestamp` that a leader validated. Default: no. */
+  readonly receivesValidatedBatches?: (log: PartitionLog) => boolean
   /** Bytes of written batches that all logs together keep in memory. */
   readonly tailCacheBytes?: number
   readonly retentionCheckMs?: number

@@ -26,6 +26,7 @@ import {
   logDirectoryName,
   RECOVERY_POINT_CHECKPOINT,
   strayDirectoryName,
+  TIMESTAMP_CHECKPOINT,
   uniqueDigits,
 } from '../fs/file-names.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../log-config.ts'
@@ -215,6 +216,7 @@ export class LogManager {
         recoveryPoint: 0,
         logStartOffset: 0,
         cleanedEndOffset: 0,
+        trustedFromOffset: Infinity,
         isClean: false,
       })
     })
@@ -293,6 +295,7 @@ export class LogManager {
       await forEachInParallel(this.logs(), (log) => attempt(() => log.close()))
       await this.#upkeep.idle()
       for (const name of CHECKPOINTS) await attempt(() => this.#save(name))
+      await attempt(() => this.#upkeep.saveTimestampTrust())
       if (faults.length === 0) await attempt(() => this.#home.markClean(brokerEpoch))
     } finally {
       await this.#home.release()
@@ -355,6 +358,7 @@ export class LogManager {
       recoveryPoint: marks.recoveryPoint,
       logStartOffset: marks.logStartOffset,
       cleanedEndOffset: marks.cleanedEndOffset,
+      trustedFromOffset: marks.trustedFromOffset,
       wasClosedCleanly: marks.isClean,
       shared: config.durability === 'memory' ? this.#memoryShared : this.#shared,
       checkpoints: {
@@ -397,6 +401,7 @@ export class LogManager {
     for (const name of CHECKPOINTS) await this.#save(name)
     // Only room hangs on this one, so it is written where there is something in it to forget.
     if ((await this.#home.readCheckpoint(CLEANER_CHECKPOINT)).size > 0) await this.#save(CLEANER_CHECKPOINT)
+    if (await this.#checkpoints.mayExist(TIMESTAMP_CHECKPOINT)) await this.#save(TIMESTAMP_CHECKPOINT)
     this.#hasStaleMarks = false
   }
 

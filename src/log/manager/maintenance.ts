@@ -4,7 +4,12 @@
  * A failure concerns one log, is logged, and the work goes on with the others. Control plane.
  */
 import { FileError } from '../../env/index.ts'
-import { CLEANER_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT, RECOVERY_POINT_CHECKPOINT } from '../fs/file-names.ts'
+import {
+  CLEANER_CHECKPOINT,
+  HIGH_WATERMARK_CHECKPOINT,
+  RECOVERY_POINT_CHECKPOINT,
+  TIMESTAMP_CHECKPOINT,
+} from '../fs/file-names.ts'
 import { LogCleaner } from '../cleanup/log-cleaner.ts'
 import type { CheckpointName } from './log-directory.ts'
 import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-manager-options.ts'
@@ -12,7 +17,9 @@ import { forEachInParallel } from './parallel.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import { PeriodicWork } from './periodic-work.ts'
 import { RetentionClock } from '../cleanup/retention-clock.ts'
+import { LogError } from '../log-error.ts'
 
+const TIMESTAMP_AUDIT_MS = 60_000
 const PRODUCER_EXPIRY_MS = 600_000
 /** What is acknowledged after somebody removed the directory is gone with it, so that must show soon. */
 const DIRECTORY_CHECK_MS = 1_000
@@ -38,6 +45,7 @@ export class LogUpkeep {
   readonly #cleaner: LogCleaner
   /** One at a time, whoever asks. */
   #cleaning: Promise<number> | null = null
+  #isTrustUnsaved = false
 
   constructor(ports: LogManagerPorts, options: LogManagerOptions, host: UpkeepHost) {
     this.#ports = ports
@@ -62,7 +70,11 @@ export class LogUpkeep {
       this.checkpoint((log) => !log.isInBurst),
     )
     this.#periodic.every(cleanerIntervalMs ?? DEFAULTS.cleanerIntervalMs, () => this.compact())
-    this.#periodic.every(DIRECTORY_CHECK_MS, () => this.#checkDirectory())
+    this.#periodic.every(DIRECTORY_CHECK_MS, () => {
+      this.#trustNewBatches()
+      return this.#checkDirectory()
+    })
+    this.#periodic.every(TIMESTAMP_AUDIT_MS, () => this.#auditTimestamps())
     this.#periodic.every(PRODUCER_EXPIRY_MS, async () => {
       for (const log of this.#host.logs()) log.expireProducers()
     })
@@ -101,6 +113,44 @@ export class LogUpkeep {
     return this.#cleaning
   }
 
+  #trustNewBatches(): void {
+    for (const log of this.#host.logs()) {
+      if (log.timestamps.trustedFromOffset < Infinity) continue
+      if (this.#options.receivesValidatedBatches?.(log) !== true) continue
+      log.timestamps.trustNewBatches()
+      this.#isTrustUnsaved = true
+    }
+  }
+
+  /** One log at a time, to bound the load. */
+  async #auditTimestamps(): Promise<void> {
+    for (const log of this.#host.logs()) {
+      try {
+        while (await log.timestamps.auditNext()) this.#isTrustUnsaved = true
+      } catch (error) {
+        if (error instanceof LogError && error.code === 'LOG_CLOSED') continue
+        this.#ports.logger.warn('Cannot check the timestamps of a log; retrying later', {
+          event: 'log.timestamp_audit_failed',
+          directory: log.directory,
+          error: error as Error,
+        })
+      }
+    }
+    await this.saveTimestampTrust()
+  }
+
+  /** Writes the timestamp checkpoint if it has changed. */
+  async saveTimestampTrust(): Promise<void> {
+    if (!this.#isTrustUnsaved) return
+    this.#isTrustUnsaved = false
+    try {
+      await this.#host.save(TIMESTAMP_CHECKPOINT)
+    } catch (error) {
+      this.#isTrustUnsaved = true
+      throw error
+    }
+  }
+
   /** Files that are open go on to take writes when the directory is taken away; names in it do not. */
   async #checkDirectory(): Promise<void> {
     try {
@@ -114,6 +164,7 @@ export class LogUpkeep {
   async checkpoint(isDue: (log: PartitionLog) => boolean = () => true): Promise<void> {
     await this.forEach(this.#host.logs().filter(isDue), (log) => log.checkpoint())
     await this.#saveMarks()
+    await this.saveTimestampTrust()
   }
 
   async #saveMarks(): Promise<void> {

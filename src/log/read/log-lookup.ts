@@ -35,6 +35,7 @@ export class LogLookup {
     return {
       segments: [...this.#core.segments.all],
       unwritten: [...this.#core.cache.batchesFrom(writtenEnd)],
+      trustedFromOffset: this.#core.timestamps.trustedFromOffset,
       startOffset: this.#core.offsets.start,
       endOffset: Math.min(endOffset, this.#core.offsets.end),
     }

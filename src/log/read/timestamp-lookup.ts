@@ -22,6 +22,7 @@ import { decodeRecords } from '../../records/record-reader.ts'
 import { corruptAt } from '../log-error.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { CachedBatch } from '../write/tail-cache.ts'
+import type { Understated } from '../segment/timestamp-audit.ts'
 
 /** What a lookup inflates at most, in bytes, since nothing else runs meanwhile. A batch of 1 MiB of text seldom grows to so much. */
 const INFLATED_BYTES_MAX = 16 * 1024 * 1024
@@ -37,6 +38,8 @@ export interface TimestampedOffset {
 export interface LookupScope {
   readonly segments: readonly Segment[]
   readonly unwritten: readonly CachedBatch[]
+  /** Headers below it may understate their batch's timestamps: see `timestamp-trust.ts`. */
+  readonly trustedFromOffset: number
   /** First offset that counts. */
   readonly startOffset: number
   /** First offset that does not. */
@@ -56,20 +59,16 @@ export async function findTimestamp(
   return findTimestamp({ ...scope, startOffset: lastOffsetAt(batch, 0) + 1 }, timestampMs)
 }
 
-/** The first batch that reaches into the scope and claims such a timestamp. */
+/** The first batch that reaches into the scope and has or claims such a timestamp. */
 async function findBatch(scope: LookupScope, timestampMs: number): Promise<Uint8Array | null> {
   const { startOffset, endOffset } = scope
   for (const segment of scope.segments) {
     if (segment.baseOffset >= endOffset) return null
     await segment.load()
-    if (segment.endOffset <= startOffset || segment.maxTimestampMs < timestampMs) continue
-    let place: { position: number; size: number; baseOffset: number } | null = null
-    await segment.walk(await segment.positionBefore(timestampMs), (bytes, at, position) => {
-      if (lastOffsetAt(bytes, at) < startOffset || maxTimestampAt(bytes, at) < timestampMs) return true
-      place = { position, size: batchSizeAt(bytes, at), baseOffset: baseOffsetAt(bytes, at) }
-      return false
-    })
-    const found = place as { position: number; size: number; baseOffset: number } | null
+    if (segment.endOffset <= startOffset) continue
+    const claimed = await findByHeader(segment, startOffset, timestampMs)
+    const before = { ...scope, endOffset: claimed?.baseOffset ?? endOffset }
+    const found = (await findUnderstated(before, segment, timestampMs)) ?? claimed
     if (found === null) continue
     if (found.baseOffset >= endOffset) return null
     const batch = await segment.read(found.position, found.size)
@@ -85,6 +84,44 @@ async function findBatch(scope: LookupScope, timestampMs: number): Promise<Uint8
   return null
 }
 
+interface BatchPlace {
+  readonly position: number
+  readonly size: number
+  readonly baseOffset: number
+}
+
+async function findByHeader(
+  segment: Segment,
+  startOffset: number,
+  timestampMs: number,
+): Promise<BatchPlace | null> {
+  if (segment.maxTimestampMs < timestampMs) return null
+  let place: BatchPlace | null = null
+  await segment.walk(await segment.positionBefore(timestampMs), (bytes, at, position) => {
+    if (lastOffsetAt(bytes, at) < startOffset || maxTimestampAt(bytes, at) < timestampMs) return true
+    place = { position, size: batchSizeAt(bytes, at), baseOffset: baseOffsetAt(bytes, at) }
+    return false
+  })
+  return place
+}
+
+async function findUnderstated(
+  scope: LookupScope,
+  { audit }: Segment,
+  timestampMs: number,
+): Promise<BatchPlace | null> {
+  const matches = (found: Understated): boolean =>
+    found.timestampMs >= timestampMs &&
+    found.lastOffset >= scope.startOffset &&
+    found.baseOffset < scope.endOffset
+  const spans = await audit.spansBelow(Math.min(scope.trustedFromOffset, scope.endOffset))
+  for (const span of spans.filter(matches)) {
+    const batch = (await audit.batchesOf(span)).find(matches)
+    if (batch !== undefined) return batch
+  }
+  return null
+}
+
 /** The first record of the scope that has the largest timestamp of all, or null if none has one. */
 export async function findMaxTimestamp(scope: LookupScope): Promise<TimestampedOffset | null> {
   let largest = -1
@@ -94,6 +131,12 @@ export async function findMaxTimestamp(scope: LookupScope): Promise<TimestampedO
   }
   for (const segment of scope.segments) {
     await segment.load()
+    for (const span of await segment.audit.spansBelow(scope.trustedFromOffset)) {
+      if (span.lastOffset < scope.startOffset || span.baseOffset >= scope.endOffset) continue
+      const isInside = span.baseOffset >= scope.startOffset && span.lastOffset < scope.endOffset
+      for (const found of isInside ? [span] : await segment.audit.batchesOf(span))
+        note(found.lastOffset, found.timestampMs)
+    }
     const isWhole = segment.baseOffset >= scope.startOffset && segment.endOffset <= scope.endOffset
     if (isWhole && segment.writtenBytes === segment.sizeBytes)
       note(segment.endOffset - 1, segment.maxTimestampMs)

@@ -9,7 +9,7 @@
  * Appends come in through `addBatch`, which is synchronous and touches no file; bytes are written by `LogWriter` and
  * read through the pool, on handles of their own.
  */
-import type { File, FileSystem } from '../../env/index.ts'
+import type { Clock, File, FileSystem } from '../../env/index.ts'
 import { BATCH_HEADER_BYTES, lastOffsetAt, maxTimestampAt, batchSizeAt } from '../../records/batch-header.ts'
 import { scanBatches } from './batch-scan.ts'
 import type { PooledDirectory } from '../fs/file-pool.ts'
@@ -32,8 +32,10 @@ import {
   truncateTimeIndex,
 } from './time-index.ts'
 import { crc32c } from '../../bytes/crc32c.ts'
+import { TimestampAudit } from './timestamp-audit.ts'
 
 export interface SegmentPorts {
+  readonly clock: Clock
   readonly files: FileSystem
   readonly pool: PooledDirectory
   /** The log's directory. */
@@ -75,6 +77,7 @@ export class Segment {
   readonly #indexIntervalBytes: number
   /** Its share of `segment.jitter.ms`, 0 to 1. A hash of the path, so that a restart keeps it. */
   readonly #jitterShare: number
+  #audit: TimestampAudit | null = null
   #bytesSinceIndexEntry = 0
   #lastIndexedTimestampMs = NO_TIMESTAMP
   #loading: Promise<void> | null
@@ -123,6 +126,12 @@ export class Segment {
     sizes: SegmentSizes,
   ): Segment {
     return new Segment(ports, baseOffset, config, nowMs, sizes)
+  }
+
+  /** Corrects `maxTimestampMs` and the time index, which follow the batch headers. */
+  get audit(): TimestampAudit {
+    this.#audit ??= new TimestampAudit(this, this.#ports.clock)
+    return this.#audit
   }
 
   /** Paths of its files. */
@@ -246,6 +255,7 @@ export class Segment {
 
   /** It ends at `position` now. The file is the caller's to cut: `mayBeTorn` says whether it must be. */
   endAt(position: number): void {
+    if (position < this.writtenBytes) this.#audit = null
     this.mayBeTorn ||= this.writtenBytes > position
     this.sizeBytes = position
     this.writtenBytes = Math.min(this.writtenBytes, position)

@@ -221,4 +221,19 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
       test: { file: 'test/log/fs/bounded-files.test.ts', name: 'D1 ST-9: 20 logs share 8 descriptors' },
     },
   },
+  {
+    id: 'retention-trusts-headers',
+    file: 'src/log/cleanup/retention.ts',
+    find: 'core.timestamps.trustedFromOffset',
+    replace: '0',
+    what: 'retention deletes new records because their batch header claims an old timestamp',
+    breaks: ['D10'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/log/segment/timestamp-audit.test.ts',
+        name: 'D10: retention goes by the newest record, not by the header',
+      },
+    },
+  },
 ]
