@@ -22,7 +22,8 @@ const CODES: ReadonlyMap<string, FileErrorCode> = new Map<string, FileErrorCode>
 
 /** The errno name of whatever was thrown, such as `ENOSPC`; an empty text when it has none. */
 export function errnoOf(error: unknown): string {
-  if (!(error instanceof Error)) return ''
+  // Not `instanceof Error`: under Jest, Node's errors come from another realm.
+  if (typeof error !== 'object' || error === null) return ''
   // Node has no name for a used up quota, only the system's number, negated.
   if ('errno' in error && error.errno === -constants.errno.EDQUOT) return 'EDQUOT'
   return 'code' in error && typeof error.code === 'string' ? error.code : ''

@@ -168,7 +168,10 @@ export class ReopeningFile implements File, Evictable {
     return file
   }
 
-  #run<T extends Promise<unknown> | undefined>(operation: (file: File) => T): T | Promise<Awaited<T>> {
+  /** Returns undefined, like `File.append`, if the operation completed within the call. */
+  #run<T>(operation: (file: File) => Promise<T>): Promise<T>
+  #run(operation: (file: File) => Promise<void> | undefined): Promise<void> | undefined
+  #run(operation: (file: File) => Promise<unknown> | undefined): Promise<unknown> | undefined {
     if (this.#closing !== null)
       return Promise.reject(new FileError('FILE_CLOSED', `Cannot use ${this.path}: it is closed`, this.path))
     if (this.#file !== null && this.#queue === null) return this.#start(this.#file, operation)
@@ -178,7 +181,7 @@ export class ReopeningFile implements File, Evictable {
     }
     const queue = started.then(dequeue, dequeue)
     this.#queue = queue
-    return started.then(({ result }) => Promise.resolve(result))
+    return started.then(({ result }) => result)
   }
 
   /** The result is wrapped so that the next operation waits for this one's start and not for its end. */

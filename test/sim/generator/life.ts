@@ -114,6 +114,12 @@ export async function runLife(seed: number, options: LifeOptions = {}): Promise<
     },
     keepsTrace: options.keepsTrace ?? false,
   })
+  // By seed, so that no random stream shifts.
+  for (const { node } of cluster.hosts) {
+    node.disk.rejectsRenameOverOpenFiles = seed % 2 === 1
+    node.disk.isCaseInsensitive = seed % 8 === 1
+    if (seed % 5 === 0) node.disk.openFilesMax = 80
+  }
   const lived = cut(weather, options)
   options.watcher?.begun(cluster, lived)
   const life = new Life(cluster, lived, seed, options)
