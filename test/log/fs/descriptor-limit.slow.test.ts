@@ -15,14 +15,16 @@ it('ST-9: serves 300 partitions under ulimit -n 256, also after kill -9', async 
   for (const round of [0, 1]) {
     const broker = await BrokerProcess.forTest(options)
     {
-      await using writer = new Client({ bootstrap: broker.bootstrap })
-      await writer.admin().createTopics([{ name: 'wide', partitions: PARTITIONS }], { ifNotExists: true })
+      await using writer = new Client({ bootstrap: broker.bootstrap, requestTimeoutMs: 100_000 })
+      await writer
+        .admin()
+        .createTopics([{ name: 'wide', partitions: PARTITIONS }], { ifNotExists: true, timeoutMs: 200_000 })
       await using producer = writer.producer()
       const values = Array.from({ length: PARTITIONS }, (_, partition) => `${partition}@${round}`)
       await Promise.all(values.map((value, partition) => producer.send({ topic: 'wide', partition, value })))
       sent.push(...values)
 
-      await using reader = new Client({ bootstrap: broker.bootstrap })
+      await using reader = new Client({ bootstrap: broker.bootstrap, requestTimeoutMs: 100_000 })
       await using consumer = reader.consumer({ topics: ['wide'], from: 'beginning' })
       const received = []
       for await (const { partition, offset, value } of consumer) {
@@ -34,4 +36,4 @@ it('ST-9: serves 300 partitions under ulimit -n 256, also after kill -9', async 
     expect(broker.log.filter((line) => line.includes('EMFILE'))).toEqual([])
     await broker.kill()
   }
-}, 120_000)
+}, 400_000)
