@@ -166,7 +166,7 @@ describe('millrace', () => {
     { args: ['tail', 'x', '-n', '5', '--from', 'end'], message: 'cannot be used with' },
     { args: ['tail', 'x', '--format', '%x'], message: 'There is no placeholder %x' },
     { args: ['topic', 'list', '-b', 'http://x'], message: 'Cannot read the bootstrap list' },
-    { args: ['start', '--ephemeral', '-d', 'x'], message: '--ephemeral has no use for --data-dir' },
+    { args: ['start', '--ephemeral', '-d', 'x'], message: '--ephemeral conflicts with --data-dir' },
     { args: ['start', '--set', 'no.such=1'], message: 'Cannot set broker config "no.such"' },
     {
       args: ['start', '--set', 'node.id=x'],

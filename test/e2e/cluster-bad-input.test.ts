@@ -80,7 +80,7 @@ describe('a node of a cluster does not start', () => {
 
     expect(code).toBe(1)
     expect(err).toMatch(/^error: Cannot start node 4 of a cluster: cluster\.id is not set/)
-    expect(err).toContain('Set the same on every node')
+    expect(err).toContain('Set the same ID on every node')
   })
 
   it('with the cluster.id of another cluster on its directory', async () => {
@@ -209,7 +209,7 @@ describe('a node that others refuse says why, and they do', () => {
     const node = waiting({ nodeId: 4, port: port!, settings })
 
     const line = await node.errLine((each) => each.includes('controller.quorum.voters'))
-    expect(line).toMatch(/WARN .*does not let it vote: .* nodeId=4 given="?[123],[123],4"? voters="?1,2,3"?$/)
+    expect(line).toMatch(/WARN .*it is not a voter; .* nodeId=4 given="?[123],[123],4"? voters="?1,2,3"?$/)
     await expectUnharmed()
   })
 })
@@ -231,7 +231,7 @@ it('a node that reaches nobody says within seconds whom it waits for, and stops 
 
   expect(performance.now() - startedMs).toBeLessThan(STOP_MS_MAX)
   expect(code).toBe(130)
-  expect(node.errLines.at(-1)).toBe('Stopped before it served')
+  expect(node.errLines.at(-1)).toBe('Stopped during startup')
 })
 
 it('nodes whose lists of voters disagree make no cluster, say whose list is another, and begin once it is corrected', async () => {

@@ -16,6 +16,7 @@ import { handleDescribeTopicPartitions } from './describe-topic-partitions.ts'
 import { fetchApi } from './fetch.ts'
 import { handleFindCoordinator } from './find-coordinator.ts'
 import { coordinatorApis } from './coordinator-apis.ts'
+import { incrementalAlterConfigsApi } from './incremental-alter-configs.ts'
 import { handleInitProducerId } from './init-producer-id.ts'
 import { handleListConfigResources } from './list-config-resources.ts'
 import { listOffsetsApi } from './list-offsets.ts'
@@ -59,7 +60,7 @@ const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
   AlterConfigs: anyBroker(askController('AlterConfigs')),
   DescribeLogDirs: describeLogDirsApi,
   CreatePartitions: anyBroker(askController('CreatePartitions')),
-  IncrementalAlterConfigs: anyBroker(askController('IncrementalAlterConfigs')),
+  IncrementalAlterConfigs: incrementalAlterConfigsApi,
   DescribeCluster: anyBroker(handleDescribeCluster),
   ListConfigResources: anyBroker(handleListConfigResources),
   DescribeTopicPartitions: anyBroker(handleDescribeTopicPartitions),
