@@ -35,7 +35,7 @@ import { Faults } from './faults.ts'
 import { answerHttp } from './http/http-endpoint.ts'
 import { Listeners } from './network/listeners.ts'
 import type { BoundListener } from './network/listeners.ts'
-import { toUpkeep } from './config/log-settings.ts'
+import { receivesValidatedBatches, toUpkeep } from './config/log-settings.ts'
 import { BrokerCounters, renderMetrics } from './http/metrics.ts'
 import { quorumOptions } from './cluster/quorum-options.ts'
 import { setStraysAside } from './partitions/stray-logs.ts'
@@ -102,6 +102,8 @@ export class Broker {
         clusterId: config.clusterId === '' ? null : config.clusterId,
         isUnused: () => isUnusedDirectory(files, directory),
         ...toUpkeep(config),
+        receivesValidatedBatches: (log) =>
+          broker !== null && receivesValidatedBatches(broker.image, config.nodeId, log),
         highWatermarkOf: (log) =>
           broker === null ? null : broker.#components.partitions.highWatermarkOf(log),
       },
