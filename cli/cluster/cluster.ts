@@ -7,6 +7,7 @@ import { BROKER_COLUMNS, viewCluster } from './cluster-view.ts'
 import type { ClusterView } from './cluster-view.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { featuresCommand, upgradeCommand } from './features.ts'
 import { silentVoterIds } from './health.ts'
 import { counted } from '../terminal/format.ts'
 import { addVoterCommand, removeVoterCommand } from './quorum-voters.ts'
@@ -26,6 +27,8 @@ export function clusterCommand(context: Context): Command {
     .addCommand(describeCommand(context))
     .addCommand(healthCommand(context))
     .addCommand(quorumCommand(context))
+    .addCommand(featuresCommand(context))
+    .addCommand(upgradeCommand(context))
 }
 
 function describeCommand(context: Context): Command {

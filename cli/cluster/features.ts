@@ -1,0 +1,104 @@
+/** `millrace cluster features` and `millrace cluster upgrade`: show and finalize feature levels. */
+import { Command, InvalidArgumentError } from 'commander'
+import type { Client, FeatureDescription } from '../../src/index.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { ConnectOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { canAsk, confirm } from '../terminal/confirm.ts'
+import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
+import type { Column } from '../terminal/output.ts'
+import { printable } from '../terminal/terminal.ts'
+import type { OutputOptions } from './broker.ts'
+
+type Levels = ReadonlyMap<string, number>
+
+interface UpgradeOptions extends ConnectOptions {
+  readonly feature?: Levels
+  readonly dryRun?: boolean
+  readonly yes?: boolean
+}
+
+const COLUMNS: readonly Column<FeatureDescription>[] = [
+  { name: 'name', title: 'FEATURE', value: ({ name }) => name },
+  { name: 'finalizedLevel', title: 'FINALIZED', value: ({ finalizedLevel }) => finalizedLevel },
+  { name: 'minLevel', title: 'MIN', value: ({ minLevel }) => minLevel },
+  { name: 'maxLevel', title: 'MAX', value: ({ maxLevel }) => maxLevel },
+]
+
+export function featuresCommand(context: Context): Command {
+  const command = new Command('features')
+    .summary('show feature levels')
+    .description(
+      'Show the finalized level of each feature, and the levels that the responding broker supports.',
+    )
+  addOutputOption(command)
+  return addConnectOptions(command).action((options: OutputOptions) =>
+    withClient(context, options, async (client) => {
+      const features = await describeFeatures(client)
+      await printRows(context.out, outputFormat(options.output, context.out), COLUMNS, features)
+    }),
+  )
+}
+
+export function upgradeCommand(context: Context): Command {
+  const command = new Command('upgrade')
+    .summary('finalize a rolling upgrade')
+    .description(
+      'Raise every feature to the highest supported level. Every node must support it, including stopped brokers. ' +
+        'This cannot be undone: older releases can no longer run in the cluster.',
+    )
+    .option('--feature <name=level>', 'raise only this feature, to this level (repeatable)', parseLevel)
+    .option('--dry-run', 'check that the upgrade would succeed, and change nothing')
+    .option('-y, --yes', 'do not ask for confirmation')
+  return addConnectOptions(command).action((options: UpgradeOptions) =>
+    withClient(context, options, (client) => upgrade(context, client, options)),
+  )
+}
+
+async function upgrade(context: Context, client: Client, options: UpgradeOptions): Promise<void> {
+  const features = await describeFeatures(client)
+  const current = new Map(features.map(({ name, finalizedLevel }) => [name, finalizedLevel]))
+  const targets = options.feature ?? new Map(features.map(({ name, maxLevel }) => [name, maxLevel]))
+  const changes = [...targets].filter(([name, level]) => level !== (current.get(name) ?? 0))
+  if (changes.length === 0) {
+    for (const [name, level] of targets)
+      await context.out.line(`${printable(name)} is already at level ${level}`)
+    return
+  }
+  const levels = Object.fromEntries(changes)
+  const summary = changes
+    .map(([name, level]) => `${printable(name)} from level ${current.get(name) ?? 0} to ${level}`)
+    .join(', ')
+  await client.admin().updateFeatures(levels, { validateOnly: true })
+  if (options.dryRun === true) {
+    await context.out.line(`Can upgrade ${summary}; nothing was changed`)
+    return
+  }
+  if (options.yes !== true && canAsk(context)) {
+    const isConfirmed = await confirm(
+      context,
+      `Upgrade ${summary}? The cluster cannot be rolled back afterwards.`,
+    )
+    if (!isConfirmed) throw new CommandError(EXIT.failed, 'The upgrade was cancelled; nothing was changed')
+  }
+  await client.admin().updateFeatures(levels)
+  await context.out.line(`Upgraded ${summary}`)
+}
+
+async function describeFeatures(client: Client): Promise<FeatureDescription[]> {
+  const features = await client.admin().describeFeatures()
+  if (features.length > 0) return features
+  throw new CommandError(
+    EXIT.failed,
+    'Cannot describe features: a broker runs a release that does not report them',
+    'Start every node on the new release, then try again',
+  )
+}
+
+function parseLevel(text: string, previous?: Levels): Levels {
+  const [, name, level] = /^([^=]+)=(\d{1,5})$/.exec(text) ?? []
+  if (name === undefined) throw new InvalidArgumentError('Expected NAME=LEVEL, such as millrace.version=2.')
+  return new Map(previous).set(name, Number(level))
+}
