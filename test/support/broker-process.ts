@@ -9,10 +9,12 @@ import { LineProcess } from './child-process.ts'
 import type { Exit } from './child-process.ts'
 import { REPOSITORY } from './repository.ts'
 
-const MAIN = join(REPOSITORY, 'dist/cli/main.js')
+export const MAIN = join(REPOSITORY, 'dist/cli/main.js')
 
 export interface BrokerProcessOptions {
   readonly directory: string
+  /** The `millrace` command to run. Default: that of this checkout. */
+  readonly main?: string
   /** Broker settings by key. */
   readonly settings?: Readonly<Record<string, string>>
   /** Default 'warn': then what it logs is complaints. */
@@ -34,6 +36,7 @@ interface Place {
 
 export class BrokerProcess {
   readonly #options: BrokerProcessOptions
+  #main: string
   #process: LineProcess
   #place: Place | null = null
   /** Lines that earlier processes of this broker logged. */
@@ -42,6 +45,7 @@ export class BrokerProcess {
 
   private constructor(options: BrokerProcessOptions) {
     this.#options = options
+    this.#main = options.main ?? MAIN
     this.#process = this.#spawn(options.port ?? 0)
   }
 
@@ -132,8 +136,9 @@ export class BrokerProcess {
     }
   }
 
-  /** Starts it again, on the same port and directory; resolves when it serves. */
-  async restart(): Promise<void> {
+  /** Starts it again, on the same port and directory; resolves when it serves. `main` switches to another release. */
+  async restart(main = this.#main): Promise<void> {
+    this.#main = main
     await this.#process.exited
     this.#earlierLog.push(...this.#process.errLines)
     this.#process = this.#spawn(this.port)
@@ -154,7 +159,7 @@ export class BrokerProcess {
     const set = Object.entries(settings).flatMap(([key, value]) => ['--set', `${key}=${value}`])
     const at = host === undefined ? [] : ['--host', host]
     const where = [...at, '--port', String(port), '--data-dir', directory]
-    const [command, ...args] = [...prefix, process.execPath, MAIN]
+    const [command, ...args] = [...prefix, process.execPath, this.#main]
     const spawned = new LineProcess(command, [
       ...args,
       ...['start', '--output', 'json', '--log-level', logLevel, ...where, ...set],

@@ -18,6 +18,8 @@ import { TcpProxy } from './tcp-proxy.ts'
 
 export interface ClusterProcessesOptions {
   readonly directory: string
+  /** The `millrace` command to run. Default: that of this checkout. */
+  readonly main?: string
   /** Default 3. */
   readonly brokers?: number
   /** Further settings of every broker, by key. */
@@ -103,6 +105,7 @@ export class ClusterProcesses {
         const advertised = proxies?.nodes[index]!.clients.port
         return BrokerProcess.start({
           ...{ port, logLevel, directory: brokerDirectory(directory, nodeId), host: hostOf(nodeId) },
+          main: options.main,
           prefix: namespaces?.prefixOf(nodeId) ?? [],
           settings: {
             ...QUICK_SETTINGS,

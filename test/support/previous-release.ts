@@ -1,0 +1,29 @@
+/** Builds the previous release from the repository's history, for upgrade tests. */
+import { execFile } from 'node:child_process'
+import { symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { REPOSITORY } from './repository.ts'
+import { temporaryDirectory } from './temp-directory.ts'
+
+const PREVIOUS_RELEASE = '82460a9'
+
+const run = promisify(execFile)
+
+/**
+ * Needs a full clone, and uses this checkout's dependencies. Set UPGRADE_FROM to a built checkout to skip the build.
+ *
+ * @returns The path of its `millrace` command.
+ */
+export async function buildPreviousRelease(): Promise<string> {
+  let directory = process.env['UPGRADE_FROM']
+  if (directory === undefined) {
+    directory = temporaryDirectory('previous-release')
+    const archive = join(directory, 'source.tar')
+    await run('git', ['archive', '--output', archive, PREVIOUS_RELEASE], { cwd: REPOSITORY })
+    await run('tar', ['-xf', archive], { cwd: directory })
+    symlinkSync(join(REPOSITORY, 'node_modules'), join(directory, 'node_modules'))
+    await run('npm', ['run', '--silent', 'compile'], { cwd: directory })
+  }
+  return join(directory, 'dist/cli/main.js')
+}
