@@ -28,13 +28,13 @@ interface DecommissionOptions extends ConnectOptions {
 
 export function decommissionCommand(context: Context): Command {
   const command = new Command('decommission')
-    .summary('take a broker out of the cluster')
+    .summary('remove a broker from the cluster')
     .description(
-      'Take a broker out of the cluster: its replicas move to others, it loses its vote on the metadata, then ' +
-        'it is to be stopped, then the cluster forgets it. Ctrl-C leaves everything as it is, and the same command goes on from there.',
+      'Remove a broker from the cluster: move its replicas to other brokers, remove it from the metadata quorum, ' +
+        'wait for you to stop it, and unregister it. After Ctrl-C, run the same command to resume.',
     )
     .addArgument(new Argument('<id>', 'the broker').argParser(parseBrokerId))
-    .option('--drain-only', 'end when the broker holds nothing any more')
+    .option('--drain-only', 'exit once the broker holds no replicas')
   return addConnectOptions(command).action((id: number, options: DecommissionOptions) =>
     withClient(context, options, (client) => decommission(context, client, id, options)),
   )
@@ -47,10 +47,10 @@ async function decommission(
   options: DecommissionOptions,
 ): Promise<void> {
   const { out, err } = context
-  const again = `Run \`millrace broker decommission ${id}\` again to go on`
+  const again = `Run \`millrace broker decommission ${id}\` again to resume`
   const drain = new Drain(client, id)
   if (!(await waitFor(context, (progress) => drain.step(progress)))) {
-    await err.line(`Interrupted: ${drain.left}; what has begun to move goes on. ${again}`)
+    await err.line(`Interrupted: ${drain.left}; reassignments in progress continue. ${again}`)
     return
   }
   await out.line(drain.told)
@@ -79,10 +79,10 @@ async function decommission(
     }
   })
   if (!isDone) {
-    await err.line(`Interrupted: broker ${id} holds nothing, and is still part of the cluster. ${again}`)
+    await err.line(`Interrupted: broker ${id} holds no replicas but is still registered. ${again}`)
     return
   }
-  await out.line(`Broker ${id} is no part of the cluster any more`)
+  await out.line(`Broker ${id} was removed from the cluster`)
 }
 
 /** @returns False if it came back, or got replicas, since somebody looked: to be tried again. */
@@ -107,7 +107,7 @@ async function takeVote({ out }: Context, client: Client, id: number): Promise<v
     // Asked twice, since the first answer was lost.
     if (codeOf(error) !== 'VOTER_NOT_FOUND') throw error
   }
-  await out.line(`Broker ${id} has no vote on the metadata any more: ${votersLeft(voters.length - 1)}`)
+  await out.line(`Broker ${id} is no longer a voter: ${votersLeft(voters.length - 1)}`)
 }
 
 class Drain {
@@ -124,7 +124,7 @@ class Drain {
 
   get left(): string {
     return this.#left === null
-      ? 'nothing was looked at yet'
+      ? 'no reassignment was started'
       : `broker ${this.#id} still holds ${counted(this.#left, 'partition')}`
   }
 
@@ -145,10 +145,10 @@ class Drain {
       throw new CommandError(
         EXIT.failed,
         `Cannot move ${counted(leftCount, 'partition')} away from broker ${this.#id}: every other live broker has a replica already`,
-        'Start one more broker, or ask for fewer replicas with `millrace topic reassign TOPIC --spread --replication-factor N`',
+        'Start one more broker, or lower the replication factor with `millrace topic reassign TOPIC --spread --replication-factor N`',
       )
     }
-    const stuck = stuckCount === 0 ? '' : `, ${stuckCount} with nowhere to go`
+    const stuck = stuckCount === 0 ? '' : `, ${stuckCount} without an eligible broker`
     if (leftCount > 0)
       await progress.show(
         `Moving: ${this.#total - leftCount} of ${counted(this.#total, 'partition')} done${stuck}`,

@@ -17,7 +17,7 @@ export interface OutputOptions extends ConnectOptions {
 
 export function brokerCommand(context: Context): Command {
   return new Command('broker')
-    .description('List and describe the brokers of the cluster, take one out of it')
+    .description('List, describe and decommission brokers')
     .addCommand(listCommand(context))
     .addCommand(describeCommand(context))
     .addCommand(decommissionCommand(context))
@@ -26,7 +26,7 @@ export function brokerCommand(context: Context): Command {
 function listCommand(context: Context): Command {
   const command = new Command('list')
     .summary('list brokers')
-    .description('List the brokers of the cluster by id, those that are down too, with what they hold.')
+    .description('List all registered brokers, including stopped ones, with their replica counts.')
   addOutputOption(command)
   return addConnectOptions(command).action((options: OutputOptions) =>
     withClient(context, options, async (client) => {
@@ -52,8 +52,8 @@ const DESCRIBED_COLUMNS: readonly Column<DescribedBroker>[] = [
 
 function describeCommand(context: Context): Command {
   const command = new Command('describe')
-    .summary('show what brokers hold')
-    .description('Show brokers with what they lead and hold, their data directories and the room left there.')
+    .summary('show the replicas and disk usage of brokers')
+    .description('Show the leader and replica counts, data directory and free disk space of brokers.')
     .addArgument(new Argument('<ids...>', 'the brokers').argParser(parseBrokerIdList))
   addOutputOption(command)
   return addConnectOptions(command).action((ids: readonly number[], options: OutputOptions) =>

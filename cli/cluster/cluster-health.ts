@@ -36,11 +36,11 @@ const NO_CONTROLLER: ReadonlySet<string> = new Set([
 
 export function healthCommand(context: Context): Command {
   const command = new Command('health')
-    .summary('tell whether the cluster is well, and what to do if not')
+    .summary('check cluster health and suggest fixes')
     .description(
-      'Tell whether the cluster is well, and what to do if not. Exit code 0: healthy; 1: degraded, it works with fewer ' +
-        'copies or votes than there should be; 2: partitions cannot be written with acks=all or not at all, or nothing ' +
-        'can be decided; 3: no broker could be reached.',
+      'Check cluster health and suggest fixes. Exit code 0: healthy; 1: degraded, with missing ' +
+        'replicas or voters; 2: some partitions reject writes with acks=all, or there is no active ' +
+        'controller; 3: no broker could be reached.',
     )
   addOutputOption(command)
   return addConnectOptions(command).action((options: OutputOptions) =>
@@ -118,6 +118,6 @@ function summary({ brokerCount, liveBrokerCount, partitionCount, movingCount }: 
     liveBrokerCount === brokerCount
       ? counted(brokerCount, 'broker')
       : `${liveBrokerCount} of ${brokerCount} brokers`
-  const moving = movingCount === 0 ? '' : `, ${movingCount} on the move`
+  const moving = movingCount === 0 ? '' : `, ${movingCount} being reassigned`
   return `${live}, ${counted(partitionCount, 'partition')}${moving}`
 }

@@ -23,7 +23,7 @@ import type { Column } from '../terminal/output.ts'
 
 export function clusterCommand(context: Context): Command {
   return new Command('cluster')
-    .description('Describe the cluster, tell whether it is well, show its metadata quorum')
+    .description('Describe the cluster, check its health, manage its metadata quorum and feature levels')
     .addCommand(describeCommand(context))
     .addCommand(healthCommand(context))
     .addCommand(quorumCommand(context))
@@ -34,7 +34,9 @@ export function clusterCommand(context: Context): Command {
 function describeCommand(context: Context): Command {
   const command = new Command('describe')
     .summary('show the cluster and its brokers')
-    .description('Show the id of the cluster, how much it holds, and its brokers, those that are down too.')
+    .description(
+      'Show the cluster id, the topic and partition counts, and all brokers, including stopped ones.',
+    )
   addOutputOption(command)
   return addConnectOptions(command).action((options: OutputOptions) =>
     withClient(context, options, async (client) => {
@@ -107,7 +109,7 @@ const QUORUM_COLUMNS: readonly Column<QuorumRow>[] = [
   },
   {
     name: 'lastFetchMs',
-    title: 'HEARD OF',
+    title: 'LAST FETCH',
     value: ({ lastFetchMs }) => lastFetchMs,
     unit: 'ms',
     style: ({ isSilent }) => (isSilent ? 'red' : null),
@@ -118,10 +120,10 @@ const QUORUM_COLUMNS: readonly Column<QuorumRow>[] = [
 
 function quorumCommand(context: Context): Command {
   const command = new Command('quorum')
-    .summary('show who agrees on the metadata, and change who does')
+    .summary('show the metadata quorum, add or remove voters')
     .description(
-      'Show the nodes that agree on the metadata of the cluster: who leads, how far behind its log each is (LAG, in ' +
-        'records), how long ago the leader heard of it, and was told that it had everything.',
+      'Show the leader, voters and observers of the metadata quorum, with the lag of each (in ' +
+        'records) and the time since it last fetched and was last caught up.',
     )
   addOutputOption(command)
   addConnectOptions(command).action((options: OutputOptions) =>

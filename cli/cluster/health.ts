@@ -114,7 +114,7 @@ function noController(): Finding {
   return {
     status: 'unavailable',
     name: 'no-controller',
-    message: 'No controller is active: no leader can be replaced, and nothing created, moved or changed',
+    message: 'No controller is active: leader elections and metadata changes are unavailable',
     advice: 'Start brokers until more than half of controller.quorum.voters run, and see their logs',
     partitions: [],
   }
@@ -130,15 +130,15 @@ function noLeader(partitions: readonly Placed[]): readonly Finding[] {
   const [example] = found
   const advice =
     saviours.length > 0
-      ? `Start ${brokers(saviours, 'or')}, which hold everything that was committed`
+      ? `Start ${brokers(saviours, 'or')} to restore all committed records`
       : last.length > 0
-        ? `Start ${brokers(last, 'or')}, which knew most; then, as the last resort, \`millrace topic elect ${example!.topic} --unclean\``
+        ? `Start ${brokers(last, 'or')} (last known eligible leader); then, as the last resort, \`millrace topic elect ${example!.topic} --unclean\``
         : `As the last resort, \`millrace topic elect ${example!.topic} --unclean\` loses what the new leader lacks`
   return [
     {
       status: 'unavailable',
       name: 'no-leader',
-      message: `${subject(found, 'has', 'have')} no leader: nobody can read or write ${found.length === 1 ? 'it' : 'them'}`,
+      message: `${subject(found, 'has', 'have')} no leader: clients cannot read or write ${found.length === 1 ? 'it' : 'them'}`,
       advice,
       partitions: found.map(({ name }) => name),
     },
@@ -154,7 +154,7 @@ function belowMinIsr(partitions: readonly Placed[]): readonly Finding[] {
     {
       status: 'unavailable',
       name: 'below-min-isr',
-      message: `${subject(found, 'has', 'have')} fewer in-sync replicas than min.insync.replicas: acks=all is refused`,
+      message: `${subject(found, 'has', 'have')} fewer in-sync replicas than min.insync.replicas: acks=all is rejected`,
       // Those that a move is still making count here, too: they are what the partition waits for.
       advice: adviceToJoin(found, outOfSync(found)),
       partitions: found.map(({ name }) => name),
@@ -190,9 +190,9 @@ function fullDisks({ logDirs }: HealthFacts, partitions: readonly Placed[]): rea
     {
       status: stuck.length > 0 ? 'unavailable' : 'degraded',
       name: 'disk-full',
-      message: `No room is left in ${where}${stuck.length > 0 ? `: ${subject(stuck, 'takes', 'take')} no records` : ''}`,
+      message: `No disk space is left in ${where}${stuck.length > 0 ? `: ${subject(stuck, 'accepts', 'accept')} no records` : ''}`,
       advice:
-        'Make room on that disk, or let topics keep less, such as by `millrace topic alter TOPIC --config retention.ms=1d`',
+        'Free disk space, or reduce retention, for example with `millrace topic alter TOPIC --config retention.ms=1d`',
       partitions: stuck.map(({ name }) => name),
     },
   ]
@@ -209,12 +209,12 @@ function adviceToJoin(found: readonly Placed[], ids: readonly number[]): string 
 function brokerDown({ id, host, port }: BrokerDescription, partitions: readonly Placed[]): Finding {
   const held = partitions.filter(({ replicas }) => replicas.includes(id))
   const holds =
-    held.length === 0 ? 'it holds nothing' : `it holds replicas of ${counted(held.length, 'partition')}`
+    held.length === 0 ? 'it holds no replicas' : `it holds replicas of ${counted(held.length, 'partition')}`
   return {
     status: 'degraded',
     name: 'broker-down',
     message: `Broker ${id} (${host}:${port}) is down: ${holds}`,
-    advice: `Start it; if it is gone for good, \`millrace broker decommission ${id}\` makes its replicas anew on others`,
+    advice: `Start it; if it is permanently lost, \`millrace broker decommission ${id}\` recreates its replicas on other brokers`,
     partitions: held.map(({ name }) => name),
   }
 }
@@ -231,16 +231,16 @@ function silentVoters(quorum: QuorumDescription): readonly Finding[] {
     {
       status: 'degraded',
       name: 'voter-silent',
-      message: `${voters.length - silent.length} of ${voters.length} voters of the metadata quorum answer; ${rest}`,
+      message: `${voters.length - silent.length} of ${voters.length} voters of the metadata quorum respond; ${rest}`,
       advice: [
         ...replaced.map(
           (id) =>
-            `Broker ${id} runs with a new data directory: take the vote of the old one with \`millrace cluster quorum remove ${id}\`, then \`millrace cluster quorum add ${id}\``,
+            `Broker ${id} runs with a new data directory: remove the old voter with \`millrace cluster quorum remove ${id}\`, then \`millrace cluster quorum add ${id}\``,
         ),
         ...(gone.length === 0
           ? []
           : [
-              `Start ${brokers(gone, 'and')}, or see why the network does not reach ${gone.length === 1 ? 'it' : 'them'}`,
+              `Start ${brokers(gone, 'and')}, or check the network connection to ${gone.length === 1 ? 'it' : 'them'}`,
             ]),
       ].join('. '),
       partitions: [],

@@ -12,45 +12,45 @@ interface VoterOptions extends ConnectOptions {
 
 export function addVoterCommand(context: Context): Command {
   const command = new Command('add')
-    .summary('give a node a vote')
+    .summary('add a voter to the metadata quorum')
     .description(
-      'Give a node of the cluster a vote on its metadata. It must run, and have caught up with the metadata log, which ' +
-        'is waited for. A node that votes with a data directory that is lost must be removed first.',
+      'Add a running node to the voters of the metadata quorum. The command waits for it to catch up with the ' +
+        'metadata log. A voter that lost its data directory must be removed first.',
     )
     .addArgument(nodeArgument())
-    .option('--directory <id>', 'only if this is its data directory')
+    .option('--directory <id>', 'require this data directory id')
   return addConnectOptions(command).action((id: number, options: VoterOptions) =>
     withClient(context, options, async (client) => {
       const admin = client.admin()
       await admin.addVoter(id, directoryOf(options))
       const { voters } = await admin.describeQuorum()
-      await context.out.line(`Node ${id} votes on the metadata: ${votersLeft(voters.length)}`)
+      await context.out.line(`Node ${id} is now a voter: ${votersLeft(voters.length)}`)
     }),
   )
 }
 
 export function removeVoterCommand(context: Context): Command {
   const command = new Command('remove')
-    .summary('take the vote of a node')
+    .summary('remove a voter from the metadata quorum')
     .description(
-      'Take the vote of a node on the metadata, whether it runs or is gone for good. As a broker it stays. This is refused ' +
-        'when too few of the voters that are left run to agree on anything.',
+      'Remove a running or lost node from the voters of the metadata quorum. It remains a broker. The command fails ' +
+        'unless a majority of the remaining voters is running.',
     )
     .addArgument(nodeArgument())
-    .option('--directory <id>', 'only if it votes with this data directory')
+    .option('--directory <id>', 'require this data directory id')
   return addConnectOptions(command).action((id: number, options: VoterOptions) =>
     withClient(context, options, async (client) => {
       const admin = client.admin()
       await admin.removeVoter(id, directoryOf(options))
       const { voters } = await admin.describeQuorum()
-      await context.out.line(`Node ${id} has no vote on the metadata any more: ${votersLeft(voters.length)}`)
+      await context.out.line(`Node ${id} is no longer a voter: ${votersLeft(voters.length)}`)
     }),
   )
 }
 
 /** How many there are, and how many of them must run. */
 export function votersLeft(count: number): string {
-  return `of ${counted(count, 'voter')} ${Math.floor(count / 2) + 1} must run`
+  return `${Math.floor(count / 2) + 1} of ${counted(count, 'voter')} must run`
 }
 
 function nodeArgument(): Argument {

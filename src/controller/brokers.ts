@@ -132,7 +132,10 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
     context.mayBeAlive(brokerId) &&
     !isSameDisk(current, request)
   ) {
-    throw new Refusal('DUPLICATE_BROKER_REGISTRATION', `Broker ${brokerId} is alive in another process`)
+    throw new Refusal(
+      'DUPLICATE_BROKER_REGISTRATION',
+      `Broker ${brokerId} is already registered by another running process`,
+    )
   }
   const brokerEpoch = context.nextOffset
   const registration: MetadataRecordInput = {
@@ -176,7 +179,7 @@ function checkFeatures(request: RegisterBroker, { image }: DecisionContext): voi
       continue
     const range =
       found === undefined ? 'none' : `${found.minSupportedVersion} to ${found.maxSupportedVersion}`
-    const problem = `the cluster runs ${name} at level ${level}, the broker understands ${range}`
+    const problem = `the cluster runs ${name} at level ${level}, the broker supports ${range}`
     throw new Refusal('UNSUPPORTED_VERSION', `Cannot register broker ${request.brokerId}: ${problem}`)
   }
 }
@@ -203,7 +206,7 @@ function checkRegistration(request: RegisterBroker): void {
   if (counts.some((count) => count > REGISTRATION_ITEMS_MAX))
     refuse(`it has more than ${REGISTRATION_ITEMS_MAX} listeners, directories or features`)
   if (new Set(listeners.map(({ name }) => name)).size < listeners.length)
-    refuse('two listeners have one name')
+    refuse('two listeners have the same name')
   const texts = [
     rack ?? '',
     ...listeners.flatMap(({ name, host }) => [name, host]),
@@ -220,7 +223,7 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
   if (broker.epoch !== request.brokerEpoch) {
     throw new Refusal(
       'STALE_BROKER_EPOCH',
-      `Broker ${broker.id} has epoch ${broker.epoch}, the heartbeat names ${request.brokerEpoch}`,
+      `Broker ${broker.id} has epoch ${broker.epoch}, but the heartbeat has epoch ${request.brokerEpoch}`,
     )
   }
   // Caught up: it has seen its own registration, and with it all that was decided about its earlier incarnation.
@@ -283,11 +286,12 @@ function beat(
 
 function unregister({ brokerId }: UnregisterBroker, context: DecisionContext): Decision<BrokerUnregistered> {
   const broker = getBroker(brokerId, context)
-  if (!broker.isFenced) throw new Refusal('INVALID_REQUEST', `Broker ${brokerId} is alive: stop it first`)
+  if (!broker.isFenced)
+    throw new Refusal('INVALID_REQUEST', `Broker ${brokerId} is still running: stop it first`)
   const heldCount = replicaCountOf(brokerId, context)
   if (heldCount > 0) {
     const problem = `it holds replicas of ${heldCount} partitions, which must be moved to other brokers first`
-    throw new Refusal('INVALID_REQUEST', `Broker ${brokerId} cannot be removed: ${problem}`)
+    throw new Refusal('INVALID_REQUEST', `Cannot unregister broker ${brokerId}: ${problem}`)
   }
   const record: MetadataRecordInput = { kind: 'unregisterBroker', brokerId, brokerEpoch: broker.epoch }
   return { records: [record], response: { error: 'NONE', errorMessage: null } }
@@ -314,7 +318,8 @@ function change(broker: BrokerImage, fenced: 1 | -1): MetadataRecordInput {
 
 function getBroker(brokerId: number, { image }: DecisionContext): BrokerImage {
   const broker = image.brokers.get(brokerId)
-  if (broker === undefined) throw new Refusal('BROKER_ID_NOT_REGISTERED', `There is no broker ${brokerId}`)
+  if (broker === undefined)
+    throw new Refusal('BROKER_ID_NOT_REGISTERED', `Broker ${brokerId} is not registered`)
   return broker
 }
 

@@ -40,9 +40,9 @@ export const COMMAND_TIMEOUT_MS = 30_000
 const COMMAND_TIMEOUT_MS_MAX = 300_000
 
 const STORAGE_FULL = 'The controller’s disk is full, nothing was changed'
-const TOO_LARGE = `The request makes more than ${METADATA_BATCH_BYTES_MAX / 2 ** 20} MiB of metadata, nothing was changed: split it into several requests`
+const TOO_LARGE = `The request produces more than ${METADATA_BATCH_BYTES_MAX / 2 ** 20} MiB of metadata, nothing was changed: split it into several requests`
 
-export const NOT_ACTIVE = 'The active controller is on another node, or about to be elected'
+export const NOT_ACTIVE = 'This node is not the active controller'
 
 /** Decided, appended, not committed yet. */
 interface PendingChange {
@@ -135,7 +135,11 @@ export class Decider {
     // Records of the quorum itself, such as a change of voters, come first; nothing is decided past them.
     while (this.mayDecide() && this.tip.endOffset < this.#quorum.logEndOffset) {
       if (!(await this.#settled(this.nextMove(), deadlineMs)))
-        return concern.refuse(request, 'REQUEST_TIMED_OUT', 'The metadata log did not come to rest in time')
+        return concern.refuse(
+          request,
+          'REQUEST_TIMED_OUT',
+          'Timed out waiting for a pending quorum change to commit',
+        )
     }
     if (!this.mayDecide()) return concern.refuse(request, 'NOT_CONTROLLER', NOT_ACTIVE)
     const image = this.tip
@@ -164,7 +168,7 @@ export class Decider {
       return concern.refuse(
         request,
         'UNKNOWN_SERVER_ERROR',
-        'The controller failed in a way it did not expect',
+        'Internal controller error; see the log of the active controller',
       )
     }
     if (committed === undefined) return response
@@ -173,7 +177,7 @@ export class Decider {
       return concern.refuse(
         request,
         'REQUEST_TIMED_OUT',
-        'The change was not committed in time, it may be yet',
+        'Timed out waiting for the change to commit; it may still take effect',
       )
     } catch (error) {
       const { name, message } = refusalOf(error)
@@ -273,7 +277,7 @@ function refusalOf(error: unknown): { readonly name: ErrorName; readonly message
     case 'QUORUM_BATCH_TOO_LARGE':
       return { name: 'POLICY_VIOLATION', message: TOO_LARGE }
     case 'QUORUM_BUSY':
-      return { name: 'REQUEST_TIMED_OUT', message: 'Too many changes wait to be committed' }
+      return { name: 'REQUEST_TIMED_OUT', message: 'Too many changes are waiting to be committed' }
     case 'QUORUM_ROLLED_BACK':
       return { name: 'KAFKA_STORAGE_ERROR', message: STORAGE_FULL }
     case 'QUORUM_NOT_LEADER':
@@ -282,7 +286,7 @@ function refusalOf(error: unknown): { readonly name: ErrorName; readonly message
       // Not NOT_CONTROLLER, on which the asker would do it again: the next controller has the change or has it not.
       return {
         name: 'REQUEST_TIMED_OUT',
-        message: 'The controller stopped before the change was committed, it may be yet',
+        message: 'The controller stopped before the change was committed; it may still take effect',
       }
   }
 }

@@ -36,7 +36,10 @@ export class MetadataLoader implements QuorumListener {
 
   onSnapshot(snapshot: QuorumSnapshot): void {
     const before = this.#image
-    assert(snapshot.endOffset >= before.endOffset, 'A snapshot never takes the image back')
+    assert(
+      snapshot.endOffset >= before.endOffset,
+      'Cannot load a snapshot that is older than the current image',
+    )
     const image = decodeSnapshot(snapshot.records, snapshot.endOffset, snapshot.epoch)
     this.#publish(image, () => compareImages(before, image))
   }
@@ -44,7 +47,7 @@ export class MetadataLoader implements QuorumListener {
   onCommit(batch: CommittedBatch): void {
     assert(
       batch.baseOffset === this.#image.endOffset,
-      `Metadata must go on at ${this.#image.endOffset}, not ${batch.baseOffset}`,
+      `The next metadata batch must start at offset ${this.#image.endOffset}, not ${batch.baseOffset}`,
     )
     const builder = new ImageBuilder(this.#image)
     for (const bytes of batch.records) builder.replay(decodeMetadataRecord(bytes))

@@ -194,7 +194,7 @@ export class ImageBuilder {
     if (problem !== null)
       throw invalid(`topic name ${JSON.stringify(name.slice(0, 300))} is not allowed: ${problem}`)
     if (topicId === ZERO_UUID) throw invalid(`topic ${name} has no id`)
-    if (this.#topicsByName.has(name)) throw invalid(`topic ${name} is there already`)
+    if (this.#topicsByName.has(name)) throw invalid(`topic ${name} already exists`)
     if (this.#topicsById.has(topicId)) throw invalid(`topic id ${topicId} of ${name} is taken`)
     const draft: TopicDraft = { name, id: topicId, partitions: [] }
     this.#topicDrafts.set(topicId, draft)
@@ -244,14 +244,14 @@ export class ImageBuilder {
       resourceType !== BROKER_RESOURCE &&
       resourceType !== GROUP_RESOURCE
     ) {
-      throw invalid(`there are no settings of resource type ${resourceType}`)
+      throw invalid(`unknown config resource type ${resourceType}`)
     }
     const resource: ConfigResource = { type: resourceType, name: resourceName }
     if (resource.type === TOPIC_RESOURCE && !this.#topicsByName.has(resource.name)) {
-      throw invalid(`setting ${name} is for a topic that is not there`)
+      throw invalid(`setting ${name} is for a topic that does not exist`)
     }
     if (resource.type === BROKER_RESOURCE && !/^(\d{1,10})?$/.test(resource.name)) {
-      throw invalid(`setting ${name} is for a broker whose id is no number`)
+      throw invalid(`setting ${name} is for a broker whose id is not a number`)
     }
     const entries = this.#draftConfigs(resourceKey(resource))
     if (value === null) entries.delete(name)
@@ -261,8 +261,8 @@ export class ImageBuilder {
   #setFeature({ name, featureLevel: level }: RecordOfKind<'featureLevel'>): void {
     const supported = FEATURES.get(name)
     if (supported === undefined || level < 0 || level > supported.max) {
-      const known = supported === undefined ? 'is unknown' : `goes up to ${supported.max}`
-      throw invalid(`feature ${name} is at level ${level}, but here it ${known}: a newer version wrote it`)
+      const known = supported === undefined ? 'does not support it' : `supports up to level ${supported.max}`
+      throw invalid(`feature ${name} is at level ${level}, but this release ${known}. Run a newer release`)
     }
     if (level === 0) this.#features.delete(name)
     else this.#features.set(name, level)
@@ -284,7 +284,7 @@ export class ImageBuilder {
     const broker = this.#brokers.get(id)
     if (broker === undefined) throw invalid(`there is no broker ${id}`)
     if (broker.epoch !== epoch)
-      throw invalid(`broker ${id} has epoch ${broker.epoch}, the record names ${epoch}`)
+      throw invalid(`broker ${id} has epoch ${broker.epoch}, but the record has epoch ${epoch}`)
     return broker
   }
 

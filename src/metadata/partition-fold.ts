@@ -70,9 +70,10 @@ function checked(topicName: string, index: number, partition: PartitionImage): P
   const { replicas, isr, leader, directories } = partition
   const known = new Set(replicas)
   if (replicas.length === 0) throw invalid(topicName, index, 'it has no replica')
-  if (known.size < replicas.length) throw invalid(topicName, index, `its replicas ${replicas.join()} repeat`)
+  if (known.size < replicas.length)
+    throw invalid(topicName, index, `its replicas ${replicas.join()} contain duplicates`)
   if (replicas.some((replica) => replica < 0))
-    throw invalid(topicName, index, `its replicas ${replicas.join()} are no broker ids`)
+    throw invalid(topicName, index, `its replicas ${replicas.join()} are not valid broker ids`)
   // Both sets may be empty: then nobody is known to have everything, and nobody leads.
   const { eligibleLeaderReplicas: elr } = partition
   if (elr.some((replica) => !known.has(replica) || isr.includes(replica)) || new Set(elr).size < elr.length) {
@@ -86,7 +87,7 @@ function checked(topicName: string, index: number, partition: PartitionImage): P
     throw invalid(
       topicName,
       index,
-      `its in-sync replicas ${isr.join()} are not a part of its replicas ${replicas.join()}`,
+      `its in-sync replicas ${isr.join()} are not a subset of its replicas ${replicas.join()}`,
     )
   }
   if (leader !== null && !isr.includes(leader)) {

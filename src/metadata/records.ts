@@ -221,7 +221,7 @@ export function decodeMetadataRecord(bytes: Uint8Array): MetadataRecord {
     if (kind === undefined) throw corrupt(`there is no record type ${type}`)
     const { schema, version: versionMax } = recordTypes[kind]
     if (version > versionMax)
-      throw corrupt(`${schema.name} has version ${version}, known up to ${versionMax}`)
+      throw corrupt(`${schema.name} has version ${version}, but this release supports up to ${versionMax}`)
     const body = decodeMessage(schema as never, version, reader) as object
     if (reader.remaining > 0) throw corrupt(`${reader.remaining} bytes follow ${schema.name}`)
     return { kind, ...body } as MetadataRecord

@@ -99,7 +99,7 @@ export class ShardedMapDraft<V> {
 
   /** Ends the draft. @returns The base itself when nothing changed. */
   freeze(): ShardedMap<V> {
-    assert(!this.#isFrozen, 'A draft is frozen once')
+    assert(!this.#isFrozen, 'Cannot freeze a draft twice')
     this.#isFrozen = true
     return this.#owned.size === 0 ? this.#base : this.#freeze(this.#shards, this.#size)
   }

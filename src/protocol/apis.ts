@@ -241,7 +241,7 @@ export const clientApiList: readonly Apis[ClientApiName][] = apiList.filter(
 const byKey: (Apis[ApiName] | null)[] = []
 for (const entry of apiList) {
   while (byKey.length < entry.key) byKey.push(null)
-  assert(byKey.length === entry.key, `API number given twice: ${entry.key}`)
+  assert(byKey.length === entry.key, `Duplicate API key: ${entry.key}`)
   byKey.push(entry)
 }
 

@@ -235,7 +235,7 @@ export class CoreState {
 
   /** Enters a later epoch, in which nobody has this node's vote yet. */
   enterEpoch(epoch: number): void {
-    assert(epoch > this.epoch, `Epochs rise: ${epoch} after ${this.epoch}`)
+    assert(epoch > this.epoch, `The quorum epoch must increase: ${epoch} after ${this.epoch}`)
     this.epoch = epoch
     this.voted = null
     this.leaderId = null
@@ -244,14 +244,15 @@ export class CoreState {
   }
 
   voteFor(voter: Voter): void {
-    assert(this.voted === null, `One vote an epoch: ${this.voted?.id} has it`)
+    assert(this.voted === null, `Cannot vote twice in one epoch: already voted for ${this.voted?.id}`)
     this.voted = voter
     this.#persist = true
   }
 
   raiseHighWatermark(offset: number): boolean {
     if (offset <= this.#highWatermark) return false
-    if (offset > this.log.endOffset) broken(`Committed records are here: ${offset} of ${this.log.endOffset}`)
+    if (offset > this.log.endOffset)
+      broken(`Cannot commit offset ${offset}: the log ends at ${this.log.endOffset}`)
     this.#highWatermark = offset
     this.effect({ kind: 'commit', highWatermark: offset })
     return true

@@ -198,7 +198,7 @@ export class Follower extends IdleRole {
     const hasEnd =
       records.length >= batch.length && batch.every((byte, position) => byte === records[position])
     if (!isBehind && !hasEnd) {
-      const message = `Cannot follow node ${this.leaderId}: the metadata here is that of a cluster in which node ${voterId} alone could vote, and the end of that is not in its log`
+      const message = `Cannot follow node ${this.leaderId}: the local metadata belongs to a cluster whose only voter was node ${voterId}, and the leader's log does not contain it`
       throw new QuorumError(isOwn ? 'QUORUM_FOREIGN_LOG' : 'QUORUM_LEADER_LOST_LOG', message)
     }
     this.#state.loneEnd = null
@@ -211,10 +211,13 @@ export class Follower extends IdleRole {
   #truncate(epoch: number, leaderEndOffset: number): void {
     const state = this.#state
     const offset = Math.min(leaderEndOffset, state.log.endOffsetForEpoch(epoch).endOffset)
-    assert(offset < state.log.endOffset, `A diverging log is cut: at ${offset} of ${state.log.endOffset}`)
+    assert(
+      offset < state.log.endOffset,
+      `Cannot truncate a diverging log to offset ${offset}: it ends at ${state.log.endOffset}`,
+    )
     assert(
       offset >= state.highWatermark,
-      `Committed records are never cut: at ${offset}, committed to ${state.highWatermark}`,
+      `Cannot truncate committed records at offset ${offset}: the high watermark is ${state.highWatermark}`,
     )
     state.isCutting = true
     state.effect({ kind: 'truncate', offset })

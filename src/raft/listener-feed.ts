@@ -68,7 +68,7 @@ export class ListenerFeed {
 
   /** Resolves when the listener has all that is committed now. */
   async subscribe(listener: QuorumListener, throwIfFailed: () => void): Promise<void> {
-    assert(this.#listener === null, 'The quorum has one listener, which passes on what others want to know')
+    assert(this.#listener === null, 'The quorum already has a listener')
     const caughtUpOffset = this.#highWatermark
     if (this.#snapshot !== null) listener.onSnapshot(this.#snapshot)
     this.#snapshot = null
@@ -94,7 +94,7 @@ export class ListenerFeed {
   }
 
   commit(highWatermark: number): void {
-    assert(highWatermark >= this.#highWatermark, 'The high watermark never falls')
+    assert(highWatermark >= this.#highWatermark, 'The high watermark must not decrease')
     this.#highWatermark = highWatermark
     void this.deliver()
   }
@@ -125,7 +125,10 @@ export class ListenerFeed {
       await this.#delivery
       const snapshot = await replace()
       if (snapshot === null || this.#isStopped) return
-      assert(snapshot.endOffset > this.#nextOffset, 'A snapshot that is installed leads ahead')
+      assert(
+        snapshot.endOffset > this.#nextOffset,
+        'An installed snapshot must be ahead of the applied records',
+      )
       this.#nextOffset = snapshot.endOffset
       this.#highWatermark = Math.max(this.#highWatermark, snapshot.endOffset)
       if (this.#listener === null) this.#snapshot = snapshot
@@ -148,7 +151,7 @@ export class ListenerFeed {
       if (this.#listener !== null) await this.#deliverBatches(this.#listener)
       this.#answer()
     } catch (error) {
-      this.#host.failed('a committed batch could not be taken', error)
+      this.#host.failed('a committed batch could not be applied', error)
     } finally {
       this.#isDelivering = false
     }

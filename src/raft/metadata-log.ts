@@ -86,7 +86,7 @@ export async function openMetadataLog(
     }
     // Durable before any record of the epoch is: a later one in the log is damage, and would win every election (ST-3).
     if (state !== null && log.latestEpoch > state.leaderEpoch) {
-      const message = `Cannot start from ${directory}: the log has the epoch ${log.latestEpoch}, and quorum-state knows none after ${state.leaderEpoch}`
+      const message = `Cannot start from ${directory}: the log has the epoch ${log.latestEpoch}, but the latest epoch in quorum-state is ${state.leaderEpoch}`
       throw new QuorumError('QUORUM_LOG_CORRUPT', message)
     }
     if (installing !== null) await finishInstall(files, directory, installing, log)
@@ -141,7 +141,7 @@ async function newestUsable(
   const problem = damage === null ? 'there is no snapshot' : 'every snapshot is damaged'
   throw new QuorumError(
     'QUORUM_SNAPSHOT_CORRUPT',
-    `Cannot start from ${directory}: the log begins at offset ${logStartOffset}, but ${problem} of what came before`,
+    `Cannot start from ${directory}: the log begins at offset ${logStartOffset}, but ${problem}, so earlier metadata is missing`,
     { cause: damage },
   )
 }

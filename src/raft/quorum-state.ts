@@ -73,15 +73,14 @@ export function parseQuorumState(text: string, path: string): QuorumState {
   if (typeof parsed !== 'object' || parsed === null) throw corrupt(path, 'it is not an object')
   const { crc32c: found, ...fields } = parsed as Record<string, unknown>
   const expected = checksum(fields)
-  if (found !== expected)
-    throw corrupt(path, `checksum is ${JSON.stringify(found)}, of the content it is ${expected}`)
+  if (found !== expected) throw corrupt(path, `checksum is ${JSON.stringify(found)}, expected ${expected}`)
   if (fields['data_version'] !== DATA_VERSION) {
-    throw corrupt(path, `data_version is ${JSON.stringify(fields['data_version'])}, known is ${DATA_VERSION}`)
+    throw corrupt(path, `data_version is ${JSON.stringify(fields['data_version'])}, expected ${DATA_VERSION}`)
   }
   const whole = (name: string): number => {
     const value = fields[name]
     if (!Number.isInteger(value) || (value as number) < -1)
-      throw corrupt(path, `${name} is no whole number from -1 on`)
+      throw corrupt(path, `${name} must be an integer of at least -1`)
     return value as number
   }
   const votedDirectoryId = fields['votedDirectoryId']

@@ -141,7 +141,7 @@ export class RaftCore {
     if (names !== null) state.namedLeaderId = names
     if (names !== null && state.leaderId !== null && names !== state.leaderId)
       broken(
-        `An epoch has one leader: ${message.fromId} names ${names} in ${state.epoch}, known is ${state.leaderId}`,
+        `Two leaders in one epoch: node ${message.fromId} reports ${names} in ${state.epoch}, expected ${state.leaderId}`,
       )
     switch (message.kind) {
       case 'VoteRequest': {
@@ -197,7 +197,7 @@ export class RaftCore {
     const { isFounding, peers, self } = this.state
     const leadsAnother = this.leader !== null && !this.#isMeantForThisDisk(message)
     if (!isFounding || (peers.length > 0 && !leadsAnother)) return
-    const problem = `Cannot lead a cluster of its own: node ${message.fromId} leads one in which node ${self.id} votes`
+    const problem = `Cannot run as a standalone cluster: node ${message.fromId} leads a cluster in which node ${self.id} is a voter`
     throw new QuorumError('QUORUM_FOREIGN_LOG', problem)
   }
 
@@ -295,7 +295,7 @@ export class RaftCore {
     const { state } = this
     assert(
       this.#role.kind !== 'leader',
-      `A leader follows nobody in its epoch: ${leaderId} in ${state.epoch}`,
+      `A leader cannot become a follower in its own epoch: ${leaderId} in ${state.epoch}`,
     )
     state.leaderId = leaderId
     this.#become(new Follower(state, this.#to, leaderId))
@@ -303,7 +303,7 @@ export class RaftCore {
 
   #toCandidate(): void {
     const { state } = this
-    assert(!state.isCutting, 'A candidate has a whole log')
+    assert(!state.isCutting, 'A candidate must have a complete log')
     state.enterEpoch(state.epoch + 1)
     state.voteFor(state.voters.latest.find(state.self.id)!)
     this.#become(new Candidate(state, this.#to))

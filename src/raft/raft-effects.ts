@@ -125,7 +125,7 @@ export class RaftEffects {
         return
       }
       case 'truncate': {
-        this.#later('its log could not be cut', async () => {
+        this.#later('its log could not be truncated', async () => {
           const { logEndOffset } = this.#log
           const fields = { nodeId: this.#nodeId, from: logEndOffset, to: effect.offset }
           this.#ports.logger.info('Truncating the metadata log: it diverged from the leader', {

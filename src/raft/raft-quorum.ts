@@ -237,17 +237,17 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   async append(leaderEpoch: number, records: readonly Uint8Array[]): Promise<number> {
-    assert(records.length > 0, 'An append has at least one record')
+    assert(records.length > 0, 'An append must have at least one record')
     this.#throwIfFailed()
     if (this.#isClosing)
       throw new QuorumError('QUORUM_CLOSED', 'Cannot append metadata: the quorum is closed')
     const { epoch } = this.#core.state
     if (leaderEpoch !== epoch || this.leaderId !== this.nodeId) {
-      const message = `Cannot append metadata: decided in epoch ${leaderEpoch}, now ${this.leaderId ?? 'nobody'} leads epoch ${epoch}`
+      const message = `Cannot append metadata: the change is from epoch ${leaderEpoch}, but the leader of epoch ${epoch} is ${this.leaderId ?? 'unknown'}`
       throw new QuorumError('QUORUM_NOT_LEADER', message)
     }
     if (this.#feed.waitingCount >= PENDING_APPENDS_MAX) {
-      const message = `Cannot append metadata: ${PENDING_APPENDS_MAX} appends wait to be committed`
+      const message = `Cannot append metadata: ${PENDING_APPENDS_MAX} appends are waiting to be committed`
       throw new QuorumError('QUORUM_BUSY', message)
     }
     const batch = dataBatch(records, this.#ports.clock.wallTimeMs())
@@ -322,7 +322,7 @@ export class RaftQuorum implements MetadataQuorum {
     if (leader === null || leader.epochStartOffset === null) {
       throw new QuorumError(
         'QUORUM_FAILED',
-        'Cannot lead the metadata quorum: its log refused the first record',
+        'Cannot lead the metadata quorum: its log rejected the first record',
       )
     }
     await this.#feed.committed(leader.epochStartOffset)
@@ -373,7 +373,7 @@ export class RaftQuorum implements MetadataQuorum {
         else this.#persisting = this.#persist(ready.persist, ready.effects)
       }
     } catch (error) {
-      this.#fail('what it decided could not be done', error)
+      this.#fail('a state transition could not be applied', error)
     } finally {
       this.#isPumping = false
     }
@@ -390,7 +390,7 @@ export class RaftQuorum implements MetadataQuorum {
       this.#core.step({ kind: 'persisted', state }, this.#ports.clock.monotonicMs())
       for (const effect of effects) this.#effects.carryOut(effect)
     } catch (error) {
-      this.#fail('what it decided could not be done', error)
+      this.#fail('a state transition could not be applied', error)
     } finally {
       this.#isPumping = false
     }
@@ -430,7 +430,7 @@ export class RaftQuorum implements MetadataQuorum {
       leaderId,
     })
     if (hasLost) {
-      const message = `Cannot tell whether metadata was committed: this node leads no more, now is epoch ${epoch}`
+      const message = `Cannot confirm the metadata commit: this node lost leadership in epoch ${epoch}`
       this.#feed.rolledBack(this.highWatermark, new QuorumError('QUORUM_LEADERSHIP_LOST', message))
     }
     this.onRole(role, epoch, leaderId)
@@ -439,16 +439,16 @@ export class RaftQuorum implements MetadataQuorum {
   #append(batch: Uint8Array, epoch: number): Promise<number> {
     const result = this.#log.appendAsLeader(batch, readBatchHeader(batch), epoch)
     if (result.kind === 'rejected') {
-      const message = `Cannot append metadata: the log refused it with ${result.error}: ${result.message}`
+      const message = `Cannot append metadata: the log rejected it with ${result.error}: ${result.message}`
       // A log that has not failed refuses for a while after its disk was full.
       return Promise.reject(this.#failure ?? new QuorumError('QUORUM_ROLLED_BACK', message))
     }
-    assert(result.kind === 'appended', 'Metadata has no producer, so no batch is a duplicate')
+    assert(result.kind === 'appended', 'A metadata batch was unexpectedly treated as a duplicate')
     return this.#feed.committed(result.lastOffset)
   }
 
   #rolledBack(fromOffset: number): void {
-    const message = 'Cannot commit metadata: the disk had no room, the change was undone'
+    const message = 'Cannot commit metadata: the disk is full; the change was rolled back'
     this.#feed.rolledBack(fromOffset, new QuorumError('QUORUM_ROLLED_BACK', message))
     this.#step({ kind: 'rolledBack', fromOffset })
   }

@@ -46,7 +46,7 @@ export class VoterSet {
     this.layout = layout
     this.voters = [...voters].sort((a, b) => a.id - b.id)
     assert(voters.length <= VOTERS_MAX, `A quorum has at most ${VOTERS_MAX} voters: got ${voters.length}`)
-    assert(new Set(voters.map(({ id }) => id)).size === voters.length, 'A voter is listed once')
+    assert(new Set(voters.map(({ id }) => id)).size === voters.length, 'Voter ids must be unique')
   }
 
   /** How many voters make a majority. */
@@ -117,7 +117,7 @@ export class VoterHistory {
   add(offset: number, set: VoterSet): void {
     assert(
       offset > this.latestOffset,
-      `Voters change at rising offsets: ${offset} after ${this.latestOffset}`,
+      `Voter changes must have increasing offsets: ${offset} after ${this.latestOffset}`,
     )
     this.#entries.push({ offset, set })
   }

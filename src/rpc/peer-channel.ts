@@ -74,11 +74,11 @@ export class LinkedChannel implements PeerChannel {
     const { signal, timeoutMs, version } = options
     return new Promise((resolve, reject) => {
       const fail = (code: ChannelError['code'], why: string, cause?: unknown): void => {
-        const message = `No answer to ${api} from node ${this.nodeId}: ${why}`
+        const message = `Cannot send ${api} to node ${this.nodeId}: ${why}`
         reject(new ChannelError(code, message, false, { cause }))
       }
       if (signal?.aborted === true) {
-        fail('CHANNEL_ABORTED', 'given up by the caller before it began', signal.reason)
+        fail('CHANNEL_ABORTED', 'aborted by the caller', signal.reason)
         return
       }
       if (this.#isClosed) {
@@ -86,7 +86,10 @@ export class LinkedChannel implements PeerChannel {
         return
       }
       if (this.#waiting.size >= this.#limits.callsWaitingMax) {
-        fail('CHANNEL_CLOSED', `${this.#limits.callsWaitingMax} calls wait for a connection`)
+        fail(
+          'CHANNEL_CLOSED',
+          `${this.#limits.callsWaitingMax} requests are already waiting for a connection`,
+        )
         return
       }
       const deadlineMs = this.#clock.monotonicMs() + timeoutMs
@@ -108,7 +111,7 @@ export class LinkedChannel implements PeerChannel {
         fail: (why, cause) => settle(() => fail('CHANNEL_CLOSED', why, cause)),
       }
       const forget = onAbort(signal, () =>
-        settle(() => fail('CHANNEL_ABORTED', 'given up by the caller', signal?.reason)),
+        settle(() => fail('CHANNEL_ABORTED', 'aborted by the caller', signal?.reason)),
       )
       this.#waiting.add(waiting)
       this.#link.want()

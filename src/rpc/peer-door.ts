@@ -67,13 +67,13 @@ export class PeerDoor {
       },
       failed: (error) => {
         this.#accepted.delete(greeting)
-        this.#warn('Refused a node of the cluster', error, connection.remote)
+        this.#warn('Rejected a peer connection', error, connection.remote)
       },
     })
     this.#accepted.add(greeting)
     if (this.#accepted.size <= limits.handshakesMax) return
     const [oldest] = this.#accepted
-    oldest?.refuse({ code: 'PEER_BUSY', reason: 'too many connections are in the middle of a handshake' })
+    oldest?.refuse({ code: 'PEER_BUSY', reason: 'too many handshakes are in progress' })
   }
 
   /** @returns Gives the attempt up; nothing is called then. */
@@ -95,7 +95,7 @@ export class PeerDoor {
     const onFailed = (cause: unknown): void => {
       if (giveUp.signal.aborted) return
       const why = cause instanceof Error ? cause.message : String(cause)
-      const attempt = `No connection to node ${toNodeId} for ${purpose}`
+      const attempt = `Cannot connect to node ${toNodeId} for ${purpose}`
       outcome.failed(new PeerError('PEER_UNREACHABLE', why, { cause, attempt }))
     }
     attempt.then(onConnected, onFailed)
@@ -120,7 +120,7 @@ export class PeerDoor {
       opened: (peer) => outcome.opened({ connection, peer, purpose, isDialled: true }),
       failed: (error) => {
         const { code, cause, reason } = error
-        const attempt = `No connection to node ${toNodeId} for ${purpose}`
+        const attempt = `Cannot connect to node ${toNodeId} for ${purpose}`
         outcome.failed(new PeerError(code, reason, { cause, attempt }))
       },
     })
@@ -170,7 +170,7 @@ class Greeting {
     this.#cancelDeadline = ports.clock.after(limits.handshakeMs, () =>
       this.refuse({
         code: 'PEER_HANDSHAKE_TIMED_OUT',
-        reason: `the handshake was not over within ${limits.handshakeMs} ms`,
+        reason: `the handshake timed out after ${limits.handshakeMs} ms`,
       }),
     )
   }
@@ -186,7 +186,7 @@ class Greeting {
         return
       case 'refused':
         this.#connection.close()
-        this.#fail(step.refusal.code, `the other end refuses: ${step.refusal.reason}`)
+        this.#fail(step.refusal.code, `the peer rejected the handshake: ${step.refusal.reason}`)
         return
       case 'done':
         if (step.frame !== null) this.#connection.send([step.frame])
@@ -218,7 +218,7 @@ class Greeting {
     if (this.#isOver) return
     this.#end()
     const { claimed } = this.#options.handshake
-    const who = claimed === null ? '' : ` (calls itself node ${claimed.nodeId})`
+    const who = claimed === null ? '' : ` (claims to be node ${claimed.nodeId})`
     this.#options.failed(new PeerError(code, `${why}${who}`))
   }
 

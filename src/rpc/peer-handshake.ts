@@ -140,7 +140,10 @@ export class DiallerHandshake implements Handshake {
     if (version < PEER_VERSIONS.first || version > PEER_VERSIONS.last) return wrongVersion(version, version)
     if (clusterId !== this.#self.clusterId) return wrongCluster(clusterId, this.#self)
     if (nodeId !== this.#toNodeId) {
-      return refuse('PEER_WRONG_NODE', `the address leads to node ${nodeId}, wanted node ${this.#toNodeId}`)
+      return refuse(
+        'PEER_WRONG_NODE',
+        `the address belongs to node ${nodeId}, expected node ${this.#toNodeId}`,
+      )
     }
     const peer = {
       nodeId,
@@ -203,13 +206,13 @@ export class AcceptorHandshake implements Handshake {
     }
     if (message.clusterId !== clusterId) return wrongCluster(message.clusterId, this.#self)
     if (message.toNodeId !== nodeId) {
-      return refuse('PEER_WRONG_NODE', `this is node ${nodeId}, wanted was node ${message.toNodeId}`)
+      return refuse('PEER_WRONG_NODE', `this is node ${nodeId}, not node ${message.toNodeId}`)
     }
     const purpose = findPurpose(message.purpose)
     if (purpose === null) {
-      return refuse('PEER_UNKNOWN_PURPOSE', `nothing is known here of purpose ${message.purpose}`)
+      return refuse('PEER_UNKNOWN_PURPOSE', `unknown connection purpose ${message.purpose}`)
     }
-    if (message.fromNodeId < 0) return refuse('PEER_BROKEN_HANDSHAKE', 'a node id is 0 or more')
+    if (message.fromNodeId < 0) return refuse('PEER_BROKEN_HANDSHAKE', 'the node id must not be negative')
     if (message.fromNodeId === nodeId) {
       return refuse('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)
     }
@@ -253,9 +256,8 @@ function proofOf(self: PeerSelf, role: ProverRole, hello: Uint8Array, challenge:
 
 function findProofFault(proof: Uint8Array, wanted: Uint8Array): string | null {
   if (isSameProof(proof, wanted)) return null
-  if (wanted.length === 0)
-    return 'only one of the two nodes has cluster.secret: the one that refuses has none'
-  if (proof.length === 0) return 'only one of the two nodes has cluster.secret: the one that refuses has it'
+  if (wanted.length === 0) return 'only one of the two nodes has cluster.secret: the rejecting node has none'
+  if (proof.length === 0) return 'only one of the two nodes has cluster.secret: the rejecting node has it'
   return 'the two nodes do not have the same cluster.secret'
 }
 
@@ -272,12 +274,15 @@ const secretNeeded = refuse(
 
 function wrongVersion(first: number, last: number): Refuse {
   const own = `${PEER_VERSIONS.first} to ${PEER_VERSIONS.last}`
-  return refuse('PEER_WRONG_VERSION', `peer versions ${first} to ${last} are offered, known here are ${own}`)
+  return refuse(
+    'PEER_WRONG_VERSION',
+    `peer versions ${first} to ${last} were offered, but this node supports ${own}`,
+  )
 }
 
 function wrongCluster(clusterId: string, self: PeerSelf): Refuse {
   const shown = JSON.stringify(clusterId.slice(0, SHOWN_CHARACTERS))
-  const reason = `cluster ${shown} meets node ${self.nodeId} of cluster ${JSON.stringify(self.clusterId)}`
+  const reason = `cluster ${shown} does not match node ${self.nodeId} of cluster ${JSON.stringify(self.clusterId)}`
   return refuse('PEER_WRONG_CLUSTER', reason)
 }
 
@@ -286,16 +291,13 @@ function refusedBy(message: PeerRefusal): HandshakeStep {
 }
 
 function unexpected(message: PeerMessage): Refuse {
-  return refuse('PEER_BROKEN_HANDSHAKE', `${message.kind} came out of turn`)
+  return refuse('PEER_BROKEN_HANDSHAKE', `unexpected ${message.kind}`)
 }
 
 function decodeOrRefuse(frame: Uint8Array): PeerMessage | Refuse {
   try {
     return decodePeerMessage(frame)
   } catch (error) {
-    return refuse(
-      'PEER_BROKEN_HANDSHAKE',
-      `a frame that belongs to no handshake: ${(error as Error).message}`,
-    )
+    return refuse('PEER_BROKEN_HANDSHAKE', `invalid handshake frame: ${(error as Error).message}`)
   }
 }

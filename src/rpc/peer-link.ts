@@ -95,7 +95,7 @@ export class PeerLink {
     const { addresses, onUp } = this.#options
     const url = addresses.next(this.nodeId)
     if (url === null) {
-      const attempt = `No connection to node ${this.nodeId} for ${this.purpose}`
+      const attempt = `Cannot connect to node ${this.nodeId} for ${this.purpose}`
       this.#failed(new PeerError('PEER_ADDRESS_UNKNOWN', 'its address is not known', { attempt }))
       return
     }

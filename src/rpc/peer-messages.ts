@@ -179,19 +179,18 @@ export function encodePeerMessage(sent: PeerMessage): Uint8Array {
 /** @throws {DecodeError} `DECODE_FAILED`: the bytes are no message of a handshake. */
 export function decodePeerMessage(frame: Uint8Array): PeerMessage {
   if (frame.length > HANDSHAKE_BYTES_MAX) {
-    const message = `Cannot read a message of a handshake: ${frame.length} bytes, at most ${HANDSHAKE_BYTES_MAX} are allowed`
+    const message = `Cannot decode a handshake message: ${frame.length} bytes, at most ${HANDSHAKE_BYTES_MAX} are allowed`
     throw new DecodeError(message, 0)
   }
   const reader = new ByteReader(frame)
   const isOurs = MAGIC.every((letter) => reader.remaining > 0 && reader.int8() === letter)
   const kind = isOurs && reader.remaining > 0 ? reader.int8() : 0
   const entry = MESSAGES.find((one) => one.kind === kind)
-  if (entry === undefined)
-    throw new DecodeError('Cannot read a message of a handshake: it is something else', 0)
+  if (entry === undefined) throw new DecodeError('Cannot decode a handshake message: unknown message type', 0)
   const body = decodeMessage<Shape>(entry.declared, VERSION, reader)
   if (reader.remaining > 0) {
     throw new DecodeError(
-      `Cannot read a message of a handshake: ${reader.remaining} bytes too many`,
+      `Cannot decode a handshake message: ${reader.remaining} bytes too many`,
       reader.position,
     )
   }

@@ -81,7 +81,7 @@ export class Peers {
    * @param fromNodeId - Proven.
    */
   onRequest: (exchange: Exchange, fromNodeId: number, purpose: RequestPurpose) => void = (exchange) => {
-    exchange.channel.close('takes no requests yet')
+    exchange.channel.close('this node is not accepting requests yet')
   }
 
   readonly #ports: PeerPorts
@@ -148,7 +148,10 @@ export class Peers {
 
   /** Takes over a connection whose subprotocol is `millrace-peer`, in the turn in which it was accepted. */
   accept(connection: Connection): void {
-    assert(connection.subprotocol === 'millrace-peer', 'A client is no node of the cluster')
+    assert(
+      connection.subprotocol === 'millrace-peer',
+      'A peer connection must use the millrace-peer subprotocol',
+    )
     this.#door.accept(connection)
   }
 
@@ -192,7 +195,7 @@ export class Peers {
   }
 
   #channelTo(nodeId: number, purpose: Exclude<RequestPurpose, 'forward'>): PeerChannel {
-    assert(nodeId !== this.#options.nodeId, 'A node asks itself without a connection')
+    assert(nodeId !== this.#options.nodeId, 'A node must not connect to itself')
     const name = `${nodeId} ${purpose}`
     const known = this.#channels.get(name)
     if (known !== undefined) return known.channel
@@ -277,7 +280,7 @@ export class Peers {
     const forwardsMax = 2 * this.#limits.forwardsPerNodeMax
     if (isForward && this.#sessions.countOf(peer.nodeId, purpose) > forwardsMax) {
       connection.onClose = (reason) => this.#ended(session, null, reason)
-      connection.close(`node ${peer.nodeId} has ${forwardsMax} connections to forward by`)
+      connection.close(`node ${peer.nodeId} has ${forwardsMax} forwarding connections, the maximum`)
       return
     }
     const channel: ServerChannel = new ServerChannel(connection, {

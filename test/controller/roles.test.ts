@@ -60,7 +60,7 @@ describe('Controller roles', () => {
     })
     await settle()
     clock.advance(250)
-    expect((await waiting).topics[0]!.errorMessage).toMatch(/did not come to rest/)
+    expect((await waiting).topics[0]!.errorMessage).toMatch(/pending quorum change/)
   })
 
   it('gives everyone a whole session time anew when it becomes active', async () => {

@@ -167,7 +167,7 @@ it('a node that others refuse for good gives up with the reason, they tell of it
   expect(codes).toEqual([1, 1, 1])
   expect(lastWords(foreign)).toMatch(
     new RegExp(
-      `^error: Cannot join the cluster as node 4, nodes? .* refused: .*cluster "${other}" meets node \\d of cluster "${cluster.clusterId}".*\\. Set cluster\\.id to that of the cluster`,
+      `^error: Cannot join the cluster as node 4, nodes? .* refused: .*cluster "${other}" does not match node \\d of cluster "${cluster.clusterId}".*\\. Set cluster\\.id to that of the cluster`,
     ),
   )
   expect(lastWords(twin)).toMatch(
@@ -178,7 +178,7 @@ it('a node that others refuse for good gives up with the reason, they tell of it
   )
   const complaints = cluster.complaints.join('\n')
   for (const code of ['PEER_WRONG_CLUSTER', 'PEER_DUPLICATE_NODE', 'PEER_WRONG_PROOF'])
-    expect(complaints).toMatch(new RegExp(`Refused a node of the cluster .*${code}`))
+    expect(complaints).toMatch(new RegExp(`Rejected a peer connection .*${code}`))
   await expectUnharmed()
 
   // The same directory serves a node that is set up as it should be, whatever number that has.
@@ -194,7 +194,7 @@ describe('a node that others refuse says why, and they do', () => {
     const node = waiting({ nodeId: 4, settings: { 'controller.quorum.voters': voters } })
 
     const line = await node.errLine((each) => each.includes('PEER_WRONG_NODE'))
-    expect(line).toMatch(/ERROR .*the other end refuses: this is node \d, wanted was node \d/)
+    expect(line).toMatch(/ERROR .*the peer rejected the handshake: this is node \d, not node \d/)
     await expectUnharmed()
   })
 
@@ -223,7 +223,7 @@ it('a node that reaches nobody says within seconds whom it waits for, and stops 
   const line = await node.errLine((each) => each.includes('Waiting for'))
   expect(line).toMatch(
     new RegExp(
-      `WARN +Waiting for the voters 1, 2, 3: a new cluster begins when all of them are up; node 2: no connection to ws://127\\.0\\.0\\.1:${others[0]}: .*; node 3: no connection to ws://127\\.0\\.0\\.1:${others[1]}: `,
+      `WARN +Waiting for the voters 1, 2, 3: a new cluster begins when all of them are up; node 2: Cannot connect to ws://127\\.0\\.0\\.1:${others[0]}: .*; node 3: Cannot connect to ws://127\\.0\\.0\\.1:${others[1]}: `,
     ),
   )
   const startedMs = performance.now()
@@ -245,16 +245,18 @@ it('nodes whose lists of voters disagree make no cluster, say whose list is anot
   }
   // Each is up after the one before has failed to reach it, and has to reach that one itself.
   const unreachable = (node: LineProcess, nodeId: number): Promise<string> =>
-    node.errLine((each) => each.includes(`No connection to node ${nodeId} `))
+    node.errLine((each) => each.includes(`Cannot connect to node ${nodeId} `))
   const one = start(1, [1, 2, 3])
   await unreachable(one, 2)
   const two = start(2, [1, 2, 3])
   await unreachable(two, 3)
   const wrong = start(3, [2, 3])
   const said =
-    /: a new cluster begins when all of them are up; node 3 goes by the voters 2, 3 and this node by 1, 2, 3: give both the same controller\.quorum\.voters nodeId/
+    /: a new cluster begins when all of them are up; node 3 is configured with voters 2, 3 and this node with 1, 2, 3: give both the same controller\.quorum\.voters nodeId/
   await Promise.all([one, two].map((node) => node.errLine((each) => said.test(each))))
-  await wrong.errLine((each) => each.includes('node 2 goes by the voters 1, 2, 3 and this node by 2, 3:'))
+  await wrong.errLine((each) =>
+    each.includes('node 2 is configured with voters 1, 2, 3 and this node with 2, 3:'),
+  )
   await wrong.kill('SIGTERM')
 
   const right = start(3, [1, 2, 3])

@@ -237,10 +237,10 @@ describe('with four brokers', () => {
     await stage.cluster.broker(4).stop()
     for (const one of [second, third]) {
       expect((await one.exited).code).toBe(0)
-      expect(one.outLines).toContain('Broker 4 is no part of the cluster any more')
+      expect(one.outLines).toContain('Broker 4 was removed from the cluster')
     }
     // The first run took its vote, before it said to stop the broker.
-    expect(first.outLines).toContain('Broker 4 has no vote on the metadata any more: of 3 voters 2 must run')
+    expect(first.outLines).toContain('Broker 4 is no longer a voter: 2 of 3 voters must run')
     const quorum = await stage.json<{ nodes: { nodeId: number; role: string }[] }>(0, 'cluster', 'quorum')
     const voting = quorum.nodes.filter(({ role }) => role !== 'observer')
     expect(voting.map(({ nodeId }) => nodeId)).toEqual([1, 2, 3])
@@ -255,13 +255,13 @@ describe('with four brokers', () => {
   it('MQ-7: cluster quorum remove takes a vote and add gives it back, and what cannot be is refused with a reason', async () => {
     const removed = await stage.run('cluster', 'quorum', 'remove', '3')
     expect(removed).toMatchObject({ code: 0, err: '' })
-    expect(removed.out).toContain('Node 3 has no vote on the metadata any more: of 2 voters 2 must run')
+    expect(removed.out).toContain('Node 3 is no longer a voter: 2 of 2 voters must run')
     const again = await stage.run('cluster', 'quorum', 'remove', '3')
-    expect([again.code, again.err]).toEqual([5, expect.stringContaining('Node 3 has no vote')])
+    expect([again.code, again.err]).toEqual([5, expect.stringContaining('Node 3 is not a voter')])
     const added = await stage.run('cluster', 'quorum', 'add', '3')
-    expect([added.code, added.out]).toEqual([0, expect.stringContaining('of 3 voters 2 must run')])
+    expect([added.code, added.out]).toEqual([0, expect.stringContaining('2 of 3 voters must run')])
     const twice = await stage.run('cluster', 'quorum', 'add', '3')
-    expect([twice.code, twice.err]).toEqual([1, expect.stringContaining('Node 3 votes already')])
+    expect([twice.code, twice.err]).toEqual([1, expect.stringContaining('Node 3 is already a voter')])
   })
 
   it('broker decommission says what is missing when there is no other broker for the replicas', async () => {

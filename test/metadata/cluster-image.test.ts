@@ -184,7 +184,7 @@ describe('decodeMetadataRecord()', () => {
     expect(() => decodeMetadataRecord(new Uint8Array([0, 20, 0, 0]))).toThrow(/frame version is 0/)
     expect(() => decodeMetadataRecord(new Uint8Array([1, 99, 0, 0]))).toThrow(/no record type 99/)
     expect(() => decodeMetadataRecord(new Uint8Array([1, 20, 1, 0]))).toThrow(
-      /NoOpRecord has version 1, known up to 0/,
+      /NoOpRecord has version 1, but this release supports up to 0/,
     )
     expect(() => decodeMetadataRecord(new Uint8Array([1, 20, 0, 0, 7]))).toThrow(/1 bytes follow NoOpRecord/)
   })

@@ -96,7 +96,7 @@ describe('a new quorum', () => {
             live(world)
           } catch (error) {
             // A node that is on nobody's list may hear of two clusters that have nothing in common: it stops.
-            expect((error as Error).message).toContain('An epoch has one leader')
+            expect((error as Error).message).toContain('Two leaders in one epoch')
           }
           const founders = leadersOf(world)
           foundedCount += founders.length
@@ -155,7 +155,7 @@ describe('a new quorum', () => {
     first.crash()
     world.take('*', '*')
 
-    expect(() => live(world)).toThrow('Cannot lead a cluster of its own')
+    expect(() => live(world)).toThrow('Cannot run as a standalone cluster')
     for (const id of [2, 3]) expect(world.node(id).log.toString()).toContain('voters123')
   })
 

@@ -573,6 +573,6 @@ describe('RaftCore', () => {
     world.settle()
     const claim = world.node(3).core.state.addressed(2, { kind: 'BeginQuorumEpochRequest' }, 1)
     const event = { kind: 'message', message: { ...claim, leaderId: 3 } } as const
-    expect(() => world.node(2).core.step(event, world.nowMs)).toThrow(/An epoch has one leader/)
+    expect(() => world.node(2).core.step(event, world.nowMs)).toThrow(/Two leaders in one epoch/)
   })
 })

@@ -188,8 +188,8 @@ describe('a quorum over Peers', () => {
     expect(cluster.member(3).listener!.values).toEqual([])
     expect(peers.get(3)!.describe()).toEqual([])
     const errors = log.filter((line) => line.startsWith('error')).join('\n')
-    expect(errors).toMatch(/^error n3 .*cluster "another" meets node [12] of cluster "cluster"/m)
-    expect(errors).toMatch(/^error n[12] .*cluster "cluster" meets node 3 of cluster "another"/m)
+    expect(errors).toMatch(/^error n3 .*cluster "another" does not match node [12] of cluster "cluster"/m)
+    expect(errors).toMatch(/^error n[12] .*cluster "cluster" does not match node 3 of cluster "another"/m)
     expect(errors.split('\n').length, 'said once for each link, not for each attempt').toBeLessThanOrEqual(4)
   })
 
@@ -201,7 +201,7 @@ describe('a quorum over Peers', () => {
       marks.acked += world.cluster.marks.acked
       marks.snapshots += world.cluster.marks.snapshotsInstalled
       marks.disconnects += world.log.filter((line) => line.includes('peer.disconnected')).length
-      marks.refusals += world.log.filter((line) => line.includes('Refused a node')).length
+      marks.refusals += world.log.filter((line) => line.includes('Rejected a peer')).length
     }
     for (const [mark, count] of Object.entries(marks)) expect(count, mark).toBeGreaterThan(0)
   })

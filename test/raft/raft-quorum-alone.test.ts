@@ -286,7 +286,7 @@ describe(`RaftQuorum (seed ${seed})`, () => {
         node.disk.freeBytes = free
         const { voters } = quorum.describe()
         const change = quorum.changeVoters([...voters, { id: 2, directoryId: node.env.random.uuid() }])
-        await expect(change).rejects.toThrow('Cannot tell whether metadata was committed')
+        await expect(change).rejects.toThrow('Cannot confirm the metadata commit')
         expect(quorum.describe().voters).toEqual(voters)
         await quorum.close()
       })(),

@@ -186,7 +186,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
       claim: 'X4, NW-2: a node of another cluster',
       one: { clusterId: 'another cluster' },
       code: 'PEER_WRONG_CLUSTER',
-      reason: /cluster "another cluster" meets node 2 of cluster "clusterclusterclusterA"/,
+      reason: /cluster "another cluster" does not match node 2 of cluster "clusterclusterclusterA"/,
     },
     {
       claim: 'X4: a node with another secret',
@@ -239,8 +239,8 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
     cluster.addresses.set(2, three.url)
     const error = await failure(one.ask(2, 1))
     expect(error.cause).toMatchObject({ code: 'PEER_WRONG_NODE' })
-    expect(error.message).toContain('this is node 3, wanted was node 2')
-    expect(three.logged('warn', /this is node 3, wanted was node 2/)).toBe(true)
+    expect(error.message).toContain('this is node 3, not node 2')
+    expect(three.logged('warn', /this is node 3, not node 2/)).toBe(true)
     expect(three.requests).toEqual([])
   })
 
@@ -324,7 +324,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
     if (hello.kind === 'say') halfway.say(hello.frame)
     expect((await halfway.next()).kind).toBe('PeerChallenge')
     for (const stranger of [silent, halfway]) {
-      expect(await stranger.refusal()).toBe('the handshake was not over within 60 ms')
+      expect(await stranger.refusal()).toBe('the handshake timed out after 60 ms')
     }
     expect(two.logged('warn', /PEER_HANDSHAKE_TIMED_OUT/)).toBe(true)
   })
@@ -335,7 +335,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
     for (let count = 0; count < 12; count++) strangers.push(await Stranger.to(world, two))
     const one = await cluster.start(1)
     expect(await one.ask(2, 1)).toBe(1)
-    expect(await strangers[0]!.refusal()).toBe('too many connections are in the middle of a handshake')
+    expect(await strangers[0]!.refusal()).toBe('too many handshakes are in progress')
   })
 
   tell('a dialler is told, too, when the other end does not go on', async () => {
@@ -375,7 +375,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
 
   tell('requests to a node that takes none yet end with a lost connection, not with silence', async () => {
     const [one, two] = [await cluster.start(1), await cluster.start(2)]
-    two.peers.onRequest = (exchange) => exchange.channel.close('takes no requests yet')
+    two.peers.onRequest = (exchange) => exchange.channel.close('this node is not accepting requests yet')
     expect(await failure(one.ask(2, 1))).toMatchObject({ code: 'CHANNEL_CLOSED', wasSent: true })
   })
 
@@ -431,8 +431,8 @@ describe('Peers without a secret', () => {
   })
 
   test.each([
-    [null, SECRET, /the one that refuses has it/],
-    [SECRET, null, /the one that refuses has none/],
+    [null, SECRET, /the rejecting node has it/],
+    [SECRET, null, /the rejecting node has none/],
   ])('X4: a node with a secret and one without do not talk (%s, %s)', async (first, second, reason) => {
     await story(socketWorld(), async () => {
       const [one, two] = [

@@ -51,7 +51,7 @@ const ADVICE: ReadonlyMap<PeerErrorCode, string> = new Map([
     'PEER_DUPLICATE_NODE',
     'Stop the other process, or give this one a node.id and a data directory of its own',
   ],
-  ['PEER_WRONG_VERSION', 'Run versions of millrace that are closer to each other'],
+  ['PEER_WRONG_VERSION', 'Upgrade one release at a time'],
 ])
 
 /**
@@ -64,9 +64,6 @@ const FIRST_TOLD_MS = 3000
 const TOLD_AGAIN_MS = 10_000
 /** How often it is looked, in ms. */
 const LOOK_MS = 500
-
-/** Errors of the network begin with what was attempted, which in the middle of a sentence sounds as if it had been done. */
-const ATTEMPTED = /^Connected to /
 
 interface Attempt {
   /** Null: it came about. */
@@ -106,7 +103,7 @@ export class Admission {
     let forget: () => void = () => undefined
     const given = new Promise<never>((_, reject) => {
       const giveUp = (): void =>
-        reject(new BrokerError('BROKER_START_ABORTED', 'The start of the broker was given up'))
+        reject(new BrokerError('BROKER_START_ABORTED', 'Cannot start the broker: startup was aborted'))
       if (signal?.aborted === true) giveUp()
       forget = onAbort(signal, giveUp)
       let tellMs = this.#clock.monotonicMs() + FIRST_TOLD_MS
@@ -140,7 +137,7 @@ export class Admission {
   obstacles(view: AdmissionView): readonly string[] {
     const { nodeId, voterIds, addressesOf } = this.#options
     if (view.isRegistered())
-      return ['Waiting to be let in: the broker is registered, and catches up with the metadata']
+      return ['Waiting to be unfenced: the broker is registered and is catching up with the metadata log']
     const { isFounding, leaderId, namedLeaderId, strangers, voters } = view.quorum()
     const own = list(voters.map(({ id }) => id))
     const found: string[] = []
@@ -150,10 +147,9 @@ export class Admission {
       const error = this.#attempts.get(id)?.error ?? null
       if (theirs !== undefined)
         found.push(
-          `node ${id} goes by the voters ${list(theirs)} and this node by ${own}: give both the same controller.quorum.voters`,
+          `node ${id} is configured with voters ${list(theirs)} and this node with ${own}: give both the same controller.quorum.voters`,
         )
-      else if (error !== null)
-        found.push(`node ${id}: ${error.reason.replace(ATTEMPTED, 'no connection to ')}`)
+      else if (error !== null) found.push(`node ${id}: ${error.reason}`)
     }
     if (
       leaderId === null &&
@@ -162,9 +158,9 @@ export class Admission {
       addressesOf(namedLeaderId).length === 0
     )
       found.push(
-        `node ${namedLeaderId} leads, and controller.quorum.voters does not say where it is: name all voters in it`,
+        `node ${namedLeaderId} is the quorum leader, but its address is unknown: list all voters in controller.quorum.voters`,
       )
-    if (leaderId !== null) return [`Waiting to be registered by node ${leaderId}`, view.obstacle() ?? 'it does not answer yet'] // prettier-ignore
+    if (leaderId !== null) return [`Waiting to be registered by node ${leaderId}`, view.obstacle() ?? 'it has not responded yet'] // prettier-ignore
     const isFounder = isFounding && voters.some(({ id }) => id === nodeId) && namedLeaderId === null
     const what = isFounder
       ? `Waiting for the voters ${own}: a new cluster begins when all of them are up`

@@ -55,18 +55,21 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
   ],
   [
     'UNSUPPORTED_VERSION',
-    'the cluster uses what this version does not know. Run the version of millrace that its other brokers run',
+    'this release does not support the finalized feature levels. Run the same release as the other brokers',
   ],
-  ['INCONSISTENT_CLUSTER_ID', 'the controller is of another cluster. Set cluster.id to that of the cluster'],
+  [
+    'INCONSISTENT_CLUSTER_ID',
+    'the controller belongs to another cluster. Set cluster.id to that of the cluster',
+  ],
 ])
 
 /** What passes by itself, and is worth telling to whoever waits for the start. */
 const OBSTACLES: ReadonlyMap<string, string> = new Map([
   [
     'DUPLICATE_BROKER_REGISTRATION',
-    'the controller hears another process of this node.id, or waits for the end of its session',
+    'another process with this node.id still has a session with the controller',
   ],
-  ['KAFKA_STORAGE_ERROR', 'the controller’s disk is full: make room there'],
+  ['KAFKA_STORAGE_ERROR', 'the controller’s disk is full: free disk space on that node'],
 ])
 
 export class Membership {
@@ -157,7 +160,7 @@ export class Membership {
       await this.#pause(pauseMs)
       pauseMs = Math.min(pauseMs * 2, RETRY_MAX_MS)
     }
-    throw new BrokerError('BROKER_NOT_REGISTERED', 'Registering the broker was given up: it stops')
+    throw new BrokerError('BROKER_NOT_REGISTERED', 'Cannot register the broker: it is stopping')
   }
 
   /** Begins to send heartbeats. */
@@ -238,7 +241,7 @@ export class Membership {
       this.#options.onReplaced(
         new BrokerError(
           'BROKER_REPLACED',
-          `Broker ${brokerId} stops: the controller answered ${name}, another process has registered under this id or it was removed from the cluster`,
+          `Cannot continue as broker ${brokerId}: the controller returned ${name}. Another process has registered with this id, or the broker was removed from the cluster`,
         ),
       )
       return
@@ -290,7 +293,7 @@ export class Membership {
   /** A controller in this process that has lost its majority answers only once it has found that out. */
   #within<T>(timeoutMs: number, asked: Promise<T>): Promise<T | string> {
     return new Promise((resolve) => {
-      const cancel = this.#clock.after(timeoutMs, () => resolve('There was no answer in time'))
+      const cancel = this.#clock.after(timeoutMs, () => resolve('The request timed out'))
       void asked.then((answer) => {
         cancel()
         resolve(answer)
@@ -310,6 +313,6 @@ export class Membership {
 }
 
 function refused(brokerId: number, name: string): BrokerError {
-  const advice = ADVICE.get(name) ?? `the controller answered ${name}`
-  return new BrokerError('BROKER_NOT_REGISTERED', `Registering broker ${brokerId} failed: ${advice}`)
+  const advice = ADVICE.get(name) ?? `the controller returned ${name}`
+  return new BrokerError('BROKER_NOT_REGISTERED', `Cannot register broker ${brokerId}: ${advice}`)
 }

@@ -52,7 +52,7 @@ const CATCH_UP_MS_MAX = 30_000
 /** How long an earlier change may take to be committed, in ms, where a request does not say: a few, or nobody commits anything. */
 const PENDING_MS_MAX = 1000
 
-const NOT_HERE = 'The active controller is on another node, or about to be elected'
+const NOT_HERE = 'This node is not the active controller'
 
 export async function addVoter(parts: VoterChangeParts, request: RequestOf<'AddRaftVoter'>): Promise<Answer> {
   const { clock, quorum } = parts
@@ -64,7 +64,7 @@ export async function addVoter(parts: VoterChangeParts, request: RequestOf<'AddR
     if (refusal !== null) return final(refusal)
     if (hasCaughtUp(described, id, directoryId, clock.monotonicMs()))
       return change(quorum, [...described.voters, { id, directoryId }])
-    const problem = `Node ${id} with data directory ${directoryId} does not follow the metadata log, or is behind: it must run, and be part of this cluster`
+    const problem = `Node ${id} with data directory ${directoryId} has not caught up with the metadata log. Check that it is running and belongs to this cluster`
     return { answer: answer('REQUEST_TIMED_OUT', problem), isEarly: true }
   })
 }
@@ -108,16 +108,16 @@ function findRefusal(
 
 function findProblemOfAdding({ voters }: QuorumDescription, id: number, directoryId: string): Answer | null {
   if (id < 0 || directoryId === ZERO_UUID)
-    return answer('INVALID_REQUEST', 'A voter is a node and its data directory: both must be named')
+    return answer('INVALID_REQUEST', 'A voter requires both a node id and a directory id')
   const known = voters.find((voter) => voter.id === id)
-  if (known?.directoryId === directoryId) return answer('DUPLICATE_VOTER', `Node ${id} votes already`)
+  if (known?.directoryId === directoryId) return answer('DUPLICATE_VOTER', `Node ${id} is already a voter`)
   if (known !== undefined)
     return answer(
       'DUPLICATE_VOTER',
-      `Node ${id} votes with data directory ${known.directoryId}: take that vote away first if the directory is lost`,
+      `Node ${id} is a voter with data directory ${known.directoryId}: remove that voter first if the directory is lost`,
     )
   if (voters.length >= VOTERS_MAX)
-    return answer('INVALID_REQUEST', `There are ${voters.length} voters, more are not allowed`)
+    return answer('INVALID_REQUEST', `The quorum already has the maximum of ${VOTERS_MAX} voters`)
   return null
 }
 
@@ -128,15 +128,15 @@ function findProblemOfRemoving(
   { voterId: id, voterDirectoryId: directoryId }: RequestOf<'RemoveRaftVoter'>,
 ): Answer | null {
   const voter = described.voters.find((each) => each.id === id)
-  if (voter === undefined) return answer('VOTER_NOT_FOUND', `Node ${id} has no vote`)
+  if (voter === undefined) return answer('VOTER_NOT_FOUND', `Node ${id} is not a voter`)
   if (directoryId !== ZERO_UUID && directoryId !== voter.directoryId)
-    return answer('VOTER_NOT_FOUND', `Node ${id} votes with data directory ${voter.directoryId}`)
-  if (rest.voters.length === 0) return answer('INVALID_REQUEST', `Node ${id} is the only one that votes`)
+    return answer('VOTER_NOT_FOUND', `Node ${id} is a voter with data directory ${voter.directoryId}`)
+  if (rest.voters.length === 0) return answer('INVALID_REQUEST', `Node ${id} is the only voter`)
   const heard = rest.voters.filter((each) => isHeard(described, each, quorum.nodeId, clock.monotonicMs()))
   if (heard.length >= rest.majority) return null
   const silent = rest.voters.filter((each) => !heard.includes(each)).map((each) => each.id)
-  const problem = `of the voters ${rest.toString()} that would be left ${rest.majority} must run, and ${silent.join(', ')} did not show up lately`
-  return answer('INVALID_REQUEST', `Cannot take the vote of node ${id}: ${problem}`)
+  const problem = `${rest.majority} of the remaining voters ${rest.toString()} must be running, but ${silent.join(', ')} did not fetch recently`
+  return answer('INVALID_REQUEST', `Cannot remove voter ${id}: ${problem}`)
 }
 
 function hasCaughtUp(
@@ -168,7 +168,7 @@ async function change(quorum: ChangingQuorum, voters: readonly Voter[]): Promise
   try {
     refusal = await quorum.changeVoters(voters)
   } catch (error) {
-    const problem = `The change is not known to be committed, it may be yet: ${String(error)}`
+    const problem = `Cannot confirm the voter change, which may still be committed: ${String(error)}`
     return final(answer('REQUEST_TIMED_OUT', problem))
   }
   switch (refusal) {
@@ -179,7 +179,7 @@ async function change(quorum: ChangingQuorum, voters: readonly Voter[]): Promise
       return final(answer('NOT_CONTROLLER', NOT_HERE))
     default: {
       // An earlier change is not committed yet, or the leader is new: a matter of milliseconds.
-      const problem = `Another change of voters is under way (${refusal}): try again`
+      const problem = `Another voter change is in progress (${refusal}): try again`
       return { answer: answer('REQUEST_TIMED_OUT', problem), isEarly: true }
     }
   }

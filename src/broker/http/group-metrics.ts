@@ -57,22 +57,22 @@ export function groupFamilies(
     ),
     gauge(
       'millrace_group_partitions_loading',
-      'Partitions of groups that are led here and cannot answer yet.',
+      'Partitions of __consumer_offsets that this broker leads and has not loaded yet.',
       [{ labels: NO_LABELS, value: loadingCount }],
     ),
     gauge(
       'kafka_consumergroup_current_offset',
-      'Committed offset, of groups that this broker coordinates.',
+      'Committed offset, for groups that this broker coordinates.',
       committed,
     ),
     gauge(
       'kafka_consumergroup_lag',
-      'Offsets between the committed one and the end, of partitions that this broker leads besides.',
+      'High watermark minus committed offset, where this broker is both coordinator and leader.',
       lags,
     ),
     gauge(
       'millrace_group_offsets_hidden',
-      'Committed offsets that are not told: there are too many, or the name of the group is too long.',
+      'Committed offsets omitted because there are too many or the group id is too long.',
       [{ labels: NO_LABELS, value: hiddenCount }],
     ),
   ]

@@ -17,7 +17,7 @@ export function answerHttp(request: HttpRequest, sources: HealthSources): HttpRe
     return {
       status: 405,
       headers: { ...PLAIN_TEXT, allow: 'GET, HEAD' },
-      body: 'Only GET and HEAD are answered here\n',
+      body: 'Only GET and HEAD are supported\n',
     }
   }
   switch (request.path) {
@@ -38,7 +38,7 @@ export function answerHttp(request: HttpRequest, sources: HealthSources): HttpRe
       return {
         status: 404,
         headers: PLAIN_TEXT,
-        body: 'This is a Millrace broker: see /healthz, /readyz and /metrics, or speak Kafka over TCP or WebSocket here\n',
+        body: 'This is a Millrace broker: see /healthz, /readyz and /metrics, or connect a Kafka client over TCP or WebSocket\n',
       }
   }
 }

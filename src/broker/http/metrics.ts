@@ -58,43 +58,58 @@ function brokerFamilies({ image, counters, ...now }: MetricsSources): MetricFami
     samples: [{ labels: NO_LABELS, value }],
   })
   return [
-    single('kafka_brokers', 'gauge', 'Brokers that are alive.', liveBrokers(image).length),
+    single(
+      'kafka_brokers',
+      'gauge',
+      'Brokers that are neither fenced nor shutting down.',
+      liveBrokers(image).length,
+    ),
     single('millrace_connections', 'gauge', 'Open connections.', now.connectionCount),
-    single('millrace_request_bytes', 'gauge', 'Bytes of requests not answered yet.', now.requestBytes),
-    single('millrace_response_bytes', 'gauge', 'Bytes of answers lying at slow readers.', now.responseBytes),
+    single('millrace_request_bytes', 'gauge', 'Bytes of requests in flight.', now.requestBytes),
+    single(
+      'millrace_response_bytes',
+      'gauge',
+      'Bytes of responses buffered for slow clients.',
+      now.responseBytes,
+    ),
     single(
       'millrace_offline_partitions',
       'gauge',
-      'Partitions led here that cannot be served.',
+      'Partitions that are offline on this broker.',
       now.offlineCount,
     ),
     single(
       'millrace_offline_log_directories',
       'gauge',
-      'Data directories out of service.',
+      'Data directories that have failed.',
       Number(now.hasDirectoryFailed),
     ),
-    single('millrace_requests_total', 'counter', 'Requests begun.', counters.requestCount),
+    single('millrace_requests_total', 'counter', 'Requests received.', counters.requestCount),
     single(
       'millrace_request_failures_total',
       'counter',
-      'Requests that met a defect.',
+      'Requests that failed with an internal error.',
       counters.failureCount,
     ),
     single(
       'millrace_violations_total',
       'counter',
-      'Connections closed for bad input.',
+      'Connections closed for protocol violations.',
       counters.violationCount,
     ),
     single(
       'millrace_forwarded_requests_total',
       'counter',
-      'Requests passed on to another broker.',
+      'Requests forwarded to another broker.',
       counters.forwardedCount,
     ),
     single('millrace_produced_bytes_total', 'counter', 'Bytes of batches appended.', counters.producedBytes),
-    single('millrace_fetched_bytes_total', 'counter', 'Bytes of batches answered.', counters.fetchedBytes),
+    single(
+      'millrace_fetched_bytes_total',
+      'counter',
+      'Bytes of batches returned by fetches.',
+      counters.fetchedBytes,
+    ),
   ]
 }
 

@@ -17,7 +17,7 @@ function viewOf(strangers: ReadonlyMap<number, readonly number[]> = new Map()): 
   }
 }
 
-const unreachable = new PeerError('PEER_UNREACHABLE', 'Connected to ws://b2:9092: nothing listens there')
+const unreachable = new PeerError('PEER_UNREACHABLE', 'Cannot connect to ws://b2:9092: nothing listens there')
 
 function admissionOfNode1(): Admission {
   const ports = { clock: new ManualClock(), logger: silentLogger }
@@ -31,7 +31,7 @@ describe('what a node says that it waits for', () => {
     admission.onAttempt(2, unreachable)
     expect(admission.obstacles(viewOf())).toEqual([
       FOUNDING,
-      'node 2: no connection to ws://b2:9092: nothing listens there',
+      'node 2: Cannot connect to ws://b2:9092: nothing listens there',
     ])
 
     admission.onAttempt(2, null)
@@ -44,7 +44,7 @@ describe('what a node says that it waits for', () => {
 
     expect(admission.obstacles(viewOf(new Map([[2, [2, 3]]])))).toEqual([
       FOUNDING,
-      'node 2 goes by the voters 2, 3 and this node by 1, 2, 3: give both the same controller.quorum.voters',
+      'node 2 is configured with voters 2, 3 and this node with 1, 2, 3: give both the same controller.quorum.voters',
     ])
   })
 
@@ -54,7 +54,7 @@ describe('what a node says that it waits for', () => {
 
     expect(admissionOfNode1().obstacles({ ...view, quorum: led })).toEqual([
       'Waiting for a majority of the voters 1, 2, 3',
-      'node 4 leads, and controller.quorum.voters does not say where it is: name all voters in it',
+      'node 4 is the quorum leader, but its address is unknown: list all voters in controller.quorum.voters',
     ])
   })
 })

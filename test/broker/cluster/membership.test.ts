@@ -133,7 +133,7 @@ describe('Membership.join()', () => {
   it('fails at once when the cluster uses what this version does not know, and says which to run', async () => {
     const { outcomeOf } = await joined('UNSUPPORTED_VERSION')
     expect(outcomeOf()).toBe(
-      'Registering broker 1 failed: the cluster uses what this version does not know. Run the version of millrace that its other brokers run',
+      'Cannot register broker 1: this release does not support the finalized feature levels. Run the same release as the other brokers',
     )
   })
 
@@ -141,7 +141,7 @@ describe('Membership.join()', () => {
     const { clock, membership, outcomeOf } = await joined('KAFKA_STORAGE_ERROR')
     await clock.pass(600_000, 1000)
     expect(outcomeOf()).toBeNull()
-    expect(membership.obstacle).toBe('the controller’s disk is full: make room there')
+    expect(membership.obstacle).toBe('the controller’s disk is full: free disk space on that node')
     membership.stop()
   })
 
@@ -149,7 +149,7 @@ describe('Membership.join()', () => {
     const { clock, membership, outcomeOf } = await joined('DUPLICATE_BROKER_REGISTRATION')
     await clock.pass(1900, 10)
     expect(outcomeOf()).toBeNull()
-    expect(membership.obstacle).toContain('another process of this node.id')
+    expect(membership.obstacle).toContain('another process with this node.id')
     await clock.pass(2000, 10)
     expect(outcomeOf()).toContain(
       'another process runs under this node.id. Stop it, or give this one another',

@@ -74,10 +74,10 @@ describe('judge()', () => {
     const dir = (brokerId: number, usableBytes: number) => ({ brokerId, path: `/d${brokerId}`, usableBytes })
     const one = { logDirs: [dir(1, 9e9), dir(2, 0)] }
     expect(found(facts({}, one))).toEqual(['degraded', 'disk-full'])
-    expect(judge(facts({}, one)).findings[0]!.message).toBe('No room is left in /d2 of broker 2')
+    expect(judge(facts({}, one)).findings[0]!.message).toBe('No disk space is left in /d2 of broker 2')
     const [finding] = judge(facts({ replicas: [2], isr: [2] }, one)).findings
     expect(finding).toMatchObject({ status: 'unavailable', partitions: ['t-0'] })
-    expect(finding!.message).toBe('No room is left in /d2 of broker 2: t-0 takes no records')
+    expect(finding!.message).toBe('No disk space is left in /d2 of broker 2: t-0 accepts no records')
   })
 
   it('wants no more in-sync replicas than a partition has, as its leader does', () => {
@@ -96,9 +96,7 @@ describe('judge()', () => {
   it('names those who can lead a partition without a leader, and the last resort only where nobody can', () => {
     const eligible = judge(facts({ leader: null, isr: [], eligibleLeaderReplicas: [2, 3] }))
     expect(eligible.status).toBe('unavailable')
-    expect(eligible.findings[0]!.advice).toBe(
-      'Start brokers 2 or 3, which hold everything that was committed',
-    )
+    expect(eligible.findings[0]!.advice).toBe('Start brokers 2 or 3 to restore all committed records')
     const [lost] = judge(facts({ leader: null, isr: [] })).findings
     expect(lost!.advice).toContain('millrace topic elect t --unclean')
   })
@@ -130,7 +128,7 @@ describe('judge()', () => {
     expect(findings.map(({ name }) => name)).toEqual(['voter-silent'])
     expect(findings[0]!.message).toContain('2 of 3 voters')
     expect(findings[0]!.advice).toBe(
-      'Broker 3 runs with a new data directory: take the vote of the old one with `millrace cluster quorum remove 3`, then `millrace cluster quorum add 3`',
+      'Broker 3 runs with a new data directory: remove the old voter with `millrace cluster quorum remove 3`, then `millrace cluster quorum add 3`',
     )
   })
 })

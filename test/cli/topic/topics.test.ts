@@ -215,7 +215,7 @@ describe('broker decommission', () => {
 
     expect(code, err).toBe(0)
     expect(err).not.toContain('Stop broker 4')
-    expect(out).toContain('Broker 4 is no part of the cluster any more')
+    expect(out).toContain('Broker 4 was removed from the cluster')
     const partitions = await partitionsOf(cluster, 'orders')
     expect(partitions.map(({ isr }) => [...isr].sort())).toEqual([
       [1, 2, 3],

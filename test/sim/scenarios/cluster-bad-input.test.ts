@@ -61,7 +61,7 @@ describe('a node that does not belong to the cluster', () => {
     const fromMs = cluster.simulation.nowMs
 
     expect(await cluster.run(begin(cluster, host, OTHER_CLUSTER))).toMatch(
-      /^BROKER_REFUSED: Cannot join the cluster as node 3, nodes 1, 2 refused: the other end refuses: cluster "another-cluster-000001" meets node \d of cluster "simulated-cluster-0001".*\. Set cluster\.id to that of the cluster/,
+      /^BROKER_REFUSED: Cannot join the cluster as node 3, nodes 1, 2 refused: the peer rejected the handshake: cluster "another-cluster-000001" does not match node \d of cluster "simulated-cluster-0001".*\. Set cluster\.id to that of the cluster/,
     )
     expect(cluster.simulation.nowMs - fromMs).toBeLessThan(15_000)
     expect(await cluster.run(begin(cluster, host))).toBe('it serves')
@@ -150,10 +150,10 @@ describe('lists of voters that disagree', () => {
     for (const id of [1, 2])
       expect(all).toMatch(
         new RegExp(
-          ` b${id} warn Waiting for the voters 1, 2, 3: a new cluster begins when all of them are up; node 3 goes by the voters 1, 3, 4 and this node by 1, 2, 3: give both the same controller.quorum.voters`,
+          ` b${id} warn Waiting for the voters 1, 2, 3: a new cluster begins when all of them are up; node 3 is configured with voters 1, 3, 4 and this node with 1, 2, 3: give both the same controller.quorum.voters`,
         ),
       )
-    expect(all).toMatch(/ b3 warn .*; node 1 goes by the voters 1, 2, 3 and this node by 1, 3, 4: /)
+    expect(all).toMatch(/ b3 warn .*; node 1 is configured with voters 1, 2, 3 and this node with 1, 3, 4: /)
 
     const corrected = begin(cluster, three!)
     await cluster.run(Promise.all([...starts, corrected]))

@@ -79,10 +79,10 @@ describe('F-UPG: a node of another version', () => {
       // prettier-ignore
       expect(await answerTo(cluster, { versionMin, versionMax })).toMatchObject({
         kind: 'PeerRefusal',
-        reason: `peer versions ${versionMin} to ${versionMax} are offered, known here are 1 to 1`,
+        reason: `peer versions ${versionMin} to ${versionMax} were offered, but this node supports 1 to 1`,
       })
     const told = cluster.saidSince(0).map(formatSaid).join('\n')
-    expect(told).toMatch(/ b1 warn Refused a node of the cluster .*PEER_WRONG_VERSION/)
+    expect(told).toMatch(/ b1 warn Rejected a peer connection .*PEER_WRONG_VERSION/)
     await load.progressEverywhere()
     await load.finish()
   })
@@ -99,7 +99,7 @@ describe('F-UPG: a node of another version', () => {
   it('that wants a connection for what is not known here is told so, and no record is lost', async () => {
     const { cluster, load } = await underLoad()
     expect(await answerTo(cluster, { purpose: 99 })).toMatchObject({
-      ...{ kind: 'PeerRefusal', reason: 'nothing is known here of purpose 99' },
+      ...{ kind: 'PeerRefusal', reason: 'unknown connection purpose 99' },
     })
     await load.progressEverywhere()
     await load.finish()
@@ -147,7 +147,7 @@ describe('F-UPG: a node of another version', () => {
     }
     for (const name of ['b1', 'b2']) {
       const { network } = cluster.simulation.env(name)
-      const refusal = { code: 'PEER_WRONG_VERSION', reason: 'peer versions 1 to 1 are offered, known here are 8 to 9' } as const // prettier-ignore
+      const refusal = { code: 'PEER_WRONG_VERSION', reason: 'peer versions 1 to 1 were offered, but this node supports 8 to 9' } as const // prettier-ignore
       await network.listen(
         { host: name, port: PORT, protocols: ['websocket'], origins: [], limits, takesPeers: true },
         (connection) => {
@@ -163,7 +163,7 @@ describe('F-UPG: a node of another version', () => {
       (error: unknown) => `${(error as BrokerError).code}: ${(error as Error).message}`,
     )
     expect(await cluster.run(starting)).toMatch(
-      /^BROKER_REFUSED: .*nodes 1, 2 refused: .*known here are 8 to 9.*\. Run versions of millrace that are closer to each other$/,
+      /^BROKER_REFUSED: .*nodes 1, 2 refused: .*this node supports 8 to 9.*\. Upgrade one release at a time$/,
     )
   })
 })

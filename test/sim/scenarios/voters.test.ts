@@ -127,7 +127,9 @@ describe('The voters of a cluster', () => {
     await cluster.pass(4000)
     const failed = admin.removeVoter(rest[1]!.id)
     expect(await outcome(cluster, failed)).toBe('INVALID_REQUEST')
-    await expect(failed).rejects.toThrow(new RegExp(`2 must run, and ${rest[0]!.id} did not show up lately`))
+    await expect(failed).rejects.toThrow(
+      new RegExp(`2 of the remaining voters .* but ${rest[0]!.id} did not fetch recently`),
+    )
     expect(await voters(cluster, client)).toEqual([1, 2, 3])
     // The dead one itself may go.
     expect(await outcome(cluster, admin.removeVoter(rest[0]!.id))).toBe('NONE')
