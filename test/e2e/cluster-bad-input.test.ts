@@ -252,7 +252,7 @@ it('nodes whose lists of voters disagree make no cluster, say whose list is anot
   await unreachable(two, 3)
   const wrong = start(3, [2, 3])
   const said =
-    /: a new cluster begins when all of them are up; node 3 is configured with voters 2, 3 and this node with 1, 2, 3: give both the same controller\.quorum\.voters nodeId/
+    /: a new cluster begins when all of them are up; node 3 is configured with voters 2, 3 and this node with 1, 2, 3: give both the same controller\.quorum\.voters event=\S+ nodeId/
   await Promise.all([one, two].map((node) => node.errLine((each) => said.test(each))))
   await wrong.errLine((each) =>
     each.includes('node 2 is configured with voters 1, 2, 3 and this node with 2, 3:'),

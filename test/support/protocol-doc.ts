@@ -8,16 +8,17 @@ import type { VersionRange } from '../../src/protocol/schema/versions.ts'
  * The tests of protocol/ hold each of them.
  */
 const DEVIATIONS = [
-  'Produce announces version 0 and serves from version 3 on, as Kafka does: old librdkafka takes a broker that does not announce version 0 for one without compression.',
-  'ApiVersions answers have no tagged fields in the header in any version, and an ApiVersions request in a version that is not served is answered in version 0 with `UNSUPPORTED_VERSION` (KIP-511), both as in Kafka. Any other API or version that is not served closes the connection.',
-  'InitProducerId ends at version 5. Version 6 (KIP-939) is unstable in Kafka 4.3, which does not announce it either.',
-  'AlterPartition, BrokerRegistration and BrokerHeartbeat are served in one version or two: only brokers of Millrace send them, and all of them speak the latest.',
-  'Fetch version 18 has two tagged fields of our own, `durableOffset` and `isFull` (tags 30 and 31), which only brokers send each other.',
-  'DescribeLogDirs and ListGroups requests may name the broker that is to answer in a tagged field of our own, `brokerId` (tag 30): where all brokers have one address, a WebSocket client has no other way to say so.',
-  'A 64-bit integer beyond ±(2^53 - 1) is refused as malformed, but for the high watermark in Fetch version 18, whose 2^63 - 1 means that there is none.',
-  'The count of an array is checked against the bytes that remain in the frame before anything is allocated for it.',
-  'Text that is not UTF-8 is read with U+FFFD in place of what is wrong, as in Kafka; the rules for names then refuse it.',
-  'Bytes behind the body of a message are ignored, as in Kafka.',
+  'Produce is advertised from version 0 and served from version 3, as in Kafka: old librdkafka disables compression unless version 0 is advertised.',
+  'ApiVersions response headers never have tagged fields, and an unsupported ApiVersions version gets a version 0 response with `UNSUPPORTED_VERSION` (KIP-511). Any other unsupported API or version closes the connection. Kafka does the same.',
+  'ApiVersions and UpdateFeatures know one feature, `millrace.version`, which cannot be downgraded. See [Upgrading](upgrade.md).',
+  'InitProducerId ends at version 5. Version 6 (KIP-939) is unstable in Kafka 4.3, which does not advertise it either.',
+  'AlterPartition, BrokerRegistration and BrokerHeartbeat are served only in the versions that Millrace releases send. Nodes [negotiate versions](peers.md#version-negotiation).',
+  'Fetch version 18 has two Millrace-specific tagged fields for replication: `durableOffset` (tag 30) and `isFull` (tag 31).',
+  'DescribeLogDirs and ListGroups requests have a Millrace-specific tagged field, `brokerId` (tag 30). It lets a WebSocket client select a broker when all brokers share one address.',
+  'A 64-bit integer beyond ±(2^53 - 1) is rounded to the nearest double. The extremes, -2^63 and 2^63 - 1, are preserved.',
+  'An array length is checked against the remaining bytes of the frame before memory is allocated.',
+  'Invalid UTF-8 is decoded as U+FFFD, as in Kafka. Topic name validation then rejects it.',
+  'Bytes after the message body are ignored, as in Kafka.',
 ]
 
 export function protocolDocument(): string {
@@ -25,17 +26,17 @@ export function protocolDocument(): string {
     '# Protocol',
     '',
     'Millrace speaks the Kafka protocol over TCP and over WebSocket, where one binary message carries one request or',
-    'response without the 4-byte length. The tables are generated from the declarations in `src/protocol/`; a test holds',
-    'this file against them (`UPDATE_DOCS=1 npx vitest run test/protocol/protocol-doc.test.ts` writes it anew).',
+    'response without the 4-byte length. The tables are generated from the declarations in `src/protocol/`; a test checks',
+    'this file against them (`UPDATE_DOCS=1 npx vitest run test/protocol/protocol-doc.test.ts` regenerates it).',
     '',
     '## APIs',
     '',
-    '"Announced" is what ApiVersions answers, "served" what is decoded and answered, "flexible" the versions with compact',
-    'lengths and tagged fields (KIP-482). What is for peers is announced to nobody, and a client that sends it is',
-    'disconnected.',
+    'ApiVersions lists the advertised versions; the broker handles the served ones. Flexible versions use compact lengths',
+    'and tagged fields (KIP-482). APIs marked "peers" are not advertised, and a client that sends one is disconnected.',
+    'Keys from 1000 are specific to Millrace.',
     '',
     table(
-      ['Key', 'API', 'Announced', 'Served', 'Flexible', 'Declared in'],
+      ['Key', 'API', 'Advertised', 'Served', 'Flexible', 'Declared in'],
       apiList.map((api) => {
         const file = `messages/${kebab(api.name)}.ts`
         return [
@@ -49,7 +50,7 @@ export function protocolDocument(): string {
       }),
     ),
     '',
-    '## Deviations and peculiarities',
+    '## Wire format notes',
     '',
     ...DEVIATIONS.map((text) => `- ${text}`),
     '',

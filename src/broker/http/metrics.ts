@@ -64,6 +64,12 @@ function brokerFamilies({ image, counters, ...now }: MetricsSources): MetricFami
       'Brokers that are neither fenced nor shutting down.',
       liveBrokers(image).length,
     ),
+    {
+      name: 'millrace_feature_level',
+      type: 'gauge',
+      help: 'Finalized level of the feature.',
+      samples: Array.from(image.features, ([feature, value]) => ({ labels: labelsOf({ feature }), value })),
+    },
     single('millrace_connections', 'gauge', 'Open connections.', now.connectionCount),
     single('millrace_request_bytes', 'gauge', 'Bytes of requests in flight.', now.requestBytes),
     single(
