@@ -8,6 +8,7 @@ import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { liveBrokers, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
 import { describeConfig } from '../metadata/config-codes.ts'
+import { checkConfigLevel } from '../metadata/config-levels.ts'
 import { checkTopicConfig, explainConfig } from '../metadata/config-resolution.ts'
 import { ConfigError, quote } from '../metadata/config-table.ts'
 import type { ConfigEntries } from '../metadata/config-table.ts'
@@ -146,6 +147,7 @@ function checkedConfigs(topic: CreatableTopic, context: DecisionContext): Config
     entries.set(name, value)
   }
   checkTopicConfig(entries, layersBelowTopic(context))
+  checkConfigLevel(context.image, TOPIC_RESOURCE, entries)
   return entries
 }
 
