@@ -1,5 +1,5 @@
 /**
- * The partitions this broker serves, kept in step with the cluster image.
+ * The partitions this broker serves, kept in step with the cluster image. replica-logs.ts does the disk work.
  *
  * Control plane, but for `lookup` and `topicConfig`, which every produce and fetch calls.
  *
@@ -13,7 +13,6 @@ import { assert } from '../../base/assert.ts'
 import { FileError } from '../../env/index.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
 import type { LogConfig } from '../../log/log-config.ts'
-import { logDirectoryName } from '../../log/fs/file-names.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { BROKER_RESOURCE, EMPTY_IMAGE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
@@ -26,9 +25,10 @@ import { Partition } from '../../replication/partition.ts'
 import type { StopReason } from '../../replication/partition-events.ts'
 import type { IsrPort } from '../../replication/partition-state.ts'
 import { reportUnreadableConfigs } from '../config/unreadable-configs.ts'
+import { ReplicaLogs } from './replica-logs.ts'
+import type { LogFaults } from './replica-logs.ts'
 import { hasOtherInSync, isCountedOn, isDamaged, isLedWithout } from './replica-status.ts'
 import { ReplicationThrottles } from './replication-throttles.ts'
-import { createLog } from './stray-logs.ts'
 
 /** What replication needs of the rest of the cluster. */
 export interface ClusterLinks {
@@ -67,12 +67,10 @@ const ALONE: ClusterLinks = {
 const REVIEWS_PER_LAG_TIME = 2
 
 /** A topic as served here: an entry a partition, an error where there is none to serve. */
-interface ServedTopic {
+interface ServedTopic extends LogFaults {
   readonly id: string
   config: TopicConfig
   readonly partitions: (Partition | StopReason)[]
-  /** Why logs could not be opened, by partition. */
-  readonly faults: Map<number, Error>
 }
 
 /** A replica that the cluster counts on and this broker cannot use. */
@@ -94,6 +92,7 @@ export class PartitionRegistry {
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
   readonly #options: PartitionRegistryOptions
   readonly #cluster: ClusterLinks
+  readonly #logs: ReplicaLogs
   readonly #throttles: ReplicationThrottles
   /** Of the delta that is being prepared or applied, or was last. */
   #image: ClusterImage = EMPTY_IMAGE
@@ -106,6 +105,7 @@ export class PartitionRegistry {
     this.#ports = ports
     this.#options = options
     this.#cluster = options.cluster ?? ALONE
+    this.#logs = new ReplicaLogs(ports.logger, options)
     this.#throttles = new ReplicationThrottles(ports.clock, options.nodeId)
     if (Number.isFinite(this.#cluster.replicaLagMsMax)) this.#scheduleReview()
   }
@@ -248,7 +248,7 @@ export class PartitionRegistry {
       if (topic?.id !== served.id) continue
       const indexes: number[] = []
       for (const [index, error] of [...served.faults])
-        if (error instanceof FileError || (await this.#replaceDamaged(topic, index, served)))
+        if (error instanceof FileError || (await this.#logs.replaceDamaged(topic, index, served)))
           indexes.push(index)
       for (const [index, partition] of served.partitions.entries())
         if (typeof partition !== 'string' && isDamaged(partition)) indexes.push(index)
@@ -271,18 +271,12 @@ export class PartitionRegistry {
     if (served?.id !== topic.id) return
     this.#topics.delete(topic.name)
     this.#namesById.delete(topic.id)
-    const { logs } = this.#options
     for (const [index, partition] of served.partitions.entries()) {
       if (typeof partition !== 'string') {
         this.#cluster.fetchers.remove(partition)
         partition.stop('UNKNOWN_TOPIC_OR_PARTITION')
       }
-      if (logs.get(topic.name, index)?.topicId === topic.id) {
-        await this.#contained(topic.name, index, served, () => logs.remove(topic.name, index))
-      } else if (logs.quarantined.has(logDirectoryName(topic.name, index))) {
-        // Whose data it is cannot be told for sure, so it is kept; but its name must become free.
-        await this.#contained(topic.name, index, served, () => logs.setAside(topic.name, index))
-      }
+      await this.#logs.removeDeleted(topic, index, served)
     }
   }
 
@@ -311,10 +305,12 @@ export class PartitionRegistry {
       if (!isDamaged(current) || !this.#mayReplace(current, topic.partitions[index]!)) return current
       this.#cluster.fetchers.remove(current)
       current.stop('NOT_LEADER_OR_FOLLOWER')
-      if (!(await this.#setDamagedAside(topic, index, served, current.log.damage!)))
+      if (!(await this.#logs.setDamagedAside(topic, index, served, current.log.damage!)))
         return 'KAFKA_STORAGE_ERROR'
     }
-    const partition = await this.#contained(topic.name, index, served, () => this.#open(topic, index, served))
+    const partition = await this.#logs.contained(topic.name, index, served, () =>
+      this.#open(topic, index, served),
+    )
     return partition ?? 'KAFKA_STORAGE_ERROR'
   }
 
@@ -340,50 +336,16 @@ export class PartitionRegistry {
         else changing.push(whenChanged.then(() => this.#assign(partition)))
       }
     }
-    for (const partition of moved) await this.#removeLog(partition, served)
+    for (const partition of moved) await this.#logs.removeLog(partition, served)
     await Promise.all(changing)
   }
 
   /**
-   * Sets a damaged log aside, so that a new one is fetched from the leader. Only once no image counts on this replica: whatever
-   * is left in the old one is in the logs of others then, and its files are kept all the same.
-   *
-   * @returns Whether the name of the log is free.
-   */
-  async #replaceDamaged(topic: TopicImage, index: number, served: ServedTopic): Promise<boolean> {
-    const { logs, nodeId } = this.#options
-    const partition = topic.partitions[index]
-    if (partition === undefined || !logs.quarantined.has(logDirectoryName(topic.name, index))) return false
-    if (!isLedWithout(partition, nodeId)) return false
-    return this.#setDamagedAside(topic, index, served, served.faults.get(index)!)
-  }
-
-  /**
-   * As `#replaceDamaged`, for a log in which a read met damage. What a leader was told of it holds for the epoch in which it was
+   * As `ReplicaLogs.replaceDamaged`, for a log in which a read met damage. What a leader was told of it holds for the epoch in which it was
    * told: it could yet have the replica taken into the in-sync set by it (docs/faults.md RP-10).
    */
   #mayReplace(partition: Partition, image: PartitionImage): boolean {
     return isLedWithout(image, this.#options.nodeId) && image.leaderEpoch > partition.followedEpoch
-  }
-
-  async #setDamagedAside(
-    topic: TopicImage,
-    index: number,
-    served: ServedTopic,
-    error: Error,
-  ): Promise<boolean> {
-    this.#ports.logger.warn('Quarantining a corrupt log; its records will be fetched from the leader', {
-      event: 'partition.quarantined',
-      topic: topic.name,
-      partition: index,
-      leader: topic.partitions[index]!.leader,
-      error,
-    })
-    const isFree = await this.#contained(topic.name, index, served, async () => {
-      await this.#options.logs.setAside(topic.name, index)
-      return true
-    })
-    return isFree === true
   }
 
   /** A read met damage: others are to lead and to count, where there are any. */
@@ -411,13 +373,6 @@ export class PartitionRegistry {
     return this.#image.topicsById.get(topicId)?.partitions[index]
   }
 
-  /** A committed record has taken the replica away: its log goes. */
-  async #removeLog({ topic, index, log }: Partition, served: ServedTopic): Promise<void> {
-    const { logs } = this.#options
-    if (logs.get(topic, index) !== log) return
-    await this.#contained(topic, index, served, () => logs.remove(topic, index))
-  }
-
   #assign(partition: Partition): void {
     const { fetchers } = this.#cluster
     if (partition.isFollower && partition.leaderId !== null) fetchers.assign(partition, partition.leaderId)
@@ -426,13 +381,7 @@ export class PartitionRegistry {
 
   async #open(topic: TopicImage, index: number, served: ServedTopic): Promise<Partition> {
     const { logs, toLogConfig, nodeId, onEpochSpent, onReplicaFailed } = this.#options
-    const isGone = logs.quarantined.get(logDirectoryName(topic.name, index))?.code === 'LOG_GONE'
-    // Nobody else has it, if it was of this topic at all: it begins anew.
-    if (isGone && topic.partitions[index]!.replicas.length === 1) await logs.setAside(topic.name, index)
-    const log = await createLog(logs, topic, index, toLogConfig(served.config))
-    // A log that failed stays so until the next start recovers it (docs/faults.md D4).
-    if (log.failure !== null) throw log.failure
-    log.updateConfig(toLogConfig(served.config))
+    const log = await this.#logs.open(topic, index, toLogConfig(served.config))
     const { name, id } = topic
     return new Partition(this.#ports, log, {
       topic: name,
@@ -476,29 +425,6 @@ export class PartitionRegistry {
 
   #resolve(topic: string, image: ClusterImage): TopicConfig {
     return resolveTopicConfig(topicLayers(topic, image, this.#options.nodeId, this.#options.staticEntries))
-  }
-
-  /** Runs `task` for one partition; a failure is that partition's alone. */
-  async #contained<T>(
-    topic: string,
-    partition: number,
-    served: ServedTopic,
-    task: () => Promise<T>,
-  ): Promise<T | undefined> {
-    try {
-      const result = await task()
-      served.faults.delete(partition)
-      return result
-    } catch (error) {
-      served.faults.set(partition, error as Error)
-      this.#ports.logger.error('Cannot use the log of a partition; the partition is offline', {
-        event: 'partition.offline',
-        topic,
-        partition,
-        error: error as Error,
-      })
-      return undefined
-    }
   }
 }
 

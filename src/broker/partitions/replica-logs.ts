@@ -1,0 +1,116 @@
+/**
+ * Opens, removes and quarantines the logs of this broker's replicas for the partition registry. A failure is recorded
+ * for its partition and logged, and does not affect other partitions.
+ */
+import type { Logger } from '../../env/index.ts'
+import { logDirectoryName } from '../../log/fs/file-names.ts'
+import type { LogConfig } from '../../log/log-config.ts'
+import type { LogManager } from '../../log/manager/log-manager.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import type { TopicImage } from '../../metadata/cluster-image.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { isLedWithout } from './replica-status.ts'
+import { createLog } from './stray-logs.ts'
+
+export interface LogFaults {
+  /** The failure of the last operation on each log of a topic, by partition. */
+  readonly faults: Map<number, Error>
+}
+
+interface ReplicaLogsOptions {
+  readonly nodeId: number
+  readonly logs: LogManager
+}
+
+export class ReplicaLogs {
+  readonly #logger: Logger
+  readonly #options: ReplicaLogsOptions
+
+  constructor(logger: Logger, options: ReplicaLogsOptions) {
+    this.#logger = logger
+    this.#options = options
+  }
+
+  /** Opens or creates the log of a replica. */
+  async open(topic: TopicImage, index: number, config: LogConfig): Promise<PartitionLog> {
+    const { logs } = this.#options
+    const isGone = logs.quarantined.get(logDirectoryName(topic.name, index))?.code === 'LOG_GONE'
+    // There is no other replica to copy from, so the log starts empty.
+    if (isGone && topic.partitions[index]!.replicas.length === 1) await logs.setAside(topic.name, index)
+    const log = await createLog(logs, topic, index, config)
+    // A log that failed stays so until the next start recovers it (docs/faults.md D4).
+    if (log.failure !== null) throw log.failure
+    log.updateConfig(config)
+    return log
+  }
+
+  /** Removes the log of a partition whose topic a committed record has deleted. */
+  async removeDeleted(topic: TopicImage, index: number, served: LogFaults): Promise<void> {
+    const { logs } = this.#options
+    if (logs.get(topic.name, index)?.topicId === topic.id) {
+      await this.contained(topic.name, index, served, () => logs.remove(topic.name, index))
+    } else if (logs.quarantined.has(logDirectoryName(topic.name, index))) {
+      // The owner of the data is uncertain, so it is kept under another name.
+      await this.contained(topic.name, index, served, () => logs.setAside(topic.name, index))
+    }
+  }
+
+  /** Removes the log of a replica that a committed record has reassigned. */
+  async removeLog({ topic, index, log }: Partition, served: LogFaults): Promise<void> {
+    const { logs } = this.#options
+    if (logs.get(topic, index) !== log) return
+    await this.contained(topic, index, served, () => logs.remove(topic, index))
+  }
+
+  /**
+   * Sets a damaged log aside, so that a new one is fetched from the leader. Only once no image counts on this replica: whatever
+   * is left in the old one is in the logs of others then, and its files are kept all the same.
+   *
+   * @returns Whether the name of the log is free.
+   */
+  async replaceDamaged(topic: TopicImage, index: number, served: LogFaults): Promise<boolean> {
+    const { logs, nodeId } = this.#options
+    const partition = topic.partitions[index]
+    if (partition === undefined || !logs.quarantined.has(logDirectoryName(topic.name, index))) return false
+    if (!isLedWithout(partition, nodeId)) return false
+    return this.setDamagedAside(topic, index, served, served.faults.get(index)!)
+  }
+
+  async setDamagedAside(topic: TopicImage, index: number, served: LogFaults, error: Error): Promise<boolean> {
+    this.#logger.warn('Quarantining a corrupt log; its records will be fetched from the leader', {
+      event: 'partition.quarantined',
+      topic: topic.name,
+      partition: index,
+      leader: topic.partitions[index]!.leader,
+      error,
+    })
+    const isFree = await this.contained(topic.name, index, served, async () => {
+      await this.#options.logs.setAside(topic.name, index)
+      return true
+    })
+    return isFree === true
+  }
+
+  /** Runs `task` for one partition; a failure is that partition's alone. */
+  async contained<T>(
+    topic: string,
+    partition: number,
+    served: LogFaults,
+    task: () => Promise<T>,
+  ): Promise<T | undefined> {
+    try {
+      const result = await task()
+      served.faults.delete(partition)
+      return result
+    } catch (error) {
+      served.faults.set(partition, error as Error)
+      this.#logger.error('Cannot use the log of a partition; the partition is offline', {
+        event: 'partition.offline',
+        topic,
+        partition,
+        error: error as Error,
+      })
+      return undefined
+    }
+  }
+}
