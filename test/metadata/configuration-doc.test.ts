@@ -1,65 +1,81 @@
-/** docs/configuration.md lists exactly the settings that the code defines; UPDATE_DOCS=1 writes it anew. */
+/** The reference section of docs/configuration.md is generated from the definitions; UPDATE_DOCS=1 rewrites it. */
 import { readFileSync, writeFileSync } from 'node:fs'
-import { format, resolveConfig } from 'prettier'
 import { expect, it } from 'vitest'
 import { brokerTable } from '../../src/broker/config/broker-config.ts'
-import type { ConfigDefinition } from '../../src/metadata/config-table.ts'
+import {
+  INERT_KEYS,
+  INERT_PREFIXES,
+  TOPOLOGY_KEYS,
+  UNSUPPORTED_KEYS,
+} from '../../src/broker/config/kafka-keys.ts'
+import { LOGGER_NAMES } from '../../src/env/log-levels.ts'
+import { topicDefaultDefinitions } from '../../src/metadata/broker-config.ts'
+import { groupConfigs } from '../../src/metadata/config-groups.ts'
 import { topicConfigs } from '../../src/metadata/topic-config.ts'
 
 const PATH = new URL('../../docs/configuration.md', import.meta.url)
+const MARKER = '<!-- Generated from here: UPDATE_DOCS=1 npx vitest run test/metadata/configuration-doc -->'
 
-const INTRODUCTION = `# Configuration
+const code = (names) => names.map((name) => `\`${name}\``).join(', ')
+const inertNames = ({ definitions }) => definitions.filter(({ isInert }) => isInert).map(({ name }) => name)
 
-This file is made from the definitions in the code (\`src/metadata/topic-config.ts\`, \`src/metadata/broker-config.ts\`,
-\`src/broker/config/static-config.ts\`); a test compares the two. To write it anew: \`UPDATE_DOCS=1 npx vitest run test/metadata\`.
-
-A topic’s setting comes from the first of these that has it:
-
-1. the topic itself (CreateTopics, AlterConfigs);
-2. the broker, changed while it runs (AlterConfigs of a broker);
-3. all brokers, changed while they run (AlterConfigs of the broker with the empty name);
-4. the broker’s own configuration;
-5. the built-in default.
-
-On levels 2 to 4 the setting goes by its broker key. A key that is not listed here is refused, and so is a value outside
-its range; \`DescribeConfigs\` shows what is in force and why. Sizes are in bytes and times in milliseconds. Values above
-2^53 - 1 are kept as given and work as 2^53 - 1.
-
-`
-
-function cell(text: string): string {
-  return text.replaceAll('|', '\\|')
+/** Unpadded: aligned columns would triple the size of the file. */
+function table(titles, rows) {
+  const lines = [titles, titles.map(() => '---'), ...rows].map(
+    (cells) => `| ${cells.map((cell) => cell.replace(/[|*]/g, '\\$&')).join(' | ')} |`,
+  )
+  return ['<!-- prettier-ignore -->', ...lines].join('\n')
 }
 
-function table(
-  definitions: readonly ConfigDefinition<unknown>[],
-  column: string,
-  last: (each: ConfigDefinition<unknown>) => string,
-): string {
-  const rows = definitions.map((each) => {
-    const fallback = each.fallback === '' ? '' : `\`${each.fallback}\``
-    return `| \`${each.name}\` | ${cell(each.documentation)} | ${cell(each.allowed)} | ${fallback} | ${last(each)} |`
-  })
-  return [
-    `| key | meaning | allowed | default | ${column} |`,
-    '| --- | --- | --- | --- | --- |',
-    ...rows,
-    '',
-  ].join('\n')
+function settings(definitions) {
+  const rows = definitions
+    .filter(({ isInert }) => !isInert)
+    .map(({ name, synonyms, fallback, allowed, documentation }) => [
+      code([name]) + (synonyms.length === 0 ? '' : ` (${code(synonyms.map((each) => each.name))})`),
+      fallback === '9223372036854775807' ? '2^63-1' : fallback,
+      allowed
+        .replace(/^a (whole )?number from /, '')
+        .replace(/^(\S+) to (2147483647|9223372036854775807|1\.79\S+)$/, '≥ $1'),
+      documentation,
+    ])
+  return table(['Key', 'Default', 'Values', 'Description'], rows)
 }
 
-it('docs/configuration.md is what the definitions say', async () => {
-  const topics = table(topicConfigs.definitions, 'broker key', ({ synonyms }) =>
-    synonyms.map(({ name }) => `\`${name}\``).join(', '),
+it('docs/configuration.md matches the definitions', () => {
+  const broker = brokerTable.definitions.filter(
+    ({ name }) => !topicDefaultDefinitions.some((each) => each.name === name),
   )
-  const brokers = table(brokerTable.definitions, 'changes', ({ update }) =>
-    update === 'dynamic' ? 'while it runs' : 'at a restart',
-  )
-  const style = await resolveConfig(PATH)
-  const text = await format(`${INTRODUCTION}## Topics\n\n${topics}\n## Brokers\n\n${brokers}`, {
-    ...style,
-    parser: 'markdown',
-  })
+  const reference = [
+    '## Topic settings',
+    'The broker keys in parentheses set the default; the first one present applies. They are dynamic, except those in minutes or hours. `log.durability` cannot be `memory`.',
+    settings(topicConfigs.definitions),
+    '## Group settings',
+    settings(groupConfigs.definitions),
+    '## Dynamic broker settings',
+    settings(broker.filter(({ update }) => update === 'dynamic')),
+    `Broker loggers: ${code(LOGGER_NAMES)}.`,
+    '## Static broker settings',
+    settings(broker.filter(({ update }) => update === 'read-only')),
+    '## Kafka topology keys',
+    table(
+      ['Key', 'Description'],
+      [...TOPOLOGY_KEYS].map(([name, text]) => [code([name]), text]),
+    ),
+    '## Rejected keys',
+    'These stop the start unless their value asks for what Millrace does anyway. So do per-listener connection limits.',
+    table(
+      ['Key', 'Reason'],
+      [...UNSUPPORTED_KEYS].map(([name, { cause }]) => [code([name]), cause]),
+    ),
+    '## Inert keys',
+    'These are accepted and have no effect. They tune the JVM broker or a feature that Millrace does not have.',
+    `**Topic:** ${code(inertNames(topicConfigs))}.`,
+    `**Group:** ${code(inertNames(groupConfigs))}.`,
+    `**Broker, static or dynamic:** ${code(inertNames(brokerTable))}.`,
+    `**Broker, static only, unless listed above:** ${code([...INERT_PREFIXES.map((prefix) => `${prefix}*`), ...INERT_KEYS])}.`,
+  ]
+  const [guide] = readFileSync(PATH, 'utf8').split(MARKER)
+  const text = `${guide}${[MARKER, ...reference].join('\n\n')}\n`
   if (process.env['UPDATE_DOCS'] === '1') writeFileSync(PATH, text)
   expect(readFileSync(PATH, 'utf8')).toBe(text)
 })
