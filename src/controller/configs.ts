@@ -254,6 +254,13 @@ function check(target: Target, before: ConfigEntries, after: ConfigEntries, cont
   const { resource, table } = target
   const changed = new Map([...after].filter(([name, value]) => before.get(name) !== value))
   for (const [name, value] of changed) {
+    if (resource.type === BROKER_RESOURCE && table.find(name) === undefined) {
+      // The controller's table lacks the static keys, so it cannot tell them from unknown ones.
+      throw new Refusal(
+        'INVALID_CONFIG',
+        `Cannot change ${quote(name)} at run time: it is not a dynamic broker config. Check the key, or set it in the broker configuration and restart`,
+      )
+    }
     table.check(name, value)
     if (table.get(name).update === 'read-only') {
       throw new Refusal(

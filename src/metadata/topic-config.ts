@@ -201,7 +201,7 @@ export const topicConfigs = new ConfigTable('topic', {
     max: 17,
     fallback: '9',
     synonyms: ['compression.lz4.level'],
-    documentation: 'Level for compression.type=lz4.',
+    documentation: 'Level for compression.type=lz4. 9 selects the fast compressor.',
   }),
   compressionZstdLevel: intConfig({
     name: 'compression.zstd.level',

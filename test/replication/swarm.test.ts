@@ -287,7 +287,6 @@ describe('Replicas in any weather', () => {
     }
     if (SEED_COUNT < SEEDS_FOR_RARE_PATHS) return
     expect(RARE_PATHS.filter((name) => (marks.get(name) ?? 0) === 0)).toEqual([])
-    console.log([...marks].map(([name, count]) => `${count} ${name}`).join('\n'))
   }, 3_600_000)
 
   it('S7: do the same with the same seed', async () => {

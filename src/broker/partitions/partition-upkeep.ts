@@ -40,18 +40,21 @@ export class PartitionUpkeep {
 
   constructor(ports: PartitionUpkeepPorts) {
     this.#ports = ports
-    const insist = (problem: string, call: () => Promise<string | null>): InsistentCall =>
+    const insist = (api: string, problem: string, call: () => Promise<string | null>): InsistentCall =>
       new InsistentCall(ports, {
         ...{ pause: PAUSE, call, onDefect: ports.onDefect },
         onRefused: (error, againInMs) =>
-          ports.logger.warn(problem, { event: 'partition.controller_request_failed', error, againInMs }),
+          ports.logger.warn(problem, { event: 'partition.controller_request_failed', api, error, againInMs }),
       })
     this.#renewal = insist(
+      'RenewLeaderEpochs',
       'Cannot renew leader epochs; the partitions reject writes until the controller accepts the request',
       () => this.#renewEpochs(),
     )
-    this.#resignation = insist('Cannot report failed replicas to the controller; retrying', () =>
-      this.#resign(),
+    this.#resignation = insist(
+      'ResignReplicas',
+      'Cannot report failed replicas to the controller; retrying',
+      () => this.#resign(),
     )
   }
 

@@ -90,7 +90,10 @@ describe('A leader whose disk stays full', () => {
   it('ST-8 S3: takes records again soon after there is room, also if the controller had none to write down its new epoch', async () => {
     const { cluster, load, leader } = await underLoad()
     const wasRefused = (): boolean =>
-      cluster.said.some(({ message }) => message.startsWith('Asked for new leader epochs: refused'))
+      cluster.said.some(
+        ({ fields }) =>
+          fields.event === 'partition.controller_request_failed' && fields.api === 'RenewLeaderEpochs',
+      )
     const { disk } = cluster.controller!.node
     disk.freeBytes = 0
     leader.node.disk.freeBytes = 0
