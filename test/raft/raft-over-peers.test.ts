@@ -74,7 +74,8 @@ function makeWorld({ seed, voterCount, observerCount = 0, clusterIdOf, unlisted 
 }
 
 function recording(name: string, log: string[]): Logger {
-  const at = (level: string) => (message: string) => void log.push(`${level} ${name} ${message}`)
+  const at = (level: string) => (message: string, fields?: { event?: string }) =>
+    void log.push(`${level} ${name} ${message} ${fields?.event}`)
   return { debug: () => undefined, info: at('info'), warn: at('warn'), error: at('error') }
 }
 
