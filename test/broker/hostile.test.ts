@@ -55,8 +55,25 @@ async function open(scheme: 'tcp' | 'ws' = 'tcp'): Promise<RawClient> {
   return new RawClient(await nodeEnv().network.connect(`${scheme}://127.0.0.1:${port}`, options))
 }
 
+/** Why the broker closed a connection, by the client's address. */
+const closeReasons = new Map()
+
+function noteClose(_message, { remote, reason, event } = {}) {
+  closeReasons.set(remote, reason ?? event)
+}
+
+/** Sends bytes and returns the broker's reason for closing: a timeout would close the connection too. */
+async function reasonAfter({ socket, closed }, bytes) {
+  const remote = `127.0.0.1:${socket.localPort}`
+  closeReasons.delete(remote)
+  socket.write(bytes)
+  await closed
+  await until(() => closeReasons.has(remote))
+  return closeReasons.get(remote)
+}
+
 beforeAll(async () => {
-  const machine = { ...nodeEnv(), logger: silentLogger }
+  const machine = { ...nodeEnv(), logger: { ...silentLogger, debug: noteClose, warn: noteClose } }
   const files = new MemoryFileSystem(machine)
   const flags = new Map(Object.entries(SETTINGS).map(([key, value]) => [key, { value, flag: key }]))
   const config = loadBrokerConfig({ flags })
@@ -122,19 +139,25 @@ const int32 = (value: number): Buffer => {
 }
 
 describe('X1: what is announced costs nothing', () => {
-  const openings: [string, Buffer][] = [
-    ['2^31-1', int32(2 ** 31 - 1)],
-    ['-1', int32(-1)],
-    ['0', int32(0)],
-    ['one more than allowed', int32(1_048_577)],
-    ['a TLS hello', Buffer.from('16030100f8010000f40303', 'hex')],
-    ['a line of SSH', Buffer.from('SSH-2.0-OpenSSH_9.2\r\n')],
-  ]
-  it.each(openings)('%s is answered by closing', async (_what, bytes) => {
+  it.each([2 ** 31 - 1, -1, 0, 1_048_577])('a length of %i closes the connection', async (length) => {
+    const connection = await dial()
+    expect(await reasonAfter(connection, int32(length))).toContain(`announced a message of ${length} bytes`)
+    expect(connection.received).toEqual([])
+  })
+
+  it('a TLS hello closes the connection', async () => {
+    const connection = await dial()
+    expect(await reasonAfter(connection, Buffer.from('16030100f8010000f40303', 'hex'))).toBe(
+      'network.wrong_protocol',
+    )
+    expect(connection.received).toEqual([])
+  })
+
+  it('an SSH banner gets HTTP status 400', async () => {
     const { socket, received, closed } = await dial()
-    socket.write(bytes)
+    socket.write('SSH-2.0-OpenSSH_9.2\r\n')
     await closed
-    expect(Buffer.concat(received).toString()).not.toMatch(/[^\x20-\x7e\r\n]/)
+    expect(Buffer.concat(received).toString()).toMatch(/^HTTP\/1.1 400 /)
   })
 
   it('500 connections that announce the largest message and say no more are all gone at the deadline', async () => {
@@ -180,44 +203,33 @@ describe('X14: broken WebSocket frames', () => {
     return connection
   }
 
-  const frames: [string, string][] = [
-    ['a length with its top bit set', '82ff80000000000000010000000000'],
-    ['a length of 2^63-1', '82ff7fffffffffffffff00000000'],
-    ['a length above the bound', '82ff000000000010000100000000'],
-    ['reserved bits', 'f280000000'],
-    ['an unknown opcode', '838000000000'],
-    ['no mask', '820141'],
-    ['a control frame of 126 bytes', `89fe007e00000000${'00'.repeat(126)}`],
-    ['a continuation of nothing', '808000000000'],
-    ['a fragmented ping', '098000000000'],
-    ['a close with a bad reason', '88840000000003e8ffff'],
-    ['a text message', '818100000000' + '41'],
-  ]
-  it.each(frames)('%s closes the connection', async (_what, hex) => {
-    const { socket, closed } = await upgrade()
-    socket.write(Buffer.from(hex, 'hex'))
-    await closed
-  })
-
-  it('X15: a message of never-ending one-byte fragments ends at a bound of time or of fragments', async () => {
-    const { socket, closed } = await upgrade()
-    const state = { isClosed: false }
-    void closed.then(() => (state.isClosed = true))
-    socket.write(Buffer.from('028100000000' + '00', 'hex'))
-    const fragments = Buffer.from('008100000000' + '00'.repeat(1), 'hex')
-    const many = Buffer.concat(Array.from({ length: 1000 }, () => fragments))
-    for (let sent = 0; sent < 400 && !state.isClosed; sent++) {
-      socket.write(many)
-      await new Promise((resolve) => setImmediate(resolve))
-    }
-    await closed
+  it.each([
+    ['a length with its top bit set', '82ff80000000000000010000000000', 1009, /more than 1048576 bytes/],
+    ['a length of 2^63-1', '82ff7fffffffffffffff00000000', 1009, /more than 1048576 bytes/],
+    ['a length above the bound', '82ff000000000010000100000000', 1009, /more than 1048576 bytes/],
+    ['reserved bits', 'f28000000000', 1002, /RSV/],
+    ['an unknown opcode', '838000000000', 1002, /invalid opcode 3/],
+    ['no mask', '820141', 1002, /MASK must be set/],
+    ['a control frame of 126 bytes', `89fe007e00000000${'00'.repeat(126)}`, 1002, /payload length 126/],
+    ['a continuation of nothing', '808000000000', 1002, /invalid opcode 0/],
+    ['a fragmented ping', '098000000000', 1002, /FIN must be set/],
+    ['a close with a bad reason', '88840000000003e8ffff', 1007, /invalid UTF-8/],
+    ['a text message', '81810000000041', 1003, /text message/],
+    ['X15: a flood of fragments', '02810000000000' + '00810000000000'.repeat(2000), 1008, /fragments/],
+  ])('%s closes the connection', async (_what, hex, status, reason) => {
+    const connection = await upgrade()
+    connection.received.length = 0
+    expect(await reasonAfter(connection, Buffer.from(hex, 'hex'))).toMatch(reason)
+    const frame = Buffer.concat(connection.received)
+    expect([frame[0], frame.readUInt16BE(2)]).toEqual([0x88, status])
   })
 
   it('X15: 2,000 header lines in the upgrade are refused', async () => {
-    const { socket, closed } = await dial()
+    const { socket, received, closed } = await dial()
     const lines = Array.from({ length: 2000 }, (_, index) => `X-Header-${index}: value`).join('\r\n')
     socket.write(`GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n${lines}\r\n\r\n`)
     await closed
+    expect(Buffer.concat(received).toString()).toMatch(/^HTTP\/1.1 431 /)
   })
 })
 
@@ -230,16 +242,14 @@ describe('X18: who is slow', () => {
   })
 
   it.each([2, 4, 9, request.length - 1])('stops after %i bytes: is gone at the deadline', async (count) => {
-    const { socket, closed } = await dial()
-    socket.write(request.subarray(0, count))
-    await closed
+    expect(await reasonAfter(await dial(), request.subarray(0, count))).toMatch(/after connecting/)
   })
 
   it('stops in the middle of its second request: is gone at the deadline of a message', async () => {
-    const { socket, received, closed } = await dial()
-    socket.write(Buffer.concat([request, request.subarray(0, 10)]))
-    await closed
-    expect(Buffer.concat(received).length).toBeGreaterThan(10)
+    const connection = await dial()
+    const reason = await reasonAfter(connection, Buffer.concat([request, request.subarray(0, 10)]))
+    expect(reason).toContain(`within ${MESSAGE_MS} ms`)
+    expect(Buffer.concat(connection.received).length).toBeGreaterThan(10)
   })
 
   it('stops in the middle of an upgrade: is gone at the deadline', async () => {
@@ -249,11 +259,14 @@ describe('X18: who is slow', () => {
   })
 
   it('connections above the limit are closed as they come, and there is room again when others go', async () => {
-    const sockets = await Promise.all(Array.from({ length: 690 }, () => dial()))
-    const extra = await Promise.all(Array.from({ length: 30 }, () => dial()))
-    await Promise.any(extra.map(({ closed }) => closed))
-    for (const { socket } of [...sockets, ...extra]) socket.destroy()
-    await Promise.all([...sockets, ...extra].map(({ closed }) => closed))
+    // Clients that have sent a request are not subject to the handshake timeout.
+    const count = 700 - metric('millrace_connections')
+    const sockets = []
+    while (sockets.length < count) sockets.push(await greet())
+    await expect(greet()).rejects.toThrow()
+    expect(metric('millrace_connections')).toBe(700)
+    for (const socket of sockets) socket.destroy()
+    await until(() => metric('millrace_connections') <= 700 - count)
     const late = await open()
     await late.call('ApiVersions', 0, {})
     late.close()
@@ -411,7 +424,7 @@ describe('X32: valid requests, cut and flipped', () => {
         const sound = await outcome(scheme, frame)
         if (name !== 'Produce' && sound !== null) decodeResponse(name, version, sound)
       }
-      console.log(`${scheme}: ${count} broken frames`)
+      expect(count).toBeGreaterThan(requests.length)
       expect(metric('millrace_violations_total')).toBeGreaterThan(violations)
     },
     60_000,
