@@ -7,6 +7,7 @@ import type { FileSystem } from './files.ts'
 import type { Logger } from './logger.ts'
 import type { Network } from './network.ts'
 import type { Random } from './random.ts'
+import type { WorkerThread } from './worker.ts'
 
 export interface Env {
   readonly clock: Clock
@@ -14,6 +15,8 @@ export interface Env {
   readonly files: FileSystem
   readonly network: Network
   readonly logger: Logger
+  /** Validates large compressed batches for a broker. Absent: the event loop does. */
+  readonly recordsWorker?: WorkerThread
 }
 
 export type { Cancel, Clock } from './clock.ts'
@@ -34,6 +37,8 @@ export type {
   Network,
   NetworkErrorCode,
   PortProtocol,
+  RequestMemory,
+  SocketLimits,
   Subprotocol,
   Transport,
 } from './network.ts'

@@ -12,7 +12,8 @@
 
 /** First buffer for a message that spans pieces, unless more is there already. */
 const FIRST_BUFFER_BYTES = 4096
-const GROWTH = 4
+/** Factor by which a buffer grows. */
+export const GROWTH = 4
 /** Less than this is not worth a read of its own. */
 const ROOM_BYTES_MIN = 16 * 1024
 /** Longest message that is given all its memory at once, which spares the copies of growing: the largest answer to our own fetches. */

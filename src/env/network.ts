@@ -71,7 +71,7 @@ export interface ConnectionBounds {
   readonly messageBytesMax?: number
   /** As `ListenLimits.idleMs`; a dialled connection waits for ever unless this is set. In-process nobody is silent. */
   readonly idleMs?: number
-  /** It has proven to be a node of the cluster: `ListenLimits.unfinishedBytesMax` does not hold it up any more. */
+  /** It has proven to be a node of the cluster: it no longer waits for memory or counts towards connection limits. */
   readonly isTrusted?: true
 }
 
@@ -103,6 +103,10 @@ export interface ListenOptions {
    */
   readonly protocols: readonly PortProtocol[]
   readonly limits: ListenLimits
+  /** Replaces the connection counts of `limits`. Called for each new connection, so the result may change. */
+  readonly socketLimits?: (address: string) => SocketLimits
+  /** Large messages are read from sockets only while they fit into this. */
+  readonly requestMemory?: RequestMemory
   /** Answers plain HTTP requests on the port. Absent: 404. */
   readonly http?: (request: HttpRequest) => HttpResponse | Promise<HttpResponse>
   /**
@@ -122,6 +126,22 @@ export interface ListenOptions {
    * whatever `origins` says.
    */
   readonly takesPeers?: boolean
+}
+
+export type SocketLimits = Pick<
+  ListenLimits,
+  'connectionsMax' | 'connectionsPerAddressMax' | 'connectionsPerSecondMax'
+>
+
+/** Messages up to this length never wait for memory, so heartbeats, fetches and commits continue under load. */
+export const SHORT_MESSAGE_BYTES = 32 * 1024
+
+/** The memory of delivered messages that their owner still holds. */
+export interface RequestMemory {
+  readonly limitBytes: number
+  readonly usedBytes: number
+  /** Calls `listener` whenever `usedBytes` has decreased. */
+  onRelease(listener: () => void): void
 }
 
 export type PortProtocol = 'kafka' | 'websocket' | 'http'

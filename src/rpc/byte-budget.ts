@@ -10,6 +10,7 @@ export class ByteBudget {
   readonly limitBytes: number
   #usedBytes = 0
   readonly #waiting = new Set<() => void>()
+  readonly #releaseListeners: (() => void)[] = []
 
   constructor(limitBytes: number) {
     this.limitBytes = limitBytes
@@ -29,8 +30,15 @@ export class ByteBudget {
 
   give(bytes: number): void {
     this.#usedBytes -= bytes
-    if (this.#usedBytes < 0) broken(`Byte budget given back more than was taken: ${this.#usedBytes}`)
+    if (this.#usedBytes < 0)
+      broken(`Cannot release ${bytes} bytes: the budget would fall to ${this.#usedBytes}`)
     if (this.#waiting.size > 0 && !this.isExhausted) this.#wake()
+    if (bytes > 0) for (const listener of this.#releaseListeners) listener()
+  }
+
+  /** Calls `listener` whenever `usedBytes` has decreased. */
+  onRelease(listener: () => void): void {
+    this.#releaseListeners.push(listener)
   }
 
   /** Calls `resume` once, when the budget is no longer exhausted. Asking again before that changes nothing. */

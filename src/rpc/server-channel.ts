@@ -8,13 +8,14 @@
  * - Answers leave in the order of the requests, whatever order they were completed in.
  * - A request starts when all before it were answered, as in Kafka, so that a client reads its own writes. The one
  *   exception is a run of requests of one `OverlapKind` (such as Produce): they start as they arrive, which lets
- *   one disk sync serve them all, and their effects are in order since each takes effect in the turn it starts.
+ *   one disk sync serve them all, and their handlers apply them in the order they started.
  * - Reading stops while there are `inFlightMax` unanswered requests, while the shared request budget is used up, or
  *   while the peer leaves more than `sendHighWaterBytes` of answers lying (faults.md X19, X20). What one received
  *   chunk held beyond that waits here, unstarted.
  */
 import { Deque } from '../base/deque.ts'
 import type { Connection } from '../env/index.ts'
+import { SHORT_MESSAGE_BYTES } from '../env/network.ts'
 import type { ByteBudget } from './byte-budget.ts'
 
 /** Names the requests that may be under way at the same time: those of one kind. */
@@ -36,6 +37,11 @@ export class Exchange {
     this.overlap = overlap
   }
 
+  /** Its share of `writeBudget`. */
+  get writeBytes(): number {
+    return this.overlap !== null && this.frame.length > SHORT_MESSAGE_BYTES ? this.frame.length : 0
+  }
+
   /** Answers the request; null when the protocol wants no answer (Produce with acks=0). */
   respond(answer: readonly Uint8Array[] | null): void {
     if (this.answer !== undefined) return
@@ -51,6 +57,11 @@ export interface ServerChannelOptions {
   readonly sendHighWaterBytes: number
   /** Bytes of unanswered requests, shared by all connections. */
   readonly requestBudget: ByteBudget
+  /**
+   * The part of those bytes that is in large pipelined requests. The listener reads no further large request while this is
+   * full. Long polls are left out, because they could keep it full indefinitely.
+   */
+  readonly writeBudget?: ByteBudget
   /** Bytes of answers that lie at connections over their high-water mark, shared by all connections. */
   readonly responseBudget: ByteBudget
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
@@ -65,6 +76,7 @@ export class ServerChannel {
   readonly #started = new Deque<Exchange>()
   readonly #waiting = new Deque<Exchange>()
   #requestBytes = 0
+  #writeBytes = 0
   /** What of `responseBudget` this connection holds; 0 unless it is congested. */
   #congestedBytes = 0
   #isPaused = false
@@ -107,7 +119,7 @@ export class ServerChannel {
     const startedCount = this.#started.count
     for (let next = this.#started.peek(); next?.answer !== undefined; next = this.#started.peek()) {
       this.#started.shift()
-      this.#give(next.frame.length)
+      this.#give(next.frame.length, next.writeBytes)
       if (next.answer !== null) this.connection.send(next.answer)
     }
     if (this.#started.count === startedCount) return
@@ -143,7 +155,10 @@ export class ServerChannel {
     if (this.#isDraining) return
     this.#requestBytes += frame.length
     this.#options.requestBudget.take(frame.length)
-    this.#waiting.push(new Exchange(this, frame, this.#options.overlapOf(frame)))
+    const exchange = new Exchange(this, frame, this.#options.overlapOf(frame))
+    this.#writeBytes += exchange.writeBytes
+    this.#options.writeBudget?.take(exchange.writeBytes)
+    this.#waiting.push(exchange)
     if (!this.#isStarting) this.#startWaiting()
   }
 
@@ -201,7 +216,9 @@ export class ServerChannel {
     this.connection.pause()
   }
 
-  #give(bytes: number): void {
+  #give(bytes: number, writeBytes: number): void {
+    this.#writeBytes -= writeBytes
+    this.#options.writeBudget?.give(writeBytes)
     this.#requestBytes -= bytes
     this.#options.requestBudget.give(bytes)
   }
@@ -209,7 +226,7 @@ export class ServerChannel {
   #closed(reason: string): void {
     this.#isClosed = true
     this.#options.requestBudget.forget(this.#resume)
-    this.#give(this.#requestBytes)
+    this.#give(this.#requestBytes, this.#writeBytes)
     this.#options.responseBudget.give(this.#congestedBytes)
     this.#congestedBytes = 0
     this.#started.clear()

@@ -5,13 +5,23 @@
  * come before `serve` is called wait unread.
  */
 import { NetworkError } from '../../env/index.ts'
-import type { Connection, HttpRequest, HttpResponse, Listener, Logger, Network } from '../../env/index.ts'
+import type {
+  Clock,
+  Connection,
+  HttpRequest,
+  HttpResponse,
+  Listener,
+  Logger,
+  Network,
+} from '../../env/index.ts'
+import type { ConnectionLimits } from '../../metadata/config-limits.ts'
 import { ByteBudget } from '../../rpc/byte-budget.ts'
 import { ServerChannel } from '../../rpc/server-channel.ts'
 import type { Exchange } from '../../rpc/server-channel.ts'
 import { overlapOf } from './pipelining.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { clientHostOf } from './client-addresses.ts'
+import { ConnectionQuota } from './connection-quota.ts'
 import { formatListenerSpec, portProtocols } from '../config/listener-spec.ts'
 import type { ListenerSpec } from '../config/listener-spec.ts'
 
@@ -42,10 +52,14 @@ export class Listeners {
   readonly #listeners: { readonly bound: BoundListener; readonly listener: Listener }[] = []
   readonly #channels = new Set<ServerChannel>()
   readonly requestBudget: ByteBudget
+  /** See `ServerChannelOptions.writeBudget`. */
+  readonly writeBudget: ByteBudget
   readonly responseBudget: ByteBudget
+  /** Applies to connections accepted from now on. */
+  connectionLimits: ConnectionLimits
   #sink: RequestSink | null = null
   /** Names of the listeners of connections that were accepted before there was a sink, and are open still. */
-  readonly #early = new Map<Connection, string>()
+  readonly #early = new Map<Connection, { readonly listenerName: string; readonly quota: ConnectionQuota }>()
   #isClosing = false
 
   /**
@@ -54,12 +68,12 @@ export class Listeners {
    * @throws {NetworkError} As `Network.listen`; the message names the listener and says what to do.
    */
   static async open(
-    ports: { readonly network: Network; readonly logger: Logger },
+    ports: { readonly clock: Clock; readonly network: Network; readonly logger: Logger },
     options: ListenersOptions,
   ): Promise<Listeners> {
     const listeners = new Listeners(ports.logger, options)
     try {
-      for (const spec of options.config.listeners) await listeners.#listen(ports.network, spec)
+      for (const spec of options.config.listeners) await listeners.#listen(ports.network, ports.clock, spec)
     } catch (error) {
       await listeners.close()
       throw error
@@ -71,6 +85,8 @@ export class Listeners {
     this.#logger = logger
     this.#options = options
     this.requestBudget = new ByteBudget(options.config.requestBytesMax)
+    this.writeBudget = new ByteBudget(options.config.requestBytesMax)
+    this.connectionLimits = options.config
     this.responseBudget = new ByteBudget(options.config.responseBytesMax)
   }
 
@@ -85,8 +101,8 @@ export class Listeners {
   /** Begins to hand requests to `sink`, those of early connections too. */
   serve(sink: RequestSink): void {
     this.#sink = sink
-    for (const [connection, listenerName] of this.#early) {
-      this.#open(connection, listenerName)
+    for (const [connection, { listenerName, quota }] of this.#early) {
+      this.#open(connection, listenerName, quota)
       connection.resume()
     }
     this.#early.clear()
@@ -110,8 +126,10 @@ export class Listeners {
 
   #allGone: () => void = () => undefined
 
-  async #listen(network: Network, spec: ListenerSpec): Promise<void> {
+  async #listen(network: Network, clock: Clock, spec: ListenerSpec): Promise<void> {
     const { config, http } = this.#options
+    const takesPeers = this.#options.onPeer !== undefined
+    const quota = new ConnectionQuota(clock, () => this.connectionLimits, takesPeers)
     try {
       const listener = await network.listen(
         {
@@ -119,9 +137,11 @@ export class Listeners {
           port: spec.port,
           protocols: portProtocols[spec.protocol],
           limits: config,
+          socketLimits: (address) => quota.socketLimits(address),
+          requestMemory: this.writeBudget,
           http,
           origins: config.origins,
-          takesPeers: this.#options.onPeer !== undefined,
+          takesPeers,
           hosts: [
             ...config.webSocketHosts,
             ...config.advertisedListeners.map(({ host }) => host),
@@ -129,7 +149,7 @@ export class Listeners {
           ],
           path: config.webSocketPath,
         },
-        (connection) => this.#accept(connection, spec.name),
+        (connection) => this.#accept(connection, spec.name, quota),
       )
       const advertised = config.advertisedListeners.find(({ name }) => name === spec.name)
       const bound: BoundListener = {
@@ -154,7 +174,7 @@ export class Listeners {
     }
   }
 
-  #accept(connection: Connection, listenerName: string): void {
+  #accept(connection: Connection, listenerName: string, quota: ConnectionQuota): void {
     if (this.#isClosing) {
       connection.close() // It was on its way in when the listener closed.
       return
@@ -164,27 +184,40 @@ export class Listeners {
       return
     }
     if (this.#sink !== null) {
-      this.#open(connection, listenerName)
+      this.#open(connection, listenerName, quota)
       return
     }
     connection.pause()
-    this.#early.set(connection, listenerName)
+    this.#early.set(connection, { listenerName, quota })
     // It says so once. A channel made of it afterwards would never hear of it, and `close` would wait for it for ever.
     connection.onClose = () => this.#early.delete(connection)
   }
 
-  #open(connection: Connection, listenerName: string): void {
+  #open(connection: Connection, listenerName: string, quota: ConnectionQuota): void {
     const { config } = this.#options
     const clientHost = clientHostOf(connection.remote)
+    const address = clientHost.slice(1)
+    const limit = quota.admit(address)
+    if (limit !== null) {
+      this.#logger.debug('Cannot accept a connection: limit reached', {
+        event: 'broker.connection_limit_reached',
+        remote: connection.remote,
+        limit,
+      })
+      connection.close(`${limit} reached`)
+      return
+    }
     const channel: ServerChannel = new ServerChannel(connection, {
       inFlightMax: config.inFlightMax,
       sendHighWaterBytes: config.sendHighWaterBytes,
       requestBudget: this.requestBudget,
+      writeBudget: this.writeBudget,
       responseBudget: this.responseBudget,
       overlapOf,
       onRequest: (exchange) => this.#sink?.(exchange, listenerName, clientHost),
       onClose: (reason) => {
         this.#channels.delete(channel)
+        quota.release(address)
         this.#logger.debug('Connection closed', {
           event: 'network.connection_closed',
           remote: connection.remote,

@@ -52,6 +52,8 @@ export class NodeListener implements Listener {
   readonly #deadlines: Deadlines
   readonly #newcomers = new Map<Socket, Newcomer>()
   readonly #unfinished: UnfinishedByLength
+  /** Sockets that count towards the limits, with their addresses: all except those of authenticated nodes. */
+  readonly #counted = new Map<Socket, string>()
   readonly #countByAddress = new Map<string, number>()
   readonly #warnedOf = new Set<string>()
   #isUnreferenced = false
@@ -72,7 +74,11 @@ export class NodeListener implements Listener {
     this.#accept = accept
     const { handshakeMs, idleMs, messageMs, sendStallMs } = options.limits
     this.#deadlines = new Deadlines(clock, Math.min(handshakeMs, idleMs, messageMs, sendStallMs))
-    this.#unfinished = new UnfinishedByLength(clock, options.limits.unfinishedBytesMax ?? Infinity)
+    this.#unfinished = new UnfinishedByLength(
+      clock,
+      options.limits.unfinishedBytesMax ?? Infinity,
+      options.requestMemory,
+    )
     this.#door = options.protocols.some((protocol) => protocol !== 'kafka')
       ? openHttpDoor(options, logger, (webSocket, socket, isProxied) => {
           this.#onWebSocket(webSocket, socket, isProxied)
@@ -130,10 +136,15 @@ export class NodeListener implements Listener {
 
   #onSocket(accepted: Socket): void {
     const address = addressOf(accepted)
-    const { connectionsMax, connectionsPerAddressMax, handshakeMs } = this.#options.limits
+    const { limits, socketLimits } = this.#options
+    const {
+      connectionsMax,
+      connectionsPerAddressMax,
+      connectionsPerSecondMax = Infinity,
+    } = socketLimits?.(address) ?? limits
     const ofAddress = this.#countByAddress.get(address) ?? 0
-    const isCrowded = this.#connectionCount >= connectionsMax || ofAddress >= connectionsPerAddressMax
-    if (isCrowded || !this.#isInRate()) {
+    const isCrowded = this.#counted.size >= connectionsMax || ofAddress >= connectionsPerAddressMax
+    if (isCrowded || !this.#isInRate(connectionsPerSecondMax)) {
       this.#logger.debug('Cannot accept a connection: the connection limit is reached', {
         event: 'network.connection_limit',
         remote: remoteOf(accepted),
@@ -146,7 +157,8 @@ export class NodeListener implements Listener {
     if (this.#isUnreferenced) socket.unref()
     if (++this.#connectionCount === 1) this.#deadlines.add(this.#unfinished)
     this.#countByAddress.set(address, ofAddress + 1)
-    const firstMessageByMs = this.#clock.monotonicMs() + handshakeMs
+    this.#counted.set(socket, address)
+    const firstMessageByMs = this.#clock.monotonicMs() + limits.handshakeMs
     const newcomer = {
       reads,
       firstMessageByMs,
@@ -159,23 +171,30 @@ export class NodeListener implements Listener {
     socket.once('close', () => {
       this.#forgetNewcomer(socket)
       if (--this.#connectionCount === 0) this.#deadlines.remove(this.#unfinished)
-      const left = (this.#countByAddress.get(address) ?? 1) - 1
-      if (left === 0) this.#countByAddress.delete(address)
-      else this.#countByAddress.set(address, left)
+      this.#uncount(socket)
     })
     socket.on('error', () => undefined) // 'close' follows, and a connection takes the reason with a listener of its own.
     socket.once('data', (chunk: Buffer) => this.#onFirstBytes(socket, chunk)).resume()
   }
 
+  #uncount(socket: Socket): void {
+    const address = this.#counted.get(socket)
+    if (address === undefined) return
+    this.#counted.delete(socket)
+    const left = (this.#countByAddress.get(address) ?? 1) - 1
+    if (left === 0) this.#countByAddress.delete(address)
+    else this.#countByAddress.set(address, left)
+  }
+
   /** Counts a connection in; false when there were too many in this second (X18: an accept costs more than a close). */
-  #isInRate(): boolean {
+  #isInRate(connectionsPerSecondMax: number): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs >= this.#secondEndMs) {
       this.#secondEndMs = nowMs + SECOND_MS
       this.#acceptedCount = 0
     }
     this.#acceptedCount++
-    return this.#acceptedCount <= (this.#options.limits.connectionsPerSecondMax ?? Infinity)
+    return this.#acceptedCount <= connectionsPerSecondMax
   }
 
   #onFirstBytes(socket: Socket, chunk: Buffer): void {
@@ -223,7 +242,11 @@ export class NodeListener implements Listener {
   #admit(socket: Socket): { limits: ConnectionLimits; reads: DirectReads | null } {
     const { firstMessageByMs = 0, reads = null } = this.#newcomers.get(socket) ?? {}
     this.#forgetNewcomer(socket)
-    return { limits: { firstMessageByMs, ...this.#options.limits, unfinished: this.#unfinished }, reads }
+    const onTrusted = (): void => this.#uncount(socket)
+    return {
+      limits: { firstMessageByMs, ...this.#options.limits, unfinished: this.#unfinished, onTrusted },
+      reads,
+    }
   }
 
   #forgetNewcomer(socket: Socket): void {

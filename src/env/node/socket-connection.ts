@@ -8,6 +8,7 @@
 import type { Socket } from 'node:net'
 import type { Clock } from '../clock.ts'
 import { nextConnectionId } from '../connection-id.ts'
+import { GROWTH } from '../message-assembler.ts'
 import type { Connection, ConnectionBounds, Subprotocol, Transport } from '../network.ts'
 import { readIntoBuffers } from './broker-heap.ts'
 import type { Deadlines, Watched } from './deadlines.ts'
@@ -27,6 +28,8 @@ export interface ConnectionLimits {
   readonly firstMessageByMs: number
   /** The bound that it shares with others; absent: none. */
   readonly unfinished?: UnfinishedByLength | undefined
+  /** Called when the other end has proven to be a node of the cluster. */
+  readonly onTrusted?: () => void
 }
 
 /** Finds the messages in what a socket receives; memory is as `MessageAssembler` tells it. */
@@ -155,7 +158,10 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   }
 
   setBounds({ messageBytesMax, idleMs, isTrusted }: ConnectionBounds): void {
-    if (isTrusted === true) this.limits = { ...this.limits, unfinished: undefined }
+    if (isTrusted === true) {
+      this.limits.onTrusted?.()
+      this.limits = { ...this.limits, unfinished: undefined }
+    }
     const bytesMax = Math.min(messageBytesMax ?? this.limits.messageBytesMax, this.#openedBytesMax)
     this.limits = { ...this.limits, messageBytesMax: bytesMax, idleMs: idleMs ?? this.limits.idleMs }
     this.onBoundsSet()
@@ -191,6 +197,11 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
       this.close(`took nothing of what was sent for ${sendStallMs} ms`)
     } else if (this.#isPaused) {
       return // What the peer says now is not heard, so it cannot be held against it.
+    } else if (this.#isWaiting && this.#unfinished?.isBackpressured === true) {
+      // The broker causes this delay, so the peer's deadlines start again.
+      this.#lastReceivedMs = nowMs
+      this.#messageBegunMs = nowMs
+      this.limits = { ...this.limits, firstMessageByMs: nowMs + messageMs }
     } else if (!this.#hasHadMessage && nowMs >= firstMessageByMs) {
       this.close('sent no whole message in time after connecting')
     } else if (this.#messageBegunMs !== null && nowMs - this.#messageBegunMs >= messageMs) {
@@ -242,7 +253,8 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
 
   #account({ bufferedBytes, announcedBytes }: MessageParser): void {
     this.#unfinished ??= this.limits.unfinished?.find(announcedBytes) ?? null
-    this.#unfinished?.hold(this, bufferedBytes, bufferedBytes < announcedBytes)
+    const nextBytes = Math.min(announcedBytes, bufferedBytes * GROWTH)
+    this.#unfinished?.hold(this, nextBytes, bufferedBytes < announcedBytes)
   }
 
   /** So many bytes arrived, and were looked at. */
@@ -271,12 +283,14 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
 
   /** For subclasses: a message is whole. */
   protected deliver(message: Uint8Array): void {
+    if (this.state === 'open') {
+      this.#hasHadMessage = true
+      this.#messageBegunMs = null
+      this.onMessage(message)
+    }
+    // Only now that the owner counts the message, or its memory would be given to another.
     this.#unfinished?.release(this)
     this.#unfinished = null
-    if (this.state !== 'open') return
-    this.#hasHadMessage = true
-    this.#messageBegunMs = null
-    this.onMessage(message)
   }
 
   protected abstract stopReading(): void

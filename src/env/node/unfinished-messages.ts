@@ -1,22 +1,27 @@
 /**
- * Bounds the memory of the messages that have begun to arrive at a listener and are not whole. Their owner knows nothing of them yet,
- * and a hundred connections that send all but the last byte of the largest message would take all that there is (faults.md X1).
+ * Admits large messages into memory while they arrive at a listener. Without it, each connection could hold one message of the
+ * largest size (faults.md X1). A message reserves the next size of its buffer before more of it is read:
  *
- *   within the bound   all are read
- *   over it            those that would need more memory wait unread, but for the oldest, so that one always gets whole
- *   somebody waits     messages that had `PATIENCE_MS` to arrive are given up with their connections, the oldest first
+ *   the reservation fits   the connection is read
+ *   it does not            the connection waits, in order of arrival, and TCP holds back the sender
+ *   some message waits     messages that had `PATIENCE_MS` to arrive are dropped with their connections, the oldest first
+ *
+ * A reservation fits if all of them stay within `bytesMax` and, with the requests being processed, within `RequestMemory`.
  *
  * Invariants:
- * - The oldest neither counts nor waits: one message of the largest size holds up nobody, whatever the bound.
- * - Time in which a message waited here is not held against it.
- * - Nobody waits while the bound is kept. It is soft by one read of each connection.
+ * - The oldest message does not count, and waits only while `RequestMemory` is over its limit. So one message always
+ *   completes, whatever its size.
+ * - Time spent waiting is not held against a message.
+ * - Beyond its reservation, a connection holds only what one read made it allocate.
  *
- * Data plane: a look-up for each read.
+ * Data plane: one lookup per read.
  */
 import type { Clock } from '../clock.ts'
+import { SHORT_MESSAGE_BYTES } from '../network.ts'
+import type { RequestMemory } from '../network.ts'
 
-/** Messages up to this length neither count nor wait: heartbeats, fetches and commits go on. */
-const SHORT_BYTES = 32 * 1024
+const UNLIMITED: RequestMemory = { limitBytes: Infinity, usedBytes: 0, onRelease: () => undefined }
+
 /** Twice what producers put into a request unless told otherwise. */
 const USUAL_BYTES_MAX = 2 * 1024 * 1024
 /** For so long a message may hold memory that others wait for: a batch of 1 MB takes that at 1.6 Mbit/s. */
@@ -35,14 +40,14 @@ export class UnfinishedByLength {
   readonly #huge: UnfinishedMessages
 
   /** @param bytesMax - Of either kind. */
-  constructor(clock: Pick<Clock, 'monotonicMs'>, bytesMax: number) {
-    this.#usual = new UnfinishedMessages(clock, bytesMax)
-    this.#huge = new UnfinishedMessages(clock, bytesMax)
+  constructor(clock: Pick<Clock, 'monotonicMs'>, bytesMax: number, requests = UNLIMITED) {
+    this.#usual = new UnfinishedMessages(clock, bytesMax, requests)
+    this.#huge = new UnfinishedMessages(clock, bytesMax, requests)
   }
 
   /** Those that such a message counts among; null: it is short. */
   find(announcedBytes: number): UnfinishedMessages | null {
-    if (announcedBytes <= SHORT_BYTES) return null
+    if (announcedBytes <= SHORT_MESSAGE_BYTES) return null
     return announcedBytes <= USUAL_BYTES_MAX ? this.#usual : this.#huge
   }
 
@@ -53,76 +58,118 @@ export class UnfinishedByLength {
   }
 }
 
+interface Message {
+  reservedBytes: number
+  neededBytes: number
+  /** When it began, plus the time it has waited; monotonic. */
+  sinceMs: number
+}
+
 export class UnfinishedMessages {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #bytesMax: number
+  readonly #requests: RequestMemory
   /** Oldest first. */
-  readonly #messages = new Map<Receiver, { bytes: number; sinceMs: number }>()
+  readonly #messages = new Map<Receiver, Message>()
   /** Since when, in monotonic ms. */
   readonly #waiting = new Map<Receiver, number>()
-  #bytes = 0
+  #reservedBytes = 0
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>, bytesMax: number) {
+  constructor(clock: Pick<Clock, 'monotonicMs'>, bytesMax: number, requests = UNLIMITED) {
     this.#clock = clock
     this.#bytesMax = bytesMax
+    this.#requests = requests
+    requests.onRelease(() => this.#admitWaiting())
   }
 
-  /** Memory that a message may take before its bytes have come. Half of the bound is kept for those that have. */
+  /** Memory that a message may take before its bytes have arrived. Half of the capacity is kept for those that have. */
   get spareBytes(): number {
-    return this.#bytesMax / 2 - this.#bytes
+    return this.#capacityBytes / 2 - this.#reservedBytes
+  }
+
+  /** Messages wait mainly for the broker to finish requests, not for slow senders, so no sender should time out. */
+  get isBackpressured(): boolean {
+    return this.#requests.usedBytes > this.#requests.limitBytes / 2
   }
 
   /**
-   * Takes note of what the message under way holds now, and may have its receiver wait.
+   * Reserves memory for a receiver's message, or makes the receiver wait for it.
    *
-   * @param isGrowing - It needs more than that to get whole.
+   * @param bytes - What the message needs in total to continue.
+   * @param isGrowing - False: it has allocated that already and needs no more.
    */
   hold(receiver: Receiver, bytes: number, isGrowing: boolean): void {
     let message = this.#messages.get(receiver)
     if (message === undefined) {
-      message = { bytes: 0, sinceMs: this.#clock.monotonicMs() }
+      message = { reservedBytes: 0, neededBytes: 0, sinceMs: this.#clock.monotonicMs() }
       this.#messages.set(receiver, message)
     }
-    this.#bytes += bytes - message.bytes
-    message.bytes = bytes
-    if (!isGrowing || !this.#isOver || receiver === this.#oldest) return
+    if (bytes <= message.reservedBytes) return
+    message.neededBytes = bytes
+    if (!isGrowing || (this.#waiting.size === 0 && this.#fits(message))) {
+      this.#reserve(receiver, message)
+      return
+    }
+    if (this.#waiting.has(receiver)) return
     this.#waiting.set(receiver, this.#clock.monotonicMs())
     receiver.setWaiting(true)
+    this.#admitWaiting()
   }
 
-  /** The message is whole, or never will be. */
+  /** The message is complete, or never will be. */
   release(receiver: Receiver): void {
     const message = this.#messages.get(receiver)
     if (message === undefined) return
-    this.#wake(receiver)
+    this.#wake(receiver, message)
     this.#messages.delete(receiver)
-    this.#bytes -= message.bytes
-    for (const next of this.#isOver ? [this.#oldest!] : this.#waiting.keys()) this.#wake(next)
+    this.#reservedBytes -= message.reservedBytes
+    this.#admitWaiting()
   }
 
   checkDeadlines(nowMs: number): void {
-    for (const [receiver, { bytes, sinceMs }] of this.#messages) {
+    for (const [receiver, message] of this.#messages) {
       if (this.#waiting.size === 0) return
-      if (this.#waiting.has(receiver) || nowMs - sinceMs < PATIENCE_MS) continue
-      receiver.close(`held ${bytes} bytes of a message for ${PATIENCE_MS} ms, while others waited for memory`)
+      if (this.#waiting.has(receiver)) continue
+      if (this.isBackpressured) message.sinceMs = nowMs
+      if (nowMs - message.sinceMs < PATIENCE_MS) continue
+      receiver.close(
+        `held ${message.reservedBytes} bytes of a message for ${PATIENCE_MS} ms, while others waited for memory`,
+      )
       this.release(receiver)
     }
   }
 
-  #wake(receiver: Receiver): void {
+  #admitWaiting(): void {
+    for (const [receiver, message] of this.#messages) {
+      if (this.#waiting.size === 0) return
+      if (!this.#waiting.has(receiver)) continue
+      if (!this.#fits(message)) return
+      this.#reserve(receiver, message)
+    }
+  }
+
+  #fits(message: Message): boolean {
+    const oldest = this.#messages.values().next().value!
+    if (message === oldest) return this.#capacityBytes >= 0
+    const otherBytes = this.#reservedBytes - oldest.reservedBytes - message.reservedBytes
+    return otherBytes + message.neededBytes <= this.#capacityBytes
+  }
+
+  #reserve(receiver: Receiver, message: Message): void {
+    this.#reservedBytes += message.neededBytes - message.reservedBytes
+    message.reservedBytes = message.neededBytes
+    this.#wake(receiver, message)
+  }
+
+  #wake(receiver: Receiver, message: Message): void {
     const waitsSinceMs = this.#waiting.get(receiver)
     if (waitsSinceMs === undefined) return
     this.#waiting.delete(receiver)
-    this.#messages.get(receiver)!.sinceMs += this.#clock.monotonicMs() - waitsSinceMs
+    message.sinceMs += this.#clock.monotonicMs() - waitsSinceMs
     receiver.setWaiting(false)
   }
 
-  get #oldest(): Receiver | undefined {
-    return this.#messages.keys().next().value
-  }
-
-  get #isOver(): boolean {
-    if (this.#bytes <= this.#bytesMax) return false
-    return this.#bytes - this.#messages.get(this.#oldest!)!.bytes > this.#bytesMax
+  get #capacityBytes(): number {
+    return Math.min(this.#bytesMax, this.#requests.limitBytes - this.#requests.usedBytes)
   }
 }

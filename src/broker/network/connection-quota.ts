@@ -1,0 +1,68 @@
+/**
+ * Enforces the connection limits of one listener, which can change at run time. A lower limit closes no open connection.
+ *
+ * A single broker rejects at accept, before it spends anything on a socket. In a cluster a new socket may belong to another
+ * node, which clients must not lock out. So `PEER_RESERVE` more are accepted, and clients over a limit are closed as soon as
+ * they turn out to be clients.
+ */
+import type { Clock, SocketLimits } from '../../env/index.ts'
+import type { ConnectionLimits } from '../../metadata/config-limits.ts'
+
+/** For peers in their handshake: once authenticated, they no longer count. */
+const PEER_RESERVE = 64
+const SECOND_MS = 1000
+
+export class ConnectionQuota {
+  readonly #clock: Clock
+  readonly #limits: () => ConnectionLimits
+  readonly #reserve: number
+  readonly #countByAddress = new Map<string, number>()
+  #count = 0
+  #admittedThisSecond = 0
+  #secondEndMs = -Infinity
+
+  constructor(clock: Clock, limits: () => ConnectionLimits, takesPeers: boolean) {
+    this.#clock = clock
+    this.#limits = limits
+    this.#reserve = takesPeers ? PEER_RESERVE : 0
+  }
+
+  /** The limits for a socket that has not sent anything yet. */
+  socketLimits(address: string): SocketLimits {
+    const limits = this.#limits()
+    return {
+      connectionsMax: limits.connectionsMax + this.#reserve,
+      connectionsPerAddressMax: addressLimit(limits, address) + this.#reserve,
+      connectionsPerSecondMax: limits.connectionsPerSecondMax + this.#reserve,
+    }
+  }
+
+  /** Counts a client's connection until `release`. @returns The setting that rejects it instead, or null. */
+  admit(address: string): string | null {
+    const limits = this.#limits()
+    const ofAddress = this.#countByAddress.get(address) ?? 0
+    if (this.#count >= limits.connectionsMax) return 'max.connections'
+    if (ofAddress >= addressLimit(limits, address)) return 'max.connections.per.ip'
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs >= this.#secondEndMs) {
+      this.#secondEndMs = nowMs + SECOND_MS
+      this.#admittedThisSecond = 0
+    }
+    if (this.#admittedThisSecond >= limits.connectionsPerSecondMax) return 'max.connection.creation.rate'
+    this.#admittedThisSecond++
+    this.#count++
+    this.#countByAddress.set(address, ofAddress + 1)
+    return null
+  }
+
+  release(address: string): void {
+    this.#count--
+    const left = (this.#countByAddress.get(address) ?? 1) - 1
+    if (left === 0) this.#countByAddress.delete(address)
+    else this.#countByAddress.set(address, left)
+  }
+}
+
+function addressLimit(limits: ConnectionLimits, address: string): number {
+  return limits.connectionsPerAddressOverrides.get(address) ?? limits.connectionsPerAddressMax
+}

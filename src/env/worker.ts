@@ -1,0 +1,10 @@
+/** The worker port: CPU-bound jobs that would stall the event loop. */
+
+export interface WorkerThread {
+  /**
+   * Runs one job; the caller waits for it before it starts the next. Job and result are copied by structured clone.
+   *
+   * @throws {Error} If the thread cannot start or the job throws. The next job gets a new thread.
+   */
+  run(job: unknown): Promise<unknown>
+}
