@@ -15,6 +15,8 @@ import type { GroupCoordination } from './coordinator/group-coordination.ts'
 import type { BrokerCounters } from './http/metrics.ts'
 import type { PartitionRegistry } from './partitions/partition-registry.ts'
 import type { ProducerIdSource } from './cluster/producer-id-source.ts'
+import type { AppendOrder } from './produce/append-order.ts'
+import type { ValidationScheduler } from './produce/validation-scheduler.ts'
 
 export interface BrokerServices {
   readonly clusterId: string
@@ -29,6 +31,8 @@ export interface BrokerServices {
   /** The active controller, wherever it is. */
   readonly controller: ControllerGateway
   readonly producerIds: ProducerIdSource
+  readonly validation: ValidationScheduler
+  readonly appendOrder: AppendOrder
   readonly groups: GroupCoordination
   readonly logs: LogManager
   readonly counters: BrokerCounters
@@ -57,6 +61,8 @@ export interface RequestContext {
   /** The connection the request came by: to close it (the only way to report an error of a request that wants no
    * answer), and to stop waiting when nobody is left to be answered. */
   readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'watchEnd' | 'unwatchEnd'>
+  /** The same object for all pipelined requests of a client, also when another broker forwards them. */
+  readonly channel: Pick<ServerChannel, 'watchEnd' | 'unwatchEnd'>
 }
 
 /** Null: the protocol wants no answer. */

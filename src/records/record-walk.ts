@@ -1,6 +1,6 @@
 /**
- * Walks the records of an uncompressed batch without decoding them: is the framing sound, are the offsets those that
- * the header claims? About 10 ns a record, so the broker does it for short batches and where a topic needs it.
+ * Checks every record of a produced batch without decoding it: framing, offset deltas, keys and timestamps. Data plane:
+ * nothing is allocated for a valid record.
  *
  *   record := length: varint | attributes: int8 | timestampDelta: varlong | offsetDelta: varint
  *             | keyLength: varint | key | valueLength: varint | value
@@ -10,7 +10,10 @@
  *
  * @see KIP-82 for headers, KIP-98 for the record format.
  */
-import { BATCH_HEADER_BYTES, recordCountAt } from './batch-header.ts'
+import { isLogAppendTime, NO_TIMESTAMP } from './batch-header.ts'
+import type { BatchHeader } from './batch-header.ts'
+import { RECORD_ERRORS_MAX, reject } from './produce-rejection.ts'
+import type { InvalidRecord, ProduceFault, Rejection } from './produce-rejection.ts'
 import { RecordError } from './record-error.ts'
 import { VarintCursor } from './varint-cursor.ts'
 
@@ -20,55 +23,114 @@ export const RECORD_BYTES_MIN = 7
 /** Two lengths of one byte. */
 export const RECORD_HEADER_BYTES_MIN = 2
 
+/** The earliest `Date`. Its distance to a delete horizon, which compaction stores, is still a safe integer. */
+const TIMESTAMP_MS_MIN = -8.64e15
+
+/** What a topic requires of each record. */
+export interface RecordRules {
+  /** The leader assigns timestamps, so the range below does not apply. */
+  readonly usesAppendTime: boolean
+  readonly timestampMsMin: number
+  readonly timestampMsMax: number
+  /** The topic is compacted. */
+  readonly requiresKeys: boolean
+}
+
+export function isStorableTimestamp(timestampMs: number): boolean {
+  return timestampMs >= TIMESTAMP_MS_MIN && timestampMs <= Number.MAX_SAFE_INTEGER
+}
+
 /**
- * Checks records as a leader must see them before it appends: framing, and offset deltas 0, 1, 2 …
+ * As in Kafka, a record reports its first violation only, and INVALID_TIMESTAMP takes precedence for the batch.
  *
- * @param end - End of the batch; `bytes[position, end)` is a whole uncompressed batch whose header was checked.
- * @param requiresKeys - Refuse null keys: the topic is compacted.
- * @returns What is wrong, or null.
+ * @param bytes - Holds the uncompressed records from `start` to its end.
+ * @returns The largest timestamp, at least -1, or why the batch is invalid.
  */
-export function findRecordFault(
+export function walkRecords(
   bytes: Uint8Array,
-  position: number,
-  end: number,
-  requiresKeys: boolean,
-): string | null {
-  const recordCount = recordCountAt(bytes, position)
-  const cursor = new VarintCursor(bytes, position + BATCH_HEADER_BYTES, end)
+  start: number,
+  header: BatchHeader,
+  rules: RecordRules,
+): number | Rejection {
+  const { recordCount, baseTimestamp } = header
+  const cursor = new VarintCursor(bytes, start)
+  const recordErrors: InvalidRecord[] = []
+  let batchError: ProduceFault = 'INVALID_RECORD'
+  let maxTimestamp = NO_TIMESTAMP
+  // Neighbours usually share a timestamp, which is then checked once.
+  let checkedDelta = NaN
+  let timestampFault: string | null = null
   try {
-    for (let index = 0; index < recordCount; index++) {
+    for (let index = 0; index < recordCount && recordErrors.length < RECORD_ERRORS_MAX; index++) {
+      if (cursor.position === cursor.end)
+        return reject('INVALID_RECORD', `it has ${index} records, but its header declares ${recordCount}`)
       const length = cursor.varint()
       const recordEnd = cursor.position + length
-      if (length < RECORD_BYTES_MIN - 1 || recordEnd > end) {
-        return `Record ${index} is of ${length} bytes: wanted ${RECORD_BYTES_MIN - 1} to ${end - cursor.position}`
-      }
+      if (length < RECORD_BYTES_MIN - 1 || recordEnd > cursor.end)
+        return reject('INVALID_RECORD', `record ${index} has the invalid length ${length}`)
       cursor.position++ // attributes: unused in format 2
-      cursor.varlong() // timestamp delta
+      const timestampDelta = cursor.varlong()
       const offsetDelta = cursor.varint()
-      if (offsetDelta !== index) return `Record ${index} has offset delta ${offsetDelta}: wanted ${index}`
       const keyLength = cursor.varint()
-      if (keyLength < 0 && requiresKeys) return `Record ${index} has no key: compacted topics need one`
       skip(cursor, keyLength, recordEnd, true)
       skip(cursor, cursor.varint(), recordEnd, true)
       const headerCount = cursor.varint()
-      if (headerCount < 0 || headerCount * RECORD_HEADER_BYTES_MIN > recordEnd - cursor.position) {
-        return `Record ${index} has ${headerCount} headers in ${recordEnd - cursor.position} bytes`
-      }
-      for (let header = 0; header < headerCount; header++) {
+      if (headerCount < 0) return reject('INVALID_RECORD', `record ${index} has ${headerCount} headers`)
+      for (let left = headerCount; left > 0; left--) {
         skip(cursor, cursor.varint(), recordEnd, false)
         skip(cursor, cursor.varint(), recordEnd, true)
       }
-      if (cursor.position !== recordEnd) {
-        return `Record ${index} ends at position ${cursor.position}: its length says ${recordEnd}`
+      if (cursor.position !== recordEnd)
+        return reject('INVALID_RECORD', `the fields of record ${index} do not match its length of ${length}`)
+
+      if (timestampDelta !== checkedDelta) {
+        checkedDelta = timestampDelta
+        timestampFault = findTimestampFault(timestampDelta, header, rules)
+        maxTimestamp = Math.max(maxTimestamp, baseTimestamp + timestampDelta)
+      }
+      if (keyLength < 0 && rules.requiresKeys) {
+        recordErrors.push(invalidRecord(index, 'has no key, which a compacted topic requires'))
+      } else if (timestampFault !== null) {
+        batchError = 'INVALID_TIMESTAMP'
+        recordErrors.push(invalidRecord(index, timestampFault))
+      } else if (offsetDelta !== index) {
+        recordErrors.push(invalidRecord(index, `has offset delta ${offsetDelta}, expected ${index}`))
       }
     }
   } catch (error) {
-    if (error instanceof RecordError) return error.message
+    if (error instanceof RecordError) return reject('INVALID_RECORD', error.message)
     throw error
   }
-  return cursor.position === end
-    ? null
-    : `${end - cursor.position} bytes follow the last of ${recordCount} records`
+  if (cursor.position !== cursor.end && recordErrors.length < RECORD_ERRORS_MAX) {
+    return reject('INVALID_RECORD', `${cursor.end - cursor.position} bytes follow its ${recordCount} records`)
+  }
+  return recordErrors.length === 0
+    ? maxTimestamp
+    : reject(batchError, recordErrors[0]!.batchIndexErrorMessage, recordErrors)
+}
+
+function invalidRecord(batchIndex: number, fault: string): InvalidRecord {
+  return { batchIndex, batchIndexErrorMessage: `record ${batchIndex} ${fault}` }
+}
+
+function findTimestampFault(delta: number, header: BatchHeader, rules: RecordRules): string | null {
+  if (!Number.isSafeInteger(delta)) return 'has a timestamp delta beyond 2^53 - 1'
+  if (rules.usesAppendTime) {
+    return isLogAppendTime(header.attributes)
+      ? 'is marked LogAppendTime, which only the broker may set'
+      : null
+  }
+  const timestamp = header.baseTimestamp + delta
+  if (!isStorableTimestamp(timestamp) || !isStorableTimestamp(header.baseTimestamp)) {
+    return `has timestamp ${timestamp}, expected milliseconds from ${TIMESTAMP_MS_MIN} to 2^53 - 1`
+  }
+  if (timestamp > rules.timestampMsMax) {
+    return `has timestamp ${timestamp}, and message.timestamp.after.max.ms allows at most ${rules.timestampMsMax}`
+  }
+  if (timestamp < rules.timestampMsMin && timestamp !== NO_TIMESTAMP) {
+    return `has timestamp ${timestamp}, and message.timestamp.before.max.ms requires at least ${rules.timestampMsMin}`
+  }
+  return null
 }
 
 /** Moves over a byte string. @throws {RecordError} `RECORDS_RECORD_MALFORMED` when it passes the record's end. */

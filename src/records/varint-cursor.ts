@@ -57,10 +57,9 @@ export class VarintCursor {
   }
 
   /**
-   * Reads a signed 64-bit integer.
+   * Reads a signed 64-bit integer, rounded beyond ±(2^53 - 1): a distant delete horizon gives such timestamp deltas.
    *
-   * @throws {RecordError} `RECORDS_RECORD_MALFORMED` when it runs past the end, has more than 64 bits or is no safe
-   *   integer.
+   * @throws {RecordError} `RECORDS_RECORD_MALFORMED` when it runs past the end or has more than 64 bits.
    */
   varlong(): number {
     const first = this.position < this.end ? this.bytes[this.position]! : 0x80
@@ -89,7 +88,6 @@ export class VarintCursor {
         const sign = -(low & 1)
         const lower = (((low >>> 1) | (high << 31)) ^ sign) >>> 0
         const value = ((high >>> 1) ^ sign) * TWO_TO_32 + lower
-        if (!Number.isSafeInteger(value)) this.#fail('is past 2^53 - 1')
         this.position = position + 1
         return value
       }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import * as header from '../../src/records/batch-header.ts'
 import { findBatchFault } from '../../src/records/batch-validator.ts'
-import { stampLogAppendTime } from '../../src/records/log-append-time.ts'
+import { stampLogAppendTime } from './support/log-append-time.ts'
 import { buildBatch, hex, SAMPLES } from './support/samples.ts'
 
 const FIELDS: header.BatchHeader = {

@@ -7,21 +7,19 @@ import {
   writeBatchHeader,
   type BatchHeader,
 } from '../../src/records/batch-header.ts'
-import {
-  findBatchFault,
-  findHeaderFault,
-  validateProduced,
-  type ProduceFault,
-  type ProduceLimits,
-} from '../../src/records/batch-validator.ts'
+import { findBatchFault, findHeaderFault } from '../../src/records/batch-validator.ts'
+import type { ProduceFault } from '../../src/records/produce-rejection.ts'
+import { checkFraming, checkHeader, finishBatch } from '../../src/records/produced-header.ts'
+import { RecordsValidator } from '../../src/records/produced-records.ts'
 import { buildBatch, SAMPLES, utf8 } from './support/samples.ts'
 
-const LIMITS: ProduceLimits = {
+const LIMITS = {
   batchBytesMax: 1_048_588,
   acceptsZstd: true,
   timestampMsMin: -Infinity,
   timestampMsMax: Infinity,
   requiresKeys: false,
+  usesAppendTime: false,
 }
 const PRODUCER = { producerId: 4, producerEpoch: 0, baseSequence: 0 }
 
@@ -33,7 +31,19 @@ function forged(changes: Partial<BatchHeader>, records = SAMPLES): Uint8Array {
   return batch
 }
 
-function verdict(batch: Uint8Array, limits: Partial<ProduceLimits> = {}): 'valid' | ProduceFault {
+/** The steps of the Produce handler for an uncompressed batch. */
+function validateProduced(batch, limits) {
+  const header = readBatchHeader(batch, 0)
+  const result =
+    checkFraming(batch, limits.batchBytesMax) ??
+    checkHeader(header, limits.acceptsZstd) ??
+    new RecordsValidator().run({ batch, header, rules: limits, recompression: null })
+  return result.kind === 'invalid'
+    ? result
+    : { kind: 'valid', header: finishBatch(batch, header, result, null).header }
+}
+
+function verdict(batch: Uint8Array, limits: Partial<typeof LIMITS> = {}): 'valid' | ProduceFault {
   const judged = validateProduced(batch, { ...LIMITS, ...limits })
   return judged.kind === 'valid' ? 'valid' : judged.error
 }
@@ -127,14 +137,18 @@ describe('findBatchFault()', () => {
   })
 })
 
-describe('validateProduced()', () => {
+describe('a produced batch', () => {
+  it('may use zstd from Produce 7 on', () => {
+    expect(checkHeader(readBatchHeader(forged({ attributes: 4 })), true)).toBeNull()
+  })
+
   it('accepts a sound batch and returns its header', () => {
     const batch = buildBatch(SAMPLES, PRODUCER)
     const judged = validateProduced(batch, LIMITS)
     expect(judged).toEqual({ kind: 'valid', header: readBatchHeader(batch, 0) })
   })
 
-  it.each<[string, Uint8Array, 'valid' | ProduceFault, Partial<ProduceLimits>?]>([
+  it.each<[string, Uint8Array, 'valid' | ProduceFault, Partial<typeof LIMITS>?]>([
     ['any base offset: the leader assigns it', forged({ baseOffset: 99 }), 'valid'],
     ['any leader epoch: the leader assigns it', forged({ leaderEpoch: 99 }), 'valid'],
     ['epoch and sequence without a producer id, as kafkajs sends', forged({ producerId: -1 }), 'valid'],
@@ -150,13 +164,13 @@ describe('validateProduced()', () => {
       'MESSAGE_TOO_LARGE',
       { batchBytesMax: buildBatch(SAMPLES).length - 1 },
     ],
-    ['nothing', new Uint8Array(0), 'CORRUPT_MESSAGE'],
-    ['a cut header', buildBatch(SAMPLES).slice(0, 60), 'CORRUPT_MESSAGE'],
-    ['a cut batch', buildBatch(SAMPLES).slice(0, -1), 'CORRUPT_MESSAGE'],
+    ['nothing', new Uint8Array(0), 'INVALID_RECORD'],
+    ['a cut header', buildBatch(SAMPLES).slice(0, 60), 'INVALID_RECORD'],
+    ['a cut batch', buildBatch(SAMPLES).slice(0, -1), 'INVALID_RECORD'],
     ['two batches', concatenated(buildBatch(SAMPLES), buildBatch(SAMPLES)), 'INVALID_RECORD'],
     ['two overlapping batches', forged({ batchSize: 200 }), 'INVALID_RECORD'],
     ['a size of zero', forged({ batchSize: 12 }), 'CORRUPT_MESSAGE'],
-    ['a size of -2^31', forged({ batchSize: -(2 ** 31) }), 'CORRUPT_MESSAGE'],
+    ['a length of -2^31', forged({ batchSize: 12 - 2 ** 31 }), 'CORRUPT_MESSAGE'],
     ['magic 0', forged({ magic: 0 }), 'INVALID_RECORD'],
     ['magic 1', forged({ magic: 1 }), 'INVALID_RECORD'],
     ['magic 3', forged({ magic: 3 }), 'CORRUPT_MESSAGE'],
@@ -173,7 +187,7 @@ describe('validateProduced()', () => {
     ['one record fewer', forged({ recordCount: 4, lastOffsetDelta: 3 }), 'INVALID_RECORD'],
     ['a control batch', forged({ attributes: 0x20 }), 'INVALID_RECORD'],
     ['a delete horizon', forged({ attributes: 0x40 }), 'INVALID_RECORD'],
-    ['log append time', forged({ attributes: 0x08 }), 'INVALID_TIMESTAMP'],
+    ['log append time', forged({ attributes: 0x08 }), 'INVALID_TIMESTAMP', { usesAppendTime: true }],
     ['codec 5', forged({ attributes: 5 }), 'UNSUPPORTED_COMPRESSION_TYPE'],
     ['codec 7', forged({ attributes: 7 }), 'UNSUPPORTED_COMPRESSION_TYPE'],
     [
@@ -182,15 +196,14 @@ describe('validateProduced()', () => {
       'UNSUPPORTED_COMPRESSION_TYPE',
       { acceptsZstd: false },
     ],
-    ['zstd from Produce 7 on', forged({ attributes: 4 }), 'valid'],
     ['a transaction without a producer', forged({ attributes: 0x10, producerId: -1 }), 'INVALID_RECORD'],
     ['a transaction', forged({ attributes: 0x10 }), 'valid'],
     ['a producer id below none', forged({ producerId: -2 }), 'INVALID_RECORD'],
     ['a producer id past 2^53', forged({ producerId: 2 ** 55 }), 'INVALID_RECORD'],
     ['a producer without an epoch', forged({ producerEpoch: -1 }), 'INVALID_RECORD'],
     ['a producer without a sequence', forged({ baseSequence: -1 }), 'INVALID_RECORD'],
-    ['a timestamp below none', forged({ baseTimestamp: -2 }), 'INVALID_TIMESTAMP'],
-    ['a largest timestamp past 2^53', forged({ maxTimestamp: 2 ** 60 }), 'INVALID_TIMESTAMP'],
+    ['a timestamp before the earliest date', forged({ baseTimestamp: -9e15 }), 'INVALID_TIMESTAMP'],
+    ['a timestamp past 2^53', forged({ baseTimestamp: 2 ** 60 }), 'INVALID_TIMESTAMP'],
     [
       'a largest timestamp too late',
       forged({ maxTimestamp: 2000 }),
@@ -203,7 +216,12 @@ describe('validateProduced()', () => {
       'INVALID_TIMESTAMP',
       { timestampMsMin: 1001 },
     ],
-    ['no timestamps', forged({ baseTimestamp: -1, maxTimestamp: -1 }), 'valid', { timestampMsMin: 1001 }],
+    [
+      'no timestamps',
+      buildBatch([{ key: null, value: null, timestamp: -1 }]),
+      'valid',
+      { timestampMsMin: 1001 },
+    ],
     ['the last timestamp for the largest, as kafka-go sends', forged({ maxTimestamp: 5 }), 'valid'],
     ['a null key on a compacted topic', buildBatch(SAMPLES), 'INVALID_RECORD', { requiresKeys: true }],
   ])('judges X24: %s', (_name, batch, wanted, limits) => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { BATCH_HEADER_BYTES, readBatchHeader } from '../../src/records/batch-header.ts'
-import { findBatchFault, validateProduced } from '../../src/records/batch-validator.ts'
+import { findBatchFault } from '../../src/records/batch-validator.ts'
+import { checkHeader } from '../../src/records/produced-header.ts'
 import {
   buildControlBatch,
   buildEndTransactionMarker,
@@ -55,14 +56,7 @@ describe('control batches', () => {
   })
 
   it('are refused from producers (X24)', () => {
-    const limits = {
-      batchBytesMax: 1e6,
-      acceptsZstd: true,
-      timestampMsMin: -Infinity,
-      timestampMsMax: Infinity,
-      requiresKeys: false,
-    }
-    expect(validateProduced(marker('commit'), limits)).toMatchObject({
+    expect(checkHeader(readBatchHeader(marker('commit')), true)).toMatchObject({
       kind: 'invalid',
       error: 'INVALID_RECORD',
     })

@@ -9,7 +9,7 @@ import {
 import { CODEC_NAMES, type CodecName } from '../../src/records/compression/codec.ts'
 import { CodecSet, loadCodec } from '../../src/records/compression/codec-set.ts'
 import { findCutBatchSize, splitBatches } from '../../src/records/fetched-batches.ts'
-import { stampLogAppendTime } from '../../src/records/log-append-time.ts'
+import { stampLogAppendTime } from './support/log-append-time.ts'
 import { RecordError } from '../../src/records/record-error.ts'
 import { decodeRecords, type DecodeOptions, type RecordView } from '../../src/records/record-reader.ts'
 import { buildBatch, jsonLines, randomFrom, SAMPLES, seedOf, utf8 } from './support/samples.ts'

@@ -43,7 +43,7 @@ describe('VarintCursor', () => {
     }
   })
 
-  it('throws at more bits than the type has, and past 2^53 - 1', () => {
+  it('throws at more bits than the type has, and rounds past 2^53 - 1', () => {
     const varint =
       (...bytes: number[]) =>
       () =>
@@ -56,6 +56,6 @@ describe('VarintCursor', () => {
     expect(varint(0xff, 0xff, 0xff, 0xff, 0x1f)).toThrow(/more than 32 bits/)
     expect(varint(0xff, 0xff, 0xff, 0xff, 0x80, 0x00)).toThrow(/more than 32 bits/)
     expect(varlong(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02)).toThrow(/more than 64 bits/)
-    expect(varlong(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01)).toThrow(/past 2\^53/)
+    expect(varlong(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01)()).toBe(-(2 ** 63))
   })
 })

@@ -32,6 +32,7 @@ export function answerForwarded(
     transport: 'websocket',
     subprotocol: 'kafka', // Those who speak another form read no addresses in answers of this kind.
     connection: client,
+    channel: from.connection,
   }
   const answer = (response: ResponseInputOf<ApiName> | null): Answer => ({
     answer:

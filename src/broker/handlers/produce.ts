@@ -2,8 +2,8 @@
  * Produce (API key 0): appends one batch to each of the named partitions.
  *
  * Data plane. The batches stay slices of the request frame: checked, given offsets in place, handed to the log.
- * Everything up to the append happens in the turn in which the request starts, so appends keep the order of the
- * requests of a connection; the answer waits until the log is as safe as `acks` asks.
+ * An uncompressed batch is appended in the turn in which its request starts. A compressed one may have to wait for validation,
+ * and later batches of its connection then wait behind it. The response waits until the log is as safe as `acks` requires.
  *
  * acks=0: the exchange ends without an answer, but only once the batch is durable, so that its bytes keep counting
  * against the request budget until then; an error closes the connection, as there is no other way to tell.
@@ -12,17 +12,18 @@
  *
  * Transactional requests are refused (INVALID_TXN_STATE): this broker hands out no transactional producer ids.
  */
-import { assert, broken } from '../../base/assert.ts'
 import type { RequestOf, ResponseInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { isTransactional, readBatchHeader } from '../../records/batch-header.ts'
-import { validateProduced } from '../../records/batch-validator.ts'
-import type { ProduceLimits } from '../../records/batch-validator.ts'
-import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { isInternalTopic } from '../../metadata/topic-name.ts'
-import { stampLogAppendTime } from '../../records/log-append-time.ts'
+import { RECORD_ERRORS_MAX } from '../../records/produce-rejection.ts'
+import type { Rejection } from '../../records/produce-rejection.ts'
+import { checkFraming, checkHeader, finishBatch } from '../../records/produced-header.ts'
+import type { RecordsJob, RecordsResult } from '../../records/produced-records.ts'
 import type { Partition } from '../../replication/partition.ts'
+import { recordsJob } from '../produce/records-job.ts'
+import { growthOf } from '../produce/validation-scheduler.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { LeaderHints, NO_HINT } from './leader-hints.ts'
 import { HANDLE_LOCALLY } from './api-declaration.ts'
@@ -63,6 +64,24 @@ export const produceApi: ApiDeclaration<'Produce'> = {
   },
 }
 
+/** A request in progress. */
+interface Call {
+  readonly services: BrokerServices
+  readonly context: RequestContext
+  readonly acks: number
+  /** Monotonic. */
+  readonly deadlineMs: number
+  recordErrorsLeft: number
+}
+
+/** One batch of a request. */
+interface Write {
+  readonly topic: Request['topicData'][number]
+  readonly data: PartitionData
+  /** Called once. */
+  readonly respond: (response: PartitionResponse) => void
+}
+
 function handleProduce(
   services: BrokerServices,
   request: Request,
@@ -70,36 +89,31 @@ function handleProduce(
 ): Response | null | Promise<Response | null> {
   const { acks } = request
   const refusal = refuse(request)
-  if (refusal === null && acks !== 0 && acks !== 1 && acks !== -1) broken(`Unexpected acks: ${acks}`)
   const deadlineMs = services.clock.monotonicMs() + Math.max(0, request.timeoutMs)
+  const call: Call = { services, context, acks, deadlineMs, recordErrorsLeft: RECORD_ERRORS_MAX }
+  const responses: Response['responses'] = []
   let waitingCount = 0
   let finish: (() => void) | null = null
+  /** Rejects if it or any step before it throws. */
+  let lastStep: Promise<void> | null = null
 
-  const responses = request.topicData.map((topic) => {
-    const topicName =
-      context.apiVersion >= TOPIC_IDS_SINCE_VERSION
-        ? services.partitions.findTopicName(topic.topicId)
-        : topic.name
-    const partitionResponses = topic.partitionData.map((data) => {
-      if (refusal !== null) return failed(data.index, refusal.error, refusal.message)
-      if (topicName === undefined) return failed(data.index, 'UNKNOWN_TOPIC_ID')
-      if (isInternalTopic(topicName)) return failed(data.index, 'INVALID_TOPIC_EXCEPTION')
-      const partition = services.partitions.lookup(topicName, data.index)
-      if (typeof partition === 'string') return failed(data.index, partition)
-      // Before the append: what is refused here is not in the log (KIP-966, docs/faults.md R13).
-      if (acks === -1 && partition.isUnderMinIsr) return failed(data.index, 'NOT_ENOUGH_REPLICAS')
-      const outcome = append(services, partition, data, context.apiVersion)
-      if (outcome.errorCode !== 0) return outcome.response
+  for (const topic of request.topicData) {
+    const partitionResponses = new Array<PartitionResponse>(topic.partitionData.length)
+    responses.push({ name: topic.name, topicId: topic.topicId, partitionResponses })
+    for (const [position, data] of topic.partitionData.entries()) {
       waitingCount++
-      partition.whenAcked(outcome.endOffset, acks === -1 ? -1 : 1, deadlineMs, (failure) => {
-        if (failure !== null) fail(outcome.response, failure)
-        waitingCount--
-        if (waitingCount === 0) finish?.()
-      })
-      return outcome.response
-    })
-    return { name: topic.name, topicId: topic.topicId, partitionResponses }
-  })
+      const respond = (response: PartitionResponse): void => {
+        partitionResponses[position] = response
+        if (--waitingCount === 0) finish?.()
+      }
+      if (refusal !== null) {
+        respond(failed(data.index, refusal.error, refusal.message))
+        continue
+      }
+      const step = (): Promise<void> | null => validateAndAppend(call, { topic, data, respond })
+      lastStep = services.appendOrder.run(context.channel, data.records?.length ?? 0, step)
+    }
+  }
 
   const answer = (): Response | null => {
     if (acks !== 0) {
@@ -110,9 +124,161 @@ function handleProduce(
     return null
   }
   if (waitingCount === 0) return answer()
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     finish = () => resolve(answer())
+    lastStep?.catch(reject)
   })
+}
+
+/** @returns Null if the batch has already been appended or rejected. */
+function validateAndAppend(call: Call, write: Write): Promise<void> | null {
+  const partition = findLeader(call, write)
+  const job = 'errorCode' in partition ? partition : checkBatch(call, partition, write.data)
+  if ('errorCode' in job) {
+    write.respond(job)
+    return null
+  }
+  const records = call.services.validation.validate(job)
+  if (!(records instanceof Promise)) {
+    conclude(call, write, partition, job, records)
+    return null
+  }
+  return records.then((result) => {
+    // Leadership or the ISR may have changed, or the topic may have been recreated with other rules.
+    const current = findLeader(call, write)
+    const isReplaced = current !== partition && !('errorCode' in current)
+    conclude(
+      call,
+      write,
+      isReplaced ? failed(write.data.index, 'NOT_LEADER_OR_FOLLOWER') : current,
+      job,
+      result,
+    )
+  })
+}
+
+/** The partition, if the batch may be appended to it now; otherwise the error. */
+function findLeader(
+  { services, context, acks }: Call,
+  { topic, data }: Write,
+): Partition | PartitionResponse {
+  // The client retries on another connection, and a late append would land behind its newer records. With acks=0 it does
+  // not retry, and may close as soon as it has sent.
+  if (acks !== 0 && context.connection.isEnding) return failed(data.index, 'NOT_LEADER_OR_FOLLOWER')
+  const topicName =
+    context.apiVersion >= TOPIC_IDS_SINCE_VERSION
+      ? services.partitions.findTopicName(topic.topicId)
+      : topic.name
+  if (topicName === undefined) return failed(data.index, 'UNKNOWN_TOPIC_ID')
+  if (isInternalTopic(topicName)) return failed(data.index, 'INVALID_TOPIC_EXCEPTION')
+  const partition = services.partitions.lookup(topicName, data.index)
+  if (typeof partition === 'string') return failed(data.index, partition)
+  // Before the append: what is rejected here is not in the log (KIP-966, docs/faults.md R13).
+  if (acks === -1 && partition.isUnderMinIsr) return failed(data.index, 'NOT_ENOUGH_REPLICAS')
+  return partition
+}
+
+/** Checks everything except the records. */
+function checkBatch(
+  call: Call,
+  partition: Partition,
+  { index, records: batch }: PartitionData,
+): RecordsJob | PartitionResponse {
+  const { services, context } = call
+  if (batch === null)
+    return failed(index, 'INVALID_RECORD', 'Cannot append the batch: the records field is null')
+  const config = services.partitions.topicConfig(partition.topic)
+  const framing = checkFraming(batch, config.maxMessageBytes)
+  if (framing !== null) return failed(index, framing.error, framing.message)
+  const header = readBatchHeader(batch, 0)
+  const rejection = checkHeader(header, context.apiVersion >= ZSTD_SINCE_VERSION)
+  if (rejection !== null) return rejected(call, partition, rejection)
+  if (isTransactional(header.attributes)) {
+    return failed(index, 'INVALID_TXN_STATE', 'Cannot append the batch: transactions are not supported')
+  }
+  return recordsJob(batch, header, config, services.clock.wallTimeMs())
+}
+
+/** Appends a batch whose records have been checked, and responds once it is acknowledged. */
+function conclude(
+  call: Call,
+  write: Write,
+  partition: Partition | PartitionResponse,
+  job: RecordsJob,
+  records: RecordsResult,
+): void {
+  const growthBytes = growthOf(job, records)
+  const respond = (response: PartitionResponse): void => {
+    call.services.validation.release(growthBytes)
+    write.respond(response)
+  }
+  if ('errorCode' in partition) {
+    respond(partition)
+    return
+  }
+  const { response, endOffset } = append(call, partition, job, records)
+  if (response.errorCode !== 0) {
+    respond(response)
+    return
+  }
+  partition.whenAcked(endOffset, call.acks === -1 ? -1 : 1, call.deadlineMs, (failure) => {
+    if (failure !== null) fail(response, failure)
+    respond(response)
+  })
+}
+
+interface AppendOutcome {
+  /** Offset after the batch. */
+  readonly endOffset: number
+  readonly response: PartitionResponse
+}
+
+function append(call: Call, partition: Partition, job: RecordsJob, records: RecordsResult): AppendOutcome {
+  if (records.kind === 'invalid') return { endOffset: NONE, response: rejected(call, partition, records) }
+  const { clock, counters } = call.services
+  const { usesAppendTime } = job.rules
+  const { batch, header } = finishBatch(
+    job.batch,
+    job.header,
+    records,
+    usesAppendTime ? clock.wallTimeMs() : null,
+  )
+  const result = partition.appendAsLeader(batch, header)
+  if (result.kind === 'rejected') return { endOffset: NONE, response: rejected(call, partition, result) }
+  counters.producedBytes += job.batch.length
+  return {
+    endOffset: result.lastOffset + 1,
+    response: {
+      index: partition.index,
+      errorCode: 0,
+      baseOffset: result.baseOffset,
+      logAppendTimeMs: usesAppendTime ? result.appendTimeMs : NONE,
+      logStartOffset: partition.log.logStartOffset,
+      recordErrors: [],
+      errorMessage: null,
+      currentLeader: NO_HINT,
+    },
+  }
+}
+
+/** Errors that Kafka reports without the log start offset. */
+const WITHOUT_LOG_START: ReadonlySet<ErrorName> = new Set([
+  'KAFKA_STORAGE_ERROR',
+  'MESSAGE_TOO_LARGE',
+  'NOT_LEADER_OR_FOLLOWER',
+  'UNSUPPORTED_COMPRESSION_TYPE',
+])
+
+function rejected(
+  call: Call,
+  partition: Partition,
+  cause: Rejection | { readonly error: ErrorName; readonly message: string },
+): PartitionResponse {
+  const response = failed(partition.index, cause.error, cause.message)
+  if (!WITHOUT_LOG_START.has(cause.error)) response.logStartOffset = partition.log.logStartOffset
+  if ('recordErrors' in cause) response.recordErrors = cause.recordErrors.slice(0, call.recordErrorsLeft)
+  call.recordErrorsLeft -= response.recordErrors.length
+  return response
 }
 
 /** The answer that refuses every batch with an error after which the client tries again; nothing is appended here. */
@@ -172,66 +338,6 @@ function refuse(request: Request): { error: ErrorName; message: string } | null 
     }
   }
   return null
-}
-
-interface AppendOutcome {
-  readonly errorCode: number
-  /** Offset after the batch. */
-  readonly endOffset: number
-  readonly response: PartitionResponse
-}
-
-function append(
-  services: BrokerServices,
-  partition: Partition,
-  data: PartitionData,
-  apiVersion: number,
-): AppendOutcome {
-  const refused = (error: ErrorName, message?: string): AppendOutcome => {
-    const response = failed(data.index, error, message)
-    return { errorCode: response.errorCode, endOffset: NONE, response }
-  }
-  const batch = data.records
-  if (batch === null) return refused('INVALID_RECORD', 'Expected one record batch: found none')
-  assert(batch instanceof Uint8Array, 'Expected decoded records to be one slice of the frame')
-  const config = services.partitions.topicConfig(partition.topic)
-  const nowMs = services.clock.wallTimeMs()
-  const checked = validateProduced(batch, limitsOf(config, nowMs, apiVersion))
-  if (checked.kind === 'invalid') return refused(checked.error, checked.message)
-  if (isTransactional(checked.header.attributes)) {
-    return refused('INVALID_TXN_STATE', 'Transactions are not supported: found a transactional batch')
-  }
-  const stampsAppendTime = config.messageTimestampType === 'LogAppendTime'
-  if (stampsAppendTime) stampLogAppendTime(batch, 0, nowMs)
-  const header = stampsAppendTime ? readBatchHeader(batch, 0) : checked.header
-  const result = partition.appendAsLeader(batch, header)
-  if (result.kind === 'rejected') return refused(result.error, result.message)
-  services.counters.producedBytes += batch.length
-  return {
-    errorCode: 0,
-    endOffset: result.lastOffset + 1,
-    response: {
-      index: data.index,
-      errorCode: 0,
-      baseOffset: result.baseOffset,
-      logAppendTimeMs: stampsAppendTime ? result.appendTimeMs : NONE,
-      logStartOffset: partition.log.logStartOffset,
-      recordErrors: [],
-      errorMessage: null,
-      currentLeader: NO_HINT,
-    },
-  }
-}
-
-function limitsOf(config: TopicConfig, nowMs: number, apiVersion: number): ProduceLimits {
-  const keepsTimestamps = config.messageTimestampType === 'CreateTime'
-  return {
-    batchBytesMax: config.maxMessageBytes,
-    acceptsZstd: apiVersion >= ZSTD_SINCE_VERSION,
-    timestampMsMin: keepsTimestamps ? nowMs - config.messageTimestampBeforeMaxMs : -Infinity,
-    timestampMsMax: keepsTimestamps ? nowMs + config.messageTimestampAfterMaxMs : Infinity,
-    requiresKeys: config.cleanupPolicy.includes('compact'),
-  }
 }
 
 function failed(index: number, error: ErrorName, message?: string): PartitionResponse {

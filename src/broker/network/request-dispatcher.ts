@@ -74,6 +74,7 @@ export class RequestDispatcher {
       isForwarded: false,
       answerBytesMax: Infinity,
       connection: exchange.channel,
+      channel: exchange.channel,
     }
     const handler = declarationOf(name).handle
     const here = (part: typeof body = body): Body | Promise<Body> => handler(this.#services, part, context)

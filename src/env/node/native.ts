@@ -24,22 +24,27 @@ export function loadNativeCrc32c(): Crc32c | null {
 
 /** A compressor and its bounded inverse, both synchronous: threadpool order would be nondeterministic. */
 export interface NativeCodec {
-  compress(bytes: Uint8Array): Uint8Array
+  compress(bytes: Uint8Array, level?: number): Uint8Array
   /** @throws {RangeError} When the output would pass `sizeMax` bytes. @throws {Error} When the input is damaged. */
   decompress(bytes: Uint8Array, sizeMax: number): Uint8Array
 }
 
 export const nativeGzip: NativeCodec = {
-  compress: (bytes) => zlib.gzipSync(bytes),
+  compress: (bytes, level = zlib.constants.Z_DEFAULT_COMPRESSION) => zlib.gzipSync(bytes, { level }),
   decompress: (bytes, sizeMax) => bounded(sizeMax, (options) => zlib.gunzipSync(bytes, options)),
 }
+
+/** `ZSTD_c_compressionLevel`, which the types of Node 20 lack. */
+const ZSTD_LEVEL_PARAMETER = 100
+const ZSTD_DEFAULT_LEVEL = 3
 
 /** From Node 22.15 on; null before. */
 export function loadNativeZstd(): NativeCodec | null {
   const { zstdCompressSync, zstdDecompressSync } = zlib as typeof zlib & Partial<ZstdFunctions>
   if (zstdCompressSync === undefined || zstdDecompressSync === undefined) return null
   return {
-    compress: (bytes) => zstdCompressSync(bytes),
+    compress: (bytes, level = ZSTD_DEFAULT_LEVEL) =>
+      zstdCompressSync(bytes, { params: { [ZSTD_LEVEL_PARAMETER]: level } }),
     decompress: (bytes, sizeMax) => bounded(sizeMax, (options) => zstdDecompressSync(bytes, options)),
   }
 }
@@ -55,6 +60,6 @@ function bounded(
 }
 
 interface ZstdFunctions {
-  zstdCompressSync(bytes: Uint8Array): Uint8Array
+  zstdCompressSync(bytes: Uint8Array, options: { params: Record<number, number> }): Uint8Array
   zstdDecompressSync(bytes: Uint8Array, options: { maxOutputLength: number }): Uint8Array
 }

@@ -13,8 +13,12 @@ export interface Codec {
   /** Bits 0 to 2 of the batch's attributes. */
   readonly id: number
 
-  /** Compresses a block. The result may share memory with nothing the caller holds. */
-  compress(bytes: Uint8Array): Uint8Array
+  /**
+   * Compresses a block into new memory.
+   *
+   * @param level - As Kafka's `compression.<codec>.level`, with the same default. Snappy has no levels.
+   */
+  compress(bytes: Uint8Array, level?: number): Uint8Array
 
   /**
    * Inflates a block.

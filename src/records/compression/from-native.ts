@@ -7,12 +7,13 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
   return {
     name,
     id,
-    compress: (bytes) => native.compress(bytes),
+    compress: (bytes, level) => native.compress(bytes, level),
     decompress(bytes, sizeMax) {
       try {
         return native.decompress(bytes, sizeMax)
       } catch (error) {
-        if (error instanceof RangeError) throw tooLarge(name, sizeMax, { cause: error })
+        // By name: under Jest, errors of the runtime belong to another realm.
+        if ((error as Error).name === 'RangeError') throw tooLarge(name, sizeMax, { cause: error })
         throw malformed(name, error instanceof Error ? error.message : 'it is damaged', { cause: error })
       }
     },

@@ -19,7 +19,7 @@ export const gzip: Codec = {
   name: 'gzip',
   id: 1,
 
-  compress: (bytes) => deflate(bytes, { windowBits: GZIP_WINDOW_BITS, level: LEVEL }),
+  compress: (bytes, level = LEVEL) => deflate(bytes, { windowBits: GZIP_WINDOW_BITS, level }),
 
   decompress(bytes, sizeMax) {
     const chunks: Uint8Array[] = []

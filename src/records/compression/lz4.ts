@@ -22,7 +22,14 @@
  */
 import { BoundedOutput, malformed } from './bounded-output.ts'
 import type { Codec } from './codec.ts'
-import { BLOCK_BYTES, matchLength, MatchFinder, MATCH_BYTES_MIN, stepAfterMiss } from './match-finder.ts'
+import {
+  BLOCK_BYTES,
+  DeepMatchFinder,
+  matchLength,
+  MatchFinder,
+  MATCH_BYTES_MIN,
+  stepAfterMiss,
+} from './match-finder.ts'
 import { xxHash32 } from './xxhash32.ts'
 
 const FRAME_MAGIC = 0x184d2204
@@ -48,6 +55,10 @@ const STORED_BIT = 0x8000_0000
 const LAST_LITERAL_BYTES = 5
 const MATCH_FREE_BYTES = 12
 
+/** Kafka's default level selects the fast compressor. Every other level, 1 to 17, searches more the higher it is. */
+export const LZ4_FAST_LEVEL = 9
+const SEARCH_DEPTH_PER_LEVEL = 4
+
 export const lz4: Codec = { name: 'lz4', id: 3, compress, decompress }
 
 function decompress(bytes: Uint8Array, sizeMax: number): Uint8Array {
@@ -60,6 +71,18 @@ function decompress(bytes: Uint8Array, sizeMax: number): Uint8Array {
     else throw malformed('lz4', `its magic is 0x${magic.toString(16)}, wanted 0x${FRAME_MAGIC.toString(16)}`)
   }
   return output.finish()
+}
+
+/** Whether valid LZ4 data has the only shape that Kafka's Java client reads. */
+export function isSingleIndependentFrame(bytes: Uint8Array): boolean {
+  const flags = byteAt(bytes, 4)
+  if (wordAt(bytes, 0) !== FRAME_MAGIC || (flags & FLAG_INDEPENDENT) === 0) return false
+  const blockCheckBytes = (flags & FLAG_BLOCK_CHECK) !== 0 ? 4 : 0
+  let position = 7 + ((flags & FLAG_CONTENT_SIZE) !== 0 ? 8 : 0)
+  for (let size = wordAt(bytes, position); size !== 0; size = wordAt(bytes, position)) {
+    position += 4 + (size & ~STORED_BIT) + blockCheckBytes
+  }
+  return position + 4 + ((flags & FLAG_CONTENT_CHECK) !== 0 ? 4 : 0) === bytes.length
 }
 
 function skipFrame(bytes: Uint8Array, position: number): number {
@@ -178,7 +201,7 @@ function inflateBlock(
   throw malformed('lz4', 'a block ends with a match')
 }
 
-function compress(source: Uint8Array): Uint8Array {
+function compress(source: Uint8Array, level = LZ4_FAST_LEVEL): Uint8Array {
   const blockCount = Math.ceil(source.length / BLOCK_BYTES)
   const blockBytesMax = 4 + BLOCK_BYTES + Math.ceil(BLOCK_BYTES / 255) + 16
   const target = new Uint8Array(
@@ -195,7 +218,7 @@ function compress(source: Uint8Array): Uint8Array {
   let position = 7
   for (let start = 0; start < source.length; start += BLOCK_BYTES) {
     const end = Math.min(start + BLOCK_BYTES, source.length)
-    const size = compressBlock(source, start, end, target, position + 4) - position - 4
+    const size = compressBlock(source, start, end, target, position + 4, level) - position - 4
     if (size < end - start) {
       setWordAt(target, position, size)
       position += 4 + size
@@ -216,8 +239,12 @@ function compressBlock(
   end: number,
   target: Uint8Array,
   targetPosition: number,
+  level: number,
 ): number {
-  const finder = new MatchFinder(source, start, end)
+  const finder =
+    level === LZ4_FAST_LEVEL
+      ? new MatchFinder(source, start, end)
+      : new DeepMatchFinder(source, start, end, level * SEARCH_DEPTH_PER_LEVEL)
   const searchEnd = end - MATCH_FREE_BYTES
   let literalStart = start
   for (let position = start; position <= searchEnd;) {

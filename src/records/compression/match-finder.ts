@@ -50,6 +50,47 @@ export class MatchFinder {
   }
 }
 
+/** Follows a chain of earlier occurrences and takes the longest match: slower than `MatchFinder`, with smaller output. */
+export class DeepMatchFinder {
+  readonly #source: Uint8Array
+  readonly #start: number
+  readonly #end: number
+  readonly #depth: number
+  readonly #finder: MatchFinder
+  /** For each position below `#next`, the previous one with the same four bytes, or -1. */
+  readonly #previous: Int32Array
+  #next: number
+
+  /** @param depth - Candidates to compare at each position. */
+  constructor(source: Uint8Array, start: number, end: number, depth: number) {
+    this.#source = source
+    this.#start = start
+    this.#end = end
+    this.#depth = depth
+    this.#finder = new MatchFinder(source, start, end)
+    this.#previous = new Int32Array(end - start)
+    this.#next = start
+  }
+
+  /** As `MatchFinder.find`. Positions must ascend. */
+  find(position: number): number {
+    for (; this.#next <= position; this.#next++)
+      this.#previous[this.#next - this.#start] = this.#finder.find(this.#next)
+    let best = -1
+    let bestLength = 0
+    let candidate = this.#previous[position - this.#start]!
+    for (let left = this.#depth; left > 0 && candidate >= 0; left--) {
+      const length = matchLength(this.#source, candidate, position, this.#end)
+      if (length > bestLength) {
+        best = candidate
+        bestLength = length
+      }
+      candidate = this.#previous[candidate - this.#start]!
+    }
+    return best
+  }
+}
+
 /** How many bytes from `position` on, below `end`, equal those from `earlier` on; the first four are known to. */
 export function matchLength(source: Uint8Array, earlier: number, position: number, end: number): number {
   let length = MATCH_BYTES_MIN

@@ -6,7 +6,7 @@
  */
 
 export interface NativeCodec {
-  compress(bytes: Uint8Array): Uint8Array
+  compress(bytes: Uint8Array, level?: number): Uint8Array
 
   /**
    * Inflates all members or frames of `bytes`, holding no more than `sizeMax` bytes of output at any time.

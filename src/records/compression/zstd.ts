@@ -25,8 +25,8 @@ export async function loadZstd(canWrite: boolean): Promise<Codec> {
     name: 'zstd',
     id: 4,
 
-    compress(bytes) {
-      if (writer !== null) return writer.compress(bytes, LEVEL)
+    compress(bytes, level = LEVEL) {
+      if (writer !== null) return writer.compress(bytes, level)
       throw new RecordError(
         'RECORDS_CODEC_NOT_LOADED',
         'Cannot compress with zstd: it was loaded for reading only',

@@ -15,6 +15,7 @@ let topicCount = 0
 beforeAll(async () => {
   host = await SimBroker.start({ settings: { 'num.partitions': '1' } })
   zstd = await loadCodec('zstd')
+  await loadCodec('zstd', { canWrite: false })
 })
 
 interface Topic {
@@ -181,7 +182,7 @@ describe('Produce', () => {
           [0, 'NONE', 0],
         ],
       ],
-      [b.name, [[0, 'CORRUPT_MESSAGE', -1]]],
+      [b.name, [[0, 'INVALID_RECORD', -1]]],
       ['nowhere', [[0, 'UNKNOWN_TOPIC_OR_PARTITION', -1]]],
     ])
   })
@@ -263,8 +264,8 @@ describe('Produce', () => {
 
   it('what is no sound batch is refused and not appended', async () => {
     expect(await refusal(null)).toBe('INVALID_RECORD')
-    expect(await refusal(new Uint8Array(0))).toBe('CORRUPT_MESSAGE')
-    expect(await refusal(makeBatch().subarray(0, 60))).toBe('CORRUPT_MESSAGE')
+    expect(await refusal(new Uint8Array(0))).toBe('INVALID_RECORD')
+    expect(await refusal(makeBatch().subarray(0, 60))).toBe('INVALID_RECORD')
     const flipped = makeBatch()
     flipped[flipped.length - 2]! ^= 1
     expect(await refusal(flipped)).toBe('CORRUPT_MESSAGE')
@@ -286,12 +287,14 @@ describe('Produce', () => {
     const attributes = (bits: number) => forge(makeBatch(), (view) => view.setInt16(21, bits))
     expect(await refusal(attributes(0x20))).toBe('INVALID_RECORD') // control
     expect(await refusal(attributes(0x40))).toBe('INVALID_RECORD') // delete horizon
-    expect(await refusal(attributes(0x08))).toBe('INVALID_TIMESTAMP') // claims append time
+    expect(await refusal(attributes(0x08), { 'message.timestamp.type': 'LogAppendTime' })).toBe(
+      'INVALID_TIMESTAMP',
+    ) // claims append time
     expect(await refusal(attributes(0x07))).toBe('UNSUPPORTED_COMPRESSION_TYPE')
     expect(await refusal(forge(makeBatch(), (view) => view.setInt32(23, 4)))).toBe('INVALID_RECORD')
     expect(await refusal(forge(makeBatch(), (view) => view.setInt32(23, -1)))).toBe('INVALID_RECORD')
     expect(await refusal(forge(makeBatch(), (view) => view.setInt32(57, 2 ** 31 - 1)))).toBe('INVALID_RECORD')
-    expect(await refusal(forge(makeBatch(), (view) => view.setBigInt64(35, 2n ** 63n - 1n)))).toBe(
+    expect(await refusal(forge(makeBatch(), (view) => view.setBigInt64(27, 2n ** 63n - 1n)))).toBe(
       'INVALID_TIMESTAMP',
     )
     expect(await refusal(forge(makeBatch(), (view) => view.setBigInt64(43, 2n ** 63n - 1n)))).toBe(

@@ -4,8 +4,13 @@
  *
  * @see KIP-32.
  */
-import { attributesAt, attributesOf, setAttributesAt, setMaxTimestampAt } from './batch-header.ts'
-import { sealCrc } from './batch-builder.ts'
+import {
+  attributesAt,
+  attributesOf,
+  setAttributesAt,
+  setMaxTimestampAt,
+} from '../../../src/records/batch-header.ts'
+import { sealCrc } from '../../../src/records/batch-builder.ts'
 
 /**
  * Sets the LogAppendTime bit and the largest timestamp, in place. Readers then take that for every record's timestamp.

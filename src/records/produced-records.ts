@@ -1,0 +1,117 @@
+/**
+ * Validates the records of a produced batch, compressed or not, and converts them to the topic's codec. Synchronous and pure;
+ * jobs and results are plain data, so that the broker can run large jobs on another thread.
+ */
+import { BATCH_HEADER_BYTES, codecId } from './batch-header.ts'
+import type { BatchHeader } from './batch-header.ts'
+import { CodecSet } from './compression/codec-set.ts'
+import type { CodecName } from './compression/codec.ts'
+import { assertInteroperable } from './compression/interoperability.ts'
+import { reject } from './produce-rejection.ts'
+import type { Rejection } from './produce-rejection.ts'
+import { RecordError } from './record-error.ts'
+import { INFLATED_BYTES_MAX } from './record-reader.ts'
+import { walkRecords } from './record-walk.ts'
+import type { RecordRules } from './record-walk.ts'
+
+export interface RecordsJob {
+  /** Has passed `checkFraming` and `checkHeader`. Not modified. */
+  readonly batch: Uint8Array
+  readonly header: BatchHeader
+  readonly rules: RecordRules
+  /** Null: the batch keeps its codec. */
+  readonly recompression: Recompression | null
+}
+
+export interface Recompression {
+  readonly codecId: number
+  /** Undefined for a codec without levels. */
+  readonly level: number | undefined
+  /** `max.message.bytes`, which also applies to the result. */
+  readonly batchBytesMax: number
+}
+
+export interface ValidRecords {
+  readonly kind: 'valid'
+  /** At least -1. */
+  readonly maxTimestamp: number
+  readonly uncompressedBytes: number
+  readonly recompressed: { readonly codecId: number; readonly block: Uint8Array } | null
+}
+
+export type RecordsResult = ValidRecords | Rejection
+
+export class RecordsValidator {
+  readonly #decoders = new CodecSet({ canWrite: false })
+  readonly #encoders = new CodecSet()
+
+  /** Whether the job's codecs are loaded. */
+  isReady(job: RecordsJob): boolean {
+    return this.#missingDecoder(job) === null && this.#missingEncoder(job) === null
+  }
+
+  /** Loads the job's codecs. @throws {RecordError} `RECORDS_CODEC_UNAVAILABLE`. */
+  async load(job: RecordsJob): Promise<void> {
+    const decoder = this.#missingDecoder(job)
+    if (decoder !== null) await this.#decoders.load(decoder)
+    const encoder = this.#missingEncoder(job)
+    if (encoder !== null) await this.#encoders.load(encoder)
+  }
+
+  /** Runs a job whose codecs are loaded. The size limit is that of compaction and of consumers, so both can read the batch. */
+  run(job: RecordsJob): RecordsResult {
+    return (
+      this.runWithin(job, INFLATED_BYTES_MAX) ??
+      reject(
+        'MESSAGE_TOO_LARGE',
+        `it decompresses to more than ${INFLATED_BYTES_MAX} bytes. Send smaller batches`,
+      )
+    )
+  }
+
+  /** As `run`. @returns Null if the records decompress to more than `bytesMax`. */
+  runWithin({ batch, header, rules, recompression }: RecordsJob, bytesMax: number): RecordsResult | null {
+    const decoder = this.#decoders.getFor(header.attributes)
+    let bytes = batch
+    let start = BATCH_HEADER_BYTES
+    if (decoder !== null) {
+      try {
+        const block = batch.subarray(BATCH_HEADER_BYTES)
+        bytes = decoder.decompress(block, bytesMax)
+        start = 0
+        assertInteroperable(decoder.name, block)
+      } catch (error) {
+        if (!(error instanceof RecordError)) throw error
+        // Not CORRUPT_MESSAGE: clients retry that, and the CRC shows that these are the bytes the producer meant to send.
+        return error.code === 'RECORDS_TOO_LARGE' ? null : reject('INVALID_RECORD', error.message)
+      }
+    }
+    const maxTimestamp = walkRecords(bytes, start, header, rules)
+    if (typeof maxTimestamp !== 'number') return maxTimestamp
+    const uncompressedBytes = bytes.length - start
+    if (recompression === null) return { kind: 'valid', maxTimestamp, uncompressedBytes, recompressed: null }
+
+    if (uncompressedBytes > bytesMax) return null
+    const records = bytes.subarray(start)
+    const block =
+      this.#encoders.getFor(recompression.codecId)?.compress(records, recompression.level) ?? records
+    const size = BATCH_HEADER_BYTES + block.length
+    if (size > recompression.batchBytesMax) {
+      return reject(
+        'MESSAGE_TOO_LARGE',
+        `it has ${size} bytes with the topic's compression.type, and max.message.bytes is ${recompression.batchBytesMax}`,
+      )
+    }
+    // A copy: the block can be a view of a far larger buffer, all of which would be cloned between threads.
+    const recompressed = { codecId: recompression.codecId, block: new Uint8Array(block) }
+    return { kind: 'valid', maxTimestamp, uncompressedBytes, recompressed }
+  }
+
+  #missingDecoder({ header }: RecordsJob): CodecName | null {
+    return this.#decoders.findMissing(codecId(header.attributes))
+  }
+
+  #missingEncoder({ recompression }: RecordsJob): CodecName | null {
+    return recompression === null ? null : this.#encoders.findMissing(recompression.codecId)
+  }
+}
