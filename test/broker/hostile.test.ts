@@ -12,6 +12,7 @@ import { loadBrokerConfig } from '../../src/broker/config/broker-config.ts'
 import { silentLogger } from '../../src/env/index.ts'
 import { MemoryFileSystem } from '../../src/env/memory/memory-file-system.ts'
 import { nodeEnv } from '../../src/env/node/index.ts'
+import { NodeNetwork } from '../../src/env/node/node-network.ts'
 import { clientApiList } from '../../src/protocol/apis.ts'
 import type { Api } from '../../src/protocol/apis.ts'
 import { decodeResponse, encodeRequest } from '../../src/protocol/frame.ts'
@@ -73,7 +74,8 @@ async function reasonAfter({ socket, closed }, bytes) {
 }
 
 beforeAll(async () => {
-  const machine = { ...nodeEnv(), logger: { ...silentLogger, debug: noteClose, warn: noteClose } }
+  const logger = { ...silentLogger, debug: noteClose, warn: noteClose }
+  const machine = { ...nodeEnv(), logger, network: new NodeNetwork(clock, logger, false) }
   const files = new MemoryFileSystem(machine)
   const flags = new Map(Object.entries(SETTINGS).map(([key, value]) => [key, { value, flag: key }]))
   const config = loadBrokerConfig({ flags })

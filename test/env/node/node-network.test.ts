@@ -396,7 +396,7 @@ describe('NodeListener over HTTP and WebSocket', () => {
     for (const socket of attempts) socket.once('close', () => closed.add(socket))
     await until(() => closed.size === 2)
     expect(server.listener.connectionCount).toBe(3)
-    expect(server.log.filter((line) => line.includes('too many'))).toHaveLength(2)
+    expect(server.log.filter((line) => line.includes('network.connection_limit'))).toHaveLength(2)
   })
 
   test('X16: a page is never a peer, whatever origins are welcome; whoever offers kafka is a client', async () => {
