@@ -18,6 +18,7 @@ export default defineConfig({
     rolldownOptions: {
       input: {
         'cli/main': 'cli/main.ts',
+        'lib/records-worker': 'src/node/records-worker.ts',
         ...Object.fromEntries(LIBRARY.map((name) => [`lib/${name}`, `src/${name}.ts`])),
       },
       output: {

@@ -7,6 +7,7 @@ import type { Env } from '../env/index.ts'
 import type { LogManager } from '../log/manager/log-manager.ts'
 import { errorByCode, errorCode } from '../protocol/errors.ts'
 import { liveBrokers } from '../metadata/cluster-image.ts'
+import { connectionLimitsOf } from '../metadata/config-limits.ts'
 import type { RaftQuorum } from '../raft/raft-quorum.ts'
 import type { Peers } from '../rpc/peers.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
@@ -28,6 +29,8 @@ import { ReplicationLinks } from './partitions/replication-links.ts'
 import { RequestDispatcher } from './network/request-dispatcher.ts'
 import { forwardingBetween } from './forwarding/request-forwarding.ts'
 import type { BrokerServices } from './services.ts'
+import { AppendOrder } from './produce/append-order.ts'
+import { ValidationScheduler } from './produce/validation-scheduler.ts'
 
 /** Timeout of this broker's own requests to the controller, in ms. */
 const CONTROLLER_MS = 5000
@@ -120,7 +123,10 @@ export class BrokerComponents {
     this.follower = new MetadataFollower({
       prepare: (delta) => this.partitions.prepare(delta),
       apply: (delta) => this.partitions.apply(delta),
-      applied: (delta) => this.groups.apply(delta),
+      applied: (delta) => {
+        resources.listeners.connectionLimits = connectionLimitsOf(delta.after, config.nodeId, config.given)
+        this.groups.apply(delta)
+      },
     })
     this.upkeep = new PartitionUpkeep({
       clock: env.clock,
@@ -149,6 +155,8 @@ export class BrokerComponents {
       isHeard: () => this.membership.isHeard,
       controller: this.gateway,
       producerIds: new ProducerIdSource(() => this.#reserveProducerIds()),
+      validation: new ValidationScheduler(this.#env),
+      appendOrder: new AppendOrder(listeners.writeBudget),
       groups: this.groups,
       logs,
       responseBudget: listeners.responseBudget,

@@ -223,10 +223,10 @@ export class PartitionLog implements LogEvents {
   }
 
   /**
-   * Appends one batch that `validateProduced` found good, in this turn.
+   * Appends one batch that the leader has validated, in this turn.
    *
    * @param batch - Handed over: offsets are assigned in place, and readers get these very bytes.
-   * @param header - As `validateProduced` read it.
+   * @param header - The header of `batch`.
    */
   appendAsLeader(batch: Uint8Array, header: BatchHeader, leaderEpoch: number): AppendResult {
     const refusal = this.#findRefusal(leaderEpoch)

@@ -14,6 +14,7 @@ import { nodeEnv, tuneBrokerHeap } from '../env/node/index.ts'
 import type { LogLevel } from '../env/node/index.ts'
 import { checkOptions } from '../client/check-options.ts'
 import { inProcessNetwork, joinNetworks } from './in-process.ts'
+import { recordsWorker } from './start-records-worker.ts'
 
 export interface StartBrokerOptions extends ConfigSources {
   /** Keep everything in memory: no file is read or written, and all data is lost when the broker stops. */
@@ -86,6 +87,7 @@ export async function startBrokerOn(
   const memoryFiles = options.files ?? new MemoryFileSystem(machine)
   const env = {
     ...machine,
+    recordsWorker: recordsWorker(),
     files: ephemeral ? memoryFiles : machine.files,
     network: joinNetworks(inProcessNetwork(machine.clock), machine.network),
   }

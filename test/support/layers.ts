@@ -207,6 +207,7 @@ export const BROWSER_FOLDERS: readonly string[] = [
 export const ENTRY_POINTS: readonly string[] = [
   ...PUBLIC_SURFACES.map((name) => `src/${name}`),
   ...['cli/main.ts', 'cli/demo.ts', 'bench/main.ts', 'bench/worker-main.ts', 'bench/metronome.ts'],
+  'src/node/records-worker.ts',
   // Stands in place of engine.ts in the browser's build.
   'src/protocol/schema/engine-interpreted.ts',
 ]

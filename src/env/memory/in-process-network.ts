@@ -73,7 +73,8 @@ export class InProcessNetwork implements Network {
       throw new NetworkError('NETWORK_UNREACHABLE', `Connected to ${url}: nothing listens under that name`)
     }
     const { limits } = listening.options
-    if (listening.open.size >= Math.min(limits.connectionsMax, limits.connectionsPerAddressMax)) {
+    const counts = listening.options.socketLimits?.(name) ?? limits
+    if (listening.open.size >= Math.min(counts.connectionsMax, counts.connectionsPerAddressMax)) {
       throw new NetworkError(
         'NETWORK_UNREACHABLE',
         `Connected to ${url}: it has all the connections it allows`,

@@ -323,7 +323,8 @@ export class SimNetwork {
     const { limits, port } = listening.options
     const { subprotocol = 'kafka' } = options
     const fromNode = [...listening.open].filter((one) => one.peer.process.node === process.node).length
-    if (listening.open.size >= limits.connectionsMax || fromNode >= limits.connectionsPerAddressMax)
+    const counts = listening.options.socketLimits?.(process.node.name) ?? limits
+    if (listening.open.size >= counts.connectionsMax || fromNode >= counts.connectionsPerAddressMax)
       return null
     const { clock: serverClock, process: serverProcess } = listening
     const server = new SimConnection(
