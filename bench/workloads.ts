@@ -4,6 +4,7 @@ import type { Workload } from './workload.ts'
 import { clusterEndToEnd } from './workloads/cluster-end-to-end.ts'
 import { clusterIdle, clusterStartup } from './workloads/cluster-life.ts'
 import { clusterConsume, clusterProduce, clusterRequests } from './workloads/cluster-throughput.ts'
+import { compression } from './workloads/compression.ts'
 import { consumeCold, consumeTail } from './workloads/consume.ts'
 import { endToEnd } from './workloads/end-to-end.ts'
 import { failOver } from './workloads/fail-over.ts'
@@ -17,6 +18,7 @@ import { startup } from './workloads/startup.ts'
 export const workloads: readonly Workload[] = [
   limits,
   produce,
+  compression,
   requests,
   consumeTail,
   consumeCold,

@@ -2,12 +2,17 @@
  * The load generator for writing: the product's own producer, with its defaults, fed through `sendAll`.
  *
  * Records are made once and sent again and again: what is measured is the way of a record, not the making of values.
- * Values come of a fixed generator and do not compress.
+ * Values come from a fixed generator and by default do not compress.
  */
 import { Client, type Producer, type ProducerRecord } from '../../src/index.ts'
 import { patternedBytes } from '../limits/pattern.ts'
 import { timed, type LoadResult } from '../usage.ts'
 import { createTopic, deleteTopic, requireInSync, type TopicSpec } from './topics.ts'
+
+export interface ProducerSpec extends TopicSpec {
+  /** If given, values are JSON text, which compresses. */
+  readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
+}
 
 export interface ProduceWork {
   readonly recordBytes: number
@@ -21,19 +26,19 @@ export const CHUNKS_IN_FLIGHT = 4
 
 /** @param bootstrap - Of the broker; the scheme chooses the transport. */
 export async function producerLoad(bootstrap: string): Promise<{
-  prepare(spec: TopicSpec): Promise<void>
-  attach(spec: TopicSpec): Promise<void>
+  prepare(spec: ProducerSpec): Promise<void>
+  attach(spec: ProducerSpec): Promise<void>
   run(work: ProduceWork): Promise<LoadResult>
   remove(): Promise<void>
 }> {
   const client = new Client({ bootstrap })
   await client.connect()
-  let spec: TopicSpec | null = null
+  let spec: ProducerSpec | null = null
   let producer: Producer | null = null
 
-  const attach = async (wanted: TopicSpec): Promise<void> => {
+  const attach = async (wanted: ProducerSpec): Promise<void> => {
     spec = wanted
-    producer = client.producer()
+    producer = client.producer(wanted.compression === undefined ? {} : { compression: wanted.compression })
     const { topic } = wanted
     await Promise.all(partitionsOf(wanted).map((partition) => producer!.send({ topic, partition })))
   }
@@ -76,17 +81,27 @@ export async function producerLoad(bootstrap: string): Promise<{
   }
 }
 
-const partitionsOf = ({ partitions }: TopicSpec): number[] =>
+const partitionsOf = ({ partitions }: ProducerSpec): number[] =>
   Array.from({ length: partitions }, (_, index) => index)
 
 /** One chunk per partition: a partition gets whole chunks in turn. */
-function chunksOf(spec: TopicSpec, recordBytes: number): ProducerRecord[][] {
+function chunksOf(spec: ProducerSpec, recordBytes: number): ProducerRecord[][] {
   const { topic } = spec
-  const source = patternedBytes(CHUNK_BYTES)
+  const source = spec.compression === undefined ? patternedBytes(CHUNK_BYTES) : jsonLines(CHUNK_BYTES)
   const count = Math.floor(CHUNK_BYTES / recordBytes)
   return partitionsOf(spec).map((partition) =>
     Array.from({ length: count }, (_, index) => {
       return { topic, partition, value: source.subarray(index * recordBytes, (index + 1) * recordBytes) }
     }),
   )
+}
+
+/** At least `size` bytes of events that differ in their numbers. */
+function jsonLines(size: number): Uint8Array {
+  let text = ''
+  for (let id = 0; text.length < size; id++) {
+    const user = Math.imul(id, 0x9e37_79b1) >>> 12
+    text += `${JSON.stringify({ id, user, event: 'page_view', path: `/products/${user % 997}` })}\n`
+  }
+  return new TextEncoder().encode(text)
 }
