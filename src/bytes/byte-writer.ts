@@ -257,5 +257,5 @@ export class ByteWriter {
 }
 
 function failRange(kind: string, value: unknown): never {
-  throw new EncodeError(`Cannot encode ${kind}: ${String(value)} is none`)
+  throw new EncodeError(`Cannot encode ${kind}: ${String(value)} is not a valid value`)
 }

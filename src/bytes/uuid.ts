@@ -58,7 +58,9 @@ export function writeUuid(bytes: Uint8Array, position: number, text: string): vo
 
 function decodeText(bytes: Uint8Array, text: string): void {
   if (!isUuidText(text))
-    throw new EncodeError(`Cannot encode a UUID: ${JSON.stringify(text)}, wanted 22 characters of base64url`)
+    throw new EncodeError(
+      `Cannot encode a UUID: ${JSON.stringify(text)}, expected 22 characters of base64url`,
+    )
   let position = 0
   for (let index = 0; index < 20; index += 4) {
     const bits =

@@ -119,7 +119,7 @@ export class BatchBuilder {
     if (!Number.isSafeInteger(timestamp) || timestamp < NO_TIMESTAMP || timestamp > TIMESTAMP_MS_MAX) {
       throw new RecordError(
         'RECORDS_TIMESTAMP_INVALID',
-        `Cannot append a record: timestamp is ${timestamp}, wanted whole ms from ${NO_TIMESTAMP} to ${TIMESTAMP_MS_MAX}`,
+        `Cannot append a record: timestamp is ${timestamp}, expected an integer of milliseconds from ${NO_TIMESTAMP} to ${TIMESTAMP_MS_MAX}`,
       )
     }
     const bodySize = this.#bodySizeOf(record)
@@ -152,7 +152,7 @@ export class BatchBuilder {
     if (this.#recordCount === 0) {
       throw new RecordError(
         'RECORDS_BATCH_MALFORMED',
-        'Cannot seal a batch: it has no records, wanted at least one',
+        'Cannot seal a batch: it has no records, expected at least one',
       )
     }
     const plain = this.#buffer.subarray(0, this.#position)
@@ -230,7 +230,7 @@ export class BatchBuilder {
     if (sizeMin > BATCH_BYTES_MAX) {
       throw new RecordError(
         'RECORDS_TOO_LARGE',
-        `Cannot append a record: the batch would be ${sizeMin} bytes, wanted at most ${BATCH_BYTES_MAX}`,
+        `Cannot append a record: the batch would be ${sizeMin} bytes, expected at most ${BATCH_BYTES_MAX}`,
       )
     }
     const grown = new Uint8Array(Math.max(sizeMin, 2 * this.#buffer.length, this.#initialBytes))

@@ -28,25 +28,25 @@ import {
  */
 export function findHeaderFault(bytes: Uint8Array, position: number, available: number): string | null {
   if (available < BATCH_HEADER_BYTES)
-    return `Batch is cut: ${available} bytes of a header of ${BATCH_HEADER_BYTES}`
+    return `Batch is truncated: ${available} bytes of a header of ${BATCH_HEADER_BYTES}`
   const size = batchSizeAt(bytes, position)
-  if (size < BATCH_HEADER_BYTES) return `Batch size is ${size} bytes: wanted at least ${BATCH_HEADER_BYTES}`
-  if (size > available) return `Batch is cut: ${available} of ${size} bytes`
+  if (size < BATCH_HEADER_BYTES) return `Batch size is ${size} bytes: expected at least ${BATCH_HEADER_BYTES}`
+  if (size > available) return `Batch is truncated: ${available} of ${size} bytes`
   const magic = magicAt(bytes, position)
-  if (magic !== MAGIC) return `Batch format is ${magic}: wanted ${MAGIC}`
+  if (magic !== MAGIC) return `Batch format is ${magic}: expected ${MAGIC}`
   const baseOffset = baseOffsetAt(bytes, position)
   const lastOffsetDelta = lastOffsetDeltaAt(bytes, position)
   if (baseOffset < 0 || !Number.isSafeInteger(baseOffset + lastOffsetDelta)) {
-    return `Base offset is ${baseOffset}: wanted 0 to 2^53 - 1`
+    return `Base offset is ${baseOffset}: expected 0 to 2^53 - 1`
   }
-  if (lastOffsetDelta < 0) return `Last offset delta is ${lastOffsetDelta}: wanted 0 or more`
+  if (lastOffsetDelta < 0) return `Last offset delta is ${lastOffsetDelta}: expected 0 or more`
   const recordCount = recordCountAt(bytes, position)
   if (recordCount < 0 || recordCount > lastOffsetDelta + 1) {
-    return `Record count is ${recordCount}: wanted 0 to ${lastOffsetDelta + 1}`
+    return `Record count is ${recordCount}: expected 0 to ${lastOffsetDelta + 1}`
   }
   const leaderEpoch = leaderEpochAt(bytes, position)
   if (leaderEpoch < NO_LEADER_EPOCH)
-    return `Leader epoch is ${leaderEpoch}: wanted ${NO_LEADER_EPOCH} or more`
+    return `Leader epoch is ${leaderEpoch}: expected ${NO_LEADER_EPOCH} or more`
   return null
 }
 

@@ -97,7 +97,7 @@ export class RecordSpans {
     this.offset = this.#baseOffset + offsetDelta
     this.key = this.#byteString()
     this.isTombstone = this.#byteString() === null
-    if (cursor.position >= this.end) this.#fail('a record has no headers, not even their count')
+    if (cursor.position >= this.end) this.#fail('a record has no header count')
     cursor.position = this.end
     return true
   }

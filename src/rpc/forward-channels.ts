@@ -113,7 +113,7 @@ export class ForwardChannels {
     const node = this.#nodeOf(nodeId)
     return new Promise((resolve, reject) => {
       const fail = (code: ChannelError['code'], why: string, cause?: unknown): void =>
-        reject(new ChannelError(code, `No channel to node ${nodeId}: ${why}`, false, { cause }))
+        reject(new ChannelError(code, `Cannot forward to node ${nodeId}: ${why}`, false, { cause }))
       if (this.#isClosed) {
         fail('CHANNEL_CLOSED', 'this node is stopping')
         return
@@ -136,9 +136,9 @@ export class ForwardChannels {
       }
       const { forwardWaitMs } = this.#limits
       const cancelTimer = this.#ports.clock.after(forwardWaitMs, () =>
-        settle(() => fail('CHANNEL_TIMED_OUT', `none was free within ${forwardWaitMs} ms`)),
+        settle(() => fail('CHANNEL_TIMED_OUT', `no channel was free within ${forwardWaitMs} ms`)),
       )
-      const forget = onAbort(signal, () => settle(() => fail('CHANNEL_ABORTED', 'given up by the caller')))
+      const forget = onAbort(signal, () => settle(() => fail('CHANNEL_ABORTED', 'aborted')))
       node.line.add(waiter)
     })
   }

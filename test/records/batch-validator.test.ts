@@ -72,7 +72,7 @@ describe('findBatchFault()', () => {
       for (let index = 0; index < whole; index++) {
         expect(findBatchFault(cut, index * batch.length, size - index * batch.length)).toBeNull()
       }
-      expect(findBatchFault(cut, whole * batch.length, size - whole * batch.length)).toMatch(/is cut/)
+      expect(findBatchFault(cut, whole * batch.length, size - whole * batch.length)).toMatch(/is truncated/)
     }
   })
 
@@ -133,7 +133,9 @@ describe('findBatchFault()', () => {
   it('judges a header before the rest is read', () => {
     const batch = buildBatch(SAMPLES)
     expect(findHeaderFault(batch.subarray(0, BATCH_HEADER_BYTES), 0, batch.length)).toBeNull()
-    expect(findHeaderFault(batch.subarray(0, BATCH_HEADER_BYTES), 0, batch.length - 1)).toMatch(/is cut/)
+    expect(findHeaderFault(batch.subarray(0, BATCH_HEADER_BYTES), 0, batch.length - 1)).toMatch(
+      /is truncated/,
+    )
   })
 })
 

@@ -20,7 +20,7 @@ export function answerForwarded(
   if (typeof request === 'string') return { answer: null, closeReason: request, hasFailed: false }
   if (request.kind === 'unserved' || declarationOf(request.name).forwarding === null) {
     const { apiKey, apiVersion } = request.header
-    const closeReason = `Expected a request that brokers pass on: found API key ${apiKey} in version ${apiVersion}`
+    const closeReason = `Cannot handle a forwarded request: unsupported API key ${apiKey} in version ${apiVersion}`
     return { answer: null, closeReason, hasFailed: false }
   }
   const { name, header, body } = request
@@ -81,6 +81,6 @@ function decode(frame: Uint8Array): ReturnType<typeof decodeRequest> | string {
     return decodeRequest(frame)
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error
-    return `Request does not decode: ${error.message}`
+    return `Cannot decode the request: ${error.message}`
   }
 }

@@ -120,7 +120,8 @@ function handleProduce(
       return { responses, throttleTimeMs: 0, nodeEndpoints: addHints(services, responses, context) }
     }
     const fault = responses.flatMap((topic) => topic.partitionResponses).find((one) => one.errorCode !== 0)
-    if (fault !== undefined) context.connection.close(`Produce with acks=0 failed: error ${fault.errorCode}`)
+    if (fault !== undefined)
+      context.connection.close(`Produce with acks=0 failed: ${errorByCode(fault.errorCode).name}`)
     return null
   }
   if (waitingCount === 0) return answer()
@@ -329,12 +330,15 @@ function addHints(
 /** What is wrong with the request as a whole, or null. */
 function refuse(request: Request): { error: ErrorName; message: string } | null {
   if (request.acks < -1 || request.acks > 1) {
-    return { error: 'INVALID_REQUIRED_ACKS', message: `Expected acks of -1, 0 or 1: found ${request.acks}` }
+    return {
+      error: 'INVALID_REQUIRED_ACKS',
+      message: `Cannot produce with acks=${request.acks}: expected -1, 0 or 1`,
+    }
   }
   if (request.transactionalId !== null) {
     return {
       error: 'INVALID_TXN_STATE',
-      message: 'Transactions are not supported: send without a transactional id',
+      message: 'Cannot produce with a transactional id: transactions are not supported',
     }
   }
   return null

@@ -168,7 +168,7 @@ export class Listeners {
         )
     } catch (error) {
       if (!(error instanceof NetworkError)) throw error
-      const reason = error.message.replace(/^Listened on \S+: /, '')
+      const reason = error.message.replace(/^Cannot listen on \S+: /, '')
       const message = `Cannot listen on ${formatListenerSpec(spec)}: ${reason}`
       throw new NetworkError(error.code, message, { cause: error })
     }

@@ -98,7 +98,10 @@ export class RequestDispatcher {
     this.#run(exchange, name, header, () => {
       const answer = answerPeer(this.#services, this.#forwarded, name, body, from)
       if (answer === null)
-        this.#violation(exchange, `${name} is no request of node ${fromNodeId} for the purpose “${purpose}”`)
+        this.#violation(
+          exchange,
+          `Cannot handle ${name} from node ${fromNodeId}: not allowed on its ${purpose} connection`,
+        )
       return answer
     })
   }
@@ -130,7 +133,7 @@ export class RequestDispatcher {
       return decode(exchange.frame)
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error
-      this.#violation(exchange, `Request does not decode: ${error.message}`)
+      this.#violation(exchange, `Cannot decode the request: ${error.message}`)
       return null
     }
   }
@@ -138,7 +141,7 @@ export class RequestDispatcher {
   #refuse(exchange: Exchange, { name, header }: Extract<RequestFrame, { kind: 'unserved' }>): void {
     if (name !== 'ApiVersions') {
       const found = `API key ${header.apiKey} in version ${header.apiVersion}`
-      this.#violation(exchange, `Expected a request that ApiVersions announces: found ${found}`)
+      this.#violation(exchange, `Cannot handle the request: unsupported ${found}`)
       return
     }
     const { first, last } = apis.ApiVersions.advertised
@@ -188,6 +191,6 @@ export class RequestDispatcher {
       error: cause,
     })
     if (cause instanceof AssertionError) this.#onFatal(cause)
-    exchange.channel.close(`${name} failed in an unexpected way`)
+    exchange.channel.close(`Cannot handle ${name}: unexpected error`)
   }
 }

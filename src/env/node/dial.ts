@@ -47,7 +47,7 @@ export function dial(
   if (target.protocol === 'tcp:' && subprotocol !== 'kafka') {
     throw new NetworkError(
       'NETWORK_BAD_ADDRESS',
-      `Connected to ${url}: ${subprotocol} is spoken over ws:// or wss:// only`,
+      `Cannot connect to ${url}: ${subprotocol} requires ws:// or wss://`,
     )
   }
   const attempt =
@@ -62,7 +62,7 @@ function bounded(attempt: Attempt, url: string, options: ConnectOptions, clock: 
   const { signal, timeoutMs } = options
   return new Promise((resolve, reject) => {
     if (signal?.aborted === true) {
-      reject(new NetworkError('NETWORK_ABORTED', `Connected to ${url}: given up before it began`))
+      reject(new NetworkError('NETWORK_ABORTED', `Cannot connect to ${url}: aborted`))
       return
     }
     const finish = () => {
@@ -75,10 +75,12 @@ function bounded(attempt: Attempt, url: string, options: ConnectOptions, clock: 
       reject(error)
     }
     const cancelTimer = clock.after(timeoutMs, () =>
-      stop(new NetworkError('NETWORK_TIMED_OUT', `Connected to ${url}: no answer within ${timeoutMs} ms`)),
+      stop(
+        new NetworkError('NETWORK_TIMED_OUT', `Cannot connect to ${url}: timed out after ${timeoutMs} ms`),
+      ),
     )
     const forget = onAbort(signal, () =>
-      stop(new NetworkError('NETWORK_ABORTED', `Connected to ${url}: given up by the caller`)),
+      stop(new NetworkError('NETWORK_ABORTED', `Cannot connect to ${url}: aborted`)),
     )
     const giveUp = attempt(
       (connection) => {
@@ -144,7 +146,9 @@ function dialWebSocket(
     }
     webSocket.on('error', onError)
     webSocket.once('unexpected-response', (request, response) => {
-      reject(refused(target, `it answered HTTP ${response.statusCode} ${response.statusMessage}`))
+      reject(
+        refused(target, `the server responded with HTTP ${response.statusCode} ${response.statusMessage}`),
+      )
       request.destroy()
     })
     webSocket.once('upgrade', (response) => {
@@ -176,32 +180,32 @@ function parse(url: string): URL {
   ) {
     throw new NetworkError(
       'NETWORK_BAD_ADDRESS',
-      `Connected to ${JSON.stringify(url)}: wanted tcp://host:port, ws://host:port or wss://host`,
+      `Cannot connect to ${JSON.stringify(url)}: expected tcp://host:port, ws://host:port or wss://host`,
     )
   }
   return target
 }
 
 function refused(target: URL, what: string): NetworkError {
-  return new NetworkError('NETWORK_REFUSED_BY_PEER', `Connected to ${target.href}: ${what}`)
+  return new NetworkError('NETWORK_REFUSED_BY_PEER', `Cannot connect to ${target.href}: ${what}`)
 }
 
 function unreachable(target: URL, error: Error): NetworkError {
   const at = `${target.protocol}//${target.host}`
   switch (errnoOf(error)) {
     case 'ECONNREFUSED':
-      return new NetworkError('NETWORK_UNREACHABLE', `Connected to ${at}: nothing listens there`, {
+      return new NetworkError('NETWORK_UNREACHABLE', `Cannot connect to ${at}: connection refused`, {
         cause: error,
       })
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
-      return new NetworkError('NETWORK_UNREACHABLE', `Connected to ${at}: the host name is unknown`, {
+      return new NetworkError('NETWORK_UNREACHABLE', `Cannot connect to ${at}: the host name is unknown`, {
         cause: error,
       })
     default: {
       // Of several addresses that all failed, Node gives an error without a message of its own.
       const reason = error.message === '' ? errnoOf(error) : error.message
-      return new NetworkError('NETWORK_UNREACHABLE', `Connected to ${at}: ${reason}`, { cause: error })
+      return new NetworkError('NETWORK_UNREACHABLE', `Cannot connect to ${at}: ${reason}`, { cause: error })
     }
   }
 }

@@ -211,7 +211,7 @@ export class NodeListener implements Listener {
     } else {
       this.#logForeign(
         socket,
-        first === TLS_HANDSHAKE_RECORD ? 'TLS, which is not configured' : 'something else',
+        first === TLS_HANDSHAKE_RECORD ? 'TLS, which is not configured' : 'an unsupported protocol',
       )
       socket.destroy()
     }
@@ -261,19 +261,25 @@ function toListenError(error: Error, options: ListenOptions): NetworkError {
   const at = `${options.host}:${options.port}`
   switch (errnoOf(error)) {
     case 'EADDRINUSE':
-      return new NetworkError('NETWORK_ADDRESS_IN_USE', `Listened on ${at}: the address is in use`, {
+      return new NetworkError('NETWORK_ADDRESS_IN_USE', `Cannot listen on ${at}: the address is in use`, {
         cause: error,
       })
     case 'EACCES':
     case 'EPERM':
-      return new NetworkError('NETWORK_NO_ACCESS', `Listened on ${at}: not permitted`, { cause: error })
+      return new NetworkError('NETWORK_NO_ACCESS', `Cannot listen on ${at}: permission denied`, {
+        cause: error,
+      })
     case 'EADDRNOTAVAIL':
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
-      return new NetworkError('NETWORK_BAD_ADDRESS', `Listened on ${at}: not an address of this machine`, {
-        cause: error,
-      })
+      return new NetworkError(
+        'NETWORK_BAD_ADDRESS',
+        `Cannot listen on ${at}: not an address of this machine`,
+        {
+          cause: error,
+        },
+      )
     default:
-      return new NetworkError('NETWORK_FAILED', `Listened on ${at}: ${error.message}`, { cause: error })
+      return new NetworkError('NETWORK_FAILED', `Cannot listen on ${at}: ${error.message}`, { cause: error })
   }
 }

@@ -194,7 +194,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     }
     if (this.state !== 'open') return
     if (this.writer.isStalled(nowMs, sendStallMs)) {
-      this.close(`took nothing of what was sent for ${sendStallMs} ms`)
+      this.close(`read no data for ${sendStallMs} ms`)
     } else if (this.#isPaused) {
       return // What the peer says now is not heard, so it cannot be held against it.
     } else if (this.#isWaiting && this.#unfinished?.isBackpressured === true) {
@@ -203,9 +203,9 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
       this.#messageBegunMs = nowMs
       this.limits = { ...this.limits, firstMessageByMs: nowMs + messageMs }
     } else if (!this.#hasHadMessage && nowMs >= firstMessageByMs) {
-      this.close('sent no whole message in time after connecting')
+      this.close('sent no complete request in time after connecting')
     } else if (this.#messageBegunMs !== null && nowMs - this.#messageBegunMs >= messageMs) {
-      this.close(`began a message that was not whole within ${messageMs} ms`)
+      this.close(`did not complete a message within ${messageMs} ms`)
     } else if (nowMs - this.#lastReceivedMs >= idleMs) {
       this.#onIdle(nowMs, idleMs)
     }
@@ -215,7 +215,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     if (this.#pingedAtMs === null && this.ping()) {
       this.#pingedAtMs = nowMs
     } else if (nowMs - (this.#pingedAtMs ?? 0) >= Math.min(idleMs, PONG_MS_MAX)) {
-      this.close(`was silent for ${idleMs} ms`)
+      this.close(`was idle for ${idleMs} ms`)
     }
   }
 

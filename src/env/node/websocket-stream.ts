@@ -84,12 +84,12 @@ class WebSocketStream extends Duplex {
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: (error?: Error | null) => void): void {
     const { OPEN } = WebSocket
     if (this.#webSocket.readyState !== OPEN) {
-      done(new Error('Sent a request: the WebSocket is not open'))
+      done(new Error('Cannot send a request: the WebSocket is not open'))
       return
     }
     const fault = this.#cutter.push(chunk)
     if (fault !== null) {
-      done(new Error(`Sent a request: the client ${fault}`))
+      done(new Error(`Cannot send a request: the client ${fault}`))
       return
     }
     const messages = this.#messages.splice(0)

@@ -18,7 +18,7 @@ export const OWN_TAG_FIRST = 30
 /** @throws {SyntaxError} naming the message, the field and the rule that it breaks. */
 export function checkMessage(message: Message): void {
   const { name, versions, flexible } = message
-  if (!IDENTIFIER.test(name)) refuse(name, '', 'its name is no plain identifier')
+  if (!IDENTIFIER.test(name)) refuse(name, '', 'its name is not a plain identifier')
   if (versions.first > versions.last || versions.last > VERSION_MAX)
     refuse(name, '', 'its versions are not a closed range')
   if (!isWithin(flexible, versions)) refuse(name, '', 'it is flexible outside its versions')
@@ -40,7 +40,7 @@ function checkShape(
   for (const [key, field] of Object.entries(shape)) {
     const here = path === '' ? key : `${path}.${key}`
     if (!IDENTIFIER.test(key) || key in Object.prototype)
-      refuse(message.name, here, 'its name is no plain identifier')
+      refuse(message.name, here, 'its name is not a plain identifier')
     const own = {
       first: Math.max(field.versions.first, versions.first),
       last: Math.min(field.versions.last, versions.last),

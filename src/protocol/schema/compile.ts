@@ -114,14 +114,14 @@ class Generator {
   #structWriter(path: string, fields: [string, Field][]): string {
     const lines = [
       `function write${suffix(path)}(w, m) {`,
-      `  if (m === null || typeof m !== 'object') fail('${path || 'the message'}', 'is no object')`,
+      `  if (m === null || typeof m !== 'object') fail('${path || 'the message'}', 'is not an object')`,
     ]
     for (const [key, field] of fields) {
       const here = join(path, key)
       if (!this.#carries(field)) {
         if (field.ignorable) continue
         lines.push(
-          `  if (m.${key} !== undefined && !(${isFallback(here, field, `m.${key}`)})) fail('${here}', 'is not carried')`,
+          `  if (m.${key} !== undefined && !(${isFallback(here, field, `m.${key}`)})) fail('${here}', 'does not exist in this version')`,
         )
       } else if (field.tag === null) {
         const value = field.omissible
@@ -182,7 +182,7 @@ class Generator {
       lines.push(`  if (items === null) { ${this.#isFlexible ? 'w.int8(0)' : 'w.int32(-1)'}; return }`)
     }
     lines.push(
-      `  if (!Array.isArray(items)) fail('${path}', 'is no array')`,
+      `  if (!Array.isArray(items)) fail('${path}', 'is not an array')`,
       `  ${this.#isFlexible ? 'w.uvarint(items.length + 1)' : 'w.int32(items.length)'}`,
       `  for (let index = 0; index < items.length; index++) ${this.#writeStatement(path, field.items!, 'items[index]')}`,
       `}`,

@@ -55,12 +55,12 @@ function structCodec(shape: Shape, context: Context): Codec {
       return value
     },
     write: (writer, value: unknown) => {
-      if (!isObject(value)) throw refusal(context, 'a struct', 'is no object')
+      if (!isObject(value)) throw refusal(context, 'a struct', 'is not an object')
       for (const { key, field, isCarried, write } of parts) {
         const given: unknown = value[key]
         if (!isCarried) {
           if (!field.ignorable && given !== undefined && !isFallback(field, given)) {
-            throw refusal(context, key, 'is not carried')
+            throw refusal(context, key, 'does not exist in this version')
           }
         } else if (field.tag === null)
           write(writer, given === undefined && field.omissible ? fallbackOf(field) : given)

@@ -17,7 +17,7 @@ export function parseVersions(text: Versions): VersionRange {
   if (text === 'none') return NONE
   const match = FORM.exec(text)
   if (match === null)
-    throw new SyntaxError(`Cannot read a range of versions: '${text}', wanted n, n+, n-m or none`)
+    throw new SyntaxError(`Cannot read a range of versions: '${text}', expected n, n+, n-m or none`)
   const first = Number(match[1])
   const last = match[2] === '+' ? Infinity : match[3] === undefined ? first : Number(match[3])
   if (last < first) throw new SyntaxError(`Cannot read a range of versions: '${text}' ends before it begins`)

@@ -199,7 +199,8 @@ function checkCount(reader: ByteReader, count: number, itemBytesMin: number): vo
 }
 
 function stringSize(text: string): number {
-  if (typeof text !== 'string') throw new EncodeError(`Cannot encode a string: ${String(text)} is none`)
+  if (typeof text !== 'string')
+    throw new EncodeError(`Cannot encode a string: ${String(text)} is not a valid value`)
   const size = utf8Size(text)
   if (size > STRING_BYTES_MAX)
     throw new EncodeError(`Cannot encode a string: ${size} bytes, at most ${STRING_BYTES_MAX} fit`)
@@ -208,7 +209,7 @@ function stringSize(text: string): number {
 
 function bytesSize(bytes: Uint8Array): number {
   if (!(bytes instanceof Uint8Array))
-    throw new EncodeError(`Cannot encode bytes: ${String(bytes)} is no Uint8Array`)
+    throw new EncodeError(`Cannot encode bytes: ${String(bytes)} is not a Uint8Array`)
   return bytes.length
 }
 

@@ -92,12 +92,16 @@ export class BoundedOutput {
 export function tooLarge(codec: string, sizeMax: number, options?: ErrorOptions): RecordError {
   return new RecordError(
     'RECORDS_TOO_LARGE',
-    `Cannot inflate a ${codec} block: it holds more than ${sizeMax} bytes`,
+    `Cannot decompress a ${codec} block: it holds more than ${sizeMax} bytes`,
     options,
   )
 }
 
 /** The error of every codec for input that it cannot read. */
 export function malformed(codec: string, fault: string, options?: ErrorOptions): RecordError {
-  return new RecordError('RECORDS_COMPRESSED_MALFORMED', `Cannot inflate a ${codec} block: ${fault}`, options)
+  return new RecordError(
+    'RECORDS_COMPRESSED_MALFORMED',
+    `Cannot decompress a ${codec} block: ${fault}`,
+    options,
+  )
 }

@@ -113,7 +113,7 @@ export class CodecSet {
 function nameOf(id: number): CodecName {
   const name = CODEC_NAMES[id]
   if (name === undefined || name === 'none') {
-    throw new RecordError('RECORDS_CODEC_UNKNOWN', `Cannot read a batch: codec id is ${id}, wanted 0 to 4`)
+    throw new RecordError('RECORDS_CODEC_UNKNOWN', `Cannot read a batch: codec id is ${id}, expected 0 to 4`)
   }
   return name
 }

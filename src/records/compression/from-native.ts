@@ -14,7 +14,7 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
       } catch (error) {
         // By name: under Jest, errors of the runtime belong to another realm.
         if ((error as Error).name === 'RangeError') throw tooLarge(name, sizeMax, { cause: error })
-        throw malformed(name, error instanceof Error ? error.message : 'it is damaged', { cause: error })
+        throw malformed(name, error instanceof Error ? error.message : 'it is corrupt', { cause: error })
       }
     },
   }

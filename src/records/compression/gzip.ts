@@ -34,11 +34,11 @@ export const gzip: Codec = {
       inflate.push(bytes, true)
     } catch (error) {
       if (error instanceof RecordError) throw error
-      throw malformed('gzip', error instanceof Error ? error.message : 'it is damaged', { cause: error })
+      throw malformed('gzip', error instanceof Error ? error.message : 'it is corrupt', { cause: error })
     }
     if (inflate.err !== 0)
-      throw malformed('gzip', inflate.msg === '' ? `zlib says ${inflate.err}` : inflate.msg)
-    if (!inflate.ended) throw malformed('gzip', 'it is cut')
+      throw malformed('gzip', inflate.msg === '' ? `zlib error ${inflate.err}` : inflate.msg)
+    if (!inflate.ended) throw malformed('gzip', 'it is truncated')
     return concatenate(chunks, size)
   },
 }

@@ -68,7 +68,8 @@ function decompress(bytes: Uint8Array, sizeMax: number): Uint8Array {
     const magic = wordAt(bytes, position)
     if (magic === FRAME_MAGIC) position = inflateFrame(bytes, position + 4, output)
     else if (magic >>> 4 === SKIPPABLE_MAGIC >>> 4) position = skipFrame(bytes, position + 4)
-    else throw malformed('lz4', `its magic is 0x${magic.toString(16)}, wanted 0x${FRAME_MAGIC.toString(16)}`)
+    else
+      throw malformed('lz4', `its magic is 0x${magic.toString(16)}, expected 0x${FRAME_MAGIC.toString(16)}`)
   }
   return output.finish()
 }
@@ -87,7 +88,7 @@ export function isSingleIndependentFrame(bytes: Uint8Array): boolean {
 
 function skipFrame(bytes: Uint8Array, position: number): number {
   const end = position + 4 + wordAt(bytes, position)
-  if (end > bytes.length) throw malformed('lz4', 'a skippable frame is cut')
+  if (end > bytes.length) throw malformed('lz4', 'a skippable frame is truncated')
   return end
 }
 
@@ -97,14 +98,14 @@ function inflateFrame(bytes: Uint8Array, start: number, output: BoundedOutput): 
   const flags = byteAt(bytes, start)
   const blockSizeCode = byteAt(bytes, start + 1) >> 4
   if ((flags & FLAG_VERSION_MASK) !== FLAG_VERSION || (flags & FLAG_RESERVED) !== 0) {
-    throw malformed('lz4', `frame flags are 0x${flags.toString(16)}, wanted version 1`)
+    throw malformed('lz4', `frame flags are 0x${flags.toString(16)}, expected version 1`)
   }
   if ((flags & FLAG_DICTIONARY) !== 0)
-    throw malformed('lz4', 'it needs a dictionary, which Kafka has no place for')
+    throw malformed('lz4', 'it needs a dictionary, which Kafka does not support')
   if (blockSizeCode < BLOCK_SIZE_CODE_MIN || blockSizeCode > BLOCK_SIZE_CODE_MAX) {
     throw malformed(
       'lz4',
-      `block size code is ${blockSizeCode}, wanted ${BLOCK_SIZE_CODE_MIN} to ${BLOCK_SIZE_CODE_MAX}`,
+      `block size code is ${blockSizeCode}, expected ${BLOCK_SIZE_CODE_MIN} to ${BLOCK_SIZE_CODE_MAX}`,
     )
   }
   const blockSizeMax = BLOCK_BYTES << (2 * (blockSizeCode - BLOCK_SIZE_CODE_MIN))
@@ -164,7 +165,7 @@ function inflateBlock(
     if (literalSize === 15) {
       let more: number
       do {
-        if (position >= end) throw malformed('lz4', 'a literal size is cut')
+        if (position >= end) throw malformed('lz4', 'a literal size is truncated')
         more = bytes[position++]!
         literalSize += more
       } while (more === 255)
@@ -178,14 +179,14 @@ function inflateBlock(
     position += literalSize
     if (position === end) return
 
-    if (end - position < 2) throw malformed('lz4', 'a distance is cut')
+    if (end - position < 2) throw malformed('lz4', 'a distance is truncated')
     const distance = bytes[position]! | (bytes[position + 1]! << 8)
     position += 2
     let matchSize = token & 15
     if (matchSize === 15) {
       let more: number
       do {
-        if (position >= end) throw malformed('lz4', 'a match size is cut')
+        if (position >= end) throw malformed('lz4', 'a match size is truncated')
         more = bytes[position++]!
         matchSize += more
       } while (more === 255)
@@ -297,12 +298,12 @@ function writeMore(target: Uint8Array, position: number, rest: number): number {
 }
 
 function byteAt(bytes: Uint8Array, position: number): number {
-  if (position >= bytes.length) throw malformed('lz4', 'its frame is cut')
+  if (position >= bytes.length) throw malformed('lz4', 'its frame is truncated')
   return bytes[position]!
 }
 
 function wordAt(bytes: Uint8Array, position: number): number {
-  if (position + 4 > bytes.length) throw malformed('lz4', 'its frame is cut')
+  if (position + 4 > bytes.length) throw malformed('lz4', 'its frame is truncated')
   return (
     (bytes[position]! |
       (bytes[position + 1]! << 8) |

@@ -54,7 +54,7 @@ function inflateRaw(bytes: Uint8Array, sizeMax: number): Uint8Array {
 function inflateXerial(bytes: Uint8Array, sizeMax: number): Uint8Array {
   const output = new BoundedOutput('snappy', 4 * bytes.length, sizeMax)
   for (let position = XERIAL_HEADER_BYTES; position < bytes.length;) {
-    if (bytes.length - position < 4) throw malformed('snappy', 'a block size is cut')
+    if (bytes.length - position < 4) throw malformed('snappy', 'a block size is truncated')
     const blockSize = int32At(bytes, position)
     position += 4
     if (blockSize < 0 || blockSize > bytes.length - position) {
@@ -80,7 +80,7 @@ function claimedSize(bytes: Uint8Array, start: number, end: number): number {
       return size
     }
   }
-  throw malformed('snappy', 'its size is cut or too long')
+  throw malformed('snappy', 'its size is truncated or too long')
 }
 
 /** Inflates one raw block. Copies reach back to the block's own start only. */
@@ -96,7 +96,7 @@ function inflateBlock(bytes: Uint8Array, start: number, end: number, output: Bou
       let size = tag >> 2
       if (size >= LITERAL_SIZE_INLINE_MAX) {
         const sizeBytes = size - LITERAL_SIZE_INLINE_MAX + 1
-        if (sizeBytes > end - position) throw malformed('snappy', 'a literal is cut')
+        if (sizeBytes > end - position) throw malformed('snappy', 'a literal is truncated')
         size = littleEndian(bytes, position, sizeBytes)
         position += sizeBytes
       }
@@ -109,7 +109,7 @@ function inflateBlock(bytes: Uint8Array, start: number, end: number, output: Bou
     } else {
       const isShort = (tag & 3) === 1
       const distanceBytes = isShort ? 1 : (tag & 3) === 2 ? 2 : 4
-      if (distanceBytes > end - position) throw malformed('snappy', 'a copy is cut')
+      if (distanceBytes > end - position) throw malformed('snappy', 'a copy is truncated')
       const size = isShort ? ((tag >> 2) & 7) + 4 : (tag >> 2) + 1
       const distance = littleEndian(bytes, position, distanceBytes) + (isShort ? (tag >> 5) << 8 : 0)
       position += distanceBytes

@@ -46,7 +46,7 @@ export function measureZstd(bytes: Uint8Array): ZstdSize {
     const magic = littleEndian(bytes, position, 4)
     if (magic >>> 4 === SKIPPABLE_MAGIC >>> 4) {
       position += 8 + littleEndian(bytes, position + 4, 4)
-      if (position > bytes.length) throw malformed('zstd', 'a skippable frame is cut')
+      if (position > bytes.length) throw malformed('zstd', 'a skippable frame is truncated')
       continue
     }
     if (magic !== FRAME_MAGIC) throw malformed('zstd', `its magic is 0x${magic.toString(16)}`)
@@ -56,7 +56,7 @@ export function measureZstd(bytes: Uint8Array): ZstdSize {
     position += isSingleSegment ? 5 : 6
     const dictionaryIdBytes = DICTIONARY_ID_BYTES[(descriptor & 3) as 0 | 1 | 2 | 3]
     if (littleEndian(bytes, position, dictionaryIdBytes) !== 0) {
-      throw malformed('zstd', 'it needs a dictionary, which Kafka has no place for')
+      throw malformed('zstd', 'it needs a dictionary, which Kafka does not support')
     }
     position += dictionaryIdBytes
     const sizeCode = (descriptor >> 6) as 0 | 1 | 2 | 3
@@ -76,14 +76,14 @@ export function measureZstd(bytes: Uint8Array): ZstdSize {
       position += BLOCK_HEADER_BYTES + (type === BLOCK_REPEAT_TYPE ? 1 : size)
     }
     position += hasCheck ? 4 : 0
-    if (position > bytes.length) throw malformed('zstd', 'it is cut')
+    if (position > bytes.length) throw malformed('zstd', 'it is truncated')
   }
   return { sizeMax: Math.min(sizeMax, sizeClaimed ?? sizeMax), sizeClaimed }
 }
 
 /** An unsigned integer of 0 to 8 bytes; past 2^53 it is rounded, which no comparison here minds. */
 function littleEndian(bytes: Uint8Array, position: number, count: number): number {
-  if (position + count > bytes.length) throw malformed('zstd', 'it is cut')
+  if (position + count > bytes.length) throw malformed('zstd', 'it is truncated')
   let value = 0
   for (let index = count - 1; index >= 0; index--) value = value * 256 + bytes[position + index]!
   return value

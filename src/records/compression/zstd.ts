@@ -40,7 +40,7 @@ export async function loadZstd(canWrite: boolean): Promise<Codec> {
       const inflated = decoder.decode(bytes, Math.max(1, Math.min(measured.sizeMax, sizeMax)))
       // The decoder tells a fault of any kind by an empty result; with room to spare it cannot be for want of room.
       if (inflated.length > 0) return inflated
-      throw measured.sizeMax > sizeMax ? tooLarge('zstd', sizeMax) : malformed('zstd', 'it is damaged')
+      throw measured.sizeMax > sizeMax ? tooLarge('zstd', sizeMax) : malformed('zstd', 'it is corrupt')
     },
   }
 }
@@ -57,7 +57,7 @@ async function loadModules(canWrite: boolean) {
     return { decoder, writer }
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause)
-    const message = `zstd cannot be loaded, which is WebAssembly (in a page, ${NEEDED_OF_A_PAGE}): ${why}`
+    const message = `Cannot load zstd, which needs WebAssembly (in a page, ${NEEDED_OF_A_PAGE}): ${why}`
     throw new RecordError('RECORDS_CODEC_UNAVAILABLE', message, { cause })
   }
 }

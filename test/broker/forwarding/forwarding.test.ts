@@ -404,7 +404,7 @@ describe('X4: what a broker passes on', () => {
     for (const frame of [heartbeat, inner, nested, [Uint8Array.of(0, 0, 0, 13, 1)]]) {
       const answer = await forward(on, peers, 1, frame)
       expect(answer.answer).toBeNull()
-      expect(answer.closeReason).toMatch(/^(Expected a request that brokers pass on|Request does not decode)/)
+      expect(answer.closeReason).toMatch(/^(Cannot handle a forwarded request|Cannot decode the request)/)
     }
   })
 

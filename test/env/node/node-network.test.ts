@@ -242,7 +242,9 @@ describe('NodeListener over TCP', () => {
     clearInterval(dribble)
     await until(() => server.closed.length === 2)
     expect(server.messages).toEqual(['whole'])
-    expect(server.closed.filter((reason) => reason.includes('not whole within'))).toHaveLength(2)
+    expect(
+      server.closed.filter((reason) => reason.includes('did not complete a message within')),
+    ).toHaveLength(2)
   })
 
   test('X18: bounds on connections, in all and by address, hold, and closing makes room', async () => {
@@ -276,7 +278,7 @@ describe('NodeListener over TCP', () => {
     }, 1)
     await until(() => server.closed.length === 1)
     clearInterval(sips)
-    expect(server.closed).toEqual([`took nothing of what was sent for ${4 * SHORT_MS} ms`])
+    expect(server.closed).toEqual([`read no data for ${4 * SHORT_MS} ms`])
     slowly.resume()
     let receivedBytes = slowly.bytesRead
     while (receivedBytes < block.length) {
@@ -539,7 +541,7 @@ describe('NodeNetwork.connect()', () => {
     const url = `ws://127.0.0.1:${port}`
     await expect(network().connect(url, { ...CONNECT, timeoutMs: SHORT_MS })).rejects.toMatchObject({
       code: 'NETWORK_TIMED_OUT',
-      message: `Connected to ${url}: no answer within ${SHORT_MS} ms`,
+      message: `Cannot connect to ${url}: timed out after ${SHORT_MS} ms`,
     })
     const controller = new AbortController()
     const attempt = network().connect(url, { ...CONNECT, signal: controller.signal })
@@ -553,7 +555,7 @@ describe('NodeNetwork.connect()', () => {
     const server = await serve({}, { protocols: ['http'] })
     await expect(network().connect(`ws://127.0.0.1:${server.port}/`, CONNECT)).rejects.toMatchObject({
       code: 'NETWORK_REFUSED_BY_PEER',
-      message: `Connected to ws://127.0.0.1:${server.port}/: it answered HTTP 404 Not Found`,
+      message: `Cannot connect to ws://127.0.0.1:${server.port}/: the server responded with HTTP 404 Not Found`,
     })
   })
 
@@ -571,7 +573,7 @@ describe('NodeNetwork.connect()', () => {
     }
     const [mute, alive] = [await dialled(false), await dialled(true)]
     const first = await Promise.race([mute.closed, alive.closed.then((reason) => `alive: ${reason}`)])
-    expect(first).toBe(`was silent for ${SHORT_MS} ms`)
+    expect(first).toBe(`was idle for ${SHORT_MS} ms`)
     alive.connection.close()
     expect(await alive.closed).toBe('closed by this side')
   })

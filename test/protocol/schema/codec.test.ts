@@ -104,12 +104,14 @@ describe.each(FORMS)('$form', ({ make }) => {
   })
 
   test('a set value in a version without the field is refused, unless ignorable or at the fallback', () => {
-    expect(() => encode(0, { ...least, epoch: 5 })).toThrow('epoch is not carried')
-    expect(() => encode(0, { ...least, later: [1] })).toThrow('later is not carried')
-    expect(() => encode(0, { ...least, note: '' })).toThrow('note is not carried')
-    expect(() => encode(0, { ...least, leader: { id: 3 } })).toThrow('leader is not carried')
-    expect(() => encode(2, { ...least, cursor: { at: 1 } })).toThrow('cursor is not carried')
-    expect(() => encode(2, { ...least, members: [{ id: 1, rack: 'r' }] })).toThrow(/rack is not carried/)
+    expect(() => encode(0, { ...least, epoch: 5 })).toThrow('epoch does not exist in this version')
+    expect(() => encode(0, { ...least, later: [1] })).toThrow('later does not exist in this version')
+    expect(() => encode(0, { ...least, note: '' })).toThrow('note does not exist in this version')
+    expect(() => encode(0, { ...least, leader: { id: 3 } })).toThrow('leader does not exist in this version')
+    expect(() => encode(2, { ...least, cursor: { at: 1 } })).toThrow('cursor does not exist in this version')
+    expect(() => encode(2, { ...least, members: [{ id: 1, rack: 'r' }] })).toThrow(
+      /rack does not exist in this version/,
+    )
     const atFallbacks = {
       epoch: -1,
       later: [],
@@ -188,9 +190,9 @@ describe.each(FORMS)('$form', ({ make }) => {
   })
 
   test('what is no object or no array is refused by name', () => {
-    expect(() => encode(0, null as never)).toThrow(/is no object/)
+    expect(() => encode(0, null as never)).toThrow(/is not an object/)
     expect(() => encode(0, { name: 'a', members: 'b' as never })).toThrow(EncodeError)
-    expect(() => encode(0, { name: 'a', members: [null] as never })).toThrow(/is no object/)
+    expect(() => encode(0, { name: 'a', members: [null] as never })).toThrow(/is not an object/)
     expect(() => encode(0, { members: [] } as never)).toThrow(EncodeError)
   })
 
@@ -321,7 +323,7 @@ describe('encodeMessage and decodeMessage', () => {
     const writer = new ByteWriter()
     expect(() => {
       encodeMessage(Example, 0, { name: 'a', members: [], epoch: 4 }, writer)
-    }).toThrow('Example v0 cannot be sent: Cannot encode Example v0: epoch is not carried')
+    }).toThrow('Example v0 cannot be sent: Cannot encode Example v0: epoch does not exist in this version')
     expect(() => decodeMessage(Example, 1, new ByteReader(new Uint8Array(1)))).toThrow(
       'Example v1 is malformed',
     )
