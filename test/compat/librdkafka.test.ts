@@ -30,6 +30,6 @@ testClient({
   name: '@confluentinc/kafka-javascript',
   missing: 'its install script needs GitHub or nodejs.org; librdkafka itself runs by its binding for Python',
   open: () => {
-    throw new Error('Opened @confluentinc/kafka-javascript: it is not installed')
+    throw new Error('Cannot open @confluentinc/kafka-javascript: it is not installed')
   },
 })

@@ -23,6 +23,8 @@ export interface CompatClient {
   /** What it cannot do by its own design, with the reason. */
   readonly cannot?: Partial<Record<Capability, string>>
   readonly protocol?: Settings['protocol']
+  /** Each command starts a JVM, so the tests send fewer of them. */
+  readonly hasSlowCommands?: boolean
   open(settings: Settings): Driver
 }
 
@@ -177,7 +179,7 @@ export function testClient(client: CompatClient): void {
     capability('idempotence', async () => {
       const driver = openDriver()
       const topic = await createTopic(1)
-      const values = valuesOf(30)
+      const values = valuesOf(client.hasSlowCommands ? 3 : 30)
 
       for (const value of values) {
         const records = [{ partition: 0, value }]
@@ -228,6 +230,10 @@ export function testClient(client: CompatClient): void {
       const group = `group-of-${topic}`
       const firstValues = valuesOf(40, 'first')
       const secondValues = valuesOf(40, 'second')
+      // librdkafka keeps fetching a partition that is revoked while its first ListOffsets is in flight, and delivers a stale
+      // record when the partition returns, on Kafka too (stress/librdkafka_groups.py). Committed offsets avoid that lookup.
+      const start = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition, offset: 0 }))
+      await ours.admin().alterGroupOffsets(group, start)
 
       // One member owns all; a second one joins, and they share.
       await first.do('join', { group, topic })
@@ -296,7 +302,7 @@ export function testClient(client: CompatClient): void {
     })
 
     // The last, for it leaves the cluster with a broker less.
-    capability('fail-over', async () => {
+    capability('failover', async () => {
       const [producer, consumer] = [openDriver(), openDriver()]
       const topic = await createTopic(3)
       await inSync(cluster.bootstrap, topic)

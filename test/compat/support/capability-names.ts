@@ -10,7 +10,7 @@ export const CAPABILITIES = [
   'group and rebalance',
   'commit and resume',
   'seek by time',
-  'fail-over',
+  'failover',
 ] as const
 
 export type Capability = (typeof CAPABILITIES)[number]
