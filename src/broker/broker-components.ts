@@ -70,6 +70,7 @@ export class BrokerComponents {
     this.controller = new Controller(env, quorum, {
       nodeId: config.nodeId,
       cluster: config,
+      isCaseInsensitive: logs.isCaseInsensitive,
       staticEntries: config.given,
       nodes: () => features.nodes(),
     })

@@ -44,6 +44,8 @@ export interface DecisionContext {
 }
 
 export interface ControllerSettings {
+  /** Whether the file system of this node's data directory ignores case. Default false. */
+  readonly isCaseInsensitive?: boolean
   readonly nodeId: number
   readonly cluster: ClusterConfig
   /** What the configuration of this broker sets, by key. */
