@@ -30,10 +30,10 @@ export function findFetchedFault(
     if (fault !== null) return `byte ${at}: ${fault}`
     const baseOffset = baseOffsetAt(batches, at)
     if (baseOffset !== expected) {
-      return `byte ${at}: base offset is ${baseOffset}, wanted ${expected}`
+      return `byte ${at}: base offset is ${baseOffset}, expected ${expected}`
     }
     if (leaderEpochAt(batches, at) < epoch) {
-      return `byte ${at}: leader epoch is ${leaderEpochAt(batches, at)}, wanted ${epoch} or more`
+      return `byte ${at}: leader epoch is ${leaderEpochAt(batches, at)}, expected ${epoch} or more`
     }
     epoch = leaderEpochAt(batches, at)
     expected = lastOffsetAt(batches, at) + 1

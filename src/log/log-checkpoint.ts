@@ -41,8 +41,8 @@ export async function closeLog(core: LogCore): Promise<void> {
     const { state } = core
     const { recoveryPoint, end: logEndOffset } = core.offsets
     if (state.kind === 'cutting' || recoveryPoint !== logEndOffset) {
-      const what = `what it knows of offsets from ${recoveryPoint} on could not be saved`
-      throw new LogError('LOG_FAILED', `Closed ${core.directory}: ${what}`)
+      const what = `its state from offset ${recoveryPoint} could not be saved`
+      throw new LogError('LOG_FAILED', `Cannot close ${core.directory}: ${what}`)
     }
   } finally {
     await releaseLog(core)

@@ -105,7 +105,7 @@ export class LogCore {
       written: (endOffset: number) => this.#written(endOffset),
       synced: () => this.followWriter(),
       noSpace,
-      failed: (error: unknown) => void this.fail('Wrote to', error),
+      failed: (error: unknown) => void this.fail('Cannot write to', error),
     }
     this.writer = new LogWriter(ports, host, {
       directory: ports.directory,
@@ -148,7 +148,7 @@ export class LogCore {
     const saved = this.epochs.save()
     this.writer.writeAfter(saved)
     saved.catch((error: unknown) => {
-      if (isDeviceFailure(error)) this.fail('Saved the leader epochs of', error)
+      if (isDeviceFailure(error)) this.fail('Cannot save the leader epochs of', error)
     })
   }
 
@@ -184,7 +184,7 @@ export class LogCore {
     if (this.maintenance.depth >= SPARE_WAITING_MAX) return segment
     const snapshot = this.snapshotAt(baseOffset)
     const { cutCount } = this.segments
-    this.later('Saved the producer state of', async () => {
+    this.later('Cannot save the producer state of', async () => {
       if (cutCount === this.segments.cutCount) await this.snapshots.write(baseOffset, snapshot)
     })
     return segment
@@ -196,7 +196,7 @@ export class LogCore {
     const active = this.segments.active
     if (this.#isFlushDue || !active.offsetIndex.needsFlush) return
     this.#isFlushDue = true
-    this.later('Wrote the index of', async () => {
+    this.later('Cannot write the index of', async () => {
       this.#isFlushDue = false
       await this.flushIndexes(active, false)
     })

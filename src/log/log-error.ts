@@ -1,18 +1,18 @@
 /**
- * What operations on a log fail with. Codes are stable; messages name file, position, expected and found where bytes
- * are to blame.
+ * The errors of log operations. Codes are stable. A message about corrupt bytes names the file, the position and the expected value.
  *
  * - `LOG_OFFSET_OUT_OF_RANGE`: a read below the log start offset or above the log end offset.
- * - `LOG_CORRUPT`: bytes that were known to be safe are missing, wrong or cannot be read. The log is left as it is (docs/faults.md D3).
- * - `LOG_GONE`: a log that was flushed has no directory any more.
- * - `LOG_BAD_BATCH`: a follower was handed bytes that do not continue its log. Nothing was appended.
- * - `LOG_NO_SPACE`: the disk was full (or no file could be opened); what was appended and not yet written is undone.
- * - `LOG_FAILED`: a write or sync failed or its result is unknown. Final for this process's life (D4).
- * - `LOG_DIRECTORY_FAILED`: that, for every log of the data directory.
- * - `LOG_NOT_CLOSED_CLEANLY`: something could not be saved when the data directory was closed.
- * - `LOG_BUSY`: an append while the log is being truncated. - `LOG_CLOSED`: the log was closed or deleted.
- * - `LOG_NOT_CLEANABLE`: compaction cannot go on with this log. It stays as it is, and sound.
- * - `LOG_WRONG_TOPIC`: the directory belongs to another incarnation of the topic.
+ * - `LOG_CORRUPT`: flushed bytes are missing, invalid or unreadable. The log is left unchanged (docs/faults.md D3).
+ * - `LOG_GONE`: the directory of a flushed log is missing.
+ * - `LOG_BAD_BATCH`: fetched batches do not continue the follower's log. Nothing was appended.
+ * - `LOG_NO_SPACE`: the disk is full or no file descriptor is available. Unwritten appends were rolled back.
+ * - `LOG_FAILED`: a write or sync failed, or its result is unknown. The log is offline until a restart (D4).
+ * - `LOG_DIRECTORY_FAILED`: the same, for every log of the data directory.
+ * - `LOG_NOT_CLOSED_CLEANLY`: some state could not be saved when the data directory was closed.
+ * - `LOG_BUSY`: the log is being truncated.
+ * - `LOG_CLOSED`: the log was closed or deleted.
+ * - `LOG_NOT_CLEANABLE`: the log cannot be compacted. It remains valid.
+ * - `LOG_WRONG_TOPIC`: the directory belongs to another topic of the same name.
  * - `LOG_DIRECTORY_MISMATCH`: the data directory belongs to another cluster or node, or a foreign entry has a log's name.
  */
 import { isUnreadable } from './fs/atomic-file.ts'
@@ -54,10 +54,10 @@ export function isLost(error: unknown): boolean {
 
 /** Used after it was closed. */
 export function closedError(directory: string): LogError {
-  return new LogError('LOG_CLOSED', `Used the log ${directory}: it is closed`)
+  return new LogError('LOG_CLOSED', `Cannot use the log ${directory}: it is closed`)
 }
 
 /** Corruption, described the way an operator needs it. */
 export function corruptAt(path: string, position: number, found: string): LogError {
-  return new LogError('LOG_CORRUPT', `Read ${path} at position ${position}: ${found}`)
+  return new LogError('LOG_CORRUPT', `Cannot read ${path} at position ${position}: ${found}`)
 }

@@ -64,7 +64,7 @@ export class LogTruncation {
     const fromOffset = this.#core.writer.writtenEndOffset
     if (this.#core.offsets.exposedEnd > fromOffset)
       this.#core.fencedEpoch = this.#core.epochs.cache.latestEpoch
-    const message = `Wrote to ${this.#core.directory}: no room, all from offset ${fromOffset} on is undone`
+    const message = `Cannot write to ${this.#core.directory}: no disk space or file descriptor is available; records from offset ${fromOffset} were rolled back`
     this.#core.rollback = { fromOffset, error: new LogError('LOG_NO_SPACE', message, { cause: error }) }
     if (this.#core.state.kind === 'open') this.#core.state = CUTTING
     this.#core.segments.beginTruncation()
@@ -90,7 +90,7 @@ export class LogTruncation {
    * it is: it takes no appends, and nobody is told anything that may yet turn out otherwise.
    */
   #undoLater(): void {
-    this.#core.later('Undid a write to', async () => {
+    this.#core.later('Cannot roll back a write to', async () => {
       const { rollback, state, ports } = this.#core
       if (rollback === null || state.kind === 'failed' || state.kind === 'closed') return
       this.#core.rollback = null
@@ -122,7 +122,7 @@ export class LogTruncation {
       await cut()
     } catch (error) {
       if (mayTryAgain && isLackOfRoom(error)) throw error
-      throw this.#core.fail('Cut', error)
+      throw this.#core.fail('Cannot truncate', error)
     }
     // Re-read: it may have failed meanwhile, or a write found no room, whose undoing is next in the queue.
     const isOver = this.#core.rollback === null && !this.#isCutDue

@@ -257,13 +257,16 @@ export class PartitionLog implements LogEvents {
     this.#core.assertUsable()
     const batches = continuedFrom(fetched, this.#core.offsets.end)
     if (this.#core.state.kind !== 'open')
-      throw new LogError('LOG_BUSY', `Appended to ${this.directory}: it is being cut`)
+      throw new LogError('LOG_BUSY', `Cannot append to ${this.directory}: it is being truncated`)
     // An epoch that this replica led without writing in it ends where the leader's batches go on.
     if (firstEpochOf(batches) < this.#core.epochs.cache.latestEpoch)
       this.#core.epochs.truncateFromEnd(this.#core.offsets.end, false)
     const fault = findFetchedFault(batches, this.#core.offsets.end, this.#core.epochs.cache.latestEpoch)
     if (fault !== null)
-      throw new LogError('LOG_BAD_BATCH', `Appended to ${this.directory} what the leader sent: ${fault}`)
+      throw new LogError(
+        'LOG_BAD_BATCH',
+        `Cannot append to ${this.directory}: invalid batch from the leader: ${fault}`,
+      )
     const isCopied = isPoorTenant(batches.length, batches)
     for (let at = 0; at < batches.length;) {
       const size = batchSizeAt(batches, at)
@@ -303,7 +306,7 @@ export class PartitionLog implements LogEvents {
     if (startOffset < this.#core.offsets.start || startOffset > this.#core.offsets.end) {
       throw new LogError(
         'LOG_OFFSET_OUT_OF_RANGE',
-        `Read offset ${startOffset}: the log holds ${this.#core.offsets.start} to ${this.#core.offsets.end}`,
+        `Cannot read offset ${startOffset}: the offset range is ${this.#core.offsets.start} to ${this.#core.offsets.end}`,
       )
     }
     const limit = Math.min(endOffset, readableEnd)
@@ -374,7 +377,7 @@ export class PartitionLog implements LogEvents {
     raiseLogStart(this.#core, offset)
     // Also when it was raised before: who did may still wait for this, or may have waited in vain on a full disk.
     await this.#core.checkpoints.saveLogStart()
-    await this.#core.maintain('Deleted records of', () => deleteSegmentsBelowStart(this.#core))
+    await this.#core.maintain('Cannot delete records of', () => deleteSegmentsBelowStart(this.#core))
   }
 
   /**
@@ -437,7 +440,7 @@ export class PartitionLog implements LogEvents {
    * @throws {LogError} `LOG_FAILED`.
    */
   async checkpoint(): Promise<void> {
-    await this.#core.maintain('Saved the producer state of', () => checkpointLog(this.#core))
+    await this.#core.maintain('Cannot save the producer state of', () => checkpointLog(this.#core))
   }
 
   /** Takes the log out of service, since the directory it is in has failed (D4). What is durable can still be read. */
@@ -448,7 +451,7 @@ export class PartitionLog implements LogEvents {
   /** Writes and syncs everything, and lets go of all files. @throws {LogError} `LOG_FAILED` if that did not work. */
   async close(): Promise<void> {
     await this.compaction.abort()
-    await this.#core.maintain('Closed', () => closeLog(this.#core))
+    await this.#core.maintain('Cannot close', () => closeLog(this.#core))
   }
 
   /** Closes without saving anything, for a log that is to be deleted. */
@@ -472,8 +475,9 @@ export class PartitionLog implements LogEvents {
       return null
     }
     if (this.#core.state.kind === 'failed') return storageError(this.#core.state.error.message)
-    if (this.#core.state.kind !== 'open') return storageError(`the log is ${this.#core.state.kind}`)
-    const message = `Appended in leader epoch ${leaderEpoch}: wanted ${this.leaderEpochMin} or more`
+    if (this.#core.state.kind !== 'open')
+      return storageError(`the log is ${this.#core.state.kind === 'closed' ? 'closed' : 'being truncated'}`)
+    const message = `Cannot append in leader epoch ${leaderEpoch}: expected ${this.leaderEpochMin} or more`
     return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER', message }
   }
 }
@@ -488,5 +492,5 @@ function firstEpochOf(batches: Uint8Array): number {
 }
 
 function storageError(found: string): AppendResult {
-  return { kind: 'rejected', error: 'KAFKA_STORAGE_ERROR', message: `Appended a batch: ${found}` }
+  return { kind: 'rejected', error: 'KAFKA_STORAGE_ERROR', message: `Cannot append a batch: ${found}` }
 }

@@ -20,7 +20,7 @@ export async function claimDirectory(files: FileSystem, directory: string, topic
   if (found !== topicId) {
     throw new LogError(
       'LOG_WRONG_TOPIC',
-      `Opened the log ${directory}: it belongs to topic id ${found}, wanted ${topicId}`,
+      `Cannot open the log ${directory}: it belongs to topic id ${found}, expected ${topicId}`,
     )
   }
 }

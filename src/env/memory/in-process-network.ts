@@ -41,7 +41,10 @@ export class InProcessNetwork implements Network {
   async listen(options: ListenOptions, accept: (connection: Connection) => void): Promise<Listener> {
     const { host, port } = options
     if (this.#listeners.has(host)) {
-      throw new NetworkError('NETWORK_ADDRESS_IN_USE', `Listened on ${SCHEME}${host}: the name is in use`)
+      throw new NetworkError(
+        'NETWORK_ADDRESS_IN_USE',
+        `Cannot listen on ${SCHEME}${host}: the name is in use`,
+      )
     }
     const listening: Listening = { options, accept, open: new Set() }
     this.#listeners.set(host, listening)
@@ -61,28 +64,31 @@ export class InProcessNetwork implements Network {
     if (!url.startsWith(SCHEME)) {
       throw new NetworkError(
         'NETWORK_BAD_ADDRESS',
-        `Connected to ${JSON.stringify(url)}: wanted ${SCHEME}name`,
+        `Cannot connect to ${JSON.stringify(url)}: expected ${SCHEME}name`,
       )
     }
     if (options.signal?.aborted === true) {
-      throw new NetworkError('NETWORK_ABORTED', `Connected to ${url}: given up before it began`)
+      throw new NetworkError('NETWORK_ABORTED', `Cannot connect to ${url}: aborted by the caller`)
     }
     const name = url.slice(SCHEME.length).replace(/[/:].*$/, '')
     const listening = this.#listeners.get(name)
     if (listening === undefined) {
-      throw new NetworkError('NETWORK_UNREACHABLE', `Connected to ${url}: nothing listens under that name`)
+      throw new NetworkError('NETWORK_UNREACHABLE', `Cannot connect to ${url}: no listener has that name`)
     }
     const { limits } = listening.options
     const counts = listening.options.socketLimits?.(name) ?? limits
     if (listening.open.size >= Math.min(counts.connectionsMax, counts.connectionsPerAddressMax)) {
       throw new NetworkError(
         'NETWORK_UNREACHABLE',
-        `Connected to ${url}: it has all the connections it allows`,
+        `Cannot connect to ${url}: the connection limit is reached`,
       )
     }
     const { subprotocol = 'kafka' } = options
     if (subprotocol === 'millrace-peer' && listening.options.takesPeers !== true) {
-      throw new NetworkError('NETWORK_REFUSED_BY_PEER', `Connected to ${url}: it takes no peers`)
+      throw new NetworkError(
+        'NETWORK_REFUSED_BY_PEER',
+        `Cannot connect to ${url}: the listener does not accept peers`,
+      )
     }
     const client = new InProcessConnection(this.#clock, name, subprotocol, options)
     const server = new InProcessConnection(this.#clock, 'in-process', subprotocol, limits)

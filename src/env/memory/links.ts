@@ -79,11 +79,11 @@ export class Links {
         reject(error)
       }
       const cancel = this.#ports.clock.after(options.timeoutMs, () => {
-        const why = `no answer within ${options.timeoutMs} ms`
-        end(new NetworkError('NETWORK_TIMED_OUT', `Connected to ${url}: ${why}`))
+        const why = `no response within ${options.timeoutMs} ms`
+        end(new NetworkError('NETWORK_TIMED_OUT', `Cannot connect to ${url}: ${why}`))
       })
       const giveUp = () =>
-        end(new NetworkError('NETWORK_ABORTED', `Connected to ${url}: given up by the caller`))
+        end(new NetworkError('NETWORK_ABORTED', `Cannot connect to ${url}: aborted by the caller`))
       const forget = onAbort(options.signal, giveUp)
       if (options.signal?.aborted === true) giveUp()
     })

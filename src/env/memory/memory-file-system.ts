@@ -58,16 +58,16 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async open(path: string, mode: OpenMode): Promise<File> {
-    const { directory, name } = this.#place('Opened', path)
+    const { directory, name } = this.#place('Cannot open', path)
     let entry = directory.entries.get(name)
     if (entry?.kind === 'directory' || name === '') {
-      throw new FileError('FILE_IO', `Opened ${path}: it is a directory`, path)
+      throw new FileError('FILE_IO', `Cannot open ${path}: it is a directory`, path)
     }
     if (entry !== undefined && mode === 'create') {
-      throw new FileError('FILE_EXISTS', `Created ${path}: it exists`, path)
+      throw new FileError('FILE_EXISTS', `Cannot create ${path}: it exists`, path)
     }
     if (entry === undefined) {
-      if (mode === 'read') throw notFound('Opened', path)
+      if (mode === 'read') throw notFound('Cannot open', path)
       entry = { kind: 'file', bytes: new ChunkedBytes(), modifiedMs: this.#clock.wallTimeMs(), references: 1 }
       directory.entries.set(name, entry)
     }
@@ -83,24 +83,24 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async list(directory: string): Promise<readonly string[]> {
-    return [...this.#directory('Listed', directory).entries.keys()].sort()
+    return [...this.#directory('Cannot list', directory).entries.keys()].sort()
   }
 
   async rename(from: string, to: string): Promise<void> {
-    const source = this.#place('Renamed', from)
+    const source = this.#place('Cannot rename', from)
     const entry = source.directory.entries.get(source.name)
-    if (entry === undefined) throw notFound('Renamed', from)
-    const target = this.#place('Renamed', to)
+    if (entry === undefined) throw notFound('Cannot rename', from)
+    const target = this.#place('Cannot rename', to)
     const replaced = target.directory.entries.get(target.name)
     if (replaced === entry) return
     if (entry.kind === 'directory' && this.#isInside(to, from)) {
-      throw new FileError('FILE_IO', `Renamed ${from}: ${to} lies inside it`, to)
+      throw new FileError('FILE_IO', `Cannot rename ${from}: ${to} lies inside it`, to)
     }
     if (replaced?.kind === 'directory' && (entry.kind === 'file' || replaced.entries.size > 0)) {
-      throw new FileError('FILE_NOT_EMPTY', `Renamed ${from}: a directory is at ${to}`, to)
+      throw new FileError('FILE_NOT_EMPTY', `Cannot rename ${from}: a directory is at ${to}`, to)
     }
     if (replaced?.kind === 'file' && entry.kind === 'directory') {
-      throw new FileError('FILE_EXISTS', `Renamed ${from}: a file is at ${to}`, to)
+      throw new FileError('FILE_EXISTS', `Cannot rename ${from}: a file is at ${to}`, to)
     }
     source.directory.entries.delete(source.name)
     target.directory.entries.set(target.name, entry)
@@ -111,9 +111,9 @@ export class MemoryFileSystem implements FileSystem {
   async remove(path: string): Promise<void> {
     const entry = this.#find(path)
     if (entry === null) return
-    const { directory, name } = this.#place('Removed', path)
+    const { directory, name } = this.#place('Cannot remove', path)
     if (entry.kind === 'directory' && (entry.entries.size > 0 || name === '')) {
-      throw new FileError('FILE_NOT_EMPTY', `Removed ${path}: the directory is not empty`, path)
+      throw new FileError('FILE_NOT_EMPTY', `Cannot remove ${path}: the directory is not empty`, path)
     }
     directory.entries.delete(name)
     this.#touch(directory)
@@ -125,7 +125,7 @@ export class MemoryFileSystem implements FileSystem {
     for (const part of pathParts(path)) {
       let next = directory.entries.get(part)
       if (next?.kind === 'file') {
-        throw new FileError('FILE_EXISTS', `Made directory ${path}: ${part} is a file`, path)
+        throw new FileError('FILE_EXISTS', `Cannot create the directory ${path}: ${part} is a file`, path)
       }
       if (next === undefined) {
         next = { kind: 'directory', entries: new Map(), modifiedMs: this.#clock.wallTimeMs() }
@@ -136,7 +136,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async syncDirectory(directory: string): Promise<void> {
-    this.#directory('Synced directory', directory)
+    this.#directory('Cannot sync the directory', directory)
   }
 
   async space(): Promise<{ readonly totalBytes: number; readonly usableBytes: number }> {
@@ -144,12 +144,12 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async lock(directory: string): Promise<{ release(): Promise<void> }> {
-    this.#directory('Locked', directory)
+    this.#directory('Cannot lock', directory)
     const name = pathParts(directory).join('/')
     if (this.#locks.has(name)) {
       throw new FileError(
         'FILE_LOCKED',
-        `Locked ${directory}: held by another owner in this process`,
+        `Cannot lock ${directory}: held by another owner in this process`,
         directory,
       )
     }
@@ -169,7 +169,7 @@ export class MemoryFileSystem implements FileSystem {
     if (moreBytes > this.#capacityBytes - this.#usedBytes) {
       throw new FileError(
         'FILE_NO_SPACE',
-        `Wrote to ${path} in memory: it needs ${moreBytes} bytes more, ${this.#capacityBytes - this.#usedBytes} of ${this.#capacityBytes} are left`,
+        `Cannot write to ${path} in memory: it needs ${moreBytes} bytes more, ${this.#capacityBytes - this.#usedBytes} of ${this.#capacityBytes} are left`,
         path,
       )
     }
@@ -194,17 +194,17 @@ export class MemoryFileSystem implements FileSystem {
     return entry ?? null
   }
 
-  #directory(did: string, path: string): MemoryDirectory {
+  #directory(prefix: string, path: string): MemoryDirectory {
     const entry = this.#find(path)
-    if (entry?.kind !== 'directory') throw notFound(did, path)
+    if (entry?.kind !== 'directory') throw notFound(prefix, path)
     return entry
   }
 
   /** The directory a path lies in and its name there; the root's name is empty. */
-  #place(did: string, path: string): { readonly directory: MemoryDirectory; readonly name: string } {
+  #place(prefix: string, path: string): { readonly directory: MemoryDirectory; readonly name: string } {
     const parts = pathParts(path)
     const name = parts.pop() ?? ''
-    return { directory: this.#directory(did, '/' + parts.join('/')), name }
+    return { directory: this.#directory(prefix, '/' + parts.join('/')), name }
   }
 
   #isInside(path: string, directory: string): boolean {
@@ -235,12 +235,12 @@ class MemoryFile implements File {
   }
 
   async read(position: number, length: number): Promise<Uint8Array> {
-    this.#check('Read', false)
+    this.#check('Cannot read', false)
     return this.#contents.bytes.read(position, length)
   }
 
   async append(chunks: readonly Uint8Array[]): Promise<void> {
-    this.#check('Appended to', true)
+    this.#check('Cannot append to', true)
     const { bytes } = this.#contents
     const addedBytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
     if (this.#failure !== null) throw this.#failure
@@ -254,18 +254,18 @@ class MemoryFile implements File {
   }
 
   async truncate(size: number): Promise<void> {
-    this.#check('Truncated', true)
+    this.#check('Cannot truncate', true)
     this.#system.reserve(this.#contents, size, this.#path)
     this.#contents.bytes.truncate(size)
     this.#failure = null
   }
 
   async sync(): Promise<void> {
-    this.#check('Synced', true)
+    this.#check('Cannot sync', true)
   }
 
   async size(): Promise<number> {
-    this.#check('Asked the size of', false)
+    this.#check('Cannot get the size of', false)
     return this.#contents.bytes.size
   }
 
@@ -275,14 +275,15 @@ class MemoryFile implements File {
     this.#system.release(this.#contents)
   }
 
-  #check(did: string, changes: boolean): void {
-    if (this.#isClosed) throw new FileError('FILE_CLOSED', `${did} ${this.#path}: it is closed`, this.#path)
+  #check(prefix: string, changes: boolean): void {
+    if (this.#isClosed)
+      throw new FileError('FILE_CLOSED', `${prefix} ${this.#path}: it is closed`, this.#path)
     if (changes && this.#mode === 'read') {
-      throw new FileError('FILE_NO_ACCESS', `${did} ${this.#path}: it is open for reading`, this.#path)
+      throw new FileError('FILE_NO_ACCESS', `${prefix} ${this.#path}: it is open for reading`, this.#path)
     }
   }
 }
 
-function notFound(did: string, path: string): FileError {
-  return new FileError('FILE_NOT_FOUND', `${did} ${path}: nothing is there`, path)
+function notFound(prefix: string, path: string): FileError {
+  return new FileError('FILE_NOT_FOUND', `${prefix} ${path}: no such file or directory`, path)
 }

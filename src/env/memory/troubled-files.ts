@@ -113,7 +113,7 @@ export class DiskTrouble {
   check(operation: DiskOperation, path: string): void {
     if (!this.#failures.some((fails) => fails(operation, path))) return
     const code = operation === 'read' ? 'FILE_UNREADABLE' : 'FILE_IO'
-    throw new FileError(code, `Did ${operation} on ${path}: the device failed`, path)
+    throw new FileError(code, `Cannot perform ${operation} on ${path}: the device failed`, path)
   }
 
   /** Null if an operation may end at once. @param afterMs - When the one before it on its file ends. */
@@ -210,7 +210,7 @@ class TroubledFile implements File {
       if (bytes > this.#trouble.freeBytes)
         throw new FileError(
           'FILE_NO_SPACE',
-          `Appended ${bytes} bytes to ${this.#path}: disk full`,
+          `Cannot append ${bytes} bytes to ${this.#path}: disk full`,
           this.#path,
         )
     } catch (error) {

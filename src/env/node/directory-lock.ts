@@ -46,7 +46,7 @@ export interface DirectoryLock {
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const stat = await fs.stat(directory, { bigint: true })
   if (!stat.isDirectory())
-    throw new FileError('FILE_NOT_FOUND', `Locked ${directory}: not a directory`, directory)
+    throw new FileError('FILE_NOT_FOUND', `Cannot lock ${directory}: not a directory`, directory)
   switch (process.platform) {
     case 'linux': {
       const name = `\0millrace-lock-${stat.dev}-${stat.ino}`
@@ -224,7 +224,7 @@ function locked(directory: string, holder: string): FileError {
   // The text comes from a socket or file that others can write.
   const plain = holder.replace(/[^\x20-\x7e]/g, '?').slice(0, HOLDER_TEXT_MAX)
   const who = plain === '' ? 'another process holds it' : `${plain} holds it`
-  return new FileError('FILE_LOCKED', `Locked ${directory}: ${who}`, directory)
+  return new FileError('FILE_LOCKED', `Cannot lock ${directory}: ${who}`, directory)
 }
 
 function closeServer(server: Server): Promise<void> {

@@ -30,29 +30,29 @@ export function errnoOf(error: unknown): string {
 }
 
 /**
- * @param did - What was attempted, such as `Opened`; begins the message.
+ * @param prefix - The start of the message, such as `Cannot open`.
  * @returns The port's error; one that is of the port already comes back as it is.
  */
-export function toFileError(error: unknown, did: string, path: string): FileError {
+export function toFileError(error: unknown, prefix: string, path: string): FileError {
   if (error instanceof FileError) return error
-  return because(error, CODES.get(errnoOf(error)) ?? 'FILE_IO', did, path)
+  return because(error, CODES.get(errnoOf(error)) ?? 'FILE_IO', prefix, path)
 }
 
 /** As `toFileError`, for what only looks at the disk: what the device does not give is as it was. */
-export function toReadError(error: unknown, did: string, path: string): FileError {
+export function toReadError(error: unknown, prefix: string, path: string): FileError {
   if (error instanceof FileError) return error
-  return because(error, CODES.get(errnoOf(error)) ?? 'FILE_UNREADABLE', did, path)
+  return because(error, CODES.get(errnoOf(error)) ?? 'FILE_UNREADABLE', prefix, path)
 }
 
 /**
  * As `toFileError`, for a failed sync, which is a failed device whatever the system says. On thin volumes and NFS it may find only
  * now that there is no room, and mark the pages clean all the same: a second sync that succeeds would prove nothing.
  */
-export function toSyncError(error: unknown, did: string, path: string): FileError {
-  return because(error, 'FILE_IO', did, path)
+export function toSyncError(error: unknown, prefix: string, path: string): FileError {
+  return because(error, 'FILE_IO', prefix, path)
 }
 
-function because(cause: unknown, code: FileErrorCode, did: string, path: string): FileError {
+function because(cause: unknown, code: FileErrorCode, prefix: string, path: string): FileError {
   const reason = cause instanceof Error ? cause.message : String(cause)
-  return new FileError(code, `${did} ${path}: ${reason}`, path, { cause })
+  return new FileError(code, `${prefix} ${path}: ${reason}`, path, { cause })
 }

@@ -58,7 +58,11 @@ export class HeldDirectories {
       if (found?.ino === inode && found.dev === device) continue
       const directory = prefix.slice(0, -1)
       const fate = found === undefined ? 'was removed or renamed' : 'was replaced by another'
-      throw new FileError('FILE_LOCK_LOST', `Used ${directory}: it ${fate} while this process had it`, path)
+      throw new FileError(
+        'FILE_LOCK_LOST',
+        `Cannot use ${directory}: it ${fate} while this process held its lock`,
+        path,
+      )
     }
   }
 }
@@ -68,7 +72,7 @@ function identify(directory: string) {
   try {
     return statSync(directory, { bigint: true, throwIfNoEntry: false })
   } catch (error) {
-    throw toFileError(error, 'Looked at', directory)
+    throw toFileError(error, 'Cannot stat', directory)
   }
 }
 

@@ -60,14 +60,16 @@ export class NodeFileSystem implements FileSystem {
       const fd = await open(path, FLAGS[mode], FILE_MODE)
       try {
         const stat = await fstat(fd)
-        if (stat.isDirectory()) throw new FileError('FILE_IO', `Opened ${path}: it is a directory`, path)
+        if (stat.isDirectory()) throw new FileError('FILE_IO', `Cannot open ${path}: it is a directory`, path)
         return new NodeFile(fd, path, mode, stat.size, this.#gauges)
       } catch (error) {
         await close(fd)
         throw error
       }
     } catch (error) {
-      throw mode === 'read' ? toReadError(error, 'Opened', path) : toFileError(error, 'Opened', path)
+      throw mode === 'read'
+        ? toReadError(error, 'Cannot open', path)
+        : toFileError(error, 'Cannot open', path)
     }
   }
 
@@ -82,7 +84,7 @@ export class NodeFileSystem implements FileSystem {
         modifiedMs: stat.mtimeMs,
       }
     } catch (error) {
-      const failure = toReadError(error, 'Looked at', path)
+      const failure = toReadError(error, 'Cannot stat', path)
       if (failure.code === 'FILE_NOT_FOUND') return null
       throw failure
     }
@@ -93,18 +95,18 @@ export class NodeFileSystem implements FileSystem {
     try {
       return (await fs.readdir(directory)).sort()
     } catch (error) {
-      throw toReadError(error, 'Listed', directory)
+      throw toReadError(error, 'Cannot list', directory)
     }
   }
 
   async rename(from: string, to: string): Promise<void> {
     this.#check(to)
-    await this.#attempt('Renamed', from, async () => {
+    await this.#attempt('Cannot rename', from, async () => {
       try {
         await fs.rename(from, to)
       } catch (error) {
         if (errnoOf(error) !== 'EISDIR') throw error
-        throw new FileError('FILE_NOT_EMPTY', `Renamed ${from}: a directory is at ${to}`, to, {
+        throw new FileError('FILE_NOT_EMPTY', `Cannot rename ${from}: a directory is at ${to}`, to, {
           cause: error,
         })
       }
@@ -112,22 +114,22 @@ export class NodeFileSystem implements FileSystem {
   }
 
   remove(path: string): Promise<void> {
-    return this.#attempt('Removed', path, async () => {
+    return this.#attempt('Cannot remove', path, async () => {
       try {
         const stat = await fs.lstat(path)
         await (stat.isDirectory() ? fs.rmdir(path) : fs.unlink(path))
       } catch (error) {
-        if (toFileError(error, 'Removed', path).code !== 'FILE_NOT_FOUND') throw error
+        if (toFileError(error, 'Cannot remove', path).code !== 'FILE_NOT_FOUND') throw error
       }
     })
   }
 
   async makeDirectory(path: string): Promise<void> {
-    await this.#attempt('Made directory', path, () => makeDirectories(path))
+    await this.#attempt('Cannot create the directory', path, () => makeDirectories(path))
   }
 
   syncDirectory(directory: string): Promise<void> {
-    return this.#attempt('Synced directory', directory, async () => {
+    return this.#attempt('Cannot sync the directory', directory, async () => {
       if (process.platform === 'win32') {
         await fs.access(directory)
         return
@@ -136,7 +138,7 @@ export class NodeFileSystem implements FileSystem {
       try {
         await handle.sync()
       } catch (error) {
-        throw toSyncError(error, 'Synced directory', directory)
+        throw toSyncError(error, 'Cannot sync the directory', directory)
       } finally {
         await handle.close()
       }
@@ -144,24 +146,24 @@ export class NodeFileSystem implements FileSystem {
   }
 
   space(path: string): Promise<{ readonly totalBytes: number; readonly usableBytes: number }> {
-    return this.#attempt('Asked the space of', path, async () => {
+    return this.#attempt('Cannot get the free space of', path, async () => {
       const volume = await fs.statfs(path)
       return { totalBytes: volume.blocks * volume.bsize, usableBytes: volume.bavail * volume.bsize }
     })
   }
 
   lock(directory: string): Promise<DirectoryLock> {
-    return this.#attempt('Locked', directory, () =>
+    return this.#attempt('Cannot lock', directory, () =>
       this.#held.hold(directory, () => lockDirectory(directory)),
     )
   }
 
-  async #attempt<T>(did: string, path: string, body: () => Promise<T>): Promise<T> {
+  async #attempt<T>(prefix: string, path: string, body: () => Promise<T>): Promise<T> {
     this.#check(path)
     try {
       return await body()
     } catch (error) {
-      throw toFileError(error, did, path)
+      throw toFileError(error, prefix, path)
     }
   }
 

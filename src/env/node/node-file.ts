@@ -64,7 +64,7 @@ export class NodeFile implements File {
   }
 
   async read(position: number, length: number, memory?: Uint8Array): Promise<Uint8Array> {
-    this.#check('Read', false)
+    this.#check('Cannot read', false)
     if (length > SYNC_READ_BYTES_MAX || !this.#gauges.reads.isFast)
       return this.#track(this.#readByPool(position, length, memory))
     const buffer = memory?.subarray(0, length) ?? Buffer.allocUnsafeSlow(length)
@@ -75,7 +75,7 @@ export class NodeFile implements File {
     const bytes = totalBytes(chunks)
     const isIdle = !this.#isWriting && this.#waiting.length === 0
     try {
-      this.#check('Appended to', true)
+      this.#check('Cannot append to', true)
       if (this.#failure !== null) throw this.#failure
       if (bytes === 0) return undefined
       if (isIdle && this.#gauges.writes.isFast && bytes <= SYNC_WRITE_BYTES_MAX) {
@@ -91,18 +91,18 @@ export class NodeFile implements File {
   }
 
   async truncate(size: number): Promise<void> {
-    this.#check('Truncated', true)
+    this.#check('Cannot truncate', true)
     try {
       await this.#track(ftruncate(this.#fd, size))
     } catch (error) {
-      throw toFileError(error, 'Truncated', this.#path)
+      throw toFileError(error, 'Cannot truncate', this.#path)
     }
     this.#endPosition = size
     this.#failure = null
   }
 
   async sync(): Promise<void> {
-    this.#check('Synced', true)
+    this.#check('Cannot sync', true)
     // What was appended before this call may still wait for the threadpool.
     const lastAppend = this.#waiting.length > 0 || this.#isWriting ? this.#afterWaiting() : null
     try {
@@ -110,12 +110,12 @@ export class NodeFile implements File {
         lastAppend === null ? fdatasync(this.#fd) : lastAppend.then(() => fdatasync(this.#fd)),
       )
     } catch (error) {
-      throw toSyncError(error, 'Synced', this.#path)
+      throw toSyncError(error, 'Cannot sync', this.#path)
     }
   }
 
   async size(): Promise<number> {
-    this.#check('Asked the size of', false)
+    this.#check('Cannot get the size of', false)
     if (this.#mode !== 'read' && this.#failure === null && !this.#isWriting) return this.#endPosition
     return (await this.#track(fstat(this.#fd))).size
   }
@@ -130,7 +130,7 @@ export class NodeFile implements File {
     try {
       await close(this.#fd)
     } catch (error) {
-      throw toFileError(error, 'Closed', this.#path)
+      throw toFileError(error, 'Cannot close', this.#path)
     }
   }
 
@@ -157,7 +157,7 @@ export class NodeFile implements File {
         count += read
       }
     } catch (error) {
-      throw toReadError(error, 'Read', this.#path)
+      throw toReadError(error, 'Cannot read', this.#path)
     }
     this.#gauges.reads.recordHere(performance.now() - startMs, count)
     return count
@@ -174,7 +174,7 @@ export class NodeFile implements File {
         count += read
       }
     } catch (error) {
-      throw toReadError(error, 'Read', this.#path)
+      throw toReadError(error, 'Cannot read', this.#path)
     }
     this.#gauges.reads.recordAway(performance.now() - startMs, count)
     return count
@@ -223,7 +223,7 @@ export class NodeFile implements File {
   }
 
   #failed(error: unknown, rest: readonly Uint8Array[]): FileError {
-    this.#failure ??= toFileError(error, `Appended (${totalBytes(rest)} bytes left) to`, this.#path)
+    this.#failure ??= toFileError(error, `Cannot append ${totalBytes(rest)} bytes to`, this.#path)
     return this.#failure
   }
 
@@ -232,11 +232,11 @@ export class NodeFile implements File {
     return new Promise((resolve) => this.#waiting.push({ chunks: [], resolve, reject: () => resolve() }))
   }
 
-  #check(did: string, changes: boolean): void {
+  #check(prefix: string, changes: boolean): void {
     if (this.#closed !== null)
-      throw new FileError('FILE_CLOSED', `${did} ${this.#path}: it is closed`, this.#path)
+      throw new FileError('FILE_CLOSED', `${prefix} ${this.#path}: it is closed`, this.#path)
     if (changes && this.#mode === 'read') {
-      throw new FileError('FILE_NO_ACCESS', `${did} ${this.#path}: it is open for reading`, this.#path)
+      throw new FileError('FILE_NO_ACCESS', `${prefix} ${this.#path}: it is open for reading`, this.#path)
     }
   }
 

@@ -279,7 +279,7 @@ export class SimDisk {
         if (kind === 'append') effect(this.#random.between(0, 1), call)
         if (kind === 'sync') effect(-1, call)
         const code = LOOKS.has(kind) ? 'FILE_UNREADABLE' : 'FILE_IO'
-        throw new FileError(code, `Did ${kind} on ${path}: the device failed`, path)
+        throw new FileError(code, `Cannot perform ${kind} on ${path}: the device failed`, path)
       }
       const performing: Performing = { kind, effect: act }
       this.#performing.push(performing)
@@ -302,7 +302,8 @@ export class SimDisk {
 
   #rot(path: string, change: (bytes: ChunkedBytes) => void): FileInode {
     const file = this.find(path)
-    if (file?.kind !== 'file') throw new FileError('FILE_NOT_FOUND', `Damaged ${path}: no such file`, path)
+    if (file?.kind !== 'file')
+      throw new FileError('FILE_NOT_FOUND', `Cannot corrupt ${path}: no such file`, path)
     for (const bytes of [file.live, file.durable]) change(bytes)
     file.isRotten = true
     return file

@@ -35,14 +35,14 @@ export class SimFileSystem implements FileSystem {
         throw new FileError('FILE_TOO_MANY_OPEN', `Cannot open ${path}: too many open files`, path)
       const existing = this.#disk.find(path)
       if (existing?.kind === 'directory')
-        throw new FileError('FILE_IO', `Opened ${path}: it is a directory`, path)
+        throw new FileError('FILE_IO', `Cannot open ${path}: it is a directory`, path)
       if (existing !== null) {
-        if (mode === 'create') throw new FileError('FILE_EXISTS', `Created ${path}: it exists`, path)
+        if (mode === 'create') throw new FileError('FILE_EXISTS', `Cannot create ${path}: it exists`, path)
         return existing
       }
-      if (mode === 'read') throw notFound('Opened', path)
+      if (mode === 'read') throw notFound('Cannot open', path)
       const created = newFile(this.#wallMs())
-      this.#edit('Created', [{ path, inode: created }])
+      this.#edit('Cannot create', [{ path, inode: created }])
       return created
     })
     return new SimFile(this.#disk, this.#process, inode, path, mode)
@@ -59,14 +59,14 @@ export class SimFileSystem implements FileSystem {
 
   list(directory: string): Promise<readonly string[]> {
     return this.#disk.perform(this.#process, 'list', directory, null, () =>
-      [...this.#directory('Listed', directory).live.keys()].sort(),
+      [...this.#directory('Cannot list', directory).live.keys()].sort(),
     )
   }
 
   rename(from: string, to: string): Promise<void> {
     return this.#disk.perform(this.#process, 'rename', from, null, () => {
       const inode = this.#disk.find(from)
-      if (inode === null) throw notFound('Renamed', from)
+      if (inode === null) throw notFound('Cannot rename', from)
       const target = this.#disk.find(to)
       if (target === inode) return
       if (this.#disk.rejectsRenameOverOpenFiles && this.#isInUse(inode.kind === 'directory' ? inode : target))
@@ -77,17 +77,17 @@ export class SimFileSystem implements FileSystem {
           .join('/')
           .startsWith(pathParts(from).join('/') + '/')
       ) {
-        throw new FileError('FILE_IO', `Renamed ${from}: ${to} lies inside it`, to)
+        throw new FileError('FILE_IO', `Cannot rename ${from}: ${to} lies inside it`, to)
       }
       if (target?.kind === 'directory' && (inode.kind === 'file' || target.live.size > 0)) {
-        throw new FileError('FILE_NOT_EMPTY', `Renamed ${from}: a directory is at ${to}`, to)
+        throw new FileError('FILE_NOT_EMPTY', `Cannot rename ${from}: a directory is at ${to}`, to)
       }
       if (target?.kind === 'file' && inode.kind === 'directory') {
-        throw new FileError('FILE_EXISTS', `Renamed ${from}: a file is at ${to}`, to)
+        throw new FileError('FILE_EXISTS', `Cannot rename ${from}: a file is at ${to}`, to)
       }
       if (target?.kind === 'file' && target.isRotten && inode.kind === 'file' && isCopy(target, inode))
         inode.isRotten = true
-      this.#edit('Renamed', [
+      this.#edit('Cannot rename', [
         { path: from, inode: null },
         { path: to, inode },
       ])
@@ -100,9 +100,9 @@ export class SimFileSystem implements FileSystem {
       const inode = this.#disk.find(path)
       if (inode === null) return
       if (inode.kind === 'directory' && inode.live.size > 0) {
-        throw new FileError('FILE_NOT_EMPTY', `Removed ${path}: the directory is not empty`, path)
+        throw new FileError('FILE_NOT_EMPTY', `Cannot remove ${path}: the directory is not empty`, path)
       }
-      this.#edit('Removed', [{ path, inode: null }])
+      this.#edit('Cannot remove', [{ path, inode: null }])
       this.#giveBack(inode)
     })
   }
@@ -116,8 +116,8 @@ export class SimFileSystem implements FileSystem {
         const existing = this.#disk.find(part)
         if (existing?.kind === 'directory') return
         if (existing !== null)
-          throw new FileError('FILE_EXISTS', `Made directory ${part}: a file is there`, part)
-        this.#edit('Made directory', [{ path: part, inode: newDirectory(this.#wallMs()) }])
+          throw new FileError('FILE_EXISTS', `Cannot create the directory ${part}: a file is there`, part)
+        this.#edit('Cannot create the directory', [{ path: part, inode: newDirectory(this.#wallMs()) }])
       })
     }
   }
@@ -126,7 +126,7 @@ export class SimFileSystem implements FileSystem {
     const inode = this.#disk.find(directory)
     const covered = inode?.kind === 'directory' ? this.#disk.image.pendingNames(inode) : null
     return this.#disk.perform(this.#process, 'sync-directory', directory, null, () => {
-      if (covered === null) throw notFound('Synced directory', directory)
+      if (covered === null) throw notFound('Cannot sync the directory', directory)
       this.#disk.image.syncNames(covered)
     })
   }
@@ -140,12 +140,12 @@ export class SimFileSystem implements FileSystem {
 
   lock(directory: string): Promise<{ release(): Promise<void> }> {
     return this.#disk.perform(this.#process, 'open', directory, null, () => {
-      this.#directory('Locked', directory)
+      this.#directory('Cannot lock', directory)
       const name = '/' + pathParts(directory).join('/')
       if (!this.#disk.lock(name, this.#process)) {
         throw new FileError(
           'FILE_LOCKED',
-          `Locked ${directory}: this node's process holds it already`,
+          `Cannot lock ${directory}: this node's process holds it already`,
           directory,
         )
       }
@@ -162,15 +162,15 @@ export class SimFileSystem implements FileSystem {
     return [...this.#process.openFiles.keys()].some((file) => file instanceof SimFile && file.inode === inode)
   }
 
-  #directory(did: string, path: string): DirectoryInode {
+  #directory(prefix: string, path: string): DirectoryInode {
     const inode = this.#disk.find(path)
-    if (inode?.kind !== 'directory') throw notFound(did, path)
+    if (inode?.kind !== 'directory') throw notFound(prefix, path)
     return inode
   }
 
-  #edit(did: string, edits: readonly { readonly path: string; readonly inode: Inode | null }[]): void {
+  #edit(prefix: string, edits: readonly { readonly path: string; readonly inode: Inode | null }[]): void {
     const resolved = edits.map(({ path, inode }): NameEdit => {
-      const directory = this.#directory(did, parentOf(path))
+      const directory = this.#directory(prefix, parentOf(path))
       directory.modifiedMs = this.#wallMs()
       return { directory, name: this.#disk.storedName(directory, pathParts(path).at(-1) ?? ''), inode }
     })
@@ -233,13 +233,13 @@ class SimFile implements File {
       if (share < 1)
         this.#failure = new FileError(
           'FILE_IO',
-          `Appended to ${this.#path}: a write failed before`,
+          `Cannot append to ${this.#path}: a write failed before`,
           this.#path,
         )
       if (!isFull) return
       this.#failure = new FileError(
         'FILE_NO_SPACE',
-        `Appended ${wanted} bytes to ${this.#path}: disk full`,
+        `Cannot append ${wanted} bytes to ${this.#path}: disk full`,
         this.#path,
       )
       throw this.#failure
@@ -274,12 +274,12 @@ class SimFile implements File {
 
   async #perform<T>(kind: DiskOperationKind, effect: DiskEffect<T>): Promise<T> {
     if (this.#isClosed)
-      throw new FileError('FILE_CLOSED', `Did ${kind} on ${this.#path}: it is closed`, this.#path)
+      throw new FileError('FILE_CLOSED', `Cannot perform ${kind} on ${this.#path}: it is closed`, this.#path)
     const changes = kind === 'append' || kind === 'truncate' || kind === 'sync'
     if (changes && this.#mode === 'read') {
       throw new FileError(
         'FILE_NO_ACCESS',
-        `Did ${kind} on ${this.#path}: it is open for reading`,
+        `Cannot perform ${kind} on ${this.#path}: it is open for reading`,
         this.#path,
       )
     }
@@ -301,6 +301,6 @@ function isCopy({ live }: FileInode, { live: copy }: FileInode): boolean {
   return live.read(0, size).every((byte, position) => byte === bytes[position])
 }
 
-function notFound(did: string, path: string): FileError {
-  return new FileError('FILE_NOT_FOUND', `${did} ${path}: nothing is there`, path)
+function notFound(prefix: string, path: string): FileError {
+  return new FileError('FILE_NOT_FOUND', `${prefix} ${path}: no such file or directory`, path)
 }

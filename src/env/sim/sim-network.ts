@@ -225,7 +225,7 @@ export class SimNetwork {
     const port = options.port === 0 ? ++this.#lastPort : options.port
     const address = `${process.node.name}:${port}`
     if (this.#listening.has(address)) {
-      throw new NetworkError('NETWORK_ADDRESS_IN_USE', `Listened on ${address}: the address is in use`)
+      throw new NetworkError('NETWORK_ADDRESS_IN_USE', `Cannot listen on ${address}: the address is in use`)
     }
     const listening: Listening = { process, clock, options, accept, open: new Set(), isClosed: false }
     if (process.isAlive) this.#listening.set(address, listening)
@@ -251,7 +251,7 @@ export class SimNetwork {
       return Promise.reject(
         new NetworkError(
           'NETWORK_BAD_ADDRESS',
-          `Connected to ${url}: wanted tcp://host:port or ws://host:port, and ws for ${subprotocol}`,
+          `Cannot connect to ${url}: expected tcp://host:port or ws://host:port, and ws for ${subprotocol}`,
         ),
       )
     }
@@ -267,11 +267,11 @@ export class SimNetwork {
         act()
       }
       const fail = (code: NetworkErrorCode, why: string) =>
-        finish(() => reject(new NetworkError(code, `Connected to ${url}: ${why}`)))
-      const giveUp = () => fail('NETWORK_ABORTED', 'given up by the caller')
+        finish(() => reject(new NetworkError(code, `Cannot connect to ${url}: ${why}`)))
+      const giveUp = () => fail('NETWORK_ABORTED', 'aborted by the caller')
       const forget = onAbort(options.signal, giveUp)
       const cancelTimer = clock.after(options.timeoutMs, () =>
-        fail('NETWORK_TIMED_OUT', `no answer within ${options.timeoutMs} ms`),
+        fail('NETWORK_TIMED_OUT', `no response within ${options.timeoutMs} ms`),
       )
       if (options.signal?.aborted === true) {
         giveUp()
@@ -300,10 +300,9 @@ export class SimNetwork {
               ? null
               : this.#acceptAt(listening, process, clock, transport, options)
           process.schedule(this.#drawDelay(name, node.name), `net ${name}>${node.name} connected`, () => {
-            if (isRefused) fail('NETWORK_REFUSED_BY_PEER', 'it takes no peers')
-            else if (server === null)
-              fail('NETWORK_UNREACHABLE', 'nothing listens there, or it has all the connections it allows')
-            else if (isOver) server.peer.close('given up by the caller')
+            if (isRefused) fail('NETWORK_REFUSED_BY_PEER', 'the listener does not accept peers')
+            else if (server === null) fail('NETWORK_UNREACHABLE', 'connection refused')
+            else if (isOver) server.peer.close('aborted by the caller')
             else finish(() => resolve(server.peer))
           })
         })
@@ -362,7 +361,7 @@ export class SimNetwork {
     serverProcess.schedule(0, 'net accept', () => {
       if (server.isClosed) return
       // The process stood still meanwhile, and its first act after that was to listen no more.
-      if (listening.isClosed) server.close('nothing listens there any more')
+      if (listening.isClosed) server.close('the listener was closed')
       else listening.accept(server)
     })
     return server

@@ -111,7 +111,7 @@ export class SimNode {
 
   /** Begins the next life and returns its ports. */
   restart(): Env {
-    assert(!this.isUp, `Restarted ${this.name}: it is up`)
+    assert(!this.isUp, `Cannot restart ${this.name}: it is up`)
     this.#hasPower = true
     this.#process = new SimProcess(this, this.#process.generation + 1)
     this.#note('restart')

@@ -217,9 +217,11 @@ export class Simulation {
   #failAt(endMs: number): false {
     const next = this.#heap.peek()
     if (next === null)
-      throw new SimulationError(`Ran seed ${this.seed}: nothing is left to do, the goal is not met`)
+      throw new SimulationError(`Cannot finish seed ${this.seed}: nothing is left to do, the goal is not met`)
     if (next.timeMs > endMs)
-      throw new SimulationError(`Ran seed ${this.seed}: the goal is not met by ${endMs.toFixed(3)} ms`)
+      throw new SimulationError(
+        `Cannot finish seed ${this.seed}: the goal is not met by ${endMs.toFixed(3)} ms`,
+      )
     return false
   }
 
@@ -301,7 +303,7 @@ export class Simulation {
     this.#eventCount++
     if (this.#eventCount > this.#eventsMax) {
       throw new SimulationError(
-        `Ran seed ${this.seed}: more than ${this.#eventsMax} events, the last ${formatLabel(event)}`,
+        `Cannot finish seed ${this.seed}: more than ${this.#eventsMax} events, the last ${formatLabel(event)}`,
       )
     }
     this.#nowMs = event.timeMs

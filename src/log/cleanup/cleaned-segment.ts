@@ -112,7 +112,7 @@ export class CleanedSegmentWriter {
     if (this.segment.sizeBytes + batch.length > SEGMENT_BYTES_MAX) {
       throw new LogError(
         'LOG_NOT_CLEANABLE',
-        `Compacted ${this.path}: its batches take more room than before, and a segment has ${SEGMENT_BYTES_MAX} bytes at most`,
+        `Cannot compact ${this.path}: the rewritten segment would exceed ${SEGMENT_BYTES_MAX} bytes`,
       )
     }
     this.segment.addBatch(lastOffsetAt(batch, 0), batch.length, maxTimestampAt(batch, 0))

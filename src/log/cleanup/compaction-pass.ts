@@ -231,7 +231,7 @@ export class CompactionPass {
         return bytesBefore
       }
       const cleaned = await this.#writing(() => writer.finish())
-      await this.#core.maintain('Compacted', async () => {
+      await this.#core.maintain('Cannot compact', async () => {
         this.#check()
         if (!group.every((segment) => this.#core.segments.all.includes(segment))) throw new CompactionEnded()
         await replaceSegments(this.#core, group, cleaned)
@@ -346,7 +346,7 @@ export class CompactionPass {
     try {
       return await task()
     } catch (error) {
-      throw isDeviceFailure(error) ? this.#core.fail('Compacted', error) : error
+      throw isDeviceFailure(error) ? this.#core.fail('Cannot compact', error) : error
     }
   }
 }

@@ -59,7 +59,7 @@ export class LogCompaction {
     const active = segments.active
     const isWaiting = active.sizeBytes > 0 && config.maxCompactionLagMs < Infinity
     if (isWaiting && ports.clock.monotonicMs() - active.openedMs > segmentMsMax(config)) {
-      await this.#core.maintain('Began a segment of', () => beginSegment(this.#core, highWatermark))
+      await this.#core.maintain('Cannot roll a segment of', () => beginSegment(this.#core, highWatermark))
     }
     return planCompaction(this.#core, nowMs, highWatermark)
   }

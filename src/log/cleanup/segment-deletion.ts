@@ -20,7 +20,9 @@ export async function applyRetention(core: LogCore, nowMs: number, highWatermark
   // An audit can read whole segments, so it runs before the maintenance queue is held. The second count reports any failure.
   if (core.isOpen() && core.timestamps.trustedFromOffset > core.segments.first.baseOffset)
     await countExpiredSegments(core, nowMs, highWatermark).catch(() => undefined)
-  return core.maintain('Deleted what expired of', () => deleteExpiredSegments(core, nowMs, highWatermark))
+  return core.maintain('Cannot delete expired segments of', () =>
+    deleteExpiredSegments(core, nowMs, highWatermark),
+  )
 }
 
 async function deleteExpiredSegments(core: LogCore, nowMs: number, highWatermark: number): Promise<number> {

@@ -67,7 +67,7 @@ export async function replaceSegments(
     await insist(core, () => files.syncDirectory(directory))
   } catch (error) {
     // The files are of two kinds now, and only a start can tell what is what.
-    throw core.fail('Compacted', error)
+    throw core.fail('Cannot compact', error)
   }
   try {
     await cleaned.flushIndexes(true)

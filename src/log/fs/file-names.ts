@@ -103,10 +103,7 @@ export function isSafeTopicName(topic: string): boolean {
 }
 
 export function logDirectoryName(topic: string, partition: number): string {
-  assert(
-    isSafeTopicName(topic),
-    `A topic's directory is named after it: ${JSON.stringify(topic)} is no safe name`,
-  )
+  assert(isSafeTopicName(topic), `Cannot use ${JSON.stringify(topic)} as a directory name`)
   return `${topic}-${partition}`
 }
 

@@ -92,8 +92,7 @@ export async function* verifyDirectory(
       const path = `${directory}/${name}`
       const content = await readWhole(files, path)
       const parsed = content && parse(content)
-      if (content !== null && parsed === null)
-        faults.push(damage(path, null, 'The file is not what was written'))
+      if (content !== null && parsed === null) faults.push(damage(path, null, 'The file is corrupt'))
       return parsed
     }
     const meta = await read(META_PROPERTIES, parseMetaProperties)
@@ -169,7 +168,7 @@ class LogVerifier {
     if (isSound) this.#verifyEnd(startOffset)
     const topicId = await readTopicId(this.#files, this.#directory)
     if (topicId === null) {
-      const fault = 'The file is missing or not what was written: nobody can tell whose log this is'
+      const fault = 'The file is missing or corrupt, so the topic ID is unknown'
       this.#faults.push(damage(`${this.#directory}/${PARTITION_METADATA}`, null, fault))
     } else for (const offset of snapshots) await this.#verifySnapshot({ topicId, partition, offset })
     return {
@@ -252,9 +251,9 @@ class LogVerifier {
 
   /** What the CRC does not cover must fit to its neighbours and to the epoch checkpoint. */
   #findChainFault({ baseOffset, leaderEpoch, lastOffsetDelta }: BatchHeader): string | null {
-    if (baseOffset !== this.#nextOffset) return `Base offset is ${baseOffset}: wanted ${this.#nextOffset}`
-    if (lastOffsetDelta < 0) return `Last offset delta is ${lastOffsetDelta}: wanted 0 or more`
-    if (leaderEpoch < this.#epoch) return `Leader epoch is ${leaderEpoch}: wanted ${this.#epoch} or more`
+    if (baseOffset !== this.#nextOffset) return `Base offset is ${baseOffset}: expected ${this.#nextOffset}`
+    if (lastOffsetDelta < 0) return `Last offset delta is ${lastOffsetDelta}: expected 0 or more`
+    if (leaderEpoch < this.#epoch) return `Leader epoch is ${leaderEpoch}: expected ${this.#epoch} or more`
     const saved = this.#epochs?.epochAt(baseOffset) ?? leaderEpoch
     // Of deleted records that share a segment with others the checkpoint no longer names the epoch.
     if (saved === NO_EPOCH) return null
@@ -264,10 +263,10 @@ class LogVerifier {
   #verifyEnd(startOffset: number): void {
     const { recoveryPoint } = this.#expected
     if (recoveryPoint !== null && this.#nextOffset < recoveryPoint) {
-      const fault = `The log ends at offset ${this.#nextOffset}: all below ${recoveryPoint} was flushed`
+      const fault = `The log ends at offset ${this.#nextOffset}, although everything below ${recoveryPoint} was flushed`
       this.#faults.push(damage(this.#directory, null, fault))
     } else if (this.#nextOffset < startOffset) {
-      const fault = `The log ends at offset ${this.#nextOffset}: it was said to start at ${startOffset}`
+      const fault = `The log ends at offset ${this.#nextOffset}: its checkpointed start offset is ${startOffset}`
       this.#faults.push(damage(this.#directory, null, fault))
     }
   }
@@ -283,7 +282,7 @@ class LogVerifier {
     const content = await readWhole(this.#files, path)
     if (content === null) return // rebuilt from the log when it is needed
     const entries = parseEpochCheckpoint(content)
-    if (entries === null) this.#faults.push(damage(path, null, 'The file is not what was written'))
+    if (entries === null) this.#faults.push(damage(path, null, 'The file is corrupt'))
     else this.#epochs = entries.length === 0 ? null : new LeaderEpochCache(entries)
   }
 

@@ -256,7 +256,7 @@ async function claim(
   if (content !== null && found === null) {
     throw new LogError(
       'LOG_DIRECTORY_MISMATCH',
-      `Opened the data directory ${path}: its ${META_PROPERTIES} cannot be read, so nobody knows whose data it is`,
+      `Cannot open the data directory ${path}: its ${META_PROPERTIES} cannot be read, so its cluster and node are unknown`,
     )
   }
   const problem = found === null ? null : findMismatch(path, found, clusterId, nodeId)
@@ -296,7 +296,7 @@ function findMismatch(
 function mismatch(path: string, what: string, found: string | number, wanted: string | number): LogError {
   return new LogError(
     'LOG_DIRECTORY_MISMATCH',
-    `Opened the data directory ${path}: it belongs to ${what} ${found}, and this is ${what} ${wanted}`,
+    `Cannot open the data directory ${path}: it belongs to ${what} ${found}, and this is ${what} ${wanted}`,
   )
 }
 

@@ -195,7 +195,7 @@ export class LogManager {
    */
   create(topic: string, partition: number, topicId: string, config: LogConfig): Promise<PartitionLog> {
     return this.#change(async () => {
-      if (this.#isClosed) throw new LogError('LOG_CLOSED', `Used ${this.directory}: it is closed`)
+      if (this.#isClosed) throw new LogError('LOG_CLOSED', `Cannot use ${this.directory}: it is closed`)
       const key = partitionKey(topic, partition)
       const existing = this.#logs.get(key)
       if (existing?.topicId === topicId) return existing
@@ -203,7 +203,7 @@ export class LogManager {
       if (existing !== undefined) {
         throw new LogError(
           'LOG_WRONG_TOPIC',
-          `Created the log ${directory}: it is there for topic id ${existing.topicId}, wanted ${topicId}`,
+          `Cannot create the log ${directory}: it exists with topic id ${existing.topicId}, expected ${topicId}`,
         )
       }
       const quarantine = this.#quarantine.errors.get(key)
@@ -305,7 +305,7 @@ export class LogManager {
     const found = cause instanceof Error ? cause.message : String(cause)
     throw new LogError(
       'LOG_NOT_CLOSED_CLEANLY',
-      `Closed the data directory ${this.directory}: the clean mark is missing, so the next start checks the logs: ${found}`,
+      `Cannot close the data directory ${this.directory} cleanly: ${found}. The next start recovers the logs`,
       { cause },
     )
   }

@@ -31,7 +31,7 @@ export class Quarantine {
   ): LogError {
     const key = partitionKey(topic, partition)
     const fault = isUnreadable(error)
-      ? new LogError('LOG_CORRUPT', `Opened the log ${key}: ${error.message}`, { cause: error })
+      ? new LogError('LOG_CORRUPT', `Cannot open the log ${key}: ${error.message}`, { cause: error })
       : error
     if (!(fault instanceof LogError)) throw error
     const marks = new Map<CheckpointName, LogMark>()
@@ -61,7 +61,7 @@ export class Quarantine {
       if (offset === 0 || here.has(key) || this.errors.has(key)) continue
       const { topic, partition } = parseLogDirectoryName(key)!
       if (names.some((name) => isMovedAway(name, topic, partition))) continue
-      const message = `Opened the log ${directory}/${key}: it is gone, and all below ${offset} was flushed`
+      const message = `Cannot open the log ${directory}/${key}: its directory is missing, although everything below ${offset} was flushed`
       const error = new LogError('LOG_GONE', message)
       this.add(topic, partition, error, found)
       errors.push(error)

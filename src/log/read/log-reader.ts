@@ -95,7 +95,7 @@ export class LogReader {
     }
     throw new LogError(
       'LOG_BUSY',
-      `Read offset ${startOffset}: the log was cut ${ATTEMPTS_MAX} times meanwhile`,
+      `Cannot read offset ${startOffset}: the segments changed during each of ${ATTEMPTS_MAX} attempts`,
     )
   }
 
@@ -148,7 +148,7 @@ export class LogReader {
     }
     if (bytes === 0) {
       const { path, writtenBytes } = segments.at(-1)!
-      throw corruptAt(path, writtenBytes, `Log ends before offset ${startOffset}: wanted ${limit}`)
+      throw corruptAt(path, writtenBytes, `Log ends before offset ${startOffset}: expected ${limit}`)
     }
     return finish(chunks, bytes, firstOffset, nextOffset, null, 0)
   }
@@ -172,7 +172,7 @@ export class LogReader {
     const { offsets, writtenEndOffset } = this.#log
     return new LogError(
       'LOG_OFFSET_OUT_OF_RANGE',
-      `Read offset ${offset}: the log holds ${offsets.start} to ${writtenEndOffset}`,
+      `Cannot read offset ${offset}: the offset range is ${offsets.start} to ${writtenEndOffset}`,
     )
   }
 }
@@ -228,7 +228,7 @@ async function readStep(
   let isFull = false
   while (at < left) {
     if (at + Math.min(BATCH_HEADER_BYTES, left) > buffer.length) {
-      if (at === 0) throw corruptAt(segment.path, position, `File ends early: wanted ${left} bytes more`)
+      if (at === 0) throw corruptAt(segment.path, position, `File ends early: expected ${left} bytes more`)
       break // the rest of this batch comes with the next step
     }
     const fault = findHeaderFault(buffer, at, left - at)
@@ -239,7 +239,7 @@ async function readStep(
     // No CRC covers it, but offsets join up: it is that at which the one before ended, and none is missing before the first.
     if (nextOffset < 0 ? baseOffset > startOffset : baseOffset !== nextOffset) {
       const wanted = nextOffset < 0 ? `${startOffset} or less` : nextOffset
-      throw corruptAt(segment.path, position + at, `Base offset is ${baseOffset}: wanted ${wanted}`)
+      throw corruptAt(segment.path, position + at, `Base offset is ${baseOffset}: expected ${wanted}`)
     }
     if (lastOffset < startOffset) {
       nextOffset = lastOffset + 1
@@ -255,14 +255,18 @@ async function readStep(
       if (size > BATCH_BYTES_MAX) throw corruptAt(segment.path, position, `Batch size is ${size} bytes`)
       buffer = await read(size)
       if (buffer.length < size)
-        throw corruptAt(segment.path, position, `File ends early: wanted ${size} bytes`)
+        throw corruptAt(segment.path, position, `File ends early: expected ${size} bytes`)
     }
     const batchFault = findBatchFault(buffer, at, buffer.length - at)
     if (batchFault !== null) throw corruptAt(segment.path, position + at, batchFault)
     // No CRC covers it, but it never falls along a log: this one has rotted, or the one before.
     const leaderEpoch = leaderEpochAt(buffer, at)
     if (leaderEpoch < epoch)
-      throw corruptAt(segment.path, position + at, `Leader epoch is ${leaderEpoch}: wanted ${epoch} or more`)
+      throw corruptAt(
+        segment.path,
+        position + at,
+        `Leader epoch is ${leaderEpoch}: expected ${epoch} or more`,
+      )
     epoch = leaderEpoch
     if (first < 0) first = at
     at += size

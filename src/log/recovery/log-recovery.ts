@@ -102,7 +102,7 @@ export async function recoverLog(ports: LogSurroundings, options: RecoveryOption
       const where = `${segments[end.segmentIndex]!.path} position ${end.position}`
       throw corrupt(
         ports,
-        `it is sound up to offset ${end.offset} (${where}), and all below ${recoveryPoint} was flushed: ${end.fault ?? 'it ends there'}`,
+        `it is valid only up to offset ${end.offset} (${where}), although everything below ${recoveryPoint} was flushed: ${end.fault ?? 'it ends there'}`,
       )
     }
   }
@@ -149,7 +149,10 @@ async function endsAt(
   const active = segments.at(-1)!
   await active.load()
   if (active.endOffset >= recoveryPoint) return active.endOffset === recoveryPoint
-  throw corrupt(ports, `it ends at offset ${active.endOffset}, and all below ${recoveryPoint} was flushed`)
+  throw corrupt(
+    ports,
+    `it ends at offset ${active.endOffset}, although everything below ${recoveryPoint} was flushed`,
+  )
 }
 
 /** Checks all from the recovery point on. Reads only. */
@@ -268,7 +271,7 @@ class ChainCheck {
   findSeamFault(baseOffset: number): string | null {
     return baseOffset === this.#nextOffset
       ? null
-      : `Next segment begins at offset ${baseOffset}: wanted ${this.#nextOffset}`
+      : `Next segment begins at offset ${baseOffset}: expected ${this.#nextOffset}`
   }
 
   /** A segment was walked to its end. */
@@ -289,8 +292,8 @@ class ChainCheck {
   }
 
   #findFault(baseOffset: number, epoch: number): string | null {
-    if (baseOffset !== this.#nextOffset) return `Base offset is ${baseOffset}: wanted ${this.#nextOffset}`
-    if (epoch < this.#epoch) return `Leader epoch is ${epoch}: wanted ${this.#epoch} or more`
+    if (baseOffset !== this.#nextOffset) return `Base offset is ${baseOffset}: expected ${this.#nextOffset}`
+    if (epoch < this.#epoch) return `Leader epoch is ${epoch}: expected ${this.#epoch} or more`
     if (this.#suspect !== null) {
       if (this.#suspect.epoch !== epoch) return this.#suspect.fault
       this.#suspect = null
@@ -491,5 +494,5 @@ function haveSameEpochs(a: readonly EpochEntry[], b: readonly EpochEntry[]): boo
 }
 
 function corrupt(ports: LogSurroundings, found: string): LogError {
-  return new LogError('LOG_CORRUPT', `Opened the log ${ports.directory}: ${found}`)
+  return new LogError('LOG_CORRUPT', `Cannot open the log ${ports.directory}: ${found}`)
 }

@@ -49,7 +49,7 @@ export async function walkBatches(
       const baseOffset = baseOffsetAt(bytes, at)
       const wanted = nextOffset ?? Math.max(startOffset, segment.baseOffset)
       if (nextOffset === null ? baseOffset > wanted : baseOffset !== wanted)
-        throw corruptAt(segment.path, position, `Base offset is ${baseOffset}: wanted ${wanted}`)
+        throw corruptAt(segment.path, position, `Base offset is ${baseOffset}: expected ${wanted}`)
       nextOffset = lastOffsetAt(bytes, at) + 1
       if (baseOffset >= endOffset) return false
       if (nextOffset > startOffset) visit(bytes, at)
@@ -172,7 +172,7 @@ export async function replayEpochs(
     if (epoch < last)
       throw new LogError(
         'LOG_CORRUPT',
-        `Read ${path}: leader epoch at offset ${offset} is ${epoch}: wanted ${last} or more`,
+        `Cannot read ${path}: leader epoch at offset ${offset} is ${epoch}: expected ${last} or more`,
       )
     last = epoch
     epochs.assign(epoch, offset)

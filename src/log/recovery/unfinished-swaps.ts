@@ -42,7 +42,7 @@ export async function findUnfinishedSwaps(files: FileSystem, directory: string):
       })
       if (fault !== null) {
         const where = `${directory}/${name} position ${position}`
-        throw new LogError('LOG_CORRUPT', `Opened the log ${directory}: ${where}: ${fault}`)
+        throw new LogError('LOG_CORRUPT', `Cannot open the log ${directory}: ${where}: ${fault}`)
       }
       swaps.push({ baseOffset: parsed.offset, endOffset, name })
     } finally {

@@ -70,7 +70,7 @@ export async function scanBatches(
     if (headerFault !== null) return { position, fault: headerFault }
     const size = batchSizeAt(buffer, at)
     if (size > BATCH_BYTES_MAX)
-      return { position, fault: `Batch size is ${size} bytes: wanted at most ${BATCH_BYTES_MAX}` }
+      return { position, fault: `Batch size is ${size} bytes: expected at most ${BATCH_BYTES_MAX}` }
     if (verifies) {
       if (at + size > buffer.length) {
         buffer = await read(position, Math.min(Math.max(readBytes, size), available))

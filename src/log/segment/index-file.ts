@@ -166,11 +166,11 @@ export class IndexFile {
       bytes = await this.#pool.withFile(this.path, (file) => file.read(first * this.entryBytes, length))
     } catch (error) {
       if (error instanceof FileError && error.code === 'FILE_NOT_FOUND')
-        throw new IndexDamagedError(`Read ${this.path}: the file is missing`)
+        throw new IndexDamagedError(`Cannot read ${this.path}: the file is missing`)
       throw isUnreadable(error) ? new IndexDamagedError(error.message) : error
     }
     if (bytes.length < length)
-      throw new IndexDamagedError(`Read ${this.path}: it ends before entry ${first + count}`)
+      throw new IndexDamagedError(`Cannot read ${this.path}: it ends before entry ${first + count}`)
     return bytes
   }
 

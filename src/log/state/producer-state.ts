@@ -143,7 +143,7 @@ export class ProducerState {
     if (header.producerEpoch < entry.epoch) {
       return refused(
         'INVALID_PRODUCER_EPOCH',
-        `Appended a batch of producer ${header.producerId}: epoch is ${header.producerEpoch}, wanted ${entry.epoch} or more`,
+        `Cannot append a batch of producer ${header.producerId}: epoch is ${header.producerEpoch}, expected ${entry.epoch} or more`,
       )
     }
     if (isControl(header.attributes)) return NEW
@@ -152,7 +152,7 @@ export class ProducerState {
         ? NEW
         : refused(
             'OUT_OF_ORDER_SEQUENCE_NUMBER',
-            `Appended the first batch of epoch ${header.producerEpoch} of producer ${header.producerId}: sequence is ${header.baseSequence}, wanted 0`,
+            `Cannot append the first batch of epoch ${header.producerEpoch} of producer ${header.producerId}: sequence is ${header.baseSequence}, expected 0`,
           )
     }
     const expected = entry.count === 0 ? 0 : nextSequence(entry.lastSequence)
@@ -164,7 +164,7 @@ export class ProducerState {
     }
     return refused(
       'OUT_OF_ORDER_SEQUENCE_NUMBER',
-      `Appended a batch of producer ${header.producerId}: sequence is ${header.baseSequence}, wanted ${expected}`,
+      `Cannot append a batch of producer ${header.producerId}: sequence is ${header.baseSequence}, expected ${expected}`,
     )
   }
 

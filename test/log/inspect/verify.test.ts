@@ -123,7 +123,7 @@ describe('verifyDirectory()', () => {
       }
     })
     expect(faultsOf(found).map(({ fault }) => fault)).toContainEqual(
-      expect.stringMatching(/^The log ends at offset \d+: all below 40 was flushed$/),
+      expect.stringMatching(/^The log ends at offset \d+, although everything below 40 was flushed$/),
     )
   })
 

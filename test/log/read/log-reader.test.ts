@@ -39,5 +39,5 @@ it('D3: a batch whose base offset has rotted is known by where the read before i
 
   disk.flipBit(`${DIRECTORY}/00000000000000000000.log`, 3 * BATCH_BYTES + 7, 0)
 
-  await expect(read(3, BATCH_BYTES)).rejects.toThrow('Base offset is 2: wanted 3')
+  await expect(read(3, BATCH_BYTES)).rejects.toThrow('Base offset is 2: expected 3')
 })

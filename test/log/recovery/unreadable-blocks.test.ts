@@ -49,7 +49,9 @@ describe('A start that cannot read', () => {
     const manager = await simulation.runUntil(open(node.restart()))
     expect([...manager.quarantined.keys()]).toEqual(['bad-0'])
     expect(manager.quarantined.get('bad-0')).toMatchObject({ code: 'LOG_CORRUPT' })
-    expect(manager.quarantined.get('bad-0')?.message).toMatch(/bad-0: Did read on .+\.log: the device failed/)
+    expect(manager.quarantined.get('bad-0')?.message).toMatch(
+      /bad-0: Cannot perform read on .+\.log: the device failed/,
+    )
     expect(manager.get('good', 0)?.logEndOffset).toBe(COUNT)
     await simulation.runUntil(manager.close())
     heal()

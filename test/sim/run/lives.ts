@@ -76,7 +76,7 @@ export function symptomOf({ failure, phase }: Pick<LifeSummary, 'failure' | 'pha
   const named = /^([A-Z]+-?\d+[a-z]?|[a-z]+(?:-[a-z]+)+|duplicate|unseen): /.exec(failure)
   if (named !== null) return named[1]!
   const [first = ''] = failure.split('\n')
-  const text = first.replace(/^Ran seed [^:]*: /, '').replace(/\b\w+:\d+(, )?/g, '')
+  const text = first.replace(/^Cannot finish seed [^:]*: /, '').replace(/\b\w+:\d+(, )?/g, '')
   const [attempted = ''] = text.split(': ')
   return `${phase}: ${attempted.replace(/\d+(\.\d+)?/g, '#').trim()}`
 }

@@ -199,7 +199,7 @@ describe('The symptom of a failure', () => {
     ['R2: t0-0 lacks 7 records', 'R2'],
     ['lost-write: t0-0: p0:17 is not there', 'lost-write'],
     ['duplicate: t0-0: p0:17 is there twice', 'duplicate'],
-    ['Ran seed 7: the goal is not met by 61234.5 ms', 'storm: the goal is not met by # ms'],
+    ['Cannot finish seed 7: the goal is not met by 61234.5 ms', 'storm: the goal is not met by # ms'],
     [
       'm2 ended with Cannot reach any of b1:9092, b2:9092: no answer',
       'storm: m# ended with Cannot reach any of',
