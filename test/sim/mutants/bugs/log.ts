@@ -183,7 +183,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     breaks: ['D8'],
     scenarios: ['RP-18'],
     catcher: {
-      test: { file: 'test/log/write/late-sync.test.ts', name: 'RP-18 D8' },
+      test: { file: 'test/log/write/log-writer.test.ts', name: 'RP-18 D8' },
     },
   },
   {
@@ -374,7 +374,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-8', 'ST-9'],
     catcher: {
       test: {
-        file: 'test/log/cut-again.test.ts',
+        file: 'test/log/truncation.test.ts',
         name: 'at any two steps is done again, and leaves nothing of what it cut',
       },
     },
@@ -389,7 +389,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-8', 'ST-9'],
     catcher: {
       test: {
-        file: 'test/log/cut-again.test.ts',
+        file: 'test/log/truncation.test.ts',
         name: 'at any two steps is done again, and leaves nothing of what it cut',
       },
     },
@@ -403,7 +403,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     breaks: ['D2'],
     scenarios: ['ST-8'],
     catcher: {
-      test: { file: 'test/log/cut-again.test.ts', name: 'ST-8 D2: a stop is no clean one while a cut' },
+      test: { file: 'test/log/truncation.test.ts', name: 'ST-8 D2: a stop is no clean one while a cut' },
     },
   },
   {
@@ -435,7 +435,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-20'],
     catcher: {
       test: {
-        file: 'test/log/read/late-readers.test.ts',
+        file: 'test/log/read/concurrent-reads.test.ts',
         name: 'RP-20: what is appended after a cut is never read from a file that the cut removed',
       },
     },
@@ -451,7 +451,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-21'],
     catcher: {
       test: {
-        file: 'test/log/read/late-readers.test.ts',
+        file: 'test/log/read/concurrent-reads.test.ts',
         name: 'RP-21: a new log never reads the files of a deleted one of its name, whoever still read there',
       },
     },
