@@ -174,7 +174,7 @@ describe('NodeFileSystem.lock() between processes', () => {
     expect(await firstLine(holder)).toBe('locked')
 
     const refused = (await output(run(HOLD(directory)))).trim()
-    expect(refused).toMatch(/^FILE_LOCKED Locked .*: process \d+ on .* holds it$/)
+    expect(refused).toMatch(/^FILE_LOCKED Cannot lock .*: process \d+ on .* holds it$/)
     expect(refused).toContain(`process ${holder.pid} `)
     await expect(new NodeFileSystem().lock(`${directory}/`)).rejects.toMatchObject({ code: 'FILE_LOCKED' })
 

@@ -266,7 +266,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'epoch-of-a-batch-unchecked',
-    file: 'src/log/recovery/log-recovery.ts',
+    file: 'src/log/recovery/chain-check.ts',
     find: 'if (saved !== epoch && !isForgotten(this.#saved, saved)) {',
     replace: 'if (saved > epoch && !isForgotten(this.#saved, saved)) {',
     what: 'recovery believes a leader epoch, which no checksum covers, that no leader has begun',

@@ -1,0 +1,124 @@
+/** Checks the header fields that the CRC does not cover, across the batches of a log. Does no I/O. */
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  lastOffsetAt,
+  leaderEpochAt,
+  readBatchHeader,
+} from '../../records/batch-header.ts'
+import { isFiller } from '../../records/batch-filter.ts'
+import type { EpochEntry } from '../manager/checkpoint-file.ts'
+import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
+
+/** The end of what is sound; `fault` says what follows, or is null at the very end of the log. */
+export interface SoundEnd {
+  readonly segmentIndex: number
+  readonly position: number
+  readonly offset: number
+  readonly fault: string | null
+}
+
+/**
+ * Follows the batches of a log and tells where they stop to be a chain.
+ *
+ * The CRC leaves base offset and leader epoch out. Offsets must join up. Epochs must not fall, and must be those of the
+ * epoch checkpoint. A batch of another epoch is a suspect: if the next one has the same epoch the checkpoint is the
+ * one that is wrong, and is rebuilt; if not, or if there is no next one, the suspect's bytes are (its epoch was never
+ * begun, or the checkpoint would say so).
+ */
+export class ChainCheck {
+  fault: string | null = null
+  readonly #startOffset: number
+  #saved: LeaderEpochCache | null
+  #nextOffset: number
+  #epoch = -1
+  /** A batch below the start was seen. */
+  #isBeforeStart = false
+  #suspect: { readonly epoch: number; readonly fault: string } | null = null
+  /** After the last batch that is beyond doubt. */
+  #sound: { segmentIndex: number; position: number; offset: number }
+
+  constructor(
+    startOffset: number,
+    known: { readonly segmentIndex: number; readonly position: number; readonly offset: number },
+    savedEpochs: readonly EpochEntry[] | null,
+  ) {
+    this.#startOffset = startOffset
+    this.#saved = savedEpochs && new LeaderEpochCache(savedEpochs)
+    this.#nextOffset = startOffset
+    this.#sound = known
+  }
+
+  /** @returns False at the first batch that does not continue the chain; `fault` then says why. */
+  accepts(bytes: Uint8Array, at: number, segmentIndex: number, position: number): boolean {
+    const baseOffset = baseOffsetAt(bytes, at)
+    const lastOffset = lastOffsetAt(bytes, at)
+    const epoch = leaderEpochAt(bytes, at)
+    const endPosition = position + batchSizeAt(bytes, at)
+    if (lastOffset < this.#startOffset) {
+      this.#epoch = epoch
+      this.#sound = { segmentIndex, position: endPosition, offset: lastOffset + 1 }
+      this.#isBeforeStart = true
+      return true
+    }
+    // Compaction may have put one filler in the place of batches on both sides of the start.
+    if (baseOffset < this.#startOffset && this.#nextOffset === this.#startOffset) {
+      const isPlaceKnown = this.#isBeforeStart || position === 0
+      const beginsWell = !isPlaceKnown || baseOffset === this.#sound.offset
+      if (beginsWell && isFiller(readBatchHeader(bytes, at))) this.#nextOffset = baseOffset
+    }
+    this.fault = this.#findFault(baseOffset, epoch)
+    if (this.fault !== null) return false
+    this.#epoch = epoch
+    this.#nextOffset = lastOffset + 1
+    if (this.#suspect === null)
+      this.#sound = { segmentIndex, position: endPosition, offset: this.#nextOffset }
+    return true
+  }
+
+  findSeamFault(baseOffset: number): string | null {
+    return baseOffset === this.#nextOffset
+      ? null
+      : `Next segment begins at offset ${baseOffset}: expected ${this.#nextOffset}`
+  }
+
+  /** A segment was walked to its end. */
+  reached(segmentIndex: number, position: number): void {
+    if (this.#suspect === null) this.#sound = { ...this.#sound, segmentIndex, position }
+  }
+
+  endBefore(
+    fault: string,
+    place: { readonly segmentIndex: number; readonly position: number } | null = null,
+  ): SoundEnd {
+    if (this.#suspect !== null) return { ...this.#sound, fault: this.#suspect.fault }
+    return { ...this.#sound, ...place, fault }
+  }
+
+  end(): SoundEnd {
+    return { ...this.#sound, fault: this.#suspect?.fault ?? null }
+  }
+
+  #findFault(baseOffset: number, epoch: number): string | null {
+    if (baseOffset !== this.#nextOffset) return `Base offset is ${baseOffset}: expected ${this.#nextOffset}`
+    if (epoch < this.#epoch) return `Leader epoch is ${epoch}: expected ${this.#epoch} or more`
+    if (this.#suspect !== null) {
+      if (this.#suspect.epoch !== epoch) return this.#suspect.fault
+      this.#suspect = null
+      this.#saved = null
+    }
+    const saved = this.#saved?.epochAt(baseOffset) ?? epoch
+    if (saved !== epoch && !isForgotten(this.#saved, saved)) {
+      this.#suspect = { epoch, fault: `Leader epoch is ${epoch}: the epoch checkpoint says ${saved}` }
+    }
+    return null
+  }
+}
+
+/**
+ * Deleted records share a segment with the first that is kept; the checkpoint, which begins at the log start, no longer
+ * names the epochs they were written in.
+ */
+export function isForgotten(epochs: LeaderEpochCache | null, savedEpoch: number): boolean {
+  return savedEpoch === NO_EPOCH && epochs !== null && epochs.entries.length > 0
+}
