@@ -28,8 +28,8 @@ it('ST-9: serves 300 partitions under ulimit -n 256, also after kill -9', async 
       await using consumer = reader.consumer({ topics: ['wide'], from: 'beginning' })
       const received = []
       for await (const { partition, offset, value } of consumer) {
-        expect(value).toBe(`${partition}@${offset}`)
-        if (received.push(value) === sent.length) break
+        expect(String(value)).toBe(`${partition}@${offset}`)
+        if (received.push(String(value)) === sent.length) break
       }
       expect(received.sort()).toEqual(sent.sort())
     }
