@@ -19,6 +19,7 @@ import type { GroupConsumerOptions } from './group/group-options.ts'
 import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
 import type { Payload } from './serde.ts'
+import type { ClientEvents, ClientStats } from './monitor-types.ts'
 
 export class Client {
   readonly #cluster: Cluster
@@ -73,6 +74,27 @@ export class Client {
   admin(): Admin {
     this.#admin ??= new Admin(this.#cluster)
     return this.#admin
+  }
+
+  /**
+   * Adds an event listener. It is called asynchronously; an error that it throws is logged.
+   *
+   * @returns A function that removes the listener.
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT` for an unknown event name.
+   */
+  on<E extends keyof ClientEvents>(name: E, listener: (event: ClientEvents[E]) => unknown): () => void {
+    this.#cluster.monitor.on(name, listener)
+    return () => this.off(name, listener)
+  }
+
+  /** Removes an event listener. */
+  off<E extends keyof ClientEvents>(name: E, listener: (event: ClientEvents[E]) => unknown): void {
+    this.#cluster.monitor.off(name, listener)
+  }
+
+  /** Returns the statistics of this client and its producers and consumers. Sends no request. */
+  stats(): ClientStats {
+    return this.#cluster.monitor.snapshot()
   }
 
   /** Closes what the client made (producers send what they have first), then the connections. */

@@ -67,6 +67,7 @@ export async function lookUpOffsets(
     throwIfAborted(options.signal, ATTEMPTED)
     if (cluster.isClosed) throw new ClientError('CLIENT_CLOSED', `${ATTEMPTED}: the client is closed`)
     const failed = queries.map((query) => answers.get(query)!).find(({ error }) => error?.retriable === true)!
+    cluster.monitor.retrying('listOffsets', attempt, failed.error)
     cluster.ports.logger.warn(`${ATTEMPTED}; retrying`, {
       event: 'client.list_offsets_retry',
       attempt,

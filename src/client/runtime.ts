@@ -3,12 +3,15 @@
  * (src/node/client-runtime.ts), so that a client in a simulation returns the same types as one in production.
  */
 import type { BytesView } from '../records/record-reader.ts'
+import type { Diagnostics } from '../env/diagnostics.ts'
 
 interface Runtime {
   /** The class of consumed keys, values and header values. */
   Bytes: BytesView
+  diagnostics: Diagnostics | null
 }
 
 export const runtime: Runtime = {
   Bytes: Uint8Array,
+  diagnostics: null,
 }

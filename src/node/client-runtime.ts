@@ -1,5 +1,7 @@
 /** Gives the portable client Node's facilities. Loading this module does it, once per process. */
 import { runtime } from '../client/runtime.ts'
 import { RecordBuffer } from '../env/node/record-buffer.ts'
+import { nodeDiagnostics } from '../env/node/diagnostics.ts'
 
 runtime.Bytes = RecordBuffer
+runtime.diagnostics = nodeDiagnostics

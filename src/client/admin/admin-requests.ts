@@ -129,10 +129,12 @@ export class AdminRequests {
       try {
         const answer = await send(leftMs, hasFailed)
         if (!wasSentToWrongBroker(answer) || ports.clock.monotonicMs() >= deadlineMs) return answer
+        this.cluster.monitor.retrying('admin', attempt, null)
       } catch (error) {
         const isRepeated = error instanceof ClientError && repeatedCodes.has(error.code)
         if (!isRepeated || !error.retriable || ports.clock.monotonicMs() >= deadlineMs) throw error
         hasFailed = true
+        this.cluster.monitor.retrying('admin', attempt, error)
       }
       await pause(ports.clock, backoffMs(config.backoff, attempt, ports.random), attempted, options.signal)
       await abortable(this.cluster.refresh(), attempted, options.signal)

@@ -19,6 +19,7 @@ import { abortable, pause } from '../backoff.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import { PING_AFTER_MS, RESPONSE_BYTES_MAX, SEND_HIGH_WATER_BYTES, SILENCE_MS } from '../client-options.ts'
+import type { Monitor } from '../monitor.ts'
 
 /** How the client presents itself (KIP-511); the version is the package's. */
 export const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion: '0.1.0' }
@@ -42,6 +43,7 @@ export class BrokerLink {
   readonly address: Address
   readonly #ports: ClientPorts
   readonly #config: ClientConfig
+  readonly #monitor: Monitor
   readonly #closing = new AbortController()
   #ready: ReadyLink | null = null
   #connecting: Promise<ReadyLink> | null = null
@@ -54,7 +56,8 @@ export class BrokerLink {
   /** Called when the broker is silent, and again after each `SILENCE_MS` more. Set by the owner. */
   onSilent: () => void = () => undefined
 
-  constructor(ports: ClientPorts, config: ClientConfig, address: Address) {
+  constructor(ports: ClientPorts, config: ClientConfig, address: Address, monitor: Monitor) {
+    this.#monitor = monitor
     this.#ports = ports
     this.#config = config
     this.address = address
@@ -131,7 +134,7 @@ export class BrokerLink {
   close(): void {
     this.#closing.abort()
     this.#ready?.channel.close()
-    this.#lost()
+    this.#lost('closed by the client')
   }
 
   async #connect(): Promise<ReadyLink> {
@@ -142,12 +145,20 @@ export class BrokerLink {
       const ready = await this.#watched(() => this.#open())
       this.#failureCount = 0
       this.#ready = ready
+      this.#monitor.counters.connections.open++
+      this.#monitor.counters.connections.opened++
+      this.#monitor.emit('connect', { address: this.address.label })
       this.#notify()
       return ready
     } catch (thrown) {
       this.#failureCount++
       this.#notBeforeMs = clock.monotonicMs() + backoffMs(this.#config.backoff, this.#failureCount, random)
-      throw this.#connectError(toError(thrown))
+      const error = this.#connectError(toError(thrown))
+      if (!this.isClosed) {
+        this.#monitor.counters.connections.failed++
+        this.#monitor.emit('connectError', { address: this.address.label, error })
+      }
+      throw error
     }
   }
 
@@ -186,8 +197,8 @@ export class BrokerLink {
       onSilent: () => {
         if (this.#ready?.channel === channel) this.onSilent()
       },
-      onClose: () => {
-        if (this.#ready?.channel === channel) this.#lost()
+      onClose: (reason) => {
+        if (this.#ready?.channel === channel) this.#lost(reason)
       },
     })
     try {
@@ -247,7 +258,11 @@ export class BrokerLink {
     return `Cannot connect to ${this.address.label}`
   }
 
-  #lost(): void {
+  #lost(reason: string): void {
+    if (this.#ready !== null) {
+      this.#monitor.counters.connections.open--
+      this.#monitor.emit('disconnect', { address: this.address.label, reason })
+    }
     this.#ready = null
     this.#notify()
   }

@@ -24,6 +24,7 @@ import type { TopicPartition } from '../consumer/consumer-options.ts'
 import { hedged } from './hedge.ts'
 import type { PartitionInfo, TopicInfo } from './topic-info.ts'
 import { presentInfo, TOPIC_NAME_LENGTH_MAX, TopicsInUse, UNKNOWN_TOPIC_WAIT_MS } from './topics-in-use.ts'
+import { Monitor } from '../monitor.ts'
 
 const INVALID_TOPIC = errorCode('INVALID_TOPIC_EXCEPTION')
 
@@ -56,6 +57,7 @@ type MetadataResponse = ResponseOf<'Metadata'>
 export class Cluster {
   readonly ports: ClientPorts
   readonly config: ClientConfig
+  readonly monitor: Monitor
   readonly #bootstrap: readonly Address[]
   readonly #links = new Map<string, { readonly link: BrokerLink; readonly way: string }>()
   #nodes: ReadonlyMap<number, NodeInfo> = new Map()
@@ -80,6 +82,7 @@ export class Cluster {
   constructor(ports: ClientPorts, config: ClientConfig, bootstrap: readonly Address[]) {
     this.ports = ports
     this.config = config
+    this.monitor = new Monitor(config.clientId, ports.logger)
     this.#bootstrap = bootstrap
     this.#via = bootstrap[0]!
   }
@@ -205,6 +208,7 @@ export class Cluster {
         // A cluster that was there is waited for; one that never was is told at once, by `refresh`.
         const mayComeBack = this.#hasConnected && error instanceof ClientError && error.retriable
         if (!mayComeBack || clock.monotonicMs() >= options.deadlineMs) throw error
+        this.monitor.retrying('metadata', attempt, error)
         this.ports.logger.warn(`${attempted}; retrying`, { event: 'client.request_retry', attempt, error })
         await pause(clock, backoffMs(this.config.backoff, attempt, random), attempted, options.signal)
         continue
@@ -336,6 +340,7 @@ export class Cluster {
       } catch (error) {
         const isFinal = this.#hasConnected || !(error instanceof ClientError) || !error.retriable
         if (isFinal || clock.monotonicMs() - startMs >= this.config.bootstrapTimeoutMs) throw error
+        this.monitor.retrying('metadata', attempt, error)
       }
       const delayMs = backoffMs(this.config.backoff, attempt, random)
       await pause(clock, delayMs, 'Cannot connect', this.#closing.signal).catch(() => undefined) // told below
@@ -465,7 +470,7 @@ export class Cluster {
     const key = `${purpose} ${way}`
     const known = this.#links.get(key)
     if (known !== undefined) return known.link
-    const link = new BrokerLink(this.ports, this.config, address)
+    const link = new BrokerLink(this.ports, this.config, address, this.monitor)
     link.onSilent = () => this.refreshSoon()
     if (this.isClosed) link.close()
     else this.#links.set(key, { link, way })

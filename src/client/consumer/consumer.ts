@@ -34,6 +34,8 @@ import { LATEST } from '../offset-lookup.ts'
 import { PositionResolver } from './position-resolver.ts'
 import { TopicMatcher } from './topic-matcher.ts'
 import { selectTopics } from './topic-selection.ts'
+import { runtime } from '../runtime.ts'
+import type { ClientStats } from '../monitor-types.ts'
 
 export interface ReadOptions {
   /** Ends the loop with `CLIENT_ABORTED`. */
@@ -52,6 +54,11 @@ const NOTHING_TO_READ =
 /** Numbers consumers, since each has its own connections. */
 let nextConsumerId = 0
 
+/** The group member that uses a consumer to read its partitions. */
+interface Member {
+  readonly group: string
+}
+
 export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #cluster: Cluster
   readonly #config: ConsumerConfig<K, V>
@@ -60,6 +67,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #resolver: PositionResolver
   readonly #codecs = new CodecSet({ canWrite: false })
   readonly #onClosed: (consumer: Consumer<K, V>) => void
+  readonly #member: Member | null
   readonly #unwatch: () => void
   readonly #closing = new AbortController()
   #partitions: AssignedPartition[] = []
@@ -89,7 +97,9 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     cluster: Cluster,
     options: ConsumerOptions<K, V>,
     onClosed: (consumer: Consumer<K, V>) => void,
+    member: Member | null = null,
   ) {
+    this.#member = member
     this.#cluster = cluster
     this.#config = consumerConfig(options)
     const { topics = [] } = options
@@ -107,6 +117,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
       dropIfDeleted: (topic, error) => this.#dropIfDeleted(topic, error),
       onResolved: () => this.#wakeUp(),
     })
+    cluster.monitor.gauges.set(this, (stats) => this.#addStats(stats))
     this.#unwatch = cluster.watch(() => this.#resolver.metadataChanged())
     this.#resolver.start()
   }
@@ -244,6 +255,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   async close(): Promise<void> {
     if (this.isClosed) return
     this.#closing.abort()
+    this.#cluster.monitor.gauges.delete(this)
     this.#unwatch()
     this.#fetcher.close()
     this.#wakeUp()
@@ -313,6 +325,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
         const { topic, highWatermark, nextOffset } = chunk
         const batch = { topic, partition: partition.partition, records, nextOffset, highWatermark }
         this.#turn = (this.#turn + step + 1) % count
+        this.#report(batch)
         return { partition, generation: partition.generation, batch, index: 0 }
       }
       if (partition.error === null) continue
@@ -327,6 +340,31 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
       this.unassign(this.#partitions.filter((one) => one.topic === topic))
     // It may have been dropped already, while a lookup was in progress.
     return !this.#topics.isEmpty && !this.#topics.names.includes(topic)
+  }
+
+  #report(batch: ConsumerBatch<K, V>): void {
+    const { monitor, config } = this.#cluster
+    monitor.counters.consumer.records += batch.records.length
+    const channel = runtime.diagnostics?.channel('receive')
+    if (channel?.hasSubscribers === true)
+      channel.publish({ clientId: config.clientId, group: this.#member?.group ?? null, batch })
+  }
+
+  #addStats({ consumer }: ClientStats): void {
+    for (const one of this.#partitions) {
+      const position = one.position === UNKNOWN ? null : one.position
+      const highWatermark = one.highWatermark === UNKNOWN ? null : one.highWatermark
+      const lag = position === null || highWatermark === null ? null : Math.max(0, highWatermark - position)
+      consumer.bufferedBytes += one.bufferedBytes
+      consumer.partitions.push({
+        topic: one.topic,
+        partition: one.partition,
+        group: this.#member?.group ?? null,
+        position,
+        highWatermark,
+        lag,
+      })
+    }
   }
 
   #endTurn(): Promise<void> {

@@ -152,6 +152,7 @@ export class FetchResponses {
         aborted,
       )
       partition.chunks.push(chunk)
+      this.#cluster.monitor.counters.consumer.bytes += chunk.size
       partition.bufferedBytes += chunk.size
       partition.fetchOffset = chunk.nextFetchOffset
       partition.lastFetchedEpoch = chunk.lastLeaderEpoch
@@ -186,6 +187,7 @@ export class FetchResponses {
       fetchLocation(partition),
     )
     this.backOff(partition, nowMs)
+    if (retriable) this.#cluster.monitor.retrying('fetch', partition.failureCount, error)
     if (name === 'UNKNOWN_TOPIC_OR_PARTITION' || name === 'UNKNOWN_TOPIC_ID') {
       partition.unknownSinceMs = Math.min(partition.unknownSinceMs, nowMs)
       if (nowMs - partition.unknownSinceMs >= UNKNOWN_PARTITION_WAIT_MS) partition.error = error
@@ -214,6 +216,7 @@ export class FetchResponses {
               })
     }
     if (isFinal) return
+    this.#cluster.monitor.retrying('fetch', Math.max(1, asked[0]!.partition.failureCount), error)
     this.#cluster.ports.logger.warn('Cannot fetch records; retrying', { event: 'client.fetch_retry', error })
     this.#cluster.refreshSoon()
   }

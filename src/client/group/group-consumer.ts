@@ -37,6 +37,7 @@ import { tellMissing } from './topic-names.ts'
 import { runWorkers } from './workers.ts'
 import type { RecordHandler } from './workers.ts'
 import { AutoCommit } from './auto-commit.ts'
+import { tracedHandler } from './process-tracing.ts'
 
 export interface RunOptions extends ReadOptions {
   /** Partitions whose records are handled at the same time. Default 8. */
@@ -89,7 +90,9 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#onClosed = onClosed
     const { topics, ...engineOptions } = options
     if (topics !== undefined) subscriptionFields(topics) // throws before anything has started
-    this.#engine = new Consumer<K, V>(cluster, engineOptions, () => undefined)
+    this.#engine = new Consumer<K, V>(cluster, engineOptions, () => undefined, {
+      group: config.group,
+    })
     this.#engine.assign([]) // the group will
     const coordinator = new GroupCoordinator(cluster, config.group)
     this.#membership = new Membership(coordinator, config, {
@@ -219,7 +222,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
             if (this.#isReadable(owned)) this.#engine.seek(owned, to)
           },
         },
-        handler,
+        tracedHandler(this.#cluster.config.clientId, this.group, handler),
         concurrency,
         options.signal,
       )

@@ -95,9 +95,11 @@ export class GroupCoordinator {
       try {
         const result = await attempt(Math.min(leftMs, this.#cluster.config.requestTimeoutMs))
         if (result !== null) return result
+        this.#cluster.monitor.retrying('coordinator', count, null)
       } catch (error) {
         if (!(error instanceof ClientError) || !error.retriable) throw error
         last = error
+        this.#cluster.monitor.retrying('coordinator', count, error)
       }
       const delayMs = backoffMs(this.#cluster.config.backoff, count, random)
       await pause(clock, Math.min(delayMs, Math.max(1, leftMs)), attempted, signal)

@@ -281,6 +281,7 @@ export class Membership {
     const { ports, config } = this.#coordinator.cluster
     this.#mustTellAll = true
     this.#failureCount++
+    this.#coordinator.cluster.monitor.retrying('heartbeat', this.#failureCount, error)
     const said = this.#failureCount > QUIET_FAILURES ? 'warn' : level
     ports.logger[said]('Cannot send a group heartbeat; retrying', {
       event: 'client.heartbeat_retry',

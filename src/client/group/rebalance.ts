@@ -23,6 +23,7 @@ import type { Membership, TopicIdPartitions } from './membership.ts'
 import type { GroupOffsets, OwnedPartition } from './offsets.ts'
 import type { Owned, Progress } from './progress.ts'
 import { TopicNames } from './topic-names.ts'
+import type { RebalanceEvent } from '../monitor-types.ts'
 
 /** The part of a consumer that reads what it is told to. */
 export interface AssignmentEngine {
@@ -82,6 +83,7 @@ export class Rebalance {
     this.#target = null
     const lost = progress.all()
     this.#lost.push(...lost.map(({ topic, partition }) => ({ topic, partition })))
+    if (lost.length > 0) this.#report('lost', lost)
     engine.unassign(lost)
     progress.remove(lost)
     this.#start()
@@ -155,6 +157,7 @@ export class Rebalance {
     if (life !== membership.life) return
     await commitDone(leaving)
     if (life !== membership.life) return
+    this.#report('revoked', leaving)
     await tell(
       'onRevoked',
       leaving.map(({ topic, partition }) => ({ topic, partition })),
@@ -191,6 +194,7 @@ export class Rebalance {
     engine.assignMore(assignments)
     // At once, not when the listener is done: a heartbeat may be due, and one that does not name them would give them back.
     membership.own(byTopicId(progress.all()))
+    this.#report('assigned', coming)
     if (config.listener.onAssigned === undefined) return
     engine.pause(assignments)
     const taken = assignments.flatMap((one) => progress.get(one) ?? [])
@@ -202,6 +206,18 @@ export class Rebalance {
     for (const owned of taken) owned.isHeld = false
     if (this.#isOver(life)) return
     engine.resume(taken.filter(({ isPaused, isGone }) => !isPaused && !isGone))
+  }
+
+  #report(type: RebalanceEvent['type'], changed: readonly TopicPartition[]): void {
+    const { cluster, config, membership } = this.#ports
+    const partitions = changed.map(({ topic, partition }) => ({ topic, partition }))
+    cluster.monitor.counters.rebalances++
+    cluster.monitor.emit('rebalance', {
+      type,
+      group: config.group,
+      memberId: membership.memberId,
+      partitions,
+    })
   }
 
   #isOver(life: number): boolean {

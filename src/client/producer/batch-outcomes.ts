@@ -113,6 +113,12 @@ export class BatchOutcomes {
 
   written(queue: PartitionQueue, batch: ProducerBatch, baseOffset: number, appendTimeMs: number): void {
     queue.acknowledged(batch, this.#cluster.ports.clock.monotonicMs())
+    if (!batch.hasOutcome) {
+      const counters = this.#cluster.monitor.counters.producer
+      counters.records += batch.recordCount
+      counters.batches++
+      counters.bytes += batch.sizeBytes
+    }
     batch.settle(baseOffset, appendTimeMs)
     // An answer to the only attempt says that the broker has read all of it, so no socket still holds the memory.
     this.#ports.onSettled(batch, this.#config.acks !== 0 && batch.attemptCount === 1)
@@ -171,6 +177,7 @@ export class BatchOutcomes {
     const { clock, random, logger } = this.#cluster.ports
     const nowMs = clock.monotonicMs()
     queue.notBeforeMs = nowMs + backoffMs(this.#cluster.config.backoff, failureCount, random)
+    this.#cluster.monitor.retrying('produce', failureCount, cause)
     noteTrouble(queue, cause, nowMs, logger)
     this.#ports.onHeldUp(queue)
   }

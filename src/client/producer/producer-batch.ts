@@ -98,6 +98,7 @@ export class ProducerBatch {
   lastFailure: ClientError | null = null
   /** Who waited was told. */
   hasOutcome = false
+  hasFailed = false
   #firstWaiter: Waiter | null = null
   #lastWaiter: Waiter | null = null
   #shares: GroupShare[] | null = null
@@ -171,6 +172,7 @@ export class ProducerBatch {
 
   fail(cause: Error): void {
     if (this.hasOutcome) return
+    this.hasFailed = true
     const error = cause instanceof ClientError && cause.topic === undefined ? errorAt(cause, this) : cause
     for (let waiter = this.#firstWaiter; waiter !== null; waiter = waiter.next) waiter.reject(error)
     for (const { group, count } of this.#shares ?? []) group.failed(count, error)

@@ -79,6 +79,7 @@ export class IdentitySource {
       } catch (error) {
         const canRetry = error instanceof ClientError && error.retriable && this.#cluster.nodes.size > 0
         if (!canRetry) throw error
+        this.#cluster.monitor.retrying('initProducerId', attempt, error)
       }
       await pause(ports.clock, backoffMs(config.backoff, attempt, ports.random), attempted, signal)
       this.#cluster.refreshSoon()

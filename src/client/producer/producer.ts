@@ -1,6 +1,6 @@
 /** The producer's public interface and lifecycle. Batching is in record-accumulator.ts, sending in produce-sender.ts. */
 import { pause } from '../backoff.ts'
-import { recordFault, recordsFault } from './record-checks.ts'
+import { recordFault, recordsFault, FieldChecker } from './record-checks.ts'
 import { abortedError, ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type {
@@ -13,6 +13,7 @@ import type {
 import { producerConfig } from './producer-options.ts'
 import type { Payload } from '../serde.ts'
 import { closedError, RecordAccumulator } from './record-accumulator.ts'
+import { isSendTraced, traceSend } from './send-tracing.ts'
 
 /** Options of `send`, `sendAll` and `flush`. */
 export interface SendOptions {
@@ -25,6 +26,7 @@ export class Producer<K = Payload, V = Payload> {
   readonly #cluster: Cluster
   readonly #config: ProducerConfig<K, V>
   readonly #accumulator: RecordAccumulator<K, V>
+  readonly #fields: FieldChecker
   readonly #onClosed: (producer: Producer<K, V>) => void
   #closing: Promise<void> | null = null
   #isClosed = false
@@ -39,6 +41,8 @@ export class Producer<K = Payload, V = Payload> {
     this.#config = producerConfig(options)
     this.#accumulator = new RecordAccumulator(cluster, this.#config)
     this.#onClosed = onClosed
+    this.#fields = new FieldChecker(cluster.ports.logger)
+    cluster.monitor.gauges.set(this, (stats) => (stats.producer.bufferedBytes += this.bufferedBytes))
   }
 
   /** Bytes in batches that are neither acknowledged nor failed. */
@@ -57,7 +61,8 @@ export class Producer<K = Payload, V = Payload> {
   send(record: ProducerRecord<K, V>, { signal }: SendOptions = {}): Promise<Delivery> {
     const error = recordFault(record) ?? this.#stateError(signal)
     if (error !== null) return Promise.reject(error)
-    return this.#accumulator.add(record, signal)
+    this.#fields.check(record)
+    return isSendTraced() ? this.#sendTraced(record, signal) : this.#accumulator.add(record, signal)
   }
 
   /**
@@ -72,7 +77,11 @@ export class Producer<K = Payload, V = Payload> {
   ): Promise<readonly DeliveredRange[]> {
     const error = recordsFault(records) ?? this.#stateError(signal)
     if (error !== null) return Promise.reject(error)
-    return this.#accumulator.addAll(records, signal)
+    for (const record of records) this.#fields.check(record)
+    if (!isSendTraced() || records.length === 0) return this.#accumulator.addAll(records, signal)
+    return traceSend(this.#cluster.config.clientId, records, (traced) =>
+      this.#accumulator.addAll(traced, signal),
+    )
   }
 
   /** Resolves when every record sent so far is acknowledged or has failed. Only `send` and `sendAll` report the failures. */
@@ -120,7 +129,15 @@ export class Producer<K = Payload, V = Payload> {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#accumulator.close(error)
+    this.#cluster.monitor.gauges.delete(this)
     this.#onClosed(this)
+  }
+
+  /** A separate method, so that an untraced `send` allocates no closure context. */
+  #sendTraced(record: ProducerRecord<K, V>, signal: AbortSignal | undefined): Promise<Delivery> {
+    return traceSend(this.#cluster.config.clientId, [record], ([traced]) =>
+      this.#accumulator.add(traced!, signal),
+    )
   }
 
   #stateError(signal: AbortSignal | undefined): ClientError | null {

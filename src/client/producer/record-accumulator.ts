@@ -147,6 +147,7 @@ export class RecordAccumulator<K, V> {
         for (const batch of queue.batches()) {
           queue.drop(batch)
           batch.fail(error)
+          this.#cluster.monitor.counters.producer.failedRecords += batch.recordCount
         }
       }
     }
@@ -397,6 +398,7 @@ export class RecordAccumulator<K, V> {
   }
 
   #settled(batch: ProducerBatch, isMemoryFree: boolean): void {
+    if (batch.hasFailed) this.#cluster.monitor.counters.producer.failedRecords += batch.recordCount
     this.#bufferedBytes -= batch.bufferedBytes
     if (batch.bytes !== null) this.#pool.give(batch.builder, isMemoryFree ? batch.bytes : null)
     if (this.#crowded.size > 0) this.#admit()

@@ -2,6 +2,8 @@
 import { show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import type { ProducerRecord } from './producer-options.ts'
+import { editDistance } from '../../base/edit-distance.ts'
+import type { Logger } from '../../env/index.ts'
 
 const RECORD_PARTS: Readonly<Record<keyof ProducerRecord, true>> = {
   topic: true,
@@ -20,7 +22,7 @@ export function recordFault(record: unknown): ClientError | null {
     // A deletion, unless the value has another name here, such as the `messages` of kafkajs.
     const other = Object.keys(record as object).find((name) => !Object.hasOwn(RECORD_PARTS, name))
     if (other === undefined) return null
-    const message = `Cannot send a record without value to '${topic}': it has '${other}', wanted { topic: 'events', value: 'text' }, or value: null`
+    const message = `Cannot send a record without value to '${topic}': it has '${other}', wanted { topic: 'events', value: 'text' }, or value: null${suggestion(other)}`
     return new ClientError('CLIENT_BAD_ARGUMENT', message)
   }
   const found = topic === undefined ? show(record) : `a record with topic ${show(topic)}`
@@ -39,4 +41,59 @@ export function recordsFault(records: unknown): ClientError | null {
     if (fault !== null) return fault
   }
   return null
+}
+
+/** Distinct unknown fields that one producer warns about. */
+const WARNINGS_MAX = 20
+
+/** Warns once about each field that the producer ignores, such as `Key` or `header`. */
+export class FieldChecker {
+  readonly #logger: Logger
+  readonly #reported = new Set<string>()
+
+  constructor(logger: Logger) {
+    this.#logger = logger
+  }
+
+  check(record: object): void {
+    // `for … in` and comparisons of constants allocate nothing.
+    for (const field in record) {
+      switch (field) {
+        case 'topic':
+        case 'value':
+        case 'key':
+        case 'headers':
+        case 'partition':
+        case 'timestamp':
+        case 'offset': // of a consumed record that is being forwarded
+          break
+        default:
+          this.#report(field)
+      }
+    }
+  }
+
+  #report(field: string): void {
+    if (this.#reported.has(field) || this.#reported.size >= WARNINGS_MAX) return
+    this.#reported.add(field)
+    this.#logger.warn(
+      `Cannot use an unknown record field; sending the record without it${suggestion(field)}`,
+      {
+        event: 'client.unknown_record_field',
+        field,
+        expected: nearestField(field) ?? Object.keys(RECORD_PARTS).join(', '),
+      },
+    )
+  }
+}
+
+function nearestField(field: string): string | undefined {
+  return Object.keys(RECORD_PARTS).find(
+    (known) => editDistance(field.toLowerCase(), known) <= Math.ceil(known.length / 4),
+  )
+}
+
+function suggestion(field: string): string {
+  const nearest = nearestField(field)
+  return nearest === undefined ? '' : ` (did you mean '${nearest}'?)`
 }

@@ -126,7 +126,7 @@ function payloadBytes(
 }
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
-function headerPairs(headers: HeadersInput, topic: string): readonly (readonly [string, Payload])[] {
+export function headerPairs(headers: HeadersInput, topic: string): readonly (readonly [string, Payload])[] {
   if (typeof headers === 'object') {
     const pairs = isIterable(headers) ? [...headers] : Object.entries(headers)
     if (pairs.every((pair) => Array.isArray(pair) && typeof pair[0] === 'string')) return pairs

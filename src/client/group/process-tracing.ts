@@ -1,0 +1,27 @@
+/** Publishes each call of a record handler on the `millrace:process` tracing channel. */
+import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import { runtime } from '../runtime.ts'
+import type { RecordHandler } from './workers.ts'
+
+/** The message of the `millrace:process` tracing channel: one per record in `run` and `pipeTo`. */
+export interface ProcessTrace<K = unknown, V = unknown> {
+  readonly clientId: string
+  readonly group: string
+  readonly record: ConsumerRecord<K, V>
+  /** A `start` subscriber may replace this with a wrapper, to run the handler in its trace context. */
+  handler: RecordHandler<K, V>
+}
+
+export function tracedHandler<K, V>(
+  clientId: string,
+  group: string,
+  handler: RecordHandler<K, V>,
+): RecordHandler<K, V> {
+  const channel = runtime.diagnostics?.process
+  if (channel === undefined) return handler
+  const traced: RecordHandler<K, V> = (record, context) => {
+    const message: ProcessTrace<K, V> = { clientId, group, record, handler }
+    return channel.tracePromise(async () => message.handler(record, context), message)
+  }
+  return (record, context) => (channel.hasSubscribers ? traced(record, context) : handler(record, context))
+}

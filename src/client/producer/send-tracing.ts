@@ -1,0 +1,44 @@
+/** Publishes `send` and `sendAll` calls on the `millrace:send` tracing channel, and adds the headers that subscribers supply. */
+import { runtime } from '../runtime.ts'
+import type { Payload } from '../serde.ts'
+import type { ProducerRecord } from './producer-options.ts'
+import { headerPairs } from './record-encoder.ts'
+
+/** The message of the `millrace:send` tracing channel: one per `send` or `sendAll` call. */
+export interface SendTrace {
+  readonly clientId: string
+  /** At least one. */
+  readonly records: readonly ProducerRecord<unknown, unknown>[]
+  /** Headers that a `start` subscriber puts here are added to every record that has no header of that name. */
+  readonly headers: Record<string, Payload>
+}
+
+export function isSendTraced(): boolean {
+  return runtime.diagnostics?.send.hasSubscribers === true
+}
+
+export function traceSend<K, V, T>(
+  clientId: string,
+  records: readonly ProducerRecord<K, V>[],
+  send: (records: readonly ProducerRecord<K, V>[]) => Promise<T>,
+): Promise<T> {
+  const message: SendTrace = { clientId, records, headers: {} }
+  return runtime.diagnostics!.send.tracePromise(() => {
+    const added = Object.entries(message.headers)
+    return send(added.length === 0 ? records : records.map((record) => withHeaders(record, added)))
+  }, message)
+}
+
+function withHeaders<K, V>(
+  record: ProducerRecord<K, V>,
+  added: readonly [string, Payload][],
+): ProducerRecord<K, V> {
+  const { topic, partition, key, value, timestamp, headers = [] } = record
+  try {
+    const own = headerPairs(headers, topic)
+    const missing = added.filter(([name]) => !own.some(([ownName]) => ownName === name))
+    return { topic, partition, key, value, timestamp, headers: [...own, ...missing] }
+  } catch {
+    return record // The encoder rejects its headers, as it does without tracing.
+  }
+}
