@@ -22,6 +22,7 @@ export type {
   ConsumerBatch,
   ConsumerOptions,
   ConsumerRecord,
+  DeserializePolicy,
   StartPosition,
   TopicIdAssignment,
   TopicPartition,

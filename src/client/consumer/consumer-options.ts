@@ -55,6 +55,15 @@ export interface ConsumerBatch<K = Uint8Array | null, V = Uint8Array | null> {
   readonly highWatermark: number
 }
 
+/**
+ * What a consumer does with a record whose key or value deserializer throws.
+ *
+ * - `'throw'`: the loop throws `CLIENT_BAD_FORMAT` and stays at that record.
+ * - `'skip'`: the record is dropped.
+ * - `{ deadLetterTopic }`: the raw record is copied to that topic, and skipped once the copy is acknowledged.
+ */
+export type DeserializePolicy = 'throw' | 'skip' | { readonly deadLetterTopic: string }
+
 export interface ConsumerOptions<K = Uint8Array | null, V = Uint8Array | null> {
   /** Reads all partitions of these topics, also those added later (from their beginning). Or use `assign`. */
   readonly topics?: Topics
@@ -93,6 +102,8 @@ export interface ConsumerOptions<K = Uint8Array | null, V = Uint8Array | null> {
   readonly checksCrc?: boolean
   readonly key?: { readonly deserialize: Deserializer<K> }
   readonly value?: { readonly deserialize: Deserializer<V> }
+  /** What to do when a deserializer throws. Default 'throw'. */
+  readonly onDeserializeError?: DeserializePolicy
 }
 
 export interface ConsumerConfig<K, V> {
@@ -108,6 +119,7 @@ export interface ConsumerConfig<K, V> {
   readonly rack: string | null
   readonly deserializeKey: Deserializer<K>
   readonly deserializeValue: Deserializer<V>
+  readonly onDeserializeError: DeserializePolicy
 }
 
 /** What a consumer may be told alone and in a group. */
@@ -124,6 +136,7 @@ export const SHARED_OPTIONS: Readonly<Record<Exclude<keyof ConsumerOptions, 'unt
   checksCrc: true,
   key: true,
   value: true,
+  onDeserializeError: true,
 }
 
 export const CONSUMER_OPTIONS: Readonly<Record<keyof ConsumerOptions, true>> = {
@@ -148,6 +161,7 @@ export function consumerConfig<K, V>(options: ConsumerOptions<K, V>): ConsumerCo
     minBytes: wholeNumber('minBytes', options.minBytes ?? 1, 0),
     checksCrc: flag('checksCrc', options.checksCrc ?? true),
     rack: rackOf(options.rack),
+    onDeserializeError: policyOf(options.onDeserializeError ?? 'throw'),
     deserializeKey: functionOf('key', options.key, 'deserialize') ?? (bytes.deserialize as Deserializer<K>),
     deserializeValue:
       functionOf('value', options.value, 'deserialize') ?? (bytes.deserialize as Deserializer<V>),
@@ -170,4 +184,12 @@ export function checkStart(from: StartPosition): void {
     'CLIENT_BAD_ARGUMENT',
     `Cannot read from ${show(from)}: wanted 'beginning', 'end', an offset, a Date, or { timestamp } in ms`,
   )
+}
+
+function policyOf(policy: DeserializePolicy): DeserializePolicy {
+  if (policy === 'throw' || policy === 'skip') return policy
+  const { deadLetterTopic } = policy
+  if (typeof deadLetterTopic === 'string' && deadLetterTopic !== '') return { deadLetterTopic }
+  const message = `Cannot use onDeserializeError: ${show(policy)}, expected 'throw', 'skip' or { deadLetterTopic: 'name' }`
+  throw new ClientError('CLIENT_BAD_ARGUMENT', message)
 }

@@ -36,6 +36,7 @@ import { TopicMatcher } from './topic-matcher.ts'
 import { selectTopics } from './topic-selection.ts'
 import { runtime } from '../runtime.ts'
 import type { ClientStats } from '../monitor-types.ts'
+import { BadRecords } from './bad-records.ts'
 
 export interface ReadOptions {
   /** Ends the loop with `CLIENT_ABORTED`. */
@@ -48,6 +49,9 @@ export interface ReadOptions {
  */
 const TURN_BYTES_MAX = 2 * 1024 * 1024
 
+/** What a skipped record counts towards that: its exceptions are slow, and a topic full of them must not delay heartbeats. */
+const BAD_RECORD_BYTES = 16 * 1024
+
 const NOTHING_TO_READ =
   'Cannot read: the consumer was not told what; give it topics, or assign partitions to it first'
 
@@ -57,6 +61,8 @@ let nextConsumerId = 0
 /** The group member that uses a consumer to read its partitions. */
 interface Member {
   readonly group: string
+  /** The offsets `[from, to)` hold no record for the application. */
+  onSkipped(partition: TopicPartition, from: number, to: number): void
 }
 
 export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
@@ -68,6 +74,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #codecs = new CodecSet({ canWrite: false })
   readonly #onClosed: (consumer: Consumer<K, V>) => void
   readonly #member: Member | null
+  readonly #badRecords: BadRecords
   readonly #unwatch: () => void
   readonly #closing = new AbortController()
   #partitions: AssignedPartition[] = []
@@ -117,6 +124,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
       dropIfDeleted: (topic, error) => this.#dropIfDeleted(topic, error),
       onResolved: () => this.#wakeUp(),
     })
+    this.#badRecords = new BadRecords(cluster, this.#config.onDeserializeError, () => this.#wakeUp())
     cluster.monitor.gauges.set(this, (stats) => this.#addStats(stats))
     this.#unwatch = cluster.watch(() => this.#resolver.metadataChanged())
     this.#resolver.start()
@@ -258,6 +266,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#cluster.monitor.gauges.delete(this)
     this.#unwatch()
     this.#fetcher.close()
+    this.#badRecords.close()
     this.#wakeUp()
     this.#onClosed(this)
   }
@@ -310,6 +319,14 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
       const partition = this.#partitions[(this.#turn + step) % count]!
       if (partition.isPaused || this.#leftovers.some((current) => current.partition === partition)) continue
       for (let chunk = partition.currentChunk(); chunk !== null; chunk = partition.currentChunk()) {
+        if (chunk.badRecord !== null) {
+          if (!this.#badRecords.maySkip(chunk.badRecord)) break
+          chunk.skipBadRecord()
+          this.#member?.onSkipped(partition, partition.position, chunk.nextOffset)
+          partition.position = chunk.nextOffset
+          this.#turnBytes += BAD_RECORD_BYTES
+          if (this.#turnBytes >= TURN_BYTES_MAX) return this.#endTurn()
+        }
         const missing = chunk.findMissingCodec(this.#codecs)
         if (missing !== null) return this.#load(missing, partition)
         const records = chunk.read(this.#config, this.#codecs)
@@ -328,7 +345,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
         this.#report(batch)
         return { partition, generation: partition.generation, batch, index: 0 }
       }
-      if (partition.error === null) continue
+      if (partition.error === null || partition.chunks.count > 0) continue
       if (this.#dropIfDeleted(partition.topic, partition.error)) return this.#find()
       throw partition.error
     }

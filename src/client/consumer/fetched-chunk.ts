@@ -52,6 +52,12 @@ export interface ChunkOptions<K, V> {
   readonly deserializeValue: Deserializer<V>
 }
 
+/** A record that failed to deserialize, with its raw bytes. */
+export interface BadRecord {
+  readonly record: ConsumerRecord
+  readonly error: ClientError
+}
+
 export class FetchedChunk {
   readonly topic: string
   readonly partition: number
@@ -70,6 +76,7 @@ export class FetchedChunk {
   /** The batch at `#position`, once its reading has begun. */
   #batch: RecordCursor | null = null
   #failure: ClientError | null = null
+  #badRecord: BadRecord | null = null
   /** Records below are skipped; moves up as records are read. */
   #nextOffset: number
   /** Aborted transactions that did not begin yet, by first offset; null when nothing is filtered. */
@@ -126,6 +133,16 @@ export class FetchedChunk {
     return this.#nextOffset
   }
 
+  /** The record at which reading has stopped, until `skipBadRecord`. */
+  get badRecord(): BadRecord | null {
+    return this.#badRecord
+  }
+
+  skipBadRecord(): void {
+    this.#nextOffset = this.#badRecord!.record.offset + 1
+    this.#badRecord = null
+  }
+
   /** Codec that must be loaded before the next batch can be read, or null. */
   findMissingCodec(codecs: CodecSet): ReturnType<CodecSet['findMissing']> {
     if (this.isRead || this.#batch !== null) return null
@@ -137,7 +154,7 @@ export class FetchedChunk {
   /**
    * Reads some records on; fewer than there are, or none where all of a part was skipped.
    *
-   * @throws {ClientError} `CLIENT_CORRUPT_BATCH`, `CLIENT_BAD_FORMAT`. What was read before the trouble is returned first;
+   * @throws {ClientError} `CLIENT_CORRUPT_BATCH`. What was read before the trouble is returned first;
    *   the calls after that throw, and `nextOffset` is where the trouble begins.
    */
   read<K, V>(options: ChunkOptions<K, V>, codecs: CodecSet): ConsumerRecord<K, V>[] {
@@ -146,7 +163,7 @@ export class FetchedChunk {
     const startPosition = this.#position
     try {
       while (this.#position < this.#end && records.length < RECORDS_PER_PART) {
-        if (this.#position - startPosition >= BYTES_PER_PART) break
+        if (this.#badRecord !== null || this.#position - startPosition >= BYTES_PER_PART) break
         if (this.#batch === null) {
           if (this.findMissingCodec(codecs) !== null) break
           this.#openBatch(codecs, options.checksCrc)
@@ -188,7 +205,15 @@ export class FetchedChunk {
         value = deserializeValue(batch.value)
       } catch (thrown) {
         const message = `Cannot deserialize the record at offset ${offset} of ${topic}-${partition}: ${toError(thrown).message}`
-        throw new ClientError('CLIENT_BAD_FORMAT', message, { cause: thrown, topic, partition, offset })
+        const error = new ClientError('CLIENT_BAD_FORMAT', message, {
+          cause: thrown,
+          topic,
+          partition,
+          offset,
+        })
+        const record = { topic, partition, offset, timestamp, key: batch.key, value: batch.value, headers }
+        this.#badRecord = { record, error }
+        return
       }
       // Not `push`, which is a call here, and a tenth of what a record costs.
       records[records.length] = { topic, partition, offset, timestamp, key, value, headers }

@@ -92,6 +92,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     if (topics !== undefined) subscriptionFields(topics) // throws before anything has started
     this.#engine = new Consumer<K, V>(cluster, engineOptions, () => undefined, {
       group: config.group,
+      onSkipped: (partition, from, to) => this.#skipped(partition, from, to),
     })
     this.#engine.assign([]) // the group will
     const coordinator = new GroupCoordinator(cluster, config.group)
@@ -375,6 +376,14 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   /** Whether it is read: from it being taken until it begins to be given back. */
   #isReadable(owned: Owned): boolean {
     return !owned.isLeaving && !this.isClosed
+  }
+
+  /** Lets commits pass a record that failed to deserialize, provided that everything before it is processed. */
+  #skipped(partition: TopicPartition, from: number, to: number): void {
+    const owned = this.#progress.get(partition)
+    if (owned === null) return
+    this.#progress.noteOrigin(owned, this.#engine.originOf(owned))
+    if (owned.done === from) owned.done = to
   }
 
   #hold(partition: TopicPartition): Owned | null {
