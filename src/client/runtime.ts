@@ -4,14 +4,17 @@
  */
 import type { BytesView } from '../records/record-reader.ts'
 import type { Diagnostics } from '../env/diagnostics.ts'
+import type { NodeStreams } from '../env/streams.ts'
 
 interface Runtime {
   /** The class of consumed keys, values and header values. */
   Bytes: BytesView
   diagnostics: Diagnostics | null
+  streams: NodeStreams | null
 }
 
 export const runtime: Runtime = {
   Bytes: Uint8Array,
   diagnostics: null,
+  streams: null,
 }

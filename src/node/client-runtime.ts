@@ -2,6 +2,8 @@
 import { runtime } from '../client/runtime.ts'
 import { RecordBuffer } from '../env/node/record-buffer.ts'
 import { nodeDiagnostics } from '../env/node/diagnostics.ts'
+import { nodeStreams } from '../env/node/node-streams.ts'
 
 runtime.Bytes = RecordBuffer
 runtime.diagnostics = nodeDiagnostics
+runtime.streams = nodeStreams

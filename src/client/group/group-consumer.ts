@@ -38,10 +38,13 @@ import { runWorkers } from './workers.ts'
 import type { RecordHandler } from './workers.ts'
 import { AutoCommit } from './auto-commit.ts'
 import { tracedHandler } from './process-tracing.ts'
+import { pipeRecords } from './pipe.ts'
+import type { PipeDestination, PipeOptions } from './pipe.ts'
+import { runtime } from '../runtime.ts'
 
 export interface RunOptions extends ReadOptions {
   /** Partitions whose records are handled at the same time. Default 8. */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
 }
 
 /** How far a member is behind in a partition, in offsets: compaction and markers make it more than the records that are left. */
@@ -76,6 +79,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   /** What was in hand for too long, since when this member has left its group. */
   #overdue: { readonly number: number; readonly isListener: boolean } | null = null
   #hasLeft = false
+  #hasWarnedOfStream = false
   #closed: Promise<void> | null = null
 
   /** @param onClosed - Tells the owner, once. */
@@ -234,6 +238,20 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   }
 
   /**
+   * Writes records to a Node `Writable` or a Web `WritableStream`, and commits only those whose write has completed. Use it instead
+   * of `pipeline(consumer, writable)`, which reads ahead. It stops as `run` does, or when the destination closes.
+   *
+   * @throws The error of the destination or of `map`; that record is delivered again. Otherwise as `run`.
+   */
+  pipeTo(destination: PipeDestination, options: PipeOptions<K, V> = {}): Promise<void> {
+    return pipeRecords(
+      (handler, signal) => this.run(handler, { concurrency: options.concurrency, signal }),
+      destination,
+      options,
+    )
+  }
+
+  /**
    * Commits offsets, after all commits that were asked for before.
    *
    * @param offsets - Of the next records to be read; default: what was handled so far of all that is owned.
@@ -359,7 +377,9 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     inner: AsyncIterableIterator<T>,
     offsetsOf: (item: T) => readonly [offset: number, nextOffset: number],
   ): AsyncIterableIterator<T> {
+    this.#warnOfStream()
     return groupLoop(inner, this.#progress, offsetsOf, {
+      iterated: () => this.#warnOfStream(),
       asked: () => {
         if (this.#overdue?.isListener === false) this.#handled(this.#overdue.number)
         if (!this.isClosed) this.#checkSubscribed()
@@ -371,6 +391,15 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
         if (this.#isReadable(owned)) this.#engine.seek(owned, to)
       },
     })
+  }
+
+  #warnOfStream(): void {
+    if (!this.#config.isAuto || this.#hasWarnedOfStream || runtime.streams?.isCaller() !== true) return
+    this.#hasWarnedOfStream = true
+    this.#cluster.ports.logger.warn(
+      'Cannot track writes through pipeline() or from(): records may be committed before they are written; use consumer.pipeTo(writable)',
+      { event: 'client.unsafe_stream', group: this.group },
+    )
   }
 
   /** Whether it is read: from it being taken until it begins to be given back. */

@@ -9,6 +9,8 @@ import type { TopicPartition } from '../consumer/consumer-options.ts'
 import type { Hand, Owned, Progress } from './progress.ts'
 
 export interface GroupLoopPorts {
+  /** A loop or a stream has taken the iterator. */
+  iterated(): void
   /** Something more is asked for. @throws {ClientError} There will be nothing. */
   asked(): void
   /** There is nothing more. @throws Why, if that is a failure. */
@@ -87,6 +89,7 @@ export function groupLoop<T extends TopicPartition>(
       return { done: true, value: undefined }
     },
     [Symbol.asyncIterator]() {
+      ports.iterated()
       return this
     },
   }

@@ -1,0 +1,63 @@
+/** The streams port over `node:stream`. */
+import { finished } from 'node:stream'
+import type { Writable } from 'node:stream'
+import type { NodeStreams, StreamWriter } from '../streams.ts'
+
+/**
+ * Frames of `pipeline`, `Readable.from` and `ReadableStream.from`. They use an iterable exactly as `for await` does, so only the
+ * stack distinguishes them. It is read once per loop, and only decides about a warning.
+ */
+const READ_AHEAD_FRAME = /pumpTo\w+ \(node:|node:internal\/streams\/from:|readableStreamFromIterable \(node:/
+const STACK_FRAMES = 20
+
+export const nodeStreams: NodeStreams = {
+  writerOf: (destination) => writerOf(destination as Writable),
+  isCaller() {
+    const limit = Error.stackTraceLimit
+    Reflect.set(Error, 'stackTraceLimit', STACK_FRAMES) // An assignment throws under --frozen-intrinsics.
+    const { stack = '' } = new Error()
+    Reflect.set(Error, 'stackTraceLimit', limit)
+    return READ_AHEAD_FRAME.test(stack)
+  },
+}
+
+function writerOf(stream: Writable): StreamWriter {
+  const isStdio = stream === process.stdout || stream === process.stderr
+  /** A destroyed stream may never call back. */
+  const pending = new Set<(error: Error) => void>()
+  let unwatch = (): void => undefined
+  const closed = new Promise<void>((resolve, reject) => {
+    unwatch = finished(stream, { readable: false }, (error) => {
+      for (const fail of pending) fail(error ?? new Error('Cannot write to the stream: it has ended'))
+      if (error) reject(error)
+      else resolve()
+    })
+  })
+  return {
+    closed,
+    write: (chunk) =>
+      new Promise((resolve, reject) => {
+        pending.add(reject)
+        stream.write(chunk, (error) => {
+          pending.delete(reject)
+          if (error) reject(error)
+          // A socket reports success for a write that its destruction cancelled.
+          else if (stream.destroyed)
+            reject(stream.errored ?? new Error('Cannot write to the stream: it was destroyed'))
+          else resolve()
+        })
+      }),
+    async close() {
+      if (isStdio) return
+      stream.end()
+      await closed
+    },
+    async abort() {
+      if (!isStdio) stream.destroy()
+    },
+    releaseLock() {
+      // A failed stream may still emit 'error', which must find a listener.
+      if (!stream.destroyed && !stream.errored) unwatch()
+    },
+  }
+}

@@ -1,0 +1,116 @@
+import { PassThrough, Readable, Writable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { silentLogger } from '../../../src/index.ts'
+import { startBroker } from '../../../src/testing.ts'
+
+let broker, client, consumer, warnings
+
+beforeEach(async () => {
+  broker = await startBroker({ listens: false, settings: { 'offsets.topic.num.partitions': 1 } })
+  warnings = []
+  client = broker.client({ logger: { ...silentLogger, warn: (_message, { event }) => warnings.push(event) } })
+  await client
+    .producer()
+    .sendAll(Array.from({ length: 30 }, (_, index) => ({ topic: 't', partition: 0, value: String(index) })))
+  consumer = client.consumer({ group: 'g', topics: ['t'], from: 'beginning' })
+})
+
+afterEach(async () => {
+  await client.close()
+  await broker.close()
+})
+
+async function committed() {
+  await consumer.close()
+  return (await client.admin().listGroupOffsets(['g']))[0].offsets[0].offset
+}
+
+const nodeSink = (write, close) =>
+  new Writable({
+    objectMode: true,
+    write: (chunk, _encoding, done) => void write(chunk).then(() => done(), done),
+    final: (done) => done(close?.()),
+  })
+const webSink = (write, close) => new WritableStream({ write, close }, { highWaterMark: 16 })
+
+const failAt =
+  (failing) =>
+  async ({ offset }) => {
+    await new Promise(setImmediate)
+    if (offset === failing) throw new Error('disk full')
+  }
+
+describe.each([
+  ['Node', nodeSink],
+  ['Web', webSink],
+])('pipeTo a %s stream', (_name, sink) => {
+  it.each([0, 7])('commits offset %i when that write fails', async (offset) => {
+    await expect(consumer.pipeTo(sink(failAt(offset)))).rejects.toThrow('disk full')
+    expect(await committed()).toBe(offset)
+  })
+
+  it.each([true, false])('maps, filters and finishes the last write when stopped (end: %s)', async (end) => {
+    const stop = new AbortController()
+    const written = []
+    const write = async (chunk) => {
+      if (chunk === '3') stop.abort()
+      await new Promise(setImmediate)
+      written.push(chunk)
+    }
+    const map = async ({ offset, value }) => (offset === 1 ? null : String(value))
+    await consumer.pipeTo(
+      sink(write, () => void written.push('end')),
+      { map, end, signal: stop.signal },
+    )
+    expect(written).toEqual(['0', '2', '3', ...(end ? ['end'] : [])])
+    expect(await committed()).toBe(4)
+  })
+})
+
+it('fails when the destination is destroyed during a write that never completes', async () => {
+  const sink = new Writable({ objectMode: true, write: () => sink.destroy() })
+  await expect(consumer.pipeTo(sink)).rejects.toMatchObject({ code: 'ERR_STREAM_PREMATURE_CLOSE' })
+  expect(await committed()).toBe(0)
+})
+
+it('fails when the destination fails while there are no records', async () => {
+  const idle = client.consumer({ group: 'idle', topics: ['t'] })
+  await expect(
+    idle.pipeTo(new WritableStream({ start: (controller) => controller.error(new Error('gone')) })),
+  ).rejects.toThrow('gone')
+})
+
+it('rejects a Transform, a value that is no stream, and records for a byte stream', async () => {
+  await expect(consumer.pipeTo(new PassThrough({ objectMode: true }))).rejects.toThrow('Transform')
+  await expect(consumer.pipeTo('out.txt')).rejects.toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
+  await expect(consumer.pipeTo(new Writable())).rejects.toThrow('use the map option')
+})
+
+it.each([
+  ['pipeline', () => pipeline(consumer, nodeSink(failAt(0)))],
+  ['pipeline over records()', () => pipeline(consumer.records(), nodeSink(failAt(0)))],
+  [
+    'pipeline with a generator',
+    () =>
+      pipeline(
+        consumer,
+        async function* (records) {
+          yield* records
+        },
+        nodeSink(failAt(0)),
+      ),
+  ],
+  ['Readable.from', () => pipeline(Readable.from(consumer).take(5), nodeSink(failAt(0)))],
+  ['ReadableStream.from', () => ReadableStream.from(consumer).pipeTo(webSink(failAt(0)))],
+])('warns once that %s commits unwritten records', async (_name, pipe) => {
+  await expect(pipe()).rejects.toThrow('disk full')
+  expect(warnings.filter((event) => event === 'client.unsafe_stream')).toHaveLength(1)
+})
+
+it('does not warn about a loop, or about manual commits', async () => {
+  for await (const { offset } of consumer) if (offset === 20) break
+  const manual = client.consumer({ group: 'm', topics: ['t'], from: 0, commit: 'manual' })
+  await expect(pipeline(manual, nodeSink(failAt(0)))).rejects.toThrow('disk full')
+  expect(warnings).not.toContain('client.unsafe_stream')
+})
