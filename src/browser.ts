@@ -9,10 +9,11 @@ import type { ClientOptions } from './client/client-options.ts'
 import { browserEnv } from './env/browser/browser-env.ts'
 import type { BrowserEnvOptions } from './env/browser/browser-env.ts'
 
+/** The client for browsers and workers. It connects over WebSocket. */
 export class Client extends PortableClient {
   /**
-   * @param options - `bootstrap` is one or several `ws://` or `wss://` addresses.
-   * @param environment - Where the platform is to be replaced, or its log read.
+   * @param options - `bootstrap` is one or more `ws://` or `wss://` addresses.
+   * @param environment - A logger, or a replacement for the global `WebSocket`.
    */
   constructor(options: ClientOptions, environment: BrowserEnvOptions = {}) {
     super(browserEnv(environment), options)

@@ -1,6 +1,6 @@
 /**
- * The client by itself, for an environment that the caller brings: no broker, nothing of Node. `millrace` and
- * `millrace/browser` bind it to theirs.
+ * The portable client, for a runtime whose clock, randomness and network the caller supplies. Most programs import `millrace` (Node)
+ * or `millrace/browser` instead.
  */
 export { Client } from './client/client.ts'
 export { Admin } from './client/admin/admin.ts'

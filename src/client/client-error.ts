@@ -6,36 +6,37 @@
 import { errorByCode } from '../protocol/errors.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 
+/** Codes of errors that the client itself detects. Errors from a broker use Kafka's names. */
 export type ClientErrorCode =
-  /** No broker of the bootstrap list, or not the broker that leads the partition, can be reached. */
+  /** No bootstrap broker, or not the partition's leader, is reachable. */
   | 'CLIENT_CANNOT_CONNECT'
-  /** A connection broke before there was an answer. */
+  /** The connection closed before the response arrived. */
   | 'CLIENT_DISCONNECTED'
-  /** There was no answer, no metadata, no room in time. */
+  /** A response, metadata or buffer space did not become available in time. */
   | 'CLIENT_TIMED_OUT'
   /** The caller's `AbortSignal`; its reason is the `cause`. */
   | 'CLIENT_ABORTED'
   /** The client, producer or consumer was closed. */
   | 'CLIENT_CLOSED'
-  /** An option, a record or another argument cannot be what it is. */
+  /** An option, a record or another argument is invalid. */
   | 'CLIENT_BAD_ARGUMENT'
-  /** The broker serves no version of a request that this client has. */
+  /** The broker and the client have no version of a request in common. */
   | 'CLIENT_UNSUPPORTED_BY_BROKER'
   /** A record was not acknowledged in `deliveryTimeoutMs`; it may or may not be in the log. */
   | 'CLIENT_DELIVERY_TIMED_OUT'
-  /** The broker lost what it knew of a batch whose first answer was lost; it may or may not be in the log. */
+  /** A response was lost, and so was the broker's producer state; the batch may or may not be in the log. */
   | 'CLIENT_DELIVERY_UNKNOWN'
-  /** The log was cut below the position of the consumer. */
+  /** The log was truncated below the consumer's position, or the topic was recreated. */
   | 'CLIENT_LOG_TRUNCATED'
-  /** A fetched batch is not what was written: checksum, framing or compression. */
+  /** A fetched batch has an invalid checksum, framing or compression. */
   | 'CLIENT_CORRUPT_BATCH'
   /** A codec cannot be loaded here; in a page, its Content-Security-Policy may forbid it. */
   | 'CLIENT_CODEC_UNAVAILABLE'
   /** A serializer or deserializer threw; its error is the `cause`. */
   | 'CLIENT_BAD_FORMAT'
-  /** The group has given the consumer up (it was too slow, or not heard of), so it cannot commit what it read. */
+  /** The consumer was removed from its group after a handler or session timeout, so it cannot commit. */
   | 'CLIENT_NOT_A_MEMBER'
-  /** What a broker sent breaks the protocol. */
+  /** A response violates the protocol. */
   | 'CLIENT_PROTOCOL_VIOLATED'
 
 /** The topic, partition and offset that an error is about. */
@@ -51,19 +52,21 @@ export interface ClientErrorOptions extends ErrorOptions, ErrorLocation {
   readonly failures?: readonly ItemFailure[]
 }
 
-/** One of several things asked for that failed. */
+/** One failed item of a call that takes several. */
 export interface ItemFailure {
   /** Name of the topic, `topic-partition`, or the resource. */
   readonly item: string
   readonly error: ClientError
 }
 
+/** The error of every client operation. Match its `code`; the wording of `message` may change. */
 export class ClientError extends Error {
   override readonly name = 'ClientError'
+  /** A `CLIENT_*` code, or Kafka's name for a broker's error, such as `UNKNOWN_TOPIC_OR_PARTITION`. */
   readonly code: ClientErrorCode | ErrorName
-  /** Whether the same call may succeed later without anybody changing anything. */
+  /** Whether the same call may succeed later. */
   readonly retriable: boolean
-  /** When several things were asked for at once: those that failed. The others were done. Else empty. */
+  /** For a call with several items, those that failed; the others succeeded. Otherwise empty. */
   readonly failures: readonly ItemFailure[]
   /** The topic that the error is about, if any. With several `failures`, that of the first. */
   declare readonly topic?: string

@@ -4,28 +4,29 @@ import type { BackoffOptions } from '../base/backoff.ts'
 import { checkOptions, show } from './check-options.ts'
 import { ClientError } from './client-error.ts'
 
-/** The part of the environment that a client uses; a browser has all of it. */
+/** The clock, randomness, network and logger that the portable client runs on. */
 export type ClientPorts = Pick<Env, 'clock' | 'random' | 'network' | 'logger'>
 
+/** Options of a client. Its producers, consumers and admin share them. */
 export interface ClientOptions {
   /**
-   * Where to find a first broker: `host:port`, `ws://host:port`, `wss://…` or `in-process://name`; several of them
-   * separated by commas or as an array are tried in turn.
+   * Bootstrap brokers: `host:port`, `ws://host:port`, `wss://…` or `in-process://name`. Several, as an array or separated
+   * by commas, are tried in turn.
    */
   readonly bootstrap: string | readonly string[]
-  /** Name of the client in the brokers' logs, quotas and metrics. Default `millrace`. */
+  /** The client's name in broker logs and group descriptions. Default `millrace`. */
   readonly clientId?: string
-  /** Time for a connection to be there, in ms. Default 10,000. */
+  /** Connection timeout, in ms. Default 10,000. */
   readonly connectTimeoutMs?: number
-  /** Time for a request to be answered; then its connection is closed. In ms, default 30,000. */
+  /** Request timeout, in ms. A timeout closes the connection. Default 30,000. */
   readonly requestTimeoutMs?: number
-  /** How long a client that never reached a broker goes on trying its bootstrap list; 0: once. In ms, default 5,000. */
+  /** How long a client that has never connected retries its bootstrap list, in ms; 0 tries once. Default 5,000. */
   readonly bootstrapTimeoutMs?: number
-  /** Age at which metadata is asked for again, in ms. Default 300,000. */
+  /** Age at which metadata is refreshed, in ms. Default 300,000. */
   readonly metadataMaxAgeMs?: number
-  /** Pause before a failed request or connection is tried again; doubles up to `retryBackoffMaxMs`. In ms, default 50. */
+  /** Delay before the first retry, in ms. It doubles up to `retryBackoffMaxMs`. Default 50. */
   readonly retryBackoffMs?: number
-  /** In ms, default 1,000. */
+  /** Longest delay between retries, in ms. Default 1,000. */
   readonly retryBackoffMaxMs?: number
 }
 

@@ -21,6 +21,7 @@ import type { ProducerOptions } from './producer/producer-options.ts'
 import type { Payload } from './serde.ts'
 import type { ClientEvents, ClientStats } from './monitor-types.ts'
 
+/** Connects to a cluster on first use, and creates producers, consumers and an admin interface. */
 export class Client {
   readonly #cluster: Cluster
   readonly #open = new Set<{ close(): Promise<void> }>()
@@ -37,7 +38,7 @@ export class Client {
   }
 
   /**
-   * Reaches a first broker, which happens by itself on first use.
+   * Connects to a first broker. Optional: any other call does so too.
    *
    * @throws {ClientError} `CLIENT_CANNOT_CONNECT`, `CLIENT_UNSUPPORTED_BY_BROKER`, `CLIENT_ABORTED`, `CLIENT_CLOSED`.
    */
@@ -45,19 +46,24 @@ export class Client {
     await this.#cluster.connect(options.signal)
   }
 
-  /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+  /**
+   * Creates a producer.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+   */
   producer<K = Payload, V = Payload>(options: ProducerOptions<K, V> = {}): Producer<K, V> {
     return this.#opened(new Producer(this.#cluster, options, (closed) => this.#open.delete(closed)))
   }
 
   /**
-   * With `group`, a member of that group; without, a consumer that reads what it is told to.
+   * Creates a member of a consumer group.
    *
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
    */
   consumer<K = Uint8Array | null, V = Uint8Array | null>(
     options: GroupConsumerOptions<K, V>,
   ): GroupConsumer<K, V>
+  /** Creates a consumer without a group. It commits no offsets. */
   consumer<K = Uint8Array | null, V = Uint8Array | null>(options?: ConsumerOptions<K, V>): Consumer<K, V>
   consumer<K, V>(
     options: ConsumerOptions<K, V> | GroupConsumerOptions<K, V> = {},
@@ -71,6 +77,7 @@ export class Client {
     )
   }
 
+  /** Returns the admin interface, which needs no closing. */
   admin(): Admin {
     this.#admin ??= new Admin(this.#cluster)
     return this.#admin
@@ -97,7 +104,7 @@ export class Client {
     return this.#cluster.monitor.snapshot()
   }
 
-  /** Closes what the client made (producers send what they have first), then the connections. */
+  /** Flushes and closes the client's producers, closes its consumers, then closes the connections. */
   async close(): Promise<void> {
     await this.#closeAll()
     // Again for what was made meanwhile: it could do nothing without connections but try again. Only once: an application may make

@@ -4,19 +4,24 @@
  */
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
 
-/** What goes onto the log; null and undefined are the null of the log (a tombstone, as a value). */
+/**
+ * A serialized key, value or header value. Text is written as UTF-8. Null and undefined are written as null: as a value,
+ * a tombstone.
+ */
 export type Payload = Uint8Array | string | null | undefined
 
+/** Converts a key or value for sending. It is not called for null or undefined. */
 export type Serializer<T> = (value: T) => Payload
+/** Converts a consumed key or value. `bytes` is a view of the fetch response: copy it to keep it for long. */
 export type Deserializer<T> = (bytes: Uint8Array | null) => T
 
-/** Both ways for one type. */
+/** A serializer and a deserializer for one type. */
 export interface Serde<T> {
   readonly serialize: Serializer<T>
   readonly deserialize: Deserializer<T>
 }
 
-/** Bytes as they are; on the way in also text. The default. */
+/** The default: sends bytes or text, and returns bytes. */
 export const bytes: { serialize: Serializer<Payload>; deserialize: Deserializer<Uint8Array | null> } = {
   serialize: (value) => value,
   deserialize: (value) => value,
@@ -28,7 +33,7 @@ export const text: Serde<string | null> = {
   deserialize: (value) => (value === null ? null : decodeUtf8Anew(value, 0, value.length)),
 }
 
-/** JSON; null is the null of the log, not JSON's word for it. */
+/** JSON. Null is written as a Kafka null, not as the text `null`. */
 export function json<T>(): Serde<T | null> {
   return {
     serialize: (value) => (value === null ? null : JSON.stringify(value)),

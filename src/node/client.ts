@@ -23,13 +23,15 @@ function environment(isGuest: boolean): Env {
   return env
 }
 
+/** Options of the Node client. */
 export interface NodeClientOptions extends ClientOptions {
-  /** Gets what the client has to say beside its errors, such as that it connects again. Default: lines on standard error. */
+  /** Receives the client's log events, such as retries. Default: warnings go to standard error. */
   readonly logger?: Logger
 }
 
+/** The client for Node. It connects over TCP, over WebSocket, or to a broker in the same process. */
 export class Client extends PortableClient {
-  /** As `NodeEnvOptions.isGuest`. */
+  /** @hidden */
   protected static readonly isGuest: boolean = false
 
   /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */

@@ -4,7 +4,7 @@ import type { TopicPartition } from '../consumer/consumer-options.ts'
 
 export interface ClusterDescription {
   readonly clusterId: string
-  /** Broker that is the active controller, as the broker asked believes; null while there is none. */
+  /** The active controller according to the responding broker; null if there is none. */
   readonly controllerId: number | null
   /** By id, fenced ones included. */
   readonly brokers: readonly BrokerDescription[]
@@ -15,34 +15,34 @@ export interface BrokerDescription {
   readonly host: string
   readonly port: number
   readonly rack: string | null
-  /** Registered, but silent or not ready: it leads nothing and no client is sent to it. */
+  /** Registered, but unresponsive or not ready. It leads no partition and is not advertised to clients. */
   readonly isFenced: boolean
 }
 
 export interface LogDirDescription {
   readonly brokerId: number
   readonly path: string
-  /** Null when the broker does not tell. */
+  /** Null if the broker does not report it. */
   readonly totalBytes: number | null
   readonly usableBytes: number | null
   readonly partitions: readonly (TopicPartition & {
     readonly sizeBytes: number
-    /** Committed records that the replica lacks, by its leader's last word; null while it has heard none. */
+    /** Offsets behind the leader's last reported high watermark; null before the first report. */
     readonly offsetLag: number | null
     readonly isFuture: boolean
   })[]
 }
 
-/** One replica of a partition, as its own broker knows it. */
+/** One replica, as reported by its broker. */
 export interface ReplicaDescription extends TopicPartition {
   readonly brokerId: number
-  /** Committed records that it lacks; 0 for the leader. Null: its broker does not answer, or cannot tell yet. */
+  /** Offsets behind the high watermark; 0 for the leader. Null if the broker does not respond or does not know yet. */
   readonly lag: number | null
-  /** Null when its broker does not answer. */
+  /** Null if the broker does not respond. */
   readonly sizeBytes: number | null
 }
 
-/** The nodes that agree on the metadata log (KIP-595). */
+/** The state of the metadata quorum (KIP-595). */
 export interface QuorumDescription {
   readonly leaderId: number | null
   readonly leaderEpoch: number
@@ -53,12 +53,12 @@ export interface QuorumDescription {
   readonly observers: readonly QuorumReplica[]
 }
 
-/** A node as the leader of the quorum knows it. Null: it has not heard of it. */
+/** A node as seen by the quorum leader. Values are null until the node has fetched. */
 export interface QuorumReplica {
   readonly nodeId: number
   readonly directoryId: string | null
   readonly logEndOffset: number | null
-  /** Wall-clock ms of the leader's machine; the time of the answer for the leader itself. */
+  /** In ms since the Unix epoch, on the leader's clock. For the leader itself, the time of the response. */
   readonly lastFetchTimestamp: number | null
   readonly lastCaughtUpTimestamp: number | null
 }
@@ -72,12 +72,12 @@ export interface ElectLeadersOptions extends ValidatingOptions {
 }
 
 export interface ElectionResult extends TopicPartition {
-  /** False: there was nothing to do, the wanted leader leads. */
+  /** False if no election was needed. */
   readonly isElected: boolean
 }
 
 export interface NewReassignment extends TopicPartition {
-  /** Broker ids, the preferred leader first; null calls off the move that is under way. */
+  /** Broker IDs, the preferred leader first. Null cancels the reassignment in progress. */
   readonly replicas: readonly number[] | null
 }
 
@@ -86,7 +86,7 @@ export interface ReassignOptions extends ValidatingOptions {
   readonly allowReplicationFactorChange?: boolean | undefined
 }
 
-/** A partition that moves: `replicas` are those that come and those that go included. */
+/** A reassignment in progress. `replicas` includes those being added and removed. */
 export interface Reassignment extends TopicPartition {
   readonly replicas: readonly number[]
   readonly adding: readonly number[]
@@ -94,10 +94,10 @@ export interface Reassignment extends TopicPartition {
 }
 
 export interface DrainProgress {
-  /** Partitions that begin to move with this call. */
+  /** Reassignments started by this call. */
   readonly startedCount: number
-  /** Partitions that still have a replica there, those included that move away already. 0: the broker is empty. */
+  /** Partitions that still have a replica on the broker, including those being reassigned. 0 when it is drained. */
   readonly leftCount: number
-  /** Those among them for which there is no other broker. */
+  /** Remaining partitions for which no other broker is available. */
   readonly stuckCount: number
 }

@@ -3,7 +3,7 @@ import type { AdminOptions } from './admin-types.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 import type { CommittedOffset } from '../group/offsets.ts'
 
-/** The protocol that a group speaks: of the members among themselves, of the broker (KIP-848), or one not known here. */
+/** A group's protocol: classic, consumer (KIP-848), or one that this client does not know. */
 export type GroupKind = 'classic' | 'consumer' | 'other'
 
 export interface ListGroupsOptions extends AdminOptions {
@@ -16,8 +16,10 @@ export interface ListGroupsOptions extends AdminOptions {
 export interface GroupListing {
   readonly groupId: string
   readonly kind: GroupKind
-  /** `Empty`, `Stable`, what rebalances (`PreparingRebalance`, `CompletingRebalance`; `Assigning`, `Reconciling`), `Dead`. Null
-   * when the broker does not tell. */
+  /**
+   * `Empty`, `Stable` or `Dead`; during a rebalance `PreparingRebalance`, `CompletingRebalance`, `Assigning` or
+   * `Reconciling`. Null if the broker does not report it.
+   */
   readonly state: string | null
   /** `consumer` for consumers; '' for a group that never had a member. */
   readonly protocolType: string
@@ -32,9 +34,9 @@ export interface GroupDescription {
   readonly state: string
   /** As in `GroupListing`. */
   readonly protocolType: string
-  /** What spreads the partitions: the broker's assignor, or the one that the members of a classic group chose; null for none. */
+  /** The server-side assignor, or the one that a classic group selected; null if there is none. */
   readonly assignor: string | null
-  /** Of a group of kind `consumer`: grows with every change of members or subscriptions. A classic one does not tell its own. */
+  /** The group epoch, which increases with every change of members or subscriptions. Null for a classic group. */
   readonly epoch: number | null
   /** Id of the broker that coordinates it. */
   readonly coordinator: number
@@ -49,21 +51,21 @@ export interface GroupMember {
   /** Address as the broker sees it. */
   readonly clientHost: string
   readonly rack: string | null
-  /** Of a member of the consumer protocol; it is up to date when this is the group's. */
+  /** The member epoch, equal to the group epoch once the member is up to date. Null in a classic group. */
   readonly epoch: number | null
-  /** What it has now, by topic and partition; null when that cannot be read, since the group is not one of consumers. */
+  /** The current assignment, sorted. Null if the members are not consumers. */
   readonly assignment: readonly TopicPartition[] | null
-  /** What it shall have, where the broker decides that. */
+  /** The target assignment. Null in a classic group. */
   readonly target: readonly TopicPartition[] | null
 }
 
 export interface ListGroupOffsetsOptions extends AdminOptions {
-  /** Default: all that a group has committed offsets of. */
+  /** Default: all partitions with a committed offset. */
   readonly partitions?: readonly TopicPartition[] | undefined
 }
 
 export interface GroupOffsets {
   readonly groupId: string
-  /** Empty for a group that has committed nothing, or is not there. */
+  /** Empty if the group has no committed offsets or does not exist. */
   readonly offsets: readonly CommittedOffset[]
 }

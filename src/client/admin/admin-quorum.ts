@@ -11,7 +11,7 @@ const FOLLOWERS_KNOWN_MS = 3000
 /** Between two looks, in ms. */
 const LOOK_MS = 100
 
-/** The disk that a vote belongs to. */
+/** Options of `addVoter` and `removeVoter`. */
 export interface VoterOptions extends ValidatingOptions {
   /** Id of its data directory, 22 characters. Default: the one that the node has now. */
   readonly directoryId?: string

@@ -1,22 +1,29 @@
 /** What administration is given and gives back. Absent in an answer is null; the wire's sentinels stay inside. */
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 
+/** Options of every admin call. */
 export interface AdminOptions {
-  /** Time for the cluster to do it, in ms. Default: the client's `requestTimeoutMs`. */
+  /** In ms. Default: the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined
   readonly signal?: AbortSignal | undefined
 }
 
+/** Options of admin calls that change something. */
 export interface ValidatingOptions extends AdminOptions {
-  /** Only say whether it could be done. Default false. */
+  /**
+   * Checks the call and changes nothing. The broker checks `createTopics`, `createPartitions`, `alterConfigs` and
+   * `updateFeatures`. The client checks the other calls against the cluster's state, so a broker may still reject the real
+   * call. Default false.
+   */
   readonly validateOnly?: boolean | undefined
 }
 
 export interface CreateTopicsOptions extends ValidatingOptions {
-  /** A topic that exists already is fine, whatever its settings, and is left out of what comes back. Default false. */
+  /** An existing topic is not an error, whatever its settings, and is omitted from the result. Default false. */
   readonly ifNotExists?: boolean | undefined
 }
 
+/** A topic to create. */
 export interface NewTopic {
   readonly name: string
   /** Default: the cluster's. */
@@ -28,15 +35,17 @@ export interface NewTopic {
   readonly configs?: Readonly<Record<string, string | number | boolean>> | undefined
 }
 
+/** A result of `createTopics`. */
 export interface CreatedTopic {
   readonly name: string
   /** Null when the broker has no ids. */
   readonly topicId: string | null
-  /** Null when the broker does not tell. */
+  /** Null if the broker does not report it. */
   readonly partitions: number | null
   readonly replicationFactor: number | null
 }
 
+/** A result of `listTopics`. */
 export interface TopicListing {
   readonly name: string
   readonly topicId: string | null
@@ -45,6 +54,7 @@ export interface TopicListing {
   readonly isInternal: boolean
 }
 
+/** A result of `describeTopics`. */
 export interface TopicDescription {
   readonly name: string
   readonly topicId: string | null
@@ -52,30 +62,33 @@ export interface TopicDescription {
   readonly partitions: readonly PartitionDescription[]
 }
 
+/** The leader and replicas of a partition. */
 export interface PartitionDescription {
   readonly partition: number
   /** Broker id; null while there is no leader. */
   readonly leader: number | null
   readonly leaderEpoch: number
   readonly replicas: readonly number[]
-  /** Replicas that hold everything committed, and take part in every acknowledgement. */
+  /** The in-sync replicas. */
   readonly isr: readonly number[]
-  /** Replicas outside the ISR that surely hold everything committed, and may lead (KIP-966). */
+  /** Replicas outside the ISR that have every committed record and may become leader (KIP-966). */
   readonly eligibleLeaderReplicas: readonly number[]
-  /** Who was eligible last, where nobody is any more: the best start for an unclean election. */
+  /** The last eligible replicas, when none is left: the best candidates for an unclean election. */
   readonly lastKnownEligibleLeaders: readonly number[]
-  /** Replicas whose broker, or whose log there, does not serve now. */
+  /** Replicas whose broker or log is offline. */
   readonly offlineReplicas: readonly number[]
 }
 
+/** A topic to add partitions to. */
 export interface NewPartitions {
   readonly name: string
-  /** Partitions in all, afterwards. */
+  /** The total number of partitions after the call. */
   readonly count: number
   /** Broker ids of each new partition. */
   readonly assignments?: readonly (readonly number[])[] | undefined
 }
 
+/** The owner of a configuration. */
 export interface ConfigResource {
   readonly type: 'topic' | 'broker'
   /** Name of the topic or id of the broker; '' for the brokers' cluster-wide default. */
@@ -89,11 +102,12 @@ export interface DescribeConfigsOptions extends AdminOptions {
   readonly includeDocumentation?: boolean | undefined
 }
 
+/** The level at which a configuration value is set. */
 export type ConfigSource = 'topic' | 'broker' | 'cluster-default' | 'static' | 'default' | 'other'
 
 export interface ConfigEntry {
   readonly name: string
-  /** Null when there is none, or it is secret. */
+  /** Null if it is unset or sensitive. */
   readonly value: string | null
   readonly source: ConfigSource
   readonly isReadOnly: boolean
@@ -111,11 +125,14 @@ export interface ConfigDescription extends ConfigResource {
 }
 
 export interface ConfigChange extends ConfigResource {
-  /** A value sets a key, null removes what was set; other keys keep what they have. */
+  /** A value sets a key and null removes its override. Other keys are unchanged. */
   readonly set: Readonly<Record<string, string | number | boolean | null>>
 }
 
-/** What to look up: an end of the log, the record with the largest timestamp, or the first at or after a time in ms. */
+/**
+ * The offset to look up: either end of the log, the record with the largest timestamp, or the first record at or after a
+ * time.
+ */
 export type OffsetSpec =
   'earliest' | 'latest' | 'max-timestamp' | Date | { readonly timestamp: number | Date }
 
@@ -136,13 +153,13 @@ export interface ListOffsetsOptions extends AdminOptions {
 
 /** Offsets of a log: `[startOffset, endOffset)`. */
 export interface OffsetRange extends TopicPartition {
-  /** Null: nobody told in time. */
+  /** Null if the leader did not respond in time. */
   readonly startOffset: number | null
   readonly endOffset: number | null
 }
 
 export interface RecordDeletion extends TopicPartition {
-  /** The first offset to keep; 'end' deletes all that is committed. */
+  /** The first offset to keep; 'end' deletes up to the high watermark. */
   readonly before: number | 'end'
 }
 

@@ -65,9 +65,15 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 import type { OffsetToCommit } from '../group/offsets.ts'
 
+/**
+ * Manages topics, configurations, groups and brokers. Get it from `client.admin()`. A call with several items attempts
+ * all of them; if some fail, it throws one `ClientError` whose `failures` lists them and whose `code` is that of the
+ * first.
+ */
 export class Admin {
   readonly #requests: AdminRequests
 
+  /** @hidden */
   constructor(cluster: Cluster) {
     this.#requests = new AdminRequests(cluster)
   }
@@ -82,8 +88,7 @@ export class Admin {
   }
 
   /**
-   * Deletes topics with all that is in them. What this client sends to one later has it created anew, where that is allowed; what
-   * it has sent before never does.
+   * Deletes topics and their records. A later send by this client may recreate a topic; an earlier one never does.
    *
    * @throws {ClientError} `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
@@ -92,13 +97,13 @@ export class Admin {
     return calls.deleteTopics(this.#requests, names, options)
   }
 
-  /** Every topic of the cluster, by name. */
+  /** Lists the topics, sorted by name. */
   listTopics(options: AdminOptions & { readonly includeInternal?: boolean } = {}): Promise<TopicListing[]> {
     return topics.listTopics(this.#requests, options)
   }
 
   /**
-   * Topics with their partitions, in the order of the names; with null all, internal ones too, ordered by name.
+   * Describes topics in the order given. Null describes all topics, including internal ones, sorted by name.
    *
    * @throws {ClientError} `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
@@ -112,7 +117,7 @@ export class Admin {
     return topics.createPartitions(this.#requests, wanted, { ...options, validateOnly })
   }
 
-  /** Configurations in the order of the resources. */
+  /** Describes configurations in the order given. */
   describeConfigs(
     resources: readonly ConfigResource[],
     options: DescribeConfigsOptions = {},
@@ -120,7 +125,11 @@ export class Admin {
     return configs.describeConfigs(this.#requests, resources, options)
   }
 
-  /** Sets and removes single keys; what is not named stays as it is. @throws {ClientError} `INVALID_CONFIG` and others. */
+  /**
+   * Sets or removes individual keys. Other keys are unchanged.
+   *
+   * @throws {ClientError} `INVALID_CONFIG` and others.
+   */
   async alterConfigs(changes: readonly ConfigChange[], options: ValidatingOptions = {}): Promise<void> {
     const validateOnly = validation.isRequested(options)
     return configs.alterConfigs(this.#requests, changes, { ...options, validateOnly })
@@ -135,7 +144,7 @@ export class Admin {
     return calls.deleteRecords(this.#requests, deletions, options)
   }
 
-  /** Offsets in the order of the queries. */
+  /** Looks up offsets in the order given. */
   listOffsets(
     queries: readonly ListOffsetsQuery[],
     options: ListOffsetsOptions = {},
@@ -144,8 +153,8 @@ export class Admin {
   }
 
   /**
-   * Where the logs of partitions begin and end, as their leaders tell, in the order given. What a leader does not tell in
-   * time is unknown (null), and does not make the call fail.
+   * Looks up the start and end offsets of partitions, in the order given. An offset is null if its leader does not respond
+   * in time.
    */
   listOffsetRanges(
     partitions: readonly TopicPartition[],
@@ -155,8 +164,8 @@ export class Admin {
   }
 
   /**
-   * Size and lag of every replica of topics as their own brokers tell them, in the order of the partitions and their
-   * replicas. A broker that does not answer in time makes its replicas unknown (null), not the call fail.
+   * Returns the size and lag of every replica, in partition and replica order. Values are null for a broker that does not
+   * respond in time.
    *
    * @param described - From `describeTopics`.
    */
@@ -170,9 +179,9 @@ export class Admin {
   /**
    * Elects leaders (KIP-460). An unclean election loses every committed record that the new leader lacks.
    *
-   * @param partitions - Null: all; then only those are in the result where there was something to do.
-   * @throws {ClientError} `PREFERRED_LEADER_NOT_AVAILABLE`, `ELIGIBLE_LEADERS_NOT_AVAILABLE`,
-   *   `UNKNOWN_TOPIC_OR_PARTITION` and others.
+   * @param partitions - Null for all; the result then lists only those that needed an election.
+   * @throws {ClientError} `PREFERRED_LEADER_NOT_AVAILABLE`, `ELIGIBLE_LEADERS_NOT_AVAILABLE`, `UNKNOWN_TOPIC_OR_PARTITION`
+   *   and others.
    */
   async electLeaders(
     partitions: readonly TopicPartition[] | null,
@@ -183,8 +192,8 @@ export class Admin {
   }
 
   /**
-   * Begins to move partitions to other brokers, or calls that off (KIP-455). Resolves when the moves have begun; they end
-   * by themselves when the new replicas are in sync, see `listPartitionReassignments`. Old replicas stay until then.
+   * Starts or cancels reassignments (KIP-455), and resolves when they have started. Old replicas stay until the new ones
+   * are in sync; see `listPartitionReassignments`.
    *
    * @throws {ClientError} `INVALID_REPLICA_ASSIGNMENT`, `INVALID_REPLICATION_FACTOR`, `NO_REASSIGNMENT_IN_PROGRESS`,
    *   `UNKNOWN_TOPIC_OR_PARTITION` and others.
@@ -197,7 +206,11 @@ export class Admin {
     return calls.alterPartitionReassignments(this.#requests, moves, options)
   }
 
-  /** The partitions that are moving now. @param partitions - Null (default): of all. */
+  /**
+   * Lists the reassignments in progress.
+   *
+   * @param partitions - Null (default) for all.
+   */
   listPartitionReassignments(
     partitions: readonly TopicPartition[] | null = null,
     options: AdminOptions = {},
@@ -206,17 +219,16 @@ export class Admin {
   }
 
   /**
-   * The groups of the cluster, ordered by name, as their coordinators know them. All brokers are asked: a list that would lack
-   * those of one is a failure.
+   * Lists the groups of all brokers, sorted by ID. It fails rather than return an incomplete list.
    *
-   * @throws {ClientError} `failures` name brokers; `COORDINATOR_LOAD_IN_PROGRESS` and others if one cannot answer in time.
+   * @throws {ClientError} `COORDINATOR_LOAD_IN_PROGRESS` and others; `failures` names the brokers.
    */
   listGroups(options: ListGroupsOptions = {}): Promise<GroupListing[]> {
     return groups.listGroups(this.#requests, options)
   }
 
   /**
-   * Groups with their members, in the order of the names, whichever protocol they speak.
+   * Describes groups of either protocol and their members, in the order given.
    *
    * @throws {ClientError} `GROUP_ID_NOT_FOUND` and others.
    */
@@ -225,16 +237,16 @@ export class Admin {
   }
 
   /**
-   * Deletes groups, and all that they have committed.
+   * Deletes groups and their committed offsets.
    *
-   * @throws {ClientError} `NON_EMPTY_GROUP` while a group has members, whom the message names; `GROUP_ID_NOT_FOUND` and others.
+   * @throws {ClientError} `NON_EMPTY_GROUP`, `GROUP_ID_NOT_FOUND` and others.
    */
   async deleteGroups(groupIds: readonly string[], options: ValidatingOptions = {}): Promise<void> {
     const calls = validation.isRequested(options) ? validation : groups
     return calls.deleteGroups(this.#requests, groupIds, options)
   }
 
-  /** What groups have committed, in the order of the groups, each by topic and partition. @throws {ClientError} */
+  /** Lists the committed offsets of groups in the order given, each sorted by topic and partition. */
   listGroupOffsets(
     groupIds: readonly string[],
     options: ListGroupOffsetsOptions = {},
@@ -243,11 +255,11 @@ export class Admin {
   }
 
   /**
-   * Sets where a group without members goes on. Other partitions keep what was committed; a group that is not there comes to be.
-   * Very many offsets, some thousands, are committed in several steps.
+   * Sets committed offsets of an empty group, creating the group if needed. Other partitions are unchanged. Thousands of
+   * offsets are committed in several requests.
    *
-   * @throws {ClientError} `CLIENT_BAD_ARGUMENT` for a negative offset; `NON_EMPTY_GROUP` while the group has members, whom the
-   *   message names; of single partitions `UNKNOWN_TOPIC_OR_PARTITION`, `OFFSET_METADATA_TOO_LARGE`, and others.
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT` for a negative offset; `NON_EMPTY_GROUP`; per partition
+   *   `UNKNOWN_TOPIC_OR_PARTITION`, `OFFSET_METADATA_TOO_LARGE` and others.
    */
   async alterGroupOffsets(
     groupId: string,
@@ -259,7 +271,7 @@ export class Admin {
   }
 
   /**
-   * Forgets what a group has committed in partitions of topics that none of its members reads.
+   * Deletes a group's committed offsets for topics that it is not subscribed to.
    *
    * @throws {ClientError} `GROUP_SUBSCRIBED_TO_TOPIC`, `GROUP_ID_NOT_FOUND`, `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
@@ -290,25 +302,25 @@ export class Admin {
     return features.updateFeatures(this.#requests, levels, { ...options, validateOnly })
   }
 
-  /** The cluster as one of its brokers knows it. */
+  /** Describes the brokers and the controller. */
   describeCluster(options: AdminOptions = {}): Promise<ClusterDescription> {
     return nodes.describeCluster(this.#requests, options)
   }
 
   /**
-   * The metadata quorum as its leader knows it.
+   * Describes the metadata quorum as seen by its leader.
    *
-   * @throws {ClientError} `NOT_CONTROLLER` or `CLIENT_TIMED_OUT` if no leader answers in time.
+   * @throws {ClientError} `NOT_CONTROLLER` or `CLIENT_TIMED_OUT` if no leader responds in time.
    */
   describeQuorum(options: AdminOptions = {}): Promise<QuorumDescription> {
     return nodes.describeQuorum(this.#requests, options)
   }
 
   /**
-   * Log directories of the brokers.
+   * Describes the log directories of brokers.
    *
-   * @param brokerIds - Default: all that live.
-   * @throws {ClientError} `CLIENT_BAD_ARGUMENT` for a broker that does not live.
+   * @param brokerIds - Default: all live brokers.
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT` for a broker that is not live.
    */
   describeLogDirs(
     brokerIds: readonly number[] | null = null,
@@ -318,8 +330,8 @@ export class Admin {
   }
 
   /**
-   * Begins to move the replicas of a broker to others, some with each call; to be called again until `leftCount` is 0.
-   * Asking again is harmless, and what has begun goes on by itself. A request of Millrace's own.
+   * Starts reassigning some of a broker's replicas. Call it until `leftCount` is 0; repeated calls are safe, and started
+   * reassignments finish on their own. Kafka does not have this request.
    *
    * @throws {ClientError} `BROKER_ID_NOT_REGISTERED`, `CLIENT_UNSUPPORTED_BY_BROKER` and others.
    */
@@ -329,9 +341,9 @@ export class Admin {
   }
 
   /**
-   * Takes a broker out of the cluster that is stopped and holds no replicas.
+   * Removes a stopped broker that has no replicas.
    *
-   * @throws {ClientError} `INVALID_REQUEST` while it lives or holds replicas, `BROKER_ID_NOT_REGISTERED` and others.
+   * @throws {ClientError} `INVALID_REQUEST` if it is running or has replicas; `BROKER_ID_NOT_REGISTERED` and others.
    */
   async unregisterBroker(brokerId: number, options: ValidatingOptions = {}): Promise<void> {
     const calls = validation.isRequested(options) ? validation : nodes
@@ -339,11 +351,11 @@ export class Admin {
   }
 
   /**
-   * Gives a node a vote in the metadata quorum; resolves when that is committed. It must follow the metadata log already, as
-   * every node of the cluster does, and have caught up: that is waited for, as long as `timeoutMs` allows.
+   * Promotes an observer of the metadata quorum to a voter. Waits up to `timeoutMs` for it to catch up, and resolves when
+   * the change is committed.
    *
-   * @throws {ClientError} `DUPLICATE_VOTER` if it votes already, perhaps with a directory that is lost; `REQUEST_TIMED_OUT`
-   *   if it has not caught up, or another change is under way; `CLIENT_BAD_ARGUMENT` and others.
+   * @throws {ClientError} `DUPLICATE_VOTER` if it is already a voter, possibly with a lost directory; `REQUEST_TIMED_OUT`
+   *   if it has not caught up or another change is in progress; `CLIENT_BAD_ARGUMENT` and others.
    */
   async addVoter(nodeId: number, options: VoterOptions = {}): Promise<void> {
     const calls = validation.isRequested(options) ? validation : quorum
@@ -351,10 +363,11 @@ export class Admin {
   }
 
   /**
-   * Takes the vote of a node, alive or dead; resolves when that is committed. It goes on as a broker.
+   * Removes a running or stopped node from the voters, and resolves when the change is committed. The node remains a
+   * broker.
    *
-   * @throws {ClientError} `INVALID_REQUEST` if the voters left could not agree on anything, since too few of them run;
-   *   `VOTER_NOT_FOUND`, `REQUEST_TIMED_OUT` and others.
+   * @throws {ClientError} `INVALID_REQUEST` if the remaining voters would have no running majority; `VOTER_NOT_FOUND`,
+   *   `REQUEST_TIMED_OUT` and others.
    */
   async removeVoter(nodeId: number, options: VoterOptions = {}): Promise<void> {
     const calls = validation.isRequested(options) ? validation : quorum

@@ -15,11 +15,11 @@ export const UNKNOWN = -1
 /** `askedGeneration`, while no fetch is under way. */
 export const NOT_ASKED = -1
 
-/** Where reading began, or went on after a jump: another object for each, by which one is known that has been seen. */
+/** The position at which reading started or last jumped. Each jump creates a new object. */
 export interface Origin {
-  /** `position` then: nothing below it was handed out since. */
+  /** No record below this offset has been delivered since. */
   readonly offset: number
-  /** Nobody asked for the jump: the log did not have the position any more. */
+  /** The jump was an automatic offset reset, not a seek. */
   readonly isReset: boolean
 }
 

@@ -7,27 +7,32 @@ import type { Deserializer } from '../serde.ts'
 import { bytes } from '../serde.ts'
 import type { Topics } from './topic-selection.ts'
 
-/** Where to read from: an offset, the first record at or after a time (in ms since the Unix epoch), or an end of the log. */
+/**
+ * Where to read from: either end of the log, an offset, or the first record at or after a time (a `Date`, or ms since
+ * the Unix epoch).
+ */
 export type StartPosition = 'beginning' | 'end' | number | Date | { readonly timestamp: number | Date }
 
+/** Identifies a partition. */
 export interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
 
+/** A partition for `Consumer.assign`. */
 export interface Assignment extends TopicPartition {
   /** Default: the consumer's `from`. */
   readonly from?: StartPosition
 }
 
-/** As a group assigns it: of the topic with this id, and of no other that has taken its name since. */
+/** An assignment bound to a topic ID, so that a recreated topic of the same name is not read. */
 export interface TopicIdAssignment extends Assignment {
   readonly topicId?: string
 }
 
 /**
- * A record as read. Byte strings are views of the fetched bytes: they stay valid, but keep up to some megabytes alive; copy
- * with `slice()` what is to be kept long. Offsets and timestamps are numbers, proven to be safe integers when decoded.
+ * A consumed record. Raw keys, values and header values are views of the fetch response, and `Buffer`s on Node. They
+ * stay valid but can retain several megabytes: copy them with `slice()` to keep them for long.
  */
 export interface ConsumerRecord<K = Uint8Array | null, V = Uint8Array | null> {
   readonly topic: string
@@ -37,20 +42,20 @@ export interface ConsumerRecord<K = Uint8Array | null, V = Uint8Array | null> {
   readonly timestamp: number
   readonly key: K
   readonly value: V
-  /** In the order of the producer; a key may come more than once. */
+  /** In the order sent. A key may repeat. */
   readonly headers: readonly RecordHeader[]
 }
 
-/** Records of one partition, by ascending offset, at least one. */
+/** One or more records of one partition, in offset order. */
 export interface ConsumerBatch<K = Uint8Array | null, V = Uint8Array | null> {
   readonly topic: string
   readonly partition: number
   readonly records: readonly ConsumerRecord<K, V>[]
-  /** Where to read on: above the last record, and above markers and removed records behind it. */
+  /** The offset to commit or resume from: after the last record and any markers or compacted records that follow it. */
   readonly nextOffset: number
   /**
-   * End of what was known to be committed when the batch was fetched; minus `nextOffset` it is how far the consumer is behind.
-   * Never falls, unless the log was cut.
+   * The high watermark when the batch was fetched; subtract `nextOffset` for the lag. It decreases only if the log is
+   * truncated.
    */
   readonly highWatermark: number
 }
@@ -64,48 +69,55 @@ export interface ConsumerBatch<K = Uint8Array | null, V = Uint8Array | null> {
  */
 export type DeserializePolicy = 'throw' | 'skip' | { readonly deadLetterTopic: string }
 
+/** Options of `client.consumer()` without a group. */
 export interface ConsumerOptions<K = Uint8Array | null, V = Uint8Array | null> {
-  /** Reads all partitions of these topics, also those added later (from their beginning). Or use `assign`. */
+  /**
+   * Reads all partitions of these topics. Partitions and matching topics that appear later are read from their beginning.
+   * Omit it to use `assign`.
+   */
   readonly topics?: Topics
-  /** Where partitions begin that say nothing else. Default 'end'. */
+  /** The start of partitions without their own position or a committed offset. Default 'end'. */
   readonly from?: StartPosition
-  /** Ends the loop once every partition has been read to where it ended when the consumer first saw it. Default false. */
+  /** Ends the loop once every partition has reached the end offset that it had when it was assigned. Default false. */
   readonly untilEnd?: boolean
   /**
-   * What to do when the position is no longer in the log (deleted, or truncated). Default 'error': nothing is skipped unseen. A topic
-   * that was made anew under its name is read from its beginning unless this is 'error'.
+   * What to do when the position was deleted or truncated. Unless this is 'error', a recreated topic is read from its
+   * beginning. Default 'error', so that no record is skipped silently.
    */
   readonly onOutOfRange?: 'beginning' | 'end' | 'error'
   /** Default 'read_uncommitted'. */
   readonly isolation?: 'read_uncommitted' | 'read_committed'
-  /** Bytes fetched ahead of the application, soft by a batch. Default 33,554,432. */
+  /** Bytes fetched ahead of the application. It may be exceeded by one batch per partition. Default 33,554,432. */
   readonly prefetchBytesMax?: number
   /**
-   * Bytes of one partition in one fetch, soft by a batch; up to twice as much lies ahead of the application. Default
-   * 2,097,152: half of it costs a third more CPU a byte where one partition is read.
+   * Bytes per partition and fetch; a larger batch is still returned. Up to twice this is buffered. Default 2,097,152: with
+   * one partition, half of that costs a third more CPU per byte.
    */
   readonly partitionBytesMax?: number
   /**
-   * How long a broker holds a fetch that has too little to answer, in ms. Default 2000: records are sent on as they come, so that
-   * is only how often consumers without any ask again; a leader that is silent is still noticed before it is replaced.
+   * How long a broker may hold a fetch while it waits for `minBytes`, in ms. With the default `minBytes` it adds no
+   * latency and only sets how often an idle consumer polls. Default 2,000.
    */
   readonly maxWaitMs?: number
   /** Bytes that a broker waits for, up to `maxWaitMs`. Default 1. */
   readonly minBytes?: number
   /**
-   * Where this consumer is, as the brokers' `broker.rack` names it. It then reads from an in-sync replica in its rack, if there
-   * is one (KIP-392), and from the leader while there is none; what it gets is committed as ever, at most a round trip between
-   * brokers later. As a member of a group it also tells the group. Default: the leader, wherever it is.
+   * The consumer's rack, as in `broker.rack`. It reads from an in-sync replica in that rack if there is one (KIP-392),
+   * which adds at most one round trip between brokers. A group member also reports it to the coordinator. Default: read
+   * from the leader.
    */
   readonly rack?: string
   /** Verify checksums of batches. Default true. */
   readonly checksCrc?: boolean
+  /** The key deserializer, such as `text`. Default `bytes`. */
   readonly key?: { readonly deserialize: Deserializer<K> }
+  /** The value deserializer, such as `text` or `json()`. Default `bytes`. */
   readonly value?: { readonly deserialize: Deserializer<V> }
   /** What to do when a deserializer throws. Default 'throw'. */
   readonly onDeserializeError?: DeserializePolicy
 }
 
+/** `ConsumerOptions` with the defaults applied. */
 export interface ConsumerConfig<K, V> {
   readonly from: StartPosition
   readonly untilEnd: boolean
@@ -122,7 +134,7 @@ export interface ConsumerConfig<K, V> {
   readonly onDeserializeError: DeserializePolicy
 }
 
-/** What a consumer may be told alone and in a group. */
+/** Option names of consumers with and without a group. */
 export const SHARED_OPTIONS: Readonly<Record<Exclude<keyof ConsumerOptions, 'untilEnd'>, true>> = {
   topics: true,
   from: true,

@@ -38,6 +38,7 @@ import { runtime } from '../runtime.ts'
 import type { ClientStats } from '../monitor-types.ts'
 import { BadRecords } from './bad-records.ts'
 
+/** Options of a consumer's loops and lookups. */
 export interface ReadOptions {
   /** Ends the loop with `CLIENT_ABORTED`. */
   readonly signal?: AbortSignal | undefined
@@ -65,6 +66,7 @@ interface Member {
   onSkipped(partition: TopicPartition, from: number, to: number): void
 }
 
+/** Reads partitions without a group, in one loop at a time. Create one with `client.consumer()`. */
 export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #cluster: Cluster
   readonly #config: ConsumerConfig<K, V>
@@ -99,7 +101,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     keep: (current) => this.#keep(current),
   }
 
-  /** @param onClosed - Tells the owner, once. */
+  /** @hidden */
   constructor(
     cluster: Cluster,
     options: ConsumerOptions<K, V>,
@@ -134,14 +136,15 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     return this.#closing.signal.aborted
   }
 
+  /** The assigned partitions. */
   get assignment(): readonly TopicPartition[] {
     return this.#partitions.map(({ topic, partition }) => ({ topic, partition }))
   }
 
   /**
-   * Resolves when every partition knows where it begins; from then on `from: 'end'` misses nothing.
+   * Resolves when every partition has its start position. From then on, `from: 'end'` misses no record.
    *
-   * @throws {ClientError} Why that cannot be found out; the loop would throw it, too.
+   * @throws {ClientError} If the lookup fails. The loop throws the same error.
    */
   async ready(options: ReadOptions = {}): Promise<void> {
     this.#resolver.retryIfReported()
@@ -151,7 +154,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#checkOpen()
   }
 
-  /** Replaces the assignment: a loop waits while it is empty. Partitions that were assigned before start over as well. */
+  /** Replaces the assignment and all positions. A loop waits while the assignment is empty. */
   assign(assignments: readonly Assignment[]): void {
     this.#checkAssignable()
     checkPartitions('Cannot assign', assignments)
@@ -166,7 +169,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#resolver.restart()
   }
 
-  /** Adds to what was assigned; the others keep their places. A partition that is assigned already starts over. */
+  /** Adds partitions; the others keep their positions. A partition that is already assigned starts again. */
   assignMore(assignments: readonly TopicIdAssignment[]): void {
     this.#checkAssignable()
     checkPartitions('Cannot assign', assignments)
@@ -180,7 +183,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#resolver.restart()
   }
 
-  /** Takes partitions away; the others keep their places. A loop gets nothing more of them. */
+  /** Removes partitions and discards their prefetched records; the others keep their positions. */
   unassign(partitions: readonly TopicPartition[]): void {
     this.#checkOpen()
     const isLeft = ({ topic, partition }: TopicPartition): boolean =>
@@ -193,7 +196,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   }
 
   /**
-   * Reads on from another place. What was fetched ahead of the partition is dropped.
+   * Moves a partition's position and discards its prefetched records.
    *
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT` for a partition that is not assigned; `CLIENT_CLOSED`.
    */
@@ -205,31 +208,32 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#resolver.restart()
   }
 
-  /** Hands out nothing more of these partitions until `resume`; what was fetched is kept. */
+  /** Stops delivering these partitions (default: all) until `resume`. Prefetched records are kept. */
   pause(partitions: readonly TopicPartition[] = this.assignment): void {
     for (const { topic, partition } of partitions) this.#get(topic, partition).isPaused = true
     this.#fetcher.schedule() // the others may have waited for room
   }
 
+  /** Resumes paused partitions (default: all). */
   resume(partitions: readonly TopicPartition[] = this.assignment): void {
     for (const { topic, partition } of partitions) this.#get(topic, partition).resume()
     this.#progressed()
   }
 
-  /** Offset of the next record that the loop gets; null while it is not known yet. */
+  /** The offset of the next record to deliver; null until it is known. */
   position({ topic, partition }: TopicPartition): number | null {
     const { position } = this.#get(topic, partition)
     return position === UNKNOWN ? null : position
   }
 
-  /** Where the partition was begun to be read, or was last sent to by a seek; null while that is not known yet. */
+  /** The partition's start position or last seek target; null until it is known. */
   originOf({ topic, partition }: TopicPartition): Origin | null {
     const { origin } = this.#get(topic, partition)
     return origin.offset === UNKNOWN ? null : origin
   }
 
   /**
-   * Where the assigned partitions end now: the offset behind the last committed record.
+   * Looks up the current end offset of each assigned partition.
    *
    * @throws {ClientError} As the loop does.
    */
@@ -245,12 +249,15 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     })
   }
 
-  /** Records one by one. Leaving the loop keeps the place; a later loop goes on there. */
+  /** Iterates over records. After a loop is left, the next loop continues at the same position. */
   records(options: ReadOptions = {}): AsyncIterableIterator<ConsumerRecord<K, V>> {
     return recordLoop(this.#source, options.signal)
   }
 
-  /** Batches, each of one partition: the fast way. A batch counts as read when the loop gets it. */
+  /**
+   * Iterates over batches, each from one partition; faster than `records`. The position passes a batch when it is
+   * delivered.
+   */
   batches(options: ReadOptions = {}): AsyncIterableIterator<ConsumerBatch<K, V>> {
     return batchLoop(this.#source, options.signal)
   }

@@ -42,23 +42,25 @@ import { pipeRecords } from './pipe.ts'
 import type { PipeDestination, PipeOptions } from './pipe.ts'
 import { runtime } from '../runtime.ts'
 
+/** Options of `GroupConsumer.run`. Aborting the signal makes `run` resolve. */
 export interface RunOptions extends ReadOptions {
   /** Partitions whose records are handled at the same time. Default 8. */
   readonly concurrency?: number | undefined
 }
 
-/** How far a member is behind in a partition, in offsets: compaction and markers make it more than the records that are left. */
+/** A member's lag in one partition, in offsets. With compaction or transaction markers, fewer records remain than that. */
 export interface PartitionLag extends TopicPartition {
-  /** Offset of the next record that is neither handled nor in hand; null while it is not known. */
+  /** The offset of the next record to deliver; null until it is known. */
   readonly position: number | null
   readonly committed: number | null
   readonly end: number
-  /** `end` minus what is committed, else minus the position. */
+  /** `end` minus the committed offset, or minus the position if there is none. */
   readonly lag: number
 }
 
 const DEFAULT_CONCURRENCY = 8
 
+/** A member of a consumer group (KIP-848), with at-least-once delivery. Create one with `client.consumer({ group })`. */
 export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #cluster: Cluster
   readonly #config: GroupConfig
@@ -82,7 +84,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   #hasWarnedOfStream = false
   #closed: Promise<void> | null = null
 
-  /** @param onClosed - Tells the owner, once. */
+  /** @hidden */
   constructor(
     cluster: Cluster,
     options: GroupConsumerOptions<K, V>,
@@ -135,7 +137,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     return this.#config.group
   }
 
-  /** Names this member in descriptions of the group. */
+  /** This member's ID in group descriptions. */
   get memberId(): string {
     return this.#membership.memberId
   }
@@ -144,15 +146,15 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     return this.#closing.signal.aborted
   }
 
-  /** What it owns now. */
+  /** The partitions assigned to this member. */
   get assignment(): readonly TopicPartition[] {
     return this.#progress.all().map(({ topic, partition }) => ({ topic, partition }))
   }
 
   /**
-   * Joins the group, or changes what this member wants of it. Partitions come, and go, in the background.
+   * Joins the group or changes the subscription. The rebalance runs in the background.
    *
-   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `CLIENT_CLOSED`. What the broker does not like about it ends the loop.
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `CLIENT_CLOSED`. If the broker rejects the subscription, the loop throws.
    */
   subscribe(to: Subscription): void {
     this.#checkOpen()
@@ -164,9 +166,9 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   }
 
   /**
-   * Resolves when this member has what the group gave it at first, be it nothing, and knows where to begin.
+   * Resolves when the member has its first assignment, which may be empty, and its start positions.
    *
-   * @throws {ClientError} Why that will not be.
+   * @throws {ClientError} If the member cannot join.
    */
   async ready(options: ReadOptions = {}): Promise<void> {
     this.#checkOpen()
@@ -178,13 +180,16 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     await this.#engine.ready(options)
   }
 
-  /** Records one by one; the one before counts as handled when the next one is asked for. */
+  /** Iterates over records. A record counts as processed when the next one is requested. */
   records(options: ReadOptions = {}): AsyncIterableIterator<ConsumerRecord<K, V>> {
     this.#checkOpen()
     return this.#loop(this.#engine.records(options), (record) => [record.offset, record.offset + 1])
   }
 
-  /** Batches, each of one partition: the fast way. The one before counts as handled when the next one is asked for. */
+  /**
+   * Iterates over batches, each from one partition; faster than `records`. A batch counts as processed when the next one
+   * is requested.
+   */
   batches(options: ReadOptions = {}): AsyncIterableIterator<ConsumerBatch<K, V>> {
     this.#checkOpen()
     return this.#loop(this.#engine.batches(options), (batch) => [batch.records[0]!.offset, batch.nextOffset])
@@ -195,10 +200,11 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   }
 
   /**
-   * Gives records to a handler, several partitions at a time, each partition's in order, until the signal fires or the consumer
-   * is closed. Resolves when the last handler has ended and, if commits are automatic, what was handled is committed.
+   * Calls a handler for each record, in order within a partition and concurrently across partitions, until the signal is
+   * aborted or the consumer closes. Resolves after the last handler and, in `auto` mode, a final commit.
    *
-   * @throws What the handler threw, once the others have ended; its record will be handled again. {ClientError} as a loop does.
+   * @throws The handler's error, after the other handlers have finished; its record is delivered again. Also the errors of
+   *   a loop.
    */
   async run(handler: RecordHandler<K, V>, options: RunOptions = {}): Promise<void> {
     if (typeof handler !== 'function')
@@ -252,11 +258,11 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   }
 
   /**
-   * Commits offsets, after all commits that were asked for before.
+   * Commits offsets, after all earlier commits.
    *
-   * @param offsets - Of the next records to be read; default: what was handled so far of all that is owned.
-   * @throws {ClientError} `CLIENT_NOT_A_MEMBER` if the group has given this member up; `CLIENT_BAD_ARGUMENT` for a partition
-   *   that it does not own; `CLIENT_TIMED_OUT`: it may or may not be committed; and the protocol's.
+   * @param offsets - The offsets of the next records to read. Default: the processed offsets of all assigned partitions.
+   * @throws {ClientError} `CLIENT_NOT_A_MEMBER` if the member was removed from the group; `CLIENT_BAD_ARGUMENT` for an
+   *   unassigned partition; `CLIENT_TIMED_OUT` if the result is unknown; or a Kafka error.
    */
   async commit(offsets?: readonly OffsetToCommit[], options: OffsetOptions = {}): Promise<void> {
     if (this.#hasLeft) this.#checkOpen() // a listener may commit until the end
@@ -270,17 +276,17 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#progress.noteCommitted(wanted)
   }
 
-  /**
-   * What the group has committed in the partitions that this member owns.
-   *
-   * @throws {ClientError}
-   */
+  /** Fetches the group's committed offsets for the assigned partitions. */
   async committed(options: OffsetOptions = {}): Promise<CommittedOffset[]> {
     this.#checkOpen()
     return this.#offsets.committed(this.#progress.all(), options)
   }
 
-  /** How far this member is behind. @throws {ClientError} As the loop does. */
+  /**
+   * Looks up the end offsets and returns the lag of each assigned partition.
+   *
+   * @throws {ClientError} As the loop does.
+   */
   async lag(options: ReadOptions = {}): Promise<PartitionLag[]> {
     this.#checkOpen()
     const ends = await this.#engine.endOffsets(options)
@@ -294,9 +300,9 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   }
 
   /**
-   * Goes on elsewhere in a partition that is owned; what was fetched ahead of it is dropped.
+   * Moves a partition's position and discards its prefetched records.
    *
-   * @throws {ClientError} `CLIENT_BAD_ARGUMENT` if it is not owned, `CLIENT_CLOSED`.
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT` if it is not assigned; `CLIENT_CLOSED`.
    */
   seek(partition: TopicPartition, to: StartPosition): void {
     this.#checkOpen()
@@ -306,7 +312,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#progress.seek(owned, typeof to === 'number' ? to : null)
   }
 
-  /** Hands out nothing more of these partitions, until `resume` or until they are given back. The member keeps them. */
+  /** Stops delivering these partitions (default: all) until they are resumed or revoked. They stay assigned. */
   pause(partitions: readonly TopicPartition[] = this.assignment): void {
     for (const partition of partitions) {
       const owned = this.#owned(partition, 'pause')
@@ -315,6 +321,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     }
   }
 
+  /** Resumes paused partitions (default: all). */
   resume(partitions: readonly TopicPartition[] = this.assignment): void {
     for (const partition of partitions) {
       const owned = this.#owned(partition, 'resume')
@@ -323,15 +330,15 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     }
   }
 
-  /** Offset of the next record that the loop gets; null while it is not known yet. */
+  /** The offset of the next record to deliver; null until it is known. */
   position(partition: TopicPartition): number | null {
     const { isLeaving, done } = this.#owned(partition, 'tell the position')
     return isLeaving ? done : this.#engine.position(partition)
   }
 
   /**
-   * Ends the loop, commits what was handled if that is automatic, gives everything back and leaves the group. What is in hand now
-   * counts as not handled: to finish it first, leave the loop, or fire the signal of `run` and await it. Never rejects.
+   * Ends the loop, commits processed records in `auto` mode, and leaves the group. A record still being processed is not
+   * committed: to finish it first, abort the signal of `run` and await it. Never rejects.
    */
   close(): Promise<void> {
     this.#closed ??= this.#close()

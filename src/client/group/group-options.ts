@@ -7,48 +7,53 @@ import type { ConsumerOptions, TopicPartition } from '../consumer/consumer-optio
 import { selectTopics, toRe2 } from '../consumer/topic-selection.ts'
 import type { Topics } from '../consumer/topic-selection.ts'
 
-/** What a member reads: topics by name, or all whose names match, now or later. */
+/**
+ * The topics that a member reads. A string `pattern` has RE2 syntax and must match the whole name. The broker also
+ * evaluates a `RegExp` with RE2, so lookaround and backreferences are not supported.
+ */
 export type Subscription =
   | Topics
   /** In the syntax of RE2, matched against whole names by the broker. Internal topics never match. */
   | { readonly pattern: string | RegExp }
 
 /**
- * Told in order, one at a time. What they return is awaited before the group goes on, at most until the group gives the member
- * up (`handlerTimeoutMs`); what they throw ends the consumer.
+ * Rebalance callbacks. They run in order, one at a time, and are awaited for up to `handlerTimeoutMs`. An error thrown
+ * by one closes the consumer.
  */
 export interface GroupListener {
-  /** Partitions that are the member's from now on: `seek` works. `position` is null where the group has committed nothing yet. */
+  /** Called before the first record of new partitions. `seek` works here; `position` is null without a committed offset. */
   readonly onAssigned?: (partitions: readonly TopicPartition[]) => void | Promise<void>
-  /** Partitions that the member gives back, before another gets them: `commit` still works. */
+  /** Called before partitions move to another member. `commit` still works here. */
   readonly onRevoked?: (partitions: readonly TopicPartition[]) => void | Promise<void>
-  /** Partitions that others may have already: the group has given this member up. Nothing can be committed for them. */
+  /** Called after the member was removed from the group. Other members may already own the partitions, and commits fail. */
   readonly onLost?: (partitions: readonly TopicPartition[]) => void | Promise<void>
 }
 
+/** Options of `client.consumer()` with a group. */
 export interface GroupConsumerOptions<K = Uint8Array | null, V = Uint8Array | null>
   extends Omit<ConsumerOptions<K, V>, 'topics' | 'untilEnd'>, GroupListener {
-  /** Name of the group; its members share the partitions. */
+  /** The group ID. Members of a group share the partitions. */
   readonly group: string
-  /** What to read; or `subscribe` says it later. */
+  /** The subscription. Omit it to call `subscribe` later. */
   readonly topics?: Subscription
   /**
-   * Names this member over restarts: while it is away for less than the session time-out, its partitions wait for it. No two
-   * live members of a group may have the same.
+   * Static membership (`group.instance.id`): a member that restarts within the session timeout keeps its partitions. It
+   * must be unique in the group.
    */
   readonly instanceId?: string
-  /** Who commits. `auto` (default): what the loop or handler has finished, every `commitIntervalMs`, when partitions are given
-   * back, and at the end. `manual`: nothing but what `commit` is called for. */
+  /**
+   * `auto` (default) commits processed records every `commitIntervalMs`, on revocation and on close. `manual` commits only
+   * when `commit` is called.
+   */
   readonly commit?: 'auto' | 'manual'
-  /** In ms, default 1,000. A crash repeats at most what was handled in that time. */
+  /** Time between automatic commits, in ms. A crash redelivers the records processed since the last one. Default 1,000. */
   readonly commitIntervalMs?: number
   /**
-   * How long one record (one batch, in a loop over batches) may be in the hands of the application, in ms; then the member
-   * leaves the group, and others get its partitions. It is also how long the group waits for a partition to be given back.
-   * Default 300,000.
+   * How long one record (or batch, in `batches`) may take to process, in ms, before the member leaves the group. It is
+   * also the rebalance timeout. Default 300,000.
    */
   readonly handlerTimeoutMs?: number
-  /** How the broker spreads partitions: `uniform` or `range`; default is the broker's. */
+  /** The server-side assignor: `uniform` or `range`. Default: the broker's. */
   readonly assignor?: string
 }
 

@@ -25,10 +25,10 @@ export interface OwnedPartition extends TopicPartition {
   readonly topicId: string
 }
 
-/** An offset to be committed: of the next record to be read. */
+/** An offset to commit: that of the next record to read. */
 export interface OffsetToCommit extends TopicPartition {
   readonly offset: number
-  /** Words of the application, at most 4,096 bytes by default. Default none. */
+  /** Application text stored with the offset. Brokers accept 4,096 bytes by default. */
   readonly metadata?: string
 }
 
@@ -37,12 +37,13 @@ export interface OwnedOffset extends OffsetToCommit {
   readonly owned: Owned
 }
 
-/** Where a group is in a partition; null: it has committed nothing there. */
+/** A group's committed offset in a partition; null if there is none. */
 export interface CommittedOffset extends TopicPartition {
   readonly offset: number | null
   readonly metadata: string | null
 }
 
+/** Options of `commit` and `committed`. */
 export interface OffsetOptions {
   readonly signal?: AbortSignal | undefined
   /** Default: the client's `requestTimeoutMs`. */

@@ -18,6 +18,7 @@ import type {
 } from '../consumer/consumer-options.ts'
 import type { Hand, Owned } from './progress.ts'
 
+/** Processes one record for `run`. The signal is aborted when `run` is stopping. */
 export type RecordHandler<K, V> = (
   record: ConsumerRecord<K, V>,
   context: { readonly signal: AbortSignal },

@@ -15,13 +15,13 @@ const SHIFT = 24
 /**
  * Chooses a partition for a record.
  *
- * @param key - As the serializer made it; borrowed.
+ * @param key - The serialized key, valid only during the call.
  * @param partitionCount - At least 1.
  * @returns A partition in `[0, partitionCount)`, or null to leave the choice to the producer.
  */
 export type Partitioner = (topic: string, key: Uint8Array | null, partitionCount: number) => number | null
 
-/** By the key, like Java's client; null for a record without one. */
+/** The default partitioner: hashes the key as the Java client does. Returns null for a record without a key. */
 export const keyPartitioner: Partitioner = (_topic, key, partitionCount) =>
   key === null ? null : (murmur2(key) & 0x7fff_ffff) % partitionCount
 

@@ -9,32 +9,33 @@ import { keyPartitioner } from './partitioner.ts'
 import type { Payload, Serializer } from '../serde.ts'
 import { bytes } from '../serde.ts'
 
-/** Header keys and values; as pairs (an array, a `Map`) when a key comes more than once. */
+/** Headers as an object, or as `[key, value]` pairs. An array of pairs may repeat a key. */
 export type HeadersInput = Readonly<Record<string, Payload>> | Iterable<readonly [string, Payload]>
 
-/** A record to send. Bytes in it must not change until its delivery is settled. */
+/** A record to send. Do not modify its bytes until the send has settled. */
 export interface ProducerRecord<K = Payload, V = Payload> {
   readonly topic: string
-  /** Given: goes there. Else the partitioner chooses. */
+  /** Default: chosen by the partitioner. */
   readonly partition?: number | undefined
   readonly key?: K | undefined
+  /** Null or absent is a tombstone. */
   readonly value?: V | undefined
   readonly headers?: HeadersInput | undefined
-  /** In ms since the Unix epoch; default: the wall clock when it is sent. */
+  /** A `Date`, or ms since the Unix epoch. Default: now. */
   readonly timestamp?: number | Date | undefined
 }
 
-/** Where a record is. Offsets and timestamps are numbers, proven to be safe integers when they are decoded. */
+/** The location of an acknowledged record. */
 export interface Delivery {
   readonly topic: string
   readonly partition: number
-  /** -1 with acks 0, and when a retry found the record in the log too late to be told where. */
+  /** -1 with `acks: 0`, or when the broker recognized a retry as a duplicate but no longer knew its offset. */
   readonly offset: number
-  /** In ms since the Unix epoch: the topic's append time if it stamps that, else the record's own. */
+  /** In ms since the Unix epoch: the broker's time on a `LogAppendTime` topic, otherwise the record's. */
   readonly timestamp: number
 }
 
-/** Where consecutive records of one `sendAll` and one partition are: offsets `[baseOffset, baseOffset + count)`. */
+/** Consecutive records of one `sendAll` in one partition: offsets `[baseOffset, baseOffset + count)`. */
 export interface DeliveredRange {
   readonly topic: string
   readonly partition: number
@@ -43,50 +44,57 @@ export interface DeliveredRange {
   readonly count: number
 }
 
+/** The acknowledgement to wait for: from all in-sync replicas, from the leader, or none. */
 export type Acks = 'all' | 1 | 0
 
+/** Options of `client.producer()`. */
 export interface ProducerOptions<K = Payload, V = Payload> {
   /**
-   * Every record is in the log once and in order, whatever is retried. Default: true with acks 'all', else false. Without
-   * it a retry may write a record twice and, with `inFlightMax` above 1, out of order.
+   * Retries neither duplicate nor reorder records. Without it they may duplicate them and, with `inFlightMax` above 1,
+   * reorder them. Default: true with `acks: 'all'`, otherwise false.
    */
   readonly idempotent?: boolean
-  /** Who must have a record before it counts as delivered: all in-sync replicas, the leader, nobody. Default 'all'. */
+  /** Default 'all'. */
   readonly acks?: Acks
-  /** How long a batch waits for more records, in ms. Default 0: it leaves at once unless one is under way already. */
+  /** How long a batch waits for more records, in ms. Default 0: it is sent at once unless the partition has one in flight. */
   readonly lingerMs?: number
   /**
-   * Bytes of records that make a batch full; a batch that a topic's `max.message.bytes` refuses is split. Default 1,000,000,
-   * under a broker's default for that (1,048,588). A batch leaves before it is full unless others are under way.
+   * Maximum batch size, in bytes. A batch that exceeds the topic's `max.message.bytes` is split. Default 1,000,000, just
+   * below that setting's default.
    */
   readonly batchBytesMax?: number
-  /** Bytes of records that may wait for acknowledgement; `send` waits for room. Default 33,554,432. */
+  /** Bytes of unacknowledged records at which `send` waits for space. Default 33,554,432. */
   readonly bufferBytesMax?: number
-  /** Requests to one broker that may be unanswered: 1 to 5 when idempotent, as brokers remember 5 batches. Default 5. */
+  /** Requests in flight per broker. At most 5 when idempotent, because brokers remember 5 batches. Default 5. */
   readonly inFlightMax?: number
+  /** Default 'none'. */
   readonly compression?: CodecName | 'none'
   /**
-   * How long a record may wait for room (`bufferBytesMax`) or for its topic's partitions to be known, in ms, as Kafka's
-   * `max.block.ms`. Then it fails with `CLIENT_TIMED_OUT` and was not sent. Default 60,000.
+   * How long a record may wait for buffer space or metadata, in ms (Kafka's `max.block.ms`). It then fails with
+   * `CLIENT_TIMED_OUT` and was not sent. Default 60,000.
    */
   readonly lineTimeoutMs?: number
   /**
-   * Time from when a record has room to its outcome, retries included, in ms; a record whose request is unanswered then may or may
-   * not be in the log, and the error says so. Default 120,000.
+   * Time from entering the buffer to acknowledgement, including retries, in ms. The error states whether the record may be
+   * in the log. Default 120,000.
    */
   readonly deliveryTimeoutMs?: number
+  /** Default `keyPartitioner`. */
   readonly partitioner?: Partitioner
   /**
-   * Whether sending to an unknown topic may create it, if the broker is set to do so. One that was deleted is created anew only by
-   * what is sent after the client has heard of that, which takes some seconds unless it has deleted it itself. Default true.
+   * Whether a send may create a missing topic, if the broker allows it. A deleted topic is recreated only by records sent
+   * after the client learned of the deletion, which takes a few seconds unless this client deleted it. Default true.
    */
   readonly mayCreateTopics?: boolean
-  /** Time that `close` gives to what is under way, in ms. Default 30,000. */
+  /** How long `close` waits for pending records, in ms. Default 30,000. */
   readonly closeTimeoutMs?: number
+  /** The key serializer, such as `json()`. Default `bytes`. */
   readonly key?: { readonly serialize: Serializer<K> }
+  /** The value serializer, such as `json()`. Default `bytes`. */
   readonly value?: { readonly serialize: Serializer<V> }
 }
 
+/** `ProducerOptions` with the defaults applied. */
 export interface ProducerConfig<K, V> {
   readonly idempotent: boolean
   readonly acks: Acks

@@ -17,8 +17,9 @@ import type { WebSocketConstructor } from './browser-network.ts'
 import { BrowserRandom } from './browser-random.ts'
 import type { RandomSource } from './browser-random.ts'
 
+/** Platform options of the browser client. */
 export interface BrowserEnvOptions {
-  /** Gets what the client logs; the default drops it, since a library has no business in a page's console. */
+  /** Receives the client's log events. By default they are discarded. */
   readonly logger?: Logger
   /** For platforms and tests that do not have it as a global. */
   readonly WebSocket?: WebSocketConstructor
