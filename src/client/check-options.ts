@@ -7,7 +7,7 @@ import { ClientError } from './client-error.ts'
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkObject(what: string, value: unknown): void {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return
-  throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${what}: ${show(value)}, wanted an object`)
+  throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${what}: ${show(value)}, expected an object`)
 }
 
 /**
@@ -20,7 +20,10 @@ export function checkOptions(what: string, options: unknown, known: Readonly<Rec
   for (const [name, value] of Object.entries(options as object)) {
     if (value === undefined || Object.hasOwn(known, name)) continue
     const names = Object.keys(known).join(', ')
-    throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${what}: there is no '${name}', wanted ${names}`)
+    throw new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      `Cannot use ${what}: unknown option '${name}', expected ${names}`,
+    )
   }
 }
 
@@ -28,13 +31,16 @@ export function checkOptions(what: string, options: unknown, known: Readonly<Rec
 export function oneOf<T extends string>(name: string, value: T, choices: readonly T[]): T {
   if (choices.includes(value)) return value
   const wanted = choices.map((choice) => `'${choice}'`).join(', ')
-  throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${name}: ${show(value)}, wanted one of ${wanted}`)
+  throw new ClientError(
+    'CLIENT_BAD_ARGUMENT',
+    `Cannot use ${name}: ${show(value)}, expected one of ${wanted}`,
+  )
 }
 
 /** Returns `value` if it is true or false: text such as 'false' would count as true. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function flag(name: string, value: boolean): boolean {
   if (typeof value === 'boolean') return value
-  throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${name}: ${show(value)}, wanted true or false`)
+  throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${name}: ${show(value)}, expected true or false`)
 }
 
 /**
@@ -50,14 +56,14 @@ export function functionOf<N extends string, F>(
   if (given === undefined) return undefined
   const found: unknown = (given as Partial<typeof given> | null)?.[name]
   if (typeof found === 'function') return found as F
-  const message = `Cannot use ${option}: ${show(given)}, wanted an object with a function '${name}', such as json()`
+  const message = `Cannot use ${option}: ${show(given)}, expected an object with a function '${name}', such as json()`
   throw new ClientError('CLIENT_BAD_ARGUMENT', message)
 }
 
 /** Topics by name. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkTopics(topics: unknown): void {
   if (Array.isArray(topics) && topics.every((topic) => typeof topic === 'string' && topic !== '')) return
-  const message = `Cannot use topics: ${show(topics)}, wanted an array of names, such as ['events']`
+  const message = `Cannot use topics: ${show(topics)}, expected an array of names, such as ['events']`
   throw new ClientError('CLIENT_BAD_ARGUMENT', message)
 }
 
@@ -85,7 +91,7 @@ export function checkList(
     })
   }
   if (Array.isArray(list) && list.every(isAlike)) return
-  const message = `${attempted}: ${show(list)}, wanted an array such as ${JSON.stringify([example])}`
+  const message = `${attempted}: ${show(list)}, expected an array such as ${JSON.stringify([example])}`
   throw new ClientError('CLIENT_BAD_ARGUMENT', message)
 }
 

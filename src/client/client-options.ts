@@ -91,5 +91,8 @@ export function clientConfig(options: ClientOptions): ClientConfig {
 /** Checks that an option is a whole number in `[min, max]`. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function wholeNumber(name: string, value: number, min: number, max = 0x7fff_ffff): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value
-  throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${name}: ${show(value)}, wanted ${min} to ${max}`)
+  throw new ClientError(
+    'CLIENT_BAD_ARGUMENT',
+    `Cannot use ${name}: ${show(value)}, expected ${min} to ${max}`,
+  )
 }

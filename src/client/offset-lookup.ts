@@ -98,7 +98,7 @@ function groupByLeader(
     const link = exists ? cluster.findLeaderLink(query.topic, query.partition, 'requests') : null
     if (link === null) {
       const code = exists ? 'LEADER_NOT_AVAILABLE' : 'UNKNOWN_TOPIC_OR_PARTITION'
-      const message = `${attempt(query)}: ${exists ? 'it has no leader now' : 'there is no such partition'}`
+      const message = `${attempt(query)}: ${exists ? 'it has no leader' : 'there is no such partition'}`
       answers.set(query, failure(query, new ClientError(code, message, { retriable: exists })))
       continue
     }
@@ -151,7 +151,7 @@ function read(query: OffsetQuery, answer: ResponseOf<'ListOffsets'>): OffsetAnsw
     .find(({ name }) => name === query.topic)
     ?.partitions.find(({ partitionIndex }) => partitionIndex === query.partition)
   if (found === undefined) {
-    const message = `${attempt(query)}: the broker's answer leaves it out`
+    const message = `${attempt(query)}: it is missing from the response`
     return failure(query, new ClientError('CLIENT_PROTOCOL_VIOLATED', message))
   }
   const { errorCode, offset, timestamp, leaderEpoch } = found
@@ -160,7 +160,7 @@ function read(query: OffsetQuery, answer: ResponseOf<'ListOffsets'>): OffsetAnsw
 }
 
 function tooLate(query: OffsetQuery): OffsetAnswer {
-  const message = `${attempt(query)}: its leader did not answer in time`
+  const message = `${attempt(query)}: its leader did not respond in time`
   return failure(query, new ClientError('CLIENT_TIMED_OUT', message, { retriable: true }))
 }
 

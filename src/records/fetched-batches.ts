@@ -16,7 +16,7 @@ export function* splitBatches(bytes: Uint8Array): Generator<Uint8Array, void, un
     if (size < BATCH_HEADER_BYTES) {
       throw new RecordError(
         'RECORDS_BATCH_MALFORMED',
-        `Cannot split batches at offset ${baseOffsetAt(bytes, position)}: size is ${size} bytes, wanted at least ${BATCH_HEADER_BYTES}`,
+        `Cannot split batches at offset ${baseOffsetAt(bytes, position)}: size is ${size} bytes, expected at least ${BATCH_HEADER_BYTES}`,
       )
     }
     if (size > bytes.length - position) return

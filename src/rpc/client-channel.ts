@@ -223,9 +223,9 @@ export class ClientChannel {
     let body: ResponseOf<ApiName>
     try {
       const correlationId = responseCorrelationId(frame)
-      if (call === undefined) throw new Error(`an answer ${correlationId} that nobody asked for`)
+      if (call === undefined) throw new Error(`unexpected response with correlation ID ${correlationId}`)
       if (correlationId !== call.correlationId) {
-        throw new Error(`answer ${correlationId}, wanted ${call.correlationId}`)
+        throw new Error(`response with correlation ID ${correlationId}, expected ${call.correlationId}`)
       }
       body = decodeResponse(call.api, call.version, frame).body
     } catch (error) {
@@ -238,7 +238,7 @@ export class ClientChannel {
   }
 
   #violated(cause: Error): void {
-    const reason = `broken protocol: ${cause.message}`
+    const reason = `protocol violation: ${cause.message}`
     this.#shut(reason, (call) => {
       const message = this.#failure(call.api, reason)
       return new ChannelError('CHANNEL_PROTOCOL_VIOLATED', message, true, { cause })
@@ -270,7 +270,7 @@ export class ClientChannel {
   }
 
   #timedOut(): void {
-    const reason = 'a request was not answered in time'
+    const reason = 'a request timed out'
     this.#shut(reason, (call) => {
       const message = this.#failure(call.api, reason)
       return new ChannelError('CHANNEL_TIMED_OUT', message, true)
@@ -296,7 +296,7 @@ export class ClientChannel {
   }
 
   #failure(api: ApiName, reason: string): string {
-    return `No answer to ${api} from ${this.remote}: ${reason}`
+    return `Cannot get a response to ${api} from ${this.remote}: ${reason}`
   }
 }
 
@@ -327,5 +327,7 @@ function watched<A extends ApiName>(settler: Settler<A>, api: A, signal: AbortSi
 }
 
 function aborted(api: ApiName, signal: AbortSignal, wasSent: boolean): ChannelError {
-  return new ChannelError('CHANNEL_ABORTED', `${api} was aborted`, wasSent, { cause: signal.reason })
+  return new ChannelError('CHANNEL_ABORTED', `Cannot complete ${api}: aborted`, wasSent, {
+    cause: signal.reason,
+  })
 }

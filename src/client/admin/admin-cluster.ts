@@ -91,7 +91,7 @@ export async function describeQuorum(
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode, answer.errorMessage)
   const partition = answer.topics[0]?.partitions[0]
   if (partition === undefined)
-    throw new ClientError('CLIENT_PROTOCOL_VIOLATED', `${attempted}: the answer leaves it out`)
+    throw new ClientError('CLIENT_PROTOCOL_VIOLATED', `${attempted}: it is missing from the response`)
   if (partition.errorCode !== 0) throw brokerError(attempted, partition.errorCode, partition.errorMessage)
   return {
     leaderId: countOrNull(partition.leaderId),
@@ -120,7 +120,7 @@ export async function drainBroker(
   brokerId: number,
   options: AdminOptions,
 ): Promise<DrainProgress> {
-  const attempted = `Cannot move the replicas of broker ${brokerId} away`
+  const attempted = `Cannot drain broker ${brokerId}`
   const answer = await requests.change('DrainBroker', attempted, options, () => ({ brokerId }))
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode, answer.errorMessage)
   const { startedCount, leftCount, stuckCount } = answer

@@ -38,7 +38,7 @@ export async function listGroupOffsets(
 ): Promise<GroupOffsets[]> {
   return forEachGroup(requests, 'Cannot list committed offsets', groupIds, options, async (coordinator) => {
     const { groupId } = coordinator
-    const attempted = `Cannot list what group '${groupId}' has committed`
+    const attempted = `Cannot list the committed offsets of group '${groupId}'`
     const bodyFor = (ready: ReadyLink) => fetchBody(ready, groupId, options.partitions)
     return repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
       const sent = { timeoutMs, signal: options.signal, versionMax: FETCH_BY_NAME_VERSION_MAX }

@@ -83,7 +83,7 @@ async function groupsOf(
   const ready = await requests.link(brokerId).unthrottled(attempted, signal)
   const version = ready.version('ListGroups')
   if (states.length > 0 && version < STATES_SINCE_VERSION) {
-    const message = `${attempted}: it does not tell their states`
+    const message = `${attempted}: it does not support filtering by state`
     throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message)
   }
   const body = {
@@ -295,7 +295,7 @@ export function repeated<T>(
 export function only<T>(answers: readonly T[], attempted: string): T {
   const [first] = answers
   if (first !== undefined) return first
-  throw new ClientError('CLIENT_PROTOCOL_VIOLATED', `${attempted}: the answer leaves it out`)
+  throw new ClientError('CLIENT_PROTOCOL_VIOLATED', `${attempted}: it is missing from the response`)
 }
 
 /** A failure of one of several; what is none of the client's is thrown. */

@@ -23,7 +23,7 @@ export async function addVoter(
   nodeId: number,
   options: VoterOptions,
 ): Promise<void> {
-  const attempted = `Cannot give node ${nodeId} a vote`
+  const attempted = `Cannot add voter ${nodeId}`
   const voterDirectoryId = options.directoryId ?? (await directoryOf(requests, nodeId, attempted, options))
   const answer = await requests.change('AddRaftVoter', attempted, options, (timeoutMs) => ({
     ...{ clusterId: null, timeoutMs, voterId: nodeId, voterDirectoryId, listeners: [] },
@@ -36,7 +36,7 @@ export async function removeVoter(
   nodeId: number,
   options: VoterOptions,
 ): Promise<void> {
-  const attempted = `Cannot take the vote of node ${nodeId}`
+  const attempted = `Cannot remove voter ${nodeId}`
   const voterDirectoryId = options.directoryId ?? ZERO_UUID
   const answer = await requests.change('RemoveRaftVoter', attempted, options, () => ({
     ...{ clusterId: null, voterId: nodeId, voterDirectoryId },

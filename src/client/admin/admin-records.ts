@@ -52,7 +52,7 @@ export async function deleteRecords(
       cluster.refreshSoon()
       throw new ClientError(
         'LEADER_NOT_AVAILABLE',
-        `Cannot delete records of ${deletion.topic}-${deletion.partition}: it has no leader now`,
+        `Cannot delete records of ${deletion.topic}-${deletion.partition}: it has no leader`,
         { retriable: true, ...locationOf(deletion) },
       )
     }

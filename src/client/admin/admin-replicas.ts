@@ -59,7 +59,7 @@ export async function alterPartitionReassignments(
   moves: readonly NewReassignment[],
   options: ReassignOptions,
 ): Promise<void> {
-  const attempted = 'Cannot move partitions'
+  const attempted = 'Cannot reassign partitions'
   checkPartitions(attempted, moves)
   const topics = [...groupBy(moves, ({ topic }) => topic)].map(([name, some]) => ({
     name,
@@ -91,7 +91,7 @@ export async function listPartitionReassignments(
   partitions: readonly TopicPartition[] | null,
   options: AdminOptions,
 ): Promise<Reassignment[]> {
-  const attempted = 'Cannot list the partitions that move'
+  const attempted = 'Cannot list partition reassignments'
   if (partitions !== null) checkPartitions(attempted, partitions)
   const topics =
     partitions === null

@@ -129,7 +129,7 @@ export async function describeTopics(
     if (found === undefined)
       throw new ClientError(
         'CLIENT_PROTOCOL_VIOLATED',
-        `Cannot describe topic '${name}': the answer leaves it out`,
+        `Cannot describe topic '${name}': it is missing from the response`,
       )
     const partitions = found.partitions.toSorted((a, b) => a.partition - b.partition)
     return { name, topicId: idOrNull(found.topicId), isInternal: found.isInternal, partitions }

@@ -28,9 +28,9 @@ const FORM = /^(?:(tcp|wss?|in-process):\/\/)?(\[[^\]]+\]|[^/:[\]\s]+)(?::(\d{1,
 export function parseBootstrap(bootstrap: string | readonly string[]): readonly Address[] {
   const texts: unknown = typeof bootstrap === 'string' ? bootstrap.split(',') : bootstrap
   if (!isTexts(texts))
-    throw bad(`bootstrap is ${JSON.stringify(texts)}, wanted text such as 'localhost:9092'`)
+    throw bad(`bootstrap is ${JSON.stringify(texts)}, expected text such as 'localhost:9092'`)
   const addresses = texts.map((text) => parseAddress(text.trim()))
-  if (addresses.length === 0) throw bad('the list is empty, wanted at least one host:port')
+  if (addresses.length === 0) throw bad('the list is empty, expected at least one host:port')
   return addresses
 }
 
@@ -45,16 +45,16 @@ export function brokerAddress(bootstrap: Address, host: string, port: number): A
 function parseAddress(text: string): Address {
   const match = FORM.exec(text)
   if (match === null)
-    throw bad(`'${text}' is no address, wanted host:port, ws://host:port or in-process://name`)
+    throw bad(`'${text}' is not an address, expected host:port, ws://host:port or in-process://name`)
   const [, scheme = 'tcp', host, port, path = ''] = match
   if (port !== undefined && (Number(port) < 1 || Number(port) > 65_535)) {
-    throw bad(`'${text}' has port ${port}, wanted 1 to 65535`)
+    throw bad(`'${text}' has port ${port}, expected 1 to 65535`)
   }
   switch (scheme) {
     case 'in-process':
       return { url: `in-process://${host}`, label: text }
     case 'tcp':
-      if (path !== '') throw bad(`'${text}' has a path, wanted host:port`)
+      if (path !== '') throw bad(`'${text}' has a path, expected host:port`)
       return { url: `tcp://${host}:${port ?? DEFAULT_PORT}`, label: `${host}:${port ?? DEFAULT_PORT}` }
     default:
       return { url: `${scheme}://${host}${port === undefined ? '' : `:${port}`}${path}`, label: text }

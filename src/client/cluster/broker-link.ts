@@ -245,7 +245,7 @@ export class BrokerLink {
 
   #closedError(): ClientError {
     if (this.#isRetired) {
-      const message = `Cannot use the connection to ${this.address.label}: it was given up`
+      const message = `Cannot use the connection to ${this.address.label}: the client closed it to reconnect`
       return new ClientError('CLIENT_DISCONNECTED', message, { retriable: true })
     }
     return new ClientError(
@@ -314,7 +314,7 @@ export class ReadyLink {
     const wanted = `${ours.first} to ${Math.min(ours.last, versionMax)}`
     throw new ClientError(
       'CLIENT_UNSUPPORTED_BY_BROKER',
-      `Cannot send ${api} to ${this.#link.address.label}: it serves versions ${found}, wanted ${wanted}`,
+      `Cannot send ${api} to ${this.#link.address.label}: the broker supports versions ${found}, expected ${wanted}`,
     )
   }
 
@@ -374,7 +374,7 @@ async function handshake(
       ranges.set(apiKey, { first: minVersion, last: maxVersion })
     }
     if (answer.errorCode === 0) return ranges
-    const attempted = `Cannot agree on versions with ${channel.remote}`
+    const attempted = `Cannot negotiate API versions with ${channel.remote}`
     if (answer.errorCode !== UNSUPPORTED_VERSION || attempt === HANDSHAKE_ATTEMPTS_MAX || version === 0) {
       throw brokerError(attempted, answer.errorCode)
     }

@@ -225,7 +225,7 @@ export class Cluster {
         throw brokerError(
           attempted,
           topic.errorCode,
-          isUnknown ? 'no broker has it; create it first' : null,
+          isUnknown ? 'it does not exist; create it first' : null,
           { topic: name },
         )
       }
@@ -353,7 +353,7 @@ export class Cluster {
     const links = [...new Set([...this.#candidates(), ...bootstrap])]
     const attempts = links.map((link) => () => this.#ask(link))
     const outcome = await hedged(this.ports.clock, attempts, HEDGE_PATIENCE_MS)
-    if (this.isClosed) throw new ClientError('CLIENT_CLOSED', 'Cannot ask for metadata: the client is closed')
+    if (this.isClosed) throw new ClientError('CLIENT_CLOSED', 'Cannot request metadata: the client is closed')
     if (outcome.kind === 'answered') {
       const { link, answers } = outcome.value
       this.#doubted = null
@@ -393,7 +393,7 @@ export class Cluster {
       throw brokerError(`Cannot get metadata from ${link.address.label}`, answer.errorCode)
     }
     if (answer.brokers.length === 0) {
-      const message = `Cannot get metadata from ${link.address.label}: it names no brokers, wanted at least one`
+      const message = `Cannot get metadata from ${link.address.label}: the response lists no brokers, expected at least one`
       throw new ClientError('CLIENT_PROTOCOL_VIOLATED', message, { retriable: true })
     }
     return answer

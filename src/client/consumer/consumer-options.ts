@@ -184,7 +184,7 @@ export function consumerConfig<K, V>(options: ConsumerOptions<K, V>): ConsumerCo
 export function rackOf(rack: string | undefined): string | null {
   if (rack === undefined) return null
   if (typeof rack === 'string' && rack !== '') return rack
-  throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use rack: ${JSON.stringify(rack)}, wanted a name`)
+  throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use rack: ${JSON.stringify(rack)}, expected a name`)
 }
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
@@ -194,7 +194,7 @@ export function checkStart(from: StartPosition): void {
   if (Number.isInteger(number) && Number(number) >= 0 && Number(number) <= INT64_MAX) return
   throw new ClientError(
     'CLIENT_BAD_ARGUMENT',
-    `Cannot read from ${show(from)}: wanted 'beginning', 'end', an offset, a Date, or { timestamp } in ms`,
+    `Cannot read from ${show(from)}: expected 'beginning', 'end', an offset, a Date, or { timestamp } in ms`,
   )
 }
 

@@ -54,7 +54,7 @@ const TURN_BYTES_MAX = 2 * 1024 * 1024
 const BAD_RECORD_BYTES = 16 * 1024
 
 const NOTHING_TO_READ =
-  'Cannot read: the consumer was not told what; give it topics, or assign partitions to it first'
+  'Cannot read: the consumer has no topics or partitions; give it topics, or assign partitions to it first'
 
 /** Numbers consumers, since each has its own connections. */
 let nextConsumerId = 0
@@ -289,7 +289,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     take: (found: Current<K, V>) => T,
   ): Promise<T | null> {
     for (;;) {
-      if (signal?.aborted === true) throw abortedError('Cannot read on', signal)
+      if (signal?.aborted === true) throw abortedError('Cannot read records', signal)
       if (this.isClosed || isLeft()) return null
       if (!this.#isAssigned) throw new ClientError('CLIENT_BAD_ARGUMENT', NOTHING_TO_READ)
       this.#resolver.throwIfFailed()
@@ -470,7 +470,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   #checkAssignable(): void {
     this.#checkOpen()
     if (this.#topics.isEmpty) return
-    const message = 'Cannot assign partitions: the consumer was made for whole topics'
+    const message = 'Cannot assign partitions: the consumer was created with the topics option'
     throw new ClientError('CLIENT_BAD_ARGUMENT', message)
   }
 

@@ -132,7 +132,7 @@ export class FetchResponses {
       if (cutSize > CUT_BATCH_BYTES_MAX) {
         partition.error = new ClientError(
           'CLIENT_CORRUPT_BATCH',
-          `Cannot read the batch at offset ${partition.fetchOffset} of ${nameOf(partition)}: it claims ${cutSize} bytes, wanted at most ${CUT_BATCH_BYTES_MAX}`,
+          `Cannot read the batch at offset ${partition.fetchOffset} of ${nameOf(partition)}: it claims ${cutSize} bytes, expected at most ${CUT_BATCH_BYTES_MAX}`,
           fetchLocation(partition),
         )
       }

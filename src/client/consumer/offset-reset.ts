@@ -53,10 +53,10 @@ export function positionGone(
     partition.seek(onOutOfRange, true)
     return
   }
-  const start = logStartOffset >= 0 ? ` (it starts at ${logStartOffset})` : ''
+  const start = logStartOffset >= 0 ? ` (the log starts at ${logStartOffset})` : ''
   partition.error = new ClientError(
     'OFFSET_OUT_OF_RANGE',
-    `Cannot read ${nameOf(partition)} at offset ${fetchOffset}: the log does not have it${start}; seek, or set onOutOfRange`,
+    `Cannot read ${nameOf(partition)} at offset ${fetchOffset}: the offset is out of range${start}; seek, or set onOutOfRange`,
     fetchLocation(partition),
   )
 }
@@ -70,7 +70,7 @@ export function logCut(partition: AssignedPartition, endOffset: number, onOutOfR
   }
   partition.error = new ClientError(
     'CLIENT_LOG_TRUNCATED',
-    `Cannot read ${nameOf(partition)} at offset ${partition.fetchOffset}: the log was cut at ${endOffset}, records read from there on are gone; seek to go on`,
+    `Cannot read ${nameOf(partition)} at offset ${partition.fetchOffset}: the log was truncated at ${endOffset} and the records read after that are lost; seek to continue`,
     fetchLocation(partition),
   )
 }
@@ -90,7 +90,7 @@ export function topicRemade(partition: AssignedPartition, onOutOfRange: OnOutOfR
   }
   partition.error = new ClientError(
     'CLIENT_LOG_TRUNCATED',
-    `Cannot read ${nameOf(partition)} at offset ${partition.fetchOffset}: the topic was deleted and created anew; seek to its beginning to go on`,
+    `Cannot read ${nameOf(partition)} at offset ${partition.fetchOffset}: the topic was deleted and recreated; seek to its beginning to continue`,
     fetchLocation(partition),
   )
 }

@@ -210,7 +210,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     if (typeof handler !== 'function')
       throw new ClientError(
         'CLIENT_BAD_ARGUMENT',
-        `Cannot run ${show(handler)}: wanted a function that handles a record`,
+        `Cannot run ${show(handler)}: expected a function that handles a record`,
       )
     const concurrency = wholeNumber('concurrency', options.concurrency ?? DEFAULT_CONCURRENCY, 1)
     this.#checkSubscribed()
@@ -332,7 +332,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
 
   /** The offset of the next record to deliver; null until it is known. */
   position(partition: TopicPartition): number | null {
-    const { isLeaving, done } = this.#owned(partition, 'tell the position')
+    const { isLeaving, done } = this.#owned(partition, 'get the position')
     return isLeaving ? done : this.#engine.position(partition)
   }
 
@@ -459,8 +459,8 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     const { handlerTimeoutMs, group } = this.#config
     const message =
       owned === null
-        ? 'A listener took too long: this member leaves its group until that has ended'
-        : 'A record was in hand for too long: this member leaves its group until it asks for the next'
+        ? 'Cannot finish a rebalance listener within handlerTimeoutMs; leaving the group until it returns'
+        : 'Cannot process a record within handlerTimeoutMs; leaving the group until the next record is requested'
     const place = owned === null ? {} : { topic: owned.topic, partition: owned.partition }
     this.#cluster.ports.logger.warn(message, {
       event: 'client.handler_timeout',

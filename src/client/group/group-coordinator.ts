@@ -59,7 +59,7 @@ export class GroupCoordinator {
     try {
       const link = this.#cluster.findLink(nodeId, 'requests')
       if (link === null) {
-        const message = `Cannot send ${api}: the cluster does not name broker ${nodeId}, which coordinates group '${this.groupId}'`
+        const message = `Cannot send ${api}: the metadata does not list broker ${nodeId}, which coordinates group '${this.groupId}'`
         throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true })
       }
       const ready = await link.unthrottled(`Cannot send ${api}`, options.signal)
@@ -91,7 +91,7 @@ export class GroupCoordinator {
     let last: ClientError | null = null
     for (let count = 1; ; count++) {
       const leftMs = deadlineMs - clock.monotonicMs()
-      if (leftMs <= 0) throw new ClientError('CLIENT_TIMED_OUT', `${attempted}: ${last?.message ?? 'no answer in time'}`, { retriable: true, ...(last === null ? {} : { cause: last }) }) // prettier-ignore
+      if (leftMs <= 0) throw new ClientError('CLIENT_TIMED_OUT', `${attempted}: ${last?.message ?? 'the request timed out'}`, { retriable: true, ...(last === null ? {} : { cause: last }) }) // prettier-ignore
       try {
         const result = await attempt(Math.min(leftMs, this.#cluster.config.requestTimeoutMs))
         if (result !== null) return result

@@ -261,7 +261,7 @@ export class Membership {
 
   #refused(answer: ResponseOf<'ConsumerGroupHeartbeat'>): number | null {
     const { name } = errorByCode(answer.errorCode)
-    const attempted = `Cannot be a member of group '${this.#config.group}'`
+    const attempted = `Cannot join or stay in group '${this.#config.group}'`
     const error = brokerError(attempted, answer.errorCode, answer.errorMessage)
     if (this.#coordinator.isPassing(answer.errorCode) || error.retriable) return this.#again(error)
     if (FENCED.has(name)) {

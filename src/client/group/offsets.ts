@@ -88,7 +88,7 @@ export class GroupOffsets {
   async commit(offsets: readonly OwnedOffset[], options: OffsetOptions = {}): Promise<void> {
     const { life } = this.#membership
     if (this.#commits.depth >= COMMITS_WAITING_MAX) {
-      const message = `Cannot commit: ${COMMITS_WAITING_MAX} commits wait already; await them`
+      const message = `Cannot commit: ${COMMITS_WAITING_MAX} commits are already pending; await them`
       throw new ClientError('CLIENT_BAD_ARGUMENT', message, { retriable: true })
     }
     const attempted = `Cannot commit offsets of group '${this.#groupId}'`
@@ -102,7 +102,7 @@ export class GroupOffsets {
     const { clock } = this.#coordinator.cluster.ports
     await settledBy(clock, limits.deadlineMs, abortable(committing, attempted, limits.signal))
     if (turn.hasCome) return committing
-    const message = `${attempted}: others that were asked for before are not done`
+    const message = `${attempted}: earlier commits are still pending`
     throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
   }
 
@@ -121,7 +121,7 @@ export class GroupOffsets {
     options: OffsetOptions = {},
   ): Promise<CommittedOffset[]> {
     if (partitions.length === 0) return []
-    const attempted = `Cannot fetch what group '${this.#groupId}' has committed`
+    const attempted = `Cannot fetch the committed offsets of group '${this.#groupId}'`
     return this.#coordinator.retried(attempted, this.#limits(options), async (timeoutMs) => {
       const { memberId, epoch } = this.#membership
       const topics = byTopic(
@@ -143,7 +143,7 @@ export class GroupOffsets {
       })
       const group = answer.groups[0]
       if (group === undefined)
-        throw new ClientError('CLIENT_PROTOCOL_VIOLATED', `${attempted}: the answer has no group`)
+        throw new ClientError('CLIENT_PROTOCOL_VIOLATED', `${attempted}: the response has no group`)
       if (!(await this.#mayGoOn(attempted, group.errorCode))) return null
       const found: CommittedOffset[] = []
       for (const { name, topicId, partitions: answers } of group.topics) {
@@ -258,6 +258,6 @@ function byTopic<T extends TopicPartition, U>(
 }
 
 export function notAMember(attempted: string, cause?: Error): ClientError {
-  const message = `${attempted}: the group has given this member up, and others may have read on; what it did since its last commit will be repeated`
+  const message = `${attempted}: this member was removed from the group; records processed since its last commit will be delivered again`
   return new ClientError('CLIENT_NOT_A_MEMBER', message, cause === undefined ? {} : { cause })
 }

@@ -61,7 +61,7 @@ export class BatchOutcomes {
   #settle(answer: ProduceAnswer, sent: SentBatch, one: PartitionAnswer | null): boolean {
     const { queue, batch, topicId } = sent
     if (one === null) {
-      const message = `Cannot tell whether ${describeBatch(batch)} was written: the broker's answer leaves it out`
+      const message = `Cannot confirm the write of ${describeBatch(batch)}: it is missing from the response`
       this.#unanswered(queue, batch, new ClientError('CLIENT_PROTOCOL_VIOLATED', message))
       return false
     }

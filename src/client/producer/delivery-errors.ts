@@ -32,7 +32,7 @@ export function noteTrouble(queue: PartitionQueue, cause: Error, nowMs: number, 
 }
 
 export function noLeader({ topic, partition }: PartitionQueue): ClientError {
-  const message = `Cannot write to ${topic}-${partition}: it has no leader now`
+  const message = `Cannot write to ${topic}-${partition}: it has no leader`
   return new ClientError('LEADER_NOT_AVAILABLE', message, { retriable: true, topic, partition })
 }
 
@@ -41,7 +41,7 @@ export function deliveryUnknown(batch: ProducerBatch, cause: ClientError | null)
   const told = cause === null ? '' : `: ${cause.code}`
   return new ClientError(
     'CLIENT_DELIVERY_UNKNOWN',
-    `Cannot tell whether ${describeBatch(batch)} was written: an answer was lost, and the broker does not remember${told}; read the partition's end before sending it again`,
+    `Cannot confirm the write of ${describeBatch(batch)}: a response was lost and the broker no longer has the producer state${told}; read the partition's end before sending it again`,
     { cause, ...locationOf(batch) },
   )
 }
@@ -60,7 +60,7 @@ export function lineTimedOut(
 ): ClientError {
   const reason = isKnown
     ? `${bufferedBytes} of ${bufferBytesMax} bytes (bufferBytesMax) wait for acknowledgement`
-    : 'no broker has told of its partitions'
+    : 'its metadata is not available'
   const message = `Cannot send to '${topic}' within ${lineTimeoutMs} ms (lineTimeoutMs): ${reason}; it was not sent`
   return new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, topic })
 }

@@ -164,7 +164,7 @@ export class PartitionQueue {
     if (this.#retries[0] === batch) this.#retries.shift()
     else {
       if (this.#fresh.shift() !== batch)
-        broken(`Batches of ${this.topic}-${this.partition} left out of order`)
+        broken(`Batches of ${this.topic}-${this.partition} were sent out of order`)
       if (this.open === batch) this.open = null
       batch.order = this.#nextOrder++
       if (isIdempotent) this.#number(batch)
@@ -230,7 +230,10 @@ export class PartitionQueue {
    *   that would come. They are dropped here; the caller fails them as unknown.
    */
   startOver(identity: ProducerIdentity): readonly ProducerBatch[] {
-    assert(this.#inFlight.length === 0, `Numbers of ${this.topic}-${this.partition} changed in flight`)
+    assert(
+      this.#inFlight.length === 0,
+      `Sequence numbers of ${this.topic}-${this.partition} changed in flight`,
+    )
     const unknown = this.#retries.filter((batch) => batch.mayBeInLog)
     for (const batch of unknown) remove(this.#retries, batch)
     this.#identity = identity
@@ -248,8 +251,7 @@ export class PartitionQueue {
   }
 
   #number(batch: ProducerBatch): void {
-    if (this.#identity === null)
-      broken(`Batch of ${this.topic}-${this.partition} sent before there was an identity`)
+    if (this.#identity === null) broken(`Batch of ${this.topic}-${this.partition} sent without a producer ID`)
     batch.identity = this.#identity
     batch.baseSequence = this.#nextSequence
     this.#nextSequence = (this.#nextSequence + batch.recordCount) % SEQUENCE_COUNT

@@ -69,7 +69,7 @@ export class ProduceRequest {
     if (this.size <= SENT_BATCH_BYTES_MAX) return
     const { batch } = this.#topics[0]!.sent[0]!
     if (batch.sizeBytes <= SENT_BATCH_BYTES_MAX) return
-    const message = `Cannot write ${describeBatch(batch)}: ${batch.sizeBytes} bytes, wanted at most ${SENT_BATCH_BYTES_MAX}`
+    const message = `Cannot write ${describeBatch(batch)}: ${batch.sizeBytes} bytes, expected at most ${SENT_BATCH_BYTES_MAX}`
     throw new ClientError('MESSAGE_TOO_LARGE', message)
   }
 

@@ -133,13 +133,13 @@ export function producerConfig<K, V>(options: ProducerOptions<K, V>): ProducerCo
   checkOptions('the options of a producer', options, OPTIONS)
   const acks: unknown = options.acks ?? 'all'
   if (acks !== 'all' && acks !== 1 && acks !== 0) {
-    throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use acks: ${String(acks)}, wanted 'all', 1 or 0`)
+    throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use acks: ${String(acks)}, expected 'all', 1 or 0`)
   }
   const idempotent = flag('idempotent', options.idempotent ?? acks === 'all')
   if (idempotent && acks !== 'all') {
     throw new ClientError(
       'CLIENT_BAD_ARGUMENT',
-      `Cannot be idempotent with acks ${String(acks)}, wanted 'all'`,
+      `Cannot enable idempotence with acks ${String(acks)}, expected 'all'`,
     )
   }
   const inFlightMax = idempotent ? IDEMPOTENT_IN_FLIGHT_MAX : undefined
@@ -147,7 +147,7 @@ export function producerConfig<K, V>(options: ProducerOptions<K, V>): ProducerCo
   const serializeValue = functionOf('value', options.value, 'serialize') ?? (bytes.serialize as Serializer<V>)
   const partitioner: unknown = options.partitioner ?? keyPartitioner
   if (typeof partitioner !== 'function') {
-    const message = `Cannot use partitioner: ${show(partitioner)}, wanted a function`
+    const message = `Cannot use partitioner: ${show(partitioner)}, expected a function`
     throw new ClientError('CLIENT_BAD_ARGUMENT', message)
   }
   return {

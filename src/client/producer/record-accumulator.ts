@@ -103,7 +103,7 @@ export class RecordAccumulator<K, V> {
     }
     return signal === undefined
       ? promise
-      : abortable(promise, `Cannot tell the outcome of a send to '${record.topic}'`, signal)
+      : abortable(promise, `Cannot confirm a send to '${record.topic}'`, signal)
   }
 
   addAll(
@@ -120,7 +120,7 @@ export class RecordAccumulator<K, V> {
       signal,
     )
     group.handedOver()
-    return abortable(group.promise, 'Cannot tell the outcome of a send', signal)
+    return abortable(group.promise, 'Cannot confirm a send', signal)
   }
 
   /** Resolves when every record sent before has an outcome. */

@@ -22,18 +22,18 @@ export function recordFault(record: unknown): ClientError | null {
     // A deletion, unless the value has another name here, such as the `messages` of kafkajs.
     const other = Object.keys(record as object).find((name) => !Object.hasOwn(RECORD_PARTS, name))
     if (other === undefined) return null
-    const message = `Cannot send a record without value to '${topic}': it has '${other}', wanted { topic: 'events', value: 'text' }, or value: null${suggestion(other)}`
+    const message = `Cannot send a record without value to '${topic}': it has '${other}', expected { topic: 'events', value: 'text' }, or value: null${suggestion(other)}`
     return new ClientError('CLIENT_BAD_ARGUMENT', message)
   }
   const found = topic === undefined ? show(record) : `a record with topic ${show(topic)}`
-  const message = `Cannot send ${found}: wanted a record such as { topic: 'events', value: 'text' }`
+  const message = `Cannot send ${found}: expected a record such as { topic: 'events', value: 'text' }`
   return new ClientError('CLIENT_BAD_ARGUMENT', message)
 }
 
 /** As `recordFault`, for many: the first that there is. */
 export function recordsFault(records: unknown): ClientError | null {
   if (!Array.isArray(records)) {
-    const message = `Cannot send ${show(records)}: wanted an array of records`
+    const message = `Cannot send ${show(records)}: expected an array of records`
     return new ClientError('CLIENT_BAD_ARGUMENT', message)
   }
   for (const record of records as readonly unknown[]) {

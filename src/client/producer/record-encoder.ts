@@ -121,7 +121,7 @@ function payloadBytes(
   if (payload instanceof Uint8Array) return payload
   throw new ClientError(
     'CLIENT_BAD_ARGUMENT',
-    `Cannot send the ${part} of a record to '${topic}': it is of type ${typeof payload}, wanted text, a Uint8Array or null; give the producer a serializer for other types`,
+    `Cannot send the ${part} of a record to '${topic}': it is of type ${typeof payload}, expected text, a Uint8Array or null; give the producer a serializer for other types`,
   )
 }
 
@@ -133,7 +133,7 @@ export function headerPairs(headers: HeadersInput, topic: string): readonly (rea
   }
   throw new ClientError(
     'CLIENT_BAD_ARGUMENT',
-    `Cannot send a record to '${topic}': its headers are ${show(headers)}, wanted an object such as { kind: 'order' }, or pairs of key and value`,
+    `Cannot send a record to '${topic}': its headers are ${show(headers)}, expected an object such as { kind: 'order' }, or pairs of key and value`,
   )
 }
 

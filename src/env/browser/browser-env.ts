@@ -44,7 +44,7 @@ export function browserEnv(options: BrowserEnvOptions = {}): Env {
 
 function refuse(path: string): Promise<never> {
   return Promise.reject(
-    new FileError('FILE_NO_ACCESS', `Used ${path}: a browser has no file system for this`, path),
+    new FileError('FILE_NO_ACCESS', `Cannot access ${path}: a browser has no file system`, path),
   )
 }
 

@@ -45,7 +45,7 @@ export class BrowserNetwork implements Network {
   }
 
   async listen(): Promise<Listener> {
-    throw new NetworkError('NETWORK_NO_ACCESS', 'Listened for connections: a browser cannot')
+    throw new NetworkError('NETWORK_NO_ACCESS', 'Cannot listen for connections: browsers do not support it')
   }
 
   connect(url: string, options: ConnectOptions): Promise<Connection> {
@@ -54,11 +54,11 @@ export class BrowserNetwork implements Network {
       if (!/^wss?:\/\/./.test(url) || (options.subprotocol ?? SUBPROTOCOL) !== SUBPROTOCOL) {
         throw new NetworkError(
           'NETWORK_BAD_ADDRESS',
-          `Connected to ${JSON.stringify(url)}: wanted ws:// or wss://, and the subprotocol ${SUBPROTOCOL}`,
+          `Cannot connect to ${JSON.stringify(url)}: expected ws:// or wss://, and the subprotocol ${SUBPROTOCOL}`,
         )
       }
       if (signal?.aborted === true) {
-        throw new NetworkError('NETWORK_ABORTED', `Connected to ${url}: given up before it began`)
+        throw new NetworkError('NETWORK_ABORTED', `Cannot connect to ${url}: aborted`)
       }
       const socket = this.#open(url)
       const finish = () => {
@@ -70,17 +70,17 @@ export class BrowserNetwork implements Network {
       const fail = (code: 'NETWORK_ABORTED' | 'NETWORK_TIMED_OUT' | 'NETWORK_UNREACHABLE', why: string) => {
         finish()
         socket.close()
-        reject(new NetworkError(code, `Connected to ${url}: ${why}`))
+        reject(new NetworkError(code, `Cannot connect to ${url}: ${why}`))
       }
       const cancelTimer = this.#clock.after(timeoutMs, () =>
-        fail('NETWORK_TIMED_OUT', `no answer within ${timeoutMs} ms`),
+        fail('NETWORK_TIMED_OUT', `timed out after ${timeoutMs} ms`),
       )
-      const forget = onAbort(signal, () => fail('NETWORK_ABORTED', 'given up by the caller'))
+      const forget = onAbort(signal, () => fail('NETWORK_ABORTED', 'aborted'))
       // Browsers keep the reason from the page on purpose; all that is known is that it did not open.
       socket.onclose = () =>
         fail(
           'NETWORK_UNREACHABLE',
-          'it did not open: nothing listens there, or it refused this page’s origin',
+          'the broker is unreachable, or websocket.origins does not allow this page',
         )
       socket.onerror = () => undefined // `onclose` follows.
       socket.onopen = () => {
@@ -92,14 +92,16 @@ export class BrowserNetwork implements Network {
 
   #open(url: string): WebSocketLike {
     if (this.#WebSocket === null) {
-      throw new NetworkError('NETWORK_NO_ACCESS', `Connected to ${url}: this platform has no WebSocket`)
+      throw new NetworkError('NETWORK_NO_ACCESS', `Cannot connect to ${url}: this platform has no WebSocket`)
     }
     try {
       const socket = new this.#WebSocket(url, [SUBPROTOCOL])
       socket.binaryType = 'arraybuffer'
       return socket
     } catch (error) {
-      throw new NetworkError('NETWORK_BAD_ADDRESS', `Connected to ${url}: ${String(error)}`, { cause: error })
+      throw new NetworkError('NETWORK_BAD_ADDRESS', `Cannot connect to ${url}: ${String(error)}`, {
+        cause: error,
+      })
     }
   }
 }
@@ -225,7 +227,7 @@ class BrowserConnection implements Connection {
     this.#held.push(message)
     this.#heldBytes += message.length
     if (this.#heldBytes > PAUSED_MESSAGES_MAX * this.#options.messageBytesMax)
-      this.close('sent more than was asked for')
+      this.close('the receive buffer is full')
   }
 
   #releaseHeld(): void {

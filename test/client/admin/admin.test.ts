@@ -428,7 +428,7 @@ describe('Admin.deleteRecords()', () => {
     async (before) => {
       const { broker, admin } = await start({ Metadata: ledBy(1, 0), DeleteRecords: () => deleted })
       const deleting = broker.settled(admin.deleteRecords([{ ...deletion, before }]))
-      await expect(deleting).rejects.toThrow(`Cannot use before: ${before}, wanted 0 to`)
+      await expect(deleting).rejects.toThrow(`Cannot use before: ${before}, expected 0 to`)
     },
   )
 

@@ -111,7 +111,7 @@ describe('Client', () => {
     const send = broker.client().producer().send({ topic: 't', value: 'a' })
     await expect(broker.settled(send)).rejects.toMatchObject({
       code: 'CLIENT_UNSUPPORTED_BY_BROKER',
-      message: expect.stringContaining('it serves versions none') as string,
+      message: expect.stringContaining('the broker supports versions none') as string,
     })
   })
 

@@ -367,7 +367,7 @@ describe('A consumer in a group', () => {
   it('ends with the word of the broker for a pattern that is none', async () => {
     const consumer = member({ topics: { pattern: '(' } })
     await expect(consumer.ready()).rejects.toMatchObject({ code: 'INVALID_REGULAR_EXPRESSION' })
-    expect(() => consumer.records()).toThrow("Cannot be a member of group 'g'")
+    expect(() => consumer.records()).toThrow("Cannot join or stay in group 'g'")
   })
 
   it('says so when there is no cluster to join, as every other use of a client', async () => {

@@ -644,8 +644,8 @@ describe('Producer', () => {
 
   it('refuses options that contradict each other', async () => {
     const { client } = await start({})
-    expect(() => client.producer({ acks: 1, idempotent: true })).toThrow("wanted 'all'")
-    expect(() => client.producer({ inFlightMax: 6 })).toThrow('wanted 1 to 5')
+    expect(() => client.producer({ acks: 1, idempotent: true })).toThrow("expected 'all'")
+    expect(() => client.producer({ inFlightMax: 6 })).toThrow('expected 1 to 5')
     expect(() => client.producer({ idempotent: false, inFlightMax: 60 })).not.toThrow()
   })
 })
