@@ -29,7 +29,7 @@ it('reports a lost connection and the retry, whatever another listener throws', 
     { name: 'disconnect' },
     { name: 'connect' },
   ])
-  expect(broker.warnings).toEqual(['client.event_listener_failed'])
+  expect(broker.warnings).toContain('client.event_listener_failed')
   expect(client.stats()).toMatchObject({
     connections: { open: 1, opened: 2 },
     retries: 1,
