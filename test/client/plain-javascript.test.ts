@@ -67,7 +67,10 @@ describe('A client in plain JavaScript', () => {
   it('names options that do not exist, and values that they cannot have', async () => {
     const { broker, client } = await start()
     const refused = (make: () => unknown, message: string): void => expect(make).toThrow(message)
-    refused(() => broker.client({ brokers: ['localhost:9092'] } as Partial<ClientOptions>), "unknown option 'brokers'")
+    refused(
+      () => broker.client({ brokers: ['localhost:9092'] } as Partial<ClientOptions>),
+      "unknown option 'brokers'",
+    )
     refused(() => broker.client({ bootstrap: 9092 } as never), 'bootstrap is 9092')
     refused(() => client.producer({ linger: 5 } as never), "unknown option 'linger'")
     refused(() => client.producer({ lingerMs: '5' } as never), 'lingerMs: "5", expected 0')
