@@ -1,7 +1,7 @@
 /** Topics that were deleted and created anew under the same name, as clients that had used them meet them. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Client } from '../../../src/index.ts'
-import { text } from '../../../src/index.ts'
+import { text, silentLogger } from '../../../src/index.ts'
 import { errorCode } from '../../../src/protocol/errors.ts'
 import { Cluster } from '../../../src/testing.ts'
 import { metadata, produced, ScriptedBroker } from '../scripted-broker.ts'
@@ -11,7 +11,7 @@ let client: Client
 
 beforeEach(async () => {
   cluster = await Cluster.start({ brokers: 1 })
-  client = cluster.client()
+  client = cluster.client({ logger: silentLogger })
 })
 
 afterEach(async () => {
@@ -107,7 +107,7 @@ it('a topic has not lost partitions because a broker that lags behind does not k
   })
   await broker.listen()
   const producer = broker
-    .client({ metadataMaxAgeMs: 1_000 })
+    .client({ logger: silentLogger, metadataMaxAgeMs: 1_000 })
     .producer({ partitioner: (_topic, _key, partitions) => partitions - 1 })
   expect(await broker.settled(producer.send({ topic: 't', value: 'a' }))).toMatchObject({ partition: 3 })
   count = 2

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { SimCluster } from '../../../src/sim/sim-cluster.ts'
 import { text } from '../../../src/client.ts'
+import { metadata, produced, ScriptedBroker } from '../scripted-broker.ts'
 
 let cluster, stale, other
 const run = (promise) => cluster.run(promise, 20_000)
@@ -99,4 +100,13 @@ it.each([
   await run(cluster.begin(cluster.addHost()))
   await cluster.pass(3000)
   expect(await run(call(stale.admin()))).toHaveLength(count)
+})
+
+it('waits for a broker whose metadata lags behind a new partition', async () => {
+  const broker = new ScriptedBroker({
+    Metadata: (request, { index }) => metadata(request, index < 4 ? 1 : 3),
+    Produce: (request) => produced(request),
+  })
+  await broker.listen()
+  expect(await broker.settled(broker.client().producer().send(added))).toMatchObject(added)
 })

@@ -28,7 +28,7 @@ it.each([{}, { group: 'g' }])('takes a Date as a position (%j)', async (options)
   expect((await first(consumer)).offset).toBe(1)
   consumer.seek(place, { timestamp: new Date(0) })
   expect((await first(consumer)).offset).toBe(0)
-  expect(() => consumer.seek(place, new Date('never'))).toThrow('Invalid Date')
+  expect(() => consumer.seek(place, new Date(NaN))).toThrow('Invalid Date')
 })
 
 it('takes a Date as a record timestamp and in listOffsets', async () => {

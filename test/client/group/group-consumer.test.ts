@@ -8,13 +8,14 @@ import type {
   TopicPartition,
 } from '../../../src/index.ts'
 import { Cluster } from '../../../src/testing.ts'
+import { silentLogger } from '../../../src/index.ts'
 
 let cluster: Cluster
 let client: Client
 
 beforeEach(async () => {
   cluster = await Cluster.start({ brokers: 1 })
-  client = cluster.client()
+  client = cluster.client({ logger: silentLogger })
 })
 
 afterEach(async () => {
@@ -221,7 +222,7 @@ describe('A consumer in a group', () => {
     await createTopic('t', 1)
     await produce('t', ['a', 'b', 'c'])
     await take(member(), 1).then(() => client.close())
-    client = cluster.client()
+    client = cluster.client({ logger: silentLogger })
     await client.admin().deleteRecords([{ topic: 't', partition: 0, before: 3 }])
 
     const second = member({ onOutOfRange: 'end' })

@@ -108,4 +108,34 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
       },
     },
   },
+  {
+    id: 'skips-before-the-dead-letter',
+    file: 'src/client/consumer/bad-records.ts',
+    find: 'policy.deadLetterTopic)\nreturn false',
+    replace: 'policy.deadLetterTopic)\nreturn true',
+    what: 'a record is skipped before its dead-letter copy is acknowledged',
+    breaks: ['G4'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/client/consumer/deserialize-policy.test.ts',
+        name: 'commits past a bad record only after the dead-letter topic has it',
+      },
+    },
+  },
+  {
+    id: 'pipe-ignores-the-write',
+    file: 'src/client/group/pipe.ts',
+    find: 'await writer.write(chunk)',
+    replace: 'writer.write(chunk).catch(() => undefined)',
+    what: 'pipeTo counts a record as processed when its write begins',
+    breaks: ['G4'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/client/group/streams.test.ts',
+        name: 'fails when the destination is destroyed during a write that never completes',
+      },
+    },
+  },
 ]
