@@ -226,12 +226,14 @@ export class ServerChannel {
   #closed(reason: string): void {
     this.#isClosed = true
     this.#options.requestBudget.forget(this.#resume)
-    this.#give(this.#requestBytes, this.#writeBytes)
+    this.#give(this.#requestBytes, 0)
     this.#options.responseBudget.give(this.#congestedBytes)
     this.#congestedBytes = 0
     this.#started.clear()
     this.#waiting.clear()
     this.#wakeEndWatchers()
+    // After the watchers, which may take over some of these bytes.
+    this.#give(0, this.#writeBytes)
     this.#options.onClose(reason)
   }
 }

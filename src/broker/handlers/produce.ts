@@ -23,6 +23,7 @@ import { checkFraming, checkHeader, finishBatch } from '../../records/produced-h
 import type { RecordsJob, RecordsResult } from '../../records/produced-records.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { recordsJob } from '../produce/records-job.ts'
+import { chargeUntilWritten } from '../produce/unwritten-batch.ts'
 import { growthOf } from '../produce/validation-scheduler.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { LeaderHints, NO_HINT } from './leader-hints.ts'
@@ -43,6 +44,8 @@ const HINTS_SINCE_VERSION = 10
 const ZSTD_SINCE_VERSION = 7
 /** "The producer's timestamps stand", and "no such offset". */
 const NONE = -1
+/** Smaller batches do not watch for the end of their connection: that would cost more than their memory is worth. */
+const WATCHED_BYTES_MIN = 4096
 
 export const produceApi: ApiDeclaration<'Produce'> = {
   handle: handleProduce,
@@ -222,7 +225,15 @@ function conclude(
     respond(response)
     return
   }
+  const { connection } = call.context
+  const bytes = job.batch.length + growthBytes
+  const charge = chargeUntilWritten(call.services.appendOrder.budget, partition, endOffset, bytes)
+  const isWatched = bytes >= WATCHED_BYTES_MIN
+  if (connection.isEnding) charge()
+  else if (isWatched) connection.watchEnd(charge)
   partition.whenAcked(endOffset, call.acks === -1 ? -1 : 1, call.deadlineMs, (failure) => {
+    if (isWatched) connection.unwatchEnd(charge)
+    if (failure === 'REQUEST_TIMED_OUT') charge()
     if (failure !== null) fail(response, failure)
     respond(response)
   })

@@ -19,11 +19,11 @@ interface Backlog {
 
 export class AppendOrder {
   readonly #backlogs = new Map<Channel, Backlog>()
-  readonly #budget: ByteBudget
+  readonly budget: ByteBudget
 
   /** @param budget - A closed connection stops counting its requests, so its backlog is charged here. */
   constructor(budget: ByteBudget) {
-    this.#budget = budget
+    this.budget = budget
   }
 
   /** @param bytes - Memory that the step holds. @returns Null if the step has already ended. */
@@ -38,7 +38,7 @@ export class AppendOrder {
       if (backlog.last !== last) return
       this.#backlogs.delete(channel)
       channel.unwatchEnd(backlog.onEnd)
-      this.#budget.give(backlog.chargedBytes)
+      this.budget.give(backlog.chargedBytes)
     })
     backlog.last = last
     return last
@@ -51,7 +51,7 @@ export class AppendOrder {
       chargedBytes: 0,
       onEnd: () => {
         backlog.chargedBytes = backlog.bytes
-        this.#budget.take(backlog.bytes)
+        this.budget.take(backlog.bytes)
       },
     }
     this.#backlogs.set(channel, backlog)

@@ -1,6 +1,6 @@
 /** Validation and recompression of produced records, on a simulated broker. */
 import { gzipSync } from 'node:zlib'
-import { beforeAll, describe, expect, it } from 'vitest'
+import { beforeAll, describe, expect, it, vi } from 'vitest'
 import { CodecSet, loadCodec } from '../../../src/records/compression/codec-set.ts'
 import { xxHash32 } from '../../../src/records/compression/xxhash32.ts'
 import { decodeRecords } from '../../../src/records/record-reader.ts'
@@ -83,6 +83,29 @@ it('limits the record errors of a response', async () => {
   expect(responses[0].partitionResponses.map(({ recordErrors }) => recordErrors.length)).toEqual([
     6000, 4000, 0,
   ])
+})
+
+it.each(['times out', 'loses its connection'])('counts an unwritten batch whose request %s', async (how) => {
+  const own = new SimBroker()
+  const listen = vi.spyOn(own.node.env.network, 'listen')
+  await own.start()
+  const [{ requestMemory }] = listen.mock.calls[0]
+  await own.createTopic('t')
+  const client = await own.connect()
+  own.node.disk.stall()
+  const batch = batchOf([{ value: Buffer.alloc(100_000) }])
+  client.tell(
+    'Produce',
+    9,
+    produceRequest({ name: 't' }, batch, { timeoutMs: how === 'times out' ? 10 : 30_000 }),
+  )
+  await own.pass(100)
+  client.close()
+  await own.pass(100)
+  expect(requestMemory.usedBytes).toBe(batch.length)
+  own.node.disk.unstall()
+  await own.pass(1000)
+  expect(requestMemory.usedBytes).toBe(0)
 })
 
 describe('while a batch waits for validation', () => {
