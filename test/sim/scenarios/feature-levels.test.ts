@@ -160,6 +160,10 @@ describe('UpdateFeatures', () => {
       const rolledBack = cluster.hosts.find((host) => host !== controller)
       rolledBack.features = OLD
       const rollback = cluster.revive(rolledBack)
+      rollback.catch(({ code }) => {
+        // If the upgrade wins, this failed start is the expected outcome and no violation of S4.
+        if (code === 'BROKER_NOT_REGISTERED') cluster.ended.pop()
+      })
       await cluster.pass(prng.below(100))
       const client = cluster.client('admin')
       const upgrade = client.admin().updateFeatures({ [MILLRACE_VERSION]: LATEST })
