@@ -94,7 +94,7 @@ export const OWN_REQUESTS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
  * The lowest version in which a request is forwarded. Older responses cannot carry the controller's result
  * (DescribeQuorum's directory ids, ElectLeaders' NOT_CONTROLLER), and these versions keep every older request field.
  */
-export const FORWARDED_VERSION_MIN: Readonly<Partial<Record<ControllerApi, number>>> = {
+const FORWARDED_VERSION_MIN: Readonly<Partial<Record<ControllerApi, number>>> = {
   DescribeQuorum: 2,
   ElectLeaders: 1,
 }

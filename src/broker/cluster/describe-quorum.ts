@@ -26,6 +26,12 @@ export function describeQuorum(
   image: ClusterImage | null,
   clock: Clock | null,
 ): Response {
+  // As in Kafka, nodes are listed only together with the quorum.
+  const isRequested = request.topics.some(
+    ({ topicName, partitions }) =>
+      topicName === METADATA_TOPIC && partitions.some(({ partitionIndex }) => partitionIndex === 0),
+  )
+  const brokers = isRequested && image !== null ? [...image.brokers.values()] : []
   return {
     errorCode: errorCode(quorum === null ? 'NOT_CONTROLLER' : 'NONE'),
     errorMessage: null,
@@ -38,7 +44,7 @@ export function describeQuorum(
         return described(quorum, clock)
       }),
     })),
-    nodes: [...(image?.brokers.values() ?? [])].map(({ id, listeners }) => ({
+    nodes: brokers.map(({ id, listeners }) => ({
       nodeId: id,
       // Kafka's tools take no other names than those in capitals.
       listeners: listeners.map(({ name, host, port }) => ({ name: name.toUpperCase(), host, port })),

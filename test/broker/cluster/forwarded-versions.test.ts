@@ -33,6 +33,19 @@ it.each(clientApiList.filter(({ name }) => isControllerApi(name)))(
   },
 )
 
+it('DescribeQuorum is forwarded in every version, and lists nodes only with the quorum', async () => {
+  const describe = (version, topicName) =>
+    cluster.call(other, 'DescribeQuorum', version, {
+      topics: [{ topicName, partitions: [{ partitionIndex: 0 }] }],
+    })
+  for (const version of [0, 1, 2]) {
+    const { topics, nodes } = await describe(version, '__cluster_metadata')
+    expect(topics[0].partitions[0].currentVoters).toHaveLength(3)
+    expect(nodes).toHaveLength(version === 2 ? 3 : 0)
+  }
+  expect((await describe(2, 'other')).nodes).toEqual([])
+})
+
 it('ElectLeaders v0 reports a missing controller for each partition', async () => {
   const broken = await SimCluster.start()
   for (const id of [2, 3]) broken.kill(broken.host(id), 'crash')
