@@ -3,50 +3,20 @@
  * `InvalidArgumentError`, whose message commander puts after the name of the option.
  */
 import { InvalidArgumentError } from 'commander'
-
-const DURATION_UNITS_MS: ReadonlyMap<string, number> = new Map([
-  ['ms', 1],
-  ['s', 1000],
-  ['m', 60_000],
-  ['min', 60_000],
-  ['h', 3_600_000],
-  ['d', 86_400_000],
-  ['w', 604_800_000],
-])
-
-const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
-  ['b', 1],
-  ...['k', 'm', 'g', 't'].flatMap((letter, index): [string, number][] => [
-    [letter, 1024 ** (index + 1)],
-    [`${letter}ib`, 1024 ** (index + 1)],
-    [`${letter}b`, 1000 ** (index + 1)],
-  ]),
-])
-
-const DURATION_FORM = /^(?:\d+(?:\.\d+)?(?:ms|s|min|m|h|d|w))+$/
-const DURATION_PART = /(\d+(?:\.\d+)?)(ms|s|min|m|h|d|w)/g
+import { findDuration, findSize } from '../src/base/units.ts'
 
 /** `15m`, `1h30m`, `500ms`, `7d` in ms. */
 export function parseDuration(text: string): number {
   const duration = findDuration(text)
-  if (duration === null) throw new InvalidArgumentError('Wanted a duration such as 500ms, 15m, 1h30m or 7d.')
+  if (duration === null)
+    throw new InvalidArgumentError('Expected a duration such as 500ms, 15m, 1h30m or 7d.')
   return duration
-}
-
-function findDuration(text: string): number | null {
-  if (!DURATION_FORM.test(text)) return null
-  const parts = [...text.matchAll(DURATION_PART)]
-  const ms = parts.reduce((sum, [, count, unit]) => sum + Number(count) * DURATION_UNITS_MS.get(unit!)!, 0)
-  return Number.isSafeInteger(Math.round(ms)) ? Math.round(ms) : null
 }
 
 /** `512`, `64k`, `10MiB` (1024s) and `10MB` (1000s) in bytes. */
 export function parseSize(text: string): number {
-  const [, count, unit] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text) ?? []
-  const factor = SIZE_UNITS.get(unit === '' ? 'b' : (unit ?? '').toLowerCase())
-  const bytes = Math.round(Number(count) * (factor ?? NaN))
-  if (!Number.isSafeInteger(bytes))
-    throw new InvalidArgumentError('Wanted a size such as 512, 64KiB or 10GB.')
+  const bytes = findSize(text)
+  if (bytes === null) throw new InvalidArgumentError('Expected a size such as 512, 64KiB or 10GB.')
   return bytes
 }
 
@@ -69,10 +39,27 @@ export function parseTime(text: string, nowMs: number): number {
   const time = form.test(text) ? Date.parse(written) : Number.NaN
   if (Number.isNaN(time) || time < 0) {
     throw new InvalidArgumentError(
-      'Wanted a time such as 2026-01-31T12:00, 15m (ago), or ms since 1970 with all their digits.',
+      'Expected a time such as 2026-01-31T12:00, 15m (ago), or milliseconds since 1970.',
     )
   }
+  checkTimeExists(text, time)
   return time
+}
+
+/** `Date.parse` turns 30 February into 2 March, and shifts a local time that daylight saving skips. */
+function checkTimeExists(text: string, timeMs: number): void {
+  const date = text.slice(0, 'YYYY-MM-DD'.length)
+  if (!new Date(date).toISOString().startsWith(date))
+    throw new InvalidArgumentError(`Expected a valid date, but ${date} does not exist.`)
+  const [, hours, minutes] = /[T ](\d\d):(\d\d)[\d:.]*$/.exec(text) ?? []
+  const local = new Date(timeMs)
+  if (
+    hours !== undefined &&
+    (local.getHours() !== Number(hours) % 24 || local.getMinutes() !== Number(minutes))
+  )
+    throw new InvalidArgumentError(
+      'Expected a valid local time, but daylight saving skips this one; add Z or a UTC offset.',
+    )
 }
 
 export function parseCount(text: string): number {
@@ -83,8 +70,8 @@ export function parseCount(text: string): number {
 export function parseWhole(text: string, min: number, max: number): number {
   const value = /^\d{1,16}$/.test(text.replaceAll('_', '')) ? Number(text.replaceAll('_', '')) : Number.NaN
   if (value >= min && value <= max) return value
-  const range = max === Number.MAX_SAFE_INTEGER ? `from ${min} on` : `from ${min} to ${max}`
-  throw new InvalidArgumentError(`Wanted a whole number ${range}.`)
+  const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`
+  throw new InvalidArgumentError(`Expected a whole number ${range}.`)
 }
 
 /** Highest partition number and replication factor of the protocol. */
@@ -110,7 +97,7 @@ export function parseBrokerId(text: string): number {
 /** `1,2,3` in the order given. */
 export function parseBrokerIds(text: string): readonly number[] {
   const ids = text.split(',').map((part) => parseBrokerId(part.trim()))
-  if (new Set(ids).size < ids.length) throw new InvalidArgumentError('Wanted each broker once.')
+  if (new Set(ids).size < ids.length) throw new InvalidArgumentError('Expected each broker once.')
   return ids
 }
 
@@ -129,7 +116,7 @@ export function parsePartitions(text: string, previous: readonly number[] = []):
     const start = Number(first)
     const end = last === undefined ? start : Number(last)
     if (first === undefined || end < start || end > INT32_MAX || end - start >= PARTITIONS_MAX) {
-      throw new InvalidArgumentError('Wanted partitions such as 0 or 0,2 or 0-3.')
+      throw new InvalidArgumentError('Expected partitions such as 0 or 0,2 or 0-3.')
     }
     for (let partition = start; partition <= end; partition++) found.add(partition)
   }
@@ -143,7 +130,7 @@ export function parseTopicPartitions(
 ): ReadonlyMap<string, readonly number[] | null> {
   const separator = text.indexOf(':') // which no topic has in its name
   const topic = separator < 0 ? text : text.slice(0, separator)
-  if (topic === '') throw new InvalidArgumentError('Wanted a topic, such as events, or events:0,2-4.')
+  if (topic === '') throw new InvalidArgumentError('Expected a topic, such as events, or events:0,2-4.')
   const known = previous.get(topic)
   const isAll = separator < 0 || known === null
   return new Map(previous).set(topic, isAll ? null : parsePartitions(text.slice(separator + 1), known ?? []))
@@ -153,7 +140,7 @@ export function parseTopicPartitions(
 export function parseShift(text: string): number {
   const shift = /^[+-]?\d{1,16}$/.test(text) ? Number(text) : Number.NaN
   if (Number.isSafeInteger(shift)) return shift
-  throw new InvalidArgumentError('Wanted a whole number such as 10 or -10.')
+  throw new InvalidArgumentError('Expected a whole number such as 10 or -10.')
 }
 
 /** A `key=value` that may be given several times; the last one counts. The value may be empty and hold `=`. */
@@ -162,7 +149,7 @@ export function parseKeyValue(
   previous: ReadonlyMap<string, string> = new Map(),
 ): ReadonlyMap<string, string> {
   const separator = text.indexOf('=')
-  if (separator <= 0) throw new InvalidArgumentError('Wanted key=value.')
+  if (separator <= 0) throw new InvalidArgumentError('Expected key=value.')
   return new Map(previous).set(text.slice(0, separator).trim(), text.slice(separator + 1))
 }
 
@@ -172,7 +159,7 @@ export function parseHeader(
   previous: readonly (readonly [string, string])[] = [],
 ): readonly (readonly [string, string])[] {
   const separator = text.indexOf('=')
-  if (separator <= 0) throw new InvalidArgumentError('Wanted key=value.')
+  if (separator <= 0) throw new InvalidArgumentError('Expected key=value.')
   return [...previous, [text.slice(0, separator), text.slice(separator + 1)]]
 }
 
@@ -208,27 +195,30 @@ export function unescape(text: string): string {
 export function parseSeparator(text: string): string {
   const separator = unescape(text)
   if (separator === '' || separator.includes('\n')) {
-    throw new InvalidArgumentError(String.raw`Wanted one or more characters such as : or \t, no line end.`)
+    throw new InvalidArgumentError(
+      String.raw`Expected one or more characters such as : or \t, without a newline.`,
+    )
   }
   return separator
 }
 
-/** Where `tail` begins. */
-export type StartPosition =
-  | { readonly kind: 'last'; readonly count: number }
+/** A position in a partition. */
+export type Position =
   | { readonly kind: 'beginning' }
   | { readonly kind: 'end' }
   | { readonly kind: 'offset'; readonly offset: number }
   | { readonly kind: 'time'; readonly timestampMs: number }
 
-/** `beginning`, `end`, an offset, or `@` and a time. */
-export function parseFrom(text: string, nowMs: number): StartPosition {
-  if (text === 'beginning' || text === 'end') return { kind: text }
-  if (text.startsWith('@')) return { kind: 'time', timestampMs: parseTime(text.slice(1), nowMs) }
+/** `earliest` or `beginning`, `latest` or `end`, an offset, or a time. A bare number is an offset; `@` makes it a time. */
+export function parseFrom(text: string, nowMs: number): Position {
+  if (text === 'beginning' || text === 'earliest') return { kind: 'beginning' }
+  if (text === 'end' || text === 'latest') return { kind: 'end' }
   if (/^\d{1,16}$/.test(text) && Number.isSafeInteger(Number(text))) {
     return { kind: 'offset', offset: Number(text) }
   }
+  if (/^(@|\d{4}-)/.test(text) || findDuration(text) !== null)
+    return { kind: 'time', timestampMs: parseTime(text.replace(/^@/, ''), nowMs) }
   throw new InvalidArgumentError(
-    'Wanted beginning, end, an offset, or @ and a time such as @2026-01-31T12:00.',
+    'Expected earliest, latest, an offset, or a time such as 2026-01-31T12:00 or 15m.',
   )
 }

@@ -24,28 +24,33 @@ export const COMMANDS: readonly CommandEntry[] = [
   },
   {
     name: 'topic',
-    summary: 'create, list, describe, alter, move and delete topics',
+    summary: 'create, list, describe, alter, reassign, trim and delete topics',
     load: async (context) => (await import('./topic/topic.ts')).topicCommand(context),
   },
   {
     name: 'group',
-    summary: 'list, describe, move and delete consumer groups',
+    summary: 'list, describe, seek and delete consumer groups',
     load: async (context) => (await import('./group/group.ts')).groupCommand(context),
   },
   {
     name: 'broker',
-    summary: 'list and describe brokers, take one out of the cluster',
+    summary: 'list, describe and decommission brokers',
     load: async (context) => (await import('./cluster/broker.ts')).brokerCommand(context),
   },
   {
     name: 'cluster',
-    summary: 'describe the cluster, tell whether it is well',
+    summary: 'describe the cluster and check its health',
     load: async (context) => (await import('./cluster/cluster.ts')).clusterCommand(context),
   },
   {
     name: 'produce',
-    summary: 'write lines from stdin to a topic',
+    summary: 'write records from stdin or files to a topic',
     load: async (context) => (await import('./records/produce.ts')).produceCommand(context),
+  },
+  {
+    name: 'consume',
+    summary: 'read topics from the beginning, alone or in a group',
+    load: async (context) => (await import('./records/consume.ts')).consumeCommand(context),
   },
   {
     name: 'tail',
@@ -68,13 +73,23 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./server/config.ts')).configCommand(context),
   },
   {
+    name: 'profile',
+    summary: 'manage named connection profiles',
+    load: async (context) => (await import('./profile/profile.ts')).profileCommand(context),
+  },
+  {
+    name: 'demo',
+    summary: 'watch a local cluster survive the loss of its leader',
+    load: async (context) => (await import('./demo/demo.ts')).demoCommand(context),
+  },
+  {
     name: 'completion',
     summary: 'print a completion script for your shell',
     load: async (context) => (await import('./completion.ts')).completionCommand(context),
   },
   {
     name: COMPLETE_COMMAND,
-    summary: 'what a completion script asks',
+    summary: 'list completions for a command line',
     isHidden: true,
     load: async (context) => (await import('./completion.ts')).completeCommand(context),
   },

@@ -4,10 +4,13 @@
  */
 import { Argument, Command } from 'commander'
 import type { Option } from 'commander'
-import { BOOTSTRAP_VARIABLE } from './connect.ts'
+import { moveConnectFlags } from './connect-options.ts'
+import { resolveConnection } from './connect.ts'
+import type { ConnectOptions } from './connect.ts'
 import { completionScripts } from './completion-scripts.ts'
 import type { Shell } from './completion-scripts.ts'
 import type { Context } from './context.ts'
+import { ProfileStore } from './profile/profile-store.ts'
 
 /** A line that is being typed must not hang: names that take longer, in ms, are left out. */
 const NAMES_TIMEOUT_MS = 500
@@ -31,8 +34,9 @@ export function completeCommand(context: Context): Command {
     .helpOption(false)
     .action(async (words: string[], options: { line?: string }, command: Command) => {
       const typed = options.line === undefined ? words : options.line.trimStart().split(/\s+/).slice(1)
-      const candidates = await complete(command.parent!, typed, (what, bootstrap) =>
-        findNames(context, what, bootstrap),
+      const candidates = await complete(command.parent!, typed, (what, bootstrap, profile) =>
+        // A completion never shows an error.
+        findNames(context, what, { bootstrap: bootstrap ?? undefined, profile }).catch(() => []),
       )
       for (const candidate of candidates) await context.out.line(candidate)
     })
@@ -48,14 +52,17 @@ export function completeCommand(context: Context): Command {
 export async function complete(
   program: Command,
   words: readonly string[],
-  names: (what: Named, bootstrap: string | null) => Promise<readonly string[]>,
+  names: (what: Named, bootstrap: string | null, profile?: string) => Promise<readonly string[]>,
 ): Promise<readonly string[]> {
   const typed = words.at(-1) ?? ''
-  const { command, operands, pending, bootstrap } = readWords(program, words.slice(0, -1))
+  const { command, operands, pending, bootstrap, profile } = readWords(
+    program,
+    moveConnectFlags(program, words.slice(0, -1)),
+  )
   const startsRight = (candidate: string): boolean => candidate.startsWith(typed)
   if (pending !== null) {
     const what = namedBy(pending.attributeName())
-    const choices = pending.argChoices ?? (what === null ? [] : await names(what, bootstrap))
+    const choices = pending.argChoices ?? (what === null ? [] : await names(what, bootstrap, profile))
     return choices.filter(startsRight)
   }
   if (typed.startsWith('-')) return flagsOf(command).filter(startsRight)
@@ -67,15 +74,16 @@ export async function complete(
   if (argument?.argChoices !== undefined) return argument.argChoices.filter(startsRight)
   const what = argument === null ? null : namedBy(argument.name())
   if (what === null) return []
-  const known = await names(what, bootstrap)
+  const known = await names(what, bootstrap, profile)
   return known.filter((name) => startsRight(name) && !operands.includes(name))
 }
 
-/** What a broker knows by name. */
-export type Named = 'topics' | 'groups'
+/** The kinds of names that can be completed. */
+export type Named = 'topics' | 'groups' | 'profiles'
 
 /** What an argument, or the value of an option, of that name is. */
 function namedBy(name: string): Named | null {
+  if (name === 'profile') return 'profiles'
   if (/^topics?$/.test(name)) return 'topics'
   return /^groups?$/.test(name) ? 'groups' : null
 }
@@ -87,22 +95,23 @@ interface ReadWords {
   /** The option whose value is being typed. */
   readonly pending: Option | null
   readonly bootstrap: string | null
+  readonly profile: string | undefined
 }
 
 function readWords(program: Command, words: readonly string[]): ReadWords {
   let command = program
   let pending: Option | null = null
-  let bootstrap: string | null = null
+  const values = new Map<string, string>()
   const operands: string[] = []
   for (const word of words) {
     if (pending !== null) {
-      if (pending.long === '--bootstrap') bootstrap = word
+      values.set(pending.name(), word)
       pending = null
     } else if (word.startsWith('-')) {
       const [name, value] = word.split('=', 2)
       const option = findOption(command, name!)
       if (option === null) continue
-      if (option.long === '--bootstrap' && value !== undefined) bootstrap = value
+      if (value !== undefined) values.set(option.name(), value)
       if (value === undefined && (option.required || option.optional)) pending = option
     } else {
       const child: Command | undefined = command.commands.find((each) => each.name() === word)
@@ -110,7 +119,8 @@ function readWords(program: Command, words: readonly string[]): ReadWords {
       else command = child
     }
   }
-  return { command, operands, pending, bootstrap }
+  const bootstrap = values.get('bootstrap') ?? values.get('bootstrap-server') ?? null
+  return { command, operands, pending, bootstrap, profile: values.get('profile') }
 }
 
 function findOption(command: Command, flag: string): Option | null {
@@ -129,15 +139,12 @@ function argumentAt(command: Command, index: number): Argument | null {
   return registeredArguments[index] ?? (last?.variadic === true ? last : null)
 }
 
-/** Names, or none when the broker does not tell in time: a completion never shows an error. */
-async function findNames(
-  context: Context,
-  what: Named,
-  bootstrap: string | null,
-): Promise<readonly string[]> {
+/** Rejects if the broker does not respond in time. */
+async function findNames(context: Context, what: Named, options: ConnectOptions): Promise<readonly string[]> {
+  if (what === 'profiles') return [...(await ProfileStore.load(context)).profiles.keys()]
   const { Client } = await import('../src/index.ts')
   const client = new Client({
-    bootstrap: bootstrap ?? context.environment[BOOTSTRAP_VARIABLE] ?? 'localhost:9092',
+    ...(await resolveConnection(context, options)),
     bootstrapTimeoutMs: 0,
     connectTimeoutMs: NAMES_TIMEOUT_MS,
     requestTimeoutMs: NAMES_TIMEOUT_MS,
@@ -147,8 +154,6 @@ async function findNames(
     if (what === 'groups') return (await client.admin().listGroups()).map(({ groupId }) => groupId)
     const topics = await client.admin().listTopics()
     return topics.filter(({ isInternal }) => !isInternal).map(({ name }) => name)
-  } catch {
-    return []
   } finally {
     clearTimeout(timer)
     await client.close()

@@ -2,14 +2,15 @@
  * What all client commands share: `-b` and how long to look for a broker, a client that is closed whatever happens, and
  * topics that are not there told with the nearest name.
  */
-import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { Client } from '../src/index.ts'
-import { parseDuration } from './arguments.ts'
+import { addAddressOptions, passOptionsDown } from './connect-options.ts'
 import type { Context } from './context.ts'
 import { CommandError, codeOf } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
 import { nearestName } from './nearest.ts'
+import { ProfileStore } from './profile/profile-store.ts'
+import type { Profile } from './profile/profile-store.ts'
 import { Notices } from './terminal/notices.ts'
 
 export const BOOTSTRAP_VARIABLE = 'MILLRACE_BOOTSTRAP'
@@ -22,24 +23,44 @@ const CONNECT_TIMEOUT_MS = 1000
 export const TELL_TIMEOUT_MS = 2000
 
 export interface ConnectOptions {
-  readonly bootstrap: string
+  readonly bootstrap?: string | undefined
   /** In ms. */
-  readonly connectTimeout: number
+  readonly connectTimeout?: number
+  readonly profile?: string | undefined
 }
 
 /** Adds the options of `ConnectOptions`. */
 export function addConnectOptions(command: Command): Command {
-  return command
-    .addOption(
-      new Option('-b, --bootstrap <address>', 'HOST:PORT[,…] or ws://HOST:PORT of the cluster')
-        .env(BOOTSTRAP_VARIABLE)
-        .default(BOOTSTRAP_DEFAULT),
+  return addAddressOptions(command)
+    .option('--profile <name>', 'use a saved connection profile')
+    .hook('preSubcommand', passOptionsDown)
+    .addHelpText(
+      'after',
+      `\nThe default address is $${BOOTSTRAP_VARIABLE}, else the default profile, else ${BOOTSTRAP_DEFAULT}.`,
     )
-    .addOption(
-      new Option('--connect-timeout <time>', 'how long to look for a broker, such as 30s')
-        .argParser(parseDuration)
-        .default(CONNECT_TIMEOUT_MS, '1s'),
-    )
+}
+
+/**
+ * Precedence: flags, `--profile`, MILLRACE_BOOTSTRAP, MILLRACE_PROFILE, the default profile. A profile's settings
+ * apply to another address only if `--profile` requests it.
+ */
+export async function resolveConnection(
+  context: Context,
+  options: ConnectOptions,
+): Promise<Required<Profile>> {
+  const profile = await selectProfile(context, options)
+  return {
+    bootstrap: options.bootstrap ?? profile.bootstrap,
+    connectTimeoutMs: options.connectTimeout ?? profile.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
+  }
+}
+
+async function selectProfile(context: Context, options: ConnectOptions): Promise<Profile> {
+  const bootstrap = options.bootstrap ?? context.environment[BOOTSTRAP_VARIABLE]
+  if (bootstrap !== undefined && options.profile === undefined) return { bootstrap }
+  const store = await ProfileStore.load(context)
+  const name = options.profile ?? context.environment['MILLRACE_PROFILE'] ?? store.current
+  return name === null ? { bootstrap: BOOTSTRAP_DEFAULT } : store.get(name)
 }
 
 /**
@@ -48,19 +69,20 @@ export function addConnectOptions(command: Command): Command {
  * @param says - Whether lost connections and the like are told as they happen. Not where telling it is the command's own work.
  */
 export async function withClient<T>(
-  { err }: Context,
+  context: Context,
   options: ConnectOptions,
   work: (client: Client, notices: Notices) => Promise<T>,
   says: 'notices' | 'nothing' = 'notices',
 ): Promise<T> {
   const { Client, silentLogger } = await import('../src/index.ts')
-  const notices = new Notices(err)
+  const { bootstrap, connectTimeoutMs } = await resolveConnection(context, options)
+  const notices = new Notices(context.err)
   const client = new Client({
     logger: says === 'notices' ? notices : silentLogger,
-    bootstrap: options.bootstrap,
+    bootstrap,
     clientId: 'millrace-cli',
-    bootstrapTimeoutMs: options.connectTimeout,
-    connectTimeoutMs: Math.max(options.connectTimeout, CONNECT_ATTEMPT_MS_MIN),
+    bootstrapTimeoutMs: connectTimeoutMs,
+    connectTimeoutMs: Math.max(connectTimeoutMs, CONNECT_ATTEMPT_MS_MIN),
   })
   try {
     return await work(client, notices)
@@ -93,11 +115,11 @@ export async function findTopicMissing(client: Client, topic: string): Promise<C
   const nearest = nearestName(topic, names)
   const advice =
     nearest === null
-      ? 'See what there is with `millrace topic list`, or create it with `millrace topic create`'
+      ? 'List the topics with `millrace topic list`, or create it with `millrace topic create`'
       : `Did you mean ${nearest}?`
   return new CommandError(
     EXIT.notFound,
-    `Cannot find topic ${JSON.stringify(topic)}: no broker has it`,
+    `Cannot find topic ${JSON.stringify(topic)}: it does not exist`,
     advice,
   )
 }

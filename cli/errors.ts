@@ -29,6 +29,8 @@ export interface Described {
   readonly exitCode: ExitCode
   /** Where it was thrown, for faults of ours; else null. */
   readonly stack: string | null
+  /** The message lists one error per line. In any other message, a newline is data and is escaped. */
+  readonly isList?: true
 }
 
 interface Rule {
@@ -37,33 +39,33 @@ interface Rule {
 }
 
 const START_ADVICE =
-  'Start a broker with `millrace start`, or say where one is with -b HOST:PORT or MILLRACE_BOOTSTRAP'
+  'Start a broker with `millrace start`, or set its address with -b HOST:PORT or MILLRACE_BOOTSTRAP'
 
 /** By code, as the error classes of the broker, the client and the adapters document them. */
 const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['CLIENT_CANNOT_CONNECT', { exitCode: EXIT.cannotConnect, advice: START_ADVICE }],
-  [
-    'CLIENT_DISCONNECTED',
-    { exitCode: EXIT.cannotConnect, advice: 'See the log of the broker, then try again' },
-  ],
+  ['CLIENT_DISCONNECTED', { exitCode: EXIT.cannotConnect, advice: 'Check the broker log, then retry' }],
   [
     'CLIENT_TIMED_OUT',
-    { exitCode: EXIT.failed, advice: 'The broker is there but did not answer in time: see its log' },
+    { exitCode: EXIT.failed, advice: 'The broker did not respond in time; check its log' },
   ],
   ['CLIENT_BAD_ARGUMENT', { exitCode: EXIT.usage }],
   [
     'CLIENT_UNSUPPORTED_BY_BROKER',
-    { exitCode: EXIT.failed, advice: 'The broker is too old for this command, or not one of ours' },
+    { exitCode: EXIT.failed, advice: 'The broker does not support an API that this command needs' },
   ],
   [
     'CLIENT_DELIVERY_TIMED_OUT',
-    { exitCode: EXIT.failed, advice: 'It may be in the log all the same: look with `millrace tail`' },
+    { exitCode: EXIT.failed, advice: 'The record may still have been written; check with `millrace tail`' },
   ],
   [
     'CLIENT_DELIVERY_UNKNOWN',
-    { exitCode: EXIT.failed, advice: 'It may be in the log all the same: look with `millrace tail`' },
+    { exitCode: EXIT.failed, advice: 'The record may still have been written; check with `millrace tail`' },
   ],
-  ['CLIENT_LOG_TRUNCATED', { exitCode: EXIT.failed, advice: 'Begin anew with --from beginning' }],
+  [
+    'CLIENT_LOG_TRUNCATED',
+    { exitCode: EXIT.failed, advice: 'Restart from the first record with --from earliest' },
+  ],
   [
     'CLIENT_CORRUPT_BATCH',
     { exitCode: EXIT.failed, advice: 'Stop the broker and check its files with `millrace verify`' },
@@ -77,12 +79,15 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
 
   [
     'UNKNOWN_TOPIC_OR_PARTITION',
-    { exitCode: EXIT.notFound, advice: 'See what there is with `millrace topic list`' },
+    { exitCode: EXIT.notFound, advice: 'List the topics with `millrace topic list`' },
   ],
-  ['UNKNOWN_TOPIC_ID', { exitCode: EXIT.notFound, advice: 'See what there is with `millrace topic list`' }],
+  ['UNKNOWN_TOPIC_ID', { exitCode: EXIT.notFound, advice: 'List the topics with `millrace topic list`' }],
   [
     'TOPIC_ALREADY_EXISTS',
-    { exitCode: EXIT.failed, advice: 'Give --if-not-exists when that is fine, or choose another name' },
+    {
+      exitCode: EXIT.failed,
+      advice: 'Use --if-not-exists to accept an existing topic, or choose another name',
+    },
   ],
   [
     'INVALID_TOPIC_EXCEPTION',
@@ -94,20 +99,23 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['INVALID_PARTITIONS', { exitCode: EXIT.usage }],
   [
     'INVALID_REPLICATION_FACTOR',
-    { exitCode: EXIT.usage, advice: 'There must be as many brokers as replicas' },
+    { exitCode: EXIT.usage, advice: 'The replication factor cannot exceed the number of brokers' },
   ],
   ['INVALID_CONFIG', { exitCode: EXIT.usage }],
   ['INVALID_REQUEST', { exitCode: EXIT.usage }],
   ['POLICY_VIOLATION', { exitCode: EXIT.failed }],
   [
     'OFFSET_OUT_OF_RANGE',
-    { exitCode: EXIT.failed, advice: 'See which offsets there are with `millrace topic describe`' },
+    {
+      exitCode: EXIT.failed,
+      advice: 'Check the offsets with `millrace topic describe`; reset a group with `millrace group seek`',
+    },
   ],
   [
     'NOT_ENOUGH_REPLICAS',
     {
       exitCode: EXIT.failed,
-      advice: 'Fewer replicas are in sync than min.insync.replicas asks for: start the others',
+      advice: 'Fewer replicas are in sync than min.insync.replicas requires; start the missing brokers',
     },
   ],
   [
@@ -126,11 +134,11 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ],
   [
     'INVALID_REPLICA_ASSIGNMENT',
-    { exitCode: EXIT.usage, advice: 'See the brokers with `millrace broker list`' },
+    { exitCode: EXIT.usage, advice: 'List the brokers with `millrace broker list`' },
   ],
   [
     'BROKER_ID_NOT_REGISTERED',
-    { exitCode: EXIT.notFound, advice: 'See the brokers with `millrace broker list`' },
+    { exitCode: EXIT.notFound, advice: 'List the brokers with `millrace broker list`' },
   ],
   [
     'NOT_CONTROLLER',
@@ -145,25 +153,25 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
     { exitCode: EXIT.failed, advice: 'Raise max.message.bytes of the topic with `millrace topic alter`' },
   ],
 
-  ['GROUP_ID_NOT_FOUND', { exitCode: EXIT.notFound, advice: 'See what there is with `millrace group list`' }],
-  ['INVALID_GROUP_ID', { exitCode: EXIT.usage, advice: 'A group has a name that is not empty' }],
+  ['GROUP_ID_NOT_FOUND', { exitCode: EXIT.notFound, advice: 'List the groups with `millrace group list`' }],
+  ['INVALID_GROUP_ID', { exitCode: EXIT.usage, advice: 'A group name must not be empty' }],
   [
     'NON_EMPTY_GROUP',
     {
       exitCode: EXIT.failed,
-      advice: 'Stop them first; one that was killed counts until its session is over (45 s by default)',
+      advice: 'Stop the members first; a killed member remains until its session expires (45 s by default)',
     },
   ],
   [
     'CLIENT_NOT_A_MEMBER',
     {
       exitCode: EXIT.failed,
-      advice: 'Nothing is lost: the same command again goes on from what is committed',
+      advice: 'Run the command again to resume from the committed offsets',
     },
   ],
   [
     'COORDINATOR_LOAD_IN_PROGRESS',
-    { exitCode: EXIT.failed, advice: 'A broker still reads what its groups have committed: try again soon' },
+    { exitCode: EXIT.failed, advice: 'The coordinator is still loading offsets; retry shortly' },
   ],
   [
     'COORDINATOR_NOT_AVAILABLE',
@@ -174,10 +182,10 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ],
   [
     'GROUP_MAX_SIZE_REACHED',
-    { exitCode: EXIT.failed, advice: 'See who is in it with `millrace group describe`' },
+    { exitCode: EXIT.failed, advice: 'List the members with `millrace group describe`' },
   ],
 
-  ['VOTER_NOT_FOUND', { exitCode: EXIT.notFound, advice: 'See who votes with `millrace cluster quorum`' }],
+  ['VOTER_NOT_FOUND', { exitCode: EXIT.notFound, advice: 'List the voters with `millrace cluster quorum`' }],
   [
     'DUPLICATE_VOTER',
     {
@@ -206,7 +214,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
     {
       exitCode: EXIT.failed,
       advice:
-        'Renamed: start again with --data-dir and its new path, and the logs are checked. Removed: start anew',
+        'If the directory was renamed, restart with its new path in --data-dir; the logs are checked at startup. If it was removed, restart with an empty one',
     },
   ],
   ['FILE_NOT_FOUND', { exitCode: EXIT.notFound }],
@@ -219,7 +227,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ],
   ['FILE_NO_SPACE', { exitCode: EXIT.failed, advice: 'Free space on that volume, then start again' }],
   ['FILE_TOO_MANY_OPEN', { exitCode: EXIT.failed, advice: 'Raise the limit of open files (ulimit -n)' }],
-  ['FILE_IO', { exitCode: EXIT.failed, advice: 'See what the system says of the disk (dmesg)' }],
+  ['FILE_IO', { exitCode: EXIT.failed, advice: 'Check the kernel log for disk errors (dmesg)' }],
   ['FILE_EXISTS', { exitCode: EXIT.failed }],
   ['FILE_NOT_EMPTY', { exitCode: EXIT.failed }],
 
@@ -228,7 +236,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
 
   [
     'LOG_CORRUPT',
-    { exitCode: EXIT.failed, advice: 'See what is damaged with `millrace verify`; nothing was changed' },
+    { exitCode: EXIT.failed, advice: 'Locate the damage with `millrace verify`; nothing was changed' },
   ],
   [
     'LOG_DIRECTORY_MISMATCH',
@@ -238,14 +246,14 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
     'LOG_DIRECTORY_FAILED',
     {
       exitCode: EXIT.failed,
-      advice: 'See what the system says of the disk (dmesg), then start again: the start checks the logs',
+      advice: 'Check the kernel log for disk errors (dmesg), then restart; the logs are checked at startup',
     },
   ],
   [
     'QUORUM_FAILED',
     {
       exitCode: EXIT.failed,
-      advice: 'See what the system says of the disk (dmesg), then start again: the start checks the logs',
+      advice: 'Check the kernel log for disk errors (dmesg), then restart; the logs are checked at startup',
     },
   ],
   [
@@ -253,7 +261,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
     {
       exitCode: EXIT.failed,
       advice:
-        'It began a cluster of its own, since its controller.quorum.voters named no other node: name all voters there and start it with an empty --data-dir, and it joins the others; what was written to it alone stays in the old one',
+        'This node formed its own cluster because its controller.quorum.voters named no other node. List all voters there and restart with an empty --data-dir. Records written only to this node remain in the old directory',
     },
   ],
   [
@@ -261,7 +269,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
     {
       exitCode: EXIT.failed,
       advice:
-        'If the only voter has lost its disk, the metadata of the cluster is here: stop it, put a copy of __cluster_metadata-0 from here into its empty --data-dir, and start it again',
+        'If the only voter lost its disk, stop it, copy __cluster_metadata-0 from this node into its empty --data-dir, and restart it',
     },
   ],
   [
@@ -304,6 +312,8 @@ export function describeError(thrown: unknown): Described {
   const rule = ruleFor(codeOf(error))
   if (rule === null) return fault(error)
   const { exitCode, advice = null } = rule
+  if (codeOf(error).startsWith('CONFIG_'))
+    return { message: error.message, advice, exitCode, stack: null, isList: true }
   return { message: inPlainWords(error.message), advice, exitCode, stack: null }
 }
 
@@ -346,8 +356,9 @@ export function codeOf(thrown: unknown): string {
 
 /** Writes an error the way all commands do. */
 export async function printError(err: Terminal, described: Described): Promise<void> {
-  await err.line(`${err.style('red', 'error:')} ${printable(described.message)}`)
-  if (described.advice !== null) await err.line(`  ${err.style('dim', described.advice)}`)
+  for (const message of described.isList ? described.message.split('\n') : [described.message])
+    await err.line(`${err.style('red', 'error:')} ${printable(message)}`)
+  if (described.advice !== null) await err.line(`  ${err.style('dim', printable(described.advice))}`)
   if (described.stack !== null) await err.line(described.stack)
 }
 
@@ -355,15 +366,15 @@ function ruleFor(code: string): Rule | null {
   const rule = RULES.get(code) ?? SYSTEM_RULES.get(code)
   if (rule !== undefined) return rule
   if (NOT_AUTHORISED.test(code)) {
-    return { exitCode: EXIT.notAuthorised, advice: 'Ask whoever runs the broker for the right to do this' }
+    return { exitCode: EXIT.notAuthorised, advice: 'Ask the cluster administrator for permission' }
   }
   return KNOWN_CODE.test(code) || SYSTEM_CODE.test(code) ? { exitCode: EXIT.failed } : null
 }
 
 function fault(error: Error): Described {
   return {
-    message: `${error.message || error.name} (this is a fault of millrace)`,
-    advice: 'Please report it with the lines below and what you did',
+    message: `${error.message || error.name} (this is a bug in Millrace)`,
+    advice: 'Please report it with the command and the stack trace below',
     exitCode: EXIT.failed,
     stack: printableLines(error.stack ?? String(error)),
   }

@@ -11,6 +11,8 @@ process.exitCode = await run(processContext(), process.argv.slice(2))
 process.stdin.destroy()
 setTimeout(() => {
   const held = process.getActiveResourcesInfo().join(', ')
-  process.stderr.write(`note: The process did not end by itself, held by ${held}: please report this\n`)
+  process.stderr.write(
+    `note: Forcing the process to exit with open resources (${held}); please report this\n`,
+  )
   process.exit()
 }, END_MS).unref()

@@ -4,6 +4,7 @@
  */
 import { Command, CommanderError } from 'commander'
 import { COMMANDS, COMPLETE_COMMAND } from './commands.ts'
+import { moveConnectFlags } from './connect-options.ts'
 import type { Context } from './context.ts'
 import { CommandError, describeError, printError } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
@@ -15,10 +16,13 @@ const HARMLESS_CODES: ReadonlySet<string> = new Set(['commander.helpDisplayed', 
 
 const EXAMPLES = `
 Examples:
-  millrace start                                   a broker on localhost:9092
+  millrace start                                   run a broker on localhost:9092
   millrace topic create events --partitions 3
   echo hello | millrace produce events
-  millrace tail events
+  millrace consume events --exit-at-end
+
+Select a cluster with -b HOST:PORT (or --bootstrap-server) or --profile NAME,
+before or after the command.
 
 More: docs/cli.md`
 
@@ -50,7 +54,7 @@ export async function run(context: Context, words: readonly string[]): Promise<E
   try {
     const program = await createProgram(context, words)
     if (words.length === 0) program.outputHelp()
-    else await program.parseAsync(words, { from: 'user' })
+    else await program.parseAsync(moveConnectFlags(program, words), { from: 'user' })
     return context.exitCode
   } catch (error) {
     if (error instanceof UsageError) {
@@ -84,7 +88,7 @@ async function printUsageError(
   if (hasShownHelp) return
   const [first = '', ...rest] = message
     .replace(/^error: /, '')
-    .replace(/ is invalid\. Wanted (.*)\.$/, ' is invalid: wanted $1')
+    .replace(/ is invalid\. Expected (.*)\.$/, ' is invalid: expected $1')
     .split('\n')
   const suggestion = rest.length === 0 ? '' : ` ${rest.join(' ')}`
   const sentence = `${first.charAt(0).toUpperCase()}${first.slice(1)}${suggestion}`

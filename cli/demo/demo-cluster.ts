@@ -9,12 +9,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { freePorts } from '../free-ports.ts'
 
-const MAIN = fileURLToPath(new URL('../main.js', import.meta.url))
 const HOST = '127.0.0.1'
 
 /** A dead broker is found out sooner than by default, so that nobody has to wait for it. */
@@ -110,7 +108,7 @@ export class DemoCluster {
       process.execPath,
       [
         ...[
-          MAIN,
+          process.argv[1]!,
           'start',
           '--output',
           'json',
@@ -140,7 +138,7 @@ export class DemoCluster {
         reject(
           new CommandError(
             EXIT.failed,
-            `Cannot run broker ${seat.id}: it ended ${how}`,
+            `Cannot run broker ${seat.id}: it exited ${how}`,
             log.join('; ') || null,
           ),
         )

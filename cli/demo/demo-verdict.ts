@@ -48,7 +48,7 @@ export function describeVerdict(verdict: Verdict): string {
   if (isKept(verdict))
     return `Nothing was lost: ${counted(acknowledged, 'record')} acknowledged, each in the log once and in order`
   if (acknowledged === 0) return 'Nothing was acknowledged, so nothing is proven'
-  return `The promise was broken: of ${counted(acknowledged, 'record')} acknowledged ${lost} lost, ${duplicated} duplicated, ${reordered} reordered`
+  return `Verification failed: of ${counted(acknowledged, 'record')} acknowledged ${lost} lost, ${duplicated} duplicated, ${reordered} reordered`
 }
 
 function reorderedIn(numbers: readonly number[]): number {

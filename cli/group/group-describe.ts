@@ -83,11 +83,11 @@ export function describeCommand(context: Context): Command {
   const command = new Command('describe')
     .summary('show members, committed offsets and lag of groups')
     .description(
-      'Show who is in a group and what each member has, and for each partition the offset that the group has committed ' +
-        '(of the next record to be read), the END of the log, and the LAG between the two; - where nothing is committed, or ' +
-        'nobody can tell.',
+      'Show the members of a group and their assignments. For each partition, show the committed offset ' +
+        '(the next record to read), the log END offset, and the LAG between the two. A dash marks a value that is ' +
+        'unknown or not committed.',
     )
-    .argument('<groups...>', 'the groups')
+    .argument('<groups...>', 'group names')
   addOutputOption(command)
   return addConnectOptions(command).action((groupIds: string[], options: OutputOptions) =>
     withClient(context, options, async (client) => {
@@ -134,8 +134,7 @@ async function describe(client: Client, groupId: string): Promise<Described> {
 async function showTable({ out }: Context, { group, partitions, totalLag }: Described): Promise<void> {
   const { groupId, state, kind, assignor, epoch, coordinator, members } = group
   const unknownCount = partitions.filter(({ lag }) => lag === null).length
-  const beside =
-    unknownCount === 0 ? '' : ` beside ${counted(unknownCount, 'partition')} where it is not known`
+  const beside = unknownCount === 0 ? '' : ` (unknown for ${counted(unknownCount, 'partition')})`
   const facts = [
     ...[state, `${kind} protocol`, ...(assignor === null ? [] : [`assignor ${assignor}`])],
     ...[...(epoch === null ? [] : [`epoch ${epoch}`]), `coordinator ${coordinator}`],
@@ -143,7 +142,13 @@ async function showTable({ out }: Context, { group, partitions, totalLag }: Desc
   ]
   await out.line(`${out.style('bold', groupId)}  ${out.style('dim', facts.join(', '))}`)
   await out.line()
-  await printRows(out, 'table', PARTITION_COLUMNS, partitions, 'Nothing is committed, and nobody reads')
+  await printRows(
+    out,
+    'table',
+    PARTITION_COLUMNS,
+    partitions,
+    'The group has no committed offsets or assigned partitions',
+  )
   if (members.length === 0) return
   await out.line()
   await printRows(out, 'table', MEMBER_COLUMNS, members)

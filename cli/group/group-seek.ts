@@ -51,36 +51,39 @@ const COLUMNS: readonly Column<PlannedSeek>[] = [
 
 export function seekCommand(context: Context): Command {
   const command = new Command('seek')
-    .summary('set where a group goes on')
+    .summary('reset the committed offsets of a group')
     .description(
-      'Set where a group goes on, while it has no members. Exactly one of --to-…, --shift and --by-duration says where; ' +
-        'offsets outside of a log become its nearest end, with a note.',
+      'Reset the committed offsets of a group that has no members. Use exactly one of --to-…, --shift and --by-duration. ' +
+        'Offsets outside a log are clamped to its start or end, with a note.',
     )
-    .argument('<group>', 'the group')
+    .argument('<group>', 'group name')
     .option('--to-earliest', 'to the first record of each partition')
-    .option('--to-latest', 'to the end: only what is written from now on')
+    .option('--to-latest', 'to the end of each partition')
     .addOption(
       new Option(
         '--to-time <time>',
-        'to the first record at or after it, such as 2026-01-31T12:00',
+        'to the first record at or after this time, such as 2026-01-31T12:00',
       ).argParser((text) => parseTime(text, Date.now())),
     )
     .addOption(new Option('--to-offset <offset>', 'to this offset').argParser(parseCount))
     .addOption(
-      new Option('--shift <count>', 'further by so many offsets, such as 10, or back by -10').argParser(
+      new Option('--shift <count>', 'forward (10) or back (-10) from the committed offset').argParser(
         parseShift,
       ),
     )
     .addOption(
-      new Option('--by-duration <time>', 'back to what came since, such as 1h30m').argParser(parseDuration),
+      new Option(
+        '--by-duration <time>',
+        'to the first record within this duration before now, such as 1h30m',
+      ).argParser(parseDuration),
     )
     .addOption(
       new Option(
         '-t, --topic <topic[:list]>',
-        'only this one, or partitions of it as in orders:0,2-4; may be repeated (default: all that the group has offsets of)',
+        'only this topic, or partitions as in orders:0,2-4; may be repeated (default: all topics with committed offsets)',
       ).argParser(parseTopicPartitions),
     )
-    .option('--create', 'begin a group of that name there, if there is none; needs --topic')
+    .option('--create', 'create the group if it does not exist; requires --topic')
     .option('--dry-run', 'only show what would change')
   addOutputOption(command)
   return addConnectOptions(command).action((groupId: string, options: SeekOptions) => {
@@ -88,7 +91,7 @@ export function seekCommand(context: Context): Command {
     if (options.create === true && options.topic === undefined)
       throw new CommandError(
         EXIT.usage,
-        `Cannot create group ${groupId}: nothing says of which topics`,
+        `Cannot create group ${groupId}: no topics were given`,
         'Name them with --topic',
       )
     return withClient(context, options, (client) => seek(context, client, groupId, target, options))
@@ -110,8 +113,8 @@ function targetOf(options: SeekOptions, nowMs: number): SeekTarget {
   if (given.length === 1) return given[0]!
   throw new CommandError(
     EXIT.usage,
-    `Cannot seek: ${given.length === 0 ? 'nothing says where to' : `${given.length} flags say where to`}, wanted exactly one`,
-    'Give one of --to-earliest, --to-latest, --to-time, --to-offset, --shift and --by-duration',
+    `Cannot seek: expected exactly one target, got ${given.length}`,
+    'Use one of --to-earliest, --to-latest, --to-time, --to-offset, --shift and --by-duration',
   )
 }
 
@@ -144,7 +147,7 @@ async function seek(
     }))
     await client.admin().alterGroupOffsets(groupId, offsets)
   }
-  const whenEmpty = `Group ${groupId} has committed nothing: say which partitions with --topic`
+  const whenEmpty = `Group ${groupId} has no committed offsets; select partitions with --topic`
   await printRows(out, outputFormat(options.output, out), COLUMNS, plan, whenEmpty)
   const size = `${counted(changes.length, 'partition')} of group ${groupId}`
   if (!isDry) {
@@ -152,7 +155,7 @@ async function seek(
     return
   }
   await err.line(`Nothing was changed: without --dry-run, ${size} would move`)
-  if (members.length > 0) await note(`it would be refused now: ${describeUse(members)}`)
+  if (members.length > 0) await note(`the group cannot be moved now: ${describeUse(members)}`)
 }
 
 /** What is to be moved, with where it is. */
@@ -172,7 +175,7 @@ async function findPartitions(
     const all = described!.partitions.map(({ partition }) => partition)
     const missing = indexes?.find((index) => !all.includes(index))
     if (missing !== undefined) {
-      const message = `Cannot seek in partition ${missing} of ${topic}: it has ${counted(all.length, 'partition')}, counted from 0`
+      const message = `Cannot seek in partition ${missing} of ${topic}: the topic has ${counted(all.length, 'partition')}, numbered from 0`
       throw new CommandError(EXIT.notFound, message)
     }
     for (const partition of indexes ?? all) places.push({ topic, partition })
@@ -184,8 +187,8 @@ async function findPartitions(
     if (startOffset !== null && endOffset !== null) return { ...place, startOffset, endOffset }
     throw new CommandError(
       EXIT.failed,
-      `Cannot seek in ${placeOf(place)}: no leader says which offsets there are`,
-      'See why with `millrace cluster health`, or leave it out with --topic',
+      `Cannot seek in ${placeOf(place)}: its leader is unavailable`,
+      'Check `millrace cluster health`, or select other partitions with --topic',
     )
   })
   if (target.kind === 'time' && places.length > 0) {
@@ -204,7 +207,7 @@ async function findPartitions(
 function describeClamp(plan: PlannedSeek): string | null {
   const { startOffset, endOffset, newOffset, wantedOffset } = plan
   const place = placeOf(plan)
-  if (newOffset === null) return `${place} has no committed offset to count from, and is left as it is`
+  if (newOffset === null) return `${place} has no committed offset to shift; skipping it`
   if (wantedOffset === null) return null
   return `${place} has offsets ${humanCount(startOffset)} to ${humanCount(endOffset)}: ${humanCount(newOffset)} is the nearest to ${humanCount(wantedOffset)}`
 }
@@ -213,7 +216,7 @@ function inUse(groupId: string, members: readonly GroupMember[]): CommandError {
   return new CommandError(
     EXIT.failed,
     `Cannot seek in group ${groupId}: ${describeUse(members)}, whose commits would undo it`,
-    'Stop them first; one that was killed counts until its session is over (45 s by default)',
+    'Stop the members first; a killed member remains until its session expires (45 s by default)',
   )
 }
 

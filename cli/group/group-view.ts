@@ -31,11 +31,10 @@ async function groupMissing(client: Client, groupId: string): Promise<CommandErr
     .then((groups) => groups.map((group) => group.groupId))
     .catch((): string[] => []) // The suggestion is a courtesy; what is told is that the group is missing.
   const nearest = nearestName(groupId, names)
-  const advice =
-    nearest === null ? 'See what there is with `millrace group list`' : `Did you mean ${nearest}?`
+  const advice = nearest === null ? 'List the groups with `millrace group list`' : `Did you mean ${nearest}?`
   return new CommandError(
     EXIT.notFound,
-    `Cannot find group ${JSON.stringify(groupId)}: no broker coordinates it`,
+    `Cannot find group ${JSON.stringify(groupId)}: it does not exist`,
     advice,
   )
 }

@@ -32,7 +32,7 @@ const STATES = [
 
 export function groupCommand(context: Context): Command {
   return new Command('group')
-    .description('List, describe, move and delete consumer groups')
+    .description('List, describe, seek and delete consumer groups')
     .addCommand(listCommand(context))
     .addCommand(describeCommand(context))
     .addCommand(seekCommand(context))
@@ -55,7 +55,7 @@ const LISTED_COLUMNS: readonly Column<GroupListing>[] = [
 function listCommand(context: Context): Command {
   const command = new Command('list')
     .summary('list groups')
-    .description('List the groups of the cluster by name, with the protocol that their members speak.')
+    .description('List the groups of the cluster with their state and protocol.')
     .addOption(new Option('--state <state>', 'only groups in this state').choices(STATES))
     .addOption(
       new Option('--kind <protocol>', 'only groups of this protocol').choices(['classic', 'consumer']),
@@ -70,7 +70,7 @@ function listCommand(context: Context): Command {
       })
       const isAll = state === undefined && kind === undefined
       const whenEmpty = isAll
-        ? 'There are no groups; consumers make them, such as `millrace tail TOPIC --group NAME`'
+        ? 'There are no groups; a consumer creates one, as in `millrace consume TOPIC --group NAME`'
         : 'There are no such groups; `millrace group list` shows all'
       await printRows(context.out, outputFormat(output, context.out), LISTED_COLUMNS, groups, whenEmpty)
     }),
@@ -79,14 +79,14 @@ function listCommand(context: Context): Command {
 
 function deleteCommand(context: Context): Command {
   const command = new Command('delete')
-    .summary('delete groups and what they have committed')
+    .summary('delete groups and their committed offsets')
     .description(
-      'Delete groups without members, and the offsets that they have committed, for good: a consumer that comes back under ' +
-        'the name begins anew. Asks first on a terminal.',
+      'Permanently delete groups that have no members, with their committed offsets. ' +
+        'On a terminal, prompts for confirmation.',
     )
-    .argument('<groups...>', 'the groups')
-    .option('-y, --yes', 'do not ask')
-    .option('--if-exists', 'a group that does not exist is fine')
+    .argument('<groups...>', 'group names')
+    .option('-y, --yes', 'skip the confirmation prompt')
+    .option('--if-exists', 'ignore groups that do not exist')
   return addConnectOptions(command).action((groupIds: string[], options: DeleteOptions) =>
     withClient(context, options, (client) => deleteGroups(context, client, groupIds, options)),
   )
@@ -109,7 +109,7 @@ async function deleteGroups(
   }
   if (found.length === 0) return
   if (options.yes !== true && !(await confirmDeletion(context, client, found))) {
-    throw new CommandError(EXIT.failed, 'Nothing was deleted', 'Answer y, or give --yes')
+    throw new CommandError(EXIT.failed, 'Cannot delete groups: not confirmed', 'Enter y, or use --yes')
   }
   const failures: Error[] = []
   // One request each: those that can be deleted are, and each that cannot is told.

@@ -59,7 +59,7 @@ const COLUMNS: readonly Column<BatchRow>[] = [
   { name: 'baseSequence', title: 'SEQUENCE', value: ({ baseSequence }) => baseSequence, isDetail: true },
   {
     name: 'deleteHorizonMs',
-    title: 'FORGETS DELETIONS',
+    title: 'DELETE HORIZON',
     value: ({ deleteHorizonMs }) => deleteHorizonMs,
     unit: 'time',
     isDetail: true,
@@ -76,10 +76,10 @@ export function dumpCommand(context: Context): Command {
   const command = new Command('dump')
     .description(
       'Print the batches of a segment file (.log), or of every segment in a directory, with their checksums verified. ' +
-        'Needs no broker and may run beside one. Fails when a file is not sound to its end.',
+        'Works with or without a running broker. Fails if a file is corrupt or incomplete.',
     )
     .argument('<path>', 'a .log file, or the directory of a partition')
-    .option('-r, --records', 'the records of each batch, too')
+    .option('-r, --records', 'also print the records of each batch')
   return addOutputOption(command).action((path: string, options: DumpOptions) =>
     new Dump(context, options).run(path),
   )

@@ -66,6 +66,7 @@ function parseFormat(format: string, isForTerminal: boolean): readonly Piece[] {
     ['T', (record) => text(isoTime(record.timestamp))],
     ['k', (record) => payload(record.key)],
     ['v', (record) => payload(record.value)],
+    ['s', (record) => payload(record.value)], // As in kcat.
     ['h', (record) => utf8.encode(headersText(record.headers))],
     ['%', utf8.encode('%')],
   ])
@@ -75,7 +76,7 @@ function parseFormat(format: string, isForTerminal: boolean): readonly Piece[] {
     const piece = isPlaceholder ? placeholders.get(part.slice(1)) : utf8.encode(unescape(part))
     if (piece === undefined) {
       throw new InvalidArgumentError(
-        `There is no placeholder ${part}: wanted %t, %p, %o, %T, %k, %v, %h or %%, or one of ${[...PRESETS.keys()].join(', ')}.`,
+        `unknown placeholder ${part}; expected %t, %p, %o, %T, %k, %v, %s, %h or %%, or one of ${[...PRESETS.keys()].join(', ')}.`,
       )
     }
     if (piece instanceof Function || piece.length > 0) pieces.push(piece)

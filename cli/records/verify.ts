@@ -32,7 +32,7 @@ export function verifyCommand(context: Context): Command {
     .description(
       'Check the data directory of a stopped broker: every batch of every log (checksum, offsets without gaps, leader ' +
         'epochs), the indexes, checkpoints and snapshots against the logs. Changes nothing. Exit code 1 when something ' +
-        'is damaged. Bytes that an unclean stop left at the end of a log are no damage: the next start cuts them.',
+        'is damaged. An incomplete tail after an unclean shutdown is not damage: the next startup truncates it.',
     )
     .argument('<directory>', 'the data directory')
   return addOutputOption(command).action((path: string, options: { output?: OutputFormat }) =>
@@ -55,7 +55,7 @@ async function verify(context: Context, path: string, format: OutputFormat): Pro
   }
   err.overwrite('')
   const isEmpty = logs.length === 0 && directory?.faults.length === 0
-  if (isEmpty && directory?.clusterId === null) throw notFound(path, 'no broker has its data there')
+  if (isEmpty && directory?.clusterId === null) throw notFound(path, 'it is not a broker data directory')
   const faults = [...(directory?.faults ?? []), ...logs.flatMap((log) => log.faults)]
   const damageCount = faults.filter(({ severity }) => severity === 'damage').length
   if (format === 'json') {
@@ -92,7 +92,7 @@ function summary(
 ): string {
   const bytes = logs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   const checked = `${counted(logs.length, 'log')}, ${humanBytes(bytes)}, stopped ${directory?.wasClosedCleanly === true ? 'cleanly' : 'uncleanly'}`
-  return `${checked}: ${damageCount === 0 ? 'no damage' : counted(damageCount, 'damaged place')}`
+  return `${checked}: ${damageCount === 0 ? 'no damage' : `damage at ${counted(damageCount, 'location')}`}`
 }
 
 function stateOf({ faults }: VerifiedLog): string {
@@ -103,16 +103,13 @@ function stateOf({ faults }: VerifiedLog): string {
 async function checkDirectory(path: string): Promise<void> {
   const found = await stat(path).catch(() => null)
   if (found?.isDirectory() === true) return
-  throw notFound(
-    path,
-    found === null ? 'there is no such directory' : 'it is a file, wanted a data directory',
-  )
+  throw notFound(path, found === null ? 'there is no such directory' : 'it is a file, not a data directory')
 }
 
 function notFound(path: string, reason: string): CommandError {
   return new CommandError(
     EXIT.notFound,
     `Cannot verify ${path}: ${reason}`,
-    'Name the directory that `millrace start` said, such as millrace-data, or millrace-data/broker1 of a cluster; for a single file there is `millrace dump`',
+    'Use the directory that `millrace start` printed, such as millrace-data or millrace-data/broker1. For a single file, use `millrace dump`',
   )
 }

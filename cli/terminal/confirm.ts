@@ -9,7 +9,7 @@ export function canAsk({ input, err }: Context): boolean {
 
 /** @returns Whether the answer was yes; Ctrl-C and Ctrl-D are a no. */
 export async function confirm({ input, err }: Context, text: string): Promise<boolean> {
-  const question = createInterface({ input, output: process.stderr })
+  const question = createInterface({ input, output: err.stream })
   const abort = new AbortController()
   question.on('close', () => abort.abort())
   try {

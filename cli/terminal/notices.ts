@@ -4,7 +4,6 @@
  */
 import type { LogFields, Logger } from '../../src/index.ts'
 import { codeOf } from '../errors.ts'
-import { printable } from './terminal.ts'
 import type { Terminal } from './terminal.ts'
 
 /** After this time in ms the same thing is news again. */
@@ -50,7 +49,7 @@ export class Notices implements Logger {
 
   /** Tells that records come again, if it was told that they do not. */
   recovered(): void {
-    if (this.#saidMs.delete('connection')) this.#print('The connection is back')
+    if (this.#saidMs.delete('connection')) void this.#err.note('Reconnected')
   }
 
   #say(thing: string, text: string): void {
@@ -58,11 +57,6 @@ export class Notices implements Logger {
     if (nowMs - (this.#saidMs.get(thing) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return
     if (this.#saidMs.size >= REMEMBERED_MAX) this.#saidMs.clear()
     this.#saidMs.set(thing, nowMs)
-    this.#print(text)
-  }
-
-  #print(text: string): void {
-    this.#err.overwrite('')
-    void this.#err.line(`${this.#err.style('yellow', 'note:')} ${printable(text)}`)
+    void this.#err.note(text)
   }
 }

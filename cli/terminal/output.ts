@@ -35,9 +35,10 @@ export interface Column<Row> {
 /** Adds `-o`, with the default that fits what stdout is. */
 export function addOutputOption(command: Command): Command {
   return command.addOption(
-    new Option('-o, --output <format>', 'table on a terminal, plain in a pipe, unless told').choices(
-      OUTPUT_FORMATS,
-    ),
+    new Option(
+      '-o, --output <format>',
+      'output format (default: table on a terminal, plain in a pipe)',
+    ).choices(OUTPUT_FORMATS),
   )
 }
 

@@ -5,7 +5,9 @@
  * What topics, brokers and files contain is written by others. Shown raw on a terminal it could move the cursor, change
  * the title or forge output, so everything that is not ours goes through `printable` first.
  */
+import { createRequire } from 'node:module'
 import type { Writable } from 'node:stream'
+import type stringWidth from 'string-width'
 import { onReaderGone } from './closed-pipe.ts'
 
 /** Columns of a terminal that does not say. */
@@ -31,11 +33,15 @@ export interface TerminalStream extends Writable {
 export class Terminal {
   /** Whether a person looks at it. */
   readonly isTty: boolean
-  readonly #stream: TerminalStream
+  readonly stream: TerminalStream
   readonly #hasColour: boolean
+  #hasFailed = false
+  readonly #onWritten = (error?: Error | null): void => {
+    if (error) this.#hasFailed = true
+  }
 
   constructor(stream: TerminalStream, environment: Readonly<Record<string, string | undefined>>) {
-    this.#stream = stream
+    this.stream = stream
     this.isTty = stream.isTTY === true
     // NO_COLOR counts when it is not empty (https://no-color.org); a dumb terminal shows escapes as text.
     this.#hasColour = this.isTty && (environment['NO_COLOR'] ?? '') === '' && environment['TERM'] !== 'dumb'
@@ -43,12 +49,12 @@ export class Terminal {
 
   /** Columns; as wide as it takes when nobody looks. */
   get width(): number {
-    return this.isTty ? (this.#stream.columns ?? WIDTH_DEFAULT) : Number.POSITIVE_INFINITY
+    return this.isTty ? (this.stream.columns ?? WIDTH_DEFAULT) : Number.POSITIVE_INFINITY
   }
 
   /** Calls `tell` when whoever reads is gone, also if nothing is written. @returns Ends the watch. */
   onReaderGone(tell: () => void): () => void {
-    return onReaderGone(this.#stream.fd, tell)
+    return onReaderGone(this.stream.fd, tell)
   }
 
   style(style: Style, text: string): string {
@@ -59,15 +65,15 @@ export class Terminal {
 
   /** @returns Once the stream takes more: callers that write much wait for it. */
   async write(content: string | Uint8Array): Promise<void> {
-    if (this.#stream.write(content) || this.#stream.destroyed) return
+    if (this.stream.write(content, this.#onWritten) || this.stream.destroyed) return
     await new Promise<void>((resolve) => {
       const done = (): void => {
-        this.#stream.off('drain', done)
-        this.#stream.off('close', done)
+        this.stream.off('drain', done)
+        this.stream.off('close', done)
         resolve()
       }
-      this.#stream.on('drain', done)
-      this.#stream.on('close', done)
+      this.stream.on('drain', done)
+      this.stream.on('close', done)
     })
   }
 
@@ -75,9 +81,21 @@ export class Terminal {
     return this.write(`${text}\n`)
   }
 
+  /** Prints a warning that does not stop the command. */
+  note(text: string): Promise<void> {
+    this.overwrite('')
+    return this.line(`${this.style('yellow', 'note:')} ${printable(text)}`)
+  }
+
+  /** Waits until the operating system has accepted all writes. @returns False if one of them failed. */
+  async flush(): Promise<boolean> {
+    await new Promise((resolve) => this.stream.write('', resolve))
+    return !this.#hasFailed
+  }
+
   /** Replaces the line that the cursor is on; only for a terminal. An empty text clears it. */
   overwrite(text: string): void {
-    if (this.isTty) this.#stream.write(`\r\u001b[K${fit(text, this.width - 1)}`)
+    if (this.isTty) this.stream.write(`\r\u001b[K${fit(text, this.width - 1)}`)
   }
 }
 
@@ -107,40 +125,24 @@ export function printableJson(json: string): string {
   )
 }
 
-/** Columns that a text takes on a terminal: East Asian wide characters take two, marks that combine take none. */
+/** Loaded on first use: it takes about 10 MB, which a broker and a command that prints only ASCII never need. */
+let measure: typeof stringWidth | undefined
+
+/** The number of terminal columns that a text occupies. */
 export function displayWidth(text: string): number {
-  let width = 0
-  for (const character of text) {
-    if (/\p{Mark}/u.test(character)) continue
-    width += isWide(character.codePointAt(0)!) ? 2 : 1
-  }
-  return width
+  // Node 21 to 22.11 cannot require an ES module; wide characters are misaligned there.
+  if (/^[ -~]*$/.test(text) || !process.features.require_module) return text.length
+  measure ??= (createRequire(import.meta.url)('string-width') as { default: typeof stringWidth }).default
+  return measure(text)
 }
 
 /** Cuts a text to `width` columns, with a mark where something is missing. */
 export function fit(text: string, width: number): string {
   if (displayWidth(text) <= width) return text
   let fitted = ''
-  let used = 1
   for (const character of text) {
-    used += displayWidth(character)
-    if (used > width) break
+    if (displayWidth(fitted + character) >= width) break
     fitted += character
   }
   return `${fitted}…`
-}
-
-/** Hangul, CJK, full-width forms and emoji: blocks, not the full table of Unicode, since this only aligns columns. */
-function isWide(codePoint: number): boolean {
-  return (
-    (codePoint >= 0x1100 && codePoint <= 0x115f) ||
-    (codePoint >= 0x2e80 && codePoint <= 0xa4cf) ||
-    (codePoint >= 0xac00 && codePoint <= 0xd7a3) ||
-    (codePoint >= 0xf900 && codePoint <= 0xfaff) ||
-    (codePoint >= 0xfe30 && codePoint <= 0xfe6f) ||
-    (codePoint >= 0xff00 && codePoint <= 0xff60) ||
-    (codePoint >= 0xffe0 && codePoint <= 0xffe6) ||
-    (codePoint >= 0x1f300 && codePoint <= 0x1faff) ||
-    (codePoint >= 0x20000 && codePoint <= 0x3fffd)
-  )
 }

@@ -93,12 +93,12 @@ export function describeCommand(context: Context): Command {
     .summary('show partitions, replicas, offsets and settings of topics')
     .description(
       'Show the partitions of topics with their leaders, replicas and offsets ([START, END), END is the next to be ' +
-        'written), and the settings that somebody changed. ELIGIBLE are replicas outside the in-sync set that surely hold ' +
-        'everything committed; LAG is how many committed records the replica furthest behind lacks. What no broker tells ' +
-        'in time is shown as -.',
+        'written), and non-default settings. ELIGIBLE lists replicas outside the ISR that are known to hold all ' +
+        'committed records. LAG is the number of committed records that the slowest replica lacks. A dash marks a value ' +
+        'that no broker returned in time.',
     )
-    .argument('<topics...>', 'the topics')
-    .option('--configs', 'every setting, with where its value comes from')
+    .argument('<topics...>', 'topic names')
+    .option('--configs', 'show every setting and its source')
   addOutputOption(command)
   return addConnectOptions(command).action((topics: string[], options: DescribeOptions) =>
     withClient(context, options, async (client) => {

@@ -34,17 +34,19 @@ const COLUMNS: readonly Column<ElectedRow>[] = [
 
 export function electCommand(context: Context): Command {
   const command = new Command('elect')
-    .summary('give partitions back to their preferred leaders')
+    .summary('elect preferred leaders, or force an unclean election')
     .description(
-      'Let the first replica of each partition lead again, where it is in sync. With --unclean, let any live replica lead ' +
-        'where nobody can: what it lacks is lost for good.',
+      'Elect the preferred (first) replica of each partition if it is in sync. With --unclean, elect any live replica ' +
+        'for a partition without a leader; records missing from that replica are permanently lost.',
     )
-    .argument('<topics...>', 'the topics')
+    .argument('<topics...>', 'topic names')
     .addOption(
-      new Option('-p, --partitions <list>', 'only these, such as 0 or 0,2-4').argParser(parsePartitions),
+      new Option('-p, --partitions <list>', 'only these partitions, such as 0 or 0,2-4').argParser(
+        parsePartitions,
+      ),
     )
-    .option('--unclean', 'for partitions without a leader: any live replica, which loses what that one lacks')
-    .option('-y, --yes', 'with --unclean: do not ask')
+    .option('--unclean', 'elect any live replica for partitions without a leader; may lose records')
+    .option('-y, --yes', 'with --unclean: skip the confirmation prompt')
   addOutputOption(command)
   return addConnectOptions(command).action((names: string[], options: ElectOptions) =>
     withClient(context, options, (client) => elect(context, client, [...new Set(names)], options)),
@@ -81,7 +83,7 @@ async function elect(
   const leaderOf = ({ topic, partition }: TopicPartition): number | null =>
     after.find(({ name }) => name === topic)?.partitions[partition]?.leader ?? null
   const rows = results.map((one) => ({ ...one, leader: leaderOf(one) }))
-  const whenEmpty = 'Every partition has a leader: there was nothing to do'
+  const whenEmpty = 'Every partition has a leader; no election is needed'
   await printRows(context.out, outputFormat(options.output, context.out), COLUMNS, rows, whenEmpty)
 }
 
@@ -106,13 +108,13 @@ async function warn(context: Context, targets: readonly Target[], { yes }: Elect
   if (!canAsk(context)) {
     throw new CommandError(
       EXIT.failed,
-      'Nothing was elected: an unclean election loses acknowledged records',
-      'Give --yes if that is wanted',
+      'Cannot elect leaders without confirmation: an unclean election loses acknowledged records',
+      'Use --yes to accept the loss',
     )
   }
-  const question = `Elect leaders for ${counted(targets.length, 'partition')}, and lose that?`
+  const question = `Elect leaders for ${counted(targets.length, 'partition')} and accept the loss?`
   if (!(await confirm(context, question)))
-    throw new CommandError(EXIT.failed, 'Nothing was elected', 'Answer y, or give --yes')
+    throw new CommandError(EXIT.failed, 'Cannot elect leaders: not confirmed', 'Enter y, or use --yes')
 }
 
 export function describeLoss(target: Target): string {
@@ -121,10 +123,10 @@ export function describeLoss(target: Target): string {
   const live = replicas.filter((id) => !offlineReplicas.includes(id))
   const safe = [...new Set([...target.isr, ...target.eligibleLeaderReplicas])]
   if (live.length === 0)
-    return `${name}: none of its replicas (${replicas.join(', ')}) is up: nobody can lead`
+    return `${name}: cannot elect a leader: all replicas (${replicas.join(', ')}) are offline`
   const saved =
     safe.length === 0
-      ? 'no replica is known to hold everything'
+      ? 'no replica is known to hold all committed records'
       : `start broker ${safe.join(' or ')} instead, and nothing is lost`
-  return `${name}: broker ${live.join(' or ')} would lead; every acknowledged record that it lacks is lost for good (${saved})`
+  return `${name}: broker ${live.join(' or ')} would lead; every acknowledged record that it lacks is lost permanently (${saved})`
 }

@@ -55,11 +55,13 @@ export function reassignCommand(context: Context): Command {
     .summary('move the replicas of a topic to other brokers')
     .description(
       'Move the replicas of a topic to other brokers, named with --replicas or chosen with --spread. Without either it ' +
-        'shows the moves under way. Old replicas stay until the new ones are in sync.',
+        'lists the reassignments in progress. Old replicas stay until the new ones are in sync.',
     )
-    .argument('<topic>', 'the topic')
+    .argument('<topic>', 'topic name')
     .addOption(
-      new Option('-p, --partitions <list>', 'only these, such as 0 or 0,2-4').argParser(parsePartitions),
+      new Option('-p, --partitions <list>', 'only these partitions, such as 0 or 0,2-4').argParser(
+        parsePartitions,
+      ),
     )
     .addOption(
       new Option('--replicas <ids>', 'brokers such as 1,2,3, the preferred leader first')
@@ -69,22 +71,23 @@ export function reassignCommand(context: Context): Command {
     .addOption(
       new Option(
         '--spread',
-        'replicas and leaders evenly over racks, machines and brokers, with few moves',
+        'balance replicas and leaders across racks, machines and brokers, with few moves',
       ).conflicts('cancel'),
     )
     .addOption(
-      new Option('--brokers <ids>', 'with --spread: over these (default: all that live)').argParser(
+      new Option('--brokers <ids>', 'with --spread: target brokers (default: all live brokers)').argParser(
         parseBrokerIds,
       ),
     )
     .addOption(
-      new Option('-r, --replication-factor <count>', 'with --spread: copies of each afterwards').argParser(
-        parseReplicationFactor,
-      ),
+      new Option(
+        '-r, --replication-factor <count>',
+        'with --spread: new number of replicas per partition',
+      ).argParser(parseReplicationFactor),
     )
-    .option('--cancel', 'call off the moves under way')
-    .option('--dry-run', 'show what would move, and move nothing')
-    .option('--wait', 'until the moves are done, with progress; Ctrl-C leaves them to themselves')
+    .option('--cancel', 'cancel the reassignments in progress')
+    .option('--dry-run', 'show the plan without applying it')
+    .option('--wait', 'wait for completion; Ctrl-C stops waiting but does not cancel')
   addOutputOption(command)
   return addConnectOptions(command).action((topic: string, options: ReassignOptions) =>
     withClient(context, options, (client) =>
@@ -102,8 +105,8 @@ async function reassign(
   if (options.spread !== true && (options.brokers ?? options.replicationFactor) !== undefined) {
     throw new CommandError(
       EXIT.usage,
-      'Cannot move anything: --brokers and --replication-factor belong to --spread',
-      'Give --spread, or name the brokers with --replicas',
+      'Cannot reassign partitions: --brokers and --replication-factor require --spread',
+      'Use --spread, or name the brokers with --replicas',
     )
   }
   const { out } = context
@@ -117,24 +120,31 @@ async function reassign(
     await admin.alterPartitionReassignments(
       underWay.map(({ partition }) => ({ topic: name, partition, replicas: null })),
     )
-    await printRows(out, format, UNDER_WAY_COLUMNS, underWay, 'Nothing was on the move')
-    if (underWay.length > 0) await context.err.line(`Called off: ${counted(underWay.length, 'move')}`)
+    await printRows(out, format, UNDER_WAY_COLUMNS, underWay, 'No reassignments to cancel')
+    if (underWay.length > 0) await context.err.line(`Cancelled ${counted(underWay.length, 'reassignment')}`)
     return
   }
   if (options.replicas === undefined && options.spread !== true) {
-    await printRows(out, format, UNDER_WAY_COLUMNS, underWay, `Nothing of ${name} is on the move`)
+    await printRows(out, format, UNDER_WAY_COLUMNS, underWay, `No reassignments of ${name} are in progress`)
     if (options.wait === true) await waitForMoves(context, client, asked)
     return
   }
   const moves = await plan(client, name, partitions, underWay, options)
-  await printRows(out, format, MOVE_COLUMNS, moves, `The replicas of ${name} are where they should be`)
+  await printRows(
+    out,
+    format,
+    MOVE_COLUMNS,
+    moves,
+    `The replicas of ${name} already match the requested assignment`,
+  )
   if (moves.length === 0 || options.dryRun === true) return
   await admin.alterPartitionReassignments(
     moves.map(({ partition, to }) => ({ topic: name, partition, replicas: to })),
   )
   const told = moves.map(({ topic: moved, partition }) => ({ topic: moved, partition }))
   if (options.wait === true) await waitForMoves(context, client, told)
-  else await context.err.line(`They move now; see how far with \`millrace topic reassign ${name} --wait\``)
+  else
+    await context.err.line(`Reassignment started; follow it with \`millrace topic reassign ${name} --wait\``)
 }
 
 type Described = TopicDescription['partitions'][number]
@@ -174,8 +184,8 @@ async function plan(
     if (allowed.length < factor) {
       throw new CommandError(
         EXIT.usage,
-        `Cannot spread ${counted(factor, 'replica')} over ${counted(allowed.length, 'broker')}: each needs one of its own`,
-        'Start more brokers, or ask for fewer replicas with --replication-factor',
+        `Cannot spread ${counted(factor, 'replica')} over ${counted(allowed.length, 'broker')}: each replica needs a different broker`,
+        'Start more brokers, or lower --replication-factor',
       )
     }
     const places = allowed.map(({ id, rack, host }) => ({
@@ -207,6 +217,6 @@ async function waitForMoves(
   await err.line(
     isDone
       ? `Done: ${counted(asked.length, 'partition')}`
-      : `Interrupted: ${counted(left, 'partition')} still on the move, and going on without this command`,
+      : `Interrupted: the reassignment of ${counted(left, 'partition')} continues in the background`,
   )
 }

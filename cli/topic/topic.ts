@@ -14,6 +14,7 @@ import type { Column, OutputFormat } from '../terminal/output.ts'
 import { describeCommand } from './topic-describe.ts'
 import { electCommand } from './topic-elect.ts'
 import { reassignCommand } from './topic-reassign.ts'
+import { trimCommand } from './topic-trim.ts'
 
 interface OutputOptions extends ConnectOptions {
   readonly output?: OutputFormat
@@ -39,13 +40,14 @@ interface DeleteOptions extends ConnectOptions {
 
 export function topicCommand(context: Context): Command {
   return new Command('topic')
-    .description('Create, list, describe, alter, move and delete topics')
+    .description('Create, list, describe, alter, reassign, trim and delete topics')
     .addCommand(createCommand(context))
     .addCommand(listCommand(context))
     .addCommand(describeCommand(context))
     .addCommand(alterCommand(context))
     .addCommand(reassignCommand(context))
     .addCommand(electCommand(context))
+    .addCommand(trimCommand(context))
     .addCommand(deleteCommand(context))
 }
 
@@ -55,22 +57,23 @@ function createCommand(context: Context): Command {
     .description('Create topics. They can be written to when the command returns.')
     .argument('<names...>', '1 to 249 letters, digits, dots, underscores and dashes each')
     .addOption(
-      new Option('-p, --partitions <count>', "how many (default: the cluster's)").argParser(
+      new Option('-p, --partitions <count>', "number of partitions (default: the cluster's)").argParser(
         parsePartitionCount,
       ),
     )
     .addOption(
-      new Option('-r, --replication-factor <count>', "copies of each (default: the cluster's)").argParser(
-        parseReplicationFactor,
-      ),
+      new Option(
+        '-r, --replication-factor <count>',
+        "replicas per partition (default: the cluster's)",
+      ).argParser(parseReplicationFactor),
     )
     .addOption(
       new Option(
         '-c, --config <key=value>',
-        'a setting, may be repeated; sizes as 10GiB and times as 7d are understood',
+        'topic setting; may be repeated; accepts units such as 10GiB and 7d',
       ).argParser(parseSetting),
     )
-    .option('--if-not-exists', 'a topic that exists already is fine, whatever its settings')
+    .option('--if-not-exists', 'succeed if the topic already exists, even with other settings')
   addOutputOption(command)
   return addConnectOptions(command).action((names: string[], options: CreateOptions) =>
     withClient(context, options, (client) => createTopics(context, client, names, options)),
@@ -134,7 +137,7 @@ function createdSentence(
   ].join(', ')
   const said = isNew
     ? `Created topic ${out.style('bold', name)}`
-    : `Topic ${out.style('bold', name)} exists already`
+    : `Topic ${out.style('bold', name)} already exists`
   return sizes === '' ? said : `${said} (${sizes})`
 }
 
@@ -142,7 +145,7 @@ function listCommand(context: Context): Command {
   const command = new Command('list')
     .summary('list topics')
     .description('List the topics of the cluster by name.')
-    .option('--internal', "the broker's own topics, too")
+    .option('--internal', 'include internal topics')
   addOutputOption(command)
   return addConnectOptions(command).action((options: OutputOptions & { readonly internal?: boolean }) =>
     withClient(context, options, async (client) => {
@@ -171,18 +174,18 @@ function alterCommand(context: Context): Command {
   const command = new Command('alter')
     .summary('add partitions to a topic, change its settings')
     .description(
-      'Add partitions to a topic or change its settings. Partitions cannot be taken away, and keys may go to other ' +
-        'partitions once there are more.',
+      'Add partitions to a topic or change its settings. Partitions cannot be removed. Adding partitions changes ' +
+        'which partition a key maps to.',
     )
-    .argument('<topic>', 'the topic')
+    .argument('<topic>', 'topic name')
     .addOption(
-      new Option('-p, --partitions <count>', 'how many there are to be in all').argParser(
-        parsePartitionCount,
-      ),
+      new Option('-p, --partitions <count>', 'new total number of partitions').argParser(parsePartitionCount),
     )
-    .addOption(new Option('-c, --config <key=value>', 'set it, may be repeated').argParser(parseSetting))
     .addOption(
-      new Option('--reset <key>', 'back to the default, may be repeated').argParser(
+      new Option('-c, --config <key=value>', 'change a setting; may be repeated').argParser(parseSetting),
+    )
+    .addOption(
+      new Option('--reset <key>', 'reset a setting to its default; may be repeated').argParser(
         (key: string, previous: readonly string[] | undefined) => [...(previous ?? []), key],
       ),
     )
@@ -208,8 +211,8 @@ async function alterTopic(
   if (partitions === undefined && changes.length === 0) {
     throw new CommandError(
       EXIT.usage,
-      `Cannot alter ${topic}: nothing to change was given`,
-      'Give --partitions, --config key=value or --reset key',
+      `Cannot alter ${topic}: no change was specified`,
+      'Use --partitions, --config key=value or --reset key',
     )
   }
   const admin = client.admin()
@@ -228,10 +231,10 @@ async function alterTopic(
 function deleteCommand(context: Context): Command {
   const command = new Command('delete')
     .summary('delete topics and all their records')
-    .description('Delete topics and all their records, for good. Asks first on a terminal.')
-    .argument('<topics...>', 'the topics')
-    .option('-y, --yes', 'do not ask')
-    .option('--if-exists', 'a topic that does not exist is fine')
+    .description('Permanently delete topics and all their records. On a terminal, prompts for confirmation.')
+    .argument('<topics...>', 'topic names')
+    .option('-y, --yes', 'skip the confirmation prompt')
+    .option('--if-exists', 'ignore topics that do not exist')
   return addConnectOptions(command).action((topics: string[], options: DeleteOptions) =>
     withClient(context, options, (client) => deleteTopics(context, client, topics, options)),
   )
@@ -256,7 +259,7 @@ async function deleteTopics(
   }
   if (found.length === 0) return
   if (options.yes !== true && !(await confirmDeletion(context, client, found))) {
-    throw new CommandError(EXIT.failed, 'Nothing was deleted', 'Answer y, or give --yes')
+    throw new CommandError(EXIT.failed, 'Cannot delete topics: not confirmed', 'Enter y, or use --yes')
   }
   await admin.deleteTopics(found)
   for (const topic of found) await context.out.line(`Deleted topic ${topic}`)

@@ -1,6 +1,6 @@
 /** What people type becomes values, or a message that says what was wanted. */
 import { InvalidArgumentError } from 'commander'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import {
   parseDuration,
   parseFrom,
@@ -94,7 +94,7 @@ describe('numbers', () => {
   it('are whole, within bounds, and may be grouped by underscores', () => {
     expect(parseWhole('1_000', 0, 2000)).toBe(1000)
     expect(parsePort('0')).toBe(0)
-    expect(() => parsePort('65536')).toThrow('Wanted a whole number from 0 to 65535.')
+    expect(() => parsePort('65536')).toThrow('Expected a whole number from 0 to 65535.')
     expect(() => parseWhole('1.5', 0, 10)).toThrow(InvalidArgumentError)
     expect(() => parseWhole('', 0, 10)).toThrow(InvalidArgumentError)
   })
@@ -124,8 +124,8 @@ describe('key=value', () => {
     expect(parseSetting('retention.ms=7d').get('retention.ms')).toBe('604800000')
     expect(parseSetting('segment.bytes=64MiB').get('segment.bytes')).toBe('67108864')
     expect(parseSetting('retention.ms=-1').get('retention.ms')).toBe('-1')
-    expect(() => parseSetting('retention.ms=7days')).toThrow('Wanted a duration such as')
-    expect(() => parseSetting('segment.bytes=64 megs')).toThrow('Wanted a size such as')
+    expect(() => parseSetting('retention.ms=7days')).toThrow('Expected a duration such as')
+    expect(() => parseSetting('segment.bytes=64 megs')).toThrow('Expected a size such as')
     expect(parseSetting('cleanup.policy=7d').get('cleanup.policy')).toBe('7d')
   })
 
@@ -137,8 +137,8 @@ describe('key=value', () => {
   })
 
   it.each(['', 'a', '=v'])('refuses "%s"', (text) => {
-    expect(() => parseKeyValue(text)).toThrow('Wanted key=value.')
-    expect(() => parseHeader(text)).toThrow('Wanted key=value.')
+    expect(() => parseKeyValue(text)).toThrow('Expected key=value.')
+    expect(() => parseHeader(text)).toThrow('Expected key=value.')
   })
 })
 
@@ -148,5 +148,22 @@ describe('parseSeparator()', () => {
     expect(parseSeparator('::')).toBe('::')
     expect(() => parseSeparator('')).toThrow(InvalidArgumentError)
     expect(() => parseSeparator('\\n')).toThrow(InvalidArgumentError)
+  })
+})
+
+describe('impossible times', () => {
+  it.each(['2026-02-30', '2026-02-29', '2026-04-31T12:00Z', '2100-02-29 01:00+02:00'])(
+    'rejects %s',
+    (text) => {
+      expect(() => parseTime(text, 0)).toThrow('does not exist')
+      expect(() => parseFrom(text, 0)).toThrow('does not exist')
+    },
+  )
+
+  it('accepts a leap day, and rejects the hour that daylight saving skips', ({ onTestFinished }) => {
+    vi.stubEnv('TZ', 'Europe/Berlin')
+    onTestFinished(() => vi.unstubAllEnvs())
+    expect(parseTime('2024-02-29', 0)).toBe(Date.UTC(2024, 1, 28, 23))
+    expect(() => parseTime('2026-03-29T02:30', 0)).toThrow('daylight saving')
   })
 })

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { CommandError, describeError } from '../../cli/errors.ts'
 import { EXIT } from '../../cli/exit-codes.ts'
 import { nearestName } from '../../cli/nearest.ts'
+import { runCommand } from '../support/run-command.ts'
 
 class CodedError extends Error {
   readonly code: string
@@ -48,7 +49,7 @@ describe('describeError()', () => {
 
   it('owns up to what it does not know, with the stack for a report', () => {
     const described = describeError(new TypeError('x is not a function'))
-    expect(described.message).toBe('x is not a function (this is a fault of millrace)')
+    expect(described.message).toBe('x is not a function (this is a bug in Millrace)')
     expect(described.stack).toContain('errors.test.ts')
     expect(described.exitCode).toBe(EXIT.failed)
   })
@@ -71,4 +72,9 @@ describe('nearestName()', () => {
     expect(nearestName('zzzzzz', ['orders', 'events'])).toBeNull()
     expect(nearestName('x'.repeat(10_000), ['events'])).toBeNull()
   })
+})
+
+it('prints each invalid setting on its own line', async () => {
+  const { err } = await runCommand(['config', 'explain', '--set', 'node.id=x', '--set', 'num.partitions=y'])
+  expect(err.match(/^error: /gm)).toHaveLength(2)
 })

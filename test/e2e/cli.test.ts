@@ -162,9 +162,9 @@ describe('millrace', () => {
     { args: ['topic', 'crate'], message: "Unknown command 'crate' (Did you mean create?)" },
     { args: ['topic', 'list', '--ouput', 'json'], message: 'Did you mean --output?' },
     { args: ['topic', 'create'], message: "Missing required argument 'names'" },
-    { args: ['topic', 'create', 'x', '-p', '0'], message: 'Wanted a whole number from 1' },
+    { args: ['topic', 'create', 'x', '-p', '0'], message: 'Expected a whole number from 1' },
     { args: ['tail', 'x', '-n', '5', '--from', 'end'], message: 'cannot be used with' },
-    { args: ['tail', 'x', '--format', '%x'], message: 'There is no placeholder %x' },
+    { args: ['tail', 'x', '--format', '%x'], message: 'unknown placeholder %x' },
     { args: ['topic', 'list', '-b', 'http://x'], message: 'Cannot read the bootstrap list' },
     { args: ['start', '--ephemeral', '-d', 'x'], message: '--ephemeral conflicts with --data-dir' },
     { args: ['start', '--set', 'no.such=1'], message: 'Cannot set broker config "no.such"' },
@@ -273,7 +273,9 @@ describe('produce and tail', () => {
     for (const bootstrap of [tcp, webSocket]) {
       const produced = await runProcess(['produce', topic, '-b', bootstrap], input)
       expect(produced).toMatchObject({ code: 0, out: '' })
-      expect(produced.err).toMatch(new RegExp(`^5,004 records to ${topic} in `))
+      expect(produced.err).toMatch(
+        new RegExp(`^note: stdin: keeping the CRs .*\\n5,004 records to ${topic} in `),
+      )
     }
     for (const bootstrap of [tcp, webSocket]) {
       const tail = new Running(['tail', topic, '-b', bootstrap, '--from', 'beginning', '--exit-at-end'])
@@ -402,7 +404,7 @@ describe('produce and tail', () => {
     await tail.until(() => tail.out === 'one\ntwo\n')
     const stopped = await stop(producing)
     expect(stopped.code).toBe(130)
-    expect(stopped.err).toBe(`Stopped by Ctrl-C after line 2: 2 records to ${topic}, all that was read\n`)
+    expect(stopped.err).toBe(`Stopped by Ctrl-C after line 2: wrote 2 records to ${topic}\n`)
     await stop(tail)
     expect((await client(['tail', topic, '-e'])).out).toBe('one\ntwo\n')
   })
@@ -549,7 +551,7 @@ describe('dump and verify', () => {
     expect((await run(['verify', 'nothing'])).code).toBe(5)
     const { code, err } = await run(['verify', 'empty'])
     expect(code, err).toBe(5)
-    expect(err).toContain('Cannot verify empty: no broker has its data there')
+    expect(err).toContain('Cannot verify empty: it is not a broker data directory')
   })
 })
 

@@ -103,7 +103,7 @@ describe('group describe', () => {
     const consumer = client.consumer({ group, topics: [topic], from: 'end', commit: 'manual' })
     await consumer.ready()
     const { out } = await millrace('group', 'describe', group, '-o', 'table')
-    expect(out).toContain('total lag 0 beside 2 partitions where it is not known')
+    expect(out).toContain('total lag 0 (unknown for 2 partitions)')
     expect(await json('group', 'describe', group)).toMatchObject([
       { partitions: [{ lag: null }, { lag: null }] },
     ])
@@ -199,9 +199,9 @@ describe('group seek', () => {
     const { code, err } = await millrace('group', 'seek', group, '--to-latest')
     expect(code).toBe(1)
     expect(err).toContain(`Cannot seek in group ${group}: it has 1 member (${group}-1 at `)
-    expect(err).toContain('Stop them first')
+    expect(err).toContain('Stop the members first')
     const dry = await millrace('group', 'seek', group, '--to-latest', '--dry-run')
-    expect([dry.code, dry.err]).toEqual([0, expect.stringContaining('it would be refused now')])
+    expect([dry.code, dry.err]).toEqual([0, expect.stringContaining('the group cannot be moved now')])
     await consumer.close()
   })
 
@@ -211,15 +211,12 @@ describe('group seek', () => {
       const { code, err } = await millrace('group', 'seek', group, ...flags)
       return [code, err.split('\n')[0]]
     }
-    const one = 'wanted exactly one'
-    expect(await failure()).toEqual([2, `error: Cannot seek: nothing says where to, ${one}`])
-    expect(await failure('--to-latest', '--shift', '1')).toEqual([
-      2,
-      `error: Cannot seek: 2 flags say where to, ${one}`,
-    ])
+    const one = 'expected exactly one target'
+    expect(await failure()).toEqual([2, `error: Cannot seek: ${one}, got 0`])
+    expect(await failure('--to-latest', '--shift', '1')).toEqual([2, `error: Cannot seek: ${one}, got 2`])
     expect(await failure('--to-latest', '--topic', `${topic}:1`)).toEqual([
       5,
-      `error: Cannot seek in partition 1 of ${topic}: it has 1 partition, counted from 0`,
+      `error: Cannot seek in partition 1 of ${topic}: the topic has 1 partition, numbered from 0`,
     ])
     expect((await failure('--to-latest', '--topic', 'evnts'))[0]).toBe(5)
     expect((await failure('--shift', '1.5'))[0]).toBe(2)

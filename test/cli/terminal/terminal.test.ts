@@ -83,3 +83,7 @@ describe('Terminal', () => {
     expect(isWritten).toBe(true)
   })
 })
+
+it('measures emoji sequences and symbols outside the main emoji blocks', () => {
+  expect(['👨‍👩‍👧', '✅', '👍🏽'].map(displayWidth)).toEqual([2, 2, 2])
+})

@@ -1,5 +1,5 @@
 /**
- * `npm run demo`: what the cluster promises, live. Three brokers, a process each; a producer with acks=all at a steady rate; a
+ * `millrace demo`: what the cluster promises, live. Three brokers, a process each; a producer with acks=all at a steady rate; a
  * tail; then `kill -9` of the leader, the new leader, and the old one back in the in-sync set. In the end all records are
  * read once more and counted: lost, duplicated, reordered.
  *
@@ -9,18 +9,17 @@
  * after Ctrl-C. It leaves no process and no file behind, however it ends.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { Client } from '../src/index.ts'
-import { processContext } from './context.ts'
-import type { Context } from './context.ts'
-import { DemoCluster } from './demo/demo-cluster.ts'
-import { DemoLoad } from './demo/demo-load.ts'
-import { DemoScreen } from './demo/demo-screen.ts'
-import { describeVerdict, isKept } from './demo/demo-verdict.ts'
-import type { Verdict } from './demo/demo-verdict.ts'
-import { CommandError, describeError, printError } from './errors.ts'
-import { EXIT } from './exit-codes.ts'
-import { humanCount, humanDuration } from './terminal/format.ts'
-import { onInterrupt } from './interrupts.ts'
+import { Command } from 'commander'
+import type { Context } from '../context.ts'
+import { DemoCluster } from './demo-cluster.ts'
+import { DemoLoad } from './demo-load.ts'
+import { DemoScreen } from './demo-screen.ts'
+import { describeVerdict, isKept } from './demo-verdict.ts'
+import type { Verdict } from './demo-verdict.ts'
+import { CommandError, describeError, printError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { humanCount, humanDuration } from '../terminal/format.ts'
+import { onInterrupt } from '../interrupts.ts'
 
 const BROKERS = 3
 const TOPIC = 'demo'
@@ -31,12 +30,13 @@ const STEP_MS_MAX = 20_000
 /** Between two looks at what the cluster says of itself, in ms. */
 const LOOK_MS = 50
 
-/** Nothing of what clients say on the way is news here: that brokers die is the point. */
-const silent = {
-  debug: () => undefined,
-  info: () => undefined,
-  warn: () => undefined,
-  error: () => undefined,
+export function demoCommand(context: Context): Command {
+  return new Command('demo')
+    .description(
+      'Start three temporary brokers, kill the leader under load, and verify that no acknowledged record was lost. ' +
+        'Uses free loopback ports and removes its data on exit.',
+    )
+    .action(() => main(context))
 }
 
 async function main(context: Context): Promise<void> {
@@ -67,11 +67,12 @@ async function main(context: Context): Promise<void> {
 type Outcome = Verdict & { readonly longestGapMs: number }
 
 async function play(cluster: DemoCluster, screen: DemoScreen, signal: AbortSignal): Promise<Outcome> {
-  screen.note('Starting three brokers, a process each')
+  screen.note('Starting three broker processes')
   await withTime('start the brokers', cluster.start(), signal)
+  const { Client, silentLogger } = await import('../../src/index.ts')
   await using client = new Client({
     bootstrap: cluster.bootstrap,
-    logger: silent,
+    logger: silentLogger, // Lost connections are expected here.
     retryBackoffMs: 20,
     retryBackoffMaxMs: 200,
     connectTimeoutMs: 1000,
@@ -99,7 +100,7 @@ async function play(cluster: DemoCluster, screen: DemoScreen, signal: AbortSigna
     (seen) => seen.leader !== null && seen.isr.length === BROKERS,
   )
   screen.note(
-    `Brokers ${cluster.ids.join(', ')} run; broker ${leader!} leads the partition, all three are in sync`,
+    `Brokers ${cluster.ids.join(', ')} are running; broker ${leader!} leads the partition, all three are in sync`,
   )
 
   const load = new DemoLoad(client, TOPIC)
@@ -117,13 +118,13 @@ async function play(cluster: DemoCluster, screen: DemoScreen, signal: AbortSigna
     )
     screen.note(`Broker ${heir!} leads, ${humanDuration(performance.now() - killedMs)} after the kill`)
     await delay(CALM_MS, null, { signal })
-    screen.note(`Broker ${victim!} starts again, with what its disk holds`)
+    screen.note(`Restarting broker ${victim!} from its data directory`)
     const startedMs = performance.now()
     await withTime(`start broker ${victim!} again`, cluster.restart(victim!), signal)
     await until(`get broker ${victim!} in sync`, (seen) => seen.isr.length === BROKERS)
     screen.note(`Broker ${victim!} is in sync again, after ${humanDuration(performance.now() - startedMs)}`)
     await delay(CALM_MS, null, { signal })
-    screen.note('The producer stops; everything is read once more, and counted')
+    screen.note('Stopping the producer and verifying the log')
     return await withTime('read everything again', load.finish(), signal)
   } finally {
     load.stop()
@@ -153,7 +154,7 @@ async function withTime<T>(step: string, work: Promise<T>, signal: AbortSignal):
 async function tell({ out }: Context, verdict: Outcome): Promise<void> {
   const rows: readonly (readonly [string, number])[] = [
     ['acknowledged', verdict.acknowledged],
-    ['read by the tail', verdict.tailed],
+    ['read by consumer', verdict.tailed],
     ['in the log', verdict.read],
     ['lost', verdict.lost],
     ['duplicated', verdict.duplicated],
@@ -165,7 +166,3 @@ async function tell({ out }: Context, verdict: Outcome): Promise<void> {
   await out.line()
   await out.line(out.style(isKept(verdict) ? 'green' : 'red', describeVerdict(verdict)))
 }
-
-const context = processContext()
-await main(context)
-process.exitCode = context.exitCode

@@ -1,0 +1,129 @@
+/**
+ * `millrace consume`: reads topics from the beginning, optionally up to a count or a position, alone or in a group.
+ *
+ * Invariant: a group's offset never passes a record that was not printed. A limit may fall inside a batch, so offsets
+ * are committed explicitly after each write to stdout.
+ */
+import { Command, Option } from 'commander'
+import type { GroupConsumer, OffsetToCommit, TopicPartition } from '../../src/index.ts'
+import { parseFrom, parsePartitions, parseWhole } from '../arguments.ts'
+import type { Position } from '../arguments.ts'
+import { addConnectOptions } from '../connect.ts'
+import type { ConnectOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { codeOf } from '../errors.ts'
+import { placeOf } from '../group/group-view.ts'
+import { selectPartitions } from '../offsets.ts'
+import {
+  addPrinterOptions,
+  findStarts,
+  openConsumer,
+  toClientPosition,
+  withConsumer,
+  withReading,
+} from './reading.ts'
+import type { Reading } from './reading.ts'
+import type { PrinterOptions } from './record-printer.ts'
+import { StopOffsets } from './stop-offsets.ts'
+import type { AnyConsumer } from './stop-offsets.ts'
+
+interface ConsumeOptions extends ConnectOptions, PrinterOptions {
+  readonly from?: Position
+  readonly until?: Position
+  readonly count?: number
+  readonly partitions?: readonly number[]
+  readonly group?: string
+  readonly exitAtEnd?: boolean
+}
+
+export function consumeCommand(context: Context): Command {
+  const parsePosition = (text: string): Position => parseFrom(text, Date.now())
+  const command = new Command('consume')
+    .description(
+      'Print the records of topics from the beginning, then follow them until Ctrl-C or a limit. ' +
+        'In a pipe, prints only the values, byte for byte.',
+    )
+    .argument('<topics...>', 'topic names')
+    .option(
+      '--from <position>',
+      'earliest (default), latest, an offset, or a time such as 2026-01-31T12:00 or 15m',
+      parsePosition,
+    )
+    .option(
+      '--until <position>',
+      'stop before this offset or time, or at the current end if that comes first',
+      parsePosition,
+    )
+    .option('-n, --count <count>', 'stop after this many records', (text) =>
+      parseWhole(text, 1, Number.MAX_SAFE_INTEGER),
+    )
+    .option('-e, --exit-at-end', 'stop at the current end instead of following')
+    .option('-p, --partitions <list>', 'only these partitions, such as 0 or 0,2-4', parsePartitions)
+    .addOption(
+      new Option(
+        '-g, --group <name>',
+        'join a consumer group and commit the printed records; --from applies to partitions without a committed offset',
+      ).conflicts('partitions'),
+    )
+  addPrinterOptions(command)
+  return addConnectOptions(command).action((topics: string[], options: ConsumeOptions) =>
+    withReading(context, options, (reading) => consume(reading, [...new Set(topics)], options)),
+  )
+}
+
+async function consume(reading: Reading, topics: readonly string[], options: ConsumeOptions): Promise<void> {
+  const { context, client, signal } = reading
+  const { group, from = { kind: 'beginning' }, count = Infinity } = options
+  const partitions: TopicPartition[] = []
+  for (const topic of topics)
+    partitions.push(...(await selectPartitions(client, topic, options.partitions, { signal })))
+  const until = options.until ?? (options.exitAtEnd === true ? { kind: 'end' } : null)
+  const stops = until === null ? null : await StopOffsets.resolve(reading, partitions, until)
+  const scope = options.partitions === undefined && stops === null ? 'topics' : 'partitions'
+  const consumer =
+    group === undefined
+      ? await openConsumer(reading, await findStarts(reading, partitions, from), scope)
+      : client.consumer({ group, topics, from: toClientPosition(from), commit: 'manual' })
+  await withConsumer(context, consumer, async () => {
+    await consumer.ready({ signal })
+    // Store where a new group starts. Otherwise each run with `--from latest` would skip to a new end.
+    if ('group' in consumer) await consumer.commit()
+    if (stops === null) await print(reading, consumer, count, null)
+    else await stops.watch(consumer, (stop) => print({ ...reading, signal: stop }, consumer, count, stops))
+  })
+}
+
+async function print(
+  reading: Reading,
+  consumer: AnyConsumer,
+  count: number,
+  stops: StopOffsets | null,
+): Promise<void> {
+  const { printer, notices, signal } = reading
+  let remaining = count
+  for await (const { topic, partition, records, nextOffset } of consumer.batches({ signal })) {
+    notices.recovered()
+    const stop = stops?.of({ topic, partition }) ?? Infinity
+    if (nextOffset >= stop) consumer.pause([{ topic, partition }])
+    const printed = records.filter(({ offset }, index) => offset < stop && index < remaining)
+    await printer.print(printed)
+    if (!(await reading.context.out.flush())) return
+    const offset = records[printed.length]?.offset ?? nextOffset
+    if ('group' in consumer) await commit(reading, consumer, { topic, partition, offset })
+    remaining -= printed.length
+    if (remaining === 0) return
+  }
+}
+
+async function commit({ context }: Reading, consumer: GroupConsumer, offset: OffsetToCommit): Promise<void> {
+  try {
+    await consumer.commit([offset])
+  } catch (error) {
+    const isAssigned = consumer.assignment.some((one) => placeOf(one) === placeOf(offset))
+    const isLost = codeOf(error) === 'CLIENT_NOT_A_MEMBER' || (!isAssigned && !consumer.isClosed)
+    if (!isLost) throw error
+    await context.err.note(
+      `Cannot commit ${placeOf(offset)}: the partition was reassigned; some records will be read again`,
+    )
+  }
+}

@@ -1,0 +1,137 @@
+/** Shared by `tail` and `consume`: the output flags, start positions, and a clean exit on Ctrl-C or a closed pipe. */
+import { InvalidArgumentError, Option } from 'commander'
+import type { Command } from 'commander'
+import type { Assignment, Client, Consumer, StartPosition, TopicPartition } from '../../src/index.ts'
+import type { Position } from '../arguments.ts'
+import { withClient } from '../connect.ts'
+import type { ConnectOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { CommandError, codeOf } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { placeOf } from '../group/group-view.ts'
+import { onInterrupt } from '../interrupts.ts'
+import { listRanges, resolvePosition } from '../offsets.ts'
+import type { Notices } from '../terminal/notices.ts'
+import { PRESETS } from './record-format.ts'
+import { recordPrinter } from './record-printer.ts'
+import type { PrinterOptions, RecordPrinter } from './record-printer.ts'
+
+export interface Reading {
+  readonly context: Context
+  readonly client: Client
+  readonly printer: RecordPrinter
+  readonly notices: Notices
+  /** Aborted by Ctrl-C. */
+  readonly signal: AbortSignal
+}
+
+export function addPrinterOptions(command: Command): Command {
+  const placeholders =
+    '%t topic, %p partition, %o offset, %T time, %k key, %v or %s value, %h headers, \\n, \\t'
+  return command
+    .addOption(
+      new Option('-f, --format <format>', `${placeholders}; or ${[...PRESETS.keys()].join(', ')}`).conflicts(
+        'output',
+      ),
+    )
+    .addOption(new Option('-o, --output <format>', 'print records as JSON').choices(['json', 'ndjson']))
+}
+
+/** Runs `read`, then completes the output. Ctrl-C is a normal exit. */
+export async function withReading(
+  context: Context,
+  options: ConnectOptions & PrinterOptions,
+  read: (reading: Reading) => Promise<void>,
+): Promise<void> {
+  const printer = createPrinter(context, options)
+  const interruption = new AbortController()
+  const { signal } = interruption
+  const release = onInterrupt(() => {
+    interruption.abort()
+    if (context.err.isTty) void context.err.line() // The terminal has echoed ^C on the current line.
+  })
+  // A group member replaces the handler, so look it up on each call.
+  const unwatch = context.out.onReaderGone(() => context.onBrokenPipe())
+  try {
+    await withClient(context, options, (client, notices) =>
+      read({ context, client, printer, notices, signal }),
+    )
+  } catch (error) {
+    if (!signal.aborted || codeOf(error) !== 'CLIENT_ABORTED') throw error
+  } finally {
+    release()
+    unwatch()
+  }
+  await printer.end()
+}
+
+/** Closes the consumer after `read`, or when stdout closes, so that its group need not wait for a session timeout. */
+export async function withConsumer(
+  context: Context,
+  consumer: { close(): Promise<void> },
+  read: () => Promise<void>,
+): Promise<void> {
+  const exit = context.onBrokenPipe
+  context.onBrokenPipe = () => void consumer.close().finally(exit)
+  try {
+    await read()
+  } finally {
+    await consumer.close()
+    context.onBrokenPipe = exit
+  }
+}
+
+export function toClientPosition(position: Position): StartPosition {
+  if (position.kind === 'offset') return position.offset
+  return position.kind === 'time' ? { timestamp: position.timestampMs } : position.kind
+}
+
+/** Where each partition starts. An offset outside a partition is clamped, with a note. */
+export async function findStarts(
+  { context, client, signal }: Reading,
+  partitions: readonly TopicPartition[],
+  from: Position,
+): Promise<Required<Assignment>[]> {
+  if (from.kind !== 'offset') return partitions.map((one) => ({ ...one, from: toClientPosition(from) }))
+  const starts = await resolvePosition(client, await listRanges(client, partitions, { signal }), from)
+  for (const { topic, partition, startOffset, endOffset, offset } of starts) {
+    if (offset !== from.offset)
+      await context.err.note(
+        `${topic}-${partition} has offsets ${startOffset} to ${endOffset}; reading from ${offset}`,
+      )
+  }
+  return starts.map(({ topic, partition, offset }) => ({ topic, partition, from: offset }))
+}
+
+/** @param scope - `topics` also reads partitions that are added later; `until-end` stops at the current end. */
+export async function openConsumer(
+  { client, signal }: Reading,
+  starts: readonly Required<Assignment>[],
+  scope: 'topics' | 'partitions' | 'until-end',
+): Promise<Consumer> {
+  const topics = [...new Set(starts.map(({ topic }) => topic))]
+  const consumer = client.consumer(
+    scope === 'topics' ? { topics, from: 'end' } : { untilEnd: scope === 'until-end' },
+  )
+  await consumer.ready({ signal })
+  if (scope !== 'topics') {
+    consumer.assign(starts)
+    return consumer
+  }
+  const byPartition = new Map(starts.map((start) => [placeOf(start), start.from]))
+  for (const partition of consumer.assignment) {
+    // A partition without a start was added after the topic was described.
+    const from = byPartition.get(placeOf(partition)) ?? 'beginning'
+    if (from !== 'end') consumer.seek(partition, from)
+  }
+  return consumer
+}
+
+function createPrinter(context: Context, options: PrinterOptions): RecordPrinter {
+  try {
+    return recordPrinter(context, options)
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError)) throw error
+    throw new CommandError(EXIT.usage, `Cannot use --format: ${error.message.replace(/\.$/, '')}`)
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * Where `consume --until` and `--exit-at-end` stop: one offset per partition, fixed when the command starts.
+ *
+ * Progress is polled, because a partition can reach its stop without delivering a record: it may be empty, end in
+ * compacted offsets, or belong to another group member.
+ */
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Consumer, GroupConsumer, TopicPartition } from '../../src/index.ts'
+import type { Position } from '../arguments.ts'
+import { codeOf } from '../errors.ts'
+import { placeOf } from '../group/group-view.ts'
+import { listRanges, resolvePosition } from '../offsets.ts'
+import type { Reading } from './reading.ts'
+
+export type AnyConsumer = Consumer | GroupConsumer
+
+const POLL_MS = 100
+
+export class StopOffsets {
+  readonly #reading: Reading
+  /** By `placeOf`. Omits partitions that have nothing before their stop. */
+  readonly #offsets: ReadonlyMap<string, number>
+
+  private constructor(reading: Reading, offsets: ReadonlyMap<string, number>) {
+    this.#reading = reading
+    this.#offsets = offsets
+  }
+
+  static async resolve(
+    reading: Reading,
+    partitions: readonly TopicPartition[],
+    until: Position,
+  ): Promise<StopOffsets> {
+    const { client, signal } = reading
+    const ranges = await listRanges(client, partitions, { signal })
+    const stops = await resolvePosition(client, ranges, until, { signal })
+    const nonEmpty = stops.filter(({ offset, startOffset }) => offset > startOffset)
+    return new StopOffsets(reading, new Map(nonEmpty.map((stop) => [placeOf(stop), stop.offset])))
+  }
+
+  /** Records at or above this offset are not printed. */
+  of(partition: TopicPartition): number {
+    return this.#offsets.get(placeOf(partition)) ?? 0
+  }
+
+  /** Runs `read` with a signal that aborts once all partitions have reached their stop, and waits for it to finish. */
+  async watch(consumer: AnyConsumer, read: (signal: AbortSignal) => Promise<void>): Promise<void> {
+    const done = new AbortController()
+    const signal = AbortSignal.any([this.#reading.signal, done.signal])
+    const poll = async (): Promise<void> => {
+      while (!signal.aborted && !(await this.#isReached(consumer, signal)))
+        await delay(POLL_MS, null, { signal }).catch(() => undefined) // The loop checks the signal.
+    }
+    const results = await Promise.allSettled(
+      [read(signal), poll()].map((task) => task.finally(() => done.abort())),
+    )
+    for (const result of results)
+      if (result.status === 'rejected' && codeOf(result.reason) !== 'CLIENT_ABORTED') throw result.reason
+  }
+
+  async #isReached(consumer: AnyConsumer, signal: AbortSignal): Promise<boolean> {
+    if (consumer.isClosed) return false // The read loop reports why.
+    const unassigned = new Map(this.#offsets)
+    for (const partition of consumer.assignment) {
+      if ((consumer.position(partition) ?? 0) < this.of(partition)) return false
+      unassigned.delete(placeOf(partition))
+    }
+    if (unassigned.size === 0 || !('group' in consumer)) return true
+    // Wait for the other members: their partitions may yet move here, for example from a member that was killed.
+    const [listed] = await this.#reading.client.admin().listGroupOffsets([consumer.group], { signal })
+    for (const committed of listed!.offsets)
+      if ((committed.offset ?? 0) >= this.of(committed)) unassigned.delete(placeOf(committed))
+    return unassigned.size === 0
+  }
+}

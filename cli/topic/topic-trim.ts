@@ -1,0 +1,85 @@
+/**
+ * `millrace topic trim`: deletes the oldest records of a topic (DeleteRecords). Offsets are fixed before the
+ * confirmation prompt, so records that arrive later are kept.
+ */
+import { Command } from 'commander'
+import type { Client } from '../../src/index.ts'
+import { parseFrom, parsePartitions } from '../arguments.ts'
+import type { Position } from '../arguments.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { ConnectOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { listRanges, resolvePosition, selectPartitions } from '../offsets.ts'
+import type { PartitionRange } from '../offsets.ts'
+import { canAsk, confirm } from '../terminal/confirm.ts'
+import { counted } from '../terminal/format.ts'
+import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
+import type { Column, OutputFormat } from '../terminal/output.ts'
+
+interface TrimOptions extends ConnectOptions {
+  readonly before: Position
+  readonly partitions?: readonly number[]
+  readonly dryRun?: boolean
+  readonly yes?: boolean
+  readonly output?: OutputFormat
+}
+
+const COLUMNS: readonly Column<PartitionRange & { readonly offset: number }>[] = [
+  { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
+  { name: 'partition', title: 'PARTITION', value: ({ partition }) => partition, unit: 'id' },
+  { name: 'oldStartOffset', title: 'OLD START', value: ({ startOffset }) => startOffset },
+  { name: 'newStartOffset', title: 'NEW START', value: ({ offset }) => offset },
+  { name: 'endOffset', title: 'END', value: ({ endOffset }) => endOffset },
+]
+
+export function trimCommand(context: Context): Command {
+  const command = new Command('trim')
+    .summary('delete the oldest records of a topic')
+    .description('Permanently delete the records before a position. On a terminal, prompts for confirmation.')
+    .argument('<topic>', 'topic name')
+    .requiredOption(
+      '--before <position>',
+      'first record to keep: an offset, or a time such as 2026-01-31 or 7d; latest deletes all records',
+      (text) => parseFrom(text, Date.now()),
+    )
+    .option('-p, --partitions <list>', 'only these partitions, such as 0 or 0,2-4', parsePartitions)
+    .option('--dry-run', 'show the new start offsets without deleting')
+    .option('-y, --yes', 'skip the confirmation prompt')
+  addOutputOption(command)
+  return addConnectOptions(command).action((topic: string, options: TrimOptions) =>
+    withClient(context, options, (client) => trim(context, client, topic, options)),
+  )
+}
+
+async function trim(context: Context, client: Client, topic: string, options: TrimOptions): Promise<void> {
+  const { out, err } = context
+  const { before, dryRun = false, yes = false } = options
+  const ranges = await listRanges(client, await selectPartitions(client, topic, options.partitions))
+  if (before.kind === 'offset') checkOffset(ranges, before.offset)
+  const plan = await resolvePosition(client, ranges, before)
+  const changes = plan.filter(({ offset, startOffset }) => offset > startOffset)
+  const count = changes.reduce((sum, { offset, startOffset }) => sum + offset - startOffset, 0)
+  const size = `${counted(count, 'offset')} from ${counted(changes.length, 'partition')} of ${topic}`
+  if (!dryRun && changes.length > 0) {
+    if (!yes && canAsk(context) && !(await confirm(context, `Permanently trim ${size}?`)))
+      throw new CommandError(EXIT.failed, `Cannot trim ${topic}: not confirmed`, 'Enter y, or use --yes')
+    await client
+      .admin()
+      .deleteRecords(changes.map(({ partition, offset }) => ({ topic, partition, before: offset })))
+  }
+  await printRows(out, outputFormat(options.output, out), COLUMNS, plan)
+  await err.line(dryRun ? `Dry run: would trim ${size}` : `Trimmed ${size}`)
+}
+
+/** A mistyped offset must not empty a partition. */
+function checkOffset(ranges: readonly PartitionRange[], offset: number): void {
+  const short = ranges.find(({ endOffset }) => endOffset < offset)
+  if (short === undefined) return
+  throw new CommandError(
+    EXIT.failed,
+    `Cannot trim ${short.topic} before offset ${offset}: partition ${short.partition} ends at ${short.endOffset}`,
+    'Nothing was deleted. Select partitions with --partitions, or delete all records with --before latest',
+  )
+}
