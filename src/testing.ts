@@ -1,9 +1,9 @@
 /**
- * For the tests of other projects: a real broker in the process of the test, in memory, with nothing to clean up; a
- * replicated cluster of them; and a simulated cluster on virtual time, in which machines die and a seed decides how.
+ * Test support for applications: an embedded broker, an embedded replicated cluster, and a seeded simulation on
+ * virtual time.
  *
- * It is the broker that runs in production, with files in memory. Clients of the same process reach it without a
- * socket; everybody else, foreign Kafka clients among them, by `broker.bootstrap`, a free port on loopback.
+ * All three run the production broker. Millrace clients in the same process connect without a socket; other
+ * Kafka clients use `bootstrap`, a free loopback port.
  */
 import type { Broker } from './broker/broker.ts'
 import { flagsOf, type Settings } from './broker/config/broker-config.ts'
@@ -40,10 +40,10 @@ export interface TestBrokerOptions {
   readonly directory?: string
 }
 
-/** A running broker and the ways to it. */
+/** An embedded broker, returned by {@link startBroker}. */
 export class TestBroker {
   readonly #broker: Broker
-  /** For clients of this process, without a socket. */
+  /** The address for Millrace clients in this process. It uses no socket. */
   readonly url: string
 
   constructor(broker: Broker, url: string) {
@@ -51,15 +51,15 @@ export class TestBroker {
     this.url = url
   }
 
-  /** `host:port` for any Kafka client; `ws://` in front of it for WebSocket. */
+  /** `host:port` for any Kafka client. Prefix it with `ws://` for WebSocket. */
   get bootstrap(): string {
     const listener = this.#broker.listeners.find(({ name }) => name === TCP_LISTENER)
     if (listener === undefined)
-      throw new Error('Cannot give an address: the broker was started with listens: false')
+      throw new Error('Cannot get the bootstrap address: the broker was started with listens: false')
     return `${listener.host}:${listener.port}`
   }
 
-  /** A client of this broker; dispose of it, or of nothing: it goes with the process. */
+  /** Creates a client. Closing it is optional: an idle client does not keep the process alive. */
   client(options: Partial<NodeClientOptions> = {}): Client {
     return new GuestClient({ bootstrap: this.url, ...options })
   }
@@ -77,7 +77,7 @@ const TCP_LISTENER = 'any'
 const IN_PROCESS_LISTENER = 'in-process'
 let startedCount = 0
 
-/** Starts a broker; resolves when it serves, some tens of milliseconds later. Groups do not wait for further members. */
+/** Starts an embedded broker and resolves when it accepts requests. Groups have no initial rebalance delay. */
 export async function startBroker(options: TestBrokerOptions = {}): Promise<TestBroker> {
   startedCount++
   const name = `test-${startedCount}${IN_PROCESS_SUFFIX}`
@@ -105,10 +105,11 @@ export async function startBroker(options: TestBrokerOptions = {}): Promise<Test
 }
 
 /**
- * Begins a world: a cluster of brokers and machines for the code under test, all on virtual time and ruled by a seed. Resolves
- * when every broker serves. Close it, or have `await using` do so.
+ * Starts a simulation: brokers and application machines on virtual time, determined by a seed. Resolves when all
+ * brokers are ready. Call `close()` when done.
  *
- * @throws {WorldError} `WORLD_BAD_ARGUMENT`. @throws {ConfigError} if a setting is unknown or not allowed.
+ * @throws {WorldError} `WORLD_BAD_ARGUMENT`.
+ * @throws {ConfigError} If a setting is unknown or invalid.
  */
 export function simulate(options: SimulateOptions = {}): Promise<World> {
   return World.start(options, nodeEnv({ logLevel: 'warn' }))

@@ -5,33 +5,32 @@
 import { RESPONSE_BYTES_MAX } from '../client/client-options.ts'
 import { openWebSocketStream } from '../env/node/websocket-stream.ts'
 
-/** What kafkajs asks a socket for: its `ISocketFactoryArgs`. */
+/** The arguments of a kafkajs socket factory (`ISocketFactoryArgs`). */
 export interface KafkajsSocketRequest {
-  /** As the broker names itself, or as `brokers` of kafkajs does for the first contact. */
+  /** The broker's advertised host, or an entry of kafkajs's `brokers` for the first connection. */
   readonly host: string
   readonly port: number
-  /** What `ssl` of kafkajs became; refused here. */
+  /** The `ssl` option of kafkajs. Must be unset. */
   readonly ssl: unknown
   readonly onConnect: () => void
 }
 
 export interface WebSocketSocketFactoryOptions {
   /**
-   * Where to connect for a broker that kafkajs knows as `host:port`: one URL behind which any broker answers for every
-   * other, or a function that gives each its own. Default: `ws://host:port`. TLS is a `wss://` URL, and kafkajs's `ssl`
-   * stays unset.
+   * One URL for the whole cluster, or a function that maps each broker to its URL. Default: `ws://host:port`. For
+   * TLS, use a `wss://` URL and leave kafkajs's `ssl` unset.
    */
   readonly url?: string | ((broker: { readonly host: string; readonly port: number }) => string)
 }
 
 /**
- * Makes a `socketFactory` for `new Kafka({ brokers, socketFactory: webSocketSocketFactory() })`.
+ * Creates a `socketFactory` for `new Kafka({ brokers, socketFactory: webSocketSocketFactory() })`.
  *
- * kafkajs is told the own address of each broker, also where others are told one for all, since it takes brokers with one
- * address for one broker. Behind one URL give that as `url`: then it need not reach those addresses.
+ * kafkajs treats brokers with the same address as one broker, so it always receives each broker's own address.
+ * If the cluster is behind one URL, pass it as `url`; those addresses then need not be reachable.
  *
- * @throws {TypeError} When `url` is text and no `ws://` or `wss://` URL. The factory itself throws, which kafkajs reports as
- *   `Failed to connect: …`, when kafkajs was given `ssl` or when a function gave no such URL.
+ * @throws {TypeError} If `url` is a string but not a `ws://` or `wss://` URL. The factory throws if kafkajs has
+ * `ssl` set or the `url` function returns an invalid URL; kafkajs reports that as `Failed to connect: …`.
  */
 export function webSocketSocketFactory(options: WebSocketSocketFactoryOptions = {}) {
   const { url = ownUrl } = options
@@ -39,7 +38,7 @@ export function webSocketSocketFactory(options: WebSocketSocketFactoryOptions = 
   return ({ host, port, ssl, onConnect }: KafkajsSocketRequest) => {
     if (ssl !== null && ssl !== undefined && ssl !== false) {
       throw new TypeError(
-        'Opened a WebSocket for kafkajs: its ssl option is for TCP, wanted a wss:// URL from webSocketSocketFactory({ url })',
+        'Cannot open a WebSocket for kafkajs: its ssl option is for TCP; pass a wss:// URL to webSocketSocketFactory({ url })',
       )
     }
     const target = typeof url === 'string' ? url : checkUrl(url({ host, port }))
@@ -60,6 +59,6 @@ function checkUrl(url: string): string {
   }
   if (protocol === 'ws:' || protocol === 'wss:') return url
   throw new TypeError(
-    `Opened a WebSocket for kafkajs: the URL is ${JSON.stringify(url)}, wanted ws:// or wss://`,
+    `Cannot open a WebSocket for kafkajs: the URL is ${JSON.stringify(url)}, expected ws:// or wss://`,
   )
 }

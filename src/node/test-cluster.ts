@@ -1,9 +1,8 @@
 /**
- * For the tests of other projects: a replicated cluster in the process of the test, in memory, with nothing to clean up.
+ * A replicated cluster embedded in a test's process. Each broker has an in-memory disk and its own listener.
  *
- * Its brokers are those that run in production, each with a disk in memory and a listener of its own; they elect a
- * controller, replicate to each other and take over from each other as processes on three machines would. Links between them,
- * disks and processes can be troubled; those of clients cannot, and time is real: `simulate()` has the rest.
+ * Faults can be injected into brokers, disks and links between brokers. For client faults and virtual time, use
+ * `simulate()`.
  */
 import type { Broker } from '../broker/broker.ts'
 import { flagsOf, type Settings } from '../broker/config/broker-config.ts'
@@ -17,11 +16,11 @@ import { startBrokerOn } from './start-broker.ts'
 import { ClusterBroker } from './test-machine.ts'
 
 export interface ClusterOptions {
-  /** How many. Default 3. */
+  /** Number of brokers, from 1 to 9. Default 3. */
   readonly brokers?: number
   /** Settings of every broker by key, such as `{ 'num.partitions': 3 }`. */
   readonly settings?: Settings
-  /** Where brokers stand, the first in the first of these and so on: their `broker.rack`. Default: nowhere. */
+  /** The `broker.rack` of each broker, in node ID order. Default: none. */
   readonly racks?: readonly string[]
   /** Whether to listen on TCP ports too. Default true. */
   readonly listens?: boolean
@@ -31,7 +30,7 @@ export interface ClusterOptions {
 export interface ClusterNode {
   readonly nodeId: number
   readonly isRunning: boolean
-  /** `host:port` for any Kafka client; `ws://` in front of it for WebSocket. */
+  /** `host:port` for any Kafka client. Prefix it with `ws://` for WebSocket. */
   readonly bootstrap: string
 }
 
@@ -54,9 +53,10 @@ const QUICK: Readonly<Record<string, string>> = {
 
 let startedCount = 0
 
+/** An embedded replicated cluster with fault injection. Create one with {@link Cluster.start}. */
 export class Cluster {
   readonly #options: ClusterOptions
-  /** In the order of their ids, from 1. */
+  /** Ordered by node ID, starting at 1. */
   readonly brokers: readonly ClusterBroker[]
   readonly #hosts: readonly string[]
   /** Ports on loopback; absent before a broker's first start, the same ever after. */
@@ -83,7 +83,7 @@ export class Cluster {
     this.brokers = ids.map((nodeId) => new ClusterBroker(nodeId, machine, host))
   }
 
-  /** Starts a cluster; resolves when every broker serves and knows all others, some tenths of a second later. */
+  /** Starts a cluster and resolves when every broker is ready and has all the others in its metadata. */
   static start(options: ClusterOptions = {}): Promise<Cluster> {
     return held(Cluster.#start(options))
   }
@@ -91,7 +91,7 @@ export class Cluster {
   static async #start(options: ClusterOptions): Promise<Cluster> {
     const { brokers = BROKERS } = options
     if (!Number.isInteger(brokers) || brokers < 1 || brokers > BROKERS_MAX)
-      throw new Error(`Cannot start a cluster of ${brokers} brokers: wanted 1 to ${BROKERS_MAX}`)
+      throw new Error(`Cannot start a cluster of ${brokers} brokers: expected 1 to ${BROKERS_MAX}`)
     const cluster = new Cluster(options, brokers)
     try {
       await Promise.all(cluster.brokers.map((broker) => broker.start()))
@@ -106,7 +106,7 @@ export class Cluster {
     return cluster
   }
 
-  /** For clients of this process, without a socket. */
+  /** The addresses for Millrace clients in this process. They use no socket. */
   get url(): string[] {
     return this.#hosts.map(urlOf)
   }
@@ -124,7 +124,7 @@ export class Cluster {
     }))
   }
 
-  /** A client of this cluster; dispose of it, or of nothing: it goes with the process. */
+  /** Creates a client. Closing it is optional: an idle client does not keep the process alive. */
   client(options: Partial<NodeClientOptions> = {}): Client {
     return new GuestClient({ bootstrap: this.url, ...options })
   }
@@ -133,11 +133,11 @@ export class Cluster {
   broker(nodeId: number): ClusterBroker {
     const found = this.brokers.find((each) => each.nodeId === nodeId)
     if (found === undefined)
-      throw new Error(`There is no broker ${nodeId}: wanted 1 to ${this.brokers.length}`)
+      throw new Error(`Cannot find broker ${nodeId}: expected 1 to ${this.brokers.length}`)
     return found
   }
 
-  /** The broker that leads a partition now, or null. */
+  /** The node ID of the partition's current leader, or null. */
   leaderOf(topic: string, partition = 0): number | null {
     // The one that knows most: another may not have heard of the last election yet.
     const images = this.brokers.flatMap(({ broker }) => (broker === null ? [] : [broker.image]))
@@ -146,47 +146,47 @@ export class Cluster {
     return newest.topicsByName.get(topic)?.partitions[partition]?.leader ?? null
   }
 
-  /** Stops a broker cleanly: others lead before it goes. */
+  /** Stops a broker with a controlled shutdown, which transfers its leaderships first. */
   async stop(nodeId: number): Promise<void> {
     await this.broker(nodeId).stop()
   }
 
-  /** Ends a broker as a crash would: nobody is told, nothing is saved; others find out by its silence. */
+  /** Crashes a broker, without a controlled shutdown or a checkpoint. */
   async kill(nodeId: number): Promise<void> {
     await this.broker(nodeId).kill()
   }
 
-  /** Starts a broker with what its disk holds, after stopping it if it runs; resolves when it serves. */
+  /** Restarts a broker from its disk, stopping it first if necessary. Resolves when it is ready. */
   async restart(nodeId: number): Promise<void> {
     await this.broker(nodeId).restart()
   }
 
   /**
-   * Cuts all links between brokers on the two sides, both ways: connections fall silent, and new ones cannot be made. Sides are
-   * names of brokers, `b1` and so on; clients reach all of them all the time.
+   * Partitions the network between two sets of brokers, named `b1`, `b2` and so on. Open connections stall and new
+   * ones cannot be established. Clients can still reach every broker.
    */
   partition(side: readonly string[], other: readonly string[]): void {
     this.cut(side, other)
     this.cut(other, side)
   }
 
-  /** Cuts the links one way: what `from` sends to `to` does not come. */
+  /** Blocks traffic in one direction, from the brokers in `from` to those in `to`. */
   cut(from: readonly string[], to: readonly string[]): void {
     for (const [a, b] of this.#pairs(from, to)) this.#links.cut(a, b)
   }
 
-  /** What is sent between the two sides takes this long from now on, both ways, in ms: the least and the most. */
+  /** Delays traffic between two sets of brokers in both directions, by `[minimum, maximum]` ms. */
   delay(side: readonly string[], other: readonly string[], delayMs: readonly [number, number]): void {
     for (const [a, b] of [...this.#pairs(side, other), ...this.#pairs(other, side)])
       this.#links.delay(a, b, delayMs)
   }
 
-  /** Ends all cuts and delays. What was sent meanwhile over a connection that still stands arrives now. */
+  /** Removes all network faults. Data held back on connections that are still open is delivered. */
   heal(): void {
     this.#links.heal()
   }
 
-  /** Stops all brokers, whatever trouble they are in. */
+  /** Stops all brokers, regardless of injected faults. */
   async close(): Promise<void> {
     this.heal()
     await Promise.all(this.brokers.map((broker) => broker.close(false)))
@@ -235,7 +235,7 @@ export class Cluster {
     const names = this.brokers.map(({ name }) => name)
     for (const name of [...side, ...other])
       if (!names.includes(name))
-        throw new Error(`There is no broker ${JSON.stringify(name)}: wanted ${names.join(', ')}`)
+        throw new Error(`Cannot find broker ${JSON.stringify(name)}: expected ${names.join(', ')}`)
     return side.flatMap((a) => other.filter((b) => b !== a).map((b) => [a, b] as const))
   }
 }

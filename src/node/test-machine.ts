@@ -1,8 +1,8 @@
 /**
- * The place of one broker of a `Cluster`: its disk, its links and what may become of it, through all its lives.
+ * One broker of a `Cluster`, with the disk and injected faults that persist across its restarts.
  *
- * What has no equal here: a power cut, since memory has nothing that is not synced, and a clock that goes wrong, since all
- * brokers share that of the machine. `simulate()` has both.
+ * Power cuts and clock faults need `simulate()`: an in-memory disk has no unsynced data, and all brokers share
+ * one clock.
  */
 import type { Broker } from '../broker/broker.ts'
 import type { Clock, Env, Random } from '../env/index.ts'
@@ -14,7 +14,7 @@ import type { DiskFailure, DiskSlowness } from '../env/memory/troubled-files.ts'
 import { DiskTrouble, troubledFiles } from '../env/memory/troubled-files.ts'
 import { held } from './held.ts'
 
-/** `failed`: it stopped by itself. `down`: it was stopped or killed. */
+/** `failed`: the broker stopped on an error. `down`: the test stopped or killed it. */
 export type ClusterBrokerState = 'up' | 'paused' | 'failed' | 'down'
 
 /** What a machine needs of the cluster that it belongs to. */
@@ -51,12 +51,12 @@ export class ClusterBroker {
     this.#disk = new DiskTrouble({ ...ports, gate: this.#gate })
   }
 
-  /** The broker itself while it runs; null before, between and after. */
+  /** The running broker, or null while it is stopped. */
   get broker(): Broker | null {
     return this.#broker
   }
 
-  /** Where its data is, `durability=memory` included. */
+  /** The in-memory disk, which also holds topics with `durability=memory`. */
   get files(): MemoryFileSystem {
     return this.#files
   }
@@ -66,17 +66,17 @@ export class ClusterBroker {
     return this.#gate.isShut ? 'paused' : 'up'
   }
 
-  /** Whether it serves, or would if it were not paused. */
+  /** True if the broker is up or paused. */
   get isRunning(): boolean {
     return this.#broker !== null
   }
 
-  /** Why it stopped by itself; null if it did not. */
+  /** The error that stopped the broker, or null. */
   get failure(): Error | null {
     return this.#failure
   }
 
-  /** The ports of the machine as this broker gets them. */
+  /** Wraps an environment so that it applies this broker's injected faults. */
   adapt(env: Env): Env {
     const { links } = this.#host
     const network = links.networkOf(this.name, env.network, (url) => this.#host.nameOf(url))
@@ -88,7 +88,7 @@ export class ClusterBroker {
     }
   }
 
-  /** Starts it if it does not run; resolves when it serves. */
+  /** Starts the broker unless it is running. Resolves when it is ready. */
   async start(): Promise<void> {
     if (this.#broker !== null) return
     this.#failure = null
@@ -101,12 +101,12 @@ export class ClusterBroker {
     })
   }
 
-  /** Stops it cleanly: others lead before it goes. Resolves when it has stopped; one that is paused goes on first. */
+  /** Performs a controlled shutdown, which transfers leaderships first. A paused broker is resumed for it. */
   async stop(): Promise<void> {
     await this.close(true)
   }
 
-  /** Ends it as a crash would: nobody is told but by its connections, nothing is saved; its files stay as they are. */
+  /** Crashes the broker: its connections close, and its files stay as they are. */
   async kill(): Promise<void> {
     const broker = this.#broker
     this.#broker = null
@@ -117,15 +117,15 @@ export class ClusterBroker {
     await held(this.#disk.whileDying(killed))
   }
 
-  /** Starts it again with what its disk holds; one that runs is stopped cleanly first. Resolves when it serves. */
+  /** Restarts the broker from its disk, stopping it first if necessary. Resolves when it is ready. */
   async restart(): Promise<void> {
     await this.stop()
     await this.start()
   }
 
   /**
-   * Stops its process as `SIGSTOP` or a long garbage collection does, as far as one process allows: timers, messages and ends
-   * of disk operations wait for `resume`. What it has begun in this turn of the event loop goes on to its end.
+   * Pauses the broker, like `SIGSTOP` or a long garbage collection. Timers, messages and disk completions wait for
+   * `resume`. Work begun in the current event loop turn still finishes.
    */
   pause(): void {
     this.#gate.shut()
@@ -135,35 +135,36 @@ export class ClusterBroker {
     this.#gate.open()
   }
 
-  /** Its disk takes long from now on, by default a hundred times as long as a good one. */
+  /** Slows disk operations, by default to a hundred times the latency of a healthy disk. */
   slowDisk(slowness: DiskSlowness = {}): void {
     this.#disk.slow(slowness)
   }
 
-  /** Its disk answers nothing from now on, neither well nor badly. */
+  /** Makes disk operations hang until `healDisk`. */
   stallDisk(): void {
     this.#disk.stall()
   }
 
-  /** Its disk has room for `freeBytes` more from now on. What removed files give back can be used. */
+  /** Limits the free disk space to `freeBytes`. Deleting files frees space. */
   fullDisk(freeBytes = 0): void {
     this.#disk.freeBytes = freeBytes
   }
 
-  /**
-   * Operations of its disk fail from now on. A broker whose write or sync failed stops using that disk until it is started
-   * again: it cannot know what is on it.
-   */
+  /** Makes disk operations fail. After a failed write or sync, the broker stops using the disk until it restarts. */
   failDisk(failure: DiskFailure = {}): void {
     this.#disk.fail(failure)
   }
 
-  /** Ends whatever `slowDisk`, `stallDisk`, `fullDisk` and `failDisk` began. */
+  /** Removes the faults of `slowDisk`, `stallDisk`, `fullDisk` and `failDisk`. */
   healDisk(): void {
     this.#disk.heal()
   }
 
-  /** @param handsOver - Whether others are to lead before it goes. */
+  /**
+   * Stops the broker.
+   *
+   * @param handsOver - Whether to transfer leaderships first.
+   */
   async close(handsOver: boolean): Promise<void> {
     const broker = this.#broker
     this.#broker = null

@@ -65,7 +65,7 @@ describe('webSocketSocketFactory()', () => {
   it('refuses ssl of kafkajs, and says how TLS is had instead', async () => {
     const admin = kafkaOf({ ssl: true, ...NO_RETRY }).admin()
 
-    await expect(admin.connect()).rejects.toThrow(/its ssl option is for TCP, wanted a wss:\/\/ URL/)
+    await expect(admin.connect()).rejects.toThrow(/its ssl option is for TCP; pass a wss:\/\/ URL/)
     complaints.splice(0)
   })
 
@@ -88,7 +88,7 @@ describe('webSocketSocketFactory()', () => {
     expect(() => webSocketSocketFactory({ url })).toThrow(TypeError)
     const factory = webSocketSocketFactory({ url: () => url })
     const open = () => factory({ host: 'a', port: 0, ssl: null, onConnect: () => undefined })
-    expect(open).toThrow(/wanted ws:\/\/ or wss:\/\//)
+    expect(open).toThrow(/expected ws:\/\/ or wss:\/\//)
   })
 
   it('tells kafkajs that nobody listens', async () => {

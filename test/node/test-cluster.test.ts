@@ -148,10 +148,10 @@ describe('Cluster.start()', () => {
   })
 
   it('says what is wrong with a number of brokers, or with a broker that is none', async () => {
-    await expect(Cluster.start({ brokers: 0 })).rejects.toThrow('wanted 1 to 9')
+    await expect(Cluster.start({ brokers: 0 })).rejects.toThrow('expected 1 to 9')
     await start({ brokers: 1 })
-    await expect(cluster!.stop(2)).rejects.toThrow('There is no broker 2')
-    expect(() => cluster!.partition(['b1'], ['b2'])).toThrow('There is no broker "b2": wanted b1')
+    await expect(cluster!.stop(2)).rejects.toThrow('Cannot find broker 2')
+    expect(() => cluster!.partition(['b1'], ['b2'])).toThrow('Cannot find broker "b2": expected b1')
   })
 })
 
