@@ -17,6 +17,6 @@ export default defineConfig({
     minify: true,
     reportCompressedSize: false,
     // Without hashes, so that one build replaces the files of the one before.
-    rolldownOptions: { output: { chunkFileNames: '[name].js' } },
+    rolldownOptions: { output: { chunkFileNames: '[name].js', minify: true } },
   },
 })

@@ -1,37 +1,107 @@
-// What Node loads of a package: the command and the library in a few files. Of 600 files, to find and link them takes a broker longer
-// than all the rest of its start, and a seventh of its memory (docs/decisions/0008-few-files-for-node.md).
+// The bundles for Node, selected by mode: ES modules (the default), `commonjs` and `ws`.
+// docs/decisions/0008-few-files-for-node.md explains each.
 import { chmodSync } from 'node:fs'
-import { defineConfig } from 'vite'
+import { builtinModules } from 'node:module'
+import { fileURLToPath } from 'node:url'
+import { defineConfig, esmExternalRequirePlugin, mergeConfig } from 'vite'
+import type { UserConfig } from 'vite'
 
 const LIBRARY = ['index', 'client', 'testing', 'kafkajs', 'protocol']
+const RECORDS_WORKER = 'src/node/records-worker.ts'
+const TIMERS = [
+  'setTimeout',
+  'clearTimeout',
+  'setInterval',
+  'clearInterval',
+  'setImmediate',
+  'clearImmediate',
+]
 
-export default defineConfig({
+const common: UserConfig = {
   publicDir: false,
-  // npx gives leave to run the command when it sees a checkout for the first time, and not to one that was built anew since.
-  plugins: [{ name: 'executable', writeBundle: () => chmodSync('dist/cli/main.js', 0o755) }],
   build: {
     ssr: true,
-    outDir: 'dist',
-    emptyOutDir: false,
     target: 'node20',
     reportCompressedSize: false,
     rolldownOptions: {
-      input: {
-        'cli/main': 'cli/main.ts',
-        'lib/records-worker': 'src/node/records-worker.ts',
-        ...Object.fromEntries(LIBRARY.map((name) => [`lib/${name}`, `src/${name}.ts`])),
+      transform: {
+        // Jest's and vitest's fake timers replace the globals. Clients and embedded brokers must keep running.
+        inject: {
+          ...Object.fromEntries(
+            TIMERS.map((name): [string, [string, string]] => [name, ['node:timers', name]]),
+          ),
+          performance: ['node:perf_hooks', 'performance'],
+        },
       },
       output: {
-        entryFileNames: '[name].js',
-        // Without hashes, so that one build replaces the files of the one before; a broker that runs may yet load some of them.
-        chunkFileNames: 'lib/shared-[name].js',
         minifyInternalExports: false,
         keepNames: true,
-        // Lines and names stay, as stack traces show them. What goes is what Node would only read over, and characters for which it
-        // would keep the whole text with two bytes each.
+        // Keep lines and names for stack traces. One non-ASCII character would double a file's size in memory.
         comments: false,
         minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
       },
     },
   },
-})
+}
+
+const modules: UserConfig = {
+  // npx sets the executable bit only the first time it sees a checkout.
+  plugins: [{ name: 'executable', writeBundle: () => chmodSync('dist/cli/main.js', 0o755) }],
+  build: {
+    outDir: 'dist',
+    emptyOutDir: false,
+    rolldownOptions: {
+      input: {
+        'cli/main': 'cli/main.ts',
+        'lib/records-worker': RECORDS_WORKER,
+        ...Object.fromEntries(LIBRARY.map((name) => [`lib/${name}`, `src/${name}.ts`])),
+      },
+      output: {
+        entryFileNames: '[name].js',
+        // No hashes: each build overwrites the previous files, and a running broker may still load some of them.
+        chunkFileNames: 'lib/shared-[name].js',
+        // package.json maps this name to the ws package for Node, and to dist/ws for bundlers.
+        paths: { ws: '#ws' },
+      },
+    },
+  },
+}
+
+/** For loaders that cannot require an ES module, such as Jest's. Includes the dependencies that have no CommonJS build. */
+const commonjs: UserConfig = {
+  ssr: { noExternal: ['@noble/hashes', '@hpcc-js/wasm-zstd', 'zstddec'] },
+  build: {
+    outDir: 'dist/cjs',
+    license: { fileName: 'LICENSES.md' },
+    rolldownOptions: {
+      input: {
+        'records-worker': RECORDS_WORKER,
+        ...Object.fromEntries(LIBRARY.map((name) => [name, `src/${name}.ts`])),
+      },
+      output: {
+        format: 'cjs',
+        entryFileNames: '[name].cjs',
+        chunkFileNames: 'shared-[name].cjs',
+        dynamicImportInCjs: false,
+      },
+    },
+  },
+}
+
+/** ws as an ES module: its `require('events')` throws in an application that esbuild has bundled as ESM. */
+const ws: UserConfig = {
+  ssr: { noExternal: true },
+  plugins: [esmExternalRequirePlugin({ external: [...builtinModules] })],
+  define: { 'process.env.WS_NO_BUFFER_UTIL': 'true', 'process.env.WS_NO_UTF_8_VALIDATE': 'true' },
+  build: {
+    outDir: 'dist/ws',
+    license: { fileName: 'LICENSES.md' },
+    rolldownOptions: {
+      input: { index: fileURLToPath(import.meta.resolve('ws')) },
+      // The `node` platform adds createRequire(import.meta.url), which throws in a CommonJS bundle.
+      platform: 'neutral',
+    },
+  },
+}
+
+export default defineConfig(({ mode }) => mergeConfig(common, { commonjs, ws }[mode] ?? modules))

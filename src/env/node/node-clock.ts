@@ -6,6 +6,7 @@
  * found a timer that somebody forgot. Listeners and pending file work keep it alive as usual; the directory lock
  * does not. A guest is another matter: see `NodeEnvOptions.isGuest`.
  */
+import { runInThisContext } from 'node:vm'
 import { broken } from '../../base/assert.ts'
 import type { Cancel, Clock } from '../clock.ts'
 
@@ -20,6 +21,12 @@ const ROUNDS_MAX = 8
 
 /** For microtasks: `queueMicrotask` makes an `AsyncResource` for each. */
 const SETTLED = Promise.resolve()
+
+/**
+ * Jest gives each test a copy of `process`, and its fake timers replace `nextTick` there, possibly before this module
+ * loads. The main context has the real function. The build binds the other timers (vite.node.config.ts).
+ */
+const nextTick = runInThisContext('process.nextTick') as (task: () => void) => void
 
 export class NodeClock implements Clock {
   readonly #isGuest: boolean
@@ -99,7 +106,7 @@ export class NodeClock implements Clock {
   }
 
   /** Microtasks run to the end before the next tick does: a round sees all that the promises of the one before led to. */
-  readonly #scheduleRound = (): void => process.nextTick(this.#runRound)
+  readonly #scheduleRound = (): void => nextTick(this.#runRound)
 
   #runTurnTasks(): void {
     const tasks = this.#turnTasks

@@ -1,0 +1,68 @@
+/**
+ * Builds dist/. Usage: `node scripts/build.js [STEP…]`; without arguments, all steps run. A step is skipped if
+ * neither the sources nor its own output changed. Types are checked separately, by `npm run types`.
+ */
+import { spawnSync } from 'node:child_process'
+import { rmSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { hashSources, readStamp, writeStamp } from './build-stamp.js'
+
+process.chdir(join(import.meta.dirname, '..'))
+
+const SOURCES = [
+  'src',
+  'cli',
+  'bench',
+  'scripts',
+  'package.json',
+  'package-lock.json',
+  'tsconfig.json',
+  'tsconfig.build.json',
+  'vite.node.config.ts',
+  'vite.browser.config.ts',
+]
+const COMMAND = join('dist', 'cli', 'main.js')
+
+/** In execution order: the compiler also writes COMMAND, which the `node` step replaces with the bundled command. */
+const STEPS = {
+  modules: { outputs: ['dist/src', 'dist/cli', 'dist/bench'], except: COMMAND, run: compile },
+  node: { outputs: ['dist/lib', COMMAND], run: () => bundle('vite.node.config.ts') },
+  browser: { outputs: ['dist/browser'], run: () => bundle('vite.browser.config.ts') },
+  commonjs: { outputs: ['dist/cjs'], run: () => bundle('vite.node.config.ts', 'commonjs') },
+  ws: { outputs: ['dist/ws'], run: () => bundle('vite.node.config.ts', 'ws') },
+}
+
+/** @param {{ isIntact: boolean }} stamp */
+function compile({ isIntact }) {
+  // An incremental compilation does not notice missing or edited output files.
+  if (!isIntact) rmSync('dist/.tsbuildinfo', { force: true })
+  const tsc = createRequire(import.meta.url).resolve('typescript/bin/tsc')
+  const { status } = spawnSync(process.execPath, [tsc, '-p', 'tsconfig.build.json', '--noCheck'], {
+    stdio: 'inherit',
+  })
+  if (status !== 0) process.exit(1)
+}
+
+/** @param {string} configFile @param {string} mode */
+async function bundle(configFile, mode = 'production') {
+  const { build } = await import('vite')
+  await build({ configFile, mode, logLevel: 'warn' })
+}
+
+const requested = process.argv.slice(2)
+const unknown = requested.find((name) => !Object.hasOwn(STEPS, name))
+if (unknown !== undefined) {
+  console.error(`Cannot run build step "${unknown}": expected one of ${Object.keys(STEPS).join(', ')}`)
+  process.exit(2)
+}
+
+// Hashed before the build, so that a file saved during the build triggers the next one.
+const sources = hashSources(SOURCES)
+for (const [name, step] of Object.entries(STEPS)) {
+  if (requested.length > 0 && !requested.includes(name)) continue
+  const stamp = readStamp(name, step)
+  if (stamp.isIntact && stamp.sources === sources) continue
+  await step.run(stamp)
+  writeStamp(name, step, sources)
+}
