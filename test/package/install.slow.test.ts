@@ -1,0 +1,209 @@
+/** Every way to install the package, and the README, examples and common tools against the installed copy. Needs a registry. */
+import { appendFileSync, cpSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeAll, describe, expect, it, vi } from 'vitest'
+import { findSamples } from '../support/markdown.ts'
+import { chromium, withReason } from '../support/programs.ts'
+import { REPOSITORY } from '../support/repository.ts'
+import { temporaryDirectory } from '../support/temp-directory.ts'
+import {
+  cloneWorkingTree,
+  emptyProject,
+  ownDefaultAddress,
+  startInstalledBroker,
+  startNode,
+  succeed,
+} from './installation.ts'
+
+vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 })
+
+const TOOLS = [
+  'jest@30.2.0',
+  'esbuild@0.25.10',
+  'typescript@5.9.3',
+  '@types/node@20.19.43',
+  'vitest@4.1.12',
+  'playwright-core@1.56.1',
+]
+const { version } = JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8'))
+const readme = readFileSync(join(REPOSITORY, 'README.md'), 'utf8')
+const node = process.execPath
+
+let clone, tarball, project, command, installLog, npxVersion
+
+beforeAll(async () => {
+  clone = await cloneWorkingTree()
+  installLog = (await succeed(clone, 'npm', 'install')).err
+  // Before `npm pack`, which would also build.
+  npxVersion = (
+    await succeed(clone, 'npx', '--offline', '--cache', temporaryDirectory('npx'), 'millrace', '--version')
+  ).out
+  await succeed(clone, 'npm', 'pack')
+  tarball = join(clone, `millrace-${version}.tgz`)
+  project = emptyProject()
+  installLog += (await succeed(project, 'npm', 'install', '--ignore-scripts', tarball)).err
+  command = join(project, 'node_modules/.bin/millrace')
+})
+
+async function expectWorkingCommand(installed) {
+  const bootstrap = await startInstalledBroker(installed)
+  const { out } = await succeed(project, installed, '-b', `ws://${bootstrap}`, 'topic', 'create', 'events')
+  expect(out).toMatch(/^events\t1\t1\t/)
+}
+
+describe('a clone', () => {
+  it('installs without engine warnings', () => {
+    expect(installLog).not.toContain('EBADENGINE')
+  })
+
+  it('runs npx millrace right after npm install', () => {
+    expect(npxVersion).toBe(`${version}\n`)
+  })
+
+  it('rebuilds for npm start only if a source or an output changed', async () => {
+    const start = () => succeed(clone, 'npm', 'start', '--', '--help')
+    const library = join(clone, 'dist/lib/index.js')
+    const { mtimeMs } = statSync(library)
+    await start()
+    expect(statSync(library).mtimeMs).toBe(mtimeMs)
+    rmSync(library)
+    await start()
+    expect(existsSync(library)).toBe(true)
+    appendFileSync(join(clone, 'cli/main.ts'), "console.log('edited source')\n")
+    expect((await start()).out).toContain('edited source')
+  })
+})
+
+describe('npm install', () => {
+  it('installs the library, types and command from a git URL', async () => {
+    const target = emptyProject()
+    await succeed(target, 'npm', 'install', `git+file://${clone}`)
+    await expectWorkingCommand(join(target, 'node_modules/.bin/millrace'))
+    expect((await succeed(target, node, '-p', "require('millrace').Client.name")).out).toBe('Client\n')
+    expect(existsSync(join(target, 'node_modules/millrace/dist/src/index.d.ts'))).toBe(true)
+  })
+
+  it.each(['tarball', 'git URL'])('installs the command globally from a %s', async (source) => {
+    const prefix = temporaryDirectory('prefix')
+    const spec = source === 'tarball' ? ['--ignore-scripts', tarball] : [`git+file://${clone}`]
+    await succeed(emptyProject(), 'npm', 'install', '--global', '--prefix', prefix, ...spec)
+    await expectWorkingCommand(join(prefix, 'bin/millrace'))
+  })
+})
+
+describe('the README', () => {
+  const blocks = findSamples(readme)
+  const programs = blocks.flatMap((block, index) =>
+    /^(m?js|ts|javascript|typescript)$/.test(block.language) ? [{ ...block, output: blocks[index + 1] }] : [],
+  )
+
+  it('has a program, and names the tarball that npm pack writes', () => {
+    expect(programs.length).toBeGreaterThan(0)
+    expect(readme).toContain(`millrace-${version}.tgz`)
+  })
+
+  it.each(programs)('line $line prints the documented output and exits', async ({ text, output }) => {
+    expect(output?.language, 'the block after a program shows its output').toBe('text')
+    await ownDefaultAddress(command)
+    writeFileSync(join(project, 'sample.mjs'), text)
+    expect(await succeed(project, node, 'sample.mjs')).toEqual({ out: `${output.text.trimEnd()}\n`, err: '' })
+  })
+
+  it('has shell commands that write the README to a topic and read it back', async () => {
+    const { text } = blocks.find((block) => block.text.includes('npx millrace produce'))
+    await ownDefaultAddress(command)
+    writeFileSync(join(project, 'README.md'), readme)
+    const [, ...consumed] = (await succeed(project, 'sh', '-ec', text)).out.split('\n')
+    expect(consumed.sort()).toEqual(readme.split('\n').sort())
+  })
+})
+
+describe('the installed package', () => {
+  it('gives require() and import the same classes', async () => {
+    const script =
+      "import('millrace').then(({ Client }) => console.log(Client === require('millrace').Client))"
+    expect((await succeed(project, node, '-e', script)).out).toBe('true\n')
+  })
+
+  it('runs the demo', async () => {
+    expect((await succeed(project, command, 'demo')).out).toContain('Nothing was lost')
+  })
+})
+
+describe('an application', () => {
+  const tool = (name, ...args) => succeed(project, join(project, 'node_modules/.bin', name), ...args)
+
+  // Last, so that the tools' dependencies cannot hide a missing dependency from the tests above.
+  beforeAll(async () => {
+    await succeed(project, 'npm', 'install', '--ignore-scripts', '--save-dev', ...TOOLS)
+    cpSync(join(import.meta.dirname, 'fixtures'), project, { recursive: true })
+    cpSync(join(project, 'node_modules/millrace/examples'), join(project, 'examples'), { recursive: true })
+  })
+
+  it.each(['real', 'fake'])('tests under CommonJS Jest with %s timers', async (timers) => {
+    const config = {
+      testMatch: ['<rootDir>/jest.cjs'],
+      testTimeout: 120_000,
+      fakeTimers: { enableGlobally: timers === 'fake' },
+    }
+    expect((await tool('jest', '--config', JSON.stringify(config))).err).toContain('6 passed, 6 total')
+  })
+
+  it('tests under vitest with fake timers', async () => {
+    expect((await tool('vitest', 'run', 'vitest.spec.mjs', '--testTimeout=120000')).out).toContain(
+      '5 passed (5)',
+    )
+  })
+
+  it.each([
+    ['esm', 'app.mjs'],
+    ['cjs', 'app.cjs'],
+  ])('runs as an esbuild %s bundle without node_modules', async (format, file) => {
+    const target = temporaryDirectory('bundle')
+    await tool(
+      'esbuild',
+      'bundled.mjs',
+      '--bundle',
+      '--platform=node',
+      `--format=${format}`,
+      `--outfile=${join(target, file)}`,
+    )
+    expect((await succeed(target, node, file)).out).toBe('passed\n')
+  })
+
+  it.each([
+    ['node10', 'commonjs'],
+    ['nodenext', 'nodenext'],
+  ])('type-checks with moduleResolution %s', async (resolution, module) => {
+    const flags = `--noEmit --strict --target es2022 --types node --module ${module} --moduleResolution ${resolution}`
+    expect((await tool('tsc', ...flags.split(' '), 'typed.cts')).out).toBe('')
+  })
+
+  it('runs the group worker example, which commits before it exits', async () => {
+    const bootstrap = await startInstalledBroker(command)
+    const worker = startNode(project, 'examples/group-worker.mjs', bootstrap)
+    expect(await worker.line()).toBe('Assigned 3 partitions')
+    writeFileSync(join(project, 'orders.txt'), 'order-1:{"amount":25}\n')
+    await tool('millrace', '-b', bootstrap, 'produce', 'orders', 'orders.txt', '-k', ':')
+    expect(await worker.line()).toBe('Billed order-1: 25')
+    expect((await worker.kill('SIGTERM')).code).toBe(0)
+    expect((await tool('millrace', '-b', bootstrap, 'consume', 'orders', '-g', 'billing', '-e')).out).toBe('')
+  })
+
+  it('runs the embedded cluster example', async () => {
+    const { out } = await succeed(project, node, '--test', 'examples/embedded-cluster.test.mjs')
+    expect(out).toMatch(/ pass 1$/m)
+  })
+
+  const browser = chromium()
+  it.skipIf(browser.missing !== null)(withReason('runs the browser example', browser.missing), async () => {
+    const bootstrap = await startInstalledBroker(command)
+    const url = `${await startNode(project, 'examples/browser/serve.mjs').line()}?broker=ws://${bootstrap}`
+    const executable = (await succeed(project, 'which', browser.command)).out.trim()
+    const message = '<b>grüße</b>'
+    expect((await succeed(project, node, 'drive-chat.mjs', executable, url, message)).out).toBe(
+      `${message}\n`,
+    )
+    expect((await tool('millrace', '-b', bootstrap, 'consume', 'chat', '-e')).out).toBe(`${message}\n`)
+  })
+})
