@@ -3,7 +3,17 @@
 import tseslint from 'typescript-eslint'
 
 export default tseslint.config(
-  { ignores: ['build/', 'dist/', 'node_modules/', 'bench-results/', 'eslint.config.js', 'test/golden/'] },
+  {
+    ignores: [
+      'build/',
+      'dist/',
+      'node_modules/',
+      'bench-results/',
+      'eslint.config.js',
+      'test/golden/',
+      'test/package/fixtures/',
+    ],
+  },
   ...tseslint.configs.strictTypeChecked,
   {
     languageOptions: { parserOptions: { projectService: true, tsconfigRootDir: import.meta.dirname } },
@@ -48,7 +58,7 @@ export default tseslint.config(
   },
   { files: ['*.config.ts'], rules: { 'no-restricted-syntax': 'off' } },
   {
-    files: ['src/env/node/**', 'cli/**', 'bench/**', 'examples/**', 'test/**'],
+    files: ['src/env/node/**', 'cli/**', 'bench/**', 'examples/**', 'scripts/**', 'test/**'],
     rules: { 'no-console': 'off' },
   },
 )

@@ -74,6 +74,13 @@ install_go() {
     missing 'the Go clients' "go could not build their drivers: $cache/go.log"
 }
 
+# Into test/compat/node_modules, where the tests resolve it.
+install_node() {
+  quietly 180 node npm ci --prefix . --ignore-scripts ||
+    missing '@platformatic/kafka' "npm could not install it: $cache/node.log"
+}
+
+install_node &
 install_debian &
 install_python &
 # One after the other: both write to Maven's local repository.

@@ -14,7 +14,6 @@ import { inSync } from '../support/every-broker.ts'
 import { runCommand } from '../support/run-command.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
-const DEMO = join(import.meta.dirname, '../../dist/cli/demo.js')
 const MAIN = join(import.meta.dirname, '../../dist/cli/main.js')
 
 interface HealthJson {
@@ -274,9 +273,9 @@ describe('npm run demo', () => {
   const leftovers = () => readdirSync(tmpdir()).filter((name) => name.startsWith('millrace-demo-'))
 
   it('kills a leader, loses nothing, and leaves nothing behind', async () => {
-    expect(existsSync(DEMO), 'dist/ is missing: run npm run build').toBe(true)
+    expect(existsSync(MAIN), 'dist/ is missing: run npm run build').toBe(true)
     const before = leftovers()
-    const demo = new LineProcess(process.execPath, [DEMO])
+    const demo = new LineProcess(process.execPath, [MAIN, 'demo'])
     const { code } = await demo.exited
     const text = demo.outLines.join('\n')
     expect(text).toMatch(/kill -9 broker \d, the leader\n(.*\n)* +[\d.]+ s {2}Broker \d leads/)
@@ -289,7 +288,7 @@ describe('npm run demo', () => {
 
   it('stops its brokers and removes their data at Ctrl-C', async () => {
     const before = leftovers()
-    const demo = new LineProcess(process.execPath, [DEMO])
+    const demo = new LineProcess(process.execPath, [MAIN, 'demo'])
     await demo.line((line) => line.includes('all three are in sync'))
     expect((await demo.kill('SIGINT')).code).toBe(130)
     expect(leftovers()).toEqual(before)

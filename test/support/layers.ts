@@ -168,7 +168,7 @@ export const LAYERS: readonly Layer[] = [
     level: null,
     folders: ['cli'],
     purpose: 'the `millrace` command',
-    mayImport: ['index.ts'],
+    mayImport: ['index.ts', 'base'],
   },
   {
     level: null,
@@ -206,7 +206,7 @@ export const BROWSER_FOLDERS: readonly string[] = [
 /** Files that nothing imports because a process, a package export or only the tests start from them. */
 export const ENTRY_POINTS: readonly string[] = [
   ...PUBLIC_SURFACES.map((name) => `src/${name}`),
-  ...['cli/main.ts', 'cli/demo.ts', 'bench/main.ts', 'bench/worker-main.ts', 'bench/metronome.ts'],
+  ...['cli/main.ts', 'bench/main.ts', 'bench/worker-main.ts', 'bench/metronome.ts'],
   'src/node/records-worker.ts',
   // Stands in place of engine.ts in the browser's build.
   'src/protocol/schema/engine-interpreted.ts',

@@ -12,7 +12,7 @@ type Environment = ReadonlyMap<string, string>
 
 /** Kubernetes injects these for every Service whose name starts with the prefix. */
 const SERVICE_LINK = /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)$/
-const CLI_VARIABLE = /^MILLRACE_(BOOTSTRAP|CONFIG|PARENT)$/
+const CLI_VARIABLE = /^MILLRACE_(BOOTSTRAP|CONFIG|PARENT|PROFILE)$/
 const JVM_VARIABLE = /^KAFKA_(\w*OPTS|\w*LOG4J\w*|JMX_\w+|HOME|VERSION|DEBUG)$/
 const TYPO_DISTANCE_MAX = 1
 

@@ -137,8 +137,8 @@ describe('describeLoss()', () => {
   it('says who would lead, and how to lose nothing', () => {
     const target = { ...partition, topic: 't', leader: null, isr: [2], offlineReplicas: [2, 3] }
     expect(describeLoss(target)).toBe(
-      't-0: broker 1 would lead; every acknowledged record that it lacks is lost for good (start broker 2 instead, and nothing is lost)',
+      't-0: broker 1 would lead; every acknowledged record that it lacks is lost permanently (start broker 2 instead, and nothing is lost)',
     )
-    expect(describeLoss({ ...target, offlineReplicas: [1, 2, 3] })).toContain('nobody can lead')
+    expect(describeLoss({ ...target, offlineReplicas: [1, 2, 3] })).toContain('cannot elect a leader')
   })
 })

@@ -140,12 +140,12 @@ describe('topic elect --unclean', () => {
     const unasked = await elect('')
     expect(unasked.code).toBe(1)
     expect(unasked.err).toContain(
-      `orders-0: broker ${stale} would lead; every acknowledged record that it lacks is lost for good (start broker ${last} instead, and nothing is lost)`,
+      `orders-0: broker ${stale} would lead; every acknowledged record that it lacks is lost permanently (start broker ${last} instead, and nothing is lost)`,
     )
-    expect(unasked.err).toContain('Give --yes if that is wanted')
+    expect(unasked.err).toContain('Use --yes to accept the loss')
     expect(await elect('n\n')).toMatchObject({
       code: 1,
-      err: expect.stringContaining('Nothing was elected') as string,
+      err: expect.stringContaining('Cannot elect leaders: not confirmed') as string,
     })
     expect([0, 1].map((index) => cluster.leaderOf('orders', index))).toEqual([null, null])
 
@@ -189,12 +189,12 @@ describe('topic reassign', () => {
 
     expect([interrupted.code, interrupted.err]).toEqual([
       130,
-      expect.stringContaining('Interrupted: 1 partition still on the move'),
+      expect.stringContaining('Interrupted: the reassignment of 1 partition continues'),
     ])
     expect(cancelled).toMatchObject({
       code: 0,
       out: `orders\t0\t${other},${leader}\t${other}\t${leader}\n`,
-      err: 'Called off: 1 move\n',
+      err: 'Cancelled 1 reassignment\n',
     })
     const [after] = await partitionsOf(cluster, 'orders')
     expect(after).toMatchObject({ leader, replicas: [leader] })
