@@ -165,6 +165,8 @@ function findTarget(
 ): Target {
   const { image, settings } = context
   if (resourceType === TOPIC_RESOURCE) {
+    if (name === '')
+      throw new Refusal('INVALID_REQUEST', 'Cannot alter topic configs: the topic name is empty')
     if (!image.topicsByName.has(name))
       throw new Refusal(
         'UNKNOWN_TOPIC_OR_PARTITION',
@@ -210,7 +212,6 @@ function applyOperations(
   const after = new Map(before)
   for (const { name, configOperation, value } of operations) {
     if (configOperation === DELETE_OPERATION) {
-      if (!before.has(name)) target.table.get(name) // A stored key can be deleted even if this version does not know it.
       after.delete(name)
       continue
     }

@@ -3,6 +3,7 @@
  * DescribeConfigs and CreateTopics show it.
  */
 import type { ExplainedConfig } from './config-resolution.ts'
+import { splitList } from './config-table.ts'
 import type { ConfigSource, ConfigType } from './config-table.ts'
 
 export const configSourceCodes: Readonly<Record<ConfigSource, number>> = {
@@ -47,7 +48,8 @@ export function describeConfig(
   options: { readonly withSynonyms: boolean; readonly withDocumentation: boolean },
 ): DescribedConfig {
   const { definition, candidates } = explained
-  const shown = (value: string): string | null => (definition.isSensitive ? null : value)
+  const shown = (value: string): string | null =>
+    definition.isSensitive ? null : canonicalText(definition.type, value)
   return {
     name: definition.name,
     value: shown(explained.value),
@@ -64,4 +66,30 @@ export function describeConfig(
     configType: configTypeCodes[definition.type],
     documentation: options.withDocumentation ? definition.documentation : null,
   }
+}
+
+/** A valid value as Kafka prints it. Tools that reconcile configs compare this text. */
+function canonicalText(type: ConfigType, text: string): string {
+  if (text === '') return text
+  switch (type) {
+    case 'boolean':
+      return text.toLowerCase()
+    case 'int':
+    case 'long':
+      return BigInt(text).toString()
+    case 'double':
+      return javaDoubleText(Number(text))
+    case 'list':
+      return [...new Set(splitList(text))].join(',')
+    case 'string':
+      return text
+  }
+}
+
+function javaDoubleText(value: number): string {
+  const isPlain = value === 0 || (value >= 1e-3 && value < 1e7)
+  const [digits = '', exponent] = (isPlain ? String(value) : value.toExponential()).split('e')
+  return (
+    (digits.includes('.') ? digits : `${digits}.0`) + (exponent === undefined ? '' : `E${Number(exponent)}`)
+  )
 }

@@ -66,6 +66,7 @@ describe('IncrementalAlterConfigs', () => {
     const test = await startWithTopic()
     const before = test.controller.image
     expect((await alter(test, TOPIC_RESOURCE, 't', [['retention.ms', SET, '1']]))[0]).toBe('NONE')
+    expect((await alter(test, TOPIC_RESOURCE, 't', [['no.such', DELETE, null]]))[0]).toBe('NONE')
     expect((await alter(test, TOPIC_RESOURCE, 't', [['retention.ms', SET, '2']], true))[0]).toBe('NONE')
     expect((await alter(test, TOPIC_RESOURCE, 't', [['retention.ms', SET, 'x']], true))[0]).toBe(
       'INVALID_CONFIG',
@@ -83,7 +84,7 @@ describe('IncrementalAlterConfigs', () => {
       'UNKNOWN_TOPIC_OR_PARTITION',
     ],
     ['X10: an unknown key', TOPIC_RESOURCE, 't', [['metric.reporters', SET, 'x.Y']], 'INVALID_CONFIG'],
-    ['deletion of an unknown key', TOPIC_RESOURCE, 't', [['no.such', DELETE, null]], 'INVALID_CONFIG'],
+    ['an empty topic name', TOPIC_RESOURCE, '', [['retention.ms', SET, '1']], 'INVALID_REQUEST'],
     ['a value that is none', TOPIC_RESOURCE, 't', [['retention.ms', SET, null]], 'INVALID_REQUEST'],
     [
       'a key given twice',

@@ -23,6 +23,7 @@ import type { ConfigLayer } from '../../metadata/config-resolution.ts'
 import { quote } from '../../metadata/config-table.ts'
 import type { ConfigTable } from '../../metadata/config-table.ts'
 import { topicConfigs } from '../../metadata/topic-config.ts'
+import { findTopicNameProblem } from '../../metadata/topic-name.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { brokerTable } from '../config/broker-config.ts'
@@ -91,9 +92,10 @@ function locate(services: BrokerServices, image: ClusterImage, resource: Resourc
   const { nodeId, given } = services.config
   if (resourceType === TOPIC_RESOURCE) {
     if (!image.topicsByName.has(resourceName)) {
+      const problem = findTopicNameProblem(resourceName)
       return {
-        error: 'UNKNOWN_TOPIC_OR_PARTITION',
-        message: `Cannot describe configs of topic ${quote(resourceName)}: it does not exist`,
+        error: problem === null ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'INVALID_TOPIC_EXCEPTION',
+        message: `Cannot describe configs of topic ${quote(resourceName)}: ${problem ?? 'it does not exist'}`,
       }
     }
     return {

@@ -70,3 +70,14 @@ it('changes what is logged, atomically and without a controller', async () => {
   expect(await loggedAfter('1', { root: 'TRACE', raft: 'INFO' })).toEqual(['NONE', 'log.b'])
   expect(await loggedAfter('1', { raft: null })).toEqual(['NONE', 'raft.a', 'log.b'])
 })
+
+it.each([
+  ['log.cleanup.policy', 'compact, delete', 'compact,delete'],
+  ['log.cleaner.min.cleanable.ratio', '1', '1.0'],
+  ['log.cleaner.min.cleanable.ratio', '.0001', '1.0E-4'],
+  ['log.preallocate', 'TRUE', 'true'],
+  ['log.retention.ms', '+05', '5'],
+])('describes %s=%s as %s', async (key, given, shown) => {
+  const host = await SimBroker.start({ settings: { [key]: given } })
+  expect(await valueOf(host, BROKER, '1', key)).toEqual([shown, 4])
+})
