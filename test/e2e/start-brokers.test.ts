@@ -196,7 +196,7 @@ it('keeps each record at two of three brokers or more, and one that was told to 
   process.kill(pidOf(3), 'SIGTERM')
   await cluster.process.errLine((line) => line === 'broker 3 | stopped cleanly and will not be restarted')
   process.kill(pidOf(2), 'SIGKILL')
-  await cluster.process.errLine((line) => line.startsWith('broker 2 | ended by SIGKILL; it starts again'))
+  await cluster.process.errLine((line) => line.startsWith('broker 2 | ended by SIGKILL; restarting'))
   // Had broker 3 been started again, it would have been before broker 2.
   await using second = cluster.client(2, 30_000)
   await second.admin().describeCluster()

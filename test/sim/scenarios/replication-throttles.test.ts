@@ -60,7 +60,7 @@ describe.each([
     await expectInSyncAfter(11_000)
   })
 
-  it('never delays in-sync replicas', async () => {
+  it('R17: never delays in-sync replicas', async () => {
     const { cluster, produce, copied } = await startMove(0, '*')
     await produce(10)
     await cluster.pass(3000)
@@ -79,7 +79,7 @@ describe.each([
     ['the rate is raised', [4, '', RATE, '10000000']],
     ['the rate is removed', [4, '', RATE, null]],
     ['only other replicas are listed', [2, 't', REPLICAS, '1:1,1:3,0:9']],
-  ])('resumes at once when %s', async (_when, change) => {
+  ])('R17: resumes at once when %s', async (_when, change) => {
     const { cluster, alter, copied, expectInSyncAfter } = await startMove(1)
     await cluster.pass(2000)
     expect(copied()).toBeLessThan(5)

@@ -340,7 +340,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/replication-throttles.test.ts',
-        name: 'resumes at once when the rate is removed',
+        name: 'the rate is removed',
       },
     },
   },
