@@ -25,6 +25,7 @@ interface Found {
 
 const GROUP = 0
 const TRANSACTION = 1
+const SHARE = 2
 /** The version in which librdkafka asks. */
 const LIBRDKAFKA_VERSION = 2
 /** Version from which several keys may be asked for (KIP-699). */
@@ -70,7 +71,7 @@ function find(services: BrokerServices, key: string, keyType: number, context: R
   if (keyType !== GROUP) {
     return failure(
       key,
-      'UNSUPPORTED_VERSION',
+      keyType === SHARE ? 'UNSUPPORTED_VERSION' : 'INVALID_REQUEST',
       `Cannot find a coordinator for key type ${keyType}: only type ${GROUP} (group) is supported`,
     )
   }

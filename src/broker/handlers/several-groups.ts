@@ -114,7 +114,7 @@ export async function handleDeleteGroups(
   services: BrokerServices,
   { groupsNames }: RequestOf<'DeleteGroups'>,
 ): Promise<ResponseInputOf<'DeleteGroups'>> {
-  const results = groupsNames.map(async (groupId) => {
+  const results = namedOnce(groupsNames, (groupId) => groupId).map(async (groupId) => {
     const error = await ask<ErrorName>(
       services,
       groupId,

@@ -22,6 +22,7 @@ import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import { mayUpgrade } from '../group-config.ts'
 import type { GroupContext } from './group-context.ts'
 import { heartbeatAnswer, joinFault, leaveAnswer, syncFault } from './classic/answers.ts'
+import { findRequestFault } from './consumer/heartbeat-checks.ts'
 import { findTopicChanges } from './consumer/target-assignment.ts'
 import type { ConsumerGroup } from './consumer/consumer-group.ts'
 import type { CommittedPartition, CommittingMember, Group } from './group.ts'
@@ -188,6 +189,9 @@ export class GroupShard {
     const { groupId, memberEpoch } = request
     const groups = this.#groups
     const isNew = groups.findConsumer(groupId) === null
+    // An existing group validates the request itself.
+    const fault = isNew ? findRequestFault(request, client.apiVersion, this.#context.config) : null
+    if (fault !== null) return consumerFault(fault.error, fault.message)
     if (isNew && memberEpoch !== JOIN_EPOCH) {
       return consumerFault(
         'GROUP_ID_NOT_FOUND',
@@ -237,8 +241,13 @@ export class GroupShard {
       group?.kind === 'consumer'
         ? group.describe()
         : {
-            ...{ groupId, groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] },
-            errorCode: errorCode('GROUP_ID_NOT_FOUND'),
+            groupId,
+            groupState: '',
+            groupEpoch: 0,
+            assignmentEpoch: 0,
+            assignorName: '',
+            members: [],
+            errorCode: errorCode(groupId === '' ? 'INVALID_GROUP_ID' : 'GROUP_ID_NOT_FOUND'),
             errorMessage: 'Cannot describe the group: no consumer-protocol group has this ID',
           }
     await this.#context.write([])
@@ -293,6 +302,7 @@ export class GroupShard {
     const refuse = (error: ErrorName): ResponseOf<'OffsetDelete'> => {
       return { errorCode: errorCode(error), throttleTimeMs: 0, topics: [] }
     }
+    if (groupId === '') return refuse('INVALID_GROUP_ID')
     if (group === null && !this.#offsets.has(groupId)) return refuse('GROUP_ID_NOT_FOUND')
     // Of what members of other kinds read, nothing is known.
     if (group !== null && !group.isEmpty && group.protocolType !== 'consumer')
@@ -300,18 +310,18 @@ export class GroupShard {
     const image = this.#context.image()
     const records: CoordinatorRecord[] = []
     const topics = request.topics.map(({ name, partitions }) => {
-      let error: ErrorName = 'NONE'
-      if (image.topicsByName.get(name) === undefined) error = 'UNKNOWN_TOPIC_OR_PARTITION'
-      else if (group?.isSubscribedTo(name) === true) error = 'GROUP_SUBSCRIBED_TO_TOPIC'
-      else {
-        const indexes = new Set(partitions.map(({ partitionIndex }) => partitionIndex))
-        records.push(...this.#offsets.remove(groupId, name, [...indexes]))
-      }
-      const code = errorCode(error)
-      return {
-        name,
-        partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: code })),
-      }
+      const topic = image.topicsByName.get(name)
+      const isSubscribed = group?.isSubscribedTo(name) === true
+      const deleted = new Set<number>()
+      const results = partitions.map(({ partitionIndex }) => {
+        let error: ErrorName = 'NONE'
+        if (topic?.partitions[partitionIndex] === undefined) error = 'UNKNOWN_TOPIC_OR_PARTITION'
+        else if (isSubscribed) error = 'GROUP_SUBSCRIBED_TO_TOPIC'
+        else deleted.add(partitionIndex)
+        return { partitionIndex, errorCode: errorCode(error) }
+      })
+      records.push(...this.#offsets.remove(groupId, name, [...deleted]))
+      return { name, partitions: results }
     })
     await this.#context.write(records)
     return { errorCode: errorCode('NONE'), throttleTimeMs: 0, topics }
@@ -390,6 +400,7 @@ export class GroupShard {
     if (group !== null) return group.findCommitFault(member, apiVersion, false, partitions)
     // Without a group there can be no member of it; anybody else may commit (tools, and consumers that assign themselves).
     if (member.generationIdOrMemberEpoch < 0) return null
+    if (this.#offsets.has(groupId)) return 'UNKNOWN_MEMBER_ID'
     return apiVersion >= COMMIT_GROUP_NOT_FOUND_VERSION ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION'
   }
 

@@ -48,6 +48,7 @@ export interface CommittedPlace {
 export const OFFSETS_BYTES_MAX = 67_108_864
 /** What an offset takes beside its metadata and its group's name: the value, an entry in a map, and a share of the maps. */
 const OFFSET_BYTES = 200
+const STORED_STRING_BYTES_MAX = 32_767
 
 export interface CommitOptions {
   readonly image: ClusterImage
@@ -214,7 +215,7 @@ export class OffsetStore {
   ): ErrorName | null {
     if (topic?.partitions[partition.partitionIndex] === undefined) return unknownPartitionError(topic, byId)
     const metadata = partition.committedMetadata
-    if (metadata !== null && utf8Size(metadata) > metadataBytesMax) return 'OFFSET_METADATA_TOO_LARGE'
+    if (metadata !== null && isTooLarge(metadata, metadataBytesMax)) return 'OFFSET_METADATA_TOO_LARGE'
     const isFull = this.#bytes + recordCount * OFFSET_BYTES > this.#bytesMax
     if (isFull && !this.#groups.get(groupId)?.get(topic.name)?.has(partition.partitionIndex)) {
       return 'INVALID_COMMIT_OFFSET_SIZE'
@@ -264,6 +265,11 @@ export function rejectCommit(
     })
     return { name: requested.name, topicId: requested.topicId, partitions }
   })
+}
+
+/** Despite the setting's name, Kafka compares `offset.metadata.max.bytes` with the length in UTF-16 units. */
+function isTooLarge(metadata: string, lengthMax: number): boolean {
+  return metadata.length > lengthMax || utf8Size(metadata) > STORED_STRING_BYTES_MAX
 }
 
 function unknownPartitionError(topic: TopicImage | undefined, byId: boolean): ErrorName {

@@ -105,6 +105,12 @@ describe('FindCoordinator', () => {
     expect(host.broker.image.topicsByName.has(OFFSETS_TOPIC)).toBe(false)
   })
 
+  it('rejects an unknown key type as invalid', async () => {
+    const host = await stage()
+    const { errorCode } = await host.call('FindCoordinator', 3, { key: 'k', keyType: 9 })
+    expect(nameOf(errorCode)).toBe('INVALID_REQUEST')
+  })
+
   it('has the topic made with as many replicas as there are brokers, if those are fewer than asked for', async () => {
     const host = await stage({ 'offsets.topic.replication.factor': '3' })
     await coordinated(host, 'g')
@@ -306,7 +312,7 @@ describe('Groups', () => {
     const { groups: allowed } = await host.call('DescribeGroups', 6, asked)
     expect(allowed.map(({ authorizedOperations }) => authorizedOperations)).toEqual([3400, -(2 ** 31)])
     expect(host.broker.metrics()).toContain('millrace_groups{protocol="classic",state="Stable"} 1\n')
-    const deleted = await host.call('DeleteGroups', 2, { groupsNames: ['g', 'simple', 'nobody'] })
+    const deleted = await host.call('DeleteGroups', 2, { groupsNames: ['g', 'simple', 'nobody', 'simple'] })
     expect(deleted.results.map(({ groupId, errorCode }) => [groupId, nameOf(errorCode)])).toEqual([
       ['g', 'NON_EMPTY_GROUP'],
       ['simple', 'NONE'],

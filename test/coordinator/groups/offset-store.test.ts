@@ -117,7 +117,7 @@ describe('OffsetStore.commit() and query()', () => {
           partitionOf(0, 1),
           partitionOf(3, 1),
           partitionOf(-1, 1),
-          partitionOf(2, 1, { committedMetadata: 'é'.repeat(3) }),
+          partitionOf(2, 1, { committedMetadata: 'é'.repeat(6) }),
         ),
         topicOf('missing', partitionOf(0, 1)),
       ],

@@ -237,7 +237,7 @@ export class ClassicGroup implements Group {
         clientId: member.claim.clientId,
         clientHost: member.claim.clientHost,
         memberMetadata: isStable ? member.metadata(protocolName) : NOTHING_ASSIGNED,
-        memberAssignment: isStable ? member.assignment : NOTHING_ASSIGNED,
+        memberAssignment: state === 'CompletingRebalance' ? member.previousAssignment : member.assignment,
       })),
     }
   }

@@ -30,6 +30,8 @@ export class ClassicMember {
   claim: MemberClaim
   /** In the generation of the group; empty before the leader has said it. */
   assignment: Uint8Array = NOTHING_ASSIGNED
+  /** What DescribeGroups shows in CompletingRebalance, as in Kafka. Never sent to the member. */
+  previousAssignment: Uint8Array = NOTHING_ASSIGNED
   /** No join of it has been answered, so it may not know its id and cannot send heartbeats. */
   isNew = true
   join: Waiter<JoinGroupResponse> | null = null

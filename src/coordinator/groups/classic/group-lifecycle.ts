@@ -471,6 +471,7 @@ export class GroupLifecycle {
       protocolName,
     })
     for (const member of members) {
+      member.previousAssignment = member.assignment
       member.assignment = NOTHING_ASSIGNED
       if (member.join === null) continue // Static and away: it keeps its session's time, and owes nothing.
       this.#owingSync.add(member.id)
@@ -504,6 +505,7 @@ export class GroupLifecycle {
       this.#assignedBytes = 0
       for (const member of members) {
         member.assignment = assigned(member)
+        member.previousAssignment = NOTHING_ASSIGNED
         this.#assignedBytes += member.assignment.length
         this.#sessions.answerSync(member, assignmentAnswer(this, member))
       }

@@ -34,7 +34,7 @@ export function describeGroup(
       clientId: member.clientId,
       clientHost: member.clientHost,
       subscribedTopicNames: [...member.topicNames],
-      subscribedTopicRegex: member.pattern,
+      subscribedTopicRegex: member.pattern ?? '',
       assignment: describeAssignment(unite(member.assigned, member.revoking), image),
       targetAssignment: describeAssignment(state.targets.get(member.memberId) ?? EMPTY_ASSIGNMENT, image),
       memberType: member.classicMetadata === null ? CONSUMER_MEMBER : CLASSIC_MEMBER,

@@ -617,6 +617,7 @@ describe('what the group says of itself', () => {
     })
     expect(stable.members[0]!.memberAssignment).toEqual(utf8('p0'))
     expect(preparing).toMatchObject({ groupState: 'PreparingRebalance', protocolData: '' })
+    expect(preparing.members[0]!.memberAssignment).toEqual(utf8('p0'))
     expect(preparing.members[0]!.memberMetadata).toHaveLength(0)
   })
 
