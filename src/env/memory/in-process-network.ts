@@ -73,7 +73,10 @@ export class InProcessNetwork implements Network {
     const name = url.slice(SCHEME.length).replace(/[/:].*$/, '')
     const listening = this.#listeners.get(name)
     if (listening === undefined) {
-      throw new NetworkError('NETWORK_UNREACHABLE', `Cannot connect to ${url}: no listener has that name`)
+      throw new NetworkError(
+        'NETWORK_UNREACHABLE',
+        `Cannot connect to ${url}: nothing listens under that name`,
+      )
     }
     const { limits } = listening.options
     const counts = listening.options.socketLimits?.(name) ?? limits

@@ -305,7 +305,7 @@ export class LogManager {
     const found = cause instanceof Error ? cause.message : String(cause)
     throw new LogError(
       'LOG_NOT_CLOSED_CLEANLY',
-      `Cannot close the data directory ${this.directory} cleanly: ${found}. The next start recovers the logs`,
+      `Cannot close the data directory ${this.directory} cleanly, so the next start checks the logs: ${found}`,
       { cause },
     )
   }
