@@ -50,7 +50,17 @@ export type { FeatureDescription, UpdateFeaturesOptions } from './client/admin/a
 export type { VoterOptions } from './client/admin/admin-quorum.ts'
 export type { Origin } from './client/consumer/assigned-partition.ts'
 export type { Topics } from './client/consumer/topic-selection.ts'
-export type { LogFields, Logger } from './env/index.ts'
+export type {
+  Cancel,
+  Clock,
+  Connection,
+  ConnectOptions,
+  Env,
+  LogFields,
+  Logger,
+  Network,
+  Random,
+} from './env/index.ts'
 export type { ErrorName } from './protocol/errors.ts'
 export type { RecordHeader } from './records/batch-builder.ts'
 export type { CodecName } from './records/compression/codec.ts'
