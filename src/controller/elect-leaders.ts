@@ -38,14 +38,17 @@ export const electLeaders: Concern<ElectLeadersRequest, ElectLeadersResponse> = 
               'UNKNOWN_TOPIC_OR_PARTITION',
               `There is no partition ${quote(name)}-${partitionId}`,
             )
-          if (elected.has(`${topic.id}:${partitionId}`))
-            throw new Refusal('INVALID_REQUEST', 'The partition is named more than once')
-          elected.add(`${topic.id}:${partitionId}`)
+          const key = `${topic.id}:${partitionId}`
+          if (elected.has(key)) return { partitionId, ...SUCCESS }
           const rules = rulesOf(topic)
           checkNeeded(partition, election, rules)
           const change = changeOf(partition, { election }, rules)
           if (change?.leader === undefined)
-            throw new Refusal('ELIGIBLE_LEADERS_NOT_AVAILABLE', 'No replica of the partition is alive')
+            throw new Refusal(
+              'ELIGIBLE_LEADERS_NOT_AVAILABLE',
+              'Cannot elect a leader: no replica of the partition is online',
+            )
+          elected.add(key)
           records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...change })
           return { partitionId, ...SUCCESS }
         } catch (error) {
@@ -73,7 +76,7 @@ export const electLeaders: Concern<ElectLeadersRequest, ElectLeadersResponse> = 
 function refused(request: ElectLeadersRequest, error: 'INVALID_REQUEST' | 'POLICY_VIOLATION') {
   const message =
     error === 'INVALID_REQUEST'
-      ? `There is no election type ${request.electionType}: 0 is preferred, 1 unclean`
+      ? `Unknown election type ${request.electionType}: use 0 (preferred) or 1 (unclean)`
       : `The request names too many partitions, at most ${ITEMS_PER_REQUEST_MAX} are allowed`
   return { records: [], response: electLeaders.refuse(request, error, message) }
 }
@@ -106,15 +109,19 @@ function checkNeeded(
   rules: ElectionRules,
 ): void {
   if (election === 'unclean') {
-    if (leader !== null) throw new Refusal('ELECTION_NOT_NEEDED', `Broker ${leader} leads the partition`)
+    if (leader !== null)
+      throw new Refusal('ELECTION_NOT_NEEDED', `No election is needed: broker ${leader} is the leader`)
     return
   }
   const preferred = replicas[0]!
   if (leader === preferred)
-    throw new Refusal('ELECTION_NOT_NEEDED', `Broker ${leader} is the preferred leader and leads`)
+    throw new Refusal(
+      'ELECTION_NOT_NEEDED',
+      `No election is needed: the preferred replica, broker ${leader}, is the leader`,
+    )
   if (!isr.includes(preferred) || !rules.mayLead(preferred)) {
-    const problem = isr.includes(preferred) ? 'it is about to stop' : 'it is not in sync'
-    throw new Refusal('PREFERRED_LEADER_NOT_AVAILABLE', `Broker ${preferred} cannot lead: ${problem}`)
+    const problem = isr.includes(preferred) ? 'it is shutting down' : 'it is not in sync'
+    throw new Refusal('PREFERRED_LEADER_NOT_AVAILABLE', `Cannot elect broker ${preferred}: ${problem}`)
   }
 }
 

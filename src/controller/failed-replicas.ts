@@ -41,7 +41,7 @@ export const resignReplicas: Concern<ResignReplicas, ReplicasResigned> = {
     const { image } = context
     const epoch = image.brokers.get(brokerId)?.epoch
     if (epoch !== brokerEpoch) {
-      const message = `Broker ${brokerId} has epoch ${epoch ?? 'none'}, the request names ${brokerEpoch}`
+      const message = `Stale broker epoch: broker ${brokerId} has epoch ${epoch ?? 'none'}, the request has ${brokerEpoch}`
       return { records: [], response: { error: 'STALE_BROKER_EPOCH', errorMessage: message } }
     }
     const rulesOf = electionRules(context, (id) => id !== brokerId && isAvailable(image, id))

@@ -32,7 +32,7 @@ export const renewLeaderEpochs: Concern<RenewLeaderEpochs, LeaderEpochsRenewed> 
     const { brokerId, brokerEpoch } = request
     const epoch = image.brokers.get(brokerId)?.epoch
     if (epoch !== brokerEpoch) {
-      const message = `Broker ${brokerId} has epoch ${epoch ?? 'none'}, the request names ${brokerEpoch}`
+      const message = `Stale broker epoch: broker ${brokerId} has epoch ${epoch ?? 'none'}, the request has ${brokerEpoch}`
       return { records: [], response: { error: 'STALE_BROKER_EPOCH', errorMessage: message } }
     }
     const rulesOf = electionRules(context, (id) => id !== brokerId && isListening(context, id))

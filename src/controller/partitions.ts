@@ -23,7 +23,8 @@ export const createPartitions: Concern<CreatePartitionsRequest, CreatePartitions
     const records: MetadataRecordInput[] = []
     const duplicates = repeated(request.topics.map((topic) => topic.name))
     let addedCount = 0
-    const results = request.topics.map((topic) => {
+    const distinct = new Map(request.topics.map((topic) => [topic.name, topic]))
+    const results = Array.from(distinct.values(), (topic) => {
       try {
         if (request.topics.length > ITEMS_PER_REQUEST_MAX) {
           throw new Refusal(
@@ -32,7 +33,7 @@ export const createPartitions: Concern<CreatePartitionsRequest, CreatePartitions
           )
         }
         if (duplicates.has(topic.name))
-          throw new Refusal('INVALID_REQUEST', 'The topic is named more than once')
+          throw new Refusal('INVALID_REQUEST', 'Duplicate topic name in the request')
         const added = grow(topic, context, addedCount)
         addedCount += added.length
         if (!request.validateOnly) for (const record of added) records.push(record)
@@ -57,8 +58,11 @@ function grow(request: TopicRequest, context: DecisionContext, addedCount: numbe
   if (topic === undefined)
     throw new Refusal('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${quote(request.name)}`)
   if (isInternalTopic(topic.name)) {
-    const reason = 'its records belong to partitions by a hash over their number'
-    throw new Refusal('INVALID_TOPIC_EXCEPTION', `Topic ${quote(topic.name)} is the broker’s own: ${reason}`)
+    const reason = 'it is an internal topic, and its stored state is located by the partition count'
+    throw new Refusal(
+      'INVALID_TOPIC_EXCEPTION',
+      `Cannot add partitions to topic ${quote(topic.name)}: ${reason}`,
+    )
   }
   const currentCount = topic.partitions.length
   const wanted = request.count
@@ -67,7 +71,7 @@ function grow(request: TopicRequest, context: DecisionContext, addedCount: numbe
   if (wanted < currentCount) {
     throw new Refusal(
       'INVALID_PARTITIONS',
-      `The topic has ${currentCount} partitions, their number cannot fall to ${wanted}`,
+      `Cannot reduce the partition count from ${currentCount} to ${wanted}`,
     )
   }
   if (wanted > PARTITIONS_PER_TOPIC_MAX) {
@@ -95,7 +99,7 @@ function given(
   if (assignments.length !== wantedCount) {
     throw new Refusal(
       'INVALID_REPLICA_ASSIGNMENT',
-      `${wantedCount} partitions are added, but ${assignments.length} assignments are given`,
+      `Cannot add ${wantedCount} partitions: the request has ${assignments.length} replica assignments`,
     )
   }
   const replicationFactor = targetFactorOf(topic)

@@ -67,7 +67,7 @@ export function placeReplicas(
   const { start, firstIndex, partitionCount, replicationFactor } = options
   assert(
     replicationFactor >= 1 && replicationFactor <= brokers.length,
-    'Each replica needs a broker of its own',
+    'The replication factor must not exceed the number of brokers',
   )
   const placed: number[][] = []
   for (let index = firstIndex; index < firstIndex + partitionCount; index++) {
@@ -110,17 +110,22 @@ function pickFrom(
  */
 export function checkAssignment(image: ClusterImage, replicas: readonly number[], index: number): void {
   const refuse = (problem: string): never => {
-    throw new Refusal('INVALID_REPLICA_ASSIGNMENT', `Cannot place partition ${index}: ${problem}`)
+    throw new Refusal(
+      'INVALID_REPLICA_ASSIGNMENT',
+      `Cannot assign replicas to partition ${index}: ${problem}`,
+    )
   }
-  if (replicas.length === 0) refuse('no broker is named')
+  if (replicas.length === 0) refuse('the replica list is empty')
   if (replicas.length > image.brokers.size)
-    refuse(`${replicas.length} brokers are named, there are ${image.brokers.size}`)
-  if (new Set(replicas).size < replicas.length) refuse('a broker is named twice')
+    refuse(`the replica list has ${replicas.length} brokers, the cluster has ${image.brokers.size}`)
+  if (new Set(replicas).size < replicas.length) refuse('the replica list has a duplicate broker')
   const unknown = replicas.filter((id) => !image.brokers.has(id))
   if (unknown.length > 0) refuse(`there is no broker ${unknown.join(', ')}`)
   if (replicas.length > REPLICAS_PER_PARTITION_MAX)
-    refuse(`${replicas.length} brokers are named, at most ${REPLICAS_PER_PARTITION_MAX} are allowed`)
-  if (!replicas.some((id) => isAvailable(image, id))) refuse('none of the brokers named is alive')
+    refuse(
+      `the replica list has ${replicas.length} brokers, at most ${REPLICAS_PER_PARTITION_MAX} are allowed`,
+    )
+  if (!replicas.some((id) => isAvailable(image, id))) refuse('all brokers in the replica list are offline')
 }
 
 /**
@@ -156,7 +161,7 @@ export function newPartitionRecord(
   replicas: readonly number[],
 ): MetadataRecordInput {
   const isr = replicas.filter((id) => isAvailable(image, id))
-  assert(isr.length > 0, 'A new partition has a live replica')
+  assert(isr.length > 0, 'A new partition must have a live replica')
   return {
     kind: 'partition',
     partitionId,

@@ -31,13 +31,13 @@ export const allocateProducerIds: Concern<AllocateProducerIds, ProducerIdBlock> 
     if (broker.epoch !== brokerEpoch) {
       return refused(
         'STALE_BROKER_EPOCH',
-        `Broker ${brokerId} has epoch ${broker.epoch}, the request names ${brokerEpoch}`,
+        `Stale broker epoch: broker ${brokerId} has epoch ${broker.epoch}, the request has ${brokerEpoch}`,
       )
     }
     const firstId = image.nextProducerId
     const nextProducerId = firstId + PRODUCER_ID_BLOCK_COUNT
     if (!Number.isSafeInteger(nextProducerId))
-      return refused('UNKNOWN_SERVER_ERROR', 'All producer ids are used up')
+      return refused('UNKNOWN_SERVER_ERROR', 'Cannot allocate producer IDs: the ID range is exhausted')
     return {
       records: [{ kind: 'producerIds', brokerId, brokerEpoch, nextProducerId }],
       response: { error: 'NONE', errorMessage: null, firstId, count: PRODUCER_ID_BLOCK_COUNT },

@@ -49,7 +49,7 @@ export const alterPartitionReassignments: Concern<AlterRequest, AlterResponse> =
               `There is no partition ${quote(name)}-${partitionIndex}`,
             )
           const key = `${topic.id}:${partitionIndex}`
-          if (seen.has(key)) throw new Refusal('INVALID_REQUEST', 'The partition is named more than once')
+          if (seen.has(key)) throw new Refusal('INVALID_REQUEST', 'Duplicate partition in the request')
           seen.add(key)
           const rules = rulesOf(topic)
           const target =
@@ -96,25 +96,27 @@ export function moveTo(
   allowsFactorChange = true,
 ): PartitionTarget {
   const refuse = (problem: string): never => {
-    throw new Refusal('INVALID_REPLICA_ASSIGNMENT', `Cannot move the partition: ${problem}`)
+    throw new Refusal('INVALID_REPLICA_ASSIGNMENT', `Cannot reassign the partition: ${problem}`)
   }
-  if (replicas.length === 0) refuse('no broker is named')
+  if (replicas.length === 0) refuse('the replica list is empty')
   if (replicas.length > REPLICAS_PER_PARTITION_MAX)
-    refuse(`${replicas.length} brokers are named, at most ${REPLICAS_PER_PARTITION_MAX} are allowed`)
-  if (new Set(replicas).size < replicas.length) refuse('a broker is named twice')
+    refuse(
+      `the replica list has ${replicas.length} brokers, at most ${REPLICAS_PER_PARTITION_MAX} are allowed`,
+    )
+  if (new Set(replicas).size < replicas.length) refuse('the replica list has a duplicate broker')
   const unknown = replicas.filter((id) => !image.brokers.has(id))
   if (unknown.length > 0) refuse(`there is no broker ${unknown.join(', ')}`)
   const { addingReplicas: alreadyAdding } = partition
   const factor = partition.replicas.length - alreadyAdding.length
   if (!allowsFactorChange && replicas.length !== factor) {
-    const message = `The partition has ${factor} replicas and is to have ${replicas.length}, which the request forbids`
+    const message = `Cannot change the replication factor from ${factor} to ${replicas.length}: the request does not allow it`
     throw new Refusal('INVALID_REPLICATION_FACTOR', message)
   }
   const removingReplicas = partition.replicas.filter((id) => !replicas.includes(id))
   const all = [...replicas, ...removingReplicas]
   const addingReplicas = all.filter((id) => !partition.replicas.includes(id) || alreadyAdding.includes(id))
   if (all.length > 2 * REPLICAS_PER_PARTITION_MAX)
-    refuse('too many replicas are on their way already, call that move off first')
+    refuse('the reassignment in progress has too many replicas; cancel it first')
   return { replicas: all, addingReplicas, removingReplicas }
 }
 
@@ -126,13 +128,13 @@ export function moveTo(
 function moveBack(partition: PartitionImage): PartitionTarget {
   const { addingReplicas, removingReplicas } = partition
   if (addingReplicas.length === 0 && removingReplicas.length === 0)
-    throw new Refusal('NO_REASSIGNMENT_IN_PROGRESS', 'The partition is not being moved')
+    throw new Refusal('NO_REASSIGNMENT_IN_PROGRESS', 'Cannot cancel the reassignment: none is in progress')
   const isOld = (id: number): boolean => !addingReplicas.includes(id)
   const replicas = partition.replicas.filter(isOld)
   const isr = partition.isr.filter(isOld)
   if (isr.length === 0 && !partition.eligibleLeaderReplicas.some(isOld)) {
-    const problem = 'only replicas that were added surely have everything'
-    throw new Refusal('INVALID_REPLICA_ASSIGNMENT', `Cannot call the move off: ${problem}`)
+    const problem = 'none of the original replicas is in sync'
+    throw new Refusal('INVALID_REPLICA_ASSIGNMENT', `Cannot cancel the reassignment: ${problem}`)
   }
   return { replicas, isr, addingReplicas: [], removingReplicas: [] }
 }

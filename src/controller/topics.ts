@@ -19,7 +19,7 @@ import {
 } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
-import { findTopicNameProblem, isInternalTopic, topicCollisionKey } from '../metadata/topic-name.ts'
+import { CONSUMER_OFFSETS_TOPIC, isInternalTopic } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { layersBelowTopic, outcomeOf, Refusal, repeated, SUCCESS } from './concern.ts'
 import type { Concern, DecisionContext, Outcome } from './concern.ts'
@@ -31,6 +31,7 @@ import {
   newPartitionRecord,
   placeReplicas,
 } from './placement.ts'
+import { TopicNames } from './topic-names.ts'
 
 type CreateTopicsRequest = RequestOf<'CreateTopics'>
 type CreateTopicsResponse = ResponseOf<'CreateTopics'>
@@ -45,7 +46,7 @@ export const createTopics: Concern<CreateTopicsRequest, CreateTopicsResponse> = 
     const records: MetadataRecordInput[] = []
     const duplicates = repeated(request.topics.map((topic) => topic.name))
     const batch: CreationBatch = {
-      collisionKeys: new Map(),
+      names: new TopicNames(context.image, context.settings.isCaseInsensitive ?? false),
       partitionCount: 0,
       leaders: new LeaderTally(context.image),
     }
@@ -76,7 +77,7 @@ export const createTopics: Concern<CreateTopicsRequest, CreateTopicsResponse> = 
 
 /** What the topics before this one in a request have taken. */
 interface CreationBatch {
-  readonly collisionKeys: Map<string, string>
+  readonly names: TopicNames
   partitionCount: number
   readonly leaders: LeaderTally
 }
@@ -87,8 +88,9 @@ function create(
   batch: CreationBatch,
 ): { topicRecords: readonly MetadataRecordInput[]; result: CreateTopicResult } {
   const { image, random } = context
-  checkName(topic.name, image, batch)
+  batch.names.check(topic.name)
   const config = checkedConfigs(topic, context)
+  if (topic.name === CONSUMER_OFFSETS_TOPIC) checkOffsetsTopic(config)
   const assignments =
     topic.assignments.length > 0
       ? givenAssignments(topic, image)
@@ -96,7 +98,7 @@ function create(
   if (config.has('min.insync.replicas'))
     checkMinInsyncReplicas(Number(config.get('min.insync.replicas')), assignments[0]!.length)
   batch.partitionCount += checkedGrowth(image, batch.partitionCount, assignments.length)
-  batch.collisionKeys.set(topicCollisionKey(topic.name), topic.name)
+  batch.names.add(topic.name)
   batch.leaders.add(assignments)
   let topicId = random.uuid()
   while (image.topicsById.has(topicId)) topicId = random.uuid()
@@ -123,27 +125,20 @@ function create(
   return { topicRecords, result }
 }
 
-function checkName(name: string, image: ClusterImage, batch: CreationBatch): void {
-  const problem = findTopicNameProblem(name)
-  if (problem !== null)
-    throw new Refusal('INVALID_TOPIC_EXCEPTION', `Topic name ${quote(name)} is not allowed: ${problem}`)
-  if (image.topicsByName.has(name))
-    throw new Refusal('TOPIC_ALREADY_EXISTS', `Topic ${quote(name)} already exists`)
-  const key = topicCollisionKey(name)
-  const other = image.collisionKeys.get(key) ?? batch.collisionKeys.get(key)
-  if (other !== undefined) {
-    throw new Refusal(
-      'INVALID_TOPIC_EXCEPTION',
-      `Topic name ${quote(name)} differs from topic ${quote(other)} only in dots and underscores, which metrics cannot tell apart`,
-    )
-  }
+/** Without compaction alone, retention would delete committed offsets. */
+function checkOffsetsTopic(config: ConfigEntries): void {
+  if (config.get('cleanup.policy')?.trim() === 'compact') return
+  throw new Refusal(
+    'INVALID_TOPIC_EXCEPTION',
+    `Cannot create topic ${quote(CONSUMER_OFFSETS_TOPIC)}: the name is reserved for group offsets, which require cleanup.policy=compact`,
+  )
 }
 
 function checkedConfigs(topic: CreatableTopic, context: DecisionContext): ConfigEntries {
   const entries = new Map<string, string>()
   for (const { name, value } of topic.configs) {
     if (value === null) throw new Refusal('INVALID_CONFIG', `Cannot set ${quote(name)}: it has no value`)
-    if (entries.has(name)) throw new Refusal('INVALID_CONFIG', `Cannot set ${quote(name)}: it is given twice`)
+    // As in Kafka, the last value of a repeated key applies.
     entries.set(name, value)
   }
   checkTopicConfig(entries, layersBelowTopic(context))
@@ -172,7 +167,7 @@ function givenAssignments(topic: CreatableTopic, image: ClusterImage): readonly 
     if (brokerIds.length !== replicationFactor) {
       throw new Refusal(
         'INVALID_REPLICA_ASSIGNMENT',
-        `Partition ${index} has ${brokerIds.length} replicas, partition 0 has ${replicationFactor}: all must have as many`,
+        `Partition ${index} has ${brokerIds.length} replicas, partition 0 has ${replicationFactor}: all partitions need the same replication factor`,
       )
     }
   }
@@ -188,18 +183,18 @@ function placedAssignments(
   const partitionCount = topic.numPartitions === USE_DEFAULT ? numPartitions : topic.numPartitions
   const replicationFactor =
     topic.replicationFactor === USE_DEFAULT ? defaultReplicationFactor : topic.replicationFactor
-  if (partitionCount < 1)
-    throw new Refusal(
-      'INVALID_PARTITIONS',
-      `Number of partitions is ${partitionCount}, must be at least 1 or -1 for the default`,
-    )
-  if (partitionCount > PARTITIONS_PER_TOPIC_MAX) throw tooManyPartitions(partitionCount)
   if (replicationFactor < 1) {
     throw new Refusal(
       'INVALID_REPLICATION_FACTOR',
       `Replication factor is ${replicationFactor}, must be at least 1 or -1 for the default`,
     )
   }
+  if (partitionCount < 1)
+    throw new Refusal(
+      'INVALID_PARTITIONS',
+      `Number of partitions is ${partitionCount}, must be at least 1 or -1 for the default`,
+    )
+  if (partitionCount > PARTITIONS_PER_TOPIC_MAX) throw tooManyPartitions(partitionCount)
   if (replicationFactor > REPLICAS_PER_PARTITION_MAX) {
     throw new Refusal(
       'INVALID_REPLICATION_FACTOR',
@@ -277,26 +272,33 @@ export const deleteTopics: Concern<DeleteTopicsRequest, DeleteTopicsResponse> = 
     const targets = deletionTargets(request)
     const duplicateNames = repeated(targets.flatMap(({ name }) => (name === null ? [] : [name])))
     const duplicateIds = repeated(targets.flatMap(({ topicId }) => (topicId === ZERO_UUID ? [] : [topicId])))
-    const deleted = new Set<string>()
-    const responses = targets.map(({ name, topicId }): DeleteTopicResult => {
+    const ids = new Set(targets.flatMap(({ name, topicId }) => (name === null ? [topicId] : [])))
+    const names = new Set(targets.flatMap(({ name, topicId }) => (topicId === ZERO_UUID ? [name] : [])))
+    const results = targets.map(({ name, topicId }): DeleteTopicResult => {
       try {
         if (name !== null && duplicateNames.has(name))
-          throw new Refusal('INVALID_REQUEST', 'The topic is named more than once')
+          throw new Refusal('INVALID_REQUEST', 'Duplicate topic name in the request')
         if (duplicateIds.has(topicId))
-          throw new Refusal('INVALID_REQUEST', 'The topic id is given more than once')
+          throw new Refusal('INVALID_REQUEST', 'Duplicate topic ID in the request')
         const topic = findDeletable(name, topicId, targets.length, context)
         if (isInternalTopic(topic.name)) {
-          const reason = `Topic ${quote(topic.name)} is the broker’s own: it holds the state of groups or transactions`
+          const reason = `Cannot delete topic ${quote(topic.name)}: it is an internal topic that stores group or transaction state`
           throw new Refusal('INVALID_TOPIC_EXCEPTION', reason)
         }
-        if (!deleted.has(topic.id)) records.push({ kind: 'removeTopic', topicId: topic.id })
-        deleted.add(topic.id)
+        if (ids.has(topic.id) && names.has(topic.name)) {
+          const reason = `Cannot delete topic ${quote(topic.name)}: the request lists it both by name and by ID`
+          return { name: topic.name, topicId: topic.id, ...outcomeOf('INVALID_REQUEST', reason) }
+        }
+        records.push({ kind: 'removeTopic', topicId: topic.id })
         return { name: topic.name, topicId: topic.id, ...SUCCESS }
       } catch (error) {
         if (!(error instanceof Refusal)) throw error
         return { name, topicId, ...outcomeOf(error.error, error.message) }
       }
     })
+    const responses = [
+      ...new Map(results.map((result) => [`${result.topicId} ${result.name ?? ''}`, result])).values(),
+    ]
     return { records, response: { throttleTimeMs: 0, responses } }
   },
 
@@ -326,7 +328,7 @@ function findDeletable(
     throw new Refusal('INVALID_REQUEST', 'Neither a topic name nor a topic id is given')
   if (name === null) {
     const topic = image.topicsById.get(topicId)
-    if (topic === undefined) throw new Refusal('UNKNOWN_TOPIC_ID', `There is no topic with id ${topicId}`)
+    if (topic === undefined) throw new Refusal('UNKNOWN_TOPIC_ID', `Topic ID ${topicId} does not exist`)
     return topic
   }
   const topic = image.topicsByName.get(name)

@@ -25,6 +25,17 @@ export function isInternalTopic(name: string): boolean {
   return internalTopics.has(name)
 }
 
+/**
+ * Kafka's internal topics. No new user topic may take one of these names or collide with it. The rule applies only at
+ * creation: an existing user topic named `__share_group_state` remains an ordinary topic.
+ */
+export const RESERVED_TOPIC_NAMES: readonly string[] = [
+  CLUSTER_METADATA_TOPIC,
+  CONSUMER_OFFSETS_TOPIC,
+  TRANSACTION_STATE_TOPIC,
+  '__share_group_state',
+]
+
 /** @returns Why `name` cannot name a topic, as a sentence without its subject, or null when it can. */
 export function findTopicNameProblem(name: string): string | null {
   if (name === '') return 'it is empty'

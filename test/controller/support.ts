@@ -197,11 +197,13 @@ export async function startController(
     clock?: ManualClock
     /** Whether the first records are waited for. */
     waits?: boolean
+    isCaseInsensitive?: boolean
   } = {},
 ): Promise<TestController> {
   const staticEntries = new Map(Object.entries(options.staticEntries ?? {}))
   const settings: ControllerSettings = {
     nodeId: 1,
+    isCaseInsensitive: options.isCaseInsensitive ?? false,
     staticEntries,
     cluster: resolveConfigs(clusterConfigShape, [{ source: 'static broker', entries: staticEntries }]),
   }

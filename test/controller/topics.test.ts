@@ -91,7 +91,7 @@ describe('CreateTopics', () => {
       'INVALID_REPLICATION_FACTOR',
     ],
     ['X21: a path', topicRequest('../x'), 'INVALID_TOPIC_EXCEPTION'],
-    ['X21: the metadata log', topicRequest('__cluster_metadata'), 'INVALID_TOPIC_EXCEPTION'],
+    ['X21: the metadata log', topicRequest('__cluster_metadata'), 'INVALID_REQUEST'],
     ['an unknown key', topicRequest('t', { configs: { 'no.such': '1' } }), 'INVALID_CONFIG'],
     ['a bad value', topicRequest('t', { configs: { 'retention.ms': 'x' } }), 'INVALID_CONFIG'],
     ['a null value', topicRequest('t', { configs: { 'retention.ms': null } }), 'INVALID_CONFIG'],
