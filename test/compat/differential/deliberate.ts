@@ -1,0 +1,76 @@
+/**
+ * The rows of the table in docs/kafka-differences.md, by ID, as patterns for the lines that comparison.ts reports. Keep a
+ * pattern narrow: name the step and both values. The suite fails if a pattern matches nothing.
+ */
+export const DELIBERATE = {
+  'missing-apis': [
+    /^ApiVersions \| valid \| apiKeys\/(17|2[4-9]|3[014689]|4[0189]|5[01]|6[156]|7[6-9]|8[3-9]|9[0-2]) \| .* -> absent$/,
+    /^ApiVersions \| valid \| apiKeys\/80\/maxVersion \| 1 -> 0$/,
+  ],
+  extensions: [
+    /^ApiVersions \| valid \| apiKeys\/1001 \| absent -> .*$/,
+    /^.*\/configs\/durability \| absent -> .*$/,
+  ],
+  features: [/^ApiVersions \| valid \| \w+Features\/[\w.]+ \| (.* -> absent|absent -> .*millrace.*)$/],
+  'internal-topics': [
+    /^(CreateTopics \| internal name|CreatePartitions \| offsets topic) \| .* \| NONE -> INVALID_TOPIC_EXCEPTION$/,
+  ],
+  'colliding-names': [
+    /^CreateTopics \| names that collide in one request \| topics\/x_y\/errorCode \| NONE -> INVALID_TOPIC_EXCEPTION$/,
+  ],
+  'partition-limit': [
+    /^CreateTopics \| a million partitions \| .* \| POLICY_VIOLATION -> INVALID_PARTITIONS$/,
+  ],
+  'automatic-creation': [/^Metadata \| automatic creation \| .* \| UNKNOWN_TOPIC_OR_PARTITION -> NONE$/],
+  'min-insync-replicas': [
+    /^\w+ \| min.insync.replicas(=[ +]?\d+ ?| above the replication factor) \| .* \| NONE -> INVALID_CONFIG$/,
+  ],
+  'lenient-configs': [
+    /^IncrementalAlterConfigs \| (segment.bytes=1024|cleanup.policy=delete,) \| .* \| INVALID_CONFIG -> NONE$/,
+  ],
+  'strict-broker-configs': [
+    /^IncrementalAlterConfigs \| broker (x=1|\S+=localhost:100) \| .* \| NONE -> INVALID_(CONFIG|REQUEST)$/,
+  ],
+  'broker-config-error': [
+    /^IncrementalAlterConfigs \| broker \S+=\w+ \| .* \| INVALID_REQUEST -> INVALID_CONFIG$/,
+  ],
+  'default-synonyms': [/^DescribeConfigs \| .*\/synonyms\/\S+ \| absent -> .*"source":5}$/],
+  'specific-errors': [
+    /^Produce \| (wrong offset deltas|garbage payload) .* \| UNKNOWN_SERVER_ERROR -> INVALID_RECORD$/,
+    /^Produce \| unknown codec \| .* \| UNKNOWN_SERVER_ERROR -> UNSUPPORTED_COMPRESSION_TYPE$/,
+    /^IncrementalAlterConfigs \| unknown operation \| .* \| UNKNOWN_SERVER_ERROR -> INVALID_REQUEST$/,
+  ],
+  'strict-batches': [
+    /^Produce \| (wrong offset deltas \(none\)|delete horizon flag \S+|bytes after the batch) \| .* \| NONE -> INVALID_RECORD$/,
+    /^Fetch \| (wrong offset deltas \(none\)|delete horizon flag \S+|bytes after the batch) \| .* -> (0|absent)$/,
+    /^Produce \| negative epoch \| .* \| INVALID_PRODUCER_EPOCH -> INVALID_RECORD$/,
+  ],
+  'lenient-batches': [
+    /^Produce \| base offset 5 .* \| INVALID_RECORD -> NONE$/,
+    /^Fetch \| base offset 5 .* \| (0 -> 3|absent -> {"baseOffset":0,.*)$/,
+    /^Produce \| larger than a segment \| .* \| RECORD_LIST_TOO_LARGE -> NONE$/,
+  ],
+  'duplicate-append-time': [/^Produce \| (duplicate.*|step \d+ \w+) \| \S+\/logAppendTimeMs \| T0\S+ -> -1$/],
+  'zstd-old-fetch': [
+    /^Fetch \| (version without zstd|zstd batch in an old version) \| .* \| NONE -> UNSUPPORTED_COMPRESSION_TYPE$/,
+  ],
+  'deleted-max-timestamp': [/^ListOffsets \| partly deleted, time -3 \| .* \| (3 -> 4|T0\+202 -> T0\+201)$/],
+  'large-integers': [/^OffsetFetch \| offset 2\^53\+1 \| \S+\/committedOffset \| \d+ -> 9007199254740992$/],
+  'empty-group': [/^DeleteGroups \| unknown group \| .* \| NONE -> GROUP_ID_NOT_FOUND$/],
+  'sync-without-protocol': [
+    /^SyncGroup \| null protocol \| errorCode \| INCONSISTENT_GROUP_PROTOCOL -> NONE$/,
+  ],
+  'first-group-epoch': [
+    /^ConsumerGroup\w+ \| .*Epoch \| (2 -> 1|3 -> 2|4 -> 3|5 -> 4|6 -> 5)$/,
+    /^JoinGroup \| joins a consumer group \| generationId \| 3 -> 2$/,
+  ],
+  'rebalance-heartbeats': [/^ConsumerGroupHeartbeat \| .* \| heartbeatIntervalMs \| 5000 -> \d{3}$/],
+  'repeated-assignment': [
+    /^ConsumerGroupHeartbeat \| a repeats after a lost response \| assignment \| null -> .*"\[0\]".*$/,
+  ],
+  'voter-changes': [
+    /^AddRaftVoter \| no listeners \| errorCode \| INVALID_REQUEST -> REQUEST_TIMED_OUT$/,
+    /^RemoveRaftVoter \| (negative voter ID|unknown voter) \| errorCode \| \w+ -> VOTER_NOT_FOUND$/,
+  ],
+  'leader-hint': [/^Fetch \| broker without a replica \| \S+\/currentLeader\/\w+ \| -1 -> [01]$/],
+}
