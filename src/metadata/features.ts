@@ -17,6 +17,10 @@ export const VersionLevel = {
   INITIAL: 1,
   /** Kafka's full set of config keys, values and resource types; voters records in Kafka's layout. */
   KAFKA_CONFIGS: 2,
+  /** ACL, SCRAM credential and client quota records; principals in forwarded requests. */
+  SECURITY: 2,
+  /** Transactional batches, markers, transaction state and pending offsets. */
+  TRANSACTIONS: 2,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

@@ -22,7 +22,7 @@ const BASE = ['base', 'bytes', 'env'] as const
 const ADAPTERS = ['env/node', 'env/memory', 'env/sim', 'env/browser'] as const
 
 const BELOW_BROKER = [
-  ...['coordinator', 'replication', 'controller', 'raft', 'metadata'],
+  ...['security', 'coordinator', 'replication', 'controller', 'raft', 'metadata'],
   ...['rpc', 'log', 'records', 'protocol', ...BASE],
 ] as const
 
@@ -98,6 +98,12 @@ export const LAYERS: readonly Layer[] = [
     mayImport: ['protocol', ...BASE],
   },
   {
+    level: 3,
+    folders: ['security'],
+    purpose: 'principals, SASL mechanisms for both ends, tokens, ACL matching, rate accounting',
+    mayImport: ['protocol', ...BASE],
+  },
+  {
     level: 4,
     folders: ['raft'],
     purpose: 'the quorum that orders the metadata log',
@@ -107,19 +113,19 @@ export const LAYERS: readonly Layer[] = [
     level: 4,
     folders: ['metadata'],
     purpose: 'metadata records, the immutable cluster image, snapshots',
-    mayImport: ['protocol', 'bytes', 'base'],
+    mayImport: ['security', 'protocol', 'bytes', 'base'],
   },
   {
     level: 4,
     folders: ['client'],
     purpose: 'connection pool, metadata cache, producer, consumer, admin; Node and browser',
-    mayImport: ['rpc', 'protocol', 'records', ...BASE],
+    mayImport: ['security', 'rpc', 'protocol', 'records', ...BASE],
   },
   {
     level: 5,
     folders: ['controller'],
     purpose: 'the active controller: commands in, records out; one file per concern',
-    mayImport: ['raft', 'metadata', 'protocol', ...BASE],
+    mayImport: ['security', 'raft', 'metadata', 'protocol', ...BASE],
   },
   {
     level: 5,
@@ -144,7 +150,7 @@ export const LAYERS: readonly Layer[] = [
     level: 8,
     folders: ['node'],
     purpose: 'brokers and clients bound to the real adapters',
-    mayImport: ['client', 'broker', 'log', 'records', ...BASE, ...ADAPTERS],
+    mayImport: ['client', 'broker', 'security', 'log', 'records', ...BASE, ...ADAPTERS],
   },
   {
     level: 8,
@@ -162,7 +168,18 @@ export const LAYERS: readonly Layer[] = [
     level: 9,
     folders: PUBLIC_SURFACES.filter((name) => name !== 'testing.ts'),
     purpose: 'the public surfaces, nothing else',
-    mayImport: ['node', 'client', 'broker', 'log', 'metadata', 'protocol', 'records', ...BASE, ...ADAPTERS],
+    mayImport: [
+      'node',
+      'client',
+      'broker',
+      'security',
+      'log',
+      'metadata',
+      'protocol',
+      'records',
+      ...BASE,
+      ...ADAPTERS,
+    ],
   },
   {
     level: null,
@@ -186,6 +203,8 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   fastq: ['src/base/serial-queue.ts'],
   '@noble/hashes': ['src/rpc/peer-proof.ts'],
   commander: ['cli/', 'bench/main.ts'],
+  jose: ['src/security/', 'src/env/node/'],
+  '@peculiar/x509': ['src/env/node/'],
   'properties-file': ['src/broker/config/', 'cli/server/'],
   'string-width': ['cli/terminal/'],
   re2js: ['src/coordinator/groups/subscription-pattern.ts'],
