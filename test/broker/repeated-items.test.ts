@@ -45,7 +45,7 @@ describe('What a request names many times', () => {
       topics: [{ name: 't', partitions: [...again(ask(0)), ask(1)] }],
     })
     const errors = topics[0]!.partitions.map(({ errorCode }) => nameOf(errorCode))
-    expect(errors).toEqual([...again('INVALID_REQUEST'), 'NONE'])
+    expect(errors).toEqual(['INVALID_REQUEST', 'NONE'])
   })
 
   it('is looked at once by Fetch, also without a session', async () => {

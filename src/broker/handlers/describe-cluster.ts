@@ -12,6 +12,7 @@ import type { BrokerServices, RequestContext } from '../services.ts'
 import { CLUSTER_OPERATIONS } from './authorized-operations.ts'
 
 const BROKERS = 1
+const CONTROLLERS = 2
 
 export function handleDescribeCluster(
   services: BrokerServices,
@@ -20,11 +21,13 @@ export function handleDescribeCluster(
 ): DescribeClusterResponseInput {
   const isForBrokers = request.endpointType === BROKERS
   const brokers = [...services.image().brokers.values()].sort((a, b) => a.id - b.id)
+  const error =
+    request.endpointType === CONTROLLERS ? 'MISMATCHED_ENDPOINT_TYPE' : 'UNSUPPORTED_ENDPOINT_TYPE'
   return {
-    errorCode: errorCode(isForBrokers ? 'NONE' : 'UNSUPPORTED_ENDPOINT_TYPE'),
+    errorCode: errorCode(isForBrokers ? 'NONE' : error),
     errorMessage: isForBrokers
       ? null
-      : `Expected endpoint type ${BROKERS} (brokers): found ${request.endpointType}`,
+      : `Cannot describe endpoint type ${request.endpointType}: this listener serves type ${BROKERS} (brokers)`,
     endpointType: request.endpointType,
     clusterId: services.clusterId,
     controllerId: services.controller.leaderId ?? services.config.nodeId,

@@ -26,6 +26,13 @@ export function handleDescribeTopicPartitions(
 ): DescribeTopicPartitionsResponseInput {
   const image = services.image()
   const from = request.cursor
+  if (from !== null && !isValidCursor(from, request)) {
+    const topics = request.topics.map(({ name }) => ({
+      ...missing(name),
+      errorCode: errorCode('INVALID_REQUEST'),
+    }))
+    return { topics, nextCursor: null }
+  }
   const wanted =
     request.topics.length === 0
       ? [...image.topicsByName.values()].map(({ name }) => name)
@@ -36,7 +43,7 @@ export function handleDescribeTopicPartitions(
   let nextCursor: Cursor | null = null
   for (const name of names) {
     const topic = image.topicsByName.get(name)
-    const startIndex = from !== null && name === from.topicName ? Math.max(0, from.partitionIndex) : 0
+    const startIndex = from !== null && name === from.topicName ? from.partitionIndex : 0
     if (room === 0) {
       nextCursor = { topicName: name, partitionIndex: startIndex }
       break
@@ -52,6 +59,11 @@ export function handleDescribeTopicPartitions(
     }
   }
   return { topics, nextCursor }
+}
+
+function isValidCursor(cursor: Cursor, { topics }: DescribeTopicPartitionsRequest): boolean {
+  const isRequested = topics.length === 0 || topics.some(({ name }) => name === cursor.topicName)
+  return isRequested && cursor.partitionIndex >= 0
 }
 
 function missing(name: string): TopicResponse {

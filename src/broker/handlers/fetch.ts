@@ -40,6 +40,7 @@ type PartitionRequest = Request['topics'][number]['partitions'][number]
 type PartitionResponse = Response['responses'][number]['partitions'][number]
 
 const NONE = -1
+const READ_COMMITTED = 1
 /** Version from which topics are named by id (KIP-516). */
 const TOPIC_IDS_SINCE_VERSION = 13
 /** Version from which a consumer names its rack (KIP-392). */
@@ -111,7 +112,7 @@ async function handleFetch(
       results.bytes >= minBytes || results.hasError || services.clock.monotonicMs() >= deadlineMs
     if (isFinal || context.connection.isEnding) {
       services.counters.fetchedBytes += results.bytes
-      return answer(services, opened, targets, results.slices, context)
+      return answer(services, opened, targets, results.slices, request.isolationLevel, context)
     }
     await progress(services, targets, deadlineMs, context)
   }
@@ -332,6 +333,7 @@ function answer(
   { session, sessionId, isIncremental }: OpenedFetch,
   targets: readonly Target[],
   slices: ReadResults['slices'],
+  isolationLevel: number,
   context: RequestContext,
 ): Response {
   const responses: (TopicResponse & { partitions: PartitionResponse[] })[] = []
@@ -339,7 +341,7 @@ function answer(
   for (const [index, target] of targets.entries()) {
     const { topic, topicId } = target.wanted
     const slice = slices[index] ?? null
-    const partition = partitionAnswer(target, slice, context.apiVersion, hints)
+    const partition = partitionAnswer(target, slice, isolationLevel, context.apiVersion, hints)
     const bytes = slice === null || typeof slice === 'string' ? 0 : slice.bytes
     const isNews = session?.told(target.wanted, partition, bytes) ?? true
     if (isIncremental && !isNews) continue
@@ -359,6 +361,7 @@ function answer(
 function partitionAnswer(
   target: Target,
   slice: LogSlice | ErrorName | null,
+  isolationLevel: number,
   apiVersion: number,
   hints: LeaderHints,
 ): PartitionResponse {
@@ -375,7 +378,7 @@ function partitionAnswer(
     divergingEpoch: target.divergingEpoch ?? { epoch: NONE, endOffset: NONE },
     currentLeader: isHinted ? hints.hintFor(error, topicName, request.partition) : NO_HINT,
     snapshotId: { endOffset: NONE, epoch: NONE },
-    abortedTransactions: [],
+    abortedTransactions: isolationLevel === READ_COMMITTED ? [] : null,
     preferredReadReplica: target.closerReplica,
     records: slice === null || typeof slice === 'string' ? [] : slice.chunks,
   }

@@ -18,6 +18,8 @@ export async function handleInitProducerId(
   services: BrokerServices,
   request: RequestOf<'InitProducerId'>,
 ): Promise<Response> {
+  const isIncomplete = (request.producerId === -1) !== (request.producerEpoch === -1)
+  if (isIncomplete || request.transactionalId === '') return refused('INVALID_REQUEST')
   if (request.transactionalId !== null) return refused('UNSUPPORTED_VERSION')
   const producerId = await services.producerIds.next()
   if (producerId === null) return refused('COORDINATOR_NOT_AVAILABLE')

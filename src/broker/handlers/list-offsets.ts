@@ -12,6 +12,7 @@ import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
+import { namedOnce } from './named-once.ts'
 import { storageErrorOf } from './storage-error.ts'
 import { HANDLE_LOCALLY } from './api-declaration.ts'
 import type { ApiDeclaration } from './api-declaration.ts'
@@ -71,7 +72,12 @@ async function handleListOffsets(
   const repeated = findRepeated(request)
   const topics = request.topics.map(({ name }) => ({ name, partitions: [] as PartitionResponse[] }))
   const asked = request.topics.flatMap(({ name, partitions }, topicIndex) =>
-    partitions.map((wanted, index) => ({ name, wanted, index, answers: topics[topicIndex]!.partitions })),
+    namedOnce(partitions, ({ partitionIndex }) => String(partitionIndex)).map((wanted, index) => ({
+      name,
+      wanted,
+      index,
+      answers: topics[topicIndex]!.partitions,
+    })),
   )
   // Some at a time: a lookup by time reads a whole batch, which may have megabytes.
   await forEachInParallel(asked, async ({ name, wanted, index, answers }) => {

@@ -338,6 +338,14 @@ describe('Fetch', () => {
     expect(nameOf((await call(full.sessionId, 6)).errorCode)).toBe('FETCH_SESSION_ID_NOT_FOUND')
   })
 
+  it('lists aborted transactions only for read_committed', async () => {
+    const { name } = await makeTopic()
+    for (const [isolationLevel, expected] of [null, []].entries()) {
+      const { responses } = await host.call('Fetch', 12, { ...fetchRequest({ name }), isolationLevel })
+      expect(responses[0].partitions[0].abortedTransactions).toEqual(expected)
+    }
+  })
+
   it('KIP-595: a reader whose last epoch ended earlier is told where', async () => {
     const topic = await makeTopic()
     await produce(topic, 'x')

@@ -31,7 +31,7 @@ let topicId: string
 beforeAll(async () => {
   host = await SimBroker.start({ settings: { 'num.partitions': '2' } })
   topicId = await host.createTopic('known', 3)
-  await host.createTopic('__consumer_offsets')
+  await host.createTopic('__consumer_offsets', 1, { 'cleanup.policy': 'compact' })
 })
 
 const errorsOf = (topics: readonly { readonly errorCode: number }[]) =>
@@ -187,10 +187,13 @@ describe.each(versionsOf('DescribeCluster'))('DescribeCluster v%i', (version) =>
 
   it('has no controllers of their own to tell of', async () => {
     if (version === 0) return
-    for (const endpointType of [2, 99]) {
+    for (const [endpointType, error] of [
+      [2, 'MISMATCHED_ENDPOINT_TYPE'],
+      [99, 'UNSUPPORTED_ENDPOINT_TYPE'],
+    ]) {
       const request = { includeClusterAuthorizedOperations: false, endpointType }
       const body = await host.call('DescribeCluster', version, request)
-      expect([nameOf(body.errorCode), body.brokers]).toEqual(['UNSUPPORTED_ENDPOINT_TYPE', []])
+      expect([nameOf(body.errorCode), body.brokers]).toEqual([error, []])
     }
   })
 })
@@ -264,16 +267,18 @@ describe('DescribeTopicPartitions', () => {
   it('takes limits and cursors that make no sense', async () => {
     expect(shown(await ask(NAMES, 0))).toEqual([['page-a', [0]]])
     expect(shown(await ask(NAMES, -5))).toEqual([['page-a', [0]]])
-    expect(shown(await ask(NAMES, 100, { topicName: 'page-b', partitionIndex: -7 }))).toEqual([
-      ['page-b', [0, 1]],
-    ])
     expect(shown(await ask(NAMES, 100, { topicName: 'page-b', partitionIndex: 99 }))).toEqual([
       ['page-b', []],
     ])
-    expect(shown(await ask(NAMES, 100, { topicName: 'page-aa', partitionIndex: 1 }))).toEqual([
-      ['page-b', [0, 1]],
-    ])
-    expect(shown(await ask(NAMES, 100, { topicName: 'z', partitionIndex: 0 }))).toEqual([])
+    expect(shown(await ask([], 2, { topicName: 'page-aa', partitionIndex: 1 }))).toEqual([['page-b', [0, 1]]])
+    for (const [topicName, partitionIndex] of [
+      ['page-b', -7],
+      ['page-aa', 1],
+      ['z', 0],
+    ]) {
+      const { topics } = await ask(NAMES, 100, { topicName, partitionIndex })
+      expect(errorsOf(topics)).toEqual(NAMES.map(() => 'INVALID_REQUEST'))
+    }
   })
 
   it('tells missing topics and bad names, and lists all when none is named', async () => {

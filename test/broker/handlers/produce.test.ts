@@ -353,3 +353,15 @@ describe('Produce', () => {
     expect(await read(topic)).toHaveLength(1)
   })
 })
+
+it.each([{ producerId: 5 }, { producerEpoch: 0 }, { transactionalId: '' }])(
+  'InitProducerId rejects %o',
+  async (fields) => {
+    const { errorCode } = await host.call('InitProducerId', 4, {
+      transactionalId: null,
+      transactionTimeoutMs: 1,
+      ...fields,
+    })
+    expect(nameOf(errorCode)).toBe('INVALID_REQUEST')
+  },
+)
