@@ -222,7 +222,9 @@ describe('KIP-430: what a client may do is told if it asks, and is everything', 
 
 describe('DescribeQuorum', () => {
   it('names listeners in capitals, since Kafka’s Admin takes an answer with any other for an error', async () => {
-    const { nodes } = await host.call('DescribeQuorum', 2, { topics: [] })
+    const { nodes } = await host.call('DescribeQuorum', 2, {
+      topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }],
+    })
     expect(nodes).toEqual([{ nodeId: 1, listeners: [{ name: 'ANY', host: 'broker', port: PORT }] }])
   })
 })
