@@ -4,7 +4,7 @@ import type { Client, FeatureDescription } from '../../src/index.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { CommandError } from '../errors.ts'
+import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
@@ -19,6 +19,8 @@ interface UpgradeOptions extends ConnectOptions {
   readonly dryRun?: boolean
   readonly yes?: boolean
 }
+
+const FINISH_ROLLING = 'Start every node on the new release, then try again'
 
 const COLUMNS: readonly Column<FeatureDescription>[] = [
   { name: 'name', title: 'FEATURE', value: ({ name }) => name },
@@ -71,7 +73,7 @@ async function upgrade(context: Context, client: Client, options: UpgradeOptions
   const summary = changes
     .map(([name, level]) => `${printable(name)} from level ${current.get(name) ?? 0} to ${level}`)
     .join(', ')
-  await client.admin().updateFeatures(levels, { validateOnly: true })
+  await validate(client, levels)
   if (options.dryRun === true) {
     await context.out.line(`Can upgrade ${summary}; nothing was changed`)
     return
@@ -87,13 +89,23 @@ async function upgrade(context: Context, client: Client, options: UpgradeOptions
   await context.out.line(`Upgraded ${summary}`)
 }
 
+async function validate(client: Client, levels: Readonly<Record<string, number>>): Promise<void> {
+  try {
+    await client.admin().updateFeatures(levels, { validateOnly: true })
+  } catch (cause) {
+    if (codeOf(cause) !== 'CLIENT_UNSUPPORTED_BY_BROKER') throw cause
+    const message = 'Cannot upgrade the cluster: a broker still runs an older release'
+    throw new CommandError(EXIT.failed, message, FINISH_ROLLING, { cause })
+  }
+}
+
 async function describeFeatures(client: Client): Promise<FeatureDescription[]> {
   const features = await client.admin().describeFeatures()
   if (features.length > 0) return features
   throw new CommandError(
     EXIT.failed,
     'Cannot describe features: a broker runs a release that does not report them',
-    'Start every node on the new release, then try again',
+    FINISH_ROLLING,
   )
 }
 

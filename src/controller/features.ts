@@ -77,7 +77,7 @@ export const updateFeatures: Concern<RequestOf<'UpdateFeatures'>, ResponseOf<'Up
       if (level !== (context.image.features.get(name) ?? 0))
         records.push({ kind: 'featureLevel', name, featureLevel: level })
     }
-    const results = Array.from(updates.keys(), (feature) => ({ feature, ...SUCCESS }))
+    const results = request.featureUpdates.map(({ feature }) => ({ feature, ...SUCCESS }))
     return {
       records: request.validateOnly ? [] : records,
       response: { throttleTimeMs: 0, ...SUCCESS, results },
@@ -91,10 +91,10 @@ function findProblem(update: FeatureUpdate, context: DecisionContext): string | 
   const { feature: name, maxVersionLevel: level, upgradeType, allowDowngrade } = update
   if (upgradeType < UPGRADE || upgradeType > UNSAFE_DOWNGRADE) return `unknown upgrade type ${upgradeType}`
   const current = context.image.features.get(name) ?? 0
-  if (level === current) return null
   const supported = FEATURES.get(name)
   if (supported === undefined)
     return `unknown feature. Supported features: ${[...FEATURES.keys()].join(', ')}`
+  if (level === current) return null
   if (level < current) return `the cluster is at level ${current}, and a finalized level cannot be lowered`
   if (allowDowngrade || upgradeType !== UPGRADE)
     return `the request is a downgrade, but the cluster is at level ${current}`

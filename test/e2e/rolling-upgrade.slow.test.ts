@@ -112,7 +112,7 @@ it('F-UPG: a rolling upgrade, rollback and finalization under load lose nothing'
 
   await writeAndCheck()
   await roll([1, 2], MAIN)
-  expect((await millrace('upgrade')).code).toBe(1)
+  expect(await millrace('upgrade')).toMatchObject({ code: 1, err: expect.stringContaining('every node') })
   await cluster.broker(3).stop()
   await load.everywhere()
   expect((await millrace('upgrade')).err).toContain('node 3 supports only level 1')

@@ -39,9 +39,9 @@ async function update(cluster, featureUpdates = [upgradeTo(LATEST)], validateOnl
     : `${errorByCode(response.errorCode).name}: ${response.errorMessage}`
 }
 
-/** The layouts of the voters records in the metadata log and the snapshots of node 1. */
+/** The layouts of the voters records in the metadata log and the snapshots of the controller. */
 async function votersLayouts(cluster) {
-  const { files } = cluster.host(1).node.env
+  const { files } = cluster.controller.node.env
   const directory = '/data/__cluster_metadata-0'
   const layouts = new Set()
   for (const name of await cluster.run(files.list(directory))) {
@@ -116,6 +116,7 @@ describe('UpdateFeatures', () => {
     expect(await update(cluster, [upgradeTo(LATEST)], true)).toBe('NONE')
     for (const updates of [
       [upgradeTo(LATEST), { feature: 'unknown', maxVersionLevel: 1 }],
+      [{ feature: 'unknown', maxVersionLevel: 0 }],
       [upgradeTo(LATEST + 1)],
       [upgradeTo(LATEST, { upgradeType: 0 })],
       [upgradeTo(LATEST, { upgradeType: 2 })],
