@@ -1,5 +1,5 @@
 // The compatibility matrix (npm run compat): tests of clients of others, and the reporter that makes a table of them.
-import { defineConfig } from 'vitest/config'
+import { configDefaults, defineConfig } from 'vitest/config'
 import { MatrixReporter } from './test/compat/support/matrix.ts'
 
 // Where .ci/run wants a report in JSON.
@@ -8,6 +8,7 @@ const jsonFile = process.env['COMPAT_JSON']
 export default defineConfig({
   test: {
     include: ['test/compat/**/*.test.ts'],
+    exclude: [...configDefaults.exclude, '**/*.long.test.ts'],
     setupFiles: ['test/support/end-of-file.ts'],
     hookTimeout: 60_000,
     pool: 'forks',

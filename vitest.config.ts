@@ -6,13 +6,24 @@ import { BUILT, fromBuild } from './test/support/from-build.ts'
  * tests share theirs, and with them what is loaded and compiled, which would be a fifth of the whole run.
  */
 const ALONE = [
-  ...['test/bench/peers/rabbitmq.test.ts', 'test/e2e/cli.test.ts', 'test/e2e/start-brokers.test.ts'],
+  ...['test/bench/peers/rabbitmq.test.ts', 'test/e2e/cli.test.ts'],
   ...['test/broker/hostile.test.ts', 'test/env/node/node-network.test.ts', 'test/protocol/fuzz.test.ts'],
   'test/records/compression/codecs.test.ts',
 ]
 /** What .ci/run has steps of their own for. */
 const FIRST = ['test/architecture.test.ts', 'test/docs.test.ts']
-const SLOW = ['test/**/*.slow.test.ts']
+/** Sweeps and tests with many processes: `npm run test:slow`, a step of .ci/run. */
+const SLOW = [
+  'test/**/*.slow.test.ts',
+  'test/**/*{swarm,crash-points}.test.ts',
+  'test/e2e/{browser,cluster}*.test.ts',
+  'test/e2e/{bench,kill,main-job,power-cut,settings-files,start-brokers,testing-package,tls-ingress}.test.ts',
+  'test/sim/scenarios/{broker-crash,full-disk,gateway,group-crowd,group-members}.test.ts',
+  'test/sim/run/{pool,timeline}.test.ts',
+  'test/chaos/verdict.test.ts',
+  'test/broker/partitions/many-*.test.ts',
+  'test/raft/raft-quorum.test.ts',
+]
 const LONG = ['test/**/*.long.test.ts']
 const COMPAT = ['test/compat/**/*.test.ts']
 /** They put something else in the place of what the product loads. */

@@ -59,9 +59,9 @@ describe('LifePool', () => {
   })
 
   it('calls a life failed that does not end, and goes on', async () => {
-    const { live } = start({ jobs: 1, lifeMsMax: 1000 })
+    const { live } = start({ jobs: 1, lifeMsMax: 5000 })
     const [lost, next] = await Promise.all([live(15), live(2)])
-    expect(lost.failure).toBe('S5: the life has not ended within 1 s of real time')
+    expect(lost.failure).toBe('S5: the life has not ended within 5 s of real time')
     expect(next.failure).toBeNull()
   })
 
