@@ -314,7 +314,7 @@ export function describeError(thrown: unknown): Described {
   const { exitCode, advice = null } = rule
   if (codeOf(error).startsWith('CONFIG_'))
     return { message: error.message, advice, exitCode, stack: null, isList: true }
-  return { message: inPlainWords(error.message), advice, exitCode, stack: null }
+  return { message: error.message, advice, exitCode, stack: null }
 }
 
 /** A log or a quorum that fails says so, whatever the reason; where that is a directory that is gone, it says all there is to say. */
@@ -323,29 +323,6 @@ function plainestOf(error: Error): Error {
   for (let depth = 0; cause instanceof Error && depth < CAUSES_MAX; cause = cause.cause, depth++)
     if (codeOf(cause) === 'FILE_LOCK_LOST') return cause
   return error
-}
-
-/**
- * Errors of files and logs begin with what was attempted, as a participle (docs/style.md), which to a stranger says that it was
- * done.
- */
-const ATTEMPTS: ReadonlyMap<string, string> = new Map([
-  ['Used', 'use'],
-  ['Locked', 'lock'],
-  ['Opened', 'open'],
-  ['Made', 'make'],
-  ['Listed', 'list'],
-  ['Read', 'read'],
-  ['Wrote', 'write'],
-  ['Removed', 'remove'],
-  ['Renamed', 'rename'],
-  ['Synced', 'sync'],
-])
-
-function inPlainWords(message: string): string {
-  const [did = ''] = message.split(' ', 1)
-  const attempt = ATTEMPTS.get(did)
-  return attempt === undefined ? message : `Cannot ${attempt}${message.slice(did.length)}`
 }
 
 /** The stable code of an error, or an empty text. */

@@ -15,8 +15,8 @@ class CodedError extends Error {
 }
 
 describe('describeError()', () => {
-  it('says of what was attempted that it could not be done', () => {
-    const error = Object.assign(new Error('Locked /data: process 7 on here holds it'), {
+  it('keeps the message of a known error', () => {
+    const error = Object.assign(new Error('Cannot lock /data: process 7 on here holds it'), {
       code: 'FILE_LOCKED',
     })
     expect(describeError(error).message).toBe('Cannot lock /data: process 7 on here holds it')
