@@ -6,6 +6,7 @@ export const DELIBERATE = {
   'missing-apis': [
     /^ApiVersions \| valid \| apiKeys\/(17|2[4-9]|3[014689]|4[0189]|5[01]|6[156]|7[6-9]|8[3-9]|9[0-2]) \| .* -> absent$/,
     /^ApiVersions \| valid \| apiKeys\/80\/maxVersion \| 1 -> 0$/,
+    /^FindCoordinator \| malformed share key \| .* \| INVALID_REQUEST -> UNSUPPORTED_VERSION$/,
   ],
   extensions: [
     /^ApiVersions \| valid \| apiKeys\/1001 \| absent -> .*$/,
