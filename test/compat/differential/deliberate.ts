@@ -8,6 +8,9 @@ export const DELIBERATE = {
     /^ApiVersions \| valid \| apiKeys\/80\/maxVersion \| 1 -> 0$/,
     /^FindCoordinator \| malformed share key \| .* \| INVALID_REQUEST -> UNSUPPORTED_VERSION$/,
   ],
+  'transactional-batch': [
+    /^Produce \| transactional flag .* \| TRANSACTIONAL_ID_AUTHORIZATION_FAILED -> INVALID_RECORD$/,
+  ],
   extensions: [
     /^ApiVersions \| valid \| apiKeys\/1001 \| absent -> .*$/,
     /^.*\/configs\/durability \| absent -> .*$/,
@@ -15,6 +18,9 @@ export const DELIBERATE = {
   features: [/^ApiVersions \| valid \| \w+Features\/[\w.]+ \| (.* -> absent|absent -> .*millrace.*)$/],
   'internal-topics': [
     /^(CreateTopics \| internal name|CreatePartitions \| offsets topic) \| .* \| NONE -> INVALID_TOPIC_EXCEPTION$/,
+  ],
+  'metadata-log-name': [
+    /^Metadata \| unknown topics \| topics\/__cluster_metadata\/errorCode \| UNKNOWN_TOPIC_OR_PARTITION -> INVALID_TOPIC_EXCEPTION$/,
   ],
   'colliding-names': [
     /^CreateTopics \| names that collide in one request \| topics\/x_y\/errorCode \| NONE -> INVALID_TOPIC_EXCEPTION$/,
@@ -74,4 +80,5 @@ export const DELIBERATE = {
     /^RemoveRaftVoter \| (negative voter ID|unknown voter) \| errorCode \| \w+ -> VOTER_NOT_FOUND$/,
   ],
   'leader-hint': [/^Fetch \| broker without a replica \| \S+\/currentLeader\/\w+ \| -1 -> [01]$/],
+  'newer-fetched-epoch': [/^Fetch \| last fetched epoch 2 \| .* \| OFFSET_OUT_OF_RANGE -> NONE$/],
 }
