@@ -16,6 +16,8 @@ export const END_MARKER = '<!-- measured: end -->'
 export const COMPARED_BEGIN_MARKER = '<!-- compared: begin -->'
 export const COMPARED_END_MARKER = '<!-- compared: end -->'
 
+const HEADLINE_METRICS: readonly string[] = ['throughput', 'p50', 'p99', 'without acks']
+
 const isComparison = ({ cases }: Report): boolean =>
   cases.length > 0 && cases.every(({ workload }) => workload === COMPARE_WORKLOAD)
 
@@ -107,18 +109,15 @@ function formatContest(contest: Contest): string[] {
   ]
 }
 
+/** One row per case. The JSON report has the metrics that are left out. */
 function formatCases(cases: readonly CaseResult[]): string {
-  const rows = cases.flatMap(({ name, conditions, repetitions, metrics }) =>
-    metrics.map((metric, index) => [
-      index === 0 ? name : '',
-      index === 0 ? formatConditions(conditions) : '',
-      metric.name,
-      formatSpread(metric),
-      metric.unit,
-      index === 0 ? String(repetitions) : '',
-    ]),
-  )
-  return markdownTable(['case', 'conditions', 'metric', 'median (min–max)', 'unit', 'runs'], rows)
+  const rows = cases.map(({ name, conditions, repetitions, metrics }) => {
+    const headlines = metrics.filter((metric) => HEADLINE_METRICS.includes(metric.name))
+    const shown = headlines.length > 0 ? headlines : metrics
+    const result = shown.map((metric) => `${metric.name} ${formatSpread(metric)} ${metric.unit}`)
+    return [name, formatConditions(conditions), result.join(', '), String(repetitions)]
+  })
+  return markdownTable(['case', 'conditions', 'result', 'runs'], rows)
 }
 
 /** Padded as prettier wants it, so that a written document passes the gate. */

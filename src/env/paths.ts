@@ -18,7 +18,7 @@ export function pathParts(path: string): string[] {
   if (!isSafe) {
     throw new FileError(
       'FILE_NO_ACCESS',
-      `Used a path: ${JSON.stringify(path)} is not plain and absolute`,
+      `Cannot use a path: ${JSON.stringify(path)} is not plain and absolute`,
       path,
     )
   }
