@@ -1,9 +1,11 @@
 /**
  * The load generator for NATS JetStream: publishes with a reply subject, a fixed number of them unanswered, from the
  * server that leads the stream's replicas; reads with a push consumer without acknowledgements, under flow control.
- * Publishes were encoded once. Each record is a message of its own: JetStream has no batches.
+ * Publishes were encoded once. Each record is a message of its own: JetStream has no batches. The official client creates the
+ * stream and checks the stored count.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { StreamInfo } from '@nats-io/jetstream'
 import { Histogram } from '../histogram.ts'
 import { patternedBytes } from '../limits/pattern.ts'
 import type { OpenLoopResult } from '../load/open-loop-load.ts'
@@ -25,22 +27,15 @@ const HEARTBEAT_NS = 5e9
 const CURRENT_MS_MAX = 30_000
 const POLL_MS = 50
 
-interface ClusterInfo {
-  readonly leader?: string
-  readonly replicas?: readonly { readonly current: boolean }[]
-}
-
-interface StreamInfo {
-  readonly state: { readonly messages: number }
-  readonly cluster?: ClusterInfo
-}
-
 export async function natsLoad(servers: readonly NatsServer[]) {
-  const admin = await NatsConnection.open(servers[0]!.port)
-  let connection = admin
+  const { connect } = await import('@nats-io/transport-node')
+  const { jetstreamManager } = await import('@nats-io/jetstream')
+  const { streams } = await jetstreamManager(await connect({ servers: `127.0.0.1:${servers[0]!.port}` }), {
+    checkAPI: false,
+  })
+  let connection: NatsConnection
   let stream = ''
-  const info = async (): Promise<StreamInfo> =>
-    (await admin.ask(`STREAM.INFO.${stream}`, {})) as unknown as StreamInfo
+  const info = (): Promise<StreamInfo> => streams.info(stream)
   const requireStored = async (records: number): Promise<void> => {
     const { state } = await info()
     if (state.messages !== records) {
@@ -50,14 +45,13 @@ export async function natsLoad(servers: readonly NatsServer[]) {
   return {
     prepare: async (wanted: string): Promise<void> => {
       stream = wanted
-      const config = {
+      await streams.add({
         name: stream,
         subjects: [stream],
         storage: 'file',
         num_replicas: REPLICAS,
         retention: 'limits',
-      }
-      await admin.ask(`STREAM.CREATE.${stream}`, config)
+      })
       const leader = await awaitReplicas(info)
       connection = await NatsConnection.open(servers.find(({ name }) => name === leader)!.port)
     },
@@ -83,9 +77,8 @@ export async function natsLoad(servers: readonly NatsServer[]) {
       return result
     },
     remove: async (): Promise<void> => {
-      if (connection !== admin) connection.close()
-      connection = admin
-      await admin.ask(`STREAM.DELETE.${stream}`, {})
+      connection.close()
+      await streams.delete(stream)
     },
   }
 }
@@ -98,7 +91,9 @@ async function awaitReplicas(info: () => Promise<StreamInfo>): Promise<string> {
     const current = cluster?.replicas?.filter((replica) => replica.current).length ?? 0
     if (cluster?.leader !== undefined && current === REPLICAS - 1) return cluster.leader
     if (performance.now() > endMs) {
-      throw new Error(`Made a stream in NATS: ${current} replicas are current, wanted ${REPLICAS - 1}`)
+      throw new Error(
+        `Cannot create a stream in NATS: ${current} replicas are current, expected ${REPLICAS - 1}`,
+      )
     }
     await sleep(POLL_MS)
   }

@@ -1,7 +1,8 @@
 /**
  * The load generator for Redis Streams: pipelines of XADD that end with WAIT 2, so that an acknowledgement stands on
  * three copies, one pipeline under way on each of four connections. WAIT holds its connection up, which is why there are
- * several. What is written was encoded once; reading asks for the next thousand before it looks at these.
+ * several. What is written was encoded once; reading asks for the next thousand before it looks at these. The official
+ * client deletes the stream and checks the stored count.
  */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -32,9 +33,13 @@ interface Pipeline {
 export async function redisLoad(port: number) {
   const connections = await Promise.all(Array.from({ length: CONNECTIONS }, () => Connection.open(port)))
   const reader = await Connection.open(port)
+  const { createClient } = await import('@redis/client')
+  const admin = await createClient({
+    socket: { host: '127.0.0.1', port, reconnectStrategy: false },
+  }).connect()
   let stream = ''
   const requireStored = async (records: number): Promise<void> => {
-    const length = await reader.ask(['XLEN', stream])
+    const length = await admin.xLen(stream)
     if (length !== records)
       throw new Error(`Cannot write to Redis: ${length} entries are stored, expected ${records}`)
   }
@@ -43,7 +48,7 @@ export async function redisLoad(port: number) {
       stream = wanted
       const [connection] = connections
       await connection!.run({ bytes: Buffer.concat([encodeXadd(stream, Buffer.of(0)), WAIT]), records: 1 })
-      await reader.ask(['DEL', stream])
+      await admin.del(stream)
     },
     produce: async ({ recordBytes, records }: PeerWork): Promise<LoadResult> => {
       const chunk = pipelinesOf(stream, recordBytes)
@@ -74,7 +79,7 @@ export async function redisLoad(port: number) {
       return result
     },
     remove: async (): Promise<void> => {
-      await reader.ask(['DEL', stream])
+      await admin.del(stream)
     },
   }
 }
@@ -161,15 +166,6 @@ class Connection {
         else reject(new Error(`Cannot write to Redis: ${added} entries and ${confirmed} replicas, expected ${records} and ${REPLICAS - 1}`)) // prettier-ignore
       }
       this.#socket.write(bytes)
-    })
-  }
-
-  /** A command whose answer is a number. */
-  ask(command: readonly string[]): Promise<number> {
-    return new Promise((resolve, reject) => {
-      this.#fail = reject
-      this.#onToken = (token) => resolve(token.kind === 'number' ? token.value : NaN)
-      this.#socket.write(encodeCommand(command))
     })
   }
 

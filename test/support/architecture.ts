@@ -13,6 +13,7 @@ import {
   findFolder,
   NODE_FOLDERS,
   PACKAGE_DOORS,
+  PEER_CLIENTS,
   RE_EXPORTING_FILES,
 } from './layers.ts'
 
@@ -331,7 +332,7 @@ function checkPackage(path: string, specifier: string): string[] {
     return [`${specifier} is banned here; use a port of src/env, whose adapter lies in src/env/node`]
   }
   const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
-  const doors = PACKAGE_DOORS[name]
+  const doors = PEER_CLIENTS.includes(name) ? ['bench/peers/'] : PACKAGE_DOORS[name]
   if (doors === undefined)
     return [`${name} is no dependency of ours; see docs/decisions/0001-dependencies.md`]
   return under(path, doors) ? [] : [`${name} enters only by ${doors.join(', ')}; use what is exported there`]

@@ -214,6 +214,14 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   '@hpcc-js/wasm-zstd': ['src/records/compression/'],
 }
 
+/** Development dependencies that `bench/peers/` may import. */
+export const PEER_CLIENTS: readonly string[] = [
+  '@nats-io/jetstream',
+  '@nats-io/transport-node',
+  '@redis/client',
+  'rabbitmq-stream-js-client',
+]
+
 /** Folders that may import `node:` modules. */
 export const NODE_FOLDERS: readonly string[] = ['src/env/node/', 'cli/', 'bench/']
 
