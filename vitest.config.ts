@@ -6,8 +6,9 @@ import { BUILT, fromBuild } from './test/support/from-build.ts'
  * tests share theirs, and with them what is loaded and compiled, which would be a fifth of the whole run.
  */
 const ALONE = [
-  ...['test/bench/peers/rabbitmq.test.ts', 'test/e2e/cli.test.ts'],
-  ...['test/broker/hostile.test.ts', 'test/env/node/node-network.test.ts', 'test/protocol/fuzz.test.ts'],
+  'test/bench/peers/rabbitmq.test.ts',
+  'test/e2e/cli.test.ts',
+  'test/env/node/node-network.test.ts',
   'test/records/compression/codecs.test.ts',
 ]
 /** What .ci/run has steps of their own for. */
@@ -22,7 +23,11 @@ const SLOW = [
   'test/sim/run/{pool,timeline}.test.ts',
   'test/chaos/verdict.test.ts',
   'test/broker/partitions/many-*.test.ts',
-  'test/raft/raft-quorum.test.ts',
+  'test/raft/raft-{quorum,over-peers}.test.ts',
+  'test/**/*random.test.ts',
+  'test/broker/hostile.test.ts',
+  'test/protocol/fuzz.test.ts',
+  'test/replication/divergence.test.ts',
 ]
 const LONG = ['test/**/*.long.test.ts']
 const COMPAT = ['test/compat/**/*.test.ts']
@@ -40,7 +45,7 @@ export default defineConfig(({ mode }) => {
       hookTimeout: 180_000,
       pool: 'forks',
       silent: 'passed-only',
-      setupFiles: ['test/support/end-of-file.ts'],
+      setupFiles: ['test/support/end-of-file.ts', 'test/support/quiet-logs.ts'],
       server: { deps: { external: [BUILT] } },
       // One more than the cores that it is made for: tests with real processes wait a good deal.
       maxWorkers: 3,

@@ -149,7 +149,7 @@ export function readDelivery(body: Buffer, onValue: (value: Buffer) => void): Ch
   const chunk = body.subarray(1)
   if (chunk.length < CHUNK_HEADER_BYTES) throw malformed(`a chunk of ${chunk.length} bytes`)
   if (chunk[0] !== CHUNK_MAGIC)
-    throw malformed(`a chunk that begins with ${chunk[0]!}, wanted ${CHUNK_MAGIC}`)
+    throw malformed(`a chunk that begins with ${chunk[0]!}, expected ${CHUNK_MAGIC}`)
   const entries = chunk.readUInt16BE(2)
   const records = chunk.readUInt32BE(4)
   const firstOffset = Number(chunk.readBigUInt64BE(24))
@@ -184,7 +184,7 @@ export function readDelivery(body: Buffer, onValue: (value: Buffer) => void): Ch
     found += count
   }
   if (found !== records || position !== dataEnd) {
-    throw malformed(`a chunk of ${found} records that end at ${position}, wanted ${records} and ${dataEnd}`)
+    throw malformed(`a chunk of ${found} records that end at ${position}, expected ${records} and ${dataEnd}`)
   }
   return { firstOffset, records }
 }
@@ -267,7 +267,7 @@ export class FrameReader {
       this.#held.copy(larger, 0, 0, this.#heldSize)
       this.#held = larger
     }
-    const count = Math.max(0, Math.min(bytes.length, wanted - this.#heldSize))
+    const count = Math.max(0, Math.min(bytes.length, expected - this.#heldSize))
     bytes.copy(this.#held, this.#heldSize, 0, count)
     this.#heldSize += count
     return bytes.subarray(count)
@@ -278,7 +278,7 @@ export class FrameReader {
 function frameSize(bytes: Buffer): number {
   const size = bytes.readUInt32BE(0)
   if (size < HEADER_BYTES || size > FRAME_BYTES_MAX) {
-    throw malformed(`its size is ${size}, wanted ${HEADER_BYTES} to ${FRAME_BYTES_MAX}`)
+    throw malformed(`its size is ${size}, expected ${HEADER_BYTES} to ${FRAME_BYTES_MAX}`)
   }
   return SIZE_BYTES + size
 }

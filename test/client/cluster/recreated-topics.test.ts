@@ -107,7 +107,7 @@ it('a topic has not lost partitions because a broker that lags behind does not k
   })
   await broker.listen()
   const producer = broker
-    .client({ logger: silentLogger, metadataMaxAgeMs: 1_000 })
+    .client({ metadataMaxAgeMs: 1_000 })
     .producer({ partitioner: (_topic, _key, partitions) => partitions - 1 })
   expect(await broker.settled(producer.send({ topic: 't', value: 'a' }))).toMatchObject({ partition: 3 })
   count = 2

@@ -5,6 +5,7 @@
  */
 import { describe, expect, it } from 'vitest'
 import { BrokerLink } from '../../../src/client/cluster/broker-link.ts'
+import { Monitor } from '../../../src/client/monitor.ts'
 import { brokerAddress, parseBootstrap } from '../../../src/client/cluster/address.ts'
 import {
   clientConfig,
@@ -193,7 +194,12 @@ describe('A WebSocket without a word', () => {
     const ports = cluster.simulation.env(APP)
     const bootstrap = parseBootstrap(`ws://b1:${PORT}`)[0]!
     const config = clientConfig({ bootstrap: bootstrap.url })
-    const link = new BrokerLink(ports, config, brokerAddress(bootstrap, 'b1', PORT))
+    const link = new BrokerLink(
+      ports,
+      config,
+      brokerAddress(bootstrap, 'b1', PORT),
+      new Monitor(config.clientId, ports.logger),
+    )
     await cluster.run(link.connect())
     await cluster.pass(4 * PING_AFTER_MS)
     expect(link.ready).not.toBeNull() // A pong is a word.

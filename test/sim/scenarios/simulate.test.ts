@@ -235,7 +235,7 @@ describe('world.run()', () => {
     expect(message).toMatch(/b1: up .*\nb2: down .*\n/)
     expect(message).toMatch(/orders-0: leader \d in \d+, isr/)
     expect(world.clock.elapsedMs - beganMs).toBe(5000)
-    await expect(world.run(() => false, { limitMs: 10 })).rejects.toThrow('within 10 ms')
+    await expect(world.run(() => false, { limitMs: 10 })).rejects.toThrow('timed out after 10 ms')
   })
 })
 
@@ -399,7 +399,7 @@ describe('a broker of the world', () => {
     broker.healDisk()
     expect(await timed()).toBeLessThan(100)
     broker.stallDisk()
-    await expect(world.run(send(world, ['b']), { limitMs: 1000 })).rejects.toThrow('within 1000 ms')
+    await expect(world.run(send(world, ['b']), { limitMs: 1000 })).rejects.toThrow('timed out after 1000 ms')
     broker.healDisk()
     await world.untilWhole()
   })
@@ -425,7 +425,7 @@ describe('a broker of the world', () => {
 
     leader.fullDisk()
     const sending = send(world, ['a'])
-    await expect(world.run(sending, { limitMs: 5000 })).rejects.toThrow('within 5000 ms')
+    await expect(world.run(sending, { limitMs: 5000 })).rejects.toThrow('timed out after 5000 ms')
     leader.healDisk()
     await world.run(sending)
 
@@ -479,7 +479,7 @@ describe('the network of the world', () => {
     world.cut(['b1'], ['producer'])
     await expect(
       world.run(producer.send({ topic: 'orders', value: 'b' }), { limitMs: 5000 }),
-    ).rejects.toThrow('within 5000 ms')
+    ).rejects.toThrow('timed out after 5000 ms')
     expect(() => world.partition(['b1'], ['nobody'])).toThrow(
       'There is no machine "nobody": there are b1, admin, producer; world.machine(name) makes one',
     )
@@ -496,7 +496,7 @@ describe('a world that is closed', () => {
     await world.close()
 
     await expect(waiting).rejects.toMatchObject({ code: 'WORLD_CLOSED' })
-    await expect(world.run(() => true)).rejects.toThrow('begin another one with simulate()')
+    await expect(world.run(() => true)).rejects.toThrow('create another with simulate()')
     expect(() => world.client('worker')).toThrow(WorldError)
     expect(() => world.broker(1).kill()).toThrow(WorldError)
     expect(() => world.partition(['b1'], ['b2'])).toThrow(WorldError)
