@@ -1,4 +1,5 @@
 /** Groups of the consumer protocol (KIP-848). */
+import { setTimeout as pause } from 'node:timers/promises'
 import {
   commit,
   deleteGroup,
@@ -11,8 +12,19 @@ import {
   toCoordinator,
 } from './requests.ts'
 
-const heartbeat = (s, label, group, fields) =>
-  toCoordinator(s, label, 'ConsumerGroupHeartbeat', group, fields)
+/** As in src/coordinator/groups/consumer/group-timing.ts. */
+const PAUSE_PER_ASSIGNMENT = 19
+
+/**
+ * After computing an assignment, Millrace defers the next one for a multiple of the time that took. The round trip is an
+ * upper bound of that time, so after this wait the next response does not depend on the load of the machine.
+ */
+async function heartbeat(s, label, group, fields) {
+  const startMs = performance.now()
+  const response = await toCoordinator(s, label, 'ConsumerGroupHeartbeat', group, fields)
+  if (response.errorCode === 0) await pause(PAUSE_PER_ASSIGNMENT * (performance.now() - startMs + 1))
+  return response
+}
 
 function joining(memberId, topic, fields) {
   return {
