@@ -20,6 +20,8 @@ const SETTINGS = {
   'broker.session.timeout.ms': '60000',
   'controller.quorum.fetch.timeout.ms': '20000',
   'replica.lag.time.max.ms': '60000',
+  'group.consumer.session.timeout.ms': '600000',
+  'group.consumer.max.session.timeout.ms': '600000',
 }
 
 /** These remove delays, some of which would make responses depend on timing. */
