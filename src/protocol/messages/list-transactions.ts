@@ -1,0 +1,30 @@
+/**
+ * ListTransactions (API key 66): the transactional ids that a broker coordinates (KIP-664).
+ *
+ * v1 duration filter (KIP-994) · v2 pattern (KIP-1152)
+ */
+import { array, int16, int32, int64, message, string, struct } from '../schema/fields.ts'
+
+export const ListTransactionsRequest = message(
+  'ListTransactionsRequest',
+  { versions: '0-2', flexible: '0+' },
+  {
+    stateFilters: array(string()),
+    producerIdFilters: array(int64()),
+    durationFilter: int64({ versions: '1+', fallback: -1 }), // ms
+    transactionalIdPattern: string({ versions: '2+', nullable: '2+', fallback: null }),
+  },
+)
+
+export const ListTransactionsResponse = message(
+  'ListTransactionsResponse',
+  { versions: '0-2', flexible: '0+' },
+  {
+    throttleTimeMs: int32({ fallback: 0 }),
+    errorCode: int16(),
+    unknownStateFilters: array(string()),
+    transactionStates: array(
+      struct({ transactionalId: string(), producerId: int64(), transactionState: string() }),
+    ),
+  },
+)
