@@ -267,7 +267,7 @@ export class FrameReader {
       this.#held.copy(larger, 0, 0, this.#heldSize)
       this.#held = larger
     }
-    const count = Math.max(0, Math.min(bytes.length, expected - this.#heldSize))
+    const count = Math.max(0, Math.min(bytes.length, wanted - this.#heldSize))
     bytes.copy(this.#held, this.#heldSize, 0, count)
     this.#heldSize += count
     return bytes.subarray(count)
