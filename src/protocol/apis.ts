@@ -23,6 +23,17 @@ import {
   DescribeTopicPartitionsRequest,
   DescribeTopicPartitionsResponse,
 } from './messages/describe-topic-partitions.ts'
+import { AddPartitionsToTxnRequest, AddPartitionsToTxnResponse } from './messages/add-partitions-to-txn.ts'
+import { AddOffsetsToTxnRequest, AddOffsetsToTxnResponse } from './messages/add-offsets-to-txn.ts'
+import { EndTxnRequest, EndTxnResponse } from './messages/end-txn.ts'
+import { WriteTxnMarkersRequest, WriteTxnMarkersResponse } from './messages/write-txn-markers.ts'
+import { TxnOffsetCommitRequest, TxnOffsetCommitResponse } from './messages/txn-offset-commit.ts'
+import { DescribeProducersRequest, DescribeProducersResponse } from './messages/describe-producers.ts'
+import {
+  DescribeTransactionsRequest,
+  DescribeTransactionsResponse,
+} from './messages/describe-transactions.ts'
+import { ListTransactionsRequest, ListTransactionsResponse } from './messages/list-transactions.ts'
 import { FetchRequest, FetchResponse } from './messages/fetch.ts'
 import {
   IncrementalAlterConfigsRequest,
@@ -132,6 +143,16 @@ export const apis = {
     OffsetForLeaderEpochRequest,
     OffsetForLeaderEpochResponse,
   ),
+  AddPartitionsToTxn: peerApi(
+    'AddPartitionsToTxn',
+    24,
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse,
+  ),
+  AddOffsetsToTxn: peerApi('AddOffsetsToTxn', 25, AddOffsetsToTxnRequest, AddOffsetsToTxnResponse),
+  EndTxn: peerApi('EndTxn', 26, EndTxnRequest, EndTxnResponse),
+  WriteTxnMarkers: peerApi('WriteTxnMarkers', 27, WriteTxnMarkersRequest, WriteTxnMarkersResponse),
+  TxnOffsetCommit: peerApi('TxnOffsetCommit', 28, TxnOffsetCommitRequest, TxnOffsetCommitResponse),
   DescribeConfigs: api('DescribeConfigs', 32, DescribeConfigsRequest, DescribeConfigsResponse),
   AlterConfigs: api('AlterConfigs', 33, AlterConfigsRequest, AlterConfigsResponse),
   DescribeLogDirs: api('DescribeLogDirs', 35, DescribeLogDirsRequest, DescribeLogDirsResponse),
@@ -161,6 +182,7 @@ export const apis = {
   AlterPartition: peerApi('AlterPartition', 56, AlterPartitionRequest, AlterPartitionResponse),
   UpdateFeatures: api('UpdateFeatures', 57, UpdateFeaturesRequest, UpdateFeaturesResponse),
   DescribeCluster: api('DescribeCluster', 60, DescribeClusterRequest, DescribeClusterResponse),
+  DescribeProducers: peerApi('DescribeProducers', 61, DescribeProducersRequest, DescribeProducersResponse),
   BrokerRegistration: peerApi(
     'BrokerRegistration',
     62,
@@ -169,6 +191,13 @@ export const apis = {
   ),
   BrokerHeartbeat: peerApi('BrokerHeartbeat', 63, BrokerHeartbeatRequest, BrokerHeartbeatResponse),
   UnregisterBroker: api('UnregisterBroker', 64, UnregisterBrokerRequest, UnregisterBrokerResponse),
+  DescribeTransactions: peerApi(
+    'DescribeTransactions',
+    65,
+    DescribeTransactionsRequest,
+    DescribeTransactionsResponse,
+  ),
+  ListTransactions: peerApi('ListTransactions', 66, ListTransactionsRequest, ListTransactionsResponse),
   AllocateProducerIds: peerApi(
     'AllocateProducerIds',
     67,
