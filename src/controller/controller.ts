@@ -30,7 +30,7 @@ import type {
 } from './brokers.ts'
 import { Chores } from './chores.ts'
 import { outcomeOf } from './concern.ts'
-import type { ControllerSettings } from './concern.ts'
+import type { Concern, ControllerSettings } from './concern.ts'
 import { alterConfigs, incrementalAlterConfigs } from './configs.ts'
 import { Decider, NOT_ACTIVE } from './decider.ts'
 import type { ControllerPorts } from './decider.ts'
@@ -279,6 +279,11 @@ export class Controller {
 
   updateFeatures(request: RequestOf<'UpdateFeatures'>): Promise<ResponseOf<'UpdateFeatures'>> {
     return this.#decider.run(updateFeatures, request, request.timeoutMs)
+  }
+
+  /** Decides a request that needs nothing but the image. Resolves when its records are committed. */
+  decide<Request, Response>(concern: Concern<Request, Response>, request: Request): Promise<Response> {
+    return this.#decider.run(concern, request)
   }
 
   #activate(epoch: number): void {

@@ -10,8 +10,10 @@
  */
 import { ShardedMap } from './sharded-map.ts'
 import type { ConfigEntries } from './config-table.ts'
+import { EMPTY_SECURITY } from './security-image.ts'
+import type { SecurityImage } from './security-image.ts'
 
-export interface ClusterImage {
+export interface ClusterImage extends SecurityImage {
   /** Offset after the last record folded in; 0 before the first. */
   readonly endOffset: number
   /** Epoch of the controller that wrote that record; 0 before the first. */
@@ -112,6 +114,7 @@ export const EMPTY_IMAGE: ClusterImage = {
   features: new Map(),
   nextProducerId: 0,
   partitionCount: 0,
+  ...EMPTY_SECURITY,
 }
 
 const noEntries: ConfigEntries = new Map()

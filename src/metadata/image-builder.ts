@@ -24,6 +24,7 @@ import { MetadataError } from './metadata-error.ts'
 import { changePartition, newPartition } from './partition-fold.ts'
 import type { MetadataRecord, RecordOfKind } from './records.ts'
 import { findTopicNameProblem, topicCollisionKey } from './topic-name.ts'
+import { SecurityBuilder } from './security-image.ts'
 
 /** A topic in the making: the list is the builder's own. */
 interface TopicDraft {
@@ -40,6 +41,7 @@ export class ImageBuilder {
   readonly #collisionKeys
   readonly #configs
   readonly #features: Map<string, number>
+  readonly #security: SecurityBuilder
   #nextProducerId: number
   #partitionCount: number
 
@@ -51,6 +53,7 @@ export class ImageBuilder {
 
   constructor(base: ClusterImage) {
     this.#base = base
+    this.#security = new SecurityBuilder(base)
     this.#brokers = new Map(base.brokers)
     this.#topicsById = base.topicsById.edit()
     this.#topicsByName = base.topicsByName.edit()
@@ -98,6 +101,17 @@ export class ImageBuilder {
       case 'producerIds':
         this.#takeProducerIds(record)
         break
+      case 'accessControlEntry':
+      case 'removeAccessControlEntry':
+        this.#security.changeAcl(record)
+        break
+      case 'clientQuota':
+        this.#security.changeQuota(record)
+        break
+      case 'userScramCredential':
+      case 'removeUserScramCredential':
+        this.#security.changeCredential(record)
+        break
       case 'noOp':
         break
       default:
@@ -137,6 +151,7 @@ export class ImageBuilder {
       features: this.#features,
       nextProducerId: this.#nextProducerId,
       partitionCount: this.#partitionCount,
+      ...this.#security.finish(),
     })
     const touched = {
       topicIds: this.#touchedTopics,

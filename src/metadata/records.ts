@@ -29,6 +29,13 @@ import {
 } from '../protocol/schema/fields.ts'
 import type { Infer, InferInput } from '../protocol/schema/fields.ts'
 import { MetadataError } from './metadata-error.ts'
+import {
+  AccessControlEntryRecord,
+  ClientQuotaRecord,
+  RemoveAccessControlEntryRecord,
+  RemoveUserScramCredentialRecord,
+  UserScramCredentialRecord,
+} from './security-records.ts'
 
 /** Listeners of a broker, as registered. */
 const endPoint = struct({
@@ -165,10 +172,15 @@ const recordTypes = {
   config: { type: 4, schema: ConfigRecord, version: 0 },
   partitionChange: { type: 5, schema: PartitionChangeRecord, version: 2 },
   removeTopic: { type: 9, schema: RemoveTopicRecord, version: 0 },
+  userScramCredential: { type: 11, schema: UserScramCredentialRecord, version: 0 },
   featureLevel: { type: 12, schema: FeatureLevelRecord, version: 0 },
+  clientQuota: { type: 14, schema: ClientQuotaRecord, version: 0 },
   producerIds: { type: 15, schema: ProducerIdsRecord, version: 0 },
   brokerRegistrationChange: { type: 17, schema: BrokerRegistrationChangeRecord, version: 2 },
+  accessControlEntry: { type: 18, schema: AccessControlEntryRecord, version: 0 },
+  removeAccessControlEntry: { type: 19, schema: RemoveAccessControlEntryRecord, version: 0 },
   noOp: { type: 20, schema: NoOpRecord, version: 0 },
+  removeUserScramCredential: { type: 22, schema: RemoveUserScramCredentialRecord, version: 0 },
 } as const
 
 type RecordTypes = typeof recordTypes

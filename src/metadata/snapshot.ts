@@ -1,6 +1,7 @@
 /**
  * An image as records, and back. A snapshot is the shortest log that folds into the image: features first (they say
- * whether the rest can be understood), then brokers, topics with their partitions, settings, and the producer ids.
+ * whether the rest can be understood), then brokers, topics with their partitions, settings, the producer ids,
+ * ACLs, quotas and SCRAM credentials.
  *
  * The order is one for equal images, whatever their history, so equal images have equal snapshots, and a hash of the
  * snapshot is a hash of the image (faults.md M6). The file the records go into is raft/snapshot-file.ts's affair.
@@ -31,6 +32,19 @@ export function* snapshotRecords(image: ClusterImage): IterableIterator<Metadata
   }
   if (image.nextProducerId > 0)
     yield { kind: 'producerIds', brokerId: -1, nextProducerId: image.nextProducerId }
+  yield* securityRecords(image)
+}
+
+function* securityRecords(image: ClusterImage): IterableIterator<MetadataRecordInput> {
+  for (const [id, acl] of sorted(image.acls.byId)) yield { kind: 'accessControlEntry', id, ...acl }
+  for (const [, { entity, values }] of sorted(image.quotas)) {
+    for (const [key, value] of sorted(values))
+      yield { kind: 'clientQuota', entity, key, value, remove: false }
+  }
+  for (const [name, byMechanism] of sorted(image.scramCredentials)) {
+    for (const [mechanism, credential] of [...byMechanism].sort(([a], [b]) => a - b))
+      yield { kind: 'userScramCredential', name, mechanism, ...credential }
+  }
 }
 
 /** The encoded records of `image`. */

@@ -1,0 +1,51 @@
+/** Metadata records for ACLs, client quotas and SCRAM credentials, in Kafka's layouts. They require `VersionLevel.SECURITY`. */
+import {
+  array,
+  bool,
+  bytes,
+  float64,
+  int32,
+  int8,
+  message,
+  string,
+  struct,
+  uuid,
+} from '../protocol/schema/fields.ts'
+
+const VERSIONS = { versions: '0', flexible: '0+' } as const
+
+export const AccessControlEntryRecord = message('AccessControlEntryRecord', VERSIONS, {
+  id: uuid(),
+  resourceType: int8(),
+  resourceName: string(),
+  patternType: int8(),
+  principal: string(),
+  host: string(),
+  operation: int8(),
+  permissionType: int8(),
+})
+
+export const RemoveAccessControlEntryRecord = message('RemoveAccessControlEntryRecord', VERSIONS, {
+  id: uuid(),
+})
+
+export const ClientQuotaRecord = message('ClientQuotaRecord', VERSIONS, {
+  entity: array(struct({ entityType: string(), entityName: string({ nullable: '0+' }) })),
+  key: string(),
+  value: float64(),
+  remove: bool(),
+})
+
+export const UserScramCredentialRecord = message('UserScramCredentialRecord', VERSIONS, {
+  name: string(),
+  mechanism: int8(), // 1 SCRAM-SHA-256, 2 SCRAM-SHA-512
+  salt: bytes(),
+  storedKey: bytes(),
+  serverKey: bytes(),
+  iterations: int32(),
+})
+
+export const RemoveUserScramCredentialRecord = message('RemoveUserScramCredentialRecord', VERSIONS, {
+  name: string(),
+  mechanism: int8(),
+})

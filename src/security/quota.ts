@@ -1,0 +1,60 @@
+/** Client quotas: the entities that they apply to, and their order of precedence (KIP-55, KIP-546). */
+
+export const USER_ENTITY = 'user'
+export const CLIENT_ENTITY = 'client-id'
+
+export const QUOTA_KEYS = ['producer_byte_rate', 'consumer_byte_rate', 'request_percentage'] as const
+export type QuotaKey = (typeof QUOTA_KEYS)[number]
+
+/** A user, a client id, or both. A null name stands for the default. */
+export type QuotaEntityParts = readonly { readonly entityType: string; readonly entityName: string | null }[]
+
+export interface EntityQuotas {
+  /** Sorted by entity type. */
+  readonly entity: QuotaEntityParts
+  readonly values: ReadonlyMap<string, number>
+}
+
+export function sortEntity(entity: QuotaEntityParts): QuotaEntityParts {
+  return [...entity].sort((a, b) => (a.entityType < b.entityType ? -1 : 1))
+}
+
+/** Equal for equal entities, in any order of their parts. */
+export function entityKey(entity: QuotaEntityParts): string {
+  return JSON.stringify(sortEntity(entity).map(({ entityType, entityName }) => [entityType, entityName]))
+}
+
+export interface AppliedQuota {
+  readonly limit: number
+  /** Clients with the same value share the limit. */
+  readonly account: string
+}
+
+/** The most specific quota that applies to a client, or null if it is unlimited. */
+export function findQuota(
+  quotas: { get(key: string): EntityQuotas | undefined },
+  key: QuotaKey,
+  user: string,
+  clientId: string,
+): AppliedQuota | null {
+  // A name precedes the default (null), which precedes an entity without that part (undefined).
+  for (const userName of [user, null, undefined]) {
+    for (const clientName of [clientId, null, undefined]) {
+      const limit = quotas.get(entityKey(entityOf(userName, clientName)))?.values.get(key)
+      if (limit === undefined) continue
+      const sharedBy = [userName === undefined ? null : user, clientName === undefined ? null : clientId]
+      return { limit, account: JSON.stringify([key, ...sharedBy]) }
+    }
+  }
+  return null
+}
+
+export function entityOf(
+  user: string | null | undefined,
+  clientId: string | null | undefined,
+): QuotaEntityParts {
+  return [
+    ...(user === undefined ? [] : [{ entityType: USER_ENTITY, entityName: user }]),
+    ...(clientId === undefined ? [] : [{ entityType: CLIENT_ENTITY, entityName: clientId }]),
+  ]
+}
