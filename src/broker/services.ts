@@ -17,6 +17,7 @@ import type { PartitionRegistry } from './partitions/partition-registry.ts'
 import type { ProducerIdSource } from './cluster/producer-id-source.ts'
 import type { AppendOrder } from './produce/append-order.ts'
 import type { ValidationScheduler } from './produce/validation-scheduler.ts'
+import type { Principal } from '../security/principal.ts'
 
 export interface BrokerServices {
   readonly clusterId: string
@@ -47,6 +48,7 @@ export interface BrokerServices {
 export interface RequestContext {
   readonly apiVersion: number
   readonly clientId: string | null
+  readonly principal: Principal
   /** Where the client is, as the protocol shows it to others: a slash and its address. Never to be trusted. */
   readonly clientHost: string
   /** The listener the request came in by; metadata answers name its addresses. */

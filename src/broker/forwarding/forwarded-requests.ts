@@ -8,6 +8,7 @@ import { decodeRequest, encodeResponse } from '../../protocol/frame.ts'
 import { declarationOf } from '../handlers/index.ts'
 import { hasFailed } from '../handlers/produce.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
+import { ANONYMOUS } from '../../security/principal.ts'
 
 type Answer = ResponseInputOf<'Forward'>
 
@@ -28,6 +29,7 @@ export function answerForwarded(
   const context: RequestContext = {
     apiVersion: header.apiVersion,
     clientId: header.clientId,
+    principal: ANONYMOUS,
     ...{ listenerName, answerBytesMax, clientHost, isForwarded: true },
     transport: 'websocket',
     subprotocol: 'kafka', // Those who speak another form read no addresses in answers of this kind.

@@ -24,6 +24,8 @@ import type { BrokerCounters } from '../http/metrics.ts'
 import { answerPeer } from './peer-requests.ts'
 import type { RequestForwarding } from '../forwarding/request-forwarding.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
+import { ANONYMOUS } from '../../security/principal.ts'
+import type { Principal } from '../../security/principal.ts'
 
 export interface DispatcherOptions {
   readonly services: BrokerServices
@@ -54,7 +56,12 @@ export class RequestDispatcher {
   }
 
   /** Starts one request of a client; its exchange gets the answer, now or later. */
-  dispatch(exchange: Exchange, listenerName: string, clientHost: string): void {
+  dispatch(
+    exchange: Exchange,
+    listenerName: string,
+    clientHost: string,
+    principal: Principal = ANONYMOUS,
+  ): void {
     const request = this.#decode(exchange, decodeRequest)
     if (request === null) return
     const { header } = request
@@ -68,6 +75,7 @@ export class RequestDispatcher {
       apiVersion: header.apiVersion,
       clientId: header.clientId,
       clientHost,
+      principal,
       listenerName,
       transport: connection.transport,
       subprotocol: connection.subprotocol,
