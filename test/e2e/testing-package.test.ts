@@ -63,9 +63,11 @@ describe('the packed package', () => {
     ofNode.forEach(({ text }, index) => writeFileSync(join(project, `sample-${index}.node.js`), text))
   })
 
-  it('holds no test of its own', () => {
+  it('holds no test but the example', () => {
     expect(packed).toContain('dist/lib/testing.js')
-    expect(packed.filter((path) => /^test\/|\.test\.|vitest/.test(path))).toEqual([])
+    expect(packed.filter((path) => /^test\/|\.test\.|vitest/.test(path))).toEqual([
+      'examples/embedded-cluster.test.mjs',
+    ])
   })
 
   it('runs the samples of node:test', async () => {
