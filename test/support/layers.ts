@@ -204,6 +204,7 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   '@noble/hashes': ['src/rpc/peer-proof.ts'],
   commander: ['cli/', 'bench/main.ts'],
   jose: ['src/security/', 'src/env/node/'],
+  'node-forge': ['src/env/node/'],
   'reflect-metadata': ['src/env/node/'],
   '@peculiar/x509': ['src/env/node/'],
   'properties-file': ['src/broker/config/', 'cli/server/'],
