@@ -53,6 +53,8 @@ export interface PeerSelf extends PeerIdentity {
   readonly clusterId: string
   /** Key of proofs; null where the cluster has no secret. */
   readonly key: Uint8Array | null
+  /** Further keys that a dialler may use. The acceptor responds with the key that matched. */
+  readonly acceptedKeys?: readonly (Uint8Array | null)[]
 }
 
 /** What the driver knows of the connection and of other connections. */
@@ -240,17 +242,28 @@ export class AcceptorHandshake implements Handshake {
 
   #onProof(proof: Uint8Array): HandshakeStep {
     const { frame, peer, purpose } = this.#hello!
-    const fault = findProofFault(proof, proofOf(this.#self, 'dialler', frame, this.#challenge))
+    const accepted = (this.#self.acceptedKeys ?? [])
+      .filter((key) => key !== null || this.#context.isLoopback)
+      .map((key) => ({ key }))
+    const prover =
+      accepted.find((each) => isSameProof(proof, proofOf(each, 'dialler', frame, this.#challenge))) ??
+      this.#self
+    const fault = findProofFault(proof, proofOf(prover, 'dialler', frame, this.#challenge))
     if (fault !== null) return refuse('PEER_WRONG_PROOF', fault)
     const conflict = this.#context.admits(peer)
     if (conflict !== null) return refuse('PEER_DUPLICATE_NODE', conflict)
-    const own = proofOf(this.#self, 'acceptor', frame, this.#challenge)
+    const own = proofOf(prover, 'acceptor', frame, this.#challenge)
     const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: own, apis: [...(this.#self.apis ?? [])] })
     return { kind: 'done', frame: welcome, peer, purpose }
   }
 }
 
-function proofOf(self: PeerSelf, role: ProverRole, hello: Uint8Array, challenge: Uint8Array): Uint8Array {
+function proofOf(
+  self: Pick<PeerSelf, 'key'>,
+  role: ProverRole,
+  hello: Uint8Array,
+  challenge: Uint8Array,
+): Uint8Array {
   return self.key === null ? new Uint8Array(0) : makeProof(self.key, role, hello, challenge)
 }
 

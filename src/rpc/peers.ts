@@ -49,6 +49,8 @@ export interface PeersOptions {
   readonly directoryId: string
   /** What the nodes of the cluster know and nobody else; null: every node is on this machine. */
   readonly secret: string | null
+  /** Further secrets that connecting nodes may prove, during a rotation; null stands for no secret. */
+  readonly acceptedSecrets?: readonly (string | null)[]
   /**
    * WebSocket (or in-process) URLs at which a node may listen, the likeliest first; asked anew at each attempt, which goes to
    * one of them; none while it is not known.
@@ -116,9 +118,20 @@ export class Peers {
     this.forwards = new ForwardChannels(ports, this.#limits, (toId, events) => this.#forwardWay(toId, events))
     this.#addresses = new PeerAddresses(options.addressesOf)
     const { clusterId, nodeId, directoryId, secret, features = [], apis = SERVED_APIS } = options
-    const key = secret === null ? null : proofKey(secret)
+    const [key = null, ...acceptedKeys] = [secret, ...(options.acceptedSecrets ?? [])].map((each) =>
+      each === null ? null : proofKey(each),
+    )
     this.#door = new PeerDoor(ports, {
-      self: { clusterId, nodeId, directoryId, incarnationId: ports.random.uuid(), key, features, apis },
+      self: {
+        clusterId,
+        nodeId,
+        directoryId,
+        incarnationId: ports.random.uuid(),
+        key,
+        acceptedKeys,
+        features,
+        apis,
+      },
       limits: this.#limits,
       admits: (peer) => this.#sessions.conflictWith(peer),
       onSession: (session) => this.#accepted(session),
