@@ -7,6 +7,7 @@ import type { FileSystem } from './files.ts'
 import type { Logger } from './logger.ts'
 import type { Network } from './network.ts'
 import type { Random } from './random.ts'
+import type { LoadKeystores } from './tls.ts'
 import type { WorkerThread } from './worker.ts'
 
 export interface Env {
@@ -17,6 +18,8 @@ export interface Env {
   readonly logger: Logger
   /** Validates large compressed batches for a broker. Absent: the event loop does. */
   readonly recordsWorker?: WorkerThread
+  /** Absent where there is no TLS. */
+  readonly loadKeystores?: LoadKeystores
 }
 
 export type { Cancel, Clock } from './clock.ts'
@@ -43,3 +46,5 @@ export type {
   Transport,
 } from './network.ts'
 export type { Random } from './random.ts'
+export { isTlsFailure } from './tls.ts'
+export type { TlsOptions, TlsPeer } from './tls.ts'

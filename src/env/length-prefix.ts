@@ -12,6 +12,10 @@
  */
 import { assert, broken } from '../base/assert.ts'
 import { MessageAssembler } from './message-assembler.ts'
+import { TLS_REQUIRED } from './tls.ts'
+
+/** The start of a TLS alert record, read as a length: a TLS listener's response to plaintext. */
+const TLS_ALERT_PREFIX = 0x15030300
 
 export const LENGTH_PREFIX_BYTES = 4
 
@@ -27,6 +31,7 @@ export class LengthPrefixDecoder {
   #prefixCount = 0
   #prefix = 0
   #isStopped = false
+  #isFirst = true
 
   /** @param allocate - As `MessageAssembler` wants it. */
   constructor(
@@ -93,6 +98,8 @@ export class LengthPrefixDecoder {
         this.#prefix = (this.#prefix << 8) | chunk[position++]!
         this.#prefixCount++
         if (this.#prefixCount < LENGTH_PREFIX_BYTES) continue
+        if (this.#isFirst && this.#prefix === TLS_ALERT_PREFIX) return TLS_REQUIRED
+        this.#isFirst = false
         if (this.#prefix <= 0 || this.#prefix > this.messageBytesMax) {
           return `announced a message of ${this.#prefix} bytes: from 1 to ${this.messageBytesMax} are allowed`
         }

@@ -10,6 +10,7 @@
  * - Bounds are checked on what a peer announces, before memory is taken for it; memory grows with bytes received.
  * - `send` gathers: what is sent in one turn leaves in one write, or in a few if it is many messages.
  */
+import type { ListenTls, TlsOptions, TlsPeer } from './tls.ts'
 
 export interface Connection {
   /** Unique within the process, for logs. */
@@ -24,6 +25,8 @@ export interface Connection {
   readonly isLoopback: boolean
   /** The peer as `host:port`, or a name in-process. For logs and quotas, never for trust. */
   readonly remote: string
+  /** Present if a TLS listener accepted the connection. */
+  readonly tls?: TlsPeer | undefined
 
   /**
    * Sends one message, given in pieces that the adapter never joins if it can avoid it. The pieces are handed
@@ -103,6 +106,8 @@ export interface ListenOptions {
    */
   readonly protocols: readonly PortProtocol[]
   readonly limits: ListenLimits
+  /** Serves every protocol inside TLS, and rejects plaintext. */
+  readonly tls?: ListenTls | undefined
   /** Replaces the connection counts of `limits`. Called for each new connection, so the result may change. */
   readonly socketLimits?: (address: string) => SocketLimits
   /** Large messages are read from sockets only while they fit into this. */
@@ -175,6 +180,8 @@ export interface ConnectOptions {
   /** Default: `kafka`. The others need `ws:`, `wss:` or `in-process:`, and `millrace-peer` a listener that takes peers. */
   readonly subprotocol?: Subprotocol
   readonly signal?: AbortSignal
+  /** Encrypts `tcp:` and `ws:` connections too. A failure that a retry cannot fix is `NETWORK_TLS_FAILED`. */
+  readonly tls?: TlsOptions | undefined
 }
 
 export interface Listener {
@@ -191,6 +198,9 @@ export interface HttpRequest {
   /** Path without the query. */
   readonly path: string
   readonly headers: ReadonlyMap<string, string>
+  /** As on `Connection`. */
+  readonly remote?: string
+  readonly tls?: TlsPeer | undefined
 }
 
 export interface HttpResponse {
@@ -207,6 +217,7 @@ export type NetworkErrorCode =
   | 'NETWORK_REFUSED_BY_PEER'
   | 'NETWORK_TIMED_OUT'
   | 'NETWORK_ABORTED'
+  | 'NETWORK_TLS_FAILED'
   | 'NETWORK_FAILED'
 
 /** What a network operation fails with, in every adapter. */

@@ -4,6 +4,7 @@
  */
 import { RESPONSE_BYTES_MAX } from '../client/client-options.ts'
 import { openWebSocketStream } from '../env/node/websocket-stream.ts'
+import type { TlsOptions } from '../env/tls.ts'
 
 /** The arguments of a kafkajs socket factory (`ISocketFactoryArgs`). */
 export interface KafkajsSocketRequest {
@@ -21,6 +22,8 @@ export interface WebSocketSocketFactoryOptions {
    * TLS, use a `wss://` URL and leave kafkajs's `ssl` unset.
    */
   readonly url?: string | ((broker: { readonly host: string; readonly port: number }) => string)
+  /** Encrypts every connection, with these CAs and this client certificate. */
+  readonly tls?: TlsOptions
 }
 
 /**
@@ -33,7 +36,7 @@ export interface WebSocketSocketFactoryOptions {
  * `ssl` set or the `url` function returns an invalid URL; kafkajs reports that as `Failed to connect: …`.
  */
 export function webSocketSocketFactory(options: WebSocketSocketFactoryOptions = {}) {
-  const { url = ownUrl } = options
+  const { url = ownUrl, tls } = options
   if (typeof url === 'string') checkUrl(url)
   return ({ host, port, ssl, onConnect }: KafkajsSocketRequest) => {
     if (ssl !== null && ssl !== undefined && ssl !== false) {
@@ -42,7 +45,11 @@ export function webSocketSocketFactory(options: WebSocketSocketFactoryOptions = 
       )
     }
     const target = typeof url === 'string' ? url : checkUrl(url({ host, port }))
-    return openWebSocketStream(target, { messageBytesMax: RESPONSE_BYTES_MAX, onConnect })
+    return openWebSocketStream(tls === undefined ? target : target.replace(/^\s*ws:/i, 'wss:'), {
+      messageBytesMax: RESPONSE_BYTES_MAX,
+      onConnect,
+      tls,
+    })
   }
 }
 

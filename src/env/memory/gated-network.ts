@@ -46,6 +46,10 @@ class GatedConnection implements Connection {
     return this.#inner.isLoopback
   }
 
+  get tls(): Connection['tls'] {
+    return this.#inner.tls
+  }
+
   get remote(): string {
     return this.#inner.remote
   }

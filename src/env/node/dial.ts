@@ -2,24 +2,35 @@
  * Opens connections: `tcp://host:port`, `ws://host:port/path`, `wss://…`. Bounded in time and cancellable; whatever way
  * it ends, no socket is left behind.
  */
+import { isIP } from 'node:net'
 import type { Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
 import { WebSocket } from 'ws'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Clock } from '../clock.ts'
 import type { Connection, ConnectOptions, Subprotocol } from '../network.ts'
 import { NetworkError } from '../network.ts'
+import { TLS_FAILURE, TLS_REQUIRED } from '../tls.ts'
+import type { TlsOptions } from '../tls.ts'
 import type { Deadlines } from './deadlines.ts'
 import { DirectReads } from './direct-reads.ts'
 import { errnoOf } from './file-errors.ts'
 import type { ConnectionLimits } from './socket-connection.ts'
 import { TcpConnection } from './tcp-connection.ts'
+import { clientOptions } from './tls/context.ts'
+import { findTlsCause, tlsCause } from './tls/errors.ts'
 import { receiverOptions, WebSocketConnection } from './websocket-connection.ts'
-import type { WebSocketSide } from './websocket-connection.ts'
+import { fillMaskKey, needsRandomMask } from './websocket-mask.ts'
 
 const KEEP_ALIVE_MS = 60_000
 /** Of `ws:` without a port. */
 const HTTP_PORT = 80
-const DIALLER: WebSocketSide = { isClient: true, isProxied: false }
+const HTTPS_PORT = 443
+/** Node's TLS server verifies a client certificate after the handshake, and rejects it without an alert. */
+const CERTIFICATE_HINT = '; the server may not trust the CA of the client certificate'
+
+/** `reads` is null for a TLS socket, which is read as a stream. */
+type OpenSocket = () => { readonly socket: Socket; readonly reads: DirectReads | null }
 
 /** One attempt: how it is begun, and how it is given up. */
 type Attempt = (
@@ -41,6 +52,7 @@ export function dial(
     messageMs: Infinity,
     sendStallMs: Infinity,
     firstMessageByMs: Infinity,
+    earlyCloseHint: (options.tls?.cert ?? options.tls?.pfx) === undefined ? '' : CERTIFICATE_HINT,
   }
   const target = parse(url)
   const { subprotocol = 'kafka' } = options
@@ -50,10 +62,11 @@ export function dial(
       `Cannot connect to ${url}: ${subprotocol} requires ws:// or wss://`,
     )
   }
+  const open = socketOpener(target, options.tls)
   const attempt =
     target.protocol === 'tcp:'
-      ? dialTcp(target, limits, clock, deadlines)
-      : dialWebSocket(target, subprotocol, limits, clock, deadlines)
+      ? dialTcp(target, open, limits, clock, deadlines)
+      : dialWebSocket(target, open, subprotocol, limits, clock, deadlines)
   return bounded(attempt, url, options, clock)
 }
 
@@ -95,23 +108,55 @@ function bounded(attempt: Attempt, url: string, options: ConnectOptions, clock: 
   })
 }
 
-function openSocket(target: URL): DirectReads {
-  return DirectReads.connect({
-    host: target.hostname.replace(/^\[|\]$/g, ''),
-    port: Number(target.port || HTTP_PORT),
-    noDelay: true,
-    keepAlive: true,
-    keepAliveInitialDelay: KEEP_ALIVE_MS,
-  })
+function hostOf(target: URL): string {
+  return target.hostname.replace(/^\[|\]$/g, '')
 }
 
-function dialTcp(target: URL, limits: ConnectionLimits, clock: Clock, deadlines: Deadlines): Attempt {
+/** @throws {NetworkError} `NETWORK_TLS_FAILED` if the client's certificate or key is unusable. */
+function socketOpener(target: URL, tls: TlsOptions | undefined): OpenSocket {
+  const address = {
+    host: hostOf(target),
+    port: Number(target.port || (target.protocol === 'wss:' ? HTTPS_PORT : HTTP_PORT)),
+  }
+  if (tls === undefined && target.protocol !== 'wss:') {
+    return () => {
+      const reads = DirectReads.connect({
+        ...address,
+        noDelay: true,
+        keepAlive: true,
+        keepAliveInitialDelay: KEEP_ALIVE_MS,
+      })
+      return { socket: reads.socket, reads }
+    }
+  }
+  try {
+    const options =
+      tls === undefined
+        ? { servername: isIP(address.host) === 0 ? address.host : '' }
+        : clientOptions(tls, address.host)
+    return () => ({
+      socket: connectTls({ ...address, ...options })
+        .setNoDelay(true)
+        .setKeepAlive(true, KEEP_ALIVE_MS),
+      reads: null,
+    })
+  } catch (error) {
+    throw tlsFailed(target, `${TLS_FAILURE}the client certificate is unusable: ${tlsCause(error)}`)
+  }
+}
+
+function dialTcp(
+  target: URL,
+  open: OpenSocket,
+  limits: ConnectionLimits,
+  clock: Clock,
+  deadlines: Deadlines,
+): Attempt {
   return (resolve, reject) => {
-    const reads = openSocket(target)
-    const { socket } = reads
+    const { socket, reads } = open()
     const onError = (error: Error) => reject(unreachable(target, error))
     socket.once('error', onError)
-    socket.once('connect', () => {
+    socket.once(reads === null ? 'secureConnect' : 'connect', () => {
       const connection = new TcpConnection(socket, clock, limits, deadlines, null, reads)
       socket.removeListener('error', onError)
       resolve(connection)
@@ -122,6 +167,7 @@ function dialTcp(target: URL, limits: ConnectionLimits, clock: Clock, deadlines:
 
 function dialWebSocket(
   target: URL,
+  open: OpenSocket,
   subprotocol: Subprotocol,
   limits: ConnectionLimits,
   clock: Clock,
@@ -131,23 +177,29 @@ function dialWebSocket(
     let socket: Socket | null = null
     let reads: DirectReads | null = null
     const createConnection = (): Socket => {
-      reads = openSocket(target)
-      return reads.socket
+      const opened = open()
+      reads = opened.reads
+      return opened.socket
     }
     const webSocket = new WebSocket(target, [subprotocol], {
-      ...(target.protocol === 'ws:' && { createConnection }),
+      createConnection,
       ...receiverOptions(limits.messageBytesMax),
       followRedirects: false,
-      generateMask: (mask) => mask.fill(0), // For the control frames, which `ws` sends; ours are in the connection.
+      generateMask: (key) => fillMaskKey(key, socket), // For the control frames, which `ws` sends.
     })
     const onError = (error: Error) => {
       const isAnswer = error.message.startsWith('Server sent') || error.message.startsWith('Invalid')
-      reject(isAnswer ? refused(target, error.message) : unreachable(target, error))
+      reject(isAnswer ? refused(target, error.message) : unreachable(target, error, limits.earlyCloseHint))
     }
     webSocket.on('error', onError)
     webSocket.once('unexpected-response', (request, response) => {
       reject(
-        refused(target, `the server responded with HTTP ${response.statusCode} ${response.statusMessage}`),
+        response.statusMessage === 'TLS Required'
+          ? tlsFailed(target, TLS_REQUIRED)
+          : refused(
+              target,
+              `the server responded with HTTP ${response.statusCode} ${response.statusMessage}`,
+            ),
       )
       request.destroy()
     })
@@ -156,7 +208,9 @@ function dialWebSocket(
     })
     webSocket.once('open', () => {
       if (socket === null) return // Cannot be: `upgrade` comes first.
-      const connection = new WebSocketConnection(webSocket, socket, DIALLER, clock, limits, deadlines, reads)
+      const masksRandomly = subprotocol !== 'millrace-peer' && needsRandomMask(socket)
+      const side = { isClient: true, isProxied: false, masksRandomly }
+      const connection = new WebSocketConnection(webSocket, socket, side, clock, limits, deadlines, reads)
       webSocket.removeListener('error', onError)
       resolve(connection)
     })
@@ -190,13 +244,28 @@ function refused(target: URL, what: string): NetworkError {
   return new NetworkError('NETWORK_REFUSED_BY_PEER', `Cannot connect to ${target.href}: ${what}`)
 }
 
-function unreachable(target: URL, error: Error): NetworkError {
+function tlsFailed(target: URL, reason: string): NetworkError {
+  return new NetworkError(
+    'NETWORK_TLS_FAILED',
+    `Cannot connect to ${target.protocol}//${target.host}: ${reason}`,
+  )
+}
+
+function unreachable(target: URL, error: Error, resetHint = ''): NetworkError {
+  const cause = findTlsCause(error)
+  if (cause !== null) return tlsFailed(target, TLS_FAILURE + cause)
   const at = `${target.protocol}//${target.host}`
   switch (errnoOf(error)) {
     case 'ECONNREFUSED':
       return new NetworkError('NETWORK_UNREACHABLE', `Cannot connect to ${at}: connection refused`, {
         cause: error,
       })
+    case 'ECONNRESET':
+      return new NetworkError(
+        'NETWORK_UNREACHABLE',
+        `Cannot connect to ${at}: ${error.message}${resetHint}`,
+        { cause: error },
+      )
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
       return new NetworkError('NETWORK_UNREACHABLE', `Cannot connect to ${at}: the host name is unknown`, {

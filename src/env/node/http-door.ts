@@ -19,6 +19,8 @@ import type { WebSocket } from 'ws'
 import { assert } from '../../base/assert.ts'
 import type { Logger } from '../logger.ts'
 import type { HttpRequest, HttpResponse, ListenOptions, Subprotocol } from '../network.ts'
+import { remoteOf } from './socket-connection.ts'
+import { tlsPeerOf } from './tls/acceptor.ts'
 import { receiverOptions } from './websocket-connection.ts'
 
 /** Bounds for the head of a request (faults.md X15): browsers stay below 4 KiB and 30 headers. */
@@ -161,5 +163,11 @@ function toRequest(request: IncomingMessage): HttpRequest {
     if (value !== undefined) headers.set(name, Array.isArray(value) ? value.join(', ') : value)
   }
   const path = (request.url ?? '/').split('?', 1)[0]!
-  return { method: request.method ?? 'GET', path, headers }
+  return {
+    method: request.method ?? 'GET',
+    path,
+    headers,
+    remote: remoteOf(request.socket),
+    tls: tlsPeerOf(request.socket),
+  }
 }

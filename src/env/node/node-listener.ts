@@ -3,7 +3,9 @@
  *
  *   0x00..0x3f  first byte of a length below 2^30: Kafka
  *   'A'..'Z'    a method: HTTP
- *   0x16        a TLS hello: this port has no certificate; closed, with a line in the log
+ *   0x16        a TLS hello
+ *
+ * A TLS port accepts only a TLS hello, and then applies the same rule to the first decrypted byte.
  *
  * Connections are counted from their first moment, also those that have not said a byte, in all and by address; one
  * over a bound is closed before anything is spent on it. Whoever has not sent a whole message in `handshakeMs`
@@ -25,10 +27,18 @@ import type { HttpDoor } from './http-door.ts'
 import type { ConnectionLimits } from './socket-connection.ts'
 import { addressOf, remoteOf } from './socket-connection.ts'
 import { TcpConnection } from './tcp-connection.ts'
+import { TlsAcceptor } from './tls/acceptor.ts'
 import { UnfinishedByLength } from './unfinished-messages.ts'
 import { WebSocketConnection } from './websocket-connection.ts'
 
 const TLS_HANDSHAKE_RECORD = 0x16
+/** A fatal `unexpected_message` alert, from which Kafka clients recognize a TLS port. */
+const TLS_ALERT = Uint8Array.of(0x15, 3, 3, 0, 2, 2, 10)
+const HTTP_TLS_REQUIRED = 'HTTP/1.1 400 TLS Required\r\nConnection: close\r\nContent-Length: 0\r\n\r\n'
+/** Any plaintext makes a TLS client fail with a definite error. A bare close would look like a restart. */
+const HTTP_BAD_REQUEST = 'HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n'
+/** Minimum interval between warnings with the same cause. */
+const WARNING_INTERVAL_MS = 60_000
 /** The kernel then notices peers that vanished without a word, also on connections that are rightly quiet. */
 const KEEP_ALIVE_MS = 60_000
 const SECOND_MS = 1000
@@ -37,7 +47,10 @@ const BACKLOG = 511
 
 /** A socket between accept and its first message as a connection. */
 interface Newcomer extends Watched {
-  readonly reads: DirectReads
+  /** Null on a TLS port. */
+  readonly reads: DirectReads | null
+  /** The TCP socket, which is the one that is counted. */
+  readonly raw: Socket
   /** Monotonic. */
   readonly firstMessageByMs: number
 }
@@ -49,13 +62,14 @@ export class NodeListener implements Listener {
   readonly #accept: (connection: Connection) => void
   readonly #server: Server
   readonly #door: HttpDoor | null
+  readonly #tls: TlsAcceptor | null
   readonly #deadlines: Deadlines
   readonly #newcomers = new Map<Socket, Newcomer>()
   readonly #unfinished: UnfinishedByLength
   /** Sockets that count towards the limits, with their addresses: all except those of authenticated nodes. */
   readonly #counted = new Map<Socket, string>()
   readonly #countByAddress = new Map<string, number>()
-  readonly #warnedOf = new Set<string>()
+  readonly #warnedAtMs = new Map<string, number>()
   #isUnreferenced = false
   #connectionCount = 0
   /** Connections accepted in the second that ends at `#secondEndMs`. */
@@ -84,6 +98,18 @@ export class NodeListener implements Listener {
           this.#onWebSocket(webSocket, socket, isProxied)
         })
       : null
+    this.#tls =
+      options.tls === undefined
+        ? null
+        : new TlsAcceptor(options.tls, {
+            onSecure: (secure, raw) => this.#onSecure(secure, raw),
+            onFailed: (raw, cause) =>
+              logger[this.#levelOf(cause)](`Cannot complete a TLS handshake: ${cause}`, {
+                event: 'tls.handshake_failed',
+                remote: remoteOf(raw),
+                port: this.port,
+              }),
+          })
     this.#server = createServer(
       { pauseOnConnect: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
       (socket) => this.#onSocket(socket),
@@ -152,8 +178,10 @@ export class NodeListener implements Listener {
       accepted.destroy()
       return
     }
-    const reads = DirectReads.adopt(accepted)
-    const { socket } = reads
+    const tls = this.#tls
+    // TLS takes over the handle of the socket, so it cannot be read directly.
+    const reads = tls === null ? DirectReads.adopt(accepted) : null
+    const socket = reads?.socket ?? accepted
     if (this.#isUnreferenced) socket.unref()
     if (++this.#connectionCount === 1) this.#deadlines.add(this.#unfinished)
     this.#countByAddress.set(address, ofAddress + 1)
@@ -161,6 +189,7 @@ export class NodeListener implements Listener {
     const firstMessageByMs = this.#clock.monotonicMs() + limits.handshakeMs
     const newcomer = {
       reads,
+      raw: socket,
       firstMessageByMs,
       checkDeadlines: (nowMs: number) => {
         if (nowMs >= firstMessageByMs) socket.destroy()
@@ -174,7 +203,35 @@ export class NodeListener implements Listener {
       this.#uncount(socket)
     })
     socket.on('error', () => undefined) // 'close' follows, and a connection takes the reason with a listener of its own.
-    socket.once('data', (chunk: Buffer) => this.#onFirstBytes(socket, chunk)).resume()
+    socket.once('data', (chunk: Buffer) => {
+      if (tls === null) this.#onFirstBytes(socket, chunk)
+      else this.#startHandshake(tls, socket, chunk)
+    })
+    socket.resume()
+  }
+
+  #startHandshake(tls: TlsAcceptor, socket: Socket, chunk: Buffer): void {
+    if (chunk[0] === TLS_HANDSHAKE_RECORD) {
+      socket.pause()
+      socket.unshift(chunk)
+      tls.accept(socket)
+    } else {
+      this.#logForeign(socket, 'plaintext, but the listener requires TLS')
+      socket.end(startsWithLetter(chunk) ? HTTP_TLS_REQUIRED : TLS_ALERT, () => socket.destroy())
+    }
+  }
+
+  /** The TLS socket inherits the deadline of the TCP socket. */
+  #onSecure(secure: Socket, raw: Socket): void {
+    const newcomer = this.#newcomers.get(raw)
+    if (newcomer === undefined) {
+      secure.destroy()
+      return
+    }
+    this.#newcomers.delete(raw)
+    this.#newcomers.set(secure, newcomer)
+    secure.once('close', () => this.#forgetNewcomer(secure))
+    secure.once('data', (chunk: Buffer) => this.#onFirstBytes(secure, chunk))
   }
 
   #uncount(socket: Socket): void {
@@ -199,7 +256,7 @@ export class NodeListener implements Listener {
 
   #onFirstBytes(socket: Socket, chunk: Buffer): void {
     const first = chunk[0]!
-    const isLetter = first >= 0x41 && first <= 0x5a
+    const isLetter = startsWithLetter(chunk)
     if (isLetter && this.#door !== null) {
       socket.pause()
       socket.unshift(chunk)
@@ -213,14 +270,21 @@ export class NodeListener implements Listener {
         socket,
         first === TLS_HANDSHAKE_RECORD ? 'TLS, which is not configured' : 'an unsupported protocol',
       )
-      socket.destroy()
+      if (first === TLS_HANDSHAKE_RECORD) socket.end(HTTP_BAD_REQUEST, () => socket.destroy())
+      else socket.destroy()
     }
   }
 
-  /** A warning once for each kind: a misconfigured client retries for ever, and an attacker would fill the disk. */
+  /** Limits warnings: a misconfigured client retries forever, and would fill the disk. */
+  #levelOf(cause: string): 'warn' | 'debug' {
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs - (this.#warnedAtMs.get(cause) ?? -Infinity) < WARNING_INTERVAL_MS) return 'debug'
+    this.#warnedAtMs.set(cause, nowMs)
+    return 'warn'
+  }
+
   #logForeign(socket: Socket, speaks: string): void {
-    const level = this.#warnedOf.has(speaks) ? 'debug' : 'warn'
-    this.#warnedOf.add(speaks)
+    const level = this.#levelOf(speaks)
     const wanted = this.#options.protocols.join(', ')
     this.#logger[level](`Cannot serve a connection: it uses ${speaks}`, {
       event: 'network.wrong_protocol',
@@ -240,9 +304,9 @@ export class NodeListener implements Listener {
 
   /** A newcomer becomes a connection, whose own deadline takes over. */
   #admit(socket: Socket): { limits: ConnectionLimits; reads: DirectReads | null } {
-    const { firstMessageByMs = 0, reads = null } = this.#newcomers.get(socket) ?? {}
+    const { firstMessageByMs = 0, reads = null, raw = socket } = this.#newcomers.get(socket) ?? {}
     this.#forgetNewcomer(socket)
-    const onTrusted = (): void => this.#uncount(socket)
+    const onTrusted = (): void => this.#uncount(raw)
     return {
       limits: { firstMessageByMs, ...this.#options.limits, unfinished: this.#unfinished, onTrusted },
       reads,
@@ -255,6 +319,10 @@ export class NodeListener implements Listener {
     this.#newcomers.delete(socket)
     this.#deadlines.remove(newcomer)
   }
+}
+
+function startsWithLetter(chunk: Buffer): boolean {
+  return chunk[0]! >= 0x41 && chunk[0]! <= 0x5a
 }
 
 function toListenError(error: Error, options: ListenOptions): NetworkError {

@@ -10,11 +10,15 @@ import type { Clock } from '../clock.ts'
 import { nextConnectionId } from '../connection-id.ts'
 import { GROWTH } from '../message-assembler.ts'
 import type { Connection, ConnectionBounds, Subprotocol, Transport } from '../network.ts'
+import { TLS_FAILURE } from '../tls.ts'
+import type { TlsPeer } from '../tls.ts'
 import { readIntoBuffers } from './broker-heap.ts'
 import type { Deadlines, Watched } from './deadlines.ts'
 import type { DirectReads } from './direct-reads.ts'
 import type { WriteHeader } from './socket-writer.ts'
 import { SocketWriter } from './socket-writer.ts'
+import { tlsPeerOf } from './tls/acceptor.ts'
+import { findTlsCause } from './tls/errors.ts'
 import type { Receiver, UnfinishedByLength, UnfinishedMessages } from './unfinished-messages.ts'
 
 /** The bounds of one connection; a dialled one is bounded in time by its user, but for the goodbye. */
@@ -30,6 +34,8 @@ export interface ConnectionLimits {
   readonly unfinished?: UnfinishedByLength | undefined
   /** Called when the other end has proven to be a node of the cluster. */
   readonly onTrusted?: () => void
+  /** Added to the close reason if the other end closes before its first message. */
+  readonly earlyCloseHint?: string
 }
 
 /** Finds the messages in what a socket receives; memory is as `MessageAssembler` tells it. */
@@ -107,16 +113,27 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     }
     this.writer = new SocketWriter(socket, clock, limits.sendHighWaterBytes, writeHeader, onDrain)
     socket.on('error', (error) => {
-      this.#closeReason ??= error.message
+      const cause = findTlsCause(error)
+      if (cause !== null) this.#closeReason ??= TLS_FAILURE + cause
+      this.#closeReason ??= this.#withHint(error.message)
+      socket.destroy() // A TLS alert does not close the socket by itself.
     })
     socket.once('close', () => {
       deadlines.remove(this)
       this.state = 'closed'
       this.onStopped()
       this.#unfinished?.release(this)
-      this.onClose(this.#closeReason ?? 'closed by the peer')
+      this.onClose(this.#closeReason ?? this.#withHint('closed by the peer'))
     })
     deadlines.add(this)
+  }
+
+  #withHint(reason: string): string {
+    return this.#hasHadMessage ? reason : reason + (this.limits.earlyCloseHint ?? '')
+  }
+
+  get tls(): TlsPeer | undefined {
+    return tlsPeerOf(this.socket)
   }
 
   get bufferedBytes(): number {

@@ -111,7 +111,7 @@ export class SocketWriter {
    * only in libuv's queue, which is also what Node's own socket timeouts look at.
    */
   isStalled(nowMs: number, stallMs: number): boolean {
-    const unsent = this.#socket.writableLength + queuedInSystem(this.#socket)
+    const unsent = this.#socket.writableLength + writeProgress(this.#socket)
     if (unsent !== this.#lastUnsentBytes || this.#socket.writableLength === 0) {
       this.#lastUnsentBytes = unsent
       this.#unsentSinceMs = nowMs
@@ -152,8 +152,18 @@ export class SocketWriter {
   }
 }
 
-/** What libuv holds of the write under way; 0 where it does not tell. */
-function queuedInSystem(socket: Socket): number {
-  const handle = (socket as { _handle?: { writeQueueSize?: number } | null })._handle
+interface StreamHandle {
+  readonly writeQueueSize?: number
+  readonly bytesWritten?: number
+  /** The TCP handle below a TLS handle. */
+  readonly _parent?: StreamHandle
+}
+
+/** A number that decreases whenever the kernel takes part of the current write; 0 if the runtime does not expose it. */
+function writeProgress(socket: Socket): number {
+  const handle = (socket as { _handle?: StreamHandle | null })._handle
+  const tcp = handle?._parent
+  // The queue of a TLS handle stays constant during a write, while it feeds the TCP handle in several parts.
+  if (tcp !== undefined) return (tcp.writeQueueSize ?? 0) - (tcp.bytesWritten ?? 0)
   return handle?.writeQueueSize ?? 0
 }

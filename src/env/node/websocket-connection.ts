@@ -13,9 +13,8 @@
  *
  *   frame := 1000 0010 | mask: 1 bit, length: 7 bits | length: 0, 2 or 8 bytes | masking key: 4 bytes if mask | payload
  *
- * A client must mask (section 5.1) against proxies that take frames for HTTP; ours uses the key 0, by which
- * the payload stays what it is: XOR in JavaScript costs 3.6 CPU-seconds per GB, and what is sent to a
- * broker is not chosen by a page. Frames are written whole (`socket-writer.ts`), so `ws` may put a pong or close between.
+ * A client must mask (section 5.1). Between nodes, on loopback and inside TLS the key is 0, which needs no copy; elsewhere
+ * it is random (`websocket-mask.ts`). Frames are written whole (`socket-writer.ts`), so `ws` may put a pong or close between.
  */
 import type { Socket } from 'node:net'
 import type { WebSocket } from 'ws'
@@ -27,6 +26,7 @@ import type { DirectReads } from './direct-reads.ts'
 import { FrameReader } from './frame-reader.ts'
 import type { ConnectionLimits } from './socket-connection.ts'
 import { isLoopbackSocket, SocketConnection } from './socket-connection.ts'
+import { MASK_KEY_BYTES, maskRandomly } from './websocket-mask.ts'
 
 /** A message in more fragments than this is a flood (faults.md X15): browsers cut at 100 KiB and more. */
 const FRAGMENTS_MAX = 1024
@@ -50,7 +50,6 @@ const CLOSE_REASON_CHARACTERS = 100
 
 const BINARY_FINAL = 0x82
 const MASK_BIT = 0x80
-const MASK_KEY_BYTES = 4
 const LENGTH_IN_16_BITS = 126
 const LENGTH_IN_64_BITS = 127
 
@@ -70,12 +69,15 @@ export interface WebSocketSide {
   readonly isClient: boolean
   /** The upgrade was passed on for somebody else. */
   readonly isProxied: boolean
+  /** For a client: use random masking keys instead of 0. */
+  readonly masksRandomly?: boolean
 }
 
 export class WebSocketConnection extends SocketConnection {
   readonly transport = 'websocket'
   readonly subprotocol: Subprotocol
   readonly #isProxied: boolean
+  readonly #masksRandomly: boolean
   readonly #webSocket: WebSocket
   readonly #frames: FrameReader
   #passedBytes = 0
@@ -90,7 +92,8 @@ export class WebSocketConnection extends SocketConnection {
     deadlines: Deadlines,
     reads: DirectReads | null,
   ) {
-    super(socket, clock, limits, deadlines, side.isClient ? writeMaskedHeader : writePlainHeader)
+    super(socket, clock, limits, deadlines, headerWriterOf(side))
+    this.#masksRandomly = side.masksRandomly === true
     this.#webSocket = webSocket
     this.#isProxied = side.isProxied
     this.subprotocol = webSocket.protocol as Subprotocol // `ws` takes none but what was offered, and the door none but ours.
@@ -117,6 +120,10 @@ export class WebSocketConnection extends SocketConnection {
 
   get isLoopback(): boolean {
     return !this.#isProxied && isLoopbackSocket(this.socket)
+  }
+
+  override send(message: readonly Uint8Array[]): void {
+    super.send(this.#masksRandomly ? [maskRandomly(message)] : message)
   }
 
   /** A message that came by way of `ws`. */
@@ -180,6 +187,12 @@ function takeOver(socket: Socket): (bytes: Uint8Array) => void {
   return (bytes) => {
     for (const listener of listeners) listener.call(socket, bytes)
   }
+}
+
+function headerWriterOf({ isClient, masksRandomly }: WebSocketSide): typeof writePlainHeader {
+  if (masksRandomly !== true) return isClient ? writeMaskedHeader : writePlainHeader
+  // The message already starts with its key.
+  return (target, position, bytes) => writeFrameHeader(target, position, bytes - MASK_KEY_BYTES, MASK_BIT)
 }
 
 function writePlainHeader(target: Uint8Array, position: number, payloadBytes: number): number {

@@ -15,7 +15,10 @@ import type { Socket } from 'node:net'
 import { WebSocket } from 'ws'
 import type { Subprotocol } from '../network.ts'
 import { LengthPrefixDecoder, lengthPrefix, MESSAGE_BYTES_LIMIT } from '../length-prefix.ts'
+import type { TlsOptions } from '../tls.ts'
+import { clientOptions } from './tls/context.ts'
 import { receiverOptions } from './websocket-connection.ts'
+import { fillMaskKey } from './websocket-mask.ts'
 
 /** As kafkajs asks of its own sockets, in ms: a peer whose machine is gone is noticed. */
 const KEEP_ALIVE_MS = 60_000
@@ -33,6 +36,8 @@ export interface WebSocketStreamOptions {
   readonly messageBytesMax: number
   /** Called once, when bytes can flow. */
   readonly onConnect: () => void
+  /** For a `wss://` URL. */
+  readonly tls?: TlsOptions | undefined
 }
 
 class WebSocketStream extends Duplex {
@@ -43,7 +48,7 @@ class WebSocketStream extends Duplex {
   #socket: Socket | null = null
   #isUnreferenced = false
 
-  constructor(url: string, { messageBytesMax, onConnect }: WebSocketStreamOptions) {
+  constructor(url: string, { messageBytesMax, onConnect, tls }: WebSocketStreamOptions) {
     super()
     // The broker has a bound of its own on what it is sent.
     this.#cutter = new LengthPrefixDecoder(MESSAGE_BYTES_LIMIT - 1, (message) => this.#messages.push(message))
@@ -51,7 +56,9 @@ class WebSocketStream extends Duplex {
       ...receiverOptions(messageBytesMax),
       ...GOODBYE,
       followRedirects: false,
-      generateMask: (mask) => mask.fill(0), // Masking in JavaScript costs more than all the rest (websocket-connection.ts).
+      generateMask: (key) => fillMaskKey(key, this.#socket),
+      ...((tls !== undefined &&
+        clientOptions(tls, new URL(url).hostname.replace(/^\[|\]$/g, ''))) as object), // ws declares checkServerIdentity wrongly.
     })
     this.#webSocket = webSocket
     webSocket.once('upgrade', ({ socket }) => {

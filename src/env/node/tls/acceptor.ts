@@ -1,0 +1,78 @@
+/**
+ * The server side of the TLS handshake, on sockets that a listener has already accepted and counted. The listener's
+ * handshake deadline and connection limits therefore cover the handshake too.
+ */
+import type { Socket } from 'node:net'
+import { createServer } from 'node:tls'
+import type { Server, TLSSocket } from 'node:tls'
+import type { ListenTls, TlsOptions, TlsPeer } from '../../tls.ts'
+import { contextOptions } from './context.ts'
+import { findTlsCause, tlsCause } from './errors.ts'
+import { subjectOf } from './subject.ts'
+
+export interface HandshakeEvents {
+  readonly onSecure: (secure: TLSSocket, raw: Socket) => void
+  /** `cause` comes from a fixed set of texts. */
+  readonly onFailed: (raw: Socket, cause: string) => void
+}
+
+const peers = new WeakMap<Socket, TlsPeer>()
+
+/** Undefined unless an acceptor has completed a handshake on the socket. */
+export function tlsPeerOf(socket: Socket): TlsPeer | undefined {
+  return peers.get(socket)
+}
+
+export class TlsAcceptor {
+  readonly #tls: ListenTls
+  readonly #events: HandshakeEvents
+  readonly #server: Server
+  #credentials: TlsOptions
+
+  constructor(tls: ListenTls, events: HandshakeEvents) {
+    this.#tls = tls
+    this.#events = events
+    this.#credentials = tls.credentials()
+    this.#server = createServer({
+      ...contextOptions(this.#credentials),
+      requestCert: tls.clientAuth !== 'none',
+      rejectUnauthorized: tls.clientAuth === 'required',
+    })
+    this.#server.on('secureConnection', (socket) => this.#onSecure(socket))
+    this.#server.on('tlsClientError', (error, socket) => this.#reject(socket, findTlsCause(error)))
+  }
+
+  /** @param raw - Paused, with any bytes read so far put back. */
+  accept(raw: Socket): void {
+    const credentials = this.#tls.credentials()
+    if (credentials !== this.#credentials) {
+      this.#server.setSecureContext(contextOptions(credentials))
+      this.#credentials = credentials
+    }
+    this.#server.emit('connection', raw)
+  }
+
+  #onSecure(socket: TLSSocket): void {
+    // Unlike a TCP error, an invalid TLS record does not close the socket by itself.
+    socket.on('error', () => socket.destroy())
+    const certificate = socket.getPeerX509Certificate()
+    const isAccepted = certificate === undefined ? this.#tls.clientAuth !== 'required' : socket.authorized
+    if (!isAccepted) {
+      this.#reject(socket, null)
+      return
+    }
+    peers.set(socket, { subject: certificate === undefined ? null : subjectOf(certificate) })
+    this.#events.onSecure(socket, rawSocketOf(socket))
+  }
+
+  #reject(socket: TLSSocket, knownCause: string | null): void {
+    const verifyError: unknown = socket.authorizationError
+    const cause = typeof verifyError === 'string' ? tlsCause(verifyError) : knownCause
+    this.#events.onFailed(rawSocketOf(socket), cause ?? 'the client did not complete the handshake')
+    socket.destroy()
+  }
+}
+
+function rawSocketOf(socket: TLSSocket & { _parent?: Socket | null }): Socket {
+  return socket._parent ?? socket
+}

@@ -1,0 +1,53 @@
+/** Translates `TlsOptions` into the options of `node:tls`. */
+import { constants, X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
+import { createSecureContext } from 'node:tls'
+import type { ConnectionOptions, SecureContext, SecureContextOptions } from 'node:tls'
+import type { TlsOptions } from '../../tls.ts'
+
+const clientContexts = new WeakMap<TlsOptions, SecureContext>()
+
+export function contextOptions(tls: TlsOptions): SecureContextOptions {
+  const { ca, cert, key, pfx, passphrase, ciphers, versions = ['TLSv1.2', 'TLSv1.3'] } = tls
+  return {
+    ca: ca === undefined ? undefined : [ca].flat().map((each) => Buffer.from(each)),
+    cert: toBuffer(cert),
+    key: toBuffer(key),
+    pfx: toBuffer(pfx),
+    passphrase,
+    ciphers,
+    minVersion: versions.includes('TLSv1.2') ? 'TLSv1.2' : 'TLSv1.3',
+    maxVersion: versions.includes('TLSv1.3') ? 'TLSv1.3' : 'TLSv1.2',
+    // A resumed session would skip the expiry check, and renegotiation could change the principal.
+    secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
+  }
+}
+
+/** @throws {Error} If the client's own certificate or key is unusable. */
+export function clientOptions(tls: TlsOptions, host: string): ConnectionOptions {
+  let secureContext = clientContexts.get(tls)
+  if (secureContext === undefined) {
+    if ((tls.cert === undefined) !== (tls.key === undefined))
+      throw new Error('a client certificate needs both cert and key')
+    secureContext = createSecureContext(contextOptions(tls))
+    clientContexts.set(tls, secureContext)
+  }
+  if (tls.cert !== undefined) checkValidity(new X509Certificate(tls.cert))
+  return {
+    secureContext,
+    servername: tls.servername ?? (isIP(host) === 0 ? host : ''),
+    // Always explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn verification off.
+    rejectUnauthorized: tls.rejectUnauthorized !== false,
+    ...(tls.verifyHostname === false && { checkServerIdentity: () => undefined }),
+  }
+}
+
+/** @throws {Error} If the certificate has expired or is not valid yet. */
+export function checkValidity({ validFrom, validTo }: X509Certificate): void {
+  if (Date.parse(validTo) < Date.now()) throw new Error(`the certificate expired on ${validTo}`)
+  if (Date.parse(validFrom) > Date.now()) throw new Error(`the certificate is not valid before ${validFrom}`)
+}
+
+function toBuffer(content: string | Uint8Array | undefined): Buffer | undefined {
+  return content === undefined ? undefined : Buffer.from(content)
+}

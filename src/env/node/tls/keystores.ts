@@ -1,0 +1,114 @@
+/** Reads keystores and truststores, and validates them before any connection uses them. The content decides the format. */
+import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
+import { readFile, stat } from 'node:fs/promises'
+import { createSecureContext } from 'node:tls'
+import type { Keystore, KeystoreSources, LoadedKeystores } from '../../tls.ts'
+import { errnoOf } from '../file-errors.ts'
+import { checkValidity, contextOptions } from './context.ts'
+import { tlsCause } from './errors.ts'
+
+const STORE_BYTES_MAX = 4 * 1024 * 1024
+const JKS_MAGIC = /^(feedfeed|cececece)/
+const DER_SEQUENCE = 0x30
+const PEM_BLOCK = /-----BEGIN ([A-Z\d ]+)-----(.*?)-----END \1-----/gs
+
+interface Identity {
+  readonly cert: string
+  readonly key: string
+  readonly expiresAtMs: number
+}
+
+/** Implements `LoadKeystores`. */
+export async function loadKeystores(
+  { keystore, truststore, keyPassword }: KeystoreSources,
+  previous?: LoadedKeystores,
+): Promise<LoadedKeystores> {
+  const keyBytes = await withStore('keystore', keystore, read)
+  const trustBytes = await withStore('truststore', truststore, read)
+  const digest = createHash('sha256')
+    .update(keyBytes ?? '')
+    .update(trustBytes ?? '')
+    .digest('hex')
+  if (digest === previous?.digest) return previous
+  const identity = await withStore('keystore', keystore, async (store) =>
+    identityOf(await pemBlocks(store, keyBytes!), keyPassword),
+  )
+  const ca = await withStore('truststore', truststore, async (store) =>
+    certificatesOf(await pemBlocks(store, trustBytes!)).map(String),
+  )
+  const credentials = { ca, cert: identity?.cert, key: identity?.key }
+  createSecureContext(contextOptions(credentials)) // OpenSSL has rules of its own, such as a minimum key size.
+  return { credentials, expiresAtMs: identity?.expiresAtMs ?? null, digest }
+}
+
+/** Names the store in any error. */
+async function withStore<T>(
+  kind: string,
+  store: Keystore | null,
+  use: (store: Keystore) => Promise<T>,
+): Promise<T | undefined> {
+  if (store === null) return undefined
+  try {
+    return await use(store)
+  } catch (error) {
+    const cause = errnoOf(error) === 'ENOENT' ? 'there is no such file' : tlsCause(error)
+    throw new Error(`${cause} (${'path' in store ? `${kind} ${store.path}` : `inline ${kind}`})`, {
+      cause: error,
+    })
+  }
+}
+
+async function read(store: Keystore): Promise<Buffer> {
+  if ('pem' in store) return Buffer.from(store.pem)
+  const stats = await stat(store.path)
+  if (!stats.isFile() || stats.size > STORE_BYTES_MAX)
+    throw new Error(`expected a regular file of at most ${STORE_BYTES_MAX} bytes`)
+  return readFile(store.path)
+}
+
+async function pemBlocks(store: Keystore, bytes: Buffer): Promise<string[]> {
+  if (JKS_MAGIC.test(bytes.toString('hex', 0, 4)))
+    throw new Error('JKS is not supported; convert it with keytool -importkeystore -deststoretype PKCS12')
+  const text = bytes.toString('latin1')
+  const begunCount = text.split('-----BEGIN').length - 1
+  if (begunCount === 0 && bytes[0] === DER_SEQUENCE && 'path' in store) {
+    const { pkcs12ToPem } = await import('./pkcs12.ts')
+    return pkcs12ToPem(bytes, store.password)
+  }
+  // PEM in a properties file or a variable has often lost its line breaks.
+  const blocks = [...text.matchAll(PEM_BLOCK)].map(([block, label = '', body = '']) => {
+    if (body.includes('Proc-Type:')) return block
+    const lines = body.replace(/\s|\\n/g, '').replace(/.{1,64}/g, '$&\n')
+    return `-----BEGIN ${label}-----\n${lines}-----END ${label}-----\n`
+  })
+  if (blocks.length < begunCount) throw new Error('a PEM block is incomplete')
+  return blocks
+}
+
+function certificatesOf(blocks: readonly string[]): X509Certificate[] {
+  const found = blocks.filter((block) => block.startsWith('-----BEGIN CERTIFICATE-'))
+  if (found.length === 0) throw new Error('found no certificate; expected PEM or PKCS#12')
+  return found.map((block) => new X509Certificate(block))
+}
+
+function identityOf(blocks: readonly string[], passphrase: string): Identity {
+  const certificates = certificatesOf(blocks)
+  const keys = blocks.filter((block) => block.includes('PRIVATE KEY-----'))
+  if (keys.length !== 1) throw new Error(`found ${keys.length} private keys, expected one`)
+  const key = createPrivateKey({ key: keys[0]!, passphrase })
+  let next = certificates.find((each) => each.checkPrivateKey(key))
+  if (next === undefined) throw new Error('the private key does not match the certificate')
+  checkValidity(next)
+  // A keystore lists certificates in any order, and may hold unrelated ones.
+  const chain: X509Certificate[] = []
+  while (next !== undefined && !chain.includes(next)) {
+    const subject: X509Certificate = next
+    chain.push(subject)
+    next = certificates.find((each) => subject.checkIssued(each))
+  }
+  return {
+    cert: chain.map(String).join(''),
+    key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    expiresAtMs: Math.min(...chain.map(({ validTo }) => Date.parse(validTo))),
+  }
+}

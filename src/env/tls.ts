@@ -1,0 +1,86 @@
+/** TLS for the network port. Adapters without real sockets (in-process, simulation, browser) ignore these options. */
+
+export type TlsVersion = 'TLSv1.2' | 'TLSv1.3'
+
+/** Certificates and keys are contents, not paths. Connections that share one object share its parsed form. */
+export interface TlsOptions {
+  /** Trusted certificate authorities, as PEM. Default: those of the platform. */
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
+  /** This end's certificate, followed by any intermediates, as PEM. */
+  readonly cert?: string | Uint8Array | undefined
+  /** The private key of `cert`, as PEM. */
+  readonly key?: string | Uint8Array | undefined
+  /** A PKCS#12 keystore, in place of `cert` and `key`. */
+  readonly pfx?: Uint8Array | undefined
+  /** Decrypts `key` or `pfx`. */
+  readonly passphrase?: string | undefined
+  /** The name to send in SNI and to expect in the server's certificate. Default: the host of the address. */
+  readonly servername?: string | undefined
+  /** False accepts a trusted certificate for any host name. Default true. */
+  readonly verifyHostname?: boolean | undefined
+  /** False accepts any server certificate, so the connection can be intercepted. Default true. */
+  readonly rejectUnauthorized?: boolean | undefined
+  /** Default: both versions. */
+  readonly versions?: readonly TlsVersion[] | undefined
+  /** OpenSSL cipher names, separated by colons. Default: those of the platform. */
+  readonly ciphers?: string | undefined
+}
+
+export interface ListenTls {
+  /** Called for each connection. Return a new object to replace the certificate. */
+  readonly credentials: () => TlsOptions
+  readonly clientAuth: 'none' | 'requested' | 'required'
+}
+
+/** The client of an accepted TLS connection. */
+export interface TlsPeer {
+  /** The RFC 2253 subject of its verified certificate; null if it presented none. */
+  readonly subject: string | null
+}
+
+/** A certificate and its private key, as PEM. */
+export interface KeyAndCertificate {
+  readonly cert: string
+  readonly key: string
+}
+
+export interface CertificateOptions {
+  /** Host names and IP addresses, for a server. Default: none. */
+  readonly hosts?: readonly string[]
+  /** Days until it expires; negative for an expired certificate. Default 365. */
+  readonly days?: number
+}
+
+/** A PEM or PKCS#12 file, or PEM text. */
+export type Keystore = { readonly path: string; readonly password: string } | { readonly pem: string }
+
+export interface KeystoreSources {
+  readonly keystore: Keystore | null
+  readonly truststore: Keystore | null
+  /** Decrypts an encrypted PEM key. */
+  readonly keyPassword: string
+}
+
+export interface LoadedKeystores {
+  readonly credentials: Pick<TlsOptions, 'ca' | 'cert' | 'key'>
+  /** The earliest expiry in the certificate chain, as wall time; null without a keystore. */
+  readonly expiresAtMs: number | null
+  /** Identifies the contents of the stores. */
+  readonly digest: string
+}
+
+/**
+ * Reads and validates a keystore and a truststore. Returns `previous` if their contents have not changed.
+ *
+ * @throws {Error} The message is the cause, and contains no secret.
+ */
+export type LoadKeystores = (sources: KeystoreSources, previous?: LoadedKeystores) => Promise<LoadedKeystores>
+
+/** Starts the close reason of a connection that failed because of its TLS settings. */
+export const TLS_FAILURE = 'TLS failed: '
+export const TLS_REQUIRED = `${TLS_FAILURE}the listener requires TLS, but the client sent plaintext`
+
+/** Whether a close reason means that reconnecting with the same TLS settings would fail again. */
+export function isTlsFailure(reason: string): boolean {
+  return reason.includes(TLS_FAILURE)
+}
