@@ -12,6 +12,7 @@ import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
 import { nodeEnv, tuneBrokerHeap } from '../env/node/index.ts'
 import type { LogLevel } from '../env/node/index.ts'
+import { loadKeystores } from '../env/node/tls/keystores.ts'
 import { checkOptions } from '../client/check-options.ts'
 import { inProcessNetwork, joinNetworks } from './in-process.ts'
 import { recordsWorker } from './start-records-worker.ts'
@@ -88,6 +89,7 @@ export async function startBrokerOn(
   const env = {
     ...machine,
     recordsWorker: recordsWorker(),
+    loadKeystores,
     files: ephemeral ? memoryFiles : machine.files,
     network: joinNetworks(inProcessNetwork(machine.clock), machine.network),
   }

@@ -5,6 +5,7 @@
  *   idle -> waiting (for the pause to end) -> dialling -> up -> idle          closed, from any of them, is final
  */
 import { backoffMs } from '../base/backoff.ts'
+import { isTlsFailure } from '../env/index.ts'
 import type { Cancel } from '../env/index.ts'
 import type { PeerAddresses } from './peer-addresses.ts'
 import type { PeerDoor, PeerPorts } from './peer-door.ts'
@@ -129,11 +130,10 @@ export class PeerLink {
 
   /** A node that is down is news once; a refusal is a mistake that somebody has to correct. */
   #tell(error: PeerError): void {
-    const isTold = this.#toldCode === error.code
-    this.#toldCode = error.code
-    const isPassing = ['PEER_UNREACHABLE', 'PEER_LOST', 'PEER_ADDRESS_UNKNOWN', 'PEER_BUSY'].includes(
-      error.code,
-    )
+    const kind = isTlsFailure(error.message) ? 'TLS' : error.code
+    const isTold = this.#toldCode === kind
+    this.#toldCode = kind
+    const isPassing = ['PEER_UNREACHABLE', 'PEER_LOST', 'PEER_ADDRESS_UNKNOWN', 'PEER_BUSY'].includes(kind)
     // A link to forward by is made for one connection: the other links to the node tell that it is down, once.
     const isNews = !isTold && !(isPassing && this.purpose === 'forward')
     const level = !isNews ? 'debug' : isPassing ? 'info' : 'error'

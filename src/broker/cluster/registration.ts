@@ -6,13 +6,11 @@ import type { Random } from '../../env/index.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { SupportedFeature } from '../../metadata/features.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
+import { SECURITY_PROTOCOLS } from '../config/listener-spec.ts'
 import type { Endpoint } from '../../raft/voter-set.ts'
 import { isEveryAddress } from '../network/listeners.ts'
 import type { BoundListener } from '../network/listeners.ts'
 import type { MembershipOptions } from './membership.ts'
-
-/** Kafka's number for a listener without TLS and authentication. */
-const PLAINTEXT = 0
 
 /** Where other nodes find this one; a listener of which no other machine could tell where it is, is not among them. */
 export function endpointsOf(listeners: readonly BoundListener[]): readonly Endpoint[] {
@@ -31,8 +29,11 @@ export function registrationOf(
 ): MembershipOptions['registration'] {
   return {
     ...{ brokerId: config.nodeId, clusterId, incarnationId: random.uuid() },
-    listeners: listeners.map(({ name, advertisedHost, advertisedPort }) => ({
-      ...{ name, host: advertisedHost, port: advertisedPort, securityProtocol: PLAINTEXT },
+    listeners: listeners.map(({ name, advertisedHost, advertisedPort, securityProtocol = 'PLAINTEXT' }) => ({
+      name,
+      host: advertisedHost,
+      port: advertisedPort,
+      securityProtocol: SECURITY_PROTOCOLS.indexOf(securityProtocol),
     })),
     features: features.map(({ name, min, max }) => ({
       name,

@@ -17,13 +17,17 @@ import type { GivenSetting, GivenSettings } from './given-setting.ts'
 import { findUnsupported, isKafkaKey, KEY_ALIASES, TOPOLOGY_KEYS, UNLIMITED_VALUES } from './kafka-keys.ts'
 import { resolveTopology } from './kafka-topology.ts'
 import type { Topology } from './kafka-topology.ts'
+import { baseKey } from './listener-settings.ts'
+import type { ListenerEntries } from './listener-settings.ts'
 import { readProperties } from './properties-source.ts'
+import { checkSecurity } from './security-checks.ts'
 import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts'
 import { staticConfigShape } from './static-config.ts'
 
 export const brokerTable: ConfigTable = brokerConfigTable(staticConfigShape)
 
-export interface BrokerConfig extends ConfigOf<typeof staticConfigShape>, ClusterConfig, Topology {
+export interface BrokerConfig
+  extends ConfigOf<typeof staticConfigShape>, ClusterConfig, Topology, ListenerEntries {
   /** The settings that were given, by any source: the static defaults of topics are among them. */
   readonly given: ConfigEntries
   /** Ignored settings and ambiguous values. `startBroker` logs them. */
@@ -81,11 +85,13 @@ export function explainBrokerConfig(sources: ConfigSources = {}): readonly Expla
   })
   for (const [name, { value, source }] of given) {
     if (brokerTable.find(name) !== undefined) continue
-    const documentation = TOPOLOGY_KEYS.get(name)
+    const overridden = brokerTable.find(baseKey(name))
+    const documentation = overridden?.documentation ?? TOPOLOGY_KEYS.get(name)
     // The value of an inert key is not shown: it may be a password.
     if (documentation === undefined)
       rows.push({ name, value: '(ignored)', source, documentation: 'No effect.' })
-    else rows.push({ name, value, source, documentation })
+    else
+      rows.push({ name, value: overridden?.isSensitive === true ? '(hidden)' : value, source, documentation })
   }
   return rows
 }
@@ -103,11 +109,18 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   checkScaledDefaults(given, report)
   const lockout = findLockout(typed)
   if (lockout !== null) report.add(new ConfigError('CONFIG_INVALID', 'max.connections.per.ip', lockout))
-  report.throwIfAny()
-  return {
-    config: { ...typed, ...topology, given: entries, warnings: report.warnings, literalDataDirectory },
-    given,
+  const overrides = [...given].filter(([name]) => baseKey(name) !== name)
+  const config = {
+    ...typed,
+    ...topology,
+    given: entries,
+    listenerOverrides: new Map(overrides.map(([name, { value }]) => [name.toLowerCase(), value])),
+    warnings: report.warnings,
+    literalDataDirectory,
   }
+  checkSecurity(config, report)
+  report.throwIfAny()
+  return { config, given }
 }
 
 /** The settings of each source, lowest precedence first. */
@@ -133,7 +146,7 @@ function merge(
   )) {
     const { name, source } = setting
     const key = KEY_ALIASES.get(name) ?? name
-    if (brokerTable.find(key) === undefined && isKafkaKey(key)) {
+    if (brokerTable.find(baseKey(key)) === undefined && isKafkaKey(key)) {
       given.set(key, { ...setting, value: plainValue(setting) })
     } else if (UNLIMITED_VALUES.get(key) === plainValue(setting)) {
       given.delete(key)
@@ -145,8 +158,8 @@ function merge(
         const value =
           key === 'log.dir'
             ? directoryOf(setting, sources, report)
-            : intendedValue(setting, brokerTable.get(key), report)
-        brokerTable.check(key, value)
+            : intendedValue(setting, brokerTable.get(baseKey(key)), report)
+        brokerTable.check(baseKey(key), value)
         given.set(key, { ...setting, value })
         if (key === 'log.dir')
           literalDataDirectory = name === key && value !== setting.value ? setting.value : null
@@ -205,7 +218,7 @@ function directoryOf(
 function checkKafkaKeys(given: GivenSettings, report: ConfigReport): void {
   const inert: string[] = []
   for (const [name, setting] of given) {
-    const definition = brokerTable.find(name)
+    const definition = brokerTable.find(baseKey(name))
     if (TOPOLOGY_KEYS.has(name) || (definition !== undefined && definition.isInert !== true)) continue
     const cause = findUnsupported(name, setting.value)
     if (cause === null) inert.push(name)
@@ -213,10 +226,6 @@ function checkKafkaKeys(given: GivenSettings, report: ConfigReport): void {
   }
   if (inert.length > 0)
     report.warnings.push(`Ignoring Kafka settings that have no effect in Millrace: ${inert.join(', ')}`)
-  if (inert.some((name) => /(^|\.)(ssl|sasl)\./.test(name)))
-    report.warnings.push(
-      'TLS and SASL are not supported: client connections are neither encrypted nor authenticated',
-    )
 }
 
 /** A default in hours or minutes must be in the range of the topic setting that it provides. */

@@ -9,8 +9,9 @@ import { hasNoPart, METADATA_DIRECTORY } from '../../raft/metadata-log.ts'
 import type { Endpoint } from '../../raft/voter-set.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import { BrokerError } from '../broker-error.ts'
-import { isLoopbackHost } from './listener-spec.ts'
+import { isLoopbackHost, usesTls } from './listener-spec.ts'
 import { peerUrl } from './quorum-voters.ts'
+import { lacksClusterSecret } from './security-checks.ts'
 
 /** Listeners without a socket take nodes of the same process whatever they speak. */
 const IN_PROCESS = /\.in-process$/
@@ -41,6 +42,11 @@ export async function checkClusterConfig(
   if (!isSoleVoter && clusterSecret === null && away !== undefined) {
     refuse(
       `cluster.secret is not set, and node ${away.nodeId} is on ${away.host}. Set the same secret on every node, so that they can authenticate each other`,
+    )
+  }
+  if (!isSoleVoter && lacksClusterSecret(config)) {
+    refuse(
+      'TLS, SASL and ACLs require cluster.secret, or any local process could connect as a node. Set the same secret on every node, and do not set cluster.secret.accepted to none',
     )
   }
   if (listeners.every(({ protocol, host }) => protocol === 'kafka' && !IN_PROCESS.test(host))) {
@@ -114,14 +120,18 @@ export function notVotingProblem(
  */
 export function peerAddresses(
   nodeId: number,
-  config: Pick<BrokerConfig, 'quorumVoters' | 'listeners' | 'interBrokerListener'> & {
+  config: Pick<BrokerConfig, 'quorumVoters' | 'listeners' | 'interBrokerListener' | 'peerListener'> & {
     readonly webSocketPath?: string
   },
   known: { readonly quorum: readonly Endpoint[]; readonly registered: readonly Endpoint[] },
 ): readonly string[] {
+  // Never fall back from TLS to plaintext.
+  const isTls = usesTls(config.peerListener)
   // Listeners of one name are alike on all brokers: that is how clients find their way, too.
   const names = new Set(
-    config.listeners.flatMap(({ name, protocol }) => (protocol === 'kafka' ? [] : [name])),
+    config.listeners.flatMap((spec) =>
+      spec.protocol === 'kafka' || usesTls(spec) !== isTls ? [] : [spec.name],
+    ),
   )
   const rank = ({ name }: Endpoint): number => (name === config.interBrokerListener ? 0 : 1)
   const urlsOf = (listeners: readonly Endpoint[]): string[] =>
@@ -131,7 +141,8 @@ export function peerAddresses(
       .map(peerUrl)
   const given = config.quorumVoters.filter((voter) => voter.nodeId === nodeId).map(peerUrl)
   const urls = [...new Set([...given, ...urlsOf(known.quorum)])]
-  const roots = urls.length > 0 ? urls : [...new Set(urlsOf(known.registered))]
+  const plain = urls.length > 0 ? urls : [...new Set(urlsOf(known.registered))]
+  const roots = isTls ? plain.map((url) => url.replace('ws:', 'wss:')) : plain
   // Nodes normally share one websocket.path; the root remains for those that have not changed it yet.
   const path = config.webSocketPath?.slice(1) ?? ''
   return path === '' ? roots : [...roots.map((url) => url + path), ...roots]

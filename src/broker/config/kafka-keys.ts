@@ -16,7 +16,7 @@ export const TOPOLOGY_KEYS: ReadonlyMap<string, string> = new Map([
   ],
   [
     'controller.listener.names',
-    'Listeners for traffic between nodes. They accept WebSocket and HTTP only, and are not opened on a standalone broker.',
+    'Listeners for traffic between nodes. They accept no Kafka clients, and are not opened on a standalone broker.',
   ],
   [
     'inter.broker.listener.name',
@@ -24,7 +24,11 @@ export const TOPOLOGY_KEYS: ReadonlyMap<string, string> = new Map([
   ],
   [
     'listener.security.protocol.map',
-    'Security protocol of each named listener. Every listener in use must be PLAINTEXT.',
+    'Security protocol of each listener, as NAME:PROTOCOL with PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.',
+  ],
+  [
+    'security.inter.broker.protocol',
+    'Selects the listener between nodes by its protocol. Nodes authenticate with cluster.secret, never with SASL.',
   ],
   [
     'controller.quorum.bootstrap.servers',
@@ -46,16 +50,13 @@ export const UNSUPPORTED_KEYS: ReadonlyMap<string, UnsupportedKey> = new Map([
     { harmless: [''], cause: 'ACLs are not supported, so every client would have full access' },
   ],
   [
-    'security.inter.broker.protocol',
+    'principal.builder.class',
     {
-      harmless: ['plaintext'],
-      cause: 'TLS and SASL are not supported; nodes authenticate with cluster.secret',
+      harmless: ['', 'org.apache.kafka.common.security.authenticator.defaultkafkaprincipalbuilder'],
+      cause: JAVA_PLUGIN.cause,
     },
   ],
-  [
-    'ssl.client.auth',
-    { harmless: ['', 'none'], cause: 'TLS is not supported, so clients would not be authenticated' },
-  ],
+  ['ssl.engine.factory.class', JAVA_PLUGIN],
   ['alter.config.policy.class.name', JAVA_PLUGIN],
   ['create.topic.policy.class.name', JAVA_PLUGIN],
   ['client.quota.callback.class', JAVA_PLUGIN],
@@ -153,7 +154,6 @@ export const INERT_KEYS: ReadonlySet<string> = new Set([
   'num.replica.alter.log.dirs.threads',
   'offsets.load.buffer.size',
   'offsets.topic.compression.codec',
-  'principal.builder.class',
   'producer.id.expiration.check.interval.ms',
   'producer.purgatory.purge.interval.requests',
   'queued.max.requests',

@@ -1,14 +1,13 @@
 /**
  * Translates how a Kafka configuration describes a node (named listeners, security protocols, roles) into Millrace's
- * listeners. It rejects a listener that promises TLS or SASL, and a node that would silently form a cluster of its own.
+ * listeners. It rejects a node that would silently form a cluster of its own.
  */
-import { quote, splitList } from '../../metadata/config-table.ts'
+import { splitList } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSettings } from './given-setting.ts'
 import { isLoopbackHost, parseListenerSpec } from './listener-spec.ts'
-import type { ListenerSpec } from './listener-spec.ts'
+import type { ListenerSecurity, ListenerSpec } from './listener-spec.ts'
 import type { QuorumVoter } from './quorum-voters.ts'
-
-const SECURITY_PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
+import { SecurityProtocols } from './security-protocols.ts'
 
 interface NodeListeners {
   readonly listeners: readonly ListenerSpec[]
@@ -23,6 +22,8 @@ interface NodeSettings extends NodeListeners {
 export interface Topology extends NodeListeners {
   /** The listener that `inter.broker.listener.name` selects. */
   readonly interBrokerListener?: string | undefined
+  /** The listener whose security protocol and `ssl.*` settings apply to connections to other nodes. */
+  readonly peerListener?: ListenerSecurity | undefined
 }
 
 /** @param hostName - Advertised for a listener with an empty host, as in Kafka. */
@@ -34,15 +35,18 @@ export function resolveTopology(
 ): Topology {
   const controllerNames = upperCaseList(given, 'controller.listener.names')
   const isController = ({ name }: ListenerSpec): boolean => controllerNames.includes(name.toUpperCase())
-  checkSecurity(node, given, controllerNames, report)
+  const protocols = new SecurityProtocols(given, controllerNames, report)
+  const all = report.hasRejected('listeners')
+    ? node.listeners
+    : node.listeners.map((spec) => protocols.assign(spec))
   if (!report.hasRejected('controller.quorum.voters') && !report.hasRejected('node.id')) {
     checkRoles(node, given, report)
     checkBootstrapServers(node, given, isController, report)
   }
-  const forClients = node.listeners.filter((spec) => !isController(spec))
-  const forNodes = node.listeners
+  const forClients = all.filter((spec) => !isController(spec))
+  const forNodes = all
     .filter(isController)
-    .map((spec): ListenerSpec => ({ ...spec, protocol: 'http' }))
+    .map((spec): ListenerSpec => ({ ...spec, protocol: 'http', isController: true }))
   if (forClients.length === 0 && forNodes.length > 0)
     report.reject(given.get('controller.listener.names')!, 'no listener is left for clients')
   const listeners = node.quorumVoters.length === 0 ? forClients : [...forClients, ...forNodes]
@@ -65,51 +69,14 @@ export function resolveTopology(
       host === '' && hostName !== undefined && !advertised.some((spec) => spec.name === name),
   )
   const [interBrokerName] = upperCaseList(given, 'inter.broker.listener.name')
+  const voterPort = node.quorumVoters.find(({ nodeId }) => nodeId === node.nodeId)?.port
+  const voterName = [...advertised, ...listeners].find(({ port }) => port === voterPort)?.name
+  const atVoterPort = listeners.find(({ name }) => name === voterName)
   return {
     listeners: withDefaultHost(listeners, '0.0.0.0'),
     advertisedListeners: withDefaultHost([...advertised, ...implied], hostName ?? 'localhost'),
     interBrokerListener: listeners.find(({ name }) => name.toUpperCase() === interBrokerName)?.name,
-  }
-}
-
-function checkSecurity(
-  node: NodeListeners,
-  given: GivenSettings,
-  controllerNames: readonly string[],
-  report: ConfigReport,
-): void {
-  const mapKey = 'listener.security.protocol.map'
-  const mapped = new Map<string, string>()
-  for (const pair of upperCaseList(given, mapKey)) {
-    const [name = '', protocol = ''] = pair.split(':').map((part) => part.trim())
-    if (SECURITY_PROTOCOLS.includes(protocol)) mapped.set(name, protocol)
-    else
-      report.reject(
-        given.get(mapKey)!,
-        `${quote(pair)} is not NAME:PROTOCOL with one of ${SECURITY_PROTOCOLS.join(', ')}`,
-      )
-  }
-  const protocolOf = (name: string, isKafkaStyle: boolean): string | undefined => {
-    if (mapped.has(name)) return mapped.get(name)
-    if (isKafkaStyle && SECURITY_PROTOCOLS.includes(name)) return name
-    return !isKafkaStyle || controllerNames.includes(name) ? 'PLAINTEXT' : undefined
-  }
-  const insecure = (name: string, protocol: string): string =>
-    `listener ${name} uses ${protocol}, but TLS and SASL are not supported. Use PLAINTEXT in a trusted network or behind a proxy`
-  for (const { name, isKafkaStyle = false } of node.listeners) {
-    const protocol = protocolOf(name.toUpperCase(), isKafkaStyle)
-    if (protocol === 'PLAINTEXT') continue
-    const unmapped = `listener ${name} has no security protocol. Add ${name}:PLAINTEXT to ${mapKey}`
-    report.reject(
-      given.get('listeners') ?? given.get(mapKey)!,
-      protocol === undefined ? unmapped : insecure(name, protocol),
-    )
-  }
-  // A node that is not a voter has no controller listener, but connects to those of others.
-  for (const name of controllerNames) {
-    const protocol = protocolOf(name, true)!
-    if (protocol !== 'PLAINTEXT' && !report.hasRejected('listeners'))
-      report.reject(given.get('controller.listener.names')!, insecure(name, protocol))
+    peerListener: node.quorumVoters.length === 0 ? undefined : protocols.peerListener(listeners, atVoterPort),
   }
 }
 

@@ -13,14 +13,33 @@
 
 import type { PortProtocol } from '../../env/index.ts'
 
-export interface ListenerSpec {
+/** The index is Kafka's ID of the protocol. */
+export const SECURITY_PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const
+export type SecurityProtocol = (typeof SECURITY_PROTOCOLS)[number]
+
+export interface ListenerSecurity {
   readonly name: string
+  /** Absent: `PLAINTEXT`. */
+  readonly securityProtocol?: SecurityProtocol
+}
+
+export function usesTls(listener: ListenerSecurity | undefined): boolean {
+  return listener?.securityProtocol === 'SSL' || listener?.securityProtocol === 'SASL_SSL'
+}
+
+export function usesSasl({ securityProtocol }: ListenerSecurity): boolean {
+  return securityProtocol === 'SASL_PLAINTEXT' || securityProtocol === 'SASL_SSL'
+}
+
+export interface ListenerSpec extends ListenerSecurity {
   readonly protocol: ListenerProtocol
   readonly host: string
   /** 0 takes any free port. */
   readonly port: number
   /** Written as `NAME://HOST:PORT`. */
   readonly isKafkaStyle?: boolean
+  /** Listed in `controller.listener.names`: it accepts nodes, but no clients. */
+  readonly isController?: boolean
 }
 
 export type ListenerProtocol = 'any' | 'kafka' | 'http'

@@ -9,7 +9,9 @@ import type { ConfigReport, GivenSetting } from './given-setting.ts'
 
 /** Hides a literal backslash from the parser. Files that contain it are rejected. */
 const MASK = '\0'
-const FREE_TEXT_LINE = /^(log\.dirs?|broker\.rack|cluster\.secret|websocket\.path)\s*=/
+const FREE_TEXT_LINE = /^(log\.dirs?|broker\.rack|cluster\.secret(\.accepted)?|websocket\.path)\s*=/
+/** Keys whose secret values usually span several lines. */
+const MULTILINE_SECRET = /(jaas\.config|\.key)$/
 
 export function readProperties(
   { path, text }: { readonly path: string; readonly text: string },
@@ -27,6 +29,13 @@ export function readProperties(
     if (node.type !== 'property') continue
     const name = unmask(node.key)
     const source = `${path}:${node.startingLineNumber}`
+    const previous = settings.at(-1)?.name ?? ''
+    if (MULTILINE_SECRET.test(previous) && !isKnownKey(name)) {
+      // The line may be part of the secret, so the message must not quote it.
+      const cause = `it is not a known setting. If it continues ${previous}, end the line before it with a backslash`
+      report.add(new ConfigError('CONFIG_INVALID', previous, `Cannot read ${source}: ${cause}`))
+      continue
+    }
     // Java reads a lone key as an empty value, but that would silently disable settings such as log.cleanup.policy.
     if (name === '' || (node.separatorChar === undefined && node.escapedValue === '')) {
       const found = quote(unmask(node.rawLines[0]!))

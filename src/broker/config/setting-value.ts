@@ -20,8 +20,10 @@ export function intendedValue(
   report: ConfigReport,
 ): string {
   const { name, source, value } = setting
-  // A secret must match that of nodes that read it literally, or from another source.
-  const literal = definition.isSensitive ? value : unescaped(setting)
+  // A cluster secret must match that of nodes that read it literally, or from another source.
+  const isJavaText = definition.isSensitive || definition.name === 'ssl.principal.mapping.rules'
+  const resolved = isJavaText ? (setting.javaValue ?? value) : unescaped(setting)
+  const literal = name.startsWith('cluster.secret') ? value : resolved
   if (isValidConfig(definition, literal)) {
     if (undecorated(literal, setting) !== literal)
       report.warnings.push(

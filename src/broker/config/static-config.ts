@@ -17,6 +17,7 @@ import { parseListenerSpecs } from './listener-spec.ts'
 import type { ListenerSpec } from './listener-spec.ts'
 import { parseQuorumVoters } from './quorum-voters.ts'
 import type { QuorumVoter } from './quorum-voters.ts'
+import { tlsSettingsShape } from './tls-settings.ts'
 
 const MIB = 1_048_576
 const MINUTE_MS = 60_000
@@ -80,6 +81,19 @@ export const staticConfigShape = {
     isSensitive: true,
     parse: (text) => (text === '' ? null : text.length >= SECRET_LENGTH_MIN ? text : undefined),
   }),
+  acceptedSecrets: textConfig<readonly (string | null)[]>({
+    name: 'cluster.secret.accepted',
+    fallback: '',
+    allowed: `empty, none, or at least ${SECRET_LENGTH_MIN} characters`,
+    documentation:
+      'A second secret that other nodes may present while cluster.secret is being rotated. The word none accepts nodes without a secret, over loopback only.',
+    isSensitive: true,
+    parse: (text) => {
+      if (text === '') return []
+      if (text === 'none') return [null]
+      return text.length >= SECRET_LENGTH_MIN ? [text] : undefined
+    },
+  }),
   rack: textConfig<string | null>({
     name: 'broker.rack',
     fallback: '',
@@ -99,7 +113,7 @@ export const staticConfigShape = {
   listeners: listenersConfig(
     'listeners',
     'any://127.0.0.1:9092',
-    'Addresses to bind. any and named listeners serve Kafka over TCP, WebSocket and HTTP on one port; kafka serves only TCP; http only WebSocket and HTTP. Port 0 picks a free port. Clients are not authenticated: bind beyond loopback only in a trusted network.',
+    'Addresses to bind. any and named listeners serve Kafka over TCP, WebSocket and HTTP on one port; kafka serves only TCP; http only WebSocket and HTTP. Port 0 picks a free port. A PLAINTEXT listener, the default, does not authenticate clients; see listener.security.protocol.map.',
   ),
   advertisedListeners: listenersConfig(
     'advertised.listeners',
@@ -153,6 +167,7 @@ export const staticConfigShape = {
     documentation: 'Maximum request size. A larger request closes the connection.',
   }),
   ...connectionLimitShape,
+  ...tlsSettingsShape,
   idleMs: longConfig({
     name: 'connections.max.idle.ms',
     min: 1000,

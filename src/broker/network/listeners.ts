@@ -4,6 +4,7 @@
  * Listeners are opened before the broker serves, since a free port must be known to be registered; connections that
  * come before `serve` is called wait unread.
  */
+import { assert } from '../../base/assert.ts'
 import { NetworkError } from '../../env/index.ts'
 import type {
   Clock,
@@ -20,14 +21,15 @@ import { ServerChannel } from '../../rpc/server-channel.ts'
 import type { Exchange } from '../../rpc/server-channel.ts'
 import { overlapOf } from './pipelining.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
+import { lacksClusterSecret } from '../config/security-checks.ts'
+import type { Certificates } from './certificates.ts'
 import { clientHostOf } from './client-addresses.ts'
 import { ConnectionQuota } from './connection-quota.ts'
-import { formatListenerSpec, portProtocols } from '../config/listener-spec.ts'
-import type { ListenerSpec } from '../config/listener-spec.ts'
+import { formatListenerSpec, portProtocols, usesSasl, usesTls } from '../config/listener-spec.ts'
+import type { ListenerSecurity, ListenerSpec } from '../config/listener-spec.ts'
 
 /** A listener with the addresses that it really has. */
-export interface BoundListener {
-  readonly name: string
+export interface BoundListener extends ListenerSecurity {
   /** Where it listens. */
   readonly host: string
   readonly port: number
@@ -38,7 +40,14 @@ export interface BoundListener {
 
 export interface ListenersOptions {
   readonly config: BrokerConfig
-  readonly http: (request: HttpRequest) => HttpResponse
+  /** @param tlsUser - The mapped name of the client certificate, or null. */
+  readonly http: (
+    request: HttpRequest,
+    listener: ListenerSpec,
+    tlsUser: string | null,
+  ) => HttpResponse | Promise<HttpResponse>
+  /** Required for TLS listeners. Opened and closed with the listeners. */
+  readonly certificates?: Certificates
   /** Takes connections of other nodes, from the first moment on; absent: none are let in. */
   readonly onPeer?: (connection: Connection) => void
 }
@@ -58,8 +67,8 @@ export class Listeners {
   /** Applies to connections accepted from now on. */
   connectionLimits: ConnectionLimits
   #sink: RequestSink | null = null
-  /** Names of the listeners of connections that were accepted before there was a sink, and are open still. */
-  readonly #early = new Map<Connection, { readonly listenerName: string; readonly quota: ConnectionQuota }>()
+  /** The listeners of connections that were accepted before there was a sink, and are open still. */
+  readonly #early = new Map<Connection, { readonly spec: ListenerSpec; readonly quota: ConnectionQuota }>()
   #isClosing = false
 
   /**
@@ -73,6 +82,7 @@ export class Listeners {
   ): Promise<Listeners> {
     const listeners = new Listeners(ports.logger, options)
     try {
+      await options.certificates?.open()
       for (const spec of options.config.listeners) await listeners.#listen(ports.network, ports.clock, spec)
     } catch (error) {
       await listeners.close()
@@ -94,6 +104,11 @@ export class Listeners {
     return this.#listeners.map(({ bound }) => bound)
   }
 
+  /** The TLS metrics, in Prometheus' text format. */
+  metrics(): string {
+    return this.#options.certificates?.metrics() ?? ''
+  }
+
   get connectionCount(): number {
     return this.#channels.size
   }
@@ -101,8 +116,8 @@ export class Listeners {
   /** Begins to hand requests to `sink`, those of early connections too. */
   serve(sink: RequestSink): void {
     this.#sink = sink
-    for (const [connection, { listenerName, quota }] of this.#early) {
-      this.#open(connection, listenerName, quota)
+    for (const [connection, { spec, quota }] of this.#early) {
+      this.#open(connection, spec, quota)
       connection.resume()
     }
     this.#early.clear()
@@ -111,6 +126,7 @@ export class Listeners {
   /** Stops accepting, answers what was begun and closes every connection; those that do not go in time are cut. */
   async close(): Promise<void> {
     this.#isClosing = true
+    this.#options.certificates?.close()
     await Promise.all(this.#listeners.map(({ listener }) => listener.close()))
     for (const connection of this.#early.keys()) connection.close()
     this.#early.clear()
@@ -127,8 +143,10 @@ export class Listeners {
   #allGone: () => void = () => undefined
 
   async #listen(network: Network, clock: Clock, spec: ListenerSpec): Promise<void> {
-    const { config, http } = this.#options
-    const takesPeers = this.#options.onPeer !== undefined
+    const { config, http, certificates } = this.#options
+    const tls = certificates?.forListener(spec.name)
+    assert(tls !== undefined || !usesTls(spec), 'A TLS listener must have a certificate')
+    const takesPeers = this.#options.onPeer !== undefined && !lacksClusterSecret(config)
     const quota = new ConnectionQuota(clock, () => this.connectionLimits, takesPeers)
     try {
       const listener = await network.listen(
@@ -139,7 +157,13 @@ export class Listeners {
           limits: config,
           socketLimits: (address) => quota.socketLimits(address),
           requestMemory: this.writeBudget,
-          http,
+          tls,
+          http: (request) => {
+            const tlsUser = this.#tlsUserOf(spec, request)
+            return tlsUser === undefined
+              ? { status: 403, headers: {}, body: '' }
+              : http(request, spec, tlsUser)
+          },
           origins: config.origins,
           takesPeers,
           hosts: [
@@ -149,11 +173,12 @@ export class Listeners {
           ],
           path: config.webSocketPath,
         },
-        (connection) => this.#accept(connection, spec.name, quota),
+        (connection) => this.#accept(connection, spec, quota),
       )
       const advertised = config.advertisedListeners.find(({ name }) => name === spec.name)
       const bound: BoundListener = {
         name: spec.name,
+        ...(spec.securityProtocol !== undefined && { securityProtocol: spec.securityProtocol }),
         host: listener.host,
         port: listener.port,
         advertisedHost: advertised?.host ?? reachableHost(spec.host),
@@ -174,7 +199,7 @@ export class Listeners {
     }
   }
 
-  #accept(connection: Connection, listenerName: string, quota: ConnectionQuota): void {
+  #accept(connection: Connection, spec: ListenerSpec, quota: ConnectionQuota): void {
     if (this.#isClosing) {
       connection.close() // It was on its way in when the listener closed.
       return
@@ -183,18 +208,39 @@ export class Listeners {
       this.#options.onPeer?.(connection)
       return
     }
+    if (spec.isController === true) {
+      connection.close('a controller listener accepts no clients')
+      return
+    }
     if (this.#sink !== null) {
-      this.#open(connection, listenerName, quota)
+      this.#open(connection, spec, quota)
       return
     }
     connection.pause()
-    this.#early.set(connection, { listenerName, quota })
+    this.#early.set(connection, { spec, quota })
     // It says so once. A channel made of it afterwards would never hear of it, and `close` would wait for it for ever.
     connection.onClose = () => this.#early.delete(connection)
   }
 
-  #open(connection: Connection, listenerName: string, quota: ConnectionQuota): void {
+  /** As `Certificates.userOf`. On a SASL listener the certificate does not name the user. */
+  #tlsUserOf(spec: ListenerSpec, { tls }: Pick<Connection, 'tls'>): string | null | undefined {
+    if (spec.securityProtocol !== 'SSL') return null
+    const user = this.#options.certificates!.userOf(spec.name, tls)
+    if (user === undefined)
+      this.#logger.info(
+        'Cannot authenticate a client: its certificate matches no rule in ssl.principal.mapping.rules',
+        { event: 'tls.subject_unmapped', listener: spec.name, subject: tls?.subject ?? '' },
+      )
+    return user
+  }
+
+  #open(connection: Connection, spec: ListenerSpec, quota: ConnectionQuota): void {
     const { config } = this.#options
+    const tlsUser = this.#tlsUserOf(spec, connection)
+    if (tlsUser === undefined || usesSasl(spec)) {
+      connection.close('authentication failed')
+      return
+    }
     const clientHost = clientHostOf(connection.remote)
     const address = clientHost.slice(1)
     const limit = quota.admit(address)
@@ -214,7 +260,7 @@ export class Listeners {
       writeBudget: this.writeBudget,
       responseBudget: this.responseBudget,
       overlapOf,
-      onRequest: (exchange) => this.#sink?.(exchange, listenerName, clientHost),
+      onRequest: (exchange) => this.#sink?.(exchange, spec.name, clientHost),
       onClose: (reason) => {
         this.#channels.delete(channel)
         quota.release(address)

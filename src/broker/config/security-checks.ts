@@ -1,0 +1,62 @@
+/** Rejects combinations of settings that would protect less than they appear to. */
+import { ConfigError } from '../../metadata/config-table.ts'
+import type { BrokerConfig } from './broker-config.ts'
+import type { ConfigReport } from './given-setting.ts'
+import { baseKey, overrideKey } from './listener-settings.ts'
+import { usesSasl, usesTls } from './listener-spec.ts'
+import type { ListenerSpec } from './listener-spec.ts'
+import { tlsSettingsOf } from './tls-settings.ts'
+
+/** Whether the node encrypts, authenticates or authorizes. */
+export function isSecured({ listeners, given }: Pick<BrokerConfig, 'listeners' | 'given'>): boolean {
+  return (
+    listeners.some((spec) => usesTls(spec) || usesSasl(spec)) ||
+    (given.get('authorizer.class.name') ?? '') !== ''
+  )
+}
+
+/** Whether a local process could bypass authentication and ACLs by connecting as a node without a secret. */
+export function lacksClusterSecret(config: BrokerConfig): boolean {
+  return isSecured(config) && [config.clusterSecret, ...config.acceptedSecrets].includes(null)
+}
+
+export function checkSecurity(config: BrokerConfig, report: ConfigReport): void {
+  const { listeners, given, listenerOverrides, peerListener } = config
+  for (const spec of listeners.filter(usesTls)) {
+    const problem = findTlsProblem(config, spec)
+    if (problem !== null)
+      report.add(
+        new ConfigError('CONFIG_INVALID', 'listeners', `Cannot use TLS on listener ${spec.name}: ${problem}`),
+      )
+  }
+  const inUse = peerListener === undefined ? listeners : [...listeners, peerListener]
+  for (const key of listenerOverrides.keys()) {
+    if (!inUse.some(({ name }) => key.startsWith(overrideKey(name, ''))))
+      report.warnings.push(`Ignoring ${key}: there is no listener with that name`)
+  }
+  const keys = [...given.keys(), ...listenerOverrides.keys()].map(baseKey)
+  if (keys.some((key) => key.startsWith('ssl.')) && !inUse.some(usesTls))
+    report.warnings.push(
+      'Ignoring the ssl.* settings: no listener uses SSL or SASL_SSL, so connections are not encrypted',
+    )
+  if (keys.some((key) => key.startsWith('sasl.')) && !inUse.some(usesSasl))
+    report.warnings.push('Ignoring the sasl.* settings: no listener uses SASL_PLAINTEXT or SASL_SSL')
+  if (config.quorumVoters.length > 1 && listeners.some(usesTls) && !usesTls(peerListener))
+    report.warnings.push(
+      'Traffic between nodes is not encrypted: controller.quorum.voters refers to a listener without TLS',
+    )
+}
+
+function findTlsProblem(config: BrokerConfig, spec: ListenerSpec): string | null {
+  const { keystore, truststore, clientAuth, conflict } = tlsSettingsOf(config, spec)
+  if (conflict !== null) return conflict
+  if (keystore === null) return 'it has no certificate. Set ssl.keystore.location'
+  if (clientAuth === 'none') return null
+  if (truststore === null) return 'ssl.client.auth needs the CAs of the clients. Set ssl.truststore.location'
+  // A browser presents its certificate on behalf of any page, like a cookie (docs/faults.md X16).
+  const acceptsAnyPage =
+    config.origins.includes('*') && spec.protocol !== 'kafka' && spec.isController !== true
+  return acceptsAnyPage && !usesSasl(spec)
+    ? "with websocket.origins=*, any web page could use a visitor's client certificate. List the allowed origins"
+    : null
+}

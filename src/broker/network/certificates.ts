@@ -1,0 +1,143 @@
+/**
+ * The TLS credentials of a node, by listener. Changed files apply to new connections only, and only once they are valid:
+ * a reload never closes a connection, and a failed one keeps the previous certificate.
+ */
+import { NetworkError } from '../../env/index.ts'
+import type { Cancel, Env, Network } from '../../env/index.ts'
+import type { ListenTls, LoadedKeystores, TlsOptions, TlsPeer } from '../../env/tls.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import { usesTls } from '../config/listener-spec.ts'
+import { mapSubject } from '../config/principal-mapping.ts'
+import { tlsSettingsOf } from '../config/tls-settings.ts'
+import type { ListenerTlsSettings } from '../config/tls-settings.ts'
+import { labelsOf, renderFamily } from '../http/metric-family.ts'
+
+type Ports = Pick<Env, 'clock' | 'logger' | 'loadKeystores'>
+
+interface Entry {
+  readonly listener: string
+  readonly settings: ListenerTlsSettings
+  loaded: LoadedKeystores
+  credentials: TlsOptions
+  /** Why the last reload failed, or null. */
+  failure: string | null
+  cancelReload?: Cancel
+}
+
+export class Certificates {
+  readonly #ports: Ports
+  readonly #config: BrokerConfig
+  readonly #entries = new Map<string, Entry>()
+  #isClosed = false
+
+  constructor(ports: Ports, config: BrokerConfig) {
+    this.#ports = ports
+    this.#config = config
+  }
+
+  /** Loads every store and watches it until `close`. @throws {NetworkError} `NETWORK_TLS_FAILED`. */
+  async open(): Promise<void> {
+    for (const spec of [...this.#config.listeners, this.#config.peerListener]) {
+      if (spec === undefined || !usesTls(spec) || this.#entries.has(spec.name)) continue
+      const settings = tlsSettingsOf(this.#config, spec)
+      const loaded = await this.#load(settings).catch((error: unknown) => {
+        const message = `Cannot use TLS on listener ${spec.name}: ${(error as Error).message}`
+        throw new NetworkError('NETWORK_TLS_FAILED', message, { cause: error })
+      })
+      const credentials = { ...loaded.credentials, ...settings.options }
+      const entry = { listener: spec.name, settings, loaded, credentials, failure: null }
+      this.#entries.set(spec.name, entry)
+      this.#scheduleReload(entry)
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const { cancelReload } of this.#entries.values()) cancelReload?.()
+  }
+
+  /** Undefined for a listener without TLS. */
+  forListener(name: string): ListenTls | undefined {
+    const entry = this.#entries.get(name)
+    if (entry === undefined) return undefined
+    return { credentials: () => entry.credentials, clientAuth: entry.settings.clientAuth }
+  }
+
+  /** Wraps a network so that it connects to other nodes with the current credentials. */
+  forPeers(network: Network): Network {
+    const { peerListener } = this.#config
+    if (peerListener === undefined || !usesTls(peerListener)) return network
+    return {
+      listen: (options, accept) => network.listen(options, accept),
+      connect: (url, options) =>
+        network.connect(url, { ...options, tls: this.#entries.get(peerListener.name)!.credentials }),
+    }
+  }
+
+  /** The user name of a client certificate: null without a certificate, undefined if no mapping rule matches. */
+  userOf(listener: string, peer: TlsPeer | undefined): string | null | undefined {
+    const subject = peer?.subject ?? null
+    if (subject === null) return null
+    return mapSubject(this.#entries.get(listener)!.settings.mappingRules, subject) ?? undefined
+  }
+
+  /** In Prometheus' text format; empty without TLS. */
+  metrics(): string {
+    const entries = [...this.#entries.values()].filter(({ loaded }) => loaded.expiresAtMs !== null)
+    if (entries.length === 0) return ''
+    const gauge = (name: string, help: string, valueOf: (entry: Entry) => number): string => {
+      const samples = entries.map((entry) => ({
+        labels: labelsOf({ listener: entry.listener }),
+        value: valueOf(entry),
+      }))
+      return renderFamily({ name, type: 'gauge', help, samples })
+    }
+    return (
+      gauge(
+        'millrace_tls_certificate_expiry_timestamp_seconds',
+        'Earliest expiry in the certificate chain in use.',
+        ({ loaded }) => loaded.expiresAtMs! / 1000,
+      ) +
+      gauge(
+        'millrace_tls_reload_failed',
+        '1 while the keystore or truststore on disk is unusable.',
+        ({ failure }) => Number(failure !== null),
+      )
+    )
+  }
+
+  #load(settings: ListenerTlsSettings, previous?: LoadedKeystores): Promise<LoadedKeystores> {
+    return (
+      this.#ports.loadKeystores?.(settings, previous) ?? Promise.reject(new Error('the simulator has no TLS'))
+    )
+  }
+
+  #scheduleReload(entry: Entry): void {
+    if (!this.#isClosed)
+      entry.cancelReload = this.#ports.clock.after(entry.settings.reloadMs, () => void this.#reload(entry))
+  }
+
+  async #reload(entry: Entry): Promise<void> {
+    const { logger } = this.#ports
+    const { listener, settings } = entry
+    try {
+      const loaded = await this.#load(settings, entry.loaded)
+      entry.failure = null
+      if (loaded !== entry.loaded) {
+        entry.loaded = loaded
+        entry.credentials = { ...loaded.credentials, ...settings.options }
+        logger.info('Reloaded the TLS certificates', { event: 'tls.reloaded', listener })
+      }
+    } catch (error) {
+      const reason = (error as Error).message
+      if (reason !== entry.failure)
+        logger.error('Cannot reload the TLS certificates; keeping the previous ones', {
+          event: 'tls.reload_failed',
+          listener,
+          reason,
+        })
+      entry.failure = reason
+    }
+    this.#scheduleReload(entry)
+  }
+}
