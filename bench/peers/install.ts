@@ -7,11 +7,12 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { findCommand } from './server-process.ts'
 
+const KAFKA_VERSION = '4.3.0'
+
 /** In the folder of packages. */
-export const KAFKA_JARS = 'kafka-jars'
+export const KAFKA_JARS = `kafka-${KAFKA_VERSION}-jars`
 export const PYTHON_FOLDER = 'python'
 
-const KAFKA_VERSION = '3.9.1'
 const DEBIAN_PACKAGES = ['redis-server', 'nats-server', 'rabbitmq-server'] as const
 const INSTALL_MS_MAX = 600_000
 

@@ -1,6 +1,6 @@
 /**
  * Apache Kafka: three KRaft nodes, each broker and controller, with the heap and collector of its own start script. Its
- * jars come from Maven Central (bench/peers/install.ts).
+ * jars come from Maven Central (bench/peers/install.ts), unless COMPAT_KAFKA_LIBS names a folder with them.
  */
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -25,7 +25,8 @@ const JVM_FLAGS = [
 ]
 const FORMAT_MS_MAX = 60_000
 
-const jarsOf = ({ packages }: PeerContext): string => join(packages, KAFKA_JARS)
+const jarsOf = ({ packages }: PeerContext): string =>
+  process.env['COMPAT_KAFKA_LIBS'] ?? join(packages, KAFKA_JARS)
 
 export const kafka: System = {
   name: 'Apache Kafka',
@@ -39,37 +40,7 @@ export const kafka: System = {
   },
   findClientObstacle: (context, client) => (client === LIBRDKAFKA ? findLibrdkafkaObstacle(context) : null),
   start: async (context, directory) => {
-    const [ports, controllerPorts] = [await takeFreePorts(REPLICAS), await takeFreePorts(REPLICAS)]
-    const clusterId = randomBytes(16).toString('base64url')
-    const voters = controllerPorts.map((port, index) => `${index + 1}@127.0.0.1:${port}`).join(',')
-    const classPath = join(jarsOf(context), '*')
-    const java = findCommand('java')!
-    const processes = ports.map((port, index) => {
-      const own = join(directory, `kafka-${index}`)
-      mkdirSync(own, { recursive: true })
-      const path = join(own, 'server.properties')
-      const properties = {
-        'process.roles': 'broker,controller',
-        'node.id': index + 1,
-        'controller.quorum.voters': voters,
-        listeners: `PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPorts[index]!}`,
-        'advertised.listeners': `PLAINTEXT://127.0.0.1:${port}`,
-        'controller.listener.names': 'CONTROLLER',
-        'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT',
-        'log.dirs': join(own, 'data'),
-        'offsets.topic.replication.factor': REPLICAS,
-        'min.insync.replicas': REPLICAS - 1,
-        'file.delete.delay.ms': 0,
-      }
-      const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}\n`)
-      writeFileSync(path, lines.join(''))
-      const format = ['-cp', classPath, 'kafka.tools.StorageTool', 'format', '-t', clusterId, '-c', path]
-      execFileSync(java, format, { stdio: 'ignore', timeout: FORMAT_MS_MAX })
-      const commandLine = [...JVM_FLAGS, '-cp', classPath, 'kafka.Kafka', path]
-      return new ServerProcess(context, { command: java, commandLine, logPath: join(own, 'log') })
-    })
-    const servers = new ServerGroup(processes)
-    const bootstrap = ports.map((port) => `127.0.0.1:${port}`).join(',')
+    const { servers, bootstrap } = await startKafka(context, directory)
     const { durability } = context
     const configs = durability === 'disk' ? { 'flush.messages': 1 } : {}
     const spec = {
@@ -86,4 +57,56 @@ export const kafka: System = {
     await awaitServing(servers, connect)
     return { servers, connect, stop: () => servers.stop() }
   },
+}
+
+export interface KafkaOptions {
+  /** Default 3. */
+  readonly nodes?: number
+  /** Of every listener. Default `PLAINTEXT`. */
+  readonly protocol?: 'PLAINTEXT' | 'SSL'
+  /** Added to each node's server.properties. */
+  readonly settings?: Readonly<Record<string, string | number>>
+}
+
+/** Formats and starts the nodes. It does not wait until they accept requests. */
+export async function startKafka(
+  context: PeerContext,
+  directory: string,
+  { nodes = REPLICAS, protocol = 'PLAINTEXT', settings = {} }: KafkaOptions = {},
+): Promise<{ servers: ServerGroup; bootstrap: string }> {
+  const ports = await takeFreePorts(2 * nodes)
+  const controllerPorts = ports.splice(nodes)
+  const clusterId = randomBytes(16).toString('base64url')
+  const voters = controllerPorts.map((port, index) => `${index + 1}@127.0.0.1:${port}`).join(',')
+  const classPath = join(jarsOf(context), '*')
+  const java = findCommand('java')!
+  const processes = ports.map((port, index) => {
+    const own = join(directory, `kafka-${index}`)
+    mkdirSync(own, { recursive: true })
+    const path = join(own, 'server.properties')
+    const properties = {
+      'process.roles': 'broker,controller',
+      'node.id': index + 1,
+      'controller.quorum.voters': voters,
+      listeners: `${protocol}://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPorts[index]!}`,
+      'advertised.listeners': `${protocol}://127.0.0.1:${port}`,
+      'controller.listener.names': 'CONTROLLER',
+      'listener.security.protocol.map': `${protocol}:${protocol},CONTROLLER:${protocol}`,
+      'inter.broker.listener.name': protocol,
+      'log.dirs': join(own, 'data'),
+      'offsets.topic.replication.factor': nodes,
+      'min.insync.replicas': Math.max(1, nodes - 1),
+      'file.delete.delay.ms': 0,
+      ...settings,
+    }
+    const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}\n`)
+    writeFileSync(path, lines.join(''))
+    const format = ['-cp', classPath, 'kafka.tools.StorageTool', 'format', '-t', clusterId, '-c', path]
+    execFileSync(java, format, { stdio: 'ignore', timeout: FORMAT_MS_MAX })
+    const commandLine = [...JVM_FLAGS, '-cp', classPath, 'kafka.Kafka', path]
+    return new ServerProcess(context, { command: java, commandLine, logPath: join(own, 'log') })
+  })
+  const servers = new ServerGroup(processes)
+  const bootstrap = ports.map((port) => `127.0.0.1:${port}`).join(',')
+  return { servers, bootstrap }
 }
