@@ -13,12 +13,16 @@ import { GuestClient } from './node/guest-client.ts'
 import { held } from './node/held.ts'
 import { IN_PROCESS_SUFFIX } from './node/in-process.ts'
 import { startBrokerOn } from './node/start-broker.ts'
+import { adminOptions, createTestSecurity, requireSecurity } from './node/test-security.ts'
+import type { TestSecurity } from './node/test-security.ts'
 import { World } from './sim/world.ts'
 import type { SimulateOptions } from './sim/world.ts'
 
 export { Cluster } from './node/test-cluster.ts'
 export type { ClusterNode, ClusterOptions } from './node/test-cluster.ts'
 export type { ClusterBroker, ClusterBrokerState } from './node/test-machine.ts'
+export type { TestSecurity } from './node/test-security.ts'
+export type { CertificateOptions, KeyAndCertificate } from './env/tls.ts'
 export type { Client as PortableClient } from './client/client.ts'
 export type { Cancel, LogFields, Logger } from './env/index.ts'
 export type { DiskFailure, DiskOperation, DiskSlowness } from './env/memory/troubled-files.ts'
@@ -36,6 +40,8 @@ export interface TestBrokerOptions {
   readonly settings?: Settings
   /** Whether to listen on a TCP port too. Default true. */
   readonly listens?: boolean
+  /** Turns on TLS, SASL and ACLs. `client()` logs in as a super user, and `security` has the credentials. Default false. */
+  readonly secure?: boolean
   /** A data directory, for tests that stop a broker and start it again. Default: everything in memory. */
   readonly directory?: string
 }
@@ -43,10 +49,12 @@ export interface TestBrokerOptions {
 /** An embedded broker, returned by {@link startBroker}. */
 export class TestBroker {
   readonly #broker: Broker
+  readonly #security: TestSecurity | undefined
   /** The address for Millrace clients in this process. It uses no socket. */
   readonly url: string
 
-  constructor(broker: Broker, url: string) {
+  constructor(broker: Broker, url: string, security?: TestSecurity) {
+    this.#security = security
     this.#broker = broker
     this.url = url
   }
@@ -59,9 +67,14 @@ export class TestBroker {
     return `${listener.host}:${listener.port}`
   }
 
+  /** The CA and the admin's credentials. @throws {Error} Unless started with `secure: true`. */
+  get security(): TestSecurity {
+    return requireSecurity(this.#security)
+  }
+
   /** Creates a client. Closing it is optional: an idle client does not keep the process alive. */
   client(options: Partial<NodeClientOptions> = {}): Client {
-    return new GuestClient({ bootstrap: this.url, ...options })
+    return new GuestClient({ bootstrap: this.url, ...adminOptions(this.#security), ...options })
   }
 
   close(): Promise<void> {
@@ -85,11 +98,12 @@ export async function startBroker(options: TestBrokerOptions = {}): Promise<Test
     `${IN_PROCESS_LISTENER}=kafka://${name}:1`,
     ...(options.listens === false ? [] : [`${TCP_LISTENER}://127.0.0.1:0`]),
   ]
+  const secured = options.secure === true ? await createTestSecurity(options.settings) : undefined
   const settings = {
     listeners: listeners.join(','),
     'group.initial.rebalance.delay.ms': '0',
     ...(options.directory === undefined ? {} : { 'log.dir': options.directory }),
-    ...options.settings,
+    ...(secured ?? options).settings,
   }
   const starting = startBrokerOn(
     {
@@ -101,7 +115,7 @@ export async function startBroker(options: TestBrokerOptions = {}): Promise<Test
     (env) => env,
   )
   const broker = await held(starting)
-  return new TestBroker(broker, `in-process://${name}`)
+  return new TestBroker(broker, `in-process://${name}`, secured?.security)
 }
 
 /**

@@ -14,6 +14,8 @@ import { held } from './held.ts'
 import { IN_PROCESS_SUFFIX } from './in-process.ts'
 import { startBrokerOn } from './start-broker.ts'
 import { ClusterBroker } from './test-machine.ts'
+import { adminOptions, createTestSecurity, requireSecurity } from './test-security.ts'
+import type { TestSecurity } from './test-security.ts'
 
 export interface ClusterOptions {
   /** Number of brokers, from 1 to 9. Default 3. */
@@ -24,6 +26,8 @@ export interface ClusterOptions {
   readonly racks?: readonly string[]
   /** Whether to listen on TCP ports too. Default true. */
   readonly listens?: boolean
+  /** Turns on TLS, SASL and ACLs. `client()` logs in as a super user, and `security` has the credentials. Default false. */
+  readonly secure?: boolean
 }
 
 /** A broker of the cluster. */
@@ -63,12 +67,16 @@ export class Cluster {
   readonly #ports = new Map<ClusterBroker, number>()
   readonly #links: Links
   readonly #clusterId: string
+  readonly #clusterSecret: string
+  readonly #security: TestSecurity | undefined
 
-  private constructor(options: ClusterOptions, count: number) {
+  private constructor(options: ClusterOptions, count: number, security: TestSecurity | undefined) {
     startedCount++
     const machine = nodeEnv({ isGuest: true })
     this.#options = options
     this.#clusterId = machine.random.uuid()
+    this.#clusterSecret = machine.random.uuid()
+    this.#security = security
     this.#links = new Links(machine)
     const ids = Array.from({ length: count }, (_, index) => index + 1)
     this.#hosts = ids.map((nodeId) => `cluster-${startedCount}-${nodeId}${IN_PROCESS_SUFFIX}`)
@@ -92,7 +100,9 @@ export class Cluster {
     const { brokers = BROKERS } = options
     if (!Number.isInteger(brokers) || brokers < 1 || brokers > BROKERS_MAX)
       throw new Error(`Cannot start a cluster of ${brokers} brokers: expected 1 to ${BROKERS_MAX}`)
-    const cluster = new Cluster(options, brokers)
+    const secured = options.secure === true ? await createTestSecurity(options.settings) : undefined
+    const settings = secured?.settings ?? options.settings ?? {}
+    const cluster = new Cluster({ ...options, settings }, brokers, secured?.security)
     try {
       await Promise.all(cluster.brokers.map((broker) => broker.start()))
       // Each knows of itself that it lives: the newest image has all of them.
@@ -124,9 +134,14 @@ export class Cluster {
     }))
   }
 
+  /** The CA and the admin's credentials. @throws {Error} Unless started with `secure: true`. */
+  get security(): TestSecurity {
+    return requireSecurity(this.#security)
+  }
+
   /** Creates a client. Closing it is optional: an idle client does not keep the process alive. */
   client(options: Partial<NodeClientOptions> = {}): Client {
-    return new GuestClient({ bootstrap: this.url, ...options })
+    return new GuestClient({ bootstrap: this.url, ...adminOptions(this.#security), ...options })
   }
 
   /** @throws {Error} if there is no such broker. */
@@ -204,6 +219,7 @@ export class Cluster {
       ...QUICK,
       'node.id': String(nodeId),
       'cluster.id': this.#clusterId,
+      'cluster.secret': this.#clusterSecret,
       listeners: [
         `${IN_PROCESS_LISTENER}=kafka://${this.#hosts[nodeId - 1]!}:1`,
         ...(listens ? [`${TCP_LISTENER}://127.0.0.1:${this.#ports.get(at) ?? 0}`] : []),

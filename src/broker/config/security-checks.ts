@@ -41,7 +41,8 @@ export function checkSecurity(config: BrokerConfig, report: ConfigReport): void 
     )
   if (keys.some((key) => key.startsWith('sasl.')) && !inUse.some(usesSasl))
     report.warnings.push('Ignoring the sasl.* settings: no listener uses SASL_PLAINTEXT or SASL_SSL')
-  if (config.quorumVoters.length > 1 && listeners.some(usesTls) && !usesTls(peerListener))
+  const hasSockets = config.quorumVoters.some(({ host }) => !host.endsWith('.in-process'))
+  if (config.quorumVoters.length > 1 && hasSockets && listeners.some(usesTls) && !usesTls(peerListener))
     report.warnings.push(
       'Traffic between nodes is not encrypted: controller.quorum.voters refers to a listener without TLS',
     )

@@ -57,8 +57,7 @@ class WebSocketStream extends Duplex {
       ...GOODBYE,
       followRedirects: false,
       generateMask: (key) => fillMaskKey(key, this.#socket),
-      ...((tls !== undefined &&
-        clientOptions(tls, new URL(url).hostname.replace(/^\[|\]$/g, ''))) as object), // ws declares checkServerIdentity wrongly.
+      ...((tls !== undefined && clientOptions(tls, new URL(url).hostname.replace(/^\[|\]$/g, ''))) as object), // ws declares checkServerIdentity wrongly.
     })
     this.#webSocket = webSocket
     webSocket.once('upgrade', ({ socket }) => {
