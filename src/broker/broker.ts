@@ -33,6 +33,7 @@ import {
 } from './config/cluster-config.ts'
 import { Faults } from './faults.ts'
 import { answerHttp } from './http/http-endpoint.ts'
+import { Certificates } from './network/certificates.ts'
 import { Listeners } from './network/listeners.ts'
 import type { BoundListener } from './network/listeners.ts'
 import { receivesValidatedBatches, toUpkeep } from './config/log-settings.ts'
@@ -128,16 +129,18 @@ export class Broker {
       quorum: () => quorum?.describe() ?? null,
       image: newest,
     })
+    const certificates = new Certificates(env, config)
     const admission = new Admission(env, { nodeId: config.nodeId, voterIds, addressesOf })
     try {
       if (config.quorumVoters.length > 0) {
         peers = new Peers(
-          { clock, logger, network, random },
+          { clock, logger, network: certificates.forPeers(network), random },
           {
             clusterId: logs.clusterId,
             nodeId: config.nodeId,
             directoryId: logs.directoryId,
             secret: config.clusterSecret,
+            acceptedSecrets: config.acceptedSecrets,
             addressesOf,
             features: features.own,
             limits: { sendHighWaterBytes: config.sendHighWaterBytes }, // The listeners' connections tell of room by it.
@@ -148,6 +151,7 @@ export class Broker {
       const counters = new BrokerCounters()
       listeners = await Listeners.open(env, {
         config,
+        certificates,
         http: (request) =>
           answerHttp(request, {
             unreadiness: () => broker?.unreadiness() ?? ['The broker is starting'],
@@ -252,7 +256,7 @@ export class Broker {
 
   /** All metrics, in Prometheus' text format. */
   metrics(): string {
-    return renderMetrics({
+    const general = renderMetrics({
       image: this.#components.follower.image,
       counters: this.#resources.counters,
       connectionCount: this.#resources.listeners.connectionCount,
@@ -266,6 +270,7 @@ export class Broker {
         return typeof found === 'string' ? null : found
       },
     })
+    return general + this.#resources.listeners.metrics()
   }
 
   /**
