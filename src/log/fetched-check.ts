@@ -3,7 +3,7 @@
  * (docs/faults.md NW-3), offsets that join up (RP-19; compacted logs have fillers where records went), and epochs that
  * never fall (R5). Data plane: one pass.
  */
-import { fillerBatch, isFiller } from '../records/batch-filter.ts'
+import { fillerBatch, isFiller, replacesMarker } from '../records/batch-filter.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -51,8 +51,9 @@ export function continuedFrom(batches: Uint8Array, logEndOffset: number): Uint8A
   if (batches.length === 0 || baseOffsetAt(batches, 0) >= logEndOffset) return batches
   const endOffset = lastOffsetAt(batches, 0) + 1
   if (endOffset <= logEndOffset || findBatchFault(batches, 0, batches.length) !== null) return batches
-  if (!isFiller(readBatchHeader(batches, 0))) return batches
-  const rest = fillerBatch(logEndOffset, endOffset, leaderEpochAt(batches, 0))
+  const header = readBatchHeader(batches, 0)
+  if (!isFiller(header)) return batches
+  const rest = fillerBatch(logEndOffset, endOffset, header.leaderEpoch, replacesMarker(header))
   const continued = new Uint8Array(rest.length + batches.length - batchSizeAt(batches, 0))
   continued.set(rest)
   continued.set(batches.subarray(batchSizeAt(batches, 0)), rest.length)

@@ -1,6 +1,7 @@
 /** Checkpoints a log, which advances its recovery point, and closes it. Runs on the log's maintenance queue. */
 import type { LogCore } from './log-core.ts'
 import { LogError } from './log-error.ts'
+import { saveTransactionIndexes } from './transactions/transaction-index.ts'
 
 /** See `PartitionLog.checkpoint`. */
 export async function checkpointLog(core: LogCore): Promise<void> {
@@ -8,13 +9,15 @@ export async function checkpointLog(core: LogCore): Promise<void> {
   const generation = core.segments.generation
   const isDone =
     offset === core.offsets.recoveryPoint && (core.producers.count === 0 || core.snapshots.has(offset))
-  if (core.state.kind !== 'open' || isDone) return
+  if (core.state.kind !== 'open' || (isDone && !core.areTransactionIndexesStale)) return
   const snapshot = core.snapshotAt(offset)
   const active = core.segments.active
   await core.writer.flushTo(offset)
   // Re-read: meanwhile the log may have failed, or been undone to below `offset`.
   if (core.writer.syncedEndOffset < offset || generation !== core.segments.generation) return
+  if (!(await saveTransactionIndexes(core.ports, core.aborted, core.segments.all, offset))) return
   if (!(await core.snapshots.write(offset, snapshot))) return
+  core.areTransactionIndexesStale = false
   // Below the recovery point nobody looks whether an index is whole, but for the segment in which it lies. Taken down first:
   // what is rolled meanwhile begins above `offset`.
   const unwritten = core.segments.all.filter(

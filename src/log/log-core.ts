@@ -32,6 +32,9 @@ import { CachedBatch, TailCache } from './write/tail-cache.ts'
 import { SegmentList } from './segment/segment-list.ts'
 import { LogOffsets } from './state/log-offsets.ts'
 import { TimestampTrust } from './state/timestamp-trust.ts'
+import { readMarkerAt } from '../records/control-batch.ts'
+import type { AbortedTransactions } from './transactions/aborted-transactions.ts'
+import { indexChecksums } from './transactions/transaction-index.ts'
 
 /** Operations that may wait for one another: retention, checkpoints, segment snapshots, a truncation. */
 const MAINTENANCE_WAITING_MAX = 10_000
@@ -67,6 +70,9 @@ export class LogCore {
   readonly timestamps: TimestampTrust
   readonly epochs: EpochStore
   producers: ProducerState
+  readonly aborted: AbortedTransactions
+  /** The transaction indexes need a checkpoint even if nothing was appended since the last one. */
+  areTransactionIndexesStale: boolean
   readonly snapshots: SnapshotStore
   readonly cache: TailCache
   readonly writer: LogWriter
@@ -91,7 +97,9 @@ export class LogCore {
     this.config = options.config
     this.segments = new SegmentList(recovered.segments)
     this.epochs = new EpochStore(ports.files, ports.directory, recovered.epochs, recovered.areEpochsStale)
-    this.producers = recovered.producers
+    this.producers = recovered.transactions.producers
+    this.aborted = recovered.transactions.aborted
+    this.areTransactionIndexesStale = recovered.transactions.areIndexesStale
     this.snapshots = new SnapshotStore(ports, recovered.snapshots)
     this.offsets = new LogOffsets({
       start: recovered.logStartOffset,
@@ -164,12 +172,14 @@ export class LogCore {
     isCopied: boolean,
   ): void {
     const nowMs = this.ports.clock.monotonicMs()
+    const marker = readMarkerAt(bytes, start)
     if (leaderEpoch > this.epochs.cache.latestEpoch) this.epochs.assign(leaderEpoch, baseOffset)
     if (this.epochs.isDirty) this.#saveEpochs()
     let segment = this.segments.active
     if (segment.isFullFor(size, lastOffset, this.config, nowMs)) segment = this.roll(baseOffset, nowMs)
     segment.addBatch(lastOffset, size, header.maxTimestamp)
-    this.producers.update(header, baseOffset, nowMs)
+    const aborted = this.producers.update(header, baseOffset, nowMs, marker)
+    if (aborted !== null) this.aborted.add(aborted)
     const batch = new CachedBatch(bytes, start, size, baseOffset, lastOffset + 1, segment, isCopied)
     this.cache.add(batch)
     this.offsets.advanceEnd(lastOffset + 1)
@@ -215,7 +225,15 @@ export class LogCore {
   /** @param producers - As all batches below `offset` leave them. Default: of this moment, in which the log ends there. */
   snapshotAt(offset: number, producers = this.producers): Uint8Array {
     const { topicId, partition } = this.ports
-    return encodeProducerSnapshot(producers, { topicId, partition, offset })
+    const checksums = indexChecksums(this.aborted, this.segments.all, offset)
+    return encodeProducerSnapshot(producers, { topicId, partition, offset }, checksums)
+  }
+
+  /** Call when segments were truncated, replaced or deleted. The next checkpoint updates the transaction indexes. */
+  removeAborted(isRemoved: (markerOffset: number) => boolean): void {
+    if (this.aborted.count === 0) return
+    this.aborted.remove(isRemoved)
+    this.areTransactionIndexesStale = true
   }
 
   /** @returns False if that is not possible now: there is no room, or the log is about to be cut. */

@@ -165,6 +165,8 @@ export class LogTruncation {
     if (last.mayBeTorn) await this.#cutFile(last)
     await this.#core.writer.syncKept()
     this.#core.producers = await this.#core.replayProducers(boundary.offset)
+    // Not earlier: only the replayed state hides the records of a transaction that has lost its marker.
+    this.#core.removeAborted((markerOffset) => markerOffset >= boundary.offset)
     this.#core.writer.resume(boundary.offset)
     this.#core.raiseDurable(boundary.offset)
   }
@@ -249,6 +251,7 @@ export class LogTruncation {
     await createSegmentFile(ports, segment)
     this.#doomed = { segments: [], snapshots: [] }
     this.#core.producers = await this.#core.replayProducers(offset)
+    this.#core.removeAborted(() => true)
     this.#core.writer.resume(offset)
     this.#core.offsets.checkpointAt(offset)
     this.#isRestarting = false

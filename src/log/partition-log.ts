@@ -49,6 +49,7 @@ import type { TimestampedOffset } from './read/timestamp-lookup.ts'
 import { applyRetention, deleteSegmentsBelowStart, raiseLogStart } from './cleanup/segment-deletion.ts'
 import { checkpointLog, closeLog, releaseLog } from './log-checkpoint.ts'
 import type { TimestampTrust } from './state/timestamp-trust.ts'
+import type { AbortedTransactions } from './transactions/aborted-transactions.ts'
 
 export type { AppendResult, LogError, LogSlice, PartitionLogOptions, RecoveryCut, TimestampedOffset }
 
@@ -210,6 +211,16 @@ export class PartitionLog implements LogEvents {
   /** Producers remembered, for DescribeProducers and for tests that compare two logs. */
   producers(): ProducerState {
     return this.#core.producers
+  }
+
+  get aborted(): Pick<AbortedTransactions, 'generation' | 'overlapping'> {
+    return this.#core.aborted
+  }
+
+  /** The end of what `read_committed` consumers may read. Retention can delete the start of an open transaction. */
+  lastStableOffset(highWatermark: number): number {
+    const stableOffset = this.#core.producers.transactions.stableOffset(highWatermark)
+    return Math.min(highWatermark, Math.max(stableOffset, this.logStartOffset))
   }
 
   /** The tail cache's batches, for the simulator to compare with the disk. */

@@ -42,6 +42,9 @@ export type FilteredBatch =
   /** No record is left. */
   | { readonly kind: 'empty' }
 
+/** The producer epoch of a filler that replaces a transaction marker. Readers ignore the epoch of a batch without a producer. */
+const REPLACED_MARKER_EPOCH = 0
+
 const WHOLE: FilteredBatch = { kind: 'whole' }
 const EMPTY: FilteredBatch = { kind: 'empty' }
 
@@ -49,7 +52,7 @@ const EMPTY: FilteredBatch = { kind: 'empty' }
  * Keeps the records for which `keeps` holds.
  *
  * @param batch - A whole batch, header and CRC checked; not changed.
- * @param horizonMs - Set if a tombstone stays and the batch has no horizon; null: set none.
+ * @param horizonMs - Set if a tombstone or a marker stays and the batch has no horizon; null: set none.
  * @throws {RecordError} If the records cannot be read: then nothing is known of them.
  */
 export function filterBatch(
@@ -74,7 +77,8 @@ export function filterBatch(
   const header = dropsHorizon
     ? { ...stored, attributes: stored.attributes & ~withDeleteHorizon(0), baseTimestamp: kept[1]! }
     : stored
-  const setsHorizon = hasTombstone && horizonMs !== null && !hasDeleteHorizon(header.attributes)
+  const canExpire = hasTombstone || isControl(header.attributes)
+  const setsHorizon = canExpire && horizonMs !== null && !hasDeleteHorizon(header.attributes)
   if (kept.length / 4 === header.recordCount && !setsHorizon && !dropsHorizon) return WHOLE
   return {
     kind: 'rewritten',
@@ -148,7 +152,12 @@ export function emptiedBatch(header: BatchHeader): Uint8Array {
 }
 
 /** Stands for the offsets `[baseOffset, endOffset)`, at most 2^31 of them, all written in one epoch, none there any more. */
-export function fillerBatch(baseOffset: number, endOffset: number, leaderEpoch: number): Uint8Array {
+export function fillerBatch(
+  baseOffset: number,
+  endOffset: number,
+  leaderEpoch: number,
+  hadMarker = false,
+): Uint8Array {
   return sealed({
     baseOffset,
     batchSize: BATCH_HEADER_BYTES,
@@ -160,7 +169,7 @@ export function fillerBatch(baseOffset: number, endOffset: number, leaderEpoch: 
     baseTimestamp: NO_TIMESTAMP,
     maxTimestamp: NO_TIMESTAMP,
     producerId: NO_PRODUCER_ID,
-    producerEpoch: NO_PRODUCER_EPOCH,
+    producerEpoch: hadMarker ? REPLACED_MARKER_EPOCH : NO_PRODUCER_EPOCH,
     baseSequence: NO_SEQUENCE,
     recordCount: 0,
   })
@@ -169,6 +178,11 @@ export function fillerBatch(baseOffset: number, endOffset: number, leaderEpoch: 
 /** A batch that tells nothing but that its offsets are empty. */
 export function isFiller({ attributes, producerId, recordCount }: BatchHeader): boolean {
   return recordCount === 0 && producerId < 0 && !isControl(attributes)
+}
+
+/** A filler whose offsets held a transaction marker. No transaction of the compacted log is open across it. */
+export function replacesMarker(header: BatchHeader): boolean {
+  return isFiller(header) && header.producerEpoch === REPLACED_MARKER_EPOCH
 }
 
 function sealed(header: BatchHeader): Uint8Array {

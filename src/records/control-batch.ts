@@ -14,7 +14,9 @@ import {
   attributesAt,
   attributesOf,
   BATCH_HEADER_BYTES,
+  batchSizeAt,
   isControl,
+  isTransactional,
   NO_PRODUCER_EPOCH,
   NO_PRODUCER_ID,
   readBatchHeader,
@@ -129,4 +131,26 @@ export function readControlRecord(batch: Uint8Array): ControlRecord | null {
 /** Epoch of the coordinator in the value of an abort or commit; null when the value is too short for one. */
 export function findCoordinatorEpoch(value: Uint8Array | null): number | null {
   return value === null || value.length < END_TRANSACTION_BYTES ? null : int32At(value, 2)
+}
+
+/** Whether a batch with these attributes ends a transaction. */
+export function isMarker(attributes: number): boolean {
+  return isControl(attributes) && isTransactional(attributes)
+}
+
+export type MarkerOutcome = Pick<EndTransactionMarker, 'verdict' | 'coordinatorEpoch'>
+
+/**
+ * Reads the transaction marker at `position`.
+ *
+ * @returns Null for any other batch, and for a marker that Kafka's compaction emptied. @throws {RecordError} As `decodeRecords`.
+ */
+export function readMarkerAt(bytes: Uint8Array, position: number): MarkerOutcome | null {
+  if (!isMarker(attributesAt(bytes, position))) return null
+  const record = readControlRecord(bytes.subarray(position, position + batchSizeAt(bytes, position)))
+  if (record?.type !== CONTROL_TYPES.ABORT && record?.type !== CONTROL_TYPES.COMMIT) return null
+  return {
+    verdict: record.type === CONTROL_TYPES.COMMIT ? 'commit' : 'abort',
+    coordinatorEpoch: findCoordinatorEpoch(record.value) ?? -1,
+  }
 }

@@ -195,6 +195,20 @@ export class FollowerState {
     this.#log.appendAsFollower(batches)
   }
 
+  /** See `missed-markers.ts`. @throws {LogError} As `cut`. */
+  async refetchForMissedMarker(): Promise<void> {
+    const { directory, logStartOffset, logEndOffset } = this.#log
+    this.#logger.warn(
+      'Refetching a compacted log: the leader has removed a transaction marker that this replica may need',
+      {
+        event: 'replication.marker_missed',
+        directory,
+        logEndOffset,
+      },
+    )
+    await this.#log.truncateFullyAndStartAt(logStartOffset)
+  }
+
   /** Drops everything and goes on where the leader's log begins (docs/faults.md RP-17). @throws {LogError} As `cut`. */
   async restartAt(logStartOffset: number): Promise<void> {
     this.#logger.warn(

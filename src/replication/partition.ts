@@ -30,7 +30,11 @@ import type { Clock, Logger } from '../env/index.ts'
 import { LogError } from '../log/log-error.ts'
 import type { AppendResult, LogSlice, PartitionLog } from '../log/partition-log.ts'
 import { readPastEmpty } from '../log/read/read-past-empty.ts'
-import type { BatchHeader } from '../records/batch-header.ts'
+import { readStable } from '../log/read/read-stable.ts'
+import type { TransactionMarker } from '../log/state/producer-state.ts'
+import { hasMissedMarker } from '../log/transactions/missed-markers.ts'
+import { type BatchHeader, readBatchHeader } from '../records/batch-header.ts'
+import { buildEndTransactionMarker } from '../records/control-batch.ts'
 import { FollowerState, isCutByLogStart } from './follower-state.ts'
 import type { EpochEnd } from './follower-state.ts'
 import { LeaderState } from './leader-state.ts'
@@ -101,7 +105,7 @@ export class Partition {
 
   /** Offset after the last record whose transaction is decided; without transactions the high watermark. */
   get lastStableOffset(): number {
-    return this.#highWatermark
+    return this.log.lastStableOffset(this.#highWatermark)
   }
 
   get leaderEpoch(): number {
@@ -240,6 +244,19 @@ export class Partition {
     return result
   }
 
+  /** Ends a producer's transaction in this partition, in this turn, unless the marker is fenced. */
+  appendMarker(marker: TransactionMarker): AppendResult {
+    // Fencing is final for the coordinator, so only a leader may report it.
+    const check = this.isLeader ? this.log.producers().checkMarker(marker) : null
+    if (check?.kind === 'refused') return { kind: 'rejected', error: check.error, message: check.message }
+    const batch = buildEndTransactionMarker({
+      ...marker,
+      verdict: marker.isCommit ? 'commit' : 'abort',
+      timestampMs: Math.floor(this.#ports.clock.wallTimeMs()),
+    })
+    return this.appendAsLeader(batch, readBatchHeader(batch))
+  }
+
   /**
    * Calls `settle` once when everything below `endOffset` is as safe as `acks` asks, or why it will not be.
    * Synchronous when that is so already.
@@ -352,6 +369,8 @@ export class Partition {
     leaderLogStartOffset: number,
   ): Promise<void> | undefined {
     const { state } = this.#following()
+    if (hasMissedMarker(this.log.producers(), batches))
+      return this.#operate(() => state.refetchForMissedMarker())
     const beginsAnew = isCutByLogStart(this.log, batches)
     if (batches.length > 0 && !beginsAnew) state.append(batches)
     if (state.heard(leaderHighWatermark, leaderLogStartOffset)) this.#follow(state)
@@ -380,6 +399,11 @@ export class Partition {
    */
   readCommitted(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
     return readPastEmpty(this.log, offset, this.#highWatermark, bytesMax, atLeastOneBatch)
+  }
+
+  /** As `readCommitted`, for isolation level `read_committed`: up to the last stable offset, with the aborted transactions. */
+  readStable(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
+    return readStable(this, offset, bytesMax, atLeastOneBatch)
   }
 
   watch(watcher: () => void): void {
@@ -472,6 +496,7 @@ export class Partition {
     const offset = this.#role.state.committableOffset(this.#minInsyncReplicas)
     if (offset <= this.#highWatermark) return
     this.#highWatermark = offset
+    this.log.producers().transactions.release(offset)
     this.#waiters.committed(offset)
   }
 
@@ -480,6 +505,7 @@ export class Partition {
     const offset = state.committedOffset
     const hasRisen = offset > this.#highWatermark
     if (hasRisen) this.#highWatermark = offset
+    this.log.producers().transactions.release(this.#highWatermark)
     // First: what the leader has deleted it could not compare, if it began anew behind it. Nobody may be given that here.
     state.followLogStart(this.#highWatermark, () => this.#followerWatcher?.moved())
     if (hasRisen) this.#waiters.wakeConsumers()

@@ -106,7 +106,7 @@ async function handleFetch(
   for (;;) {
     // Targets are resolved anew each round: a partition may have been deleted or have moved while we waited.
     const targets = resolve(services, opened.wanted, request.rackId, context)
-    const reading = readAll(services, targets, bytesMax, context.apiVersion)
+    const reading = readAll(services, targets, bytesMax, request.isolationLevel, context.apiVersion)
     const results = reading instanceof Promise ? await reading : reading
     const isFinal =
       results.bytes >= minBytes || results.hasError || services.clock.monotonicMs() >= deadlineMs
@@ -265,6 +265,7 @@ function readAll(
   services: BrokerServices,
   targets: readonly Target[],
   bytesMax: number,
+  isolationLevel: number,
   apiVersion: number,
 ): ReadResults | Promise<ReadResults> {
   const slices: (LogSlice | ErrorName | null)[] = []
@@ -282,6 +283,8 @@ function readAll(
     if (!isReadable) hasError = true
     if (!isReadable || target.partition === null || (bytes >= bytesMax && bytes > 0)) return null
     const wanted = Math.min(Math.max(0, target.request.partitionMaxBytes), bytesMax - bytes)
+    if (isolationLevel === READ_COMMITTED)
+      return target.partition.readStable(target.request.fetchOffset, wanted, bytes === 0)
     return target.partition.readCommitted(target.request.fetchOffset, wanted, bytes === 0)
   }
   const fault = (error: unknown): void => {
@@ -368,6 +371,7 @@ function partitionAnswer(
   const error = typeof slice === 'string' ? slice : target.error
   const { partition, topicName, request } = target
   const isHinted = error !== null && topicName !== null && apiVersion >= LEADERS_SINCE_VERSION
+  const read = typeof slice === 'string' ? null : slice
   const hasOffsets = partition !== null && (error === null || error === 'OFFSET_OUT_OF_RANGE')
   return {
     partitionIndex: request.partition,
@@ -378,8 +382,8 @@ function partitionAnswer(
     divergingEpoch: target.divergingEpoch ?? { epoch: NONE, endOffset: NONE },
     currentLeader: isHinted ? hints.hintFor(error, topicName, request.partition) : NO_HINT,
     snapshotId: { endOffset: NONE, epoch: NONE },
-    abortedTransactions: isolationLevel === READ_COMMITTED ? [] : null,
+    abortedTransactions: isolationLevel === READ_COMMITTED ? (read?.abortedTransactions ?? []) : null,
     preferredReadReplica: target.closerReplica,
-    records: slice === null || typeof slice === 'string' ? [] : slice.chunks,
+    records: read?.chunks ?? [],
   }
 }

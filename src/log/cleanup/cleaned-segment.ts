@@ -21,6 +21,7 @@ interface Gap {
   readonly baseOffset: number
   endOffset: number
   readonly leaderEpoch: number
+  hadMarker: boolean
 }
 
 export class CleanedSegmentWriter {
@@ -28,6 +29,8 @@ export class CleanedSegmentWriter {
   readonly path: string
   /** Something in it is not what the replaced segments hold. */
   hasChanged = false
+  /** Marker offsets of the aborted transactions that have no batch left. */
+  readonly emptyTransactions = new Set<number>()
   readonly #file: File
   #chunks: Uint8Array[] = []
   #chunkBytes = 0
@@ -64,14 +67,16 @@ export class CleanedSegmentWriter {
   }
 
   /** Notes that the offsets of a batch hold nothing any more. */
-  drop(batch: Uint8Array): void {
+  drop(batch: Uint8Array, hadMarker = false): void {
     const baseOffset = baseOffsetAt(batch, 0)
     const endOffset = lastOffsetAt(batch, 0) + 1
     const leaderEpoch = leaderEpochAt(batch, 0)
-    if (this.#gap?.leaderEpoch === leaderEpoch) this.#gap.endOffset = endOffset
-    else {
+    if (this.#gap?.leaderEpoch === leaderEpoch) {
+      this.#gap.endOffset = endOffset
+      this.#gap.hadMarker ||= hadMarker
+    } else {
       this.#closeGap()
-      this.#gap = { baseOffset, endOffset, leaderEpoch }
+      this.#gap = { baseOffset, endOffset, leaderEpoch, hadMarker }
     }
   }
 
@@ -103,9 +108,9 @@ export class CleanedSegmentWriter {
 
   #closeGap(): void {
     if (this.#gap === null) return
-    const { baseOffset, endOffset, leaderEpoch } = this.#gap
+    const { baseOffset, endOffset, leaderEpoch, hadMarker } = this.#gap
     this.#gap = null
-    this.#add(fillerBatch(baseOffset, endOffset, leaderEpoch))
+    this.#add(fillerBatch(baseOffset, endOffset, leaderEpoch, hadMarker))
   }
 
   #add(batch: Uint8Array): void {

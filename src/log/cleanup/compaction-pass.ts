@@ -6,13 +6,15 @@
  *   rewrite  all segments up to there, oldest first, a group of neighbours at a time, each swapped in when it is written
  *
  * What goes (docs/faults.md ST-17, T6):
- * - A record for whose key the map has a higher offset. Only records that count for certain are noted: none of a
- *   transaction, which may have been aborted, none at or above the plan's end, none of a batch that cannot be read.
+ * - A record for whose key the map has a higher offset. Only records that count for certain are noted: none of an
+ *   aborted transaction, none at or above the plan's end, none of a batch that cannot be read.
  * - A tombstone whose horizon is past, if it is the newest of its key in the map of *this* pass: then every older record of
  *   the key goes in the same group, or went in an earlier one, whose swap is on the disk. It needs no belief in what an
  *   earlier pass did, so a cleaner checkpoint that lies costs room, and never brings a deleted key back.
+ * - The records of aborted transactions.
+ * - A transaction marker, `delete.retention.ms` after the last batch of its transaction: see `#judgeMarker`.
  *
- * What stays: control batches as they are; records without key (none can supersede them, and they were acknowledged); a
+ * What stays: other control batches; records without key (none can supersede them, and they were acknowledged); a
  * batch that cannot be read, and all tombstones behind it, since it may hold older records of their keys; the headers of a
  * living producer's remembered batches, so that the producer state folds to the same from a compacted log (P2).
  *
@@ -24,12 +26,11 @@ import {
   batchSizeAt,
   hasDeleteHorizon,
   isControl,
-  isTransactional,
   lastOffsetAt,
   readBatchHeader,
   recordCountAt,
 } from '../../records/batch-header.ts'
-import { emptiedBatch, filterBatch, isFiller } from '../../records/batch-filter.ts'
+import { emptiedBatch, filterBatch, isFiller, replacesMarker } from '../../records/batch-filter.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
 import { RecordError } from '../../records/record-error.ts'
@@ -45,6 +46,8 @@ import { OffsetMap } from './offset-map.ts'
 import type { ProducerState } from '../state/producer-state.ts'
 import type { Segment } from '../segment/segment.ts'
 import { replaceSegments } from './segment-swap.ts'
+import { isMarker } from '../../records/control-batch.ts'
+import { CleanedTransactions } from './cleaned-transactions.ts'
 
 /** Bytes of log looked at, and of its successor held, before others get their turn: some 20 ms of work. */
 const STEP_BYTES = 2 ** 21
@@ -86,6 +89,7 @@ export class CompactionPass {
   readonly #tools: CompactionTools
   readonly #nowMs: number
   readonly #isAborted: () => boolean
+  readonly #transactions: CleanedTransactions
   #map: OffsetMap
   /** All dirty keys below are in the map. */
   #notedEndOffset: number
@@ -105,6 +109,7 @@ export class CompactionPass {
     this.#tools = tools
     this.#nowMs = nowMs
     this.#isAborted = isAborted
+    this.#transactions = new CleanedTransactions(core.aborted.overlapping(0, plan.endOffset))
     this.#map = new OffsetMap(tools.mapBytesMax, 0, tools.hashKey)
     this.#notedEndOffset = plan.endOffset
   }
@@ -173,7 +178,7 @@ export class CompactionPass {
 
   /** @returns False when the map is full: `#notedEndOffset` is where. */
   #noteDirty(batch: Uint8Array): boolean {
-    if (lastOffsetAt(batch, 0) < this.#plan.firstDirtyOffset || !countsForCertain(batch)) return true
+    if (lastOffsetAt(batch, 0) < this.#plan.firstDirtyOffset || !this.#countsForCertain(batch)) return true
     for (const { key, offset } of this.#keysOf(batch)) {
       if (offset < this.#plan.firstDirtyOffset || this.#map.put(key, offset)) continue
       this.#notedEndOffset = offset
@@ -184,7 +189,7 @@ export class CompactionPass {
 
   /** Those that find no room stay until the next pass. */
   #noteExpired(batch: Uint8Array): void {
-    if (!countsForCertain(batch)) return
+    if (!this.#countsForCertain(batch)) return
     for (const { key, offset, isTombstone } of this.#keysOf(batch))
       if (isTombstone) this.#map.put(key, offset)
   }
@@ -205,6 +210,16 @@ export class CompactionPass {
       return []
     }
     return found
+  }
+
+  #countsForCertain(batch: Uint8Array): boolean {
+    return !isControl(attributesAt(batch, 0)) && !this.#transactions.isAborted(batch)
+  }
+
+  /** The delete horizon that this pass sets, or null for none. */
+  #horizonMs(): number | null {
+    const { deleteRetentionMs } = this.#core.config
+    return deleteRetentionMs <= DELETE_RETENTION_MS_MAX ? Math.floor(this.#nowMs) + deleteRetentionMs : null
   }
 
   #isExpired(bytes: Uint8Array, at: number): boolean {
@@ -234,7 +249,7 @@ export class CompactionPass {
       await this.#core.maintain('Cannot compact', async () => {
         this.#check()
         if (!group.every((segment) => this.#core.segments.all.includes(segment))) throw new CompactionEnded()
-        await replaceSegments(this.#core, group, cleaned)
+        await replaceSegments(this.#core, group, cleaned, writer.emptyTransactions)
       })
       return cleaned.sizeBytes
     } catch (error) {
@@ -247,11 +262,13 @@ export class CompactionPass {
   /** @returns True: go on. */
   #judge(batch: Uint8Array, writer: CleanedSegmentWriter): boolean {
     const header = readBatchHeader(batch)
-    if (isControl(header.attributes)) writer.add(batch.slice())
-    else if (isFiller(header)) writer.drop(batch)
+    if (isMarker(header.attributes)) this.#judgeMarker(batch, writer)
+    else if (isControl(header.attributes)) writer.add(batch.slice())
+    else if (isFiller(header)) writer.drop(batch, replacesMarker(header))
     else if (header.recordCount === 0) this.#keepHeader(batch, writer)
     else {
       const filtered = this.#filter(batch)
+      if (filtered.kind !== 'empty') this.#transactions.keep(batch)
       if (filtered.kind === 'whole') writer.add(batch.slice())
       else if (filtered.kind === 'empty') this.#keepHeader(batch, writer)
       else {
@@ -262,13 +279,36 @@ export class CompactionPass {
     return true
   }
 
+  /**
+   * An expired marker still stays if it carries the epoch of a live producer (P3), or if it lies inside another transaction,
+   * where a follower could not detect its removal (`missed-markers.ts`).
+   */
+  #judgeMarker(batch: Uint8Array, writer: CleanedSegmentWriter): void {
+    const { producerId, baseOffset } = readBatchHeader(batch)
+    const hasBatches = this.#transactions.end(producerId)
+    if (hasBatches || baseOffset >= this.#notedEndOffset) {
+      writer.add(batch.slice())
+      return
+    }
+    if (this.#transactions.isAborted(batch)) writer.emptyTransactions.add(baseOffset)
+    const isAlive = this.#core.producers.find(producerId) !== undefined
+    const carriesEpoch = isAlive && this.#producers!.find(producerId)?.lastOffset === baseOffset
+    if (this.#isExpired(batch, 0) && !carriesEpoch && !this.#transactions.hasOpen) {
+      writer.hasChanged = true
+      writer.drop(batch, true)
+      return
+    }
+    const stamped = filterBatch(batch, this.#tools.codecs, () => true, this.#horizonMs())
+    if (stamped.kind === 'rewritten') writer.hasChanged = true
+    writer.add(stamped.kind === 'rewritten' ? stamped.batch : batch.slice())
+  }
+
   #filter(batch: Uint8Array): ReturnType<typeof filterBatch> {
-    const isCertain = countsForCertain(batch)
+    const isCertain = this.#countsForCertain(batch)
     const mayForget = isCertain && this.#opaqueCount === 0 && this.#isExpired(batch, 0)
     const isJudged = lastOffsetAt(batch, 0) < this.#notedEndOffset
-    const { deleteRetentionMs } = this.#core.config
-    const expires = isCertain && isJudged && deleteRetentionMs <= DELETE_RETENTION_MS_MAX
-    const horizonMs = expires ? Math.floor(this.#nowMs) + deleteRetentionMs : null
+    if (!isCertain) return { kind: isJudged ? 'empty' : 'whole' }
+    const horizonMs = isJudged ? this.#horizonMs() : null
     try {
       return filterBatch(
         batch,
@@ -297,6 +337,7 @@ export class CompactionPass {
       writer.hasChanged = true
       writer.drop(batch)
     } else {
+      this.#transactions.keep(batch)
       if (header.recordCount > 0) writer.hasChanged = true
       writer.add(header.recordCount > 0 ? emptiedBatch(header) : batch.slice())
     }
@@ -354,12 +395,6 @@ export class CompactionPass {
 /** How exactly a log lets records go by their age, where it does: as one that is not compacted, whose segments end after that time. */
 function expiryPeriodMs({ deletesOldSegments, retentionMs, segmentMs }: LogConfig): number {
   return deletesOldSegments && retentionMs >= 0 ? Math.max(1, Math.min(segmentMs, retentionMs)) : Infinity
-}
-
-/** Records of a transaction count if its marker says so, which is not looked at here. Markers are no records of anybody. */
-function countsForCertain(batch: Uint8Array): boolean {
-  const attributes = attributesAt(batch, 0)
-  return !isControl(attributes) && !isTransactional(attributes)
 }
 
 function findMissing(codecs: CodecSet, bytes: Uint8Array, at: number): CodecName | null {

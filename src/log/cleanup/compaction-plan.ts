@@ -6,7 +6,7 @@
  *          judged before         its keys say what goes          the active segment; what is not committed;
  *                                of both parts                   what is younger than min.compaction.lag.ms
  *
- * The end is always one of a segment, and never above the high watermark or the first offset of an open transaction: what
+ * The end is always one of a segment, and never above the last stable offset: what
  * may still be cut or aborted must not make a committed record go. Ages are those that retention goes by (ST-15).
  */
 import type { LogCore } from '../log-core.ts'
@@ -40,7 +40,9 @@ export async function planCompaction(
   const { config } = core
   const { cutCount } = core.segments
   const all = [...core.segments.all]
-  const boundOffset = Math.min(highWatermark, core.offsets.durableEnd, firstOpenOffset(core))
+  const boundOffset = core.producers.transactions.stableOffset(
+    Math.min(highWatermark, core.offsets.durableEnd),
+  )
   const segments: Segment[] = []
   for (const [index, segment] of all.slice(0, -1).entries()) {
     if (segment.appendFile !== null || segment.writtenBytes < segment.sizeBytes) break
@@ -68,15 +70,6 @@ export async function planCompaction(
     isOverdue,
     cutCount,
   }
-}
-
-/** The first offset of a transaction that has not ended, or Infinity. */
-function firstOpenOffset(core: LogCore): number {
-  let firstOffset = Infinity
-  for (const { transactionFirstOffset } of core.producers.entries()) {
-    if (transactionFirstOffset >= 0) firstOffset = Math.min(firstOffset, transactionFirstOffset)
-  }
-  return firstOffset
 }
 
 /** Age of the first batch of a segment, as ms since the epoch. */

@@ -73,6 +73,7 @@ export async function deleteSegmentsBelowStart(core: LogCore): Promise<number> {
     await insist(core, () => removeLogFiles(core.ports, removed, []))
   }
   const firstOffset = core.segments.first.baseOffset
+  core.removeAborted((markerOffset) => markerOffset < firstOffset)
   await removeLogFiles(
     core.ports,
     [],

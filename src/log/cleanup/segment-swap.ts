@@ -31,12 +31,14 @@ const TRY_AGAIN_MS = 250
  *
  * @param old - Neighbours in `core.segments`, none of them active.
  * @param cleaned - Step 1 is done.
+ * @param emptyTransactions - Marker offsets of the transactions that have no batch left.
  * @throws {FileError} If step 2 failed for lack of room: then nothing has changed. @throws {LogError} `LOG_FAILED`.
  */
 export async function replaceSegments(
   core: LogCore,
   old: readonly Segment[],
   cleaned: Segment,
+  emptyTransactions: ReadonlySet<number>,
 ): Promise<void> {
   const { files, pool, directory } = core.ports
   const logPath = old[0]!.path
@@ -48,6 +50,7 @@ export async function replaceSegments(
     await insist(core, () => files.syncDirectory(directory))
     cleaned.path = swapPath
     core.segments.replace(old, cleaned)
+    core.removeAborted((markerOffset) => emptyTransactions.has(markerOffset))
     const gone = old.flatMap(({ paths }) => paths).filter((path) => path !== logPath)
     for (const path of gone.reverse()) {
       await insist(core, () => files.remove(path))

@@ -5,6 +5,7 @@
  *   <topic>-<partition>.<32 hex>-delete/      a deleted log on its way out
  *   <topic>-<partition>.<32 hex>-stray/       a log that no topic of the cluster claims
  *     <20 digits>.log .index .timeindex       a segment; the digits are its base offset
+ *     <20 digits>.txnindex                    the aborted transactions that end in the segment, if any
  *     <20 digits>.snapshot                    producer state of all below that offset
  *     <20 digits>.log.cleaned                 a segment that compaction is writing, or never ended
  *     <20 digits>.log.swap                    a segment that takes the place of others: `segment-swap.ts`
@@ -17,6 +18,7 @@ import { assert } from '../../base/assert.ts'
 export const LOG_SUFFIX = '.log'
 export const OFFSET_INDEX_SUFFIX = '.index'
 export const TIME_INDEX_SUFFIX = '.timeindex'
+export const TRANSACTION_INDEX_SUFFIX = '.txnindex'
 export const SNAPSHOT_SUFFIX = '.snapshot'
 export const TEMPORARY_SUFFIX = '.tmp'
 /** Behind `.log`: see `segment-swap.ts`. */
@@ -53,9 +55,9 @@ const TOPIC_NAME = /^[a-zA-Z0-9._-]{1,249}$/
 const LOG_DIRECTORY_NAME = /^(.+)-(0|[1-9]\d{0,9})$/
 const DELETED_DIRECTORY_NAME = /^[\w.-]+-\d+\.[0-9a-f]{32}-delete$/
 const MOVED_DIRECTORY_NAME = /\.([0-9a-f]{32})-(?:delete|stray)$/
-const OFFSET_FILE_NAME = /^(\d{20})(\.log|\.index|\.timeindex|\.snapshot)$/
+const OFFSET_FILE_NAME = /^(\d{20})(\.log|\.index|\.timeindex|\.txnindex|\.snapshot)$/
 
-/** Files named after an offset, with Kafka's transaction index and the metadata log's snapshots. */
+/** Files named after an offset, with the metadata log's snapshots. */
 const OWN_OFFSET_FILE_NAME = /^\d{20}(\.(log|index|timeindex|txnindex|snapshot)|-\d{10}\.checkpoint)$/
 const OWN_FILE_NAMES: ReadonlySet<string> = new Set([
   EPOCH_CHECKPOINT,

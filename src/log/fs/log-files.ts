@@ -13,6 +13,7 @@ import {
   parseOffsetFileName,
   SNAPSHOT_SUFFIX,
   TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
 } from './file-names.ts'
 import type { LogConfig } from '../log-config.ts'
 import { Segment, type SegmentPorts } from '../segment/segment.ts'
@@ -22,6 +23,8 @@ export interface LogFiles {
   readonly baseOffsets: readonly number[]
   /** Offsets of producer snapshots, ascending. */
   readonly snapshots: readonly number[]
+  /** Base offsets of transaction indexes, ascending. */
+  readonly transactionIndexes: readonly number[]
   /** Names that no live log has: unfinished atomic writes, indexes without a segment. */
   readonly leftovers: readonly string[]
 }
@@ -40,7 +43,12 @@ export async function listLogFiles(files: FileSystem, directory: string): Promis
       !withLog.has(file.offset)
     return isOrphan || isLeftoverName(name) ? [name] : []
   })
-  return { baseOffsets, snapshots: offsetsOf(SNAPSHOT_SUFFIX), leftovers }
+  return {
+    baseOffsets,
+    snapshots: offsetsOf(SNAPSHOT_SUFFIX),
+    transactionIndexes: offsetsOf(TRANSACTION_INDEX_SUFFIX),
+    leftovers,
+  }
 }
 
 /** The segments that are there, oldest first; none of their bytes is read. */

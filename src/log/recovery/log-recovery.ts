@@ -28,11 +28,11 @@ import { createSegmentFile, listLogFiles, openSegments, removeLogFiles } from '.
 import type { LogSurroundings } from '../log-options.ts'
 import { loadSnapshot, replayEpochs, replayProducers, segmentIndexOf } from './log-replay.ts'
 import { encodeProducerSnapshot } from '../state/producer-snapshot.ts'
-import type { ProducerState } from '../state/producer-state.ts'
 import { Segment } from '../segment/segment.ts'
 import { finishSwaps } from './unfinished-swaps.ts'
 import { activeSegmentAgeMs } from '../segment/segment-age.ts'
 import { ChainCheck, isForgotten, type SoundEnd } from './chain-check.ts'
+import { type RecoveredTransactions, recoverTransactions } from './transaction-recovery.ts'
 
 export interface RecoveryOptions {
   readonly config: LogConfig
@@ -60,7 +60,7 @@ export interface RecoveredLog {
   readonly epochs: LeaderEpochCache
   /** The epoch checkpoint must be written anew. */
   readonly areEpochsStale: boolean
-  readonly producers: ProducerState
+  readonly transactions: RecoveredTransactions
   /** Offsets of the snapshot files that are there. */
   readonly snapshots: number[]
   /** Null when nothing was cut. */
@@ -107,7 +107,12 @@ export async function recoverLog(ports: LogSurroundings, options: RecoveryOption
   }
   if (!isClean) await makeDurable(ports, segments, recoveryPoint)
   const logEndOffset = segments.at(-1)!.endOffset
-  const producers = await replayProducers(ports, segments, snapshots, logEndOffset, config.producerCountMax)
+  const transactions = await recoverTransactions(
+    ports,
+    segments,
+    { ...found, snapshots },
+    config.producerCountMax,
+  )
   const epochs = await recoverEpochs(ports, segments, savedEpochs, isClean ? logEndOffset : recoveryPoint, {
     logStartOffset,
     logEndOffset,
@@ -117,7 +122,7 @@ export async function recoverLog(ports: LogSurroundings, options: RecoveryOption
   const ageMs = await activeSegmentAgeMs(ports, segments, ports.clock.wallTimeMs())
   segments.at(-1)!.openedMs = ports.clock.monotonicMs() - ageMs
   const areEpochsStale = savedEpochs === null || !haveSameEpochs(savedEpochs, epochs.entries)
-  return { segments, logStartOffset, logEndOffset, epochs, areEpochsStale, producers, snapshots, cut }
+  return { segments, logStartOffset, logEndOffset, epochs, areEpochsStale, transactions, snapshots, cut }
 }
 
 async function readEpochCheckpoint(ports: LogSurroundings): Promise<EpochEntry[] | null> {

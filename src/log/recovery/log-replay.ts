@@ -12,9 +12,11 @@ import { offsetFileName, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import { corruptAt, LogError } from '../log-error.ts'
 import type { LogSurroundings } from '../log-options.ts'
-import { decodeProducerSnapshot } from '../state/producer-snapshot.ts'
+import { decodeProducerSnapshot, type ProducerSnapshot } from '../state/producer-snapshot.ts'
 import { ProducerState } from '../state/producer-state.ts'
 import type { Segment } from '../segment/segment.ts'
+import { readMarkerAt } from '../../records/control-batch.ts'
+import type { AbortedTransaction } from '../transactions/aborted-transactions.ts'
 
 /** Index of the segment that holds `offset`: the last one that begins at or below it, or the first. */
 export function segmentIndexOf(segments: readonly Segment[], offset: number): number {
@@ -94,9 +96,8 @@ export async function findBoundary(
   return found[0] ?? { index, position, offset }
 }
 
-export interface LoadedSnapshot {
+export interface LoadedSnapshot extends ProducerSnapshot {
   readonly offset: number
-  readonly state: ProducerState
 }
 
 /** The newest sound snapshot at or below `offset`, or null. */
@@ -111,9 +112,9 @@ export async function loadSnapshot(
     const path = `${ports.directory}/${offsetFileName(candidate, SNAPSHOT_SUFFIX)}`
     const bytes = await readCache(ports.files, path)
     const identity = { topicId: ports.topicId, partition: ports.partition, offset: candidate }
-    const state =
+    const snapshot =
       bytes && decodeProducerSnapshot(bytes, identity, producerCountMax, ports.clock.monotonicMs())
-    if (state !== null) return { offset: candidate, state }
+    if (snapshot !== null) return { ...snapshot, offset: candidate }
     ports.logger.warn(
       'Cannot read a producer snapshot: it is corrupt; rebuilding the state from an older one',
       { event: 'log.snapshot_corrupt', path },
@@ -130,14 +131,38 @@ export async function replayProducers(
   endOffset: number,
   producerCountMax: number,
 ): Promise<ProducerState> {
+  return (await replayFromSnapshot(ports, segments, snapshots, endOffset, producerCountMax)).state
+}
+
+export interface Replay {
+  readonly state: ProducerState
+  readonly startOffset: number
+  /** For the aborts below `startOffset`. */
+  readonly indexChecksums: ProducerSnapshot['indexChecksums']
+  /** The aborts from `startOffset` on. */
+  readonly aborted: AbortedTransaction[]
+}
+
+/** As `replayProducers`, and also reports the aborted transactions. */
+export async function replayFromSnapshot(
+  ports: LogSurroundings,
+  segments: readonly Segment[],
+  snapshots: readonly number[],
+  endOffset: number,
+  producerCountMax: number,
+): Promise<Replay> {
   const snapshot = await loadSnapshot(ports, snapshots, endOffset, producerCountMax)
   const state = snapshot?.state ?? new ProducerState(producerCountMax)
   const nowMs = ports.clock.monotonicMs()
   const startOffset = snapshot?.offset ?? segments[0]!.baseOffset
+  // The markers of the snapshot's open transactions may have been in the deleted segments after it.
+  if (startOffset < segments[0]!.baseOffset) state.forgetTransactions(startOffset)
+  const aborted: AbortedTransaction[] = []
   let batches = 0
   await walkBatches(segments, startOffset, endOffset, (bytes, at) => {
     const header = readBatchHeader(bytes, at)
-    state.update(header, header.baseOffset, nowMs)
+    const transaction = state.update(header, header.baseOffset, nowMs, readMarkerAt(bytes, at))
+    if (transaction !== null) aborted.push(transaction)
     if (header.producerId >= 0) batches++
   })
   if (batches > 0)
@@ -148,7 +173,7 @@ export async function replayProducers(
       to: endOffset,
       batches,
     })
-  return state
+  return { state, startOffset, indexChecksums: snapshot === null ? [] : snapshot.indexChecksums, aborted }
 }
 
 /**

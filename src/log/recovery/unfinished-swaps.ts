@@ -9,6 +9,7 @@ import {
   parseOffsetFileName,
   SWAP_SUFFIX,
   TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
 } from '../fs/file-names.ts'
 import { LogError } from '../log-error.ts'
 
@@ -59,7 +60,9 @@ export async function finishSwaps(files: FileSystem, directory: string): Promise
     const gone = (await files.list(directory)).filter((other) => {
       const parsed = parseOffsetFileName(other)
       if (parsed === null) return false
-      const isIndex = parsed.suffix === OFFSET_INDEX_SUFFIX || parsed.suffix === TIME_INDEX_SUFFIX
+      const isIndex = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX].includes(
+        parsed.suffix,
+      )
       if (parsed.offset === baseOffset) return isIndex
       return (
         parsed.offset > baseOffset && parsed.offset < endOffset && (isIndex || parsed.suffix === LOG_SUFFIX)

@@ -2,13 +2,15 @@
  * Walks the batches of a segment file: for recovery, for rebuilding what is derived from the log, and for `dump`.
  *
  * Two ways. With `verifies` every byte is read and every CRC is checked. Without, only headers are read, a small read
- * for each batch that is longer than the buffer: the way through bytes that are known to be sound.
+ * for each batch that is longer than the buffer: the way through bytes that are known to be sound. Transaction markers
+ * are always read whole and checked, because their outcome is not in the header.
  *
  * A scan never takes more memory than a read of `READ_BYTES`, or one batch of at most `BATCH_BYTES_MAX`.
  */
 import type { File } from '../../env/index.ts'
-import { BATCH_HEADER_BYTES, batchSizeAt } from '../../records/batch-header.ts'
+import { attributesAt, BATCH_HEADER_BYTES, batchSizeAt } from '../../records/batch-header.ts'
 import { findBatchFault, findHeaderFault } from '../../records/batch-validator.ts'
+import { isMarker } from '../../records/control-batch.ts'
 
 /** Bytes of one read when all bytes are wanted. */
 const READ_BYTES = 2 ** 20
@@ -71,7 +73,7 @@ export async function scanBatches(
     const size = batchSizeAt(buffer, at)
     if (size > BATCH_BYTES_MAX)
       return { position, fault: `Batch size is ${size} bytes: expected at most ${BATCH_BYTES_MAX}` }
-    if (verifies) {
+    if (verifies || isMarker(attributesAt(buffer, at))) {
       if (at + size > buffer.length) {
         buffer = await read(position, Math.min(Math.max(readBytes, size), available))
         bufferPosition = position

@@ -13,7 +13,13 @@ import type { Clock, File, FileSystem } from '../../env/index.ts'
 import { BATCH_HEADER_BYTES, lastOffsetAt, maxTimestampAt, batchSizeAt } from '../../records/batch-header.ts'
 import { scanBatches } from './batch-scan.ts'
 import type { PooledDirectory } from '../fs/file-pool.ts'
-import { LOG_SUFFIX, OFFSET_INDEX_SUFFIX, offsetFileName, TIME_INDEX_SUFFIX } from '../fs/file-names.ts'
+import {
+  LOG_SUFFIX,
+  OFFSET_INDEX_SUFFIX,
+  offsetFileName,
+  TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
+} from '../fs/file-names.ts'
 import { IndexDamagedError, IndexFile } from './index-file.ts'
 import { type LogConfig, RELATIVE_OFFSET_MAX, SEGMENT_BYTES_MAX } from '../log-config.ts'
 import { corruptAt } from '../log-error.ts'
@@ -72,6 +78,8 @@ export class Segment {
   needsSync = false
   /** A write to it is under way or has failed, or a cut is not done: there may be bytes past `writtenBytes`. */
   mayBeTorn = false
+  /** The CRC of its `.txnindex`, or null if it has none: see `transaction-index.ts`. */
+  transactionIndexCrc: number | null = null
 
   readonly #ports: SegmentPorts
   readonly #indexIntervalBytes: number
@@ -136,7 +144,10 @@ export class Segment {
 
   /** Paths of its files. */
   get paths(): readonly string[] {
-    return [this.path, this.offsetIndex.path, this.timeIndex.path]
+    const paths = [this.path, this.offsetIndex.path, this.timeIndex.path]
+    if (this.transactionIndexCrc !== null)
+      paths.push(`${this.#ports.directory}/${offsetFileName(this.baseOffset, TRANSACTION_INDEX_SUFFIX)}`)
+    return paths
   }
 
   /** Whether a batch must go to the next segment. */

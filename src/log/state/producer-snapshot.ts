@@ -2,7 +2,7 @@
  * Producer state on disk: `<offset>.snapshot` holds the state folded from all batches below that offset.
  *
  *   snapshot := version: int16 = 1 | crc: uint32 | count: int32 | entry × count | trailer
- *   trailer  := offset: int64 | owner: uint32 | earlier × count
+ *   trailer  := offset: int64 | owner: uint32 | earlier × count | the section of snapshot-transactions.ts
  *   entry    := producerId: int64 | producerEpoch: int16 | lastSequence: int32 | lastOffset: int64 | offsetDelta: int32
  *               | timestamp: int64 | coordinatorEpoch: int32 | currentTransactionFirstOffset: int64      46 bytes
  *   earlier  := lastWrittenOffset: int64 | count: uint8 | batch × count
@@ -20,6 +20,8 @@
  */
 import { crc32c } from '../../bytes/crc32c.ts'
 import { BATCHES_KEPT, ProducerEntry, ProducerState } from './producer-state.ts'
+import { decodeTransactionSection, encodeTransactionSection } from './snapshot-transactions.ts'
+import type { IndexChecksum } from '../transactions/transaction-index.ts'
 
 const VERSION = 1
 const CRC_POSITION = 2
@@ -41,11 +43,22 @@ export interface SnapshotIdentity {
   readonly offset: number
 }
 
-export function encodeProducerSnapshot(state: ProducerState, identity: SnapshotIdentity): Uint8Array {
+export interface ProducerSnapshot {
+  readonly state: ProducerState
+  /** They cover every abort marker below the snapshot. Null in a file that Kafka wrote. */
+  readonly indexChecksums: readonly IndexChecksum[] | null
+}
+
+export function encodeProducerSnapshot(
+  state: ProducerState,
+  identity: SnapshotIdentity,
+  checksums: readonly IndexChecksum[] = [],
+): Uint8Array {
+  const section = encodeTransactionSection({ checksums, unreplicated: state.transactions.unreplicated })
   const entries = [...state.entries()]
   const size = entries.reduce(
     (sum, entry) => sum + ENTRY_BYTES + EARLIER_HEADER_BYTES + Math.max(0, entry.count - 1) * BATCH_BYTES,
-    ENTRIES_POSITION + TRAILER_HEADER_BYTES,
+    ENTRIES_POSITION + TRAILER_HEADER_BYTES + section.length,
   )
   const bytes = new Uint8Array(size)
   const view = new DataView(bytes.buffer)
@@ -56,7 +69,7 @@ export function encodeProducerSnapshot(state: ProducerState, identity: SnapshotI
     const last =
       entry.count > 0
         ? entry.batchAt(entry.count - 1)
-        : { lastSequence: -1, lastOffset: -1, offsetDelta: 0, timestampMs: -1 }
+        : { lastSequence: -1, lastOffset: -1, offsetDelta: 0, timestampMs: entry.lastTimestampMs }
     view.setBigInt64(position, BigInt(entry.producerId))
     view.setInt16(position + 8, entry.epoch)
     view.setInt32(position + 10, last.lastSequence)
@@ -84,6 +97,7 @@ export function encodeProducerSnapshot(state: ProducerState, identity: SnapshotI
       position += BATCH_BYTES
     }
   }
+  bytes.set(section, position)
   view.setUint32(CRC_POSITION, crc32c(bytes, CRC_RANGE_START))
   return bytes
 }
@@ -98,7 +112,7 @@ export function decodeProducerSnapshot(
   identity: SnapshotIdentity | null,
   countMax: number,
   nowMs: number,
-): ProducerState | null {
+): ProducerSnapshot | null {
   if (bytes.length < ENTRIES_POSITION) return null
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (view.getInt16(0) !== VERSION) return null
@@ -108,6 +122,7 @@ export function decodeProducerSnapshot(
   if (count < 0 || trailerPosition > bytes.length) return null
   const hasTrailer = trailerPosition < bytes.length
   const state = new ProducerState(countMax)
+  const openOffsets: number[] = []
   let position = trailerPosition
   if (hasTrailer) {
     if (position + TRAILER_HEADER_BYTES > bytes.length) return null
@@ -126,6 +141,8 @@ export function decodeProducerSnapshot(
     entry.coordinatorEpoch = view.getInt32(at + 34)
     entry.transactionFirstOffset = transactionFirstOffset
     entry.lastOffset = lastOffset
+    entry.lastTimestampMs = timestampMs
+    if (transactionFirstOffset >= 0) openOffsets.push(transactionFirstOffset)
     if (hasTrailer) {
       if (position + EARLIER_HEADER_BYTES > bytes.length) return null
       const lastWrittenOffset = SAFE(view.getBigInt64(position))
@@ -145,7 +162,10 @@ export function decodeProducerSnapshot(
     if (lastSequence >= 0) entry.push(lastSequence, lastOffset, view.getInt32(at + 22), timestampMs)
     state.restore(entry)
   }
-  return !hasTrailer || position === bytes.length ? state : null
+  const section = decodeTransactionSection(bytes.subarray(position))
+  if (section === null) return null
+  state.transactions.restore(openOffsets, section.unreplicated)
+  return { state, indexChecksums: hasTrailer ? section.checksums : null }
 }
 
 function ownerOf({ topicId, partition }: SnapshotIdentity): number {

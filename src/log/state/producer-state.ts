@@ -14,7 +14,11 @@
  *
  * @see KIP-98, KIP-360 (a producer whose state was lost may go on at any sequence).
  */
-import { isControl, isTransactional, type BatchHeader } from '../../records/batch-header.ts'
+import { isControl, isTransactional, NO_SEQUENCE, type BatchHeader } from '../../records/batch-header.ts'
+import { replacesMarker } from '../../records/batch-filter.ts'
+import type { MarkerOutcome } from '../../records/control-batch.ts'
+import type { AbortedTransaction } from '../transactions/aborted-transactions.ts'
+import { OpenTransactions } from '../transactions/open-transactions.ts'
 
 /** Batches remembered per producer: what Kafka's clients may have in flight with idempotence. */
 export const BATCHES_KEPT = 5
@@ -22,8 +26,23 @@ export const BATCHES_KEPT = 5
 /** Share of the producers that goes when there are too many: one in this, so that the scan for them is rare. */
 const EVICTED_SHARE = 10
 const SEQUENCE_MAX = 2 ** 31 - 1
+const EPOCH_MAX = 2 ** 15 - 1
 
-export type SequenceError = 'OUT_OF_ORDER_SEQUENCE_NUMBER' | 'INVALID_PRODUCER_EPOCH'
+export type SequenceError =
+  | 'OUT_OF_ORDER_SEQUENCE_NUMBER'
+  | 'INVALID_PRODUCER_EPOCH'
+  | 'INVALID_TXN_STATE'
+  | 'TRANSACTION_COORDINATOR_FENCED'
+
+/** A coordinator's request to end a transaction in one partition. */
+export interface TransactionMarker {
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly coordinatorEpoch: number
+  readonly isCommit: boolean
+  /** From version 2, a marker has a higher producer epoch than the transaction that it ends (KIP-890). */
+  readonly transactionVersion: number
+}
 
 export type ProducerCheck =
   | { readonly kind: 'new' }
@@ -54,6 +73,8 @@ export class ProducerEntry {
   transactionFirstOffset = -1
   /** Last offset that it wrote, markers on its behalf included: who has been silent longest. */
   lastOffset = -1
+  /** The timestamp of its last batch or marker, or -1. */
+  lastTimestampMs = -1
   /** Monotonic ms of its last append or of the start of this process; not part of the fold. */
   lastSeenMs: number
   count = 0
@@ -111,6 +132,7 @@ export class ProducerEntry {
 }
 
 export class ProducerState {
+  readonly transactions = new OpenTransactions()
   readonly #entries = new Map<number, ProducerEntry>()
   #countMax: number
 
@@ -146,7 +168,41 @@ export class ProducerState {
         `Cannot append a batch of producer ${header.producerId}: epoch is ${header.producerEpoch}, expected ${entry.epoch} or more`,
       )
     }
-    if (isControl(header.attributes)) return NEW
+    // Markers and the group coordinator's transactional offsets have no sequence.
+    if (isControl(header.attributes) || header.baseSequence === NO_SEQUENCE) return NEW
+    const check = this.#checkSequence(header, entry)
+    if (check !== NEW || entry.transactionFirstOffset < 0 || isTransactional(header.attributes)) return check
+    return refused(
+      'INVALID_TXN_STATE',
+      `Cannot append a non-transactional batch of producer ${header.producerId}: its transaction from offset ${entry.transactionFirstOffset} is open`,
+    )
+  }
+
+  /** Fences markers of an earlier transaction or coordinator (docs/faults.md T4). A repeated marker passes and ends nothing. */
+  checkMarker({
+    producerId,
+    producerEpoch,
+    coordinatorEpoch,
+    transactionVersion,
+  }: TransactionMarker): ProducerCheck {
+    const entry = this.#entries.get(producerId)
+    if (entry === undefined) return NEW
+    const mustBump = transactionVersion >= 2 && entry.transactionFirstOffset >= 0 && entry.epoch < EPOCH_MAX
+    const epochMin = mustBump ? entry.epoch + 1 : entry.epoch
+    if (producerEpoch < epochMin) {
+      return refused(
+        'INVALID_PRODUCER_EPOCH',
+        `Cannot append a marker of producer ${producerId}: epoch is ${producerEpoch}, expected ${epochMin} or more`,
+      )
+    }
+    if (coordinatorEpoch >= entry.coordinatorEpoch) return NEW
+    return refused(
+      'TRANSACTION_COORDINATOR_FENCED',
+      `Cannot append a marker of producer ${producerId}: coordinator epoch is ${coordinatorEpoch}, expected ${entry.coordinatorEpoch} or more`,
+    )
+  }
+
+  #checkSequence(header: BatchHeader, entry: ProducerEntry): ProducerCheck {
     if (header.producerEpoch > entry.epoch) {
       return header.baseSequence === 0
         ? NEW
@@ -173,32 +229,65 @@ export class ProducerState {
    *
    * @param baseOffset - The assigned one; `header` may be from before the assignment.
    * @param nowMs - Monotonic ms, for expiry only.
+   * @param marker - The content of the batch, if it is a transaction marker.
+   * @returns The transaction that the batch aborts, if any.
    */
-  update(header: BatchHeader, baseOffset: number, nowMs: number): void {
-    if (header.producerId < 0) return
+  update(
+    header: BatchHeader,
+    baseOffset: number,
+    nowMs: number,
+    marker: MarkerOutcome | null = null,
+  ): AbortedTransaction | null {
+    if (header.producerId < 0) {
+      if (replacesMarker(header)) this.forgetTransactions(baseOffset + header.lastOffsetDelta)
+      return null
+    }
     let entry = this.#entries.get(header.producerId)
-    if (entry === undefined || header.producerEpoch > entry.epoch) {
-      const transactionFirstOffset = entry?.transactionFirstOffset ?? -1
-      const coordinatorEpoch = entry?.coordinatorEpoch ?? -1
-      const isNew = entry === undefined
+    const isNew = entry === undefined
+    if (entry === undefined) {
       entry = new ProducerEntry(header.producerId, header.producerEpoch, nowMs)
-      entry.transactionFirstOffset = transactionFirstOffset
-      entry.coordinatorEpoch = coordinatorEpoch
-      entry.lastOffset = baseOffset
       this.#entries.set(header.producerId, entry)
-      if (isNew) this.#evict()
+    } else if (header.producerEpoch > entry.epoch) {
+      entry.epoch = header.producerEpoch
+      entry.count = 0
     }
     const lastOffset = baseOffset + header.lastOffsetDelta
     entry.lastSeenMs = nowMs
     entry.lastOffset = lastOffset
-    if (isControl(header.attributes)) {
-      entry.transactionFirstOffset = -1
-      return
+    entry.lastTimestampMs = header.maxTimestamp
+    let aborted: AbortedTransaction | null = null
+    if (isControl(header.attributes)) aborted = this.#endTransaction(entry, lastOffset, marker)
+    else {
+      if (isTransactional(header.attributes) && entry.transactionFirstOffset < 0) {
+        entry.transactionFirstOffset = baseOffset
+        this.transactions.begin(baseOffset)
+      }
+      if (header.baseSequence !== NO_SEQUENCE)
+        entry.push(lastSequenceOf(header), lastOffset, header.lastOffsetDelta, header.maxTimestamp)
     }
-    if (isTransactional(header.attributes) && entry.transactionFirstOffset < 0) {
-      entry.transactionFirstOffset = baseOffset
-    }
-    entry.push(lastSequenceOf(header), lastOffset, header.lastOffsetDelta, header.maxTimestamp)
+    if (isNew) this.#evict()
+    return aborted
+  }
+
+  /** Ends the open transactions of an outdated snapshot: their batches up to `offset` are no longer in the log. */
+  forgetTransactions(offset: number): void {
+    if (this.transactions.firstOpenOffset === Infinity) return
+    for (const entry of this.#entries.values()) this.#endTransaction(entry, offset, null)
+  }
+
+  #endTransaction(
+    entry: ProducerEntry,
+    lastOffset: number,
+    marker: MarkerOutcome | null,
+  ): AbortedTransaction | null {
+    if (marker !== null) entry.coordinatorEpoch = marker.coordinatorEpoch
+    const { producerId, transactionFirstOffset: firstOffset } = entry
+    if (firstOffset < 0) return null
+    entry.transactionFirstOffset = -1
+    this.transactions.end(firstOffset, lastOffset)
+    if (marker?.verdict !== 'abort') return null
+    const lastStableOffset = Math.min(this.transactions.firstOpenOffset, lastOffset + 1)
+    return { producerId, firstOffset, lastOffset, lastStableOffset }
   }
 
   /** Takes an entry from a snapshot. */

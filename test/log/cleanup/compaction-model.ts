@@ -254,6 +254,7 @@ export async function strayNames(
   list: (path: string) => Promise<readonly string[]>,
 ): Promise<string[]> {
   const names = await list(`${manager.directory}/orders-0`)
-  const isOurs = /^(\d{20}\.(log|index|timeindex|snapshot)|leader-epoch-checkpoint|partition\.metadata)$/
+  const isOurs =
+    /^(\d{20}\.(log|index|timeindex|txnindex|snapshot)|leader-epoch-checkpoint|partition\.metadata)$/
   return names.filter((name) => !isOurs.test(name))
 }

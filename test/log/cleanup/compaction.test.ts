@@ -304,7 +304,7 @@ describe('A compacted log', () => {
     )
   })
 
-  it('T6: keeps markers, and lets no record of a transaction, which may be aborted, supersede another', async () => {
+  it('T6: removes aborted records, which supersede nothing, and keeps their marker', async () => {
     await withCompacted('aborted', {}, async (scene) => {
       scene.put(['a', 'committed'])
       const records = [{ key: 'a', value: 'aborted' }]
@@ -313,7 +313,7 @@ describe('A compacted log', () => {
       scene.model.appendMarker(scene.log, 7)
       fill(scene)
       await scene.clean()
-      expect((await scene.keys()).slice(0, 2)).toEqual(['0 a=committed', '1 a=aborted'])
+      expect((await scene.keys()).filter((key) => key.includes(' a='))).toEqual(['0 a=committed'])
       const bytes = await readAll(scene.log)
       expect(readBatchHeader(bytes, 0).baseOffset).toBe(0)
       scene.put(['a', 'later'])

@@ -50,8 +50,9 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'followers-know-no-producers',
     file: 'src/log/log-core.ts',
-    find: '    this.producers.update(header, baseOffset, nowMs)\n',
-    replace: '    if (header.leaderEpoch !== leaderEpoch) this.producers.update(header, baseOffset, nowMs)\n',
+    find: 'this.producers.update(header, baseOffset, nowMs, marker)',
+    replace:
+      'header.leaderEpoch === leaderEpoch ? null : this.producers.update(header, baseOffset, nowMs, marker)',
     what: 'a follower takes no note of producers, so that the next leader does not know what it has of them',
     breaks: ['P1', 'P2'],
     scenarios: ['TX-1'],
@@ -62,8 +63,9 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'checked-in-one-turn-noted-in-the-next',
     file: 'src/log/log-core.ts',
-    find: '    this.producers.update(header, baseOffset, nowMs)\n',
-    replace: '    void Promise.resolve().then(() => this.producers.update(header, baseOffset, nowMs))\n',
+    find: 'this.producers.update(header, baseOffset, nowMs, marker)',
+    replace:
+      '(void Promise.resolve().then(() => this.producers.update(header, baseOffset, nowMs, marker)), null)',
     what: 'a batch is checked against its producer’s state before the one ahead of it is noted there',
     breaks: ['P1'],
     scenarios: ['TX-3'],

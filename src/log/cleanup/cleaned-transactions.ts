@@ -1,0 +1,43 @@
+/**
+ * What one compaction pass knows about transactions: which batches were aborted, and which markers still decide a batch.
+ * The pass stays below the last stable offset, so every transaction that it meets has ended.
+ */
+import { attributesAt, baseOffsetAt, isTransactional, producerIdAt } from '../../records/batch-header.ts'
+import { type AbortedTransaction, countEndingBelow } from '../transactions/aborted-transactions.ts'
+
+export class CleanedTransactions {
+  readonly #abortedByProducer = new Map<number, AbortedTransaction[]>()
+  /** Producers with a batch in the cleaned log whose marker the pass has not reached. */
+  readonly #open = new Set<number>()
+
+  /** @param aborted - By first offset. */
+  constructor(aborted: readonly AbortedTransaction[]) {
+    for (const entry of aborted) {
+      const entries = this.#abortedByProducer.get(entry.producerId)
+      if (entries === undefined) this.#abortedByProducer.set(entry.producerId, [entry])
+      else entries.push(entry)
+    }
+  }
+
+  /** Whether a transaction is open at this point of the cleaned log. */
+  get hasOpen(): boolean {
+    return this.#open.size > 0
+  }
+
+  isAborted(batch: Uint8Array): boolean {
+    if (!isTransactional(attributesAt(batch, 0))) return false
+    const entries = this.#abortedByProducer.get(producerIdAt(batch, 0)) ?? []
+    const offset = baseOffsetAt(batch, 0)
+    return (entries[countEndingBelow(entries, offset)]?.firstOffset ?? Infinity) <= offset
+  }
+
+  /** Call for each data batch that stays, with or without records, in log order. */
+  keep(batch: Uint8Array): void {
+    if (isTransactional(attributesAt(batch, 0))) this.#open.add(producerIdAt(batch, 0))
+  }
+
+  /** Call for each marker, in log order. @returns Whether a batch of its transaction stays. */
+  end(producerId: number): boolean {
+    return this.#open.delete(producerId)
+  }
+}
