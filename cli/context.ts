@@ -1,4 +1,5 @@
 /** What a command gets from the process it runs in, so that a test can hand it something else. */
+import type { Readable } from 'node:stream'
 import { EXIT } from './exit-codes.ts'
 import type { ExitCode } from './exit-codes.ts'
 import { Terminal } from './terminal/terminal.ts'
@@ -8,7 +9,7 @@ export interface Context {
   readonly out: Terminal
   /** Everything that is said beside them: errors, progress, summaries. */
   readonly err: Terminal
-  readonly input: NodeJS.ReadableStream & { readonly isTTY?: boolean }
+  readonly input: Readable & { readonly isTTY?: boolean }
   readonly environment: Readonly<Record<string, string | undefined>>
   /** What the process will answer; a command that fails without throwing sets it. */
   exitCode: ExitCode

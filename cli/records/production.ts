@@ -89,7 +89,7 @@ export class Production {
 
   async #read(producer: Producer, file: string): Promise<void> {
     const { err, input } = this.#context
-    this.#stream = file === STDIN ? (input as Readable) : createReadStream(file)
+    this.#stream = file === STDIN ? input : createReadStream(file)
     this.#files.push({ file, linesBefore: this.#readLines })
     const noted = new Set<string>()
     const note = (text: string): void => {

@@ -4,8 +4,7 @@
  * A value has every field. What the version does not carry is at its fallback, so decoding must give the value back as
  * it was.
  */
-/* eslint-disable @typescript-eslint/no-explicit-any, @typescript-eslint/no-unsafe-return, @typescript-eslint/no-unsafe-assignment,
-   @typescript-eslint/no-unsafe-member-access -- values of any message, whose types only the declarations know */
+/* eslint-disable @typescript-eslint/no-explicit-any -- values of any message, whose types only the declarations know */
 import fc from 'fast-check'
 import { ZERO_UUID } from '../../src/bytes/uuid.ts'
 import { OWN_TAG_FIRST } from '../../src/protocol/schema/check.ts'

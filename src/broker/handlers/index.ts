@@ -75,7 +75,7 @@ const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
   DrainBroker: anyBroker(askController('DrainBroker')),
 }
 
-/** The declaration for a decoded request. The compiler cannot pair a name with its messages through a union. */
+/** The declaration for a decoded request. */
 export function declarationOf(name: ClientApiName): ApiDeclaration<ClientApiName> {
-  return declarations[name] as unknown as ApiDeclaration<ClientApiName>
+  return declarations[name]
 }

@@ -11,7 +11,7 @@ const READ_AHEAD_FRAME = /pumpTo\w+ \(node:|node:internal\/streams\/from:|readab
 const STACK_FRAMES = 20
 
 export const nodeStreams: NodeStreams = {
-  writerOf: (destination) => writerOf(destination as Writable),
+  writerOf: (destination: unknown) => writerOf(destination as Writable),
   isCaller() {
     const limit = Error.stackTraceLimit
     Reflect.set(Error, 'stackTraceLimit', STACK_FRAMES) // An assignment throws under --frozen-intrinsics.

@@ -277,7 +277,6 @@ describe.each(FORMS)('$form', ({ make }) => {
 
 describe('hidden classes', () => {
   setFlagsFromString('--allow-natives-syntax')
-  // eslint-disable-next-line @typescript-eslint/no-implied-eval -- syntax that only V8 knows
   const hasSameMap = new Function('a', 'b', 'return %HaveSameMap(a, b)') as (a: object, b: object) => boolean
 
   const decodeIn = <S extends Shape>(declared: Message<S>, version: number, body: InferInput<Message<S>>) => {
