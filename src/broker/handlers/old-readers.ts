@@ -25,7 +25,7 @@ export function readableSlice(slice: LogSlice, apiVersion: number): LogSlice | E
     position += batchSizeAt(bytes, position)
   if (position === 0) return 'UNSUPPORTED_COMPRESSION_TYPE'
   const endOffset = position < bytes.length ? baseOffsetAt(bytes, position) : slice.endOffset
-  return { chunks: [bytes.subarray(0, position)], bytes: position, startOffset: slice.startOffset, endOffset }
+  return { ...slice, chunks: [bytes.subarray(0, position)], bytes: position, endOffset }
 }
 
 /** `error` in a word that a reader of `apiVersion` knows. */
