@@ -94,6 +94,14 @@ export class RabbitConnection {
     this.#socket.write(bytes)
   }
 
+  async create(stream: string, settings: Readonly<Record<string, string>>): Promise<void> {
+    await this.#ask(KEY.create, string(stream), map(settings))
+  }
+
+  async delete(stream: string): Promise<void> {
+    await this.#ask(KEY.delete, string(stream))
+  }
+
   /** Who holds the stream. */
   async findTopology(stream: string): Promise<Topology> {
     // The one answer without a code of its own: each stream in it has one.

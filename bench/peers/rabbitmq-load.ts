@@ -8,7 +8,6 @@
  * publisher without a name is not checked for duplicates.
  *
  * Values are stored as they are: the server does not look into them, though its own clients put AMQP's data section around.
- * The official client therefore cannot read them; it creates and deletes the stream and checks its replicas.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Histogram } from '../histogram.ts'
@@ -48,32 +47,17 @@ interface PublishFrame {
 
 export async function rabbitmqLoad({ port, hasSubEntries }: RabbitLoadParameters) {
   const admin = await RabbitConnection.open(port)
-  const { connect } = await import('rabbitmq-stream-js-client')
-  const official = await connect({
-    hostname: '127.0.0.1',
-    port,
-    username: 'guest',
-    password: 'guest',
-    vhost: '/',
-    heartbeat: 0,
-  })
   let connection = admin
   let stream = ''
   return {
     prepare: async (wanted: string): Promise<void> => {
       stream = wanted
-      await official.createStream({
-        stream,
-        arguments: { 'initial-cluster-size': REPLICAS, 'queue-leader-locator': 'client-local' },
-      })
+      await admin.create(stream, { 'initial-cluster-size': String(REPLICAS), 'queue-leader-locator': 'client-local' }) // prettier-ignore
       try {
         connection = await RabbitConnection.open(await awaitReplicas(admin, stream))
-        const [metadata] = await official.queryMetadata({ streams: [stream] })
-        if (metadata?.replicas?.length !== REPLICAS - 1)
-          throw new Error('Cannot create a stream in RabbitMQ: the official client reports missing replicas')
         await connection.declarePublisher(stream)
       } catch (error) {
-        await official.deleteStream({ stream })
+        await admin.delete(stream)
         throw error
       }
     },
@@ -97,7 +81,7 @@ export async function rabbitmqLoad({ port, hasSubEntries }: RabbitLoadParameters
     },
     remove: async (): Promise<void> => {
       connection.close()
-      await official.deleteStream({ stream })
+      await admin.delete(stream)
     },
   }
 }

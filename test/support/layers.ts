@@ -220,7 +220,6 @@ export const PEER_CLIENTS: readonly string[] = [
   '@nats-io/jetstream',
   '@nats-io/transport-node',
   '@redis/client',
-  'rabbitmq-stream-js-client',
 ]
 
 /** Folders that may import `node:` modules. */

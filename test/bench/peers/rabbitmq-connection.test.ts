@@ -68,8 +68,8 @@ describe('RabbitConnection', () => {
 
   it('rejects a question whose answer is an error', async () => {
     const client = await open()
-    answers.set(KEY.declarePublisher, uint16(5))
-    await expect(client.declarePublisher('s')).rejects.toThrow('code 5')
+    answers.set(KEY.create, uint16(5))
+    await expect(client.create('s', {})).rejects.toThrow('code 5')
   })
 
   it('finds the port of the leader and the number of replicas', async () => {
@@ -111,10 +111,10 @@ describe('RabbitConnection', () => {
   it('rejects what waits for an answer once the connection ends, and what is asked later', async () => {
     const client = await open()
     onKey = (key) => {
-      if (key === KEY.declarePublisher) socket!.destroy()
+      if (key === KEY.delete) socket!.destroy()
     }
-    await expect(client.declarePublisher('s')).rejects.toThrow(/closed the connection|ECONNRESET/)
-    await expect(client.declarePublisher('s')).rejects.toThrow(/closed the connection|ECONNRESET/)
+    await expect(client.delete('s')).rejects.toThrow(/closed the connection|ECONNRESET/)
+    await expect(client.delete('s')).rejects.toThrow(/closed the connection|ECONNRESET/)
   })
 
   it('ends with a frame that cannot be one', async () => {
