@@ -12,7 +12,7 @@
 import { ALL_BROKERS, BROKER_RESOURCE, configsOf } from '../metadata/cluster-image.ts'
 import { explainConfig } from '../metadata/config-resolution.ts'
 import { quote } from '../metadata/config-table.ts'
-import { FEATURES, MILLRACE_VERSION } from '../metadata/features.ts'
+import { derivedLevels, FEATURES, MILLRACE_VERSION, TRANSACTION_VERSION } from '../metadata/features.ts'
 import type { FeatureRange, NodeFeatures, SupportedFeature } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
@@ -74,7 +74,7 @@ export const updateFeatures: Concern<RequestOf<'UpdateFeatures'>, ResponseOf<'Up
         const message = `Cannot finalize ${quote(name)} at level ${level}: ${problem}`
         return { records: [], response: updateFeatures.refuse(request, 'INVALID_UPDATE_VERSION', message) }
       }
-      if (level !== (context.image.features.get(name) ?? 0))
+      if (FEATURES.has(name) && level !== (context.image.features.get(name) ?? 0))
         records.push({ kind: 'featureLevel', name, featureLevel: level })
     }
     const results = request.featureUpdates.map(({ feature }) => ({ feature, ...SUCCESS }))
@@ -90,6 +90,10 @@ export const updateFeatures: Concern<RequestOf<'UpdateFeatures'>, ResponseOf<'Up
 function findProblem(update: FeatureUpdate, context: DecisionContext): string | null {
   const { feature: name, maxVersionLevel: level, upgradeType, allowDowngrade } = update
   if (upgradeType < UPGRADE || upgradeType > UNSAFE_DOWNGRADE) return `unknown upgrade type ${upgradeType}`
+  if (name === TRANSACTION_VERSION) {
+    const isInEffect = new Map(derivedLevels(context.image)).get(name) === level
+    return isInEffect ? null : `it follows ${MILLRACE_VERSION} and cannot be set separately`
+  }
   const current = context.image.features.get(name) ?? 0
   const supported = FEATURES.get(name)
   if (supported === undefined)

@@ -20,11 +20,13 @@ export const BURST = 10
 
 export class AppendRounds {
   readonly #clock: Pick<Clock, 'after' | 'endOfTurn' | 'monotonicMs'>
+  readonly #roundMs: number
   #waiting: (() => void)[] = []
   /** Monotonic: when all rounds so far are paid for, one for each `ROUND_MS`. */
   #paidMs = -Infinity
 
-  constructor(clock: Pick<Clock, 'after' | 'endOfTurn' | 'monotonicMs'>) {
+  constructor(clock: Pick<Clock, 'after' | 'endOfTurn' | 'monotonicMs'>, roundMs: number = ROUND_MS) {
+    this.#roundMs = roundMs
     this.#clock = clock
   }
 
@@ -32,14 +34,14 @@ export class AppendRounds {
   join(append: () => void): void {
     this.#waiting.push(append)
     if (this.#waiting.length > 1) return
-    const waitMs = this.#paidMs - (BURST - 1) * ROUND_MS - this.#clock.monotonicMs()
+    const waitMs = this.#paidMs - (BURST - 1) * this.#roundMs - this.#clock.monotonicMs()
     const run = (): void => this.#run()
     if (waitMs <= 0) this.#clock.endOfTurn(run)
     else this.#clock.after(waitMs, run)
   }
 
   #run(): void {
-    this.#paidMs = Math.max(this.#paidMs, this.#clock.monotonicMs()) + ROUND_MS
+    this.#paidMs = Math.max(this.#paidMs, this.#clock.monotonicMs()) + this.#roundMs
     const waiting = this.#waiting
     this.#waiting = []
     let index = 0

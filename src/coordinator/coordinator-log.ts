@@ -12,6 +12,15 @@ export type CoordinatorAppend =
   | { readonly kind: 'appended'; readonly baseOffset: number; readonly endOffset: number }
   | { readonly kind: 'rejected'; readonly error: ErrorName; readonly message: string }
 
+/** Ends a producer's transaction in one partition. */
+export interface TransactionMarker {
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly coordinatorEpoch: number
+  readonly isCommit: boolean
+  readonly transactionVersion: number
+}
+
 /** Whole batches, in order. */
 export interface CoordinatorSlice {
   /** Cut anywhere; shared with the log, so nobody may change or keep them. */
@@ -37,6 +46,7 @@ export interface CoordinatorLog {
   findAppendFault(): ErrorName | null
   /** Appends one batch in this turn; the bytes are handed over. */
   append(batch: Uint8Array): CoordinatorAppend
+  appendMarker(marker: TransactionMarker): CoordinatorAppend
   /**
    * Reads up to the end of the log, what is not committed included. At least one batch, however large, if there is one.
    *

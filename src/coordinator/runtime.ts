@@ -21,7 +21,7 @@ import { AppendRounds } from './append-rounds.ts'
 import type { CoordinatorLog } from './coordinator-log.ts'
 import type { RecordCodec } from './record-codec.ts'
 import { CoordinatorFailure } from './shard-context.ts'
-import type { ShardWrite } from './shard-context.ts'
+import type { ShardWrite, TransactionalWrite, TransactionReplay } from './shard-context.ts'
 import { loadShard } from './shard-loader.ts'
 import { ShardWriter } from './shard-writer.ts'
 
@@ -29,6 +29,8 @@ import { ShardWriter } from './shard-writer.ts'
 export interface Shard<R> {
   /** The only way in which the state changes: by a record of the log, or one that is about to be in it. */
   replay(record: R): void
+  /** Absent if the log takes no part in transactions. */
+  readonly transactions?: TransactionReplay<R>
   /** The log was replayed to its end: what is not in it, such as timers, begins now. */
   loaded(): void
   /** Answers all who wait, and cancels all timers. Called once; nothing is called afterwards. */
@@ -40,7 +42,9 @@ export interface RuntimeOptions<R, S extends Shard<R>> {
   readonly topic: string
   readonly codec: RecordCodec<R>
   /** Makes an empty state. `write` is refused until it is loaded. */
-  readonly createShard: (index: number, write: ShardWrite<R>) => S
+  readonly createShard: (index: number, write: ShardWrite<R>, leaderEpoch: number) => S
+  /** The average pause between appends under load (append-rounds.ts). */
+  readonly roundMs?: number
   /** How long a write may take to be committed, in ms. */
   readonly writeTimeoutMs: number
 }
@@ -82,7 +86,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     options: RuntimeOptions<R, S>,
   ) {
     this.#ports = ports
-    this.#rounds = new AppendRounds(ports.clock)
+    this.#rounds = new AppendRounds(ports.clock, options.roundMs)
     this.#options = options
   }
 
@@ -160,7 +164,11 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     const { log } = led
     const { index: partition, leaderEpoch } = log
     const giveUp = new AbortController()
-    const shard = this.#options.createShard(partition, (records) => this.#write(led, shard, records))
+    const shard = this.#options.createShard(
+      partition,
+      (records, transaction) => this.#write(led, shard, records, transaction),
+      leaderEpoch,
+    )
     led.state = { kind: 'loading', giveUp, shard }
     this.#loadCount++
     const startedMs = clock.monotonicMs()
@@ -168,6 +176,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
       const { endOffset, recordCount } = await loadShard(clock, log, {
         codec: this.#options.codec,
         replay: (record) => shard.replay(record),
+        transactions: shard.transactions,
         signal: giveUp.signal,
       })
       // A microtask has passed since; what the log has done in it, the writer finds out.
@@ -201,6 +210,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
       timeoutMs: this.#options.writeTimeoutMs,
       codec: this.#options.codec,
       replay: (record) => shard.replay(record),
+      transactions: shard.transactions,
       onEnd: (reason) => this.#ended(led, shard, reason),
     })
     led.state = { kind: 'ready', writer, shard, sinceMs: this.#ports.clock.monotonicMs() }
@@ -249,10 +259,15 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     led.state = { kind: 'waiting', cancel }
   }
 
-  async #write(led: Led<R, S>, shard: S, records: readonly R[]): Promise<void> {
+  async #write(
+    led: Led<R, S>,
+    shard: S,
+    records: readonly R[],
+    transaction?: TransactionalWrite,
+  ): Promise<void> {
     const { state } = led
     if (state.kind === 'ready' && state.shard === shard) {
-      await state.writer.write(records)
+      await state.writer.write(records, transaction)
       return
     }
     const isLoading = state.kind === 'loading' && state.shard === shard

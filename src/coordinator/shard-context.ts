@@ -8,6 +8,7 @@
 import type { Clock, Logger, Random } from '../env/index.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import type { ErrorName } from '../protocol/errors.ts'
+import type { TransactionMarker } from './coordinator-log.ts'
 
 /**
  * Appends the records atomically and replays each into the state within the call. Resolves when they and all earlier
@@ -16,7 +17,16 @@ import type { ErrorName } from '../protocol/errors.ts'
  * @throws {CoordinatorFailure} (as a rejection) if the commit cannot be confirmed. If the append was rejected, nothing was
  *   replayed. Otherwise the shard is closed, and the records may or may not be in the log.
  */
-export type ShardWrite<R> = (records: readonly R[]) => Promise<void>
+export type ShardWrite<R> = (records: readonly R[], transaction?: TransactionalWrite) => Promise<void>
+
+/** Makes the records of a write part of a producer's transaction or, without records, ends that transaction. */
+export type TransactionalWrite = Pick<TransactionMarker, 'producerId' | 'producerEpoch'> | TransactionMarker
+
+/** How a state machine replays transactional writes. */
+export interface TransactionReplay<R> {
+  record(record: R, producerId: number): void
+  marker(producerId: number, isCommit: boolean): void
+}
 
 /** `R` is the coordinator's record type, and `Config` holds its settings. */
 export interface ShardContext<R, Config> {
@@ -41,5 +51,16 @@ export class CoordinatorFailure extends Error {
   constructor(error: ErrorName, message: string, options?: ErrorOptions) {
     super(message, options)
     this.error = error
+  }
+}
+
+/** The error of an operation that can reject with `CoordinatorFailure`, or NONE. */
+export async function errorOf(operation: Promise<void>): Promise<ErrorName> {
+  try {
+    await operation
+    return 'NONE'
+  } catch (error) {
+    if (error instanceof CoordinatorFailure) return error.error
+    throw error
   }
 }

@@ -7,15 +7,23 @@
  *   broker leads, so they are there to stay. Anything else is a failure, and a state that failed to load answers nobody.
  * - Nothing of the state holds on to what was read: values are copied out of the pieces.
  * - No record is skipped. A state without one could return a stale offset, and its writes would let compaction remove the
- *   newer record. So an unknown record fails the load, as do transactional and control batches, which no coordinator writes.
+ *   newer record. So an unknown record fails the load, as do transactional and control batches in a log that has no use for them.
  */
 import type { Clock } from '../env/index.ts'
-import { attributesAt, baseOffsetAt, isControl, isTransactional } from '../records/batch-header.ts'
+import {
+  attributesAt,
+  baseOffsetAt,
+  isControl,
+  isTransactional,
+  readBatchHeader,
+} from '../records/batch-header.ts'
 import { CodecSet } from '../records/compression/codec-set.ts'
+import { CONTROL_TYPES, readControlRecord } from '../records/control-batch.ts'
 import { splitBatches } from '../records/fetched-batches.ts'
 import { readRecords } from '../records/record-reader.ts'
 import type { CoordinatorLog } from './coordinator-log.ts'
 import type { RecordCodec } from './record-codec.ts'
+import type { TransactionReplay } from './shard-context.ts'
 
 /** Bytes that are read and replayed at a time: some 5,000 records, a few ms of work. */
 export const LOAD_PIECE_BYTES = 524_288
@@ -25,6 +33,7 @@ const UPGRADE_ADVICE = 'Upgrade this broker to the version that wrote it.'
 export interface LoadOptions<R> {
   readonly codec: RecordCodec<R>
   readonly replay: (record: R) => void
+  readonly transactions?: TransactionReplay<R> | undefined
   /** Ends the load: nobody wants its result. */
   readonly signal: AbortSignal
 }
@@ -54,15 +63,10 @@ export async function loadShard<R>(
     }
     for (const batch of splitBatches(join(chunks))) {
       const attributes = attributesAt(batch, 0)
-      if (isControl(attributes) || isTransactional(attributes)) {
-        throw unreadable(
-          baseOffsetAt(batch, 0),
-          `transactional and control batches are not supported. ${UPGRADE_ADVICE}`,
-        )
-      }
       const missing = codecs.findMissing(attributes)
       if (missing !== null) await codecs.load(missing)
-      recordCount += replayBatch(batch, codecs, offset, options)
+      const replay = isControl(attributes) || isTransactional(attributes) ? replayTransactional : replayBatch
+      recordCount += replay(batch, codecs, offset, options)
     }
     offset = nextOffset
     await nextTurn(clock)
@@ -86,6 +90,33 @@ function replayBatch<R>(
     recordCount++
   }
   return recordCount
+}
+
+function replayTransactional<R>(
+  batch: Uint8Array,
+  codecs: CodecSet,
+  startOffset: number,
+  options: LoadOptions<R>,
+): number {
+  const { transactions } = options
+  if (transactions === undefined) {
+    throw unreadable(
+      baseOffsetAt(batch, 0),
+      `transactional and control batches are not supported. ${UPGRADE_ADVICE}`,
+    )
+  }
+  const { attributes, producerId } = readBatchHeader(batch, 0)
+  if (!isControl(attributes)) {
+    const replay = (record: R): void => transactions.record(record, producerId)
+    return replayBatch(batch, codecs, startOffset, { ...options, replay })
+  }
+  // Compaction empties a marker once the records of its transaction are gone.
+  const marker = readControlRecord(batch)
+  if (marker === null) return 0
+  if (marker.type !== CONTROL_TYPES.COMMIT && marker.type !== CONTROL_TYPES.ABORT)
+    throw unreadable(marker.offset, `control record type ${marker.type} is not supported. ${UPGRADE_ADVICE}`)
+  transactions.marker(producerId, marker.type === CONTROL_TYPES.COMMIT)
+  return 1
 }
 
 function decodeAt<R>(

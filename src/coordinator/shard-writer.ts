@@ -15,7 +15,7 @@
  * - A write with records that is not known to be committed in time ends the shard: its fate is open, and the next shard finds
  *   out what the log says.
  */
-import { broken } from '../base/assert.ts'
+import { assert, broken } from '../base/assert.ts'
 import { Deque } from '../base/deque.ts'
 import type { Cancel, Clock } from '../env/index.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -23,9 +23,10 @@ import { BatchBuilder } from '../records/batch-builder.ts'
 import { BATCH_HEADER_BYTES } from '../records/batch-header.ts'
 import type { AppendRounds } from './append-rounds.ts'
 import { recordBytesMax } from './batch-size.ts'
-import type { CoordinatorLog } from './coordinator-log.ts'
-import type { RecordCodec } from './record-codec.ts'
+import type { CoordinatorAppend, CoordinatorLog } from './coordinator-log.ts'
+import type { EncodedRecord, RecordCodec } from './record-codec.ts'
 import { CoordinatorFailure } from './shard-context.ts'
+import type { TransactionalWrite, TransactionReplay } from './shard-context.ts'
 import { writeFailure } from './write-failure.ts'
 
 /**
@@ -45,6 +46,7 @@ export interface ShardWriterOptions<R> {
   readonly timeoutMs: number
   /** Applies a record to the state. */
   readonly replay: (record: R) => void
+  readonly transactions?: TransactionReplay<R> | undefined
   /** Called once, in the turn in which it happens, when the shard must end. */
   readonly onEnd: (reason: string) => void
 }
@@ -100,11 +102,13 @@ export class ShardWriter<R> {
   }
 
   /** Implements `ShardWrite`. */
-  async write(records: readonly R[]): Promise<void> {
+  async write(records: readonly R[], transaction?: TransactionalWrite): Promise<void> {
     this.#look()
     if (this.#ended !== null) throw this.#failure(this.#ended)
-    if (records.length > 0) this.#take(records)
-    await this.#committed(records.length > 0)
+    const isAppend = records.length > 0 || (transaction !== undefined && 'isCommit' in transaction)
+    if (isAppend && transaction !== undefined) this.#appendTransactional(records, transaction)
+    else if (isAppend) this.#take(records)
+    await this.#committed(isAppend)
   }
 
   /** Ends all writes with an error; what is open is dropped. */
@@ -118,8 +122,8 @@ export class ShardWriter<R> {
       waiter.reject(this.#failure(error))
   }
 
-  /** Puts the records into the state and the open batch, or throws and does neither. */
-  #take(records: readonly R[]): void {
+  /** @throws {CoordinatorFailure} if the log cannot take the records now. */
+  #encode(records: readonly R[]): { encoded: EncodedRecord[]; bytes: number } {
     const log = this.#log
     const { codec } = this.#options
     const fault = log.findAppendFault()
@@ -134,7 +138,13 @@ export class ShardWriter<R> {
       const message = `Cannot write ${bytes} bytes to the coordinator log: ${this.uncommittedBytes} bytes await replication, and the limit is ${UNCOMMITTED_BYTES_MAX}`
       throw writeFailure('REQUEST_TIMED_OUT', message)
     }
-    if (this.#open.sizeBytes + bytes > log.batchBytesMax) {
+    return { encoded, bytes }
+  }
+
+  /** Puts the records into the state and the open batch, or throws and does neither. */
+  #take(records: readonly R[]): void {
+    const { encoded, bytes } = this.#encode(records)
+    if (this.#open.sizeBytes + bytes > this.#log.batchBytesMax) {
       this.#flush()
       if (this.#ended !== null) throw this.#failure(this.#ended)
     }
@@ -143,13 +153,39 @@ export class ShardWriter<R> {
       this.#rounds.join(() => this.#flush())
     }
     for (const { key, value } of encoded) this.#open.append({ key, value, timestamp: this.#openTimestamp })
-    this.#replay(records)
+    this.#replay(() => {
+      for (const record of records) this.#options.replay(record)
+    })
+  }
+
+  /** Appends a batch of its own, at once. The log may fence the producer, so the replay comes after the append. */
+  #appendTransactional(records: readonly R[], write: TransactionalWrite): void {
+    const { transactions } = this.#options
+    assert(transactions !== undefined, 'A shard that writes in transactions must replay them')
+    const { encoded, bytes } = this.#encode(records)
+    this.#flush()
+    if (this.#ended !== null) throw this.#failure(this.#ended)
+    const timestamp = this.#clock.wallTimeMs()
+    for (const { key, value } of encoded) this.#open.append({ key, value, timestamp })
+    const isMarker = 'isCommit' in write
+    const result = this.#append(BATCH_HEADER_BYTES + bytes, () =>
+      isMarker
+        ? this.#log.appendMarker(write)
+        : this.#log.append(this.#open.seal({ ...write, isTransactional: true })),
+    )
+    if (result.kind === 'rejected') throw writeFailure(result.error, result.message)
+    this.#replay(() => {
+      for (const record of records) transactions.record(record, write.producerId)
+      if (isMarker) transactions.marker(write.producerId, write.isCommit)
+    })
+    this.#look()
+    if (this.#hasEnded()) throw this.#failure('NOT_COORDINATOR')
   }
 
   /** A record that its own state does not take is a defect; the batch it is in must not come into the log. */
-  #replay(records: readonly R[]): void {
+  #replay(apply: () => void): void {
     try {
-      for (const record of records) this.#options.replay(record)
+      apply()
     } catch (error) {
       this.#end('UNKNOWN_SERVER_ERROR', `a record cannot be replayed: ${(error as Error).message}`)
       throw error
@@ -162,14 +198,17 @@ export class ShardWriter<R> {
     this.#look()
     if (this.#hasEnded()) return
     const batch = this.#open.seal()
-    const bytes = batch.length
-    this.#isAppending = true
-    const result = this.#log.append(batch)
-    this.#isAppending = false
-    if (result.kind === 'rejected') {
+    const result = this.#append(batch.length, () => this.#log.append(batch))
+    if (result.kind === 'rejected')
       this.#end('NOT_COORDINATOR', `the log rejected a batch: ${result.error}, ${result.message}`)
-      return
-    }
+    else this.#look()
+  }
+
+  #append(bytes: number, append: () => CoordinatorAppend): CoordinatorAppend {
+    this.#isAppending = true
+    const result = append()
+    this.#isAppending = false
+    if (result.kind === 'rejected') return result
     if (result.baseOffset !== this.#appendedEndOffset)
       broken(
         `Expected the coordinator to be the only writer of its log: the batch got offset ${result.baseOffset} instead of ${this.#appendedEndOffset}`,
@@ -177,7 +216,7 @@ export class ShardWriter<R> {
     this.#appendedEndOffset = result.endOffset
     this.#batches.push({ endOffset: result.endOffset, bytes })
     this.#batchBytes += bytes
-    this.#look()
+    return result
   }
 
   /** Waits until all that was written so far is committed. */

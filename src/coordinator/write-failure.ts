@@ -20,6 +20,10 @@ function coordinatorError(error: ErrorName): ErrorName {
     case 'NOT_LEADER_OR_FOLLOWER':
     case 'KAFKA_STORAGE_ERROR':
       return 'NOT_COORDINATOR'
+    case 'INVALID_PRODUCER_EPOCH':
+    case 'INVALID_TXN_STATE':
+    case 'TRANSACTION_COORDINATOR_FENCED':
+      return error
     default:
       return 'UNKNOWN_SERVER_ERROR'
   }

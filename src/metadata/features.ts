@@ -75,3 +75,15 @@ export function upgradeRequired(image: FinalizedFeatures, level: VersionLevel): 
     'Upgrade every node, then run "millrace cluster upgrade"'
   )
 }
+
+/** Clients choose the transaction protocol by this feature of Kafka. It is not stored: it follows `millrace.version`. */
+export const TRANSACTION_VERSION = 'transaction.version'
+/** The level with an epoch bump for each transaction (KIP-890). */
+const TRANSACTION_VERSION_LEVEL = 2
+
+/** The levels that ApiVersions reports beside the stored ones. */
+export function derivedLevels(image: FinalizedFeatures): [name: string, level: number][] {
+  return isVersionFinalized(image, VersionLevel.TRANSACTIONS)
+    ? [[TRANSACTION_VERSION, TRANSACTION_VERSION_LEVEL]]
+    : []
+}

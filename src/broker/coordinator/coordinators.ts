@@ -61,10 +61,18 @@ export class Coordinators<R, S extends Shard<R>> {
 
   /** The shard that a key belongs to, or what whoever asks for it here is told. */
   findShard(key: string): S | NoShard {
-    const { image, topic: name } = this.#options
-    const topic = image().topicsByName.get(name)
-    if (topic === undefined || this.#isClosed) return 'NOT_COORDINATOR'
-    const index = partitionOfKey(key, topic.partitions.length)
+    const index = this.partitionOf(key)
+    return index === null ? 'NOT_COORDINATOR' : this.shardAt(index)
+  }
+
+  /** Null until the topic exists. */
+  partitionOf(key: string): number | null {
+    const topic = this.#options.image().topicsByName.get(this.#options.topic)
+    return topic === undefined ? null : partitionOfKey(key, topic.partitions.length)
+  }
+
+  /** The shard of a partition. Starts to load it if this broker has become its leader. */
+  shardAt(index: number): S | NoShard {
     this.#follow(index)
     return this.#runtime.findShard(index)
   }

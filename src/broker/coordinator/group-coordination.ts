@@ -82,6 +82,15 @@ export class GroupCoordination {
     return this.#coordinators.findShard(groupId)
   }
 
+  /** The group's partition of `__consumer_offsets`, or null until that topic exists. */
+  partitionOf(groupId: string): number | null {
+    return this.#coordinators.partitionOf(groupId)
+  }
+
+  shardAt(index: number): GroupShard | NoShard {
+    return this.#coordinators.shardAt(index)
+  }
+
   /** All shards that answer here. */
   shards(): IterableIterator<GroupShard> {
     return this.#coordinators.shards()

@@ -22,6 +22,8 @@ export interface InternalTopicSpec {
   readonly replicationFactor: number
   /** The broker setting that `replicationFactor` comes from, for log lines. */
   readonly replicationFactorSetting: string
+  /** Capped at the replication factor. Default: the cluster's. */
+  readonly minInsyncReplicas?: number
   readonly configs: Readonly<Record<string, string>>
 }
 
@@ -54,6 +56,10 @@ export class InternalTopic {
     const { controller, logger } = this.#ports
     const replicationFactor = this.#replicationFactor()
     if (replicationFactor === null) return
+    const { minInsyncReplicas } = this.#spec
+    const configs = { ...this.#spec.configs }
+    if (minInsyncReplicas !== undefined)
+      configs['min.insync.replicas'] = String(Math.min(minInsyncReplicas, replicationFactor))
     const request = {
       topics: [
         {
@@ -61,7 +67,7 @@ export class InternalTopic {
           numPartitions: this.#spec.partitions,
           replicationFactor,
           assignments: [],
-          configs: Object.entries(this.#spec.configs).map(([name, value]) => ({ name, value })),
+          configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
         },
       ],
       timeoutMs: CREATION_MS,

@@ -8,10 +8,12 @@ import type {
   CoordinatorAppend,
   CoordinatorLog,
   CoordinatorSlice,
+  TransactionMarker,
 } from '../../coordinator/coordinator-log.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { readBatchHeader } from '../../records/batch-header.ts'
 import type { Partition } from '../../replication/partition.ts'
+import type { AppendResult } from '../../log/append-result.ts'
 
 const ACKS_ALL = -1
 
@@ -60,11 +62,19 @@ export class ReplicaLog implements CoordinatorLog {
   }
 
   append(batch: Uint8Array): CoordinatorAppend {
+    return this.#append(() => this.partition.appendAsLeader(batch, readBatchHeader(batch, 0)))
+  }
+
+  appendMarker(marker: TransactionMarker): CoordinatorAppend {
+    return this.#append(() => this.partition.appendMarker(marker))
+  }
+
+  #append(append: () => AppendResult): CoordinatorAppend {
     if (!this.isLed) {
       const message = `Cannot append to the coordinator log: leader epoch ${this.leaderEpoch} has ended`
       return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER', message }
     }
-    const result = this.partition.appendAsLeader(batch, readBatchHeader(batch, 0))
+    const result = append()
     if (result.kind === 'rejected') return result
     const { baseOffset, lastOffset } = result
     const endOffset = lastOffset + 1

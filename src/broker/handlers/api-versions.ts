@@ -6,7 +6,7 @@
  * - A feature whose lowest level is 0 is left out below version 4: older Java clients fail on it.
  */
 import type { ApiVersionsRequest, ApiVersionsResponseInput } from '../../protocol/messages/api-versions.ts'
-import { FEATURES } from '../../metadata/features.ts'
+import { derivedLevels, FEATURES } from '../../metadata/features.ts'
 import { clientApiList } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
@@ -40,13 +40,18 @@ export function handleApiVersions(
     }
   }
   const image = services.image()
+  const derived = derivedLevels(image)
+  const supported = [
+    ...SUPPORTED,
+    ...derived.map(([name, level]) => ({ name, minVersion: level, maxVersion: level })),
+  ]
   return {
     errorCode: 0,
     apiKeys: ADVERTISED,
-    supportedFeatures: SUPPORTED.filter(
+    supportedFeatures: supported.filter(
       ({ minVersion }) => minVersion > 0 || context.apiVersion >= LEVEL_ZERO_SINCE_VERSION,
     ),
-    finalizedFeatures: Array.from(image.features, ([name, level]) => ({
+    finalizedFeatures: Array.from([...image.features, ...derived], ([name, level]) => ({
       name,
       minVersionLevel: level,
       maxVersionLevel: level,

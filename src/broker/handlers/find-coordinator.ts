@@ -1,10 +1,11 @@
 /**
- * FindCoordinator (API key 10): which broker answers for a group, and where it is for whoever asks.
+ * FindCoordinator (API key 10): the broker that coordinates a group or a transactional id, and its address for this client.
  *
- * The first to ask has the topic of groups made, and waits until it can be used. Transactional ids and share groups have no
- * coordinator here: UNSUPPORTED_VERSION, as for InitProducerId, which clients report instead of trying again. But librdkafka
- * tries again after any error except one about the transactional id: it asks in version 2, and is told that, with the reason.
+ * The first request creates the internal topic and waits for it. Until the feature level allows transactions, the error is
+ * UNSUPPORTED_VERSION, which clients report instead of retrying. librdkafka retries every error except one about the
+ * transactional id, so version 2, which it sends, gets that error.
  */
+import { upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
@@ -42,6 +43,7 @@ export async function handleFindCoordinator(
   const isSeveral = context.apiVersion >= SEVERAL_SINCE_VERSION
   const keys = isSeveral ? request.coordinatorKeys : [request.key]
   if (keyType === GROUP) await services.groups.ensureTopic()
+  if (keyType === TRANSACTION) await services.transactions.ensureTopic()
   const found = keys.map((key) =>
     keys.length > KEYS_MAX
       ? failure(
@@ -57,7 +59,7 @@ export async function handleFindCoordinator(
 }
 
 function find(services: BrokerServices, key: string, keyType: number, context: RequestContext): Found {
-  if (keyType === TRANSACTION) {
+  if (keyType === TRANSACTION && !services.transactions.isEnabled) {
     const error =
       context.apiVersion === LIBRDKAFKA_VERSION
         ? 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
@@ -65,17 +67,17 @@ function find(services: BrokerServices, key: string, keyType: number, context: R
     return failure(
       key,
       error,
-      'Cannot find a transaction coordinator: transactions are not supported; remove transactional.id',
+      `Cannot find a transaction coordinator: ${upgradeRequired(services.image(), VersionLevel.TRANSACTIONS)}`,
     )
   }
-  if (keyType !== GROUP) {
+  if (keyType !== GROUP && keyType !== TRANSACTION) {
     return failure(
       key,
       keyType === SHARE ? 'UNSUPPORTED_VERSION' : 'INVALID_REQUEST',
-      `Cannot find a coordinator for key type ${keyType}: only type ${GROUP} (group) is supported`,
+      `Cannot find a coordinator for key type ${keyType}: only types ${GROUP} (group) and ${TRANSACTION} (transaction) are supported`,
     )
   }
-  const id = services.groups.findCoordinator(key)
+  const id = (keyType === GROUP ? services.groups : services.transactions).findCoordinator(key)
   const broker = id === null ? undefined : services.image().brokers.get(id)
   const isLive = broker !== undefined && !broker.isFenced
   const address = isLive ? findClientAddress(services.config, context, broker) : null
@@ -83,7 +85,9 @@ function find(services: BrokerServices, key: string, keyType: number, context: R
     return failure(
       key,
       'COORDINATOR_NOT_AVAILABLE',
-      'Cannot find the group coordinator: its partition of __consumer_offsets has no reachable leader',
+      keyType === GROUP
+        ? 'Cannot find the group coordinator: its partition of __consumer_offsets has no reachable leader'
+        : 'Cannot find the transaction coordinator: its partition of __transaction_state has no reachable leader',
     )
   }
   return { key, nodeId: broker.id, ...address, errorCode: errorCode('NONE'), errorMessage: null }

@@ -10,12 +10,13 @@
  *
  * Topics in which the broker keeps its own state are not for clients to write to: INVALID_TOPIC_EXCEPTION.
  *
- * Transactional requests are refused (INVALID_TXN_STATE): this broker hands out no transactional producer ids.
+ * A batch that opens a transaction in its partition first waits for the transaction coordinator.
  */
 import type { RequestOf, ResponseInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { isTransactional, readBatchHeader } from '../../records/batch-header.ts'
+import { upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { isInternalTopic } from '../../metadata/topic-name.ts'
 import { RECORD_ERRORS_MAX } from '../../records/produce-rejection.ts'
 import type { Rejection } from '../../records/produce-rejection.ts'
@@ -23,6 +24,7 @@ import { checkFraming, checkHeader, finishBatch } from '../../records/produced-h
 import type { RecordsJob, RecordsResult } from '../../records/produced-records.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { recordsJob } from '../produce/records-job.ts'
+import { TransactionalProduce } from '../produce/transactional-produce.ts'
 import { chargeUntilWritten } from '../produce/unwritten-batch.ts'
 import { growthOf } from '../produce/validation-scheduler.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
@@ -74,6 +76,8 @@ interface Call {
   readonly acks: number
   /** Monotonic. */
   readonly deadlineMs: number
+  /** Null without a transactional id. */
+  readonly transaction: TransactionalProduce | null
   recordErrorsLeft: number
 }
 
@@ -90,15 +94,23 @@ function handleProduce(
   request: Request,
   context: RequestContext,
 ): Response | null | Promise<Response | null> {
-  const { acks } = request
-  const refusal = refuse(request)
+  const { acks, transactionalId } = request
+  const refusal = refuse(services, request)
   const deadlineMs = services.clock.monotonicMs() + Math.max(0, request.timeoutMs)
-  const call: Call = { services, context, acks, deadlineMs, recordErrorsLeft: RECORD_ERRORS_MAX }
+  const transaction =
+    transactionalId === null
+      ? null
+      : new TransactionalProduce(services.transactions, transactionalId, context.apiVersion)
+  const call: Call = { services, context, acks, deadlineMs, transaction, recordErrorsLeft: RECORD_ERRORS_MAX }
   const responses: Response['responses'] = []
   let waitingCount = 0
   let finish: (() => void) | null = null
   /** Rejects if it or any step before it throws. */
   let lastStep: Promise<void> | null = null
+  if (transaction !== null && refusal === null)
+    lastStep = services.appendOrder.run(context.channel, 0, () =>
+      transaction.verify(ledBatches(call, request)),
+    )
 
   for (const topic of request.topicData) {
     const partitionResponses = new Array<PartitionResponse>(topic.partitionData.length)
@@ -127,11 +139,20 @@ function handleProduce(
       context.connection.close(`Produce with acks=0 failed: ${errorByCode(fault.errorCode).name}`)
     return null
   }
-  if (waitingCount === 0) return answer()
+  if (waitingCount === 0) return lastStep === null ? answer() : lastStep.then(answer)
   return new Promise((resolve, reject) => {
     finish = () => resolve(answer())
     lastStep?.catch(reject)
   })
+}
+
+function* ledBatches(call: Call, request: Request): IterableIterator<[Partition, Uint8Array]> {
+  for (const topic of request.topicData) {
+    for (const data of topic.partitionData) {
+      const partition = findLeader(call, { topic, data })
+      if (!('errorCode' in partition) && data.records !== null) yield [partition, data.records]
+    }
+  }
 }
 
 /** @returns Null if the batch has already been appended or rejected. */
@@ -164,7 +185,7 @@ function validateAndAppend(call: Call, write: Write): Promise<void> | null {
 /** The partition, if the batch may be appended to it now; otherwise the error. */
 function findLeader(
   { services, context, acks }: Call,
-  { topic, data }: Write,
+  { topic, data }: Pick<Write, 'topic' | 'data'>,
 ): Partition | PartitionResponse {
   // The client retries on another connection, and a late append would land behind its newer records. With acks=0 it does
   // not retry, and may close as soon as it has sent.
@@ -195,11 +216,17 @@ function checkBatch(
   const framing = checkFraming(batch, config.maxMessageBytes)
   if (framing !== null) return failed(index, framing.error, framing.message)
   const header = readBatchHeader(batch, 0)
+  if (call.transaction === null && isTransactional(header.attributes) && services.transactions.isEnabled) {
+    return failed(
+      index,
+      'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+      'Cannot append the transactional batch: the request has no transactional id',
+    )
+  }
   const rejection = checkHeader(header, context.apiVersion >= ZSTD_SINCE_VERSION)
   if (rejection !== null) return rejected(call, partition, rejection)
-  if (isTransactional(header.attributes)) {
-    return failed(index, 'INVALID_TXN_STATE', 'Cannot append the batch: transactions are not supported')
-  }
+  if (isTransactional(header.attributes) && !services.transactions.isEnabled)
+    return failed(index, 'INVALID_TXN_STATE', transactionsDisabled(services))
   return recordsJob(batch, header, config, services.clock.wallTimeMs())
 }
 
@@ -247,6 +274,9 @@ interface AppendOutcome {
 
 function append(call: Call, partition: Partition, job: RecordsJob, records: RecordsResult): AppendOutcome {
   if (records.kind === 'invalid') return { endOffset: NONE, response: rejected(call, partition, records) }
+  const denied = call.transaction?.admit(partition, job.header) ?? null
+  if (denied !== null)
+    return { endOffset: NONE, response: failed(partition.index, denied.error, denied.message) }
   const { clock, counters } = call.services
   const { usesAppendTime } = job.rules
   const { batch, header } = finishBatch(
@@ -339,20 +369,28 @@ function addHints(
 }
 
 /** What is wrong with the request as a whole, or null. */
-function refuse(request: Request): { error: ErrorName; message: string } | null {
+function refuse(services: BrokerServices, request: Request): { error: ErrorName; message: string } | null {
   if (request.acks < -1 || request.acks > 1) {
     return {
       error: 'INVALID_REQUIRED_ACKS',
       message: `Cannot produce with acks=${request.acks}: expected -1, 0 or 1`,
     }
   }
-  if (request.transactionalId !== null) {
+  if (request.transactionalId === null) return null
+  if (!services.transactions.isEnabled)
+    return { error: 'INVALID_TXN_STATE', message: transactionsDisabled(services) }
+  // A failover could lose an acknowledged part of a transaction that then commits.
+  if (request.acks !== -1) {
     return {
-      error: 'INVALID_TXN_STATE',
-      message: 'Cannot produce with a transactional id: transactions are not supported',
+      error: 'INVALID_REQUIRED_ACKS',
+      message: `Cannot produce in a transaction with acks=${request.acks}: set acks=all`,
     }
   }
   return null
+}
+
+function transactionsDisabled({ image }: BrokerServices): string {
+  return `Cannot produce in a transaction: ${upgradeRequired(image(), VersionLevel.TRANSACTIONS)}`
 }
 
 function failed(index: number, error: ErrorName, message?: string): PartitionResponse {

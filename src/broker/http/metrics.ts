@@ -12,6 +12,8 @@ import { groupFamilies } from './group-metrics.ts'
 import type { GroupCensus } from './group-metrics.ts'
 import { labelsOf, NO_LABELS, renderFamily } from './metric-family.ts'
 import type { MetricFamily } from './metric-family.ts'
+import { transactionFamilies } from './transaction-metrics.ts'
+import type { TransactionSources } from './transaction-metrics.ts'
 
 /** Running totals since the start; plain numbers, bumped where things happen. */
 export class BrokerCounters {
@@ -36,6 +38,7 @@ export interface MetricsSources {
   readonly offlineCount: number
   readonly hasDirectoryFailed: boolean
   readonly groups: GroupCensus
+  readonly transactions: TransactionSources
   readonly findPartition: (topic: string, index: number) => Partition | null
 }
 
@@ -44,6 +47,7 @@ export function renderMetrics(sources: MetricsSources): string {
   return [
     ...brokerFamilies(sources),
     ...groupFamilies(sources.groups, sources.findPartition),
+    ...transactionFamilies(sources.transactions),
     ...topicFamilies(sources),
   ]
     .map(renderFamily)
@@ -160,6 +164,14 @@ function topicFamilies({ image, findPartition }: MetricsSources): MetricFamily[]
       'kafka_topic_partition_oldest_offset',
       'Log start offset.',
       (_, partition) => partition?.log.logStartOffset ?? null,
+    ),
+    perPartition(
+      'millrace_partition_last_stable_offset_lag',
+      'High watermark minus last stable offset. Omitted while it is 0.',
+      (_, partition) => {
+        const lag = partition === null ? 0 : partition.highWatermark - partition.lastStableOffset
+        return lag === 0 ? null : lag
+      },
     ),
     perPartition('kafka_topic_partition_leader', 'Broker id of the leader.', ({ leader }) => leader ?? -1),
     perPartition(

@@ -6,6 +6,8 @@
  *   admin     the same for what its clients ask
  *   replica   fetches of a follower, and what it must know to cut its log
  *   forward   requests of clients that came to the other node and are this one's to answer
+ *   markers   transaction markers from a coordinator
+ *   verification   a partition leader's check that a write belongs to an open transaction
  */
 import type { ApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { RequestPurpose } from '../../rpc/peers.ts'
@@ -15,6 +17,8 @@ import type { ControllerApi } from '../cluster/controller-gateway.ts'
 import { answerForwarded } from '../forwarding/forwarded-requests.ts'
 import { isControllerApi } from '../cluster/local-controller.ts'
 import type { BrokerServices } from '../services.ts'
+import { handleAddPartitionsToTxn } from '../handlers/transaction-requests.ts'
+import { writeMarkers } from '../transactions/marker-writes.ts'
 
 /** Who sent a request of a node. */
 export interface PeerContext {
@@ -41,6 +45,10 @@ export function answerPeer(
   }
   if (from.purpose === 'replica' && api === 'Fetch')
     return services.replicaSessions.serve(request as RequestOf<'Fetch'>, from.nodeId, from.connection)
+  if (from.purpose === 'markers' && api === 'WriteTxnMarkers')
+    return writeMarkers(services, request as RequestOf<'WriteTxnMarkers'>)
+  if (from.purpose === 'verification' && api === 'AddPartitionsToTxn')
+    return handleAddPartitionsToTxn(services, request as RequestOf<'AddPartitionsToTxn'>, from)
   if (from.purpose === 'forward' && api === 'Forward')
     return answerForwarded(forwarded, request as RequestOf<'Forward'>, from)
   return null

@@ -14,11 +14,14 @@
  * A classic group that a member of the consumer protocol joins becomes one of that protocol, and goes back when the last such
  * member is gone, as `group.consumer.migration.policy` allows. In between its classic members are that group's. Offsets stay.
  */
+import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { RequestOf, ResponseInputOf, ResponseOf } from '../../protocol/apis.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
+import type { TransactionMarker } from '../coordinator-log.ts'
+import type { TransactionReplay } from '../shard-context.ts'
 import { mayUpgrade } from '../group-config.ts'
 import type { GroupContext } from './group-context.ts'
 import { heartbeatAnswer, joinFault, leaveAnswer, syncFault } from './classic/answers.ts'
@@ -72,6 +75,14 @@ const OPERATIONS_NOT_ASKED = -2_147_483_648
 const JOIN_EPOCH = 0
 
 export class GroupShard {
+  readonly transactions: TransactionReplay<CoordinatorRecord> = {
+    record: (record, producerId) => {
+      if (record.kind !== 'OffsetCommit')
+        throw new Error(`Cannot replay a ${record.kind} record: only offsets can be transactional`)
+      this.#offsets.replayPending(record, producerId)
+    },
+    marker: (producerId, isCommit) => this.#offsets.replayMarker(producerId, isCommit),
+  }
   readonly #context: GroupContext
   readonly #groups: GroupRegistry
   readonly #offsets = new OffsetStore()
@@ -278,20 +289,40 @@ export class GroupShard {
     return { throttleTimeMs: 0, topics: committed }
   }
 
-  /**
-   * Whether offsets must be stable (v7) makes no difference: nothing here commits offsets that may yet be taken back.
-   *
-   * @param apiVersion - Of OffsetFetch.
-   */
+  /** The caller has verified, in this turn, that the shard's partition is in the producer's transaction. */
+  async txnOffsetCommit(request: RequestOf<'TxnOffsetCommit'>): Promise<ResponseInputOf<'TxnOffsetCommit'>> {
+    const { groupId, producerId, producerEpoch } = request
+    const image = this.#context.image()
+    const topics = request.topics.map((topic) => ({ ...topic, topicId: ZERO_UUID }))
+    const fenced = this.#findTxnCommitFault(request, existingPartitions(topics, image, false))
+    if (fenced !== null) return { topics: rejectCommit(topics, image, false, fenced) }
+    const pending = this.#offsets.commit(groupId, topics, {
+      image,
+      byId: false,
+      isTransactional: true,
+      metadataBytesMax: this.#context.config.offsetMetadataBytesMax,
+      nowMs: this.#time.stampMs(),
+    })
+    await this.#context.write(pending.records, { producerId, producerEpoch })
+    return { topics: pending.topics }
+  }
+
+  writeMarker(marker: TransactionMarker): Promise<void> {
+    return this.#context.write([], marker)
+  }
+
+  /** @param apiVersion - Of OffsetFetch. */
   async offsetFetch(
     query: OffsetQuery,
     apiVersion: number,
+    requireStable = false,
   ): Promise<{ groupId: string; topics: FetchedTopic[]; errorCode: number }> {
     const { groupId, memberId, memberEpoch, topics } = query
     const fault = this.#groups.find(groupId)?.findFetchFault({ memberId, memberEpoch }) ?? null
     if (fault !== null) return { groupId, topics: [], errorCode: errorCode(fault) }
     const byId = apiVersion >= FETCH_BY_ID_VERSION
     const fetched = this.#offsets.query(groupId, topics, this.#context.image(), byId)
+    if (requireStable) this.#offsets.hideUnstable(groupId, fetched, this.#context.image(), byId)
     await this.#context.write([])
     return { groupId, topics: fetched, errorCode: errorCode('NONE') }
   }
@@ -402,6 +433,18 @@ export class GroupShard {
     if (member.generationIdOrMemberEpoch < 0) return null
     if (this.#offsets.has(groupId)) return 'UNKNOWN_MEMBER_ID'
     return apiVersion >= COMMIT_GROUP_NOT_FOUND_VERSION ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION'
+  }
+
+  #findTxnCommitFault(
+    { groupId, memberId, groupInstanceId, generationId }: RequestOf<'TxnOffsetCommit'>,
+    partitions: Iterable<CommittedPartition>,
+  ): ErrorName | null {
+    const member = { memberId, groupInstanceId, generationIdOrMemberEpoch: generationId }
+    const group = this.#groups.find(groupId)
+    // Producers know only the errors of the first version of OffsetCommit.
+    if (group === null) return this.#findCommitFault(groupId, member, 0, partitions)
+    const error = group.findCommitFault(member, 0, true, partitions)
+    return error === 'STALE_MEMBER_EPOCH' ? 'ILLEGAL_GENERATION' : error
   }
 
   #reportFull(groupId: string): ErrorName {

@@ -22,6 +22,7 @@ import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
 import type { CommittedPartition, Group } from './group.ts'
+import { PendingOffsets } from './pending-offsets.ts'
 
 export type OffsetRecord = CoordinatorRecordOf<'OffsetCommit'>
 type CommittedOffset = CoordinatorValueOf<'OffsetCommit'>
@@ -55,6 +56,7 @@ export interface CommitOptions {
   /** Whether topics are named by id, as from v10 on. */
   readonly byId: boolean
   readonly metadataBytesMax: number
+  readonly isTransactional?: boolean
   /** Wall clock, ms. */
   readonly nowMs: number
 }
@@ -62,6 +64,7 @@ export interface CommitOptions {
 export class OffsetStore {
   /** By group, topic name and partition. Invariant: no map in it is empty. */
   readonly #groups = new Map<string, Map<string, Map<number, CommittedOffset>>>()
+  readonly #pending = new PendingOffsets()
   #bytes = 0
   readonly #bytesMax: number
 
@@ -71,16 +74,16 @@ export class OffsetStore {
 
   /** What all offsets take, estimated. */
   get bytes(): number {
-    return this.#bytes
+    return this.#bytes + this.#pending.bytes
   }
 
   has(groupId: string): boolean {
-    return this.#groups.has(groupId)
+    return this.#groups.has(groupId) || this.#pending.hasGroup(groupId)
   }
 
-  /** Partitions that a group has offsets of. */
+  /** The offsets of a group, including pending ones. */
   count(groupId: string): number {
-    let count = 0
+    let count = this.#pending.keys(groupId).length
     for (const partitions of this.#groups.get(groupId)?.values() ?? []) count += partitions.size
     return count
   }
@@ -90,7 +93,34 @@ export class OffsetStore {
     return this.#groups.keys()
   }
 
-  replay({ key, value }: OffsetRecord): void {
+  replay(record: OffsetRecord): void {
+    this.#pending.supersede(record)
+    this.#apply(record)
+  }
+
+  replayPending(record: OffsetRecord, producerId: number): void {
+    this.#pending.add(producerId, record)
+  }
+
+  replayMarker(producerId: number, isCommit: boolean): void {
+    for (const record of this.#pending.end(producerId, isCommit)) this.#apply(record)
+  }
+
+  /** Replaces each offset that an open transaction may still change with UNSTABLE_OFFSET_COMMIT (KIP-447). */
+  hideUnstable(group: string, topics: readonly FetchedTopic[], image: ClusterImage, byId: boolean): void {
+    if (!this.#pending.hasGroup(group)) return
+    for (const result of topics) {
+      const topic = findTopic(image, result, byId)?.name
+      if (topic === undefined) continue
+      result.partitions = result.partitions.map((offset) =>
+        this.#pending.has({ group, topic, partition: offset.partitionIndex })
+          ? fetched(offset.partitionIndex, null, 'UNSTABLE_OFFSET_COMMIT')
+          : offset,
+      )
+    }
+  }
+
+  #apply({ key, value }: OffsetRecord): void {
     const topics = this.#groups.get(key.group)
     const partitions = topics?.get(key.topic)
     const former = partitions?.get(key.partition)
@@ -162,13 +192,16 @@ export class OffsetStore {
   /** The records that remove what a group committed for some partitions of a topic. */
   remove(groupId: string, topic: string, partitions: readonly number[]): OffsetRecord[] {
     const committed = this.#groups.get(groupId)?.get(topic)
-    if (committed === undefined) return []
-    return partitions.filter((index) => committed.has(index)).map((index) => tombstone(groupId, topic, index))
+    return partitions
+      .map((index) => tombstone(groupId, topic, index))
+      .filter(({ key }) => committed?.has(key.partition) === true || this.#pending.has(key))
   }
 
   /** The records that remove all that a group committed. */
   removeAll(groupId: string): OffsetRecord[] {
-    const records: OffsetRecord[] = []
+    const records = this.#pending
+      .keys(groupId)
+      .map(({ topic, partition }) => tombstone(groupId, topic, partition))
     for (const [topic, partitions] of this.#groups.get(groupId) ?? [])
       for (const index of partitions.keys()) records.push(tombstone(groupId, topic, index))
     return records
@@ -193,6 +226,8 @@ export class OffsetStore {
       // Asked once for a topic: it may have to look at every member.
       const isRead = hasMembers && group.isSubscribedTo(topic)
       for (const [index, offset] of partitions) {
+        // A tombstone would also remove the pending offset.
+        if (this.#pending.has({ group: groupId, topic, partition: index })) continue
         if (!isOf(current, offset) || (!isRead && isOld(offset)))
           records.push(tombstone(groupId, topic, index))
       }
@@ -211,12 +246,14 @@ export class OffsetStore {
     partition: CommitTopic['partitions'][number],
     /** Records before it in the same request. */
     recordCount: number,
-    { byId, metadataBytesMax }: CommitOptions,
+    { byId, metadataBytesMax, isTransactional }: CommitOptions,
   ): ErrorName | null {
     if (topic?.partitions[partition.partitionIndex] === undefined) return unknownPartitionError(topic, byId)
     const metadata = partition.committedMetadata
     if (metadata !== null && isTooLarge(metadata, metadataBytesMax)) return 'OFFSET_METADATA_TOO_LARGE'
-    const isFull = this.#bytes + recordCount * OFFSET_BYTES > this.#bytesMax
+    if (isTransactional === true && this.#pending.bytes + recordCount * OFFSET_BYTES > this.#bytesMax)
+      return 'INVALID_COMMIT_OFFSET_SIZE'
+    const isFull = this.bytes + recordCount * OFFSET_BYTES > this.#bytesMax
     if (isFull && !this.#groups.get(groupId)?.get(topic.name)?.has(partition.partitionIndex)) {
       return 'INVALID_COMMIT_OFFSET_SIZE'
     }

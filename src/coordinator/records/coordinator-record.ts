@@ -115,8 +115,8 @@ export function encodeCoordinatorRecord(record: CoordinatorRecord): {
 } {
   const { number, key, value, version } = coordinatorRecordKinds[record.kind]
   return {
-    key: encode(number, key, KEY_VERSION, record.key),
-    value: record.value === null ? null : encode(version, value, version, record.value),
+    key: encodePrefixed(number, key, KEY_VERSION, record.key),
+    value: record.value === null ? null : encodePrefixed(version, value, version, record.value),
   }
 }
 
@@ -144,7 +144,8 @@ export function decodeCoordinatorRecord(key: Uint8Array, value: Uint8Array | nul
   return { kind, key: decodedKey, value: decodedValue } as CoordinatorRecord
 }
 
-function encode(prefix: number, schema: Message, version: number, body: unknown): Uint8Array {
+/** Encodes a key behind its record type, or a value behind its version. */
+export function encodePrefixed(prefix: number, schema: Message, version: number, body: unknown): Uint8Array {
   const writer = new ByteWriter()
   // Clients may commit any int64 as an offset.
   writer.allowsUnsafeIntegers = true
@@ -153,7 +154,7 @@ function encode(prefix: number, schema: Message, version: number, body: unknown)
   return join(writer.finish())
 }
 
-function decodeWhole(schema: Message, version: number, reader: ByteReader): unknown {
+export function decodeWhole(schema: Message, version: number, reader: ByteReader): unknown {
   const body: unknown = decodeMessage(schema, version, reader)
   if (reader.remaining > 0) {
     throw new DecodeError(

@@ -23,12 +23,12 @@ export const AddPartitionsToTxnRequest = message(
         verifyOnly: bool({ fallback: false }),
         topics: array(topic),
       }),
-      { versions: '4+' },
+      { versions: '4+', fallback: [] },
     ),
-    v3AndBelowTransactionalId: string({ versions: '0-3' }),
-    v3AndBelowProducerId: int64({ versions: '0-3' }),
-    v3AndBelowProducerEpoch: int16({ versions: '0-3' }),
-    v3AndBelowTopics: array(topic, { versions: '0-3' }),
+    v3AndBelowTransactionalId: string({ versions: '0-3', fallback: '' }),
+    v3AndBelowProducerId: int64({ versions: '0-3', fallback: 0 }),
+    v3AndBelowProducerEpoch: int16({ versions: '0-3', fallback: 0 }),
+    v3AndBelowTopics: array(topic, { versions: '0-3', fallback: [] }),
   },
 )
 
@@ -37,10 +37,11 @@ export const AddPartitionsToTxnResponse = message(
   { versions: '0-5', flexible: '3+' },
   {
     throttleTimeMs: int32({ fallback: 0 }),
-    errorCode: int16({ versions: '4+', ignorable: true }),
+    errorCode: int16({ versions: '4+', ignorable: true, fallback: 0 }),
     resultsByTransaction: array(struct({ transactionalId: string(), topicResults: array(topicResult) }), {
       versions: '4+',
+      fallback: [],
     }),
-    resultsByTopicV3AndBelow: array(topicResult, { versions: '0-3' }),
+    resultsByTopicV3AndBelow: array(topicResult, { versions: '0-3', fallback: [] }),
   },
 )

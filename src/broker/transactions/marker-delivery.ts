@@ -1,0 +1,159 @@
+/**
+ * Sends the markers of one decided transaction to the leaders of its partitions, and retries until each is committed or
+ * the delivery is cancelled (docs/faults.md T2, TX-10). Leaders are served independently of each other.
+ */
+import { backoffMs } from '../../base/backoff.ts'
+import type { BackoffOptions } from '../../base/backoff.ts'
+import type { Transaction } from '../../coordinator/transactions/transaction-record.ts'
+import type { TransactionCounters } from '../../coordinator/transactions/transaction-shard.ts'
+import type { Cancel, Clock, Logger, Random } from '../../env/index.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+
+const BACKOFF: BackoffOptions = { initialMs: 20, maxMs: 1000 }
+/** About half a minute of failures, which is longer than a failover takes. */
+const WARNING_ATTEMPT = 40
+
+export interface DeliveryPorts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly random: Random
+  readonly image: () => ClusterImage
+  readonly counters: TransactionCounters
+  /** Resolves with null if the broker does not respond. */
+  readonly send: (
+    brokerId: number,
+    request: RequestOf<'WriteTxnMarkers'>,
+  ) => Promise<ResponseOf<'WriteTxnMarkers'> | null>
+  readonly onDefect: (error: Error) => void
+  /** The coordinator's partition of `__transaction_state`, and its leader epoch. */
+  readonly shardIndex: number
+  readonly coordinatorEpoch: number
+}
+
+interface Target {
+  readonly topic: string
+  readonly partition: number
+}
+
+export class MarkerDelivery {
+  readonly #ports: DeliveryPorts
+  readonly #transaction: Transaction
+  readonly #pauses = new Set<Cancel>()
+  #isCancelled = false
+
+  constructor(ports: DeliveryPorts, prepared: Transaction) {
+    this.#ports = ports
+    this.#transaction = prepared
+  }
+
+  start(onDelivered: () => void): Cancel {
+    const targets = this.#transaction.topics.flatMap(({ name, partitions }) =>
+      partitions.map((partition) => ({ topic: name, partition })),
+    )
+    this.#deliver(targets, 1)
+      .then(() => {
+        if (!this.#isCancelled) onDelivered()
+      })
+      .catch((error: unknown) => this.#ports.onDefect(error as Error))
+    return () => {
+      this.#isCancelled = true
+      for (const cancel of this.#pauses) cancel()
+    }
+  }
+
+  async #deliver(targets: readonly Target[], firstAttempt: number): Promise<void> {
+    let remaining = targets
+    for (let attempt = firstAttempt; remaining.length > 0; attempt++) {
+      const byLeader = [...this.#groupByLeader(remaining)]
+      if (byLeader.length !== 1) {
+        await Promise.all(byLeader.map(([, ofLeader]) => this.#deliver(ofLeader, attempt)))
+        return
+      }
+      const [leader, ofLeader] = byLeader[0]!
+      remaining = await this.#send(leader, ofLeader, attempt)
+      if (this.#isCancelled) return
+      if (remaining.length > 0) await this.#pause(attempt)
+    }
+  }
+
+  /** Leaves out the partitions of deleted topics. */
+  #groupByLeader(targets: readonly Target[]): Map<number | null, Target[]> {
+    const { image, shardIndex, coordinatorEpoch } = this.#ports
+    const { topicsByName } = image()
+    // An image from before this coordinator's election may lack a topic that its predecessor knew.
+    const knownEpoch = topicsByName.get(TRANSACTION_STATE_TOPIC)?.partitions[shardIndex]?.leaderEpoch ?? -1
+    const byLeader = new Map<number | null, Target[]>()
+    for (const target of targets) {
+      const partition = topicsByName.get(target.topic)?.partitions[target.partition]
+      if (partition === undefined && knownEpoch >= coordinatorEpoch) continue
+      addTo(byLeader, partition?.leader ?? null, target)
+    }
+    return byLeader
+  }
+
+  /** @returns The partitions that still need their marker. */
+  async #send(leader: number | null, targets: readonly Target[], attempt: number): Promise<Target[]> {
+    const { send, logger } = this.#ports
+    const response = leader === null ? null : await send(leader, this.#request(targets))
+    const errors = new Map<string, ErrorName>()
+    for (const { name, partitions } of response?.markers[0]?.topics ?? [])
+      for (const { partitionIndex, errorCode } of partitions)
+        errors.set(`${name}-${partitionIndex}`, errorByCode(errorCode).name)
+    const errorFor = ({ topic, partition }: Target): ErrorName =>
+      errors.get(`${topic}-${partition}`) ?? 'LEADER_NOT_AVAILABLE'
+    const remaining = targets.filter((target) => !isSettled(errorFor(target)))
+    const [first] = remaining
+    if (first !== undefined && attempt === WARNING_ATTEMPT) {
+      logger.warn('Cannot write a transaction marker; retrying. Consumers with read_committed wait for it', {
+        event: 'transaction.marker_delayed',
+        producerId: this.#transaction.producerId,
+        ...first,
+        error: errorFor(first),
+      })
+    }
+    return remaining
+  }
+
+  #request(targets: readonly Target[]): RequestOf<'WriteTxnMarkers'> {
+    const { producerId, producerEpoch, state, transactionVersion } = this.#transaction
+    const byTopic = new Map<string, number[]>()
+    for (const { topic, partition } of targets) addTo(byTopic, topic, partition)
+    const marker = {
+      producerId,
+      producerEpoch,
+      transactionResult: state === 'PrepareCommit',
+      topics: Array.from(byTopic, ([name, partitionIndexes]) => ({ name, partitionIndexes })),
+      coordinatorEpoch: this.#ports.coordinatorEpoch,
+      transactionVersion,
+    }
+    return { markers: [marker] }
+  }
+
+  /** Never resolves if the delivery is cancelled meanwhile. */
+  #pause(attempt: number): Promise<void> {
+    const { clock, random, counters } = this.#ports
+    counters.markerRetries++
+    return new Promise((resolve) => {
+      const cancel = clock.after(backoffMs(BACKOFF, attempt, random), () => {
+        this.#pauses.delete(cancel)
+        resolve()
+      })
+      this.#pauses.add(cancel)
+    })
+  }
+}
+
+/** A partition that has seen a later epoch of the producer has ended this transaction, and will never accept the marker. */
+function isSettled(error: ErrorName): boolean {
+  return error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH'
+}
+
+function addTo<K, V>(lists: Map<K, V[]>, key: K, value: V): void {
+  const list = lists.get(key)
+  if (list === undefined) lists.set(key, [value])
+  else list.push(value)
+}

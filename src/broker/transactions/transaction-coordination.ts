@@ -1,0 +1,236 @@
+/**
+ * Transactions on this broker: the shards of `__transaction_state` that it leads, and the requests that coordinators and
+ * partition leaders send each other. Nothing runs until that topic exists.
+ */
+import { utf8Size } from '../../bytes/utf8.ts'
+import { CoordinatorFailure, errorOf } from '../../coordinator/shard-context.ts'
+import { TRANSACTION_CODEC } from '../../coordinator/transactions/transaction-record.ts'
+import type { TransactionRecord } from '../../coordinator/transactions/transaction-record.ts'
+import { TransactionShard } from '../../coordinator/transactions/transaction-shard.ts'
+import type { TransactionCounters } from '../../coordinator/transactions/transaction-shard.ts'
+import { partitionSets } from '../../coordinator/transactions/transitions.ts'
+import type { Cancel } from '../../env/index.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import type { ImageDelta } from '../../metadata/image-delta.ts'
+import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import { ChannelError } from '../../rpc/client-channel.ts'
+import type { Peers } from '../../rpc/peers.ts'
+import type { ControllerGateway } from '../cluster/controller-gateway.ts'
+import type { ProducerIdSource } from '../cluster/producer-id-source.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import { Coordinators } from '../coordinator/coordinators.ts'
+import type { CoordinatorsPorts } from '../coordinator/coordinators.ts'
+import { InternalTopic } from '../coordinator/internal-topic.ts'
+import type { InternalTopicSpec } from '../coordinator/internal-topic.ts'
+import { MarkerDelivery } from './marker-delivery.ts'
+import type { DeliveryPorts } from './marker-delivery.ts'
+import { WRITE_TIMEOUT_MS, writeMarkers } from './marker-writes.ts'
+import type { MarkerPorts } from './marker-writes.ts'
+import { PartitionVerifier } from './partition-verifier.ts'
+import type { PartitionsRequest, PartitionsResult, TransactionalWriter } from './partition-verifier.ts'
+
+const PEER_CALL = { timeoutMs: WRITE_TIMEOUT_MS + 1000 }
+/** A log can be reopened without a metadata change, and its transactions must end even if no client asks for them. */
+const REFRESH_MS = 5000
+const ID_BYTES_MAX = 32_767
+const BATCH_BYTES_MAX = 8_388_608
+
+export interface TransactionCoordinationParts extends Omit<MarkerPorts, 'clock'> {
+  readonly config: BrokerConfig
+  readonly controller: ControllerGateway
+  readonly producerIds: ProducerIdSource
+  /** Null for a standalone broker. */
+  readonly peers: Peers | null
+  readonly onDefect: (error: Error) => void
+}
+
+export class TransactionCoordination {
+  readonly counters: TransactionCounters = { committed: 0, aborted: 0, timedOut: 0, markerRetries: 0 }
+  readonly #parts: TransactionCoordinationParts & MarkerPorts
+  readonly #topic: InternalTopic
+  readonly #coordinators: Coordinators<TransactionRecord, TransactionShard>
+  #cancelRefresh: Cancel | null = null
+  #isClosed = false
+
+  constructor(ports: CoordinatorsPorts, parts: TransactionCoordinationParts) {
+    const { clock, logger, random } = ports
+    const { config, image, partitions, controller, producerIds, onDefect } = parts
+    this.#parts = { ...parts, clock }
+    this.#topic = new InternalTopic({ logger, config, image, controller }, topicSpec(config))
+    const common = { clock, logger, random, image, onDefect, counters: this.counters }
+    this.#coordinators = new Coordinators(ports, {
+      topic: TRANSACTION_STATE_TOPIC,
+      codec: TRANSACTION_CODEC,
+      image,
+      partitions,
+      writeTimeoutMs: WRITE_TIMEOUT_MS,
+      // A producer is blocked during each of these writes.
+      roundMs: 0,
+      createShard: (shardIndex, write, coordinatorEpoch) => {
+        const delivery: DeliveryPorts = {
+          ...common,
+          shardIndex,
+          coordinatorEpoch,
+          send: (brokerId, request) => this.#sendMarkers(brokerId, request),
+        }
+        return new TransactionShard({
+          ...common,
+          config,
+          write,
+          batchBytesMax: () => partitions.topicConfig(TRANSACTION_STATE_TOPIC).maxMessageBytes,
+          nextProducerId: () => producerIds.next(),
+          deliverMarkers: (prepared, onDelivered) =>
+            new MarkerDelivery(delivery, prepared).start(onDelivered),
+        })
+      },
+    })
+  }
+
+  /** False while a broker of a release that would serve aborted records can still be in the cluster. */
+  get isEnabled(): boolean {
+    return isVersionFinalized(this.#parts.image(), VersionLevel.TRANSACTIONS)
+  }
+
+  get loadingCount(): number {
+    return this.#coordinators.loadingCount
+  }
+
+  apply(delta: ImageDelta): void {
+    if (this.#isClosed || !this.isEnabled || !delta.after.topicsByName.has(TRANSACTION_STATE_TOPIC)) return
+    this.#coordinators.apply(delta)
+    if (this.#cancelRefresh === null) this.#refresh()
+  }
+
+  async ensureTopic(): Promise<void> {
+    if (this.isEnabled) await this.#topic.ensure()
+  }
+
+  findCoordinator(transactionalId: string): number | null {
+    return this.isEnabled ? this.#coordinators.findCoordinator(transactionalId) : null
+  }
+
+  /** @throws {CoordinatorFailure} (as a rejection) if the id is invalid or is not coordinated here. */
+  async withShard<T>(transactionalId: string, use: (shard: TransactionShard) => Promise<T>): Promise<T> {
+    const shard = this.#findShard(transactionalId)
+    if (typeof shard === 'string')
+      throw new CoordinatorFailure(shard, `Cannot coordinate the transaction: ${shard}`)
+    return use(shard)
+  }
+
+  shards(): IterableIterator<TransactionShard> {
+    return this.#coordinators.shards()
+  }
+
+  /** As the coordinator: adds all of the partitions or none, or verifies each. */
+  async addPartitions(request: PartitionsRequest): Promise<PartitionsResult> {
+    const { transactionalId, topics } = request
+    const { topicsByName } = this.#parts.image()
+    const findError = (name: string, index: number): ErrorName | null => {
+      if (topicsByName.get(name)?.partitions[index] === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
+      return name === TRANSACTION_STATE_TOPIC ? 'INVALID_TOPIC_EXCEPTION' : null
+    }
+    if (topics.some(({ name, partitions }) => partitions.some((index) => findError(name, index) !== null)))
+      return partitionResults(topics, (name, index) => findError(name, index) ?? 'OPERATION_NOT_ATTEMPTED')
+    let included = partitionSets(topics)
+    const error = await errorOf(
+      this.withShard(transactionalId, async (shard) => {
+        if (request.verifyOnly) included = partitionSets(await shard.openPartitions(transactionalId, request))
+        else await shard.addPartitions(transactionalId, request, topics)
+      }),
+    )
+    return partitionResults(topics, (name, index) =>
+      included.get(name)?.has(index) ? error : 'TRANSACTION_ABORTABLE',
+    )
+  }
+
+  /** As a partition leader. */
+  verifier(writer: TransactionalWriter): PartitionVerifier {
+    return new PartitionVerifier((request) => this.#callCoordinator(request), writer)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#cancelRefresh?.()
+    this.#coordinators.close()
+  }
+
+  #findShard(transactionalId: string): TransactionShard | ErrorName {
+    if (!isValidId(transactionalId)) return 'INVALID_REQUEST'
+    return this.isEnabled ? this.#coordinators.findShard(transactionalId) : 'UNSUPPORTED_VERSION'
+  }
+
+  #refresh(): void {
+    const { clock, image } = this.#parts
+    const count = image().topicsByName.get(TRANSACTION_STATE_TOPIC)?.partitions.length ?? 0
+    for (let index = 0; index < count; index++) this.#coordinators.shardAt(index)
+    this.#cancelRefresh = clock.after(REFRESH_MS, () => this.#refresh())
+  }
+
+  async #callCoordinator(request: PartitionsRequest): Promise<PartitionsResult | null> {
+    const { config, peers } = this.#parts
+    if (!isValidId(request.transactionalId)) return partitionResults(request.topics, () => 'INVALID_REQUEST')
+    if (request.verifyOnly && !config.verifiesTransactionPartitions)
+      return partitionResults(request.topics, () => 'NONE')
+    const brokerId = this.findCoordinator(request.transactionalId)
+    if (brokerId === config.nodeId) return this.addPartitions(request)
+    if (brokerId === null || peers === null) return null
+    const call = peers
+      .verification(brokerId)
+      .call('AddPartitionsToTxn', { transactions: [request] }, PEER_CALL)
+    return (await orNull(call))?.resultsByTransaction[0]?.topicResults ?? null
+  }
+
+  async #sendMarkers(
+    brokerId: number,
+    request: RequestOf<'WriteTxnMarkers'>,
+  ): Promise<ResponseOf<'WriteTxnMarkers'> | null> {
+    const { config, peers } = this.#parts
+    if (brokerId === config.nodeId) return writeMarkers(this.#parts, request)
+    return peers === null ? null : orNull(peers.markers(brokerId).call('WriteTxnMarkers', request, PEER_CALL))
+  }
+}
+
+export function partitionResults(
+  topics: PartitionsRequest['topics'],
+  errorFor: (topic: string, index: number) => ErrorName,
+): PartitionsResult {
+  return Array.from(partitionSets(topics), ([name, partitions]) => ({
+    name,
+    resultsByPartition: Array.from(partitions, (partitionIndex) => ({
+      partitionIndex,
+      partitionErrorCode: errorCode(errorFor(name, partitionIndex)),
+    })),
+  }))
+}
+
+function isValidId(transactionalId: string): boolean {
+  return transactionalId !== '' && utf8Size(transactionalId) <= ID_BYTES_MAX
+}
+
+async function orNull<T>(call: Promise<T>): Promise<T | null> {
+  try {
+    return await call
+  } catch (error) {
+    if (error instanceof ChannelError) return null
+    throw error
+  }
+}
+
+function topicSpec(config: BrokerConfig): InternalTopicSpec {
+  return {
+    name: TRANSACTION_STATE_TOPIC,
+    partitions: config.transactionTopicPartitions,
+    replicationFactor: config.transactionTopicReplicationFactor,
+    replicationFactorSetting: 'transaction.state.log.replication.factor',
+    minInsyncReplicas: config.transactionTopicMinIsr,
+    configs: {
+      'cleanup.policy': 'compact',
+      'max.message.bytes': String(BATCH_BYTES_MAX),
+      'segment.bytes': String(config.transactionTopicSegmentBytes),
+      'unclean.leader.election.enable': 'false',
+    },
+  }
+}

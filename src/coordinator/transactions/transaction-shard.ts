@@ -1,0 +1,323 @@
+/**
+ * The coordinator of one partition of `__transaction_state`, in one leader epoch. It stores the decisions of
+ * transitions.ts, completes decided transactions, aborts those that time out and expires idle ids.
+ *
+ * Invariants (docs/faults.md):
+ * - T1: no marker is sent before the decision is committed, and no response, not even an error, reveals uncommitted state.
+ * - T3: every open transaction has a deadline, and every decided one is being completed.
+ * - T5: a decision is made and written in one turn.
+ *
+ * The request methods report every error by rejecting with `CoordinatorFailure`.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Cancel } from '../../env/index.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import { DeadlineQueue } from '../groups/classic/deadline-queue.ts'
+import { RetentionClock } from '../groups/retention-clock.ts'
+import { CoordinatorFailure } from '../shard-context.ts'
+import type { ShardContext } from '../shard-context.ts'
+import type {
+  ProducerIdentity,
+  TopicPartitions,
+  Transaction,
+  TransactionRecord,
+  TransactionState,
+} from './transaction-record.ts'
+import { storedBytesMax, TransactionTable } from './transaction-table.ts'
+import {
+  addPartitions,
+  complete,
+  end,
+  fence,
+  findWriteError,
+  initialize,
+  isIdle,
+  isLegalTransition,
+  isPrepared,
+  NEEDS_PRODUCER_ID,
+  nextIdentity,
+} from './transitions.ts'
+import type { Decision, DecisionInputs, EndRequest } from './transitions.ts'
+
+export interface TransactionConfig {
+  readonly transactionalIdExpirationMs: number
+  readonly transactionalIdExpirationCheckMs: number
+}
+
+/** Totals since the broker started. */
+export interface TransactionCounters {
+  committed: number
+  aborted: number
+  timedOut: number
+  markerRetries: number
+}
+
+export interface TransactionContext extends ShardContext<TransactionRecord, TransactionConfig> {
+  readonly counters: TransactionCounters
+  /** Null while the controller is unavailable. */
+  readonly nextProducerId: () => Promise<number | null>
+  /** Calls `onDelivered` in a later turn, once every partition has committed its marker. */
+  readonly deliverMarkers: (prepared: Transaction, onDelivered: () => void) => Cancel
+  readonly onDefect: (error: Error) => void
+}
+
+/**
+ * For this long after a decision, requests for the id wait for the markers instead of failing with CONCURRENT_TRANSACTIONS.
+ * That spares the next transaction a client backoff, while a stuck one cannot keep delaying a shared connection.
+ */
+const COMPLETION_WAIT_MS = 250
+const RETRY_MS = 200
+const EXPIRY_CHECKS_PER_TURN = 1000
+
+interface Completion {
+  readonly waited: Promise<void>
+  readonly stop: Cancel
+  cancelDelivery: Cancel | null
+  isDelivered: boolean
+}
+
+export class TransactionShard {
+  readonly #context: TransactionContext
+  readonly #table = new TransactionTable()
+  readonly #time: RetentionClock
+  /** The timeout of an open transaction, or the retry of a step that failed. */
+  readonly #deadlines: DeadlineQueue
+  readonly #completions = new Map<string, Completion>()
+  #cancelExpiry: Cancel | null = null
+  #isActive = false
+  #hasReportedFull = false
+
+  constructor(context: TransactionContext) {
+    this.#context = context
+    this.#time = new RetentionClock(context.clock)
+    this.#deadlines = new DeadlineQueue(context.clock, (id) => this.#advance(id))
+  }
+
+  replay(record: TransactionRecord): void {
+    const { transactionalId: id, value } = record
+    const former = this.#table.find(id)
+    this.#table.replay(record)
+    if (this.#isActive && value !== null && value.state !== former?.state) this.#enter(id, value, 0)
+  }
+
+  loaded(): void {
+    this.#isActive = true
+    const nowMs = this.#context.clock.wallTimeMs()
+    for (const [id, transaction] of this.#table.entries())
+      if (!isIdle(transaction)) this.#enter(id, transaction, Math.max(0, nowMs - transaction.startMs))
+    this.#scheduleExpiry()
+  }
+
+  close(): void {
+    this.#isActive = false
+    this.#deadlines.clear()
+    this.#cancelExpiry?.()
+    for (const completion of this.#completions.values()) completion.stop()
+  }
+
+  /** For metrics: includes uncommitted changes. */
+  count(state: TransactionState): number {
+    return this.#table.count(state)
+  }
+
+  async initProducerId(id: string, claimed: ProducerIdentity, timeoutMs: number): Promise<ProducerIdentity> {
+    const next = await this.#decide(id, (current, inputs) =>
+      current === undefined && this.#table.isFull
+        ? this.#reportFull()
+        : initialize(current, claimed, timeoutMs, inputs),
+    )
+    if (isPrepared(next)) throw failure('CONCURRENT_TRANSACTIONS')
+    return nextIdentity(next)
+  }
+
+  async addPartitions(
+    id: string,
+    producer: ProducerIdentity,
+    topics: readonly TopicPartitions[],
+  ): Promise<void> {
+    await this.#decide(id, (current) => {
+      if (current === undefined) return 'INVALID_PRODUCER_ID_MAPPING'
+      const error = findWriteError(current, producer)
+      if (error !== null) return error
+      const next = addPartitions(current, topics, this.#time.stampMs())
+      // A transaction whose decision could not be stored would never end.
+      return storedBytesMax(id, next) > this.#context.batchBytesMax() ? 'INVALID_REQUEST' : next
+    })
+  }
+
+  /** The partitions that the producer may write to. */
+  async openPartitions(id: string, producer: ProducerIdentity): Promise<readonly TopicPartitions[]> {
+    const { topics } = await this.#decide(id, (current) =>
+      current === undefined ? 'INVALID_PRODUCER_ID_MAPPING' : (findWriteError(current, producer) ?? current),
+    )
+    return topics
+  }
+
+  /** Resolves when the decision is committed; the markers follow. */
+  async endTransaction(id: string, request: EndRequest): Promise<ProducerIdentity> {
+    const next = await this.#decide(id, (current, inputs) =>
+      current === undefined ? 'INVALID_PRODUCER_ID_MAPPING' : end(current, request, inputs),
+    )
+    return nextIdentity(next)
+  }
+
+  describe(id: string): Promise<Transaction> {
+    return this.#decide(id, (current) => current ?? 'TRANSACTIONAL_ID_NOT_FOUND')
+  }
+
+  async list(isIncluded: (transaction: Transaction) => boolean): Promise<[string, Transaction][]> {
+    const listed: [string, Transaction][] = []
+    for (const entry of this.#table.entries()) if (isIncluded(entry[1])) listed.push(entry)
+    await this.#context.write([])
+    return listed
+  }
+
+  async #decide(
+    id: string,
+    decide: (current: Transaction | undefined, inputs: DecisionInputs) => Decision,
+  ): Promise<Transaction> {
+    const completion = this.#completions.get(id)
+    if (completion !== undefined) await completion.waited
+    let freshProducerId: number | null = null
+    for (;;) {
+      const current = this.#table.find(id)
+      const decision = decide(current, { nowMs: this.#time.stampMs(), freshProducerId })
+      if (decision !== NEEDS_PRODUCER_ID) {
+        const isChange = typeof decision !== 'string' && decision !== current
+        await (isChange ? this.#store(id, decision) : this.#context.write([]))
+        if (typeof decision === 'string') throw failure(decision)
+        return decision
+      }
+      freshProducerId = await this.#context.nextProducerId()
+      if (freshProducerId === null) throw failure('COORDINATOR_LOAD_IN_PROGRESS')
+    }
+  }
+
+  #store(id: string, next: Transaction): Promise<void> {
+    assert(isLegalTransition(this.#table.find(id), next), 'A transaction must follow its state machine (T5)')
+    return this.#context.write([{ transactionalId: id, value: next }])
+  }
+
+  /** Starts the background work of a state, and stops that of the previous one. */
+  #enter(id: string, transaction: Transaction, elapsedMs: number): void {
+    this.#deadlines.drop(id)
+    this.#completions.get(id)?.stop()
+    if (transaction.state === 'Ongoing')
+      this.#deadlines.set(id, Math.max(0, transaction.timeoutMs - elapsedMs))
+    if (isPrepared(transaction)) this.#startCompletion(id)
+  }
+
+  #startCompletion(id: string): void {
+    let release: () => void
+    const cancelWait = this.#context.clock.after(COMPLETION_WAIT_MS, () => release())
+    const completion: Completion = {
+      waited: new Promise((resolve) => (release = resolve)),
+      stop: () => {
+        this.#completions.delete(id)
+        completion.cancelDelivery?.()
+        cancelWait()
+        release()
+      },
+      cancelDelivery: null,
+      isDelivered: false,
+    }
+    this.#completions.set(id, completion)
+    // Not in this call, which is part of a write.
+    this.#context.clock.endOfTurn(() => this.#advance(id))
+  }
+
+  /** Takes the next step that needs no client, and schedules a retry if it fails. */
+  #advance(id: string): void {
+    const transaction = this.#table.find(id)
+    if (!this.#isActive || transaction === undefined || isIdle(transaction)) return
+    const completion = this.#completions.get(id)
+    const step =
+      completion === undefined ? this.#timeOut(id, transaction) : this.#complete(id, transaction, completion)
+    this.#inBackground(step, () => {
+      if (this.#isActive && isSameStep(this.#table.find(id), transaction)) this.#deadlines.set(id, RETRY_MS)
+    })
+  }
+
+  async #timeOut(id: string, overdue: Transaction): Promise<void> {
+    await this.#decide(id, (current, inputs) =>
+      isSameStep(current, overdue) ? fence(current, inputs) : 'INVALID_TXN_STATE',
+    )
+    this.#context.counters.timedOut++
+    this.#context.logger.info('Aborted a transaction that exceeded its timeout', {
+      event: 'transaction.timed_out',
+      transactionalId: id,
+      timeoutMs: overdue.timeoutMs,
+    })
+  }
+
+  async #complete(id: string, prepared: Transaction, completion: Completion): Promise<void> {
+    if (completion.isDelivered) {
+      await this.#store(id, complete(prepared, this.#time.stampMs()))
+      this.#context.counters[prepared.state === 'PrepareCommit' ? 'committed' : 'aborted']++
+      return
+    }
+    // This also covers a decision that was loaded from the uncommitted end of the log.
+    await this.#context.write([])
+    if (!this.#isActive) return
+    completion.cancelDelivery = this.#context.deliverMarkers(prepared, () => {
+      completion.isDelivered = true
+      this.#advance(id)
+    })
+  }
+
+  #scheduleExpiry(): void {
+    const { clock, config } = this.#context
+    this.#hasReportedFull = false
+    this.#cancelExpiry = clock.after(config.transactionalIdExpirationCheckMs, () =>
+      this.#expire(this.#table.entries()),
+    )
+  }
+
+  #expire(entries: Iterator<[string, Transaction]>): void {
+    const { clock, config, write } = this.#context
+    const cutoffMs = this.#time.judgeMs() - config.transactionalIdExpirationMs
+    for (let count = 0; count < EXPIRY_CHECKS_PER_TURN; count++) {
+      const next = entries.next()
+      if (next.done === true) {
+        this.#scheduleExpiry()
+        return
+      }
+      const [transactionalId, transaction] = next.value
+      // If the write fails, the next check finds the id again.
+      if (isIdle(transaction) && transaction.updateMs <= cutoffMs)
+        this.#inBackground(write([{ transactionalId, value: null }]))
+    }
+    this.#cancelExpiry = clock.after(0, () => this.#expire(entries))
+  }
+
+  #inBackground(step: Promise<void>, onFailure?: () => void): void {
+    step.catch((error: unknown) => {
+      if (error instanceof CoordinatorFailure) onFailure?.()
+      else this.#context.onDefect(error as Error)
+    })
+  }
+
+  #reportFull(): ErrorName {
+    if (!this.#hasReportedFull) {
+      this.#context.logger.warn(
+        'Cannot add a transactional id: the coordinator has reached its memory limit; reuse ids or lower transactional.id.expiration.ms',
+        { event: 'transaction.limit_reached' },
+      )
+    }
+    this.#hasReportedFull = true
+    return 'COORDINATOR_NOT_AVAILABLE'
+  }
+}
+
+/** Whether it is still the same transaction in the same state. Partitions may have been added. */
+function isSameStep(current: Transaction | undefined, earlier: Transaction): current is Transaction {
+  return (
+    current?.state === earlier.state &&
+    current.producerEpoch === earlier.producerEpoch &&
+    current.startMs === earlier.startMs
+  )
+}
+
+function failure(error: ErrorName): CoordinatorFailure {
+  return new CoordinatorFailure(error, `Cannot handle the transaction request: ${error}`)
+}
