@@ -14,6 +14,7 @@ import type { BrokerConfig } from './config/broker-config.ts'
 import { ControllerGateway } from './cluster/controller-gateway.ts'
 import type { FeatureSupport } from './cluster/feature-support.ts'
 import { GroupCoordination } from './coordinator/group-coordination.ts'
+import { TransactionCoordination } from './transactions/transaction-coordination.ts'
 import type { Faults } from './faults.ts'
 import type { Listeners } from './network/listeners.ts'
 import { localController } from './cluster/local-controller.ts'
@@ -53,8 +54,10 @@ export class BrokerComponents {
   readonly replication: ReplicationLinks
   readonly partitions: PartitionRegistry
   readonly groups: GroupCoordination
+  readonly transactions: TransactionCoordination
   readonly follower: MetadataFollower
   readonly upkeep: PartitionUpkeep
+  readonly #producerIds = new ProducerIdSource(() => this.#reserveProducerIds())
   readonly #env: Env
   readonly #config: BrokerConfig
   readonly #resources: BrokerResources
@@ -121,12 +124,23 @@ export class BrokerComponents {
       controller: this.gateway,
       image: () => this.follower.image,
     })
+    this.transactions = new TransactionCoordination(env, {
+      config,
+      peers,
+      partitions: this.partitions,
+      groups: this.groups,
+      controller: this.gateway,
+      producerIds: this.#producerIds,
+      image: () => this.follower.image,
+      onDefect: fail,
+    })
     this.follower = new MetadataFollower({
       prepare: (delta) => this.partitions.prepare(delta),
       apply: (delta) => this.partitions.apply(delta),
       applied: (delta) => {
         resources.listeners.connectionLimits = connectionLimitsOf(delta.after, config.nodeId, config.given)
         this.groups.apply(delta)
+        this.transactions.apply(delta)
       },
     })
     this.upkeep = new PartitionUpkeep({
@@ -155,10 +169,11 @@ export class BrokerComponents {
       partitions: this.partitions,
       isHeard: () => this.membership.isHeard,
       controller: this.gateway,
-      producerIds: new ProducerIdSource(() => this.#reserveProducerIds()),
+      producerIds: this.#producerIds,
       validation: new ValidationScheduler(this.#env),
       appendOrder: new AppendOrder(listeners.writeBudget),
       groups: this.groups,
+      transactions: this.transactions,
       logs,
       responseBudget: listeners.responseBudget,
       counters,
@@ -180,6 +195,7 @@ export class BrokerComponents {
     this.upkeep.stop()
     this.replication.close()
     this.controller.stop()
+    this.transactions.close()
     this.groups.close()
     await faults.during(() => this.follower.idle())
     this.partitions.stop()

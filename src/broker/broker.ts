@@ -265,6 +265,7 @@ export class Broker {
       offlineCount: [...this.#components.partitions.offline()].length,
       hasDirectoryFailed: this.#resources.logs.failure !== null,
       groups: this.#components.groups.census(),
+      transactions: this.#components.transactions,
       findPartition: (topic, index) => {
         const found = this.#components.partitions.lookup(topic, index)
         return typeof found === 'string' ? null : found

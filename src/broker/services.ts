@@ -15,6 +15,7 @@ import type { GroupCoordination } from './coordinator/group-coordination.ts'
 import type { BrokerCounters } from './http/metrics.ts'
 import type { PartitionRegistry } from './partitions/partition-registry.ts'
 import type { ProducerIdSource } from './cluster/producer-id-source.ts'
+import type { TransactionCoordination } from './transactions/transaction-coordination.ts'
 import type { AppendOrder } from './produce/append-order.ts'
 import type { ValidationScheduler } from './produce/validation-scheduler.ts'
 import type { Principal } from '../security/principal.ts'
@@ -35,6 +36,7 @@ export interface BrokerServices {
   readonly validation: ValidationScheduler
   readonly appendOrder: AppendOrder
   readonly groups: GroupCoordination
+  readonly transactions: TransactionCoordination
   readonly logs: LogManager
   readonly counters: BrokerCounters
   /** Of consumers and of followers. */

@@ -4,12 +4,14 @@ import { quote } from '../metadata/config-table.ts'
 import {
   CLUSTER_METADATA_TOPIC,
   CONSUMER_OFFSETS_TOPIC,
+  TRANSACTION_STATE_TOPIC,
   findTopicNameProblem,
   RESERVED_TOPIC_NAMES,
   topicCollisionKey,
 } from '../metadata/topic-name.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { Refusal } from './concern.ts'
+import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 
 /** The names in use while one CreateTopics request is decided. */
 export class TopicNames {
@@ -43,8 +45,9 @@ export class TopicNames {
       throw rejection(
         `it differs from topic ${quote(sameLetters)} only in case, and the file system of the data directory ignores case`,
       )
-    // Brokers create this topic through CreateTopics, and a colliding topic from an earlier release must not prevent that.
+    // Brokers create these topics through CreateTopics, and a colliding topic from an earlier release must not prevent that.
     if (name === CONSUMER_OFFSETS_TOPIC) return
+    if (name === TRANSACTION_STATE_TOPIC && isVersionFinalized(this.#image, VersionLevel.TRANSACTIONS)) return
 
     const key = topicCollisionKey(name)
     if (RESERVED_TOPIC_NAMES.includes(key))

@@ -90,7 +90,7 @@ function create(
   const { image, random } = context
   batch.names.check(topic.name)
   const config = checkedConfigs(topic, context)
-  if (topic.name === CONSUMER_OFFSETS_TOPIC) checkOffsetsTopic(config)
+  if (isInternalTopic(topic.name)) checkInternalTopic(topic.name, config)
   const assignments =
     topic.assignments.length > 0
       ? givenAssignments(topic, image)
@@ -125,12 +125,12 @@ function create(
   return { topicRecords, result }
 }
 
-/** Without compaction alone, retention would delete committed offsets. */
-function checkOffsetsTopic(config: ConfigEntries): void {
+/** Without compaction alone, retention would delete the coordinator's state. */
+function checkInternalTopic(name: string, config: ConfigEntries): void {
   if (config.get('cleanup.policy')?.trim() === 'compact') return
   throw new Refusal(
     'INVALID_TOPIC_EXCEPTION',
-    `Cannot create topic ${quote(CONSUMER_OFFSETS_TOPIC)}: the name is reserved for group offsets, which require cleanup.policy=compact`,
+    `Cannot create topic ${quote(name)}: the name is reserved for ${name === CONSUMER_OFFSETS_TOPIC ? 'group offsets' : 'transactions'}, which require cleanup.policy=compact`,
   )
 }
 

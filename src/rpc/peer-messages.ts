@@ -92,8 +92,9 @@ export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | 
  * `control` those that nodes make of the controller for themselves, `replica` fetches of replicas, `forward` those
  * that a node passes on for its clients, which may stand for long, `admin` those that its clients make of the controller:
  * their answers wait for signs of life that nodes give by `control`.
+ * `markers` and `verification` carry WriteTxnMarkers and AddPartitionsToTxn, once the feature level allows transactions.
  */
-export type PeerPurpose = 'raft' | 'control' | 'replica' | 'forward' | 'admin'
+export type PeerPurpose = 'raft' | 'control' | 'replica' | 'forward' | 'admin' | 'markers' | 'verification'
 
 const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['raft', 1],
@@ -101,6 +102,8 @@ const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['replica', 3],
   ['forward', 4],
   ['admin', 5],
+  ['markers', 6],
+  ['verification', 7],
 ])
 
 export function purposeNumber(purpose: PeerPurpose): number {

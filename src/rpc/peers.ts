@@ -159,6 +159,16 @@ export class Peers {
     return this.#channelTo(nodeId, 'replica')
   }
 
+  /** Transaction markers that this node sends as a coordinator. */
+  markers(nodeId: number): PeerChannel {
+    return this.#channelTo(nodeId, 'markers')
+  }
+
+  /** Requests of this node, as a partition leader, to a transaction coordinator. They can wait for markers. */
+  verification(nodeId: number): PeerChannel {
+    return this.#channelTo(nodeId, 'verification')
+  }
+
   /** Takes over a connection whose subprotocol is `millrace-peer`, in the turn in which it was accepted. */
   accept(connection: Connection): void {
     assert(

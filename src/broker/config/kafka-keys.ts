@@ -171,7 +171,6 @@ export const INERT_KEYS: ReadonlySet<string> = new Set([
   'socket.send.buffer.bytes',
   'super.users',
   'telemetry.max.bytes',
-  'transactional.id.expiration.ms',
   'unclean.leader.election.interval.ms',
 ])
 

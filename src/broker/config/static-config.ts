@@ -13,6 +13,7 @@ import { VOTERS_MAX } from '../../raft/voter-set.ts'
 import { parseClientAddress } from '../network/client-addresses.ts'
 import type { ClientAddress } from '../network/client-addresses.ts'
 import { groupSettingsShape } from './group-settings.ts'
+import { transactionSettingsShape } from './transaction-settings.ts'
 import { parseListenerSpecs } from './listener-spec.ts'
 import type { ListenerSpec } from './listener-spec.ts'
 import { parseQuorumVoters } from './quorum-voters.ts'
@@ -334,5 +335,6 @@ export const staticConfigShape = {
     update: 'read-only',
     documentation: 'How long a partition keeps the state of an idle idempotent producer.',
   }),
+  ...transactionSettingsShape,
   ...groupSettingsShape,
 } as const

@@ -29,6 +29,7 @@ export function forwardingBetween(services: BrokerServices, peers: Peers) {
     image,
     partitions,
     findCoordinator,
+    findTransactionCoordinator: (id: string) => services.transactions.findCoordinator(id),
     hasSharedAddress: config.webSocketAddress !== null,
   }
   return {

@@ -17,13 +17,13 @@ import { fetchApi } from './fetch.ts'
 import { handleFindCoordinator } from './find-coordinator.ts'
 import { coordinatorApis } from './coordinator-apis.ts'
 import { incrementalAlterConfigsApi } from './incremental-alter-configs.ts'
-import { handleInitProducerId } from './init-producer-id.ts'
 import { handleListConfigResources } from './list-config-resources.ts'
 import { listOffsetsApi } from './list-offsets.ts'
 import { handleMetadata } from './metadata.ts'
 import { offsetForLeaderEpochApi } from './offset-for-leader-epoch.ts'
 import { produceApi } from './produce.ts'
 import { toConfiguredBroker } from './routes.ts'
+import { transactionApis } from './transaction-apis.ts'
 
 const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
   Produce: produceApi,
@@ -36,7 +36,7 @@ const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
   CreateTopics: anyBroker(askController('CreateTopics')),
   DeleteTopics: anyBroker(askController('DeleteTopics')),
   DeleteRecords: deleteRecordsApi,
-  InitProducerId: anyBroker(handleInitProducerId),
+  ...transactionApis,
   OffsetForLeaderEpoch: offsetForLeaderEpochApi,
   DescribeConfigs: {
     handle: handleDescribeConfigs,

@@ -46,7 +46,7 @@ export async function handleOffsetFetch(
       ask<FetchedGroup>(
         services,
         query.groupId,
-        (shard) => shard.offsetFetch(query, apiVersion),
+        (shard) => shard.offsetFetch(query, apiVersion, request.requireStable),
         (error) => ({ groupId: query.groupId, topics: [], errorCode: errorCode(error) }),
       ),
     ),
