@@ -20,7 +20,7 @@ export interface ClientEvents {
 
 /** The payload of the `retry` event. */
 export interface RetryEvent {
-  /** `coordinator` covers offset commits, offset fetches and group administration. */
+  /** `coordinator` covers offset commits, offset fetches, transactions and group administration. */
   readonly operation:
     | 'produce'
     | 'fetch'

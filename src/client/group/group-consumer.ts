@@ -29,9 +29,9 @@ import { groupConfig, subscriptionFields } from './group-options.ts'
 import type { GroupConfig, GroupConsumerOptions, GroupListener, Subscription } from './group-options.ts'
 import { Membership } from './membership.ts'
 import { GroupOffsets, notAMember } from './offsets.ts'
-import type { CommittedOffset, OffsetOptions, OffsetToCommit } from './offsets.ts'
+import type { CommittedOffset, GroupMetadata, OffsetOptions, OffsetToCommit } from './offsets.ts'
 import { Progress } from './progress.ts'
-import type { Owned } from './progress.ts'
+import type { Hand, Owned } from './progress.ts'
 import { Rebalance } from './rebalance.ts'
 import { tellMissing } from './topic-names.ts'
 import { runWorkers } from './workers.ts'
@@ -41,6 +41,9 @@ import { tracedHandler } from './process-tracing.ts'
 import { pipeRecords } from './pipe.ts'
 import type { PipeDestination, PipeOptions } from './pipe.ts'
 import { runtime } from '../runtime.ts'
+import type { Producer } from '../producer/producer.ts'
+import { TransformLoop } from './transform.ts'
+import type { TransformHandler, TransformOptions } from './transform.ts'
 
 /** Options of `GroupConsumer.run`. Aborting the signal makes `run` resolve. */
 export interface RunOptions extends ReadOptions {
@@ -81,6 +84,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   /** What was in hand for too long, since when this member has left its group. */
   #overdue: { readonly number: number; readonly isListener: boolean } | null = null
   #hasLeft = false
+  #isTransforming = false
   #hasWarnedOfStream = false
   #closed: Promise<void> | null = null
 
@@ -183,6 +187,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   /** Iterates over records. A record counts as processed when the next one is requested. */
   records(options: ReadOptions = {}): AsyncIterableIterator<ConsumerRecord<K, V>> {
     this.#checkOpen()
+    this.#checkNotTransforming()
     return this.#loop(this.#engine.records(options), (record) => [record.offset, record.offset + 1])
   }
 
@@ -192,6 +197,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
    */
   batches(options: ReadOptions = {}): AsyncIterableIterator<ConsumerBatch<K, V>> {
     this.#checkOpen()
+    this.#checkNotTransforming()
     return this.#loop(this.#engine.batches(options), (batch) => [batch.records[0]!.offset, batch.nextOffset])
   }
 
@@ -214,6 +220,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
       )
     const concurrency = wholeNumber('concurrency', options.concurrency ?? DEFAULT_CONCURRENCY, 1)
     this.#checkSubscribed()
+    this.#checkNotTransforming()
     try {
       await runWorkers<K, V>(
         {
@@ -255,6 +262,51 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
       destination,
       options,
     )
+  }
+
+  /**
+   * Produces the handler's output for each record exactly once, by committing it with the input offsets in transactions. It runs
+   * until the signal is aborted or the consumer closes, and retries after rebalances and broker failures. The consumer needs
+   * `commit: 'manual'` and `isolation: 'read_committed'`.
+   *
+   * @param producer - A producer with a `transactionalId` that no other worker uses.
+   * @throws The handler's error, or a `TransactionError` that a retry cannot fix. Uncommitted records are delivered again. An
+   *   unknown outcome also closes the consumer; a new one resumes at the right offsets.
+   */
+  async transform<OutK, OutV>(
+    producer: Producer<OutK, OutV>,
+    handler: TransformHandler<K, V, OutK, OutV>,
+    options: TransformOptions = {},
+  ): Promise<void> {
+    this.#checkSubscribed()
+    this.#checkNotTransforming()
+    if (this.#config.isAuto || !this.#config.isReadCommitted) {
+      const message =
+        "Cannot transform records: create the consumer with commit: 'manual' and isolation: 'read_committed'"
+      throw new ClientError('CLIENT_BAD_ARGUMENT', message)
+    }
+    const ports = {
+      cluster: this.#cluster,
+      engine: this.#engine,
+      progress: this.#progress,
+      closeSignal: this.#closing.signal,
+      groupMetadata: () => this.groupMetadata(),
+      onReleased: (hand: Hand) => this.#handled(hand.number),
+      onFailed: (error: unknown) => this.#failed(error),
+    }
+    this.#isTransforming = true
+    try {
+      await new TransformLoop(ports, producer, handler, options).run()
+    } finally {
+      this.#isTransforming = false
+    }
+    if (this.#failure !== null) throw this.#failure
+  }
+
+  /** This member's current identity, for `Transaction.sendOffsets`. */
+  groupMetadata(): GroupMetadata {
+    const { group, instanceId } = this.#config
+    return { group, memberId: this.memberId, memberEpoch: this.#membership.epoch, instanceId }
   }
 
   /**
@@ -495,6 +547,15 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   #failed(thrown: unknown): void {
     this.#failure ??= toError(thrown)
     void this.close()
+  }
+
+  /** Between two transactions, another loop could take records whose offsets `transform` would then commit. */
+  #checkNotTransforming(): void {
+    if (this.#isTransforming)
+      throw new ClientError(
+        'CLIENT_BAD_ARGUMENT',
+        'Cannot start a second loop over a consumer: transform is running',
+      )
   }
 
   #checkSubscribed(): void {

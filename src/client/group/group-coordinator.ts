@@ -1,5 +1,5 @@
 /**
- * The way to the broker that coordinates a group: found when it is needed, forgotten when it turns out to be another one, which
+ * The way to the broker that coordinates a group or a transactional ID: found when it is needed, forgotten when it turns out to be another one, which
  * every answer and every broken connection may show.
  *
  * Nothing is sent twice here: whether a request may be repeated depends on what it does.
@@ -13,8 +13,8 @@ import type { ReadyLink, RequestOptions } from '../cluster/broker-link.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 
-/** Key type of FindCoordinator. */
-const GROUP_KEY = 0
+/** Key types of FindCoordinator. */
+const KEY_TYPES = { group: 0, 'transactional ID': 1 } as const
 /** The first version of FindCoordinator that takes several keys, and only that form. */
 const KEYS_SINCE_VERSION = 4
 
@@ -27,10 +27,12 @@ const LOADING = errorCode('COORDINATOR_LOAD_IN_PROGRESS')
 export class GroupCoordinator {
   readonly groupId: string
   readonly #cluster: Cluster
+  readonly #kind: keyof typeof KEY_TYPES
   #nodeId: number | null = null
   #finding: Promise<number> | null = null
 
-  constructor(cluster: Cluster, groupId: string) {
+  constructor(cluster: Cluster, groupId: string, kind: keyof typeof KEY_TYPES = 'group') {
+    this.#kind = kind
     this.#cluster = cluster
     this.groupId = groupId
   }
@@ -59,7 +61,7 @@ export class GroupCoordinator {
     try {
       const link = this.#cluster.findLink(nodeId, 'requests')
       if (link === null) {
-        const message = `Cannot send ${api}: the metadata does not list broker ${nodeId}, which coordinates group '${this.groupId}'`
+        const message = `Cannot send ${api}: the metadata does not list broker ${nodeId}, which coordinates ${this.#kind} '${this.groupId}'`
         throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true })
       }
       const ready = await link.unthrottled(`Cannot send ${api}`, options.signal)
@@ -118,14 +120,15 @@ export class GroupCoordinator {
 
   async #ask(): Promise<number> {
     const { groupId } = this
-    const attempted = `Cannot find the coordinator of group '${groupId}'`
+    const attempted = `Cannot find the coordinator of ${this.#kind} '${groupId}'`
+    const keyType = KEY_TYPES[this.#kind]
     const answer = await askAnyBroker(
       this.#cluster,
       'FindCoordinator',
       (ready) =>
         ready.version('FindCoordinator') >= KEYS_SINCE_VERSION
-          ? { keyType: GROUP_KEY, coordinatorKeys: [groupId] }
-          : { keyType: GROUP_KEY, key: groupId },
+          ? { keyType, coordinatorKeys: [groupId] }
+          : { keyType, key: groupId },
       {},
     )
     const found = answer.coordinators[0] ?? answer

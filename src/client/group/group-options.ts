@@ -67,6 +67,7 @@ export interface GroupConfig {
   readonly group: string
   readonly instanceId: string | null
   readonly isAuto: boolean
+  readonly isReadCommitted: boolean
   readonly commitIntervalMs: number
   readonly handlerTimeoutMs: number
   readonly assignor: string | null
@@ -90,6 +91,7 @@ export function groupConfig<K, V>(options: GroupConsumerOptions<K, V>): GroupCon
     group: options.group,
     instanceId: options.instanceId ?? null,
     isAuto: oneOf('commit', options.commit ?? 'auto', ['auto', 'manual']) === 'auto',
+    isReadCommitted: options.isolation === 'read_committed',
     commitIntervalMs: wholeNumber('commitIntervalMs', options.commitIntervalMs ?? 1_000, 1),
     handlerTimeoutMs: wholeNumber('handlerTimeoutMs', options.handlerTimeoutMs ?? 300_000, 1),
     assignor: options.assignor ?? null,

@@ -32,6 +32,14 @@ export interface OffsetToCommit extends TopicPartition {
   readonly metadata?: string
 }
 
+/** A member's identity at one moment, for `Transaction.sendOffsets`. */
+export interface GroupMetadata {
+  readonly group: string
+  readonly memberId: string
+  readonly memberEpoch: number
+  readonly instanceId: string | null
+}
+
 /** One of a partition as the member has it: of no other time that it had it, or will have it. */
 export interface OwnedOffset extends OffsetToCommit {
   readonly owned: Owned

@@ -20,7 +20,7 @@ import type { ProducerConfig } from './producer-options.ts'
 
 export const NO_OFFSET = -1
 
-type OutcomeConfig = Pick<ProducerConfig<never, never>, 'acks' | 'deliveryTimeoutMs'>
+type OutcomeConfig = Pick<ProducerConfig<never, never>, 'acks' | 'deliveryTimeoutMs' | 'transactions'>
 
 interface OutcomePorts {
   readonly pool: BuilderPool
@@ -30,6 +30,7 @@ interface OutcomePorts {
   /** The queue has a batch to send again. */
   readonly onRequeued: (queue: PartitionQueue) => void
   readonly onSettled: (batch: ProducerBatch, isMemoryFree: boolean) => void
+  readonly onFailed: (error: Error) => void
   readonly onHeldUp: (queue: PartitionQueue) => void
 }
 
@@ -143,7 +144,9 @@ export class BatchOutcomes {
   /** The broker's memory of the producer does not fit ours though nothing before the batch is missing. */
   #lostTrack(queue: PartitionQueue, batch: ProducerBatch, cause: ClientError): void {
     queue.lostTrack()
-    if (!batch.mayBeInLog) this.#again(queue, batch)
+    // Only the coordinator may bump a transactional producer's epoch.
+    if (this.#config.transactions !== null) this.fail(queue, batch, cause)
+    else if (!batch.mayBeInLog) this.#again(queue, batch)
     else this.fail(queue, batch, deliveryUnknown(batch, cause))
   }
 
@@ -160,6 +163,7 @@ export class BatchOutcomes {
   fail(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
     queue.drop(batch)
     batch.fail(error)
+    this.#ports.onFailed(error)
     this.#ports.onSettled(batch, false)
   }
 

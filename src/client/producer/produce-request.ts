@@ -74,13 +74,13 @@ export class ProduceRequest {
   }
 
   /** The body; every batch must be sealed. @param timeoutMs - How long the broker may wait for replicas. */
-  body(acks: number, timeoutMs: number): RequestInputOf<'Produce'> {
+  body(acks: number, timeoutMs: number, transactionalId: string | null): RequestInputOf<'Produce'> {
     const topicData = this.#topics.map(({ name, topicId, sent }) => ({
       name,
       topicId,
       partitionData: sent.map(({ batch }) => ({ index: batch.partition, records: batch.bytes! })),
     }))
-    return { acks, timeoutMs, topicData }
+    return { transactionalId, acks, timeoutMs, topicData }
   }
 
   /** Calls `visit` for every batch with what the answer says of it; null where it leaves the batch out. */

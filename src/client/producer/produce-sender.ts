@@ -35,8 +35,19 @@ const WIRE_ACKS = { all: -1, 1: 1, 0: 0 } as const
 
 type SenderConfig = Pick<
   ProducerConfig<never, never>,
-  'acks' | 'deliveryTimeoutMs' | 'idempotent' | 'inFlightMax' | 'lingerMs'
+  'acks' | 'deliveryTimeoutMs' | 'idempotent' | 'inFlightMax' | 'lingerMs' | 'transactions'
 >
+
+/** The transaction to which the batches belong. */
+export interface SenderTransaction {
+  readonly transactionalId: string
+  readonly produceVersionMax: number
+  /** Gives the queue the current epoch, and returns whether its batches may be sent now. */
+  admit(queue: PartitionQueue): boolean
+  requestSent(): void
+  requestEnded(): void
+  fail(error: Error): void
+}
 
 /** Where a partition's batches go, as metadata has it. */
 interface Route {
@@ -55,6 +66,8 @@ export class ProduceSender {
   codec: Codec | null = null
   /** Somebody waits for everything to leave. */
   isFlushing = false
+  /** Set before a transactional producer adds a batch. */
+  transaction: SenderTransaction | null = null
   /** Queues with something to send. */
   readonly #active = new Set<PartitionQueue>()
   readonly #targets = new Map<BrokerLink, ProduceTarget>()
@@ -95,6 +108,7 @@ export class ProduceSender {
       isClosed: () => this.#isClosed,
       onRequeued: (queue) => this.#active.add(queue),
       onSettled,
+      onFailed: (error) => this.transaction?.fail(error),
       onHeldUp,
     })
   }
@@ -144,7 +158,8 @@ export class ProduceSender {
 
   #drain(): void {
     const nowMs = this.#cluster.ports.clock.monotonicMs()
-    if (this.#config.idempotent && this.#identities.current === null) this.#acquireIdentity()
+    const { idempotent, transactions } = this.#config
+    if (idempotent && transactions === null && this.#identities.current === null) this.#acquireIdentity()
     this.#cluster.keepFresh(nowMs)
     const requests = this.#requests
     let wakeAtMs = Infinity
@@ -177,7 +192,9 @@ export class ProduceSender {
     const { deliveryTimeoutMs, idempotent, lingerMs } = this.#config
     this.#outcomes.expire(queue, nowMs)
     const expiresAtMs = queue.oldestUnsentAtMs + deliveryTimeoutMs
-    if (idempotent && queue.needsIdentity && !this.#giveIdentity(queue)) return expiresAtMs
+    if (this.transaction !== null) {
+      if (!this.transaction.admit(queue)) return expiresAtMs
+    } else if (idempotent && queue.needsIdentity && !this.#giveIdentity(queue)) return expiresAtMs
     if (queue.isFull(this.#config)) return expiresAtMs
     const batch = queue.next({ nowMs, lingerMs, isFlushing: this.isFlushing }, idempotent)
     if (batch === null) {
@@ -277,10 +294,13 @@ export class ProduceSender {
       this.#seal(batch)
     })
     const { requestTimeoutMs } = this.#cluster.config
-    const body = request.body(WIRE_ACKS[acks], Math.ceil(requestTimeoutMs * ACK_WAIT_SHARE))
+    const { transaction } = this
+    const ackWaitMs = Math.ceil(requestTimeoutMs * ACK_WAIT_SHARE)
+    const body = request.body(WIRE_ACKS[acks], ackWaitMs, transaction?.transactionalId ?? null)
     try {
       request.checkSize()
-      const version = ready.version('Produce', request.versionMax)
+      const versionMax = Math.min(request.versionMax, transaction?.produceVersionMax ?? Infinity)
+      const version = ready.version('Produce', versionMax)
       if (acks === 0) {
         ready.channel.send('Produce', version, body)
         // What the connection took counts as delivered, at an offset that nobody will tell.
@@ -290,6 +310,7 @@ export class ProduceSender {
         const unanswered = new UnansweredRequest(target, ready, request, sentAtMs, this.#finished)
         ready.channel.start('Produce', version, body, requestTimeoutMs, unanswered)
         target.sent(unanswered)
+        transaction?.requestSent()
       }
     } catch (thrown) {
       this.#outcomes.requestFailed(request, target.link.requestError(toError(thrown)))
@@ -304,6 +325,7 @@ export class ProduceSender {
   ): void => {
     const { target, ready, request } = unanswered
     target.settled(unanswered)
+    this.transaction?.requestEnded()
     if (this.#isClosed) return
     if (answer === null) this.#outcomes.requestFailed(request, target.link.requestError(error!))
     else {
@@ -322,6 +344,7 @@ export class ProduceSender {
       producerId: identity?.producerId,
       producerEpoch: identity?.producerEpoch,
       baseSequence,
+      isTransactional: this.transaction !== null,
     })
   }
 

@@ -88,10 +88,29 @@ export interface ProducerOptions<K = Payload, V = Payload> {
   readonly mayCreateTopics?: boolean
   /** How long `close` waits for pending records, in ms. Default 30,000. */
   readonly closeTimeoutMs?: number
+  /**
+   * Makes the producer transactional: it then writes only through `transaction` and `beginTransaction`. A newer producer with
+   * the same ID fences this one and aborts its open transaction.
+   */
+  readonly transactionalId?: string
+  /**
+   * Time from a transaction's first write until the broker aborts it, in ms. At most the broker's
+   * `transaction.max.timeout.ms`. Default 60,000.
+   */
+  readonly transactionTimeoutMs?: number
+  /** `auto` (default) follows the cluster's `transaction.version`. 1 forces the protocol from before KIP-890. */
+  readonly transactionProtocol?: 'auto' | 1
   /** The key serializer, such as `json()`. Default `bytes`. */
   readonly key?: { readonly serialize: Serializer<K> }
   /** The value serializer, such as `json()`. Default `bytes`. */
   readonly value?: { readonly serialize: Serializer<V> }
+}
+
+/** The transaction options of `ProducerOptions` with the defaults applied. */
+export interface TransactionConfig {
+  readonly id: string
+  readonly timeoutMs: number
+  readonly protocol: 'auto' | 1
 }
 
 /** `ProducerOptions` with the defaults applied. */
@@ -108,21 +127,29 @@ export interface ProducerConfig<K, V> {
   readonly partitioner: Partitioner
   readonly mayCreateTopics: boolean
   readonly closeTimeoutMs: number
+  readonly transactions: TransactionConfig | null
   readonly serializeKey: Serializer<K>
   readonly serializeValue: Serializer<V>
 }
 
 const OPTIONS = {
-  ...{
-    idempotent: true,
-    acks: true,
-    lingerMs: true,
-    batchBytesMax: true,
-    bufferBytesMax: true,
-    inFlightMax: true,
-  },
-  ...{ compression: true, lineTimeoutMs: true, deliveryTimeoutMs: true, partitioner: true },
-  ...{ mayCreateTopics: true, closeTimeoutMs: true, key: true, value: true },
+  idempotent: true,
+  acks: true,
+  lingerMs: true,
+  batchBytesMax: true,
+  bufferBytesMax: true,
+  inFlightMax: true,
+  compression: true,
+  lineTimeoutMs: true,
+  deliveryTimeoutMs: true,
+  partitioner: true,
+  mayCreateTopics: true,
+  closeTimeoutMs: true,
+  key: true,
+  value: true,
+  transactionalId: true,
+  transactionTimeoutMs: true,
+  transactionProtocol: true,
 } as const satisfies Record<keyof ProducerOptions, true>
 
 /** A broker keeps the sequences of the last five batches of a producer and partition (KIP-98). */
@@ -163,7 +190,24 @@ export function producerConfig<K, V>(options: ProducerOptions<K, V>): ProducerCo
     partitioner: partitioner as Partitioner,
     mayCreateTopics: flag('mayCreateTopics', options.mayCreateTopics ?? true),
     closeTimeoutMs: wholeNumber('closeTimeoutMs', options.closeTimeoutMs ?? 30_000, 0),
+    transactions: transactionConfig(options, idempotent),
     serializeKey,
     serializeValue,
   }
+}
+
+function transactionConfig<K, V>(
+  options: ProducerOptions<K, V>,
+  idempotent: boolean,
+): TransactionConfig | null {
+  const { transactionalId: id, transactionTimeoutMs, transactionProtocol } = options
+  const invalid = (cause: string): ClientError =>
+    new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use transactions: ${cause}`)
+  if (id === undefined && transactionTimeoutMs === undefined && transactionProtocol === undefined) return null
+  if (typeof id !== 'string' || id === '') throw invalid(`transactionalId is ${show(id)}, expected a name`)
+  if (!idempotent) throw invalid("they need acks: 'all' and idempotence")
+  const protocol: unknown = transactionProtocol ?? 'auto'
+  if (protocol !== 'auto' && protocol !== 1)
+    throw invalid(`transactionProtocol is ${show(protocol)}, expected 'auto' or 1`)
+  return { id, timeoutMs: wholeNumber('transactionTimeoutMs', transactionTimeoutMs ?? 60_000, 1), protocol }
 }

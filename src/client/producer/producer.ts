@@ -9,11 +9,15 @@ import type {
   ProducerOptions,
   ProducerRecord,
   ProducerConfig,
+  TransactionConfig,
 } from './producer-options.ts'
 import { producerConfig } from './producer-options.ts'
 import type { Payload } from '../serde.ts'
 import { closedError, RecordAccumulator } from './record-accumulator.ts'
 import { isSendTraced, traceSend } from './send-tracing.ts'
+import { TransactionManager } from '../transaction/transaction-manager.ts'
+import { TransactionSession } from '../transaction/transaction-session.ts'
+import type { Transaction } from '../transaction/transaction.ts'
 
 /** Options of `send`, `sendAll` and `flush`. */
 export interface SendOptions {
@@ -25,7 +29,9 @@ export interface SendOptions {
 export class Producer<K = Payload, V = Payload> {
   readonly #cluster: Cluster
   readonly #config: ProducerConfig<K, V>
-  readonly #accumulator: RecordAccumulator<K, V>
+  /** Replaced when a transaction fails. */
+  #accumulator: RecordAccumulator<K, V>
+  readonly #transactions: TransactionManager<K, V> | null
   readonly #fields: FieldChecker
   readonly #onClosed: (producer: Producer<K, V>) => void
   #closing: Promise<void> | null = null
@@ -40,6 +46,8 @@ export class Producer<K = Payload, V = Payload> {
     this.#cluster = cluster
     this.#config = producerConfig(options)
     this.#accumulator = new RecordAccumulator(cluster, this.#config)
+    const { transactions } = this.#config
+    this.#transactions = transactions === null ? null : this.#createManager(transactions)
     this.#onClosed = onClosed
     this.#fields = new FieldChecker(cluster.ports.logger)
     cluster.monitor.gauges.set(this, (stats) => (stats.producer.bufferedBytes += this.bufferedBytes))
@@ -59,6 +67,10 @@ export class Producer<K = Payload, V = Payload> {
    *   `CLIENT_ABORTED`, `CLIENT_CLOSED`; or a Kafka error such as `MESSAGE_TOO_LARGE` or `UNKNOWN_TOPIC_OR_PARTITION`.
    */
   send(record: ProducerRecord<K, V>, { signal }: SendOptions = {}): Promise<Delivery> {
+    return this.#transactions === null ? this.#send(record, signal) : Promise.reject(outsideTransaction())
+  }
+
+  #send(record: ProducerRecord<K, V>, signal?: AbortSignal): Promise<Delivery> {
     const error = recordFault(record) ?? this.#stateError(signal)
     if (error !== null) return Promise.reject(error)
     this.#fields.check(record)
@@ -75,6 +87,13 @@ export class Producer<K = Payload, V = Payload> {
     records: readonly ProducerRecord<K, V>[],
     { signal }: SendOptions = {},
   ): Promise<readonly DeliveredRange[]> {
+    return this.#transactions === null ? this.#sendAll(records, signal) : Promise.reject(outsideTransaction())
+  }
+
+  #sendAll(
+    records: readonly ProducerRecord<K, V>[],
+    signal?: AbortSignal,
+  ): Promise<readonly DeliveredRange[]> {
     const error = recordsFault(records) ?? this.#stateError(signal)
     if (error !== null) return Promise.reject(error)
     for (const record of records) this.#fields.check(record)
@@ -84,6 +103,36 @@ export class Producer<K = Payload, V = Payload> {
     )
   }
 
+  /**
+   * Runs `work` in a transaction, which commits when `work` resolves and aborts when it throws or a write fails. It needs the
+   * `transactionalId` option. A producer runs one transaction at a time.
+   *
+   * @returns The result of `work`, once the transaction is committed.
+   * @throws The error of `work`, or a `TransactionError`. `work` is not retried.
+   */
+  async transaction<T>(work: (transaction: Transaction<K, V>) => T | Promise<T>): Promise<T> {
+    return this.#manager().run(work)
+  }
+
+  /**
+   * Begins a transaction that the caller commits or aborts. It first completes an unfinished commit or abort.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT` if a transaction is open; otherwise a `TransactionError`.
+   */
+  async beginTransaction(): Promise<Transaction<K, V>> {
+    return this.#manager().begin()
+  }
+
+  /**
+   * Fences earlier producers with this `transactionalId` and aborts their open transaction. Optional: the first transaction does
+   * so too.
+   *
+   * @throws {TransactionError}
+   */
+  async initTransactions(): Promise<void> {
+    return this.#manager().initialize()
+  }
+
   /** Resolves when every record sent so far is acknowledged or has failed. Only `send` and `sendAll` report the failures. */
   flush(options: SendOptions = {}): Promise<void> {
     return this.#accumulator.flush(options.signal)
@@ -91,7 +140,7 @@ export class Producer<K = Payload, V = Payload> {
 
   /**
    * Rejects new records, waits up to `closeTimeoutMs` for pending ones, and fails the rest with `CLIENT_CLOSED`.
-   * A second call waits for the first.
+   * It aborts an open transaction. A second call waits for the first.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close()
@@ -115,7 +164,9 @@ export class Producer<K = Payload, V = Payload> {
     const late = pause(clock, this.#config.closeTimeoutMs, 'Cannot close', timer.signal).catch(
       () => undefined,
     )
-    await Promise.race([this.flush(), late])
+    // If the abort fails, the broker aborts the transaction after its timeout.
+    const finished = this.#transactions?.finish().catch(() => undefined) ?? this.flush()
+    await Promise.race([finished, late])
     timer.abort()
     this.#shut(
       new ClientError(
@@ -128,9 +179,33 @@ export class Producer<K = Payload, V = Payload> {
   #shut(error: ClientError): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#transactions?.close(error)
     this.#accumulator.close(error)
     this.#cluster.monitor.gauges.delete(this)
     this.#onClosed(this)
+  }
+
+  #manager(): TransactionManager<K, V> {
+    if (this.#transactions !== null) return this.#transactions
+    throw new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      'Cannot use transactions: the producer has no transactionalId',
+    )
+  }
+
+  #createManager(config: TransactionConfig): TransactionManager<K, V> {
+    const session = new TransactionSession(this.#cluster, config, this.#config.deliveryTimeoutMs)
+    return new TransactionManager(session, {
+      send: (record) => this.#send(record),
+      sendAll: (records) => this.#sendAll(records),
+      attach: (writes) => this.#accumulator.attach(writes),
+      wake: () => this.#accumulator.wake(),
+      flush: () => this.flush(),
+      discard: (error) => {
+        this.#accumulator.close(error)
+        if (!this.#isClosed) this.#accumulator = new RecordAccumulator(this.#cluster, this.#config)
+      },
+    })
   }
 
   /** A separate method, so that an untraced `send` allocates no closure context. */
@@ -144,4 +219,10 @@ export class Producer<K = Payload, V = Payload> {
     if (signal?.aborted === true) return abortedError('Cannot send', signal)
     return this.#closing === null ? this.#accumulator.codecError : closedError()
   }
+}
+
+function outsideTransaction(): ClientError {
+  const message =
+    'Cannot send outside a transaction: the producer has a transactionalId; use producer.transaction((tx) => tx.send(record))'
+  return new ClientError('CLIENT_BAD_ARGUMENT', message)
 }

@@ -21,6 +21,7 @@ import { lineTimedOut, sendError } from './delivery-errors.ts'
 import { drawPartition } from './keyless-partition.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import { ProduceSender } from './produce-sender.ts'
+import type { SenderTransaction } from './produce-sender.ts'
 import { ProducerBatch, SendGroup } from './producer-batch.ts'
 import type { DeliveredRange, Delivery, ProducerRecord, ProducerConfig } from './producer-options.ts'
 import { RecordEncoder } from './record-encoder.ts'
@@ -79,6 +80,16 @@ export class RecordAccumulator<K, V> {
   /** Set when the compression codec failed to load: no record can be sent. */
   get codecError(): ClientError | null {
     return this.#codecError
+  }
+
+  /** Later batches belong to this transaction. */
+  attach(transaction: SenderTransaction): void {
+    this.#sender.transaction = transaction
+  }
+
+  /** Makes the sender look for batches to send. */
+  wake(): void {
+    this.#sender.schedule()
   }
 
   add(record: ProducerRecord<K, V>, signal: AbortSignal | undefined): Promise<Delivery> {
@@ -284,12 +295,14 @@ export class RecordAccumulator<K, V> {
   }
 
   #learned(): void {
+    // Forgetting sequence numbers needs a new epoch, which a transactional producer cannot choose itself.
+    const mayForget = this.#config.transactions === null
     let hasForgotten = false
     for (const slot of this.#slots.values()) {
       this.#updateQueues(slot)
       if (!slot.isIdle)
         this.#cluster.findTopic(slot.name) // it is in use
-      else if (slot.partitionCount === 0) hasForgotten = this.#slots.delete(slot.name)
+      else if (mayForget && slot.partitionCount === 0) hasForgotten = this.#slots.delete(slot.name)
     }
     this.#sender.learned(hasForgotten)
     this.#admit() // those who waited for room when their topic was gone for a while

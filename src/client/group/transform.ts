@@ -1,0 +1,247 @@
+/**
+ * The exactly-once consume-transform-produce loop of a group member (KIP-447). Each round reads for `commitIntervalMs`, then commits
+ * the output and the input offsets in one transaction.
+ *
+ * Invariants:
+ * - A partition is not revoked while a transaction holds its records. If it is lost instead, the transaction aborts.
+ * - After an abort, each partition is read again from its first record in that transaction.
+ * - After a commit with an unknown outcome, nothing is read until the outcome is known.
+ */
+import { backoffMs } from '../../base/backoff.ts'
+import { onAbort } from '../../base/on-abort.ts'
+import { abortable, pause } from '../backoff.ts'
+import { checkOptions, show } from '../check-options.ts'
+import { ClientError } from '../client-error.ts'
+import { wholeNumber } from '../client-options.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import type { Consumer } from '../consumer/consumer.ts'
+import type { ProducerRecord } from '../producer/producer-options.ts'
+import { Producer } from '../producer/producer.ts'
+import { TransactionError } from '../transaction/transaction-error.ts'
+import type { Transaction } from '../transaction/transaction.ts'
+import { notAMember } from './offsets.ts'
+import type { GroupMetadata, OwnedOffset } from './offsets.ts'
+import { tracedHandler } from './process-tracing.ts'
+import type { Hand, Owned, Progress } from './progress.ts'
+
+/** The records to produce for one input record: one, several or none. */
+export type TransformOutput<K, V> = ProducerRecord<K, V> | readonly ProducerRecord<K, V>[] | null | undefined
+
+/** Computes the output of one record. It runs again after an abort. The signal is aborted when `transform` is stopping. */
+export type TransformHandler<K, V, OutK, OutV> = (
+  record: ConsumerRecord<K, V>,
+  context: { readonly signal: AbortSignal },
+) => TransformOutput<OutK, OutV> | Promise<TransformOutput<OutK, OutV>>
+
+/** Options of `GroupConsumer.transform`. */
+export interface TransformOptions {
+  /** How long each transaction collects records, in ms. Keep it well below `transactionTimeoutMs`. Default 100. */
+  readonly commitIntervalMs?: number | undefined
+  /** Commits the records processed so far and stops. `transform` then resolves. */
+  readonly signal?: AbortSignal | undefined
+}
+
+interface TransformPorts<K, V> {
+  readonly cluster: Cluster
+  readonly engine: Consumer<K, V>
+  readonly progress: Progress
+  /** Aborted when the consumer begins to close. */
+  readonly closeSignal: AbortSignal
+  groupMetadata(): GroupMetadata
+  onReleased(hand: Hand): void
+  /** Closes the consumer, whose positions can no longer be trusted. */
+  onFailed(error: unknown): void
+}
+
+/** The offsets `[firstOffset, nextOffset)` of one partition in the current transaction. */
+interface InputRange {
+  readonly hand: Hand
+  readonly firstOffset: number
+  nextOffset: number
+}
+
+const ATTEMPTED = 'Cannot transform records'
+
+export class TransformLoop<K, V, OutK, OutV> {
+  readonly #ports: TransformPorts<K, V>
+  readonly #producer: Producer<OutK, OutV>
+  readonly #handler: TransformHandler<K, V, OutK, OutV>
+  readonly #intervalMs: number
+  readonly #signal: AbortSignal | undefined
+  readonly #stopping = new AbortController()
+  readonly #inputs = new Map<Owned, InputRange>()
+
+  constructor(
+    ports: TransformPorts<K, V>,
+    producer: Producer<OutK, OutV>,
+    handler: TransformHandler<K, V, OutK, OutV>,
+    options: TransformOptions,
+  ) {
+    if (!(producer instanceof Producer) || typeof handler !== 'function') {
+      const message = `${ATTEMPTED}: got ${show(producer)} and ${show(handler)}, expected a producer and a function`
+      throw new ClientError('CLIENT_BAD_ARGUMENT', message)
+    }
+    checkOptions('the options of transform', options, { commitIntervalMs: true, signal: true })
+    this.#ports = ports
+    this.#producer = producer
+    this.#handler = handler
+    this.#intervalMs = wholeNumber('commitIntervalMs', options.commitIntervalMs ?? 100, 1)
+    this.#signal = options.signal
+  }
+
+  async run(): Promise<void> {
+    if (this.#signal?.aborted === true) return
+    const { closeSignal } = this.#ports
+    const listeners = [this.#signal, closeSignal].map((signal) =>
+      onAbort(signal, () => this.#stopping.abort()),
+    )
+    try {
+      for (let failureCount = 0; !this.#stopping.signal.aborted;) {
+        try {
+          await this.#round()
+          failureCount = 0
+        } catch (error) {
+          if (closeSignal.aborted && error instanceof ClientError) return
+          if (isAbortOf(this.#stopping.signal, error)) return
+          if (!isRetriable(error, 'abortable')) throw error
+          await this.#backOff(++failureCount, error)
+        }
+      }
+    } finally {
+      for (const remove of listeners) remove()
+    }
+  }
+
+  async #round(): Promise<void> {
+    const { progress } = this.#ports
+    // Before reading: this aborts a crashed predecessor's transaction, whose pending offsets block the assignment.
+    await abortable(this.#producer.initTransactions(), ATTEMPTED, this.#stopping.signal)
+    const transaction = await this.#producer.beginTransaction()
+    try {
+      await this.#process(transaction)
+      const offsets = this.#offsets()
+      void transaction.sendOffsets(this.#ports.groupMetadata(), offsets)
+      await this.#commit(transaction)
+      for (const { hand, nextOffset } of this.#inputs.values()) progress.finish(hand, nextOffset)
+      progress.noteCommitted(offsets)
+    } catch (error) {
+      if (transaction.state === 'committing') this.#ports.onFailed(error)
+      else {
+        this.#rewind()
+        await transaction.abort().catch(() => undefined) // The next round repeats it, or reports a fatal error.
+      }
+      throw error
+    } finally {
+      for (const { hand } of this.#inputs.values()) {
+        progress.release(hand)
+        this.#ports.onReleased(hand)
+      }
+      this.#inputs.clear()
+    }
+  }
+
+  async #process(transaction: Transaction<OutK, OutV>): Promise<void> {
+    const { cluster, engine, progress } = this.#ports
+    const context = { signal: this.#stopping.signal }
+    if (context.signal.aborted) return
+    const handle = tracedHandler<K, V>(
+      cluster.config.clientId,
+      this.#ports.groupMetadata().group,
+      async (record) => {
+        const output = await this.#handler(record, context)
+        if (output === null || output === undefined) return
+        void (isList(output) ? transaction.sendAll(output) : transaction.send(output))
+      },
+    )
+    const interval = new AbortController()
+    const cancelTimer = cluster.ports.clock.after(this.#intervalMs, () => interval.abort())
+    const removeListener = onAbort(context.signal, () => interval.abort())
+    try {
+      for await (const record of engine.records({ signal: interval.signal })) {
+        const owned = progress.get(record)
+        const range = owned === null ? null : this.#hold(owned, record.offset)
+        if (range === null) continue
+        await handle(record, context)
+        range.nextOffset = record.offset + 1
+      }
+    } catch (error) {
+      if (!isAbortOf(interval.signal, error)) throw error
+    } finally {
+      cancelTimer()
+      removeListener()
+    }
+  }
+
+  /** Delays the partition's revocation until the transaction ends. Null if the revocation has already begun. */
+  #hold(owned: Owned, offset: number): InputRange | null {
+    const known = this.#inputs.get(owned)
+    if (known !== undefined) return known
+    const hand = this.#ports.progress.begin(owned, offset)
+    if (hand === null) return null
+    const range = { hand, firstOffset: offset, nextOffset: offset }
+    this.#inputs.set(owned, range)
+    return range
+  }
+
+  #offsets(): OwnedOffset[] {
+    const { engine, progress, closeSignal } = this.#ports
+    // The broker cannot detect this once the member has rejoined with a valid epoch.
+    const hasLostInput = [...this.#inputs.keys()].some(({ isGone }) => isGone)
+    if (hasLostInput || closeSignal.aborted) throw new TransactionError('abortable', notAMember(ATTEMPTED))
+    // Positions also cover markers, skipped records and the start of a partition without records.
+    for (const owned of progress.all()) {
+      const position = owned.isLeaving || owned.isHeld ? null : engine.position(owned)
+      if (position === null || position === owned.committed) continue
+      const range = this.#hold(owned, position)
+      if (range !== null) range.nextOffset = position
+    }
+    return Array.from(this.#inputs, ([owned, { nextOffset }]) => ({
+      topic: owned.topic,
+      partition: owned.partition,
+      offset: nextOffset,
+      owned,
+    }))
+  }
+
+  async #commit(transaction: Transaction<OutK, OutV>): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        await transaction.commit()
+        return
+      } catch (error) {
+        if (!isRetriable(error, 'unknown') || this.#stopping.signal.aborted) throw error
+        await this.#backOff(attempt, error)
+      }
+    }
+  }
+
+  #rewind(): void {
+    const { engine, closeSignal } = this.#ports
+    if (closeSignal.aborted) return
+    for (const [owned, { firstOffset }] of this.#inputs) if (!owned.isLeaving) engine.seek(owned, firstOffset)
+  }
+
+  async #backOff(attempt: number, error: TransactionError): Promise<void> {
+    const { ports, config, monitor } = this.#ports.cluster
+    monitor.retrying('coordinator', attempt, error)
+    ports.logger.warn('Cannot commit a transaction; retrying', { event: 'client.transaction_retry', error })
+    const delayMs = backoffMs(config.backoff, attempt, ports.random)
+    await pause(ports.clock, delayMs, ATTEMPTED, this.#stopping.signal).catch(() => undefined)
+  }
+}
+
+function isRetriable(error: unknown, kind: TransactionError['kind']): error is TransactionError {
+  return error instanceof TransactionError && error.kind === kind && error.retriable
+}
+
+/** Whether this signal caused the error. A handler's unrelated `CLIENT_ABORTED` must not pass for the end of a round. */
+function isAbortOf(signal: AbortSignal, error: unknown): boolean {
+  return (
+    signal.aborted && error instanceof Error && (error === signal.reason || error.cause === signal.reason)
+  )
+}
+
+function isList<T>(output: T | readonly T[]): output is readonly T[] {
+  return Array.isArray(output)
+}

@@ -1,0 +1,91 @@
+/**
+ * Runs a producer's transactions one at a time.
+ *
+ * Invariant: a transaction begins only after the coordinator has confirmed the end of the previous one.
+ */
+import { show } from '../check-options.ts'
+import { ClientError } from '../client-error.ts'
+import { asClientError, TransactionError } from './transaction-error.ts'
+import type { TransactionSession } from './transaction-session.ts'
+import { TransactionWrites } from './transaction-writes.ts'
+import type { TransactionBuffer } from './transaction-writes.ts'
+import { Transaction } from './transaction.ts'
+
+interface ProducerPorts<K, V> extends TransactionBuffer, Pick<Transaction<K, V>, 'send' | 'sendAll'> {
+  /** Later batches belong to this transaction. */
+  attach(writes: TransactionWrites): void
+}
+
+export class TransactionManager<K, V> {
+  readonly #session: TransactionSession
+  readonly #producer: ProducerPorts<K, V>
+  #current: Transaction<K, V> | null = null
+  #writes: TransactionWrites | null = null
+  #isBeginning = false
+
+  constructor(session: TransactionSession, producer: ProducerPorts<K, V>) {
+    this.#session = session
+    this.#producer = producer
+  }
+
+  initialize(): Promise<void> {
+    return this.#session.initialize()
+  }
+
+  async begin(): Promise<Transaction<K, V>> {
+    this.#session.throwIfFatal()
+    if (this.#isBeginning || this.#current?.state === 'open') {
+      const message = `Cannot begin transaction '${this.#session.transactionalId}': one is already open; end it first, or use a producer with another transactionalId`
+      throw new ClientError('CLIENT_BAD_ARGUMENT', message)
+    }
+    this.#isBeginning = true
+    try {
+      await this.finish()
+      await this.#session.initialize()
+    } finally {
+      this.#isBeginning = false
+    }
+    this.#writes = new TransactionWrites(this.#session, this.#producer)
+    this.#producer.attach(this.#writes)
+    this.#current = new Transaction(this.#session, this.#writes, this.#producer)
+    return this.#current
+  }
+
+  async run<T>(work: (transaction: Transaction<K, V>) => T | Promise<T>): Promise<T> {
+    if (typeof work !== 'function')
+      throw new ClientError(
+        'CLIENT_BAD_ARGUMENT',
+        `Cannot run ${show(work)} in a transaction: expected a function`,
+      )
+    const transaction = await this.begin()
+    try {
+      const result = await work(transaction)
+      await transaction.commit()
+      return result
+    } catch (error) {
+      // The next transaction repeats a failed abort.
+      await transaction[Symbol.asyncDispose]().catch(() => undefined)
+      // The abort may have revealed that the producer is fenced.
+      if (error instanceof TransactionError && error.kind === 'abortable') this.#session.throwIfFatal()
+      throw error
+    }
+  }
+
+  /** Completes a commit that was requested, and otherwise aborts the current transaction. */
+  async finish(): Promise<void> {
+    const current = this.#current
+    try {
+      if (current?.state === 'committing') await current.commit()
+    } catch (error) {
+      // The unknown outcome is that of the previous transaction, not the caller's.
+      if (error instanceof TransactionError && error.kind === 'unknown')
+        throw this.#session.failed(asClientError(error.cause))
+    }
+    await current?.[Symbol.asyncDispose]()
+  }
+
+  close(cause: ClientError): void {
+    const error = this.#session.close(cause)
+    if (this.#current?.state !== 'committed') this.#writes?.fail(error)
+  }
+}

@@ -1,0 +1,284 @@
+/**
+ * A transactional producer's ID and epoch, and its requests to the transaction and group coordinators.
+ *
+ * With `transaction.version` 2 (KIP-890), brokers add partitions themselves and every EndTxn bumps the epoch. The request versions
+ * select the protocol.
+ *
+ * Invariant: a request that may still be in transit cannot affect a later transaction. The older protocol does not guarantee this,
+ * so the session bumps the epoch itself after an abort or a repeated request.
+ */
+import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import { groupBy } from '../admin/admin-answers.ts'
+import { pause } from '../backoff.ts'
+import { brokerError } from '../client-error.ts'
+import { SOFTWARE } from '../cluster/broker-link.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { TopicPartition } from '../consumer/consumer-options.ts'
+import { GroupCoordinator } from '../group/group-coordinator.ts'
+import type { GroupMetadata, OffsetToCommit } from '../group/offsets.ts'
+import type { ProducerIdentity } from '../producer/producer-batch.ts'
+import type { TransactionConfig } from '../producer/producer-options.ts'
+import { asClientError, TransactionError, uncommittedError } from './transaction-error.ts'
+
+/** The last request versions of the older protocol. */
+const OLD_VERSIONS: Partial<Record<ApiName, number>> = {
+  Produce: 11,
+  AddPartitionsToTxn: 3,
+  TxnOffsetCommit: 4,
+  EndTxn: 4,
+}
+
+/** Pauses while the previous transaction's markers are written, in ms. That is routine, and far shorter than a retry backoff. */
+const MARKER_WAITS_MS = [1, 2, 4, 8, 16, 32]
+const CONCURRENT_TRANSACTIONS = errorCode('CONCURRENT_TRANSACTIONS')
+const NOT_ATTEMPTED = errorCode('OPERATION_NOT_ATTEMPTED')
+
+/** EndTxn errors that prove that this attempt had no effect. */
+const REJECTIONS: ReadonlySet<string> = new Set([
+  'INVALID_PRODUCER_EPOCH',
+  'INVALID_PRODUCER_ID_MAPPING',
+  'PRODUCER_FENCED',
+  'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+  'TRANSACTION_ABORTABLE',
+])
+
+interface Call<A extends ApiName> {
+  /** Completes "Cannot …". */
+  readonly action: string
+  readonly body: RequestInputOf<A>
+  readonly errorCodes: (response: ResponseOf<A>) => readonly number[]
+  /** Default: the transaction coordinator. */
+  readonly coordinator?: GroupCoordinator
+  /** Stops the retries, but not a request in flight. */
+  readonly signal?: AbortSignal
+}
+
+const topLevelCode = (response: { readonly errorCode: number }): number[] => [response.errorCode]
+
+export class TransactionSession {
+  readonly #cluster: Cluster
+  readonly #config: TransactionConfig
+  readonly #retryTimeoutMs: number
+  readonly #coordinator: GroupCoordinator
+  readonly #closing = new AbortController()
+  #groupCoordinator: GroupCoordinator | null = null
+  #identity: ProducerIdentity = { producerId: -1, producerEpoch: -1 }
+  #protocol: 1 | 2 | null
+  #needsEpoch = true
+  #initializing: Promise<void> | null = null
+  /** The APIs of which an attempt under the current epoch has no known outcome. */
+  readonly #inDoubt = new Set<ApiName>()
+  #fatal: TransactionError | null = null
+
+  constructor(cluster: Cluster, config: TransactionConfig, retryTimeoutMs: number) {
+    this.#cluster = cluster
+    this.#config = config
+    this.#retryTimeoutMs = retryTimeoutMs
+    this.#protocol = config.protocol === 'auto' ? null : config.protocol
+    this.#coordinator = new GroupCoordinator(cluster, config.id, 'transactional ID')
+  }
+
+  get transactionalId(): string {
+    return this.#config.id
+  }
+
+  /** A new object for each epoch. */
+  get identity(): ProducerIdentity {
+    return this.#identity
+  }
+
+  get isOldProtocol(): boolean {
+    return this.#protocol === 1
+  }
+
+  versionMax(api: ApiName): number {
+    return this.isOldProtocol ? (OLD_VERSIONS[api] ?? Infinity) : Infinity
+  }
+
+  throwIfFatal(): void {
+    if (this.#fatal !== null) throw this.#fatal
+  }
+
+  /** Classifies the failure of an uncommitted transaction, and remembers a fatal one. */
+  failed(thrown: unknown): TransactionError {
+    const error = uncommittedError(thrown)
+    if (error.kind === 'fatal') this.#fatal ??= error
+    return this.#fatal ?? error
+  }
+
+  /** Stops all requests. Returns the error of every later call. */
+  close(cause: Error): TransactionError {
+    this.#closing.abort()
+    return this.failed(new TransactionError('fatal', asClientError(cause)))
+  }
+
+  /** Obtains an epoch for the next transaction, if one is needed. */
+  async initialize(): Promise<void> {
+    this.throwIfFatal()
+    if (!this.#needsEpoch) return
+    this.#initializing ??= this.#initialize().finally(() => (this.#initializing = null))
+    await this.#initializing
+  }
+
+  async addPartitions(partitions: readonly TopicPartition[], signal: AbortSignal): Promise<void> {
+    await this.#call('AddPartitionsToTxn', {
+      action: 'add partitions to',
+      body: {
+        transactions: [],
+        v3AndBelowTransactionalId: this.transactionalId,
+        v3AndBelowProducerId: this.#identity.producerId,
+        v3AndBelowProducerEpoch: this.#identity.producerEpoch,
+        v3AndBelowTopics: [...groupBy(partitions, ({ topic }) => topic)].map(([name, items]) => ({
+          name,
+          partitions: items.map(({ partition }) => partition),
+        })),
+      },
+      errorCodes: (response) =>
+        response.resultsByTopicV3AndBelow.flatMap((topic) =>
+          topic.resultsByPartition.map((result) => result.partitionErrorCode),
+        ),
+      signal,
+    })
+  }
+
+  async sendOffsets(
+    member: GroupMetadata,
+    offsets: readonly OffsetToCommit[],
+    signal: AbortSignal,
+  ): Promise<void> {
+    const action = `add offsets of group '${member.group}' to`
+    const body = { transactionalId: this.transactionalId, ...this.#identity, groupId: member.group }
+    if (this.isOldProtocol)
+      await this.#call('AddOffsetsToTxn', { action, body, errorCodes: topLevelCode, signal })
+    if (this.#groupCoordinator?.groupId !== member.group)
+      this.#groupCoordinator = new GroupCoordinator(this.#cluster, member.group)
+    await this.#call('TxnOffsetCommit', {
+      action,
+      body: {
+        ...body,
+        generationId: member.memberEpoch,
+        memberId: member.memberId,
+        groupInstanceId: member.instanceId,
+        topics: [...groupBy(offsets, ({ topic }) => topic)].map(([name, items]) => ({
+          name,
+          partitions: items.map(({ partition, offset, metadata }) => ({
+            partitionIndex: partition,
+            committedOffset: offset,
+            committedMetadata: metadata ?? '',
+          })),
+        })),
+      },
+      errorCodes: ({ topics }) => topics.flatMap(({ partitions }) => partitions.flatMap(topLevelCode)),
+      coordinator: this.#groupCoordinator,
+      signal,
+    })
+  }
+
+  /** @throws {TransactionError} Of any kind. */
+  async commit(): Promise<void> {
+    try {
+      await this.#end(true)
+    } catch (thrown) {
+      const cause = asClientError(thrown)
+      // The coordinator has aborted the transaction, normally after its timeout.
+      if (cause.code === 'INVALID_TXN_STATE') throw this.failed(cause)
+      if (REJECTIONS.has(cause.code) && !this.#inDoubt.has('EndTxn')) throw this.failed(cause)
+      this.#inDoubt.add('EndTxn')
+      this.#sessionError(cause)
+      throw new TransactionError('unknown', cause)
+    }
+  }
+
+  /** @param hasStarted - Whether the coordinator may know of the transaction. */
+  async abort(hasStarted: boolean): Promise<void> {
+    this.throwIfFatal()
+    try {
+      if (hasStarted) await this.#end(false)
+    } catch (thrown) {
+      // The older protocol rejects the abort of a transaction to which no partition was added.
+      const isEmpty = this.isOldProtocol && asClientError(thrown).code === 'INVALID_TXN_STATE'
+      if (!isEmpty) throw this.#sessionError(thrown)
+    }
+    // Even if nothing was sent: the sequence numbers were discarded, and restarting them would look like duplicates.
+    this.#needsEpoch = this.isOldProtocol
+  }
+
+  async #end(committed: boolean): Promise<void> {
+    const response = await this.#call('EndTxn', {
+      action: committed ? 'commit' : 'abort',
+      body: { transactionalId: this.transactionalId, ...this.#identity, committed },
+      errorCodes: topLevelCode,
+    })
+    if (response.producerId >= 0) this.#adopt(response)
+    else this.#needsEpoch = this.#inDoubt.size > 0
+  }
+
+  async #initialize(): Promise<void> {
+    try {
+      await this.#cluster.connect(this.#closing.signal)
+      this.#protocol ??= await this.#detectProtocol()
+      // Naming the current epoch keeps a fenced producer from taking the ID back (KIP-360).
+      const body = {
+        transactionalId: this.transactionalId,
+        transactionTimeoutMs: this.#config.timeoutMs,
+        ...this.#identity,
+      }
+      this.#adopt(
+        await this.#call('InitProducerId', { action: 'initialize', body, errorCodes: topLevelCode }),
+      )
+    } catch (thrown) {
+      throw this.#sessionError(thrown)
+    }
+  }
+
+  async #detectProtocol(): Promise<1 | 2> {
+    const call = { action: 'initialize', body: SOFTWARE, errorCodes: topLevelCode }
+    const { finalizedFeatures } = await this.#call('ApiVersions', call)
+    const feature = finalizedFeatures.find(({ name }) => name === 'transaction.version')
+    return (feature?.maxVersionLevel ?? 0) >= 2 ? 2 : 1
+  }
+
+  #adopt({ producerId, producerEpoch }: ProducerIdentity): void {
+    this.#identity = { producerId, producerEpoch }
+    this.#needsEpoch = false
+    this.#inDoubt.clear()
+  }
+
+  /** A failure of InitProducerId or EndTxn is fatal unless the request can be repeated. */
+  #sessionError(thrown: unknown): TransactionError {
+    const cause = asClientError(thrown)
+    return this.failed(new TransactionError(cause.retriable ? 'abortable' : 'fatal', cause))
+  }
+
+  #call<A extends ApiName>(api: A, call: Call<A>): Promise<ResponseOf<A>> {
+    const { clock } = this.#cluster.ports
+    const { coordinator = this.#coordinator, signal = this.#closing.signal } = call
+    const attempted = `Cannot ${call.action} transaction '${this.transactionalId}'`
+    const deadlineMs = clock.monotonicMs() + this.#retryTimeoutMs
+    const waitsMs = [...MARKER_WAITS_MS]
+    return coordinator.retried(attempted, { deadlineMs, signal }, async (timeoutMs) => {
+      const options = { timeoutMs, signal: this.#closing.signal, versionMax: this.versionMax(api) }
+      for (;;) {
+        const response = await coordinator
+          .request(api, () => call.body, options)
+          .catch((error: unknown) => {
+            this.#inDoubt.add(api)
+            throw error
+          })
+        const codes = call.errorCodes(response).filter((code) => code !== 0)
+        if (codes.length === 0) return response
+        const code = codes.find((each) => each !== NOT_ATTEMPTED) ?? NOT_ATTEMPTED
+        if (code === CONCURRENT_TRANSACTIONS && waitsMs.length > 0) {
+          await pause(clock, waitsMs.shift()!, attempted, signal)
+          continue
+        }
+        const error = brokerError(attempted, code)
+        // A coordinator that loses its partition returns an error for a write that may survive.
+        if (coordinator.isPassing(code) || (error.retriable && code !== CONCURRENT_TRANSACTIONS))
+          this.#inDoubt.add(api)
+        throw error
+      }
+    })
+  }
+}
