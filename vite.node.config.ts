@@ -69,7 +69,7 @@ const modules: UserConfig = {
 
 /** For loaders that cannot require an ES module, such as Jest's. Includes the dependencies that have no CommonJS build. */
 const commonjs: UserConfig = {
-  ssr: { noExternal: ['@noble/hashes', '@hpcc-js/wasm-zstd', 'zstddec'] },
+  ssr: { noExternal: ['@noble/hashes', 'jose', '@hpcc-js/wasm-zstd', 'zstddec'] },
   build: {
     outDir: 'dist/cjs',
     license: { fileName: 'LICENSES.md' },

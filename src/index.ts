@@ -6,6 +6,9 @@
  */
 export { Client } from './node/client.ts'
 export type { NodeClientOptions } from './node/client.ts'
+export { createToken } from './node/create-token.ts'
+export type { TokenOptions } from './node/create-token.ts'
+export type { TokenOperation } from './security/token-format.ts'
 export { startBroker } from './node/start-broker.ts'
 export type { StartBrokerOptions } from './node/start-broker.ts'
 export { Broker } from './broker/broker.ts'

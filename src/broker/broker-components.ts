@@ -1,6 +1,7 @@
 /**
  * Constructs the components of a node and connects them to each other. `Broker` decides when they start and stop.
  */
+import { cryptographyOf } from '../env/crypto.ts'
 import { Controller } from '../controller/controller.ts'
 import type { RenewLeaderEpochs } from '../controller/leader-epochs.ts'
 import type { Env } from '../env/index.ts'
@@ -82,6 +83,7 @@ export class BrokerComponents {
       nodeId: config.nodeId,
       leaderId: () => this.controller.leaderId,
       local: localController({
+        cryptography: cryptographyOf(env),
         clock: env.clock,
         clusterId: logs.clusterId,
         controller: this.controller,

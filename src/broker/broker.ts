@@ -151,6 +151,7 @@ export class Broker {
       const counters = new BrokerCounters()
       listeners = await Listeners.open(env, {
         config,
+        findCredentials: (user) => broker?.image.scramCredentials.get(user),
         certificates,
         http: (request) =>
           answerHttp(request, {
@@ -334,8 +335,8 @@ export class Broker {
       this.#env.logger.warn(problem, { event: 'broker.cluster_problem', nodeId: this.nodeId })
     logs.startMaintenance()
     upkeep.start()
-    listeners.serve((exchange, listenerName, clientHost) =>
-      dispatcher.dispatch(exchange, listenerName, clientHost),
+    listeners.serve((exchange, listenerName, clientHost, principal) =>
+      dispatcher.dispatch(exchange, listenerName, clientHost, principal),
     )
     this.#isServing = true
   }

@@ -1,11 +1,13 @@
 /** Options of a client with their defaults, in one place, and the ports that a client needs of its environment. */
-import type { Env } from '../env/index.ts'
+import type { Env, TlsOptions } from '../env/index.ts'
 import type { BackoffOptions } from '../base/backoff.ts'
 import { checkOptions, show } from './check-options.ts'
 import { ClientError } from './client-error.ts'
+import { checkSasl, checkTls } from './security-options.ts'
+import type { SaslOptions } from './security-options.ts'
 
 /** The clock, randomness, network and logger that the portable client runs on. */
-export type ClientPorts = Pick<Env, 'clock' | 'random' | 'network' | 'logger'>
+export type ClientPorts = Pick<Env, 'clock' | 'random' | 'network' | 'logger' | 'cryptography'>
 
 /** Options of a client. Its producers, consumers and admin share them. */
 export interface ClientOptions {
@@ -16,6 +18,10 @@ export interface ClientOptions {
   readonly bootstrap: string | readonly string[]
   /** The client's name in broker logs and group descriptions. Default `millrace`. */
   readonly clientId?: string
+  /** Encrypts every connection; `true` trusts the platform's certificate authorities. In a browser, use a `wss://` address. */
+  readonly tls?: boolean | TlsOptions | undefined
+  /** Authenticates every connection. Sessions are renewed automatically. */
+  readonly sasl?: SaslOptions | undefined
   /** Connection timeout, in ms. Default 10,000. */
   readonly connectTimeoutMs?: number
   /** Request timeout, in ms. A timeout closes the connection. Default 30,000. */
@@ -32,6 +38,8 @@ export interface ClientOptions {
 
 export interface ClientConfig {
   readonly clientId: string
+  readonly tls: TlsOptions | null
+  readonly sasl: SaslOptions | null
   readonly connectTimeoutMs: number
   readonly requestTimeoutMs: number
   readonly bootstrapTimeoutMs: number
@@ -67,8 +75,16 @@ export const HEDGE_PATIENCE_MS = 1_000
 export const PING_AFTER_MS = 5_000
 
 const OPTIONS = {
-  ...{ bootstrap: true, clientId: true, connectTimeoutMs: true, requestTimeoutMs: true },
-  ...{ bootstrapTimeoutMs: true, metadataMaxAgeMs: true, retryBackoffMs: true, retryBackoffMaxMs: true },
+  bootstrap: true,
+  clientId: true,
+  connectTimeoutMs: true,
+  requestTimeoutMs: true,
+  bootstrapTimeoutMs: true,
+  metadataMaxAgeMs: true,
+  retryBackoffMs: true,
+  retryBackoffMaxMs: true,
+  tls: true,
+  sasl: true,
 } as const satisfies Record<keyof ClientOptions, true>
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
@@ -77,6 +93,8 @@ export function clientConfig(options: ClientOptions): ClientConfig {
   const retryBackoffMs = wholeNumber('retryBackoffMs', options.retryBackoffMs ?? 50, 0)
   return {
     clientId: options.clientId ?? 'millrace',
+    tls: checkTls(options.tls),
+    sasl: checkSasl(options.sasl),
     connectTimeoutMs: wholeNumber('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1),
     requestTimeoutMs: wholeNumber('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1),
     bootstrapTimeoutMs: wholeNumber('bootstrapTimeoutMs', options.bootstrapTimeoutMs ?? 5_000, 0),

@@ -99,7 +99,8 @@ function groupByLeader(
     if (link === null) {
       const code = exists ? 'LEADER_NOT_AVAILABLE' : 'UNKNOWN_TOPIC_OR_PARTITION'
       const message = `${attempt(query)}: ${exists ? 'it has no leader' : 'there is no such partition'}`
-      answers.set(query, failure(query, new ClientError(code, message, { retriable: exists })))
+      const error = cluster.findDenial(query.topic) ?? new ClientError(code, message, { retriable: exists })
+      answers.set(query, failure(query, error))
       continue
     }
     const name = `${query.topic}-${query.partition}`

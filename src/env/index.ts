@@ -3,6 +3,7 @@
  * clock, timers, randomness, disk, network or process; `test/architecture.test.ts` enforces it.
  */
 import type { Clock } from './clock.ts'
+import type { Cryptography } from './crypto.ts'
 import type { FileSystem } from './files.ts'
 import type { Logger } from './logger.ts'
 import type { Network } from './network.ts'
@@ -16,6 +17,10 @@ export interface Env {
   readonly files: FileSystem
   readonly network: Network
   readonly logger: Logger
+  /** Absent: Web Crypto. */
+  readonly cryptography?: Cryptography
+  /** Reads a small document, such as an OAuth provider's keys. */
+  readonly readUrl?: (url: string) => Promise<string>
   /** Validates large compressed batches for a broker. Absent: the event loop does. */
   readonly recordsWorker?: WorkerThread
   /** Absent where there is no TLS. */

@@ -66,6 +66,16 @@ import {
 } from './messages/list-partition-reassignments.ts'
 import { AddRaftVoterRequest, AddRaftVoterResponse } from './messages/add-raft-voter.ts'
 import { RemoveRaftVoterRequest, RemoveRaftVoterResponse } from './messages/remove-raft-voter.ts'
+import { SaslHandshakeRequest, SaslHandshakeResponse } from './messages/sasl-handshake.ts'
+import { SaslAuthenticateRequest, SaslAuthenticateResponse } from './messages/sasl-authenticate.ts'
+import {
+  DescribeUserScramCredentialsRequest,
+  DescribeUserScramCredentialsResponse,
+} from './messages/describe-user-scram-credentials.ts'
+import {
+  AlterUserScramCredentialsRequest,
+  AlterUserScramCredentialsResponse,
+} from './messages/alter-user-scram-credentials.ts'
 import { RenewLeaderEpochsRequest, RenewLeaderEpochsResponse } from './messages/renew-leader-epochs.ts'
 import { ResignReplicasRequest, ResignReplicasResponse } from './messages/resign-replicas.ts'
 import { UnregisterBrokerRequest, UnregisterBrokerResponse } from './messages/unregister-broker.ts'
@@ -132,6 +142,7 @@ export const apis = {
   SyncGroup: api('SyncGroup', 14, SyncGroupRequest, SyncGroupResponse),
   DescribeGroups: api('DescribeGroups', 15, DescribeGroupsRequest, DescribeGroupsResponse),
   ListGroups: api('ListGroups', 16, ListGroupsRequest, ListGroupsResponse),
+  SaslHandshake: api('SaslHandshake', 17, SaslHandshakeRequest, SaslHandshakeResponse),
   ApiVersions: api('ApiVersions', 18, ApiVersionsRequest, ApiVersionsResponse),
   CreateTopics: api('CreateTopics', 19, CreateTopicsRequest, CreateTopicsResponse),
   DeleteTopics: api('DeleteTopics', 20, DeleteTopicsRequest, DeleteTopicsResponse),
@@ -151,6 +162,7 @@ export const apis = {
   DescribeConfigs: api('DescribeConfigs', 32, DescribeConfigsRequest, DescribeConfigsResponse),
   AlterConfigs: api('AlterConfigs', 33, AlterConfigsRequest, AlterConfigsResponse),
   DescribeLogDirs: api('DescribeLogDirs', 35, DescribeLogDirsRequest, DescribeLogDirsResponse),
+  SaslAuthenticate: api('SaslAuthenticate', 36, SaslAuthenticateRequest, SaslAuthenticateResponse),
   CreatePartitions: api('CreatePartitions', 37, CreatePartitionsRequest, CreatePartitionsResponse),
   DeleteGroups: api('DeleteGroups', 42, DeleteGroupsRequest, DeleteGroupsResponse),
   ElectLeaders: api('ElectLeaders', 43, ElectLeadersRequest, ElectLeadersResponse),
@@ -173,6 +185,18 @@ export const apis = {
     ListPartitionReassignmentsResponse,
   ),
   OffsetDelete: api('OffsetDelete', 47, OffsetDeleteRequest, OffsetDeleteResponse),
+  DescribeUserScramCredentials: api(
+    'DescribeUserScramCredentials',
+    50,
+    DescribeUserScramCredentialsRequest,
+    DescribeUserScramCredentialsResponse,
+  ),
+  AlterUserScramCredentials: api(
+    'AlterUserScramCredentials',
+    51,
+    AlterUserScramCredentialsRequest,
+    AlterUserScramCredentialsResponse,
+  ),
   DescribeQuorum: api('DescribeQuorum', 55, DescribeQuorumRequest, DescribeQuorumResponse),
   AlterPartition: peerApi('AlterPartition', 56, AlterPartitionRequest, AlterPartitionResponse),
   UpdateFeatures: api('UpdateFeatures', 57, UpdateFeaturesRequest, UpdateFeaturesResponse),

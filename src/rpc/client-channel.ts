@@ -86,6 +86,8 @@ export class ClientChannel {
   readonly #silenceMs: number
   #heardAtMs = -Infinity
   #closeReason: string | null = null
+  /** Encoded requests that wait for `release`; null unless the channel is held. */
+  #held: { readonly call: Call | null; readonly frame: readonly Uint8Array[] }[] | null = null
 
   constructor(connection: Connection, clock: Clock, options: ClientChannelOptions) {
     this.#silenceMs = options.silenceMs ?? Infinity
@@ -118,7 +120,35 @@ export class ClientChannel {
 
   /** The peer does not take what is sent: hold back until `onDrain`. Nothing is refused meanwhile. */
   get isCongested(): boolean {
-    return this.#connection.bufferedBytes > this.#options.sendHighWaterBytes
+    return this.#held !== null || this.#connection.bufferedBytes > this.#options.sendHighWaterBytes
+  }
+
+  get isHeld(): boolean {
+    return this.#held !== null
+  }
+
+  /** Time until the last request in flight times out, in ms. */
+  get remainingMs(): number {
+    const nowMs = this.#clock.monotonicMs()
+    let latestMs = nowMs
+    for (const call of this.#calls) latestMs = Math.max(latestMs, call.deadlineMs)
+    return latestMs - nowMs
+  }
+
+  /** Queues all but SASL requests, because a broker accepts no others during re-authentication. Their timeouts still run. */
+  hold(): void {
+    this.#held ??= []
+  }
+
+  /** Sends the queued requests in order. */
+  release(): void {
+    const held = this.#held ?? []
+    this.#held = null
+    for (const { call, frame } of held) {
+      if (call !== null) this.#calls.push(call)
+      this.#connection.send(frame)
+    }
+    this.#options.onDrain?.()
   }
 
   /** When the last answer came, on the monotonic clock; -Infinity before the first. */
@@ -180,9 +210,14 @@ export class ClientChannel {
     const frame = encodeRequest(api, version, correlationId, this.#options.clientId, body)
     const sentMs = this.#clock.monotonicMs()
     const deadlineMs = sentMs + timeoutMs
-    this.#calls.push({ api, version, correlationId, sentMs, expectedMs, deadlineMs, settler: settler })
+    const call: Call = { api, version, correlationId, sentMs, expectedMs, deadlineMs, settler }
     const wakeAtMs = Math.min(deadlineMs, sentMs + expectedMs + this.#silenceMs)
     this.#alarm.set(wakeAtMs)
+    if (this.#held !== null && api !== 'SaslHandshake' && api !== 'SaslAuthenticate') {
+      this.#held.push({ call, frame })
+      return
+    }
+    this.#calls.push(call)
     this.#connection.send(frame)
   }
 
@@ -196,7 +231,8 @@ export class ClientChannel {
       throw new ChannelError('CHANNEL_CLOSED', this.#failure(api, this.#closeReason), false)
     }
     const frame = encodeRequest(api, version, this.#drawCorrelationId(), this.#options.clientId, body)
-    this.#connection.send(frame)
+    if (this.#held === null) this.#connection.send(frame)
+    else this.#held.push({ call: null, frame })
   }
 
   /**
@@ -250,6 +286,7 @@ export class ClientChannel {
     const nowMs = this.#clock.monotonicMs()
     let nextMs = Infinity
     for (const call of this.#calls) nextMs = Math.min(nextMs, call.deadlineMs)
+    for (const { call } of this.#held ?? []) nextMs = Math.min(nextMs, call?.deadlineMs ?? Infinity)
     if (nextMs <= nowMs) {
       this.#timedOut()
       return
@@ -286,6 +323,8 @@ export class ClientChannel {
   #shut(reason: string, errorFor: (call: Call) => ChannelError): void {
     this.#closeReason = reason
     this.#alarm.clear()
+    for (const { call } of this.#held ?? []) if (call !== null) this.#calls.push(call)
+    this.#held = null
     for (let call = this.#calls.shift(); call !== undefined; call = this.#calls.shift()) {
       call.settler.failed(errorFor(call))
     }

@@ -75,6 +75,7 @@ export class ServerChannel {
   /** Started and not answered, and behind them those that wait to be started; both in the order they came. */
   readonly #started = new Deque<Exchange>()
   readonly #waiting = new Deque<Exchange>()
+  #inFlightMax: number
   #requestBytes = 0
   #writeBytes = 0
   /** What of `responseBudget` this connection holds; 0 unless it is congested. */
@@ -90,6 +91,7 @@ export class ServerChannel {
   constructor(connection: Connection, options: ServerChannelOptions) {
     this.connection = connection
     this.#options = options
+    this.#inFlightMax = options.inFlightMax
     connection.onMessage = (frame) => this.#receive(frame)
     connection.onDrain = () => {
       this.#accountCongestion()
@@ -127,6 +129,11 @@ export class ServerChannel {
     if (isCongested) this.#accountCongestion()
     if (this.#isDraining && this.#started.count === 0) this.connection.close()
     else if (isCongested || this.#isPaused || this.#waiting.count > 0) this.#startWaiting()
+  }
+
+  /** Lowers `inFlightMax`; Infinity restores it. Takes effect with the next request or response. */
+  limitInFlight(count: number): void {
+    this.#inFlightMax = Math.min(count, this.#options.inFlightMax)
   }
 
   /** Calls `watcher` once when `isEnding` becomes true. */
@@ -194,10 +201,10 @@ export class ServerChannel {
   }
 
   #regulate(): void {
-    const { requestBudget, inFlightMax } = this.#options
+    const { requestBudget } = this.#options
     const overBudget = requestBudget.isExhausted && this.#requestBytes > 0
     if (overBudget) requestBudget.whenAvailable(this.#resume)
-    if (overBudget || this.inFlight >= inFlightMax || this.#isCongested()) this.#pause()
+    if (overBudget || this.inFlight >= this.#inFlightMax || this.#isCongested()) this.#pause()
     else if (this.#isPaused) {
       this.#isPaused = false
       this.connection.resume()

@@ -28,6 +28,7 @@ export type ControllerApi =
   | 'AlterConfigs'
   | 'AlterPartition'
   | 'AlterPartitionReassignments'
+  | 'AlterUserScramCredentials'
   | 'BrokerHeartbeat'
   | 'BrokerRegistration'
   | 'CreatePartitions'

@@ -21,12 +21,19 @@ import type { RaftQuorum } from '../../raft/raft-quorum.ts'
 import type { ControllerApi, LocalController } from './controller-gateway.ts'
 import { addVoter, removeVoter } from './voter-changes.ts'
 import { describeQuorum } from './describe-quorum.ts'
+import {
+  alterScramCredentials,
+  rejectCredentialChanges,
+  withDerivedKeys,
+} from '../../controller/scram-credentials.ts'
+import type { Cryptography } from '../../env/crypto.ts'
 
 export interface LocalControllerParts {
   readonly clusterId: string
   readonly clock: Clock
   readonly controller: Controller
   readonly quorum: RaftQuorum
+  readonly cryptography: Cryptography
   /** Resolves when all that is committed so far is in effect on this broker. */
   readonly metadataInEffect: () => Promise<void>
 }
@@ -48,6 +55,7 @@ const SPREADS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'ElectLeaders',
   'IncrementalAlterConfigs',
   'UpdateFeatures',
+  'AlterUserScramCredentials',
 ])
 
 const served: { readonly [A in ControllerApi]: Served<A> } = {
@@ -80,6 +88,11 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   AlterPartitionReassignments: {
     decide: ({ controller }, request) => controller.alterPartitionReassignments(request),
     ...refusal(alterPartitionReassignments),
+  },
+  AlterUserScramCredentials: {
+    decide: async ({ controller, cryptography }, request) =>
+      controller.decide(alterScramCredentials, await withDerivedKeys(cryptography, request)),
+    refuse: rejectCredentialChanges,
   },
   BrokerHeartbeat: {
     decide: async ({ controller }, request) => {

@@ -116,8 +116,6 @@ export const INERT_PREFIXES: readonly string[] = [
 
 export const INERT_KEYS: ReadonlySet<string> = new Set([
   'allow.everyone.if.no.acl.found',
-  'connection.failed.authentication.delay.ms',
-  'connections.max.reauth.ms',
   'controlled.shutdown.enable',
   'controller.quorum.append.linger.ms',
   'controller.quorum.auto.join.enable',

@@ -19,6 +19,7 @@ import type { ListenerSpec } from './listener-spec.ts'
 import { parseQuorumVoters } from './quorum-voters.ts'
 import type { QuorumVoter } from './quorum-voters.ts'
 import { tlsSettingsShape } from './tls-settings.ts'
+import { saslSettingsShape } from './sasl-settings.ts'
 
 const MIB = 1_048_576
 const MINUTE_MS = 60_000
@@ -336,5 +337,6 @@ export const staticConfigShape = {
     documentation: 'How long a partition keeps the state of an idle idempotent producer.',
   }),
   ...transactionSettingsShape,
+  ...saslSettingsShape,
   ...groupSettingsShape,
 } as const

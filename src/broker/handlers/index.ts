@@ -6,6 +6,7 @@ import { errorCode } from '../../protocol/errors.ts'
 import { anyBroker } from './api-declaration.ts'
 import type { ApiDeclaration } from './api-declaration.ts'
 import { handleApiVersions } from './api-versions.ts'
+import { authenticationApis } from './authentication-apis.ts'
 import { askController } from './controller-requests.ts'
 import { deleteRecordsApi } from './delete-records.ts'
 import { handleDescribeCluster } from './describe-cluster.ts'
@@ -33,6 +34,7 @@ const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
   ...coordinatorApis,
   FindCoordinator: anyBroker(handleFindCoordinator),
   ApiVersions: anyBroker(handleApiVersions),
+  ...authenticationApis,
   CreateTopics: anyBroker(askController('CreateTopics')),
   DeleteTopics: anyBroker(askController('DeleteTopics')),
   DeleteRecords: deleteRecordsApi,

@@ -5,6 +5,7 @@
  * come before `serve` is called wait unread.
  */
 import { assert } from '../../base/assert.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { NetworkError } from '../../env/index.ts'
 import type {
   Clock,
@@ -19,6 +20,12 @@ import type { ConnectionLimits } from '../../metadata/config-limits.ts'
 import { ByteBudget } from '../../rpc/byte-budget.ts'
 import { ServerChannel } from '../../rpc/server-channel.ts'
 import type { Exchange } from '../../rpc/server-channel.ts'
+import { audit } from '../../security/audit.ts'
+import { ANONYMOUS, principalText, type Principal } from '../../security/principal.ts'
+import { Authenticator, type AuthenticatorPorts } from '../authentication/authenticator.ts'
+import { HASHING_QUEUE_MAX, type UserCredentials } from '../authentication/credential-store.ts'
+import { authenticateHttp } from '../authentication/http-authentication.ts'
+import { SaslGate } from '../authentication/sasl-gate.ts'
 import { overlapOf } from './pipelining.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { lacksClusterSecret } from '../config/security-checks.ts'
@@ -40,12 +47,10 @@ export interface BoundListener extends ListenerSecurity {
 
 export interface ListenersOptions {
   readonly config: BrokerConfig
-  /** @param tlsUser - The mapped name of the client certificate, or null. */
-  readonly http: (
-    request: HttpRequest,
-    listener: ListenerSpec,
-    tlsUser: string | null,
-  ) => HttpResponse | Promise<HttpResponse>
+  /** @param principal - Null if the listener uses SASL and the request has no valid credentials. */
+  readonly http: (request: HttpRequest, principal: Principal | null) => HttpResponse | Promise<HttpResponse>
+  /** A user's SCRAM credentials in the current metadata. */
+  readonly findCredentials: (user: string) => UserCredentials | undefined
   /** Required for TLS listeners. Opened and closed with the listeners. */
   readonly certificates?: Certificates
   /** Takes connections of other nodes, from the first moment on; absent: none are let in. */
@@ -53,13 +58,20 @@ export interface ListenersOptions {
 }
 
 /** @param clientHost - As `RequestContext` has it. */
-export type RequestSink = (exchange: Exchange, listenerName: string, clientHost: string) => void
+export type RequestSink = (
+  exchange: Exchange,
+  listenerName: string,
+  clientHost: string,
+  principal: Principal,
+) => void
 
 export class Listeners {
   readonly #logger: Logger
   readonly #options: ListenersOptions
   readonly #listeners: { readonly bound: BoundListener; readonly listener: Listener }[] = []
   readonly #channels = new Set<ServerChannel>()
+  /** Of SASL listeners, by name. */
+  readonly #authenticators = new Map<string, Authenticator>()
   readonly requestBudget: ByteBudget
   /** See `ServerChannelOptions.writeBudget`. */
   readonly writeBudget: ByteBudget
@@ -77,12 +89,15 @@ export class Listeners {
    * @throws {NetworkError} As `Network.listen`; the message names the listener and says what to do.
    */
   static async open(
-    ports: { readonly clock: Clock; readonly network: Network; readonly logger: Logger },
+    ports: AuthenticatorPorts & { readonly network: Network },
     options: ListenersOptions,
   ): Promise<Listeners> {
     const listeners = new Listeners(ports.logger, options)
     try {
       await options.certificates?.open()
+      const shared = { hashing: new SerialQueue(HASHING_QUEUE_MAX), findStored: options.findCredentials }
+      for (const { name } of options.config.listeners.filter(usesSasl))
+        listeners.#authenticators.set(name, await Authenticator.create(ports, options.config, name, shared))
       for (const spec of options.config.listeners) await listeners.#listen(ports.network, ports.clock, spec)
     } catch (error) {
       await listeners.close()
@@ -143,7 +158,7 @@ export class Listeners {
   #allGone: () => void = () => undefined
 
   async #listen(network: Network, clock: Clock, spec: ListenerSpec): Promise<void> {
-    const { config, http, certificates } = this.#options
+    const { config, certificates } = this.#options
     const tls = certificates?.forListener(spec.name)
     assert(tls !== undefined || !usesTls(spec), 'A TLS listener must have a certificate')
     const takesPeers = this.#options.onPeer !== undefined && !lacksClusterSecret(config)
@@ -158,12 +173,7 @@ export class Listeners {
           socketLimits: (address) => quota.socketLimits(address),
           requestMemory: this.writeBudget,
           tls,
-          http: (request) => {
-            const tlsUser = this.#tlsUserOf(spec, request)
-            return tlsUser === undefined
-              ? { status: 403, headers: {}, body: '' }
-              : http(request, spec, tlsUser)
-          },
+          http: (request) => this.#respondToHttp(spec, request),
           origins: config.origins,
           takesPeers,
           hosts: [
@@ -197,6 +207,21 @@ export class Listeners {
       const message = `Cannot listen on ${formatListenerSpec(spec)}: ${reason}`
       throw new NetworkError(error.code, message, { cause: error })
     }
+  }
+
+  async #respondToHttp(spec: ListenerSpec, request: HttpRequest): Promise<HttpResponse> {
+    const { http } = this.#options
+    const tlsUser = this.#tlsUserOf(spec, request)
+    if (tlsUser === undefined) return { status: 403, headers: {}, body: '' }
+    const authenticator = this.#authenticators.get(spec.name)
+    if (authenticator === undefined) return http(request, principalOf(tlsUser))
+    // Until the metadata is current, a password that was replaced would still be accepted.
+    if (this.#sink === null) return http(request, null)
+    const host = clientHostOf(request.remote ?? '').slice(1)
+    const principal = await authenticateHttp(authenticator, request.headers.get('authorization'), host)
+    if (principal === 'unavailable')
+      return { status: 503, headers: {}, body: 'Cannot check the credentials at the moment; retry later\n' }
+    return http(request, principal)
   }
 
   #accept(connection: Connection, spec: ListenerSpec, quota: ConnectionQuota): void {
@@ -237,7 +262,7 @@ export class Listeners {
   #open(connection: Connection, spec: ListenerSpec, quota: ConnectionQuota): void {
     const { config } = this.#options
     const tlsUser = this.#tlsUserOf(spec, connection)
-    if (tlsUser === undefined || usesSasl(spec)) {
+    if (tlsUser === undefined) {
       connection.close('authentication failed')
       return
     }
@@ -253,6 +278,15 @@ export class Listeners {
       connection.close(`${limit} reached`)
       return
     }
+    const tlsPrincipal = principalOf(tlsUser)
+    if (tlsUser !== null)
+      audit(this.#logger, 'login', {
+        principal: principalText(tlsPrincipal),
+        host: address,
+        mechanism: 'SSL',
+      })
+    const dispatch = (exchange: Exchange, principal: Principal): void =>
+      this.#sink?.(exchange, spec.name, clientHost, principal)
     const channel: ServerChannel = new ServerChannel(connection, {
       inFlightMax: config.inFlightMax,
       sendHighWaterBytes: config.sendHighWaterBytes,
@@ -260,8 +294,10 @@ export class Listeners {
       writeBudget: this.writeBudget,
       responseBudget: this.responseBudget,
       overlapOf,
-      onRequest: (exchange) => this.#sink?.(exchange, spec.name, clientHost),
+      onRequest: (exchange) =>
+        gate === undefined ? dispatch(exchange, tlsPrincipal) : gate.receive(exchange),
       onClose: (reason) => {
+        gate?.closed()
         this.#channels.delete(channel)
         quota.release(address)
         this.#logger.debug('Connection closed', {
@@ -272,8 +308,20 @@ export class Listeners {
         if (this.#channels.size === 0) this.#allGone()
       },
     })
+    const authenticator = this.#authenticators.get(spec.name)
+    const gate =
+      authenticator &&
+      new SaslGate(authenticator, channel, {
+        host: address,
+        messageBytesMax: config.messageBytesMax,
+        dispatch,
+      })
     this.#channels.add(channel)
   }
+}
+
+function principalOf(tlsUser: string | null): Principal {
+  return tlsUser === null ? ANONYMOUS : { name: tlsUser }
 }
 
 /** An address that listens on every interface is no address to connect to. */

@@ -20,6 +20,8 @@ import type {
 import * as groupOffsets from './admin-group-offsets.ts'
 import * as features from './admin-features.ts'
 import type { FeatureDescription, UpdateFeaturesOptions } from './admin-features.ts'
+import * as users from './admin-users.ts'
+import type { SetUserOptions, UserDescription, UserOptions } from './admin-users.ts'
 import * as groups from './admin-groups.ts'
 import * as quorum from './admin-quorum.ts'
 import type { VoterOptions } from './admin-quorum.ts'
@@ -282,6 +284,25 @@ export class Admin {
   ): Promise<void> {
     const calls = validation.isRequested(options) ? validation : groupOffsets
     return calls.deleteGroupOffsets(this.#requests, groupId, partitions, options)
+  }
+
+  /** Lists the users that have SCRAM credentials, sorted by name. */
+  listUsers(options: AdminOptions = {}): Promise<UserDescription[]> {
+    return users.listUsers(this.#requests, options)
+  }
+
+  /** Creates a user or replaces its password. Each mechanism takes one request; after a failure, repeat the call. */
+  setUser(name: string, options: SetUserOptions): Promise<void> {
+    return users.setUser(this.#requests, name, options)
+  }
+
+  /**
+   * Deletes a user's SCRAM credentials. Its ACLs and open sessions remain.
+   *
+   * @throws {ClientError} `RESOURCE_NOT_FOUND`.
+   */
+  deleteUser(name: string, options: UserOptions = {}): Promise<void> {
+    return users.deleteUser(this.#requests, name, options)
   }
 
   /** Lists the features that a broker supports, with the levels finalized in the cluster. */

@@ -10,6 +10,7 @@ import { backoffMs } from '../../base/backoff.ts'
 import { EncodeError } from '../../bytes/encode-error.ts'
 import type { Connection } from '../../env/index.ts'
 import { NetworkError } from '../../env/index.ts'
+import { isTlsFailure } from '../../env/tls.ts'
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { apis } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
@@ -20,6 +21,7 @@ import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import { PING_AFTER_MS, RESPONSE_BYTES_MAX, SEND_HIGH_WATER_BYTES, SILENCE_MS } from '../client-options.ts'
 import type { Monitor } from '../monitor.ts'
+import { checkSaslNotRequired, SaslLogin } from './sasl-login.ts'
 
 /** How the client presents itself (KIP-511); the version is the package's. */
 export const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion: '0.1.0' }
@@ -48,6 +50,8 @@ export class BrokerLink {
   #ready: ReadyLink | null = null
   #connecting: Promise<ReadyLink> | null = null
   #isRetired = false
+  /** The last connection closed without a response to anything but ApiVersions. */
+  #mayRequireSasl = false
   #failureCount = 0
   #notBeforeMs = 0
   readonly #watchers = new Set<() => void>()
@@ -181,14 +185,19 @@ export class BrokerLink {
 
   async #open(): Promise<ReadyLink> {
     const { clock, network } = this.#ports
-    const { clientId, connectTimeoutMs } = this.#config
+    const { clientId, connectTimeoutMs, tls, sasl } = this.#config
+    const { label } = this.address
+    const { signal } = this.#closing
     const connection: Connection = await network.connect(this.address.url, {
       timeoutMs: connectTimeoutMs,
       messageBytesMax: RESPONSE_BYTES_MAX,
       sendHighWaterBytes: SEND_HIGH_WATER_BYTES,
-      signal: this.#closing.signal,
+      signal,
+      tls: tls ?? undefined,
     })
     if (connection.transport === 'websocket') connection.setBounds({ idleMs: PING_AFTER_MS })
+    let login: SaslLogin | undefined
+    let negotiatedAtMs: number | undefined
     const channel = new ClientChannel(connection, clock, {
       clientId,
       sendHighWaterBytes: SEND_HIGH_WATER_BYTES,
@@ -198,13 +207,26 @@ export class BrokerLink {
         if (this.#ready?.channel === channel) this.onSilent()
       },
       onClose: (reason) => {
+        login?.stop()
+        this.#mayRequireSasl = channel.heardAtMs === negotiatedAtMs
         if (this.#ready?.channel === channel) this.#lost(reason)
       },
     })
     try {
-      const versions = await handshake(channel, connectTimeoutMs, this.#closing.signal)
+      const versions = await handshake(channel, connectTimeoutMs, signal)
+      const ready = new ReadyLink(this, channel, versions, this.#ports, this.#config)
+      if (sasl !== null) {
+        const version = ready.version('SaslAuthenticate')
+        login = new SaslLogin(this.#ports, channel, { sasl, label, version, timeoutMs: connectTimeoutMs })
+        await abortable(login.start(), this.#attempted(), signal)
+      } else if (this.#mayRequireSasl && versions.has(apis.SaslAuthenticate.key)) {
+        await abortable(checkSaslNotRequired(channel, label, connectTimeoutMs), this.#attempted(), signal)
+      }
+      negotiatedAtMs = channel.heardAtMs
       if (this.#closing.signal.aborted) throw this.#closedError()
-      return new ReadyLink(this, channel, versions, this.#ports, this.#config)
+      // SCRAM verifies the last response asynchronously, and `onClose` ignores a link that is not ready.
+      if (channel.isClosed) throw new ChannelError('CHANNEL_CLOSED', 'the connection closed', false)
+      return ready
     } catch (error) {
       channel.close('the handshake failed')
       throw error
@@ -233,8 +255,11 @@ export class BrokerLink {
   #connectError(error: Error): Error {
     if (this.#closing.signal.aborted) return this.#closedError()
     if (error instanceof ClientError) return error
+    // With TLS 1.3, a broker rejects a client certificate only after the connection has opened.
+    if (error instanceof ChannelError && isTlsFailure(error.message))
+      return this.#connectError(new NetworkError('NETWORK_TLS_FAILED', error.message))
     if (error instanceof NetworkError || error instanceof ChannelError) {
-      const retriable = !(error instanceof NetworkError) || error.code !== 'NETWORK_BAD_ADDRESS'
+      const retriable = error.code !== 'NETWORK_BAD_ADDRESS' && error.code !== 'NETWORK_TLS_FAILED'
       return new ClientError('CLIENT_CANNOT_CONNECT', `${this.#attempted()}: ${reasonOf(error)}`, {
         retriable,
         cause: error,

@@ -21,11 +21,13 @@ import { brokerError, ClientError, throwIfAborted, toError } from '../client-err
 import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import { HEDGE_PATIENCE_MS } from '../client-options.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
+import { isDenial } from './denial.ts'
 import { hedged } from './hedge.ts'
 import type { PartitionInfo, TopicInfo } from './topic-info.ts'
 import { presentInfo, TOPIC_NAME_LENGTH_MAX, TopicsInUse, UNKNOWN_TOPIC_WAIT_MS } from './topics-in-use.ts'
 import { Monitor } from '../monitor.ts'
 
+const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
 const INVALID_TOPIC = errorCode('INVALID_TOPIC_EXCEPTION')
 
 export interface NodeInfo {
@@ -72,6 +74,8 @@ export class Cluster {
   #nextRefresh: Promise<void> | null = null
   #refreshedAtMs = -Infinity
   #hasConnected = false
+  /** Set if the last refresh failed because of credentials or certificates. */
+  #denial: ClientError | null = null
   /** Asked last: it may be cut off from the cluster, and would say so of all others. */
   #doubted: BrokerLink | null = null
   /** Who has answered last. */
@@ -120,6 +124,12 @@ export class Cluster {
     const nowMs = this.ports.clock.monotonicMs()
     this.keepFresh(nowMs)
     return this.#topics.use(name, nowMs).info
+  }
+
+  /** Why the last refresh was not allowed to find the topic's leaders, or null. Waiting for a leader is futile then. */
+  findDenial(topic: string): ClientError | null {
+    if (this.#topics.find(topic)?.errorCode !== TOPIC_DENIED) return this.#denial
+    return brokerError(`Cannot access topic '${topic}'`, TOPIC_DENIED, null, { topic })
   }
 
   /** How many partitions the topic has; 0: nothing is known of it, or it is gone. To count them is not to use it. */
@@ -338,6 +348,8 @@ export class Cluster {
         await this.#askAnybody()
         return
       } catch (error) {
+        // Even with a timeout of 0: a second connection finds out whether the listener requires SASL.
+        if (attempt === 1 && !this.#hasConnected && wasDisconnected(error)) continue
         const isFinal = this.#hasConnected || !(error instanceof ClientError) || !error.retriable
         if (isFinal || clock.monotonicMs() - startMs >= this.config.bootstrapTimeoutMs) throw error
         this.monitor.retrying('metadata', attempt, error)
@@ -354,6 +366,8 @@ export class Cluster {
     const attempts = links.map((link) => () => this.#ask(link))
     const outcome = await hedged(this.ports.clock, attempts, HEDGE_PATIENCE_MS)
     if (this.isClosed) throw new ClientError('CLIENT_CLOSED', 'Cannot request metadata: the client is closed')
+    this.#denial = outcome.kind === 'failed' ? (outcome.errors.find(isDenial) ?? null) : null
+    if (this.#denial !== null) throw this.#denial
     if (outcome.kind === 'answered') {
       const { link, answers } = outcome.value
       this.#doubted = null
@@ -484,4 +498,10 @@ export class Cluster {
 
 function shortReason(error: Error): string {
   return error.message.replace(/^Cannot connect to \S+: /, '')
+}
+
+function wasDisconnected(error: unknown): boolean {
+  return (
+    error instanceof Error && error.cause instanceof ClientError && error.cause.code === 'CLIENT_DISCONNECTED'
+  )
 }

@@ -148,6 +148,8 @@ export class Fetcher {
         ? this.#lanesTo(sourceOf(this.#cluster, partition, nowMs))
         : null
       if (lanes === null) {
+        partition.error = this.#cluster.findDenial(partition.topic)
+        if (partition.error !== null) this.#onProgress()
         this.#responses.backOff(partition, nowMs)
         this.#alarm.set(partition.notBeforeMs)
         mustRefresh = true

@@ -10,13 +10,20 @@ import { splitBatch } from './batch-split.ts'
 import type { BuilderPool } from './builder-pool.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { deliveryTimedOut, deliveryUnknown, describeBatch, noteTrouble } from './delivery-errors.ts'
+import {
+  deliveryDenied,
+  deliveryTimedOut,
+  deliveryUnknown,
+  describeBatch,
+  noteTrouble,
+} from './delivery-errors.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import { produceOutcome } from './produce-outcome.ts'
 import type { PartitionAnswer, ProduceAnswer, SentBatch, ProduceRequest } from './produce-request.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 import type { IdentitySource } from './producer-identity.ts'
 import type { ProducerConfig } from './producer-options.ts'
+import { isDenial } from '../cluster/denial.ts'
 
 export const NO_OFFSET = -1
 
@@ -176,8 +183,11 @@ export class BatchOutcomes {
     }
   }
 
-  /** Sends nothing to the partition for a while, the longer the more often it came to nothing. */
+  /** Sends nothing to the partition for a while, the longer the more often it came to nothing. If access is denied, its waiting batches fail. */
   postpone(queue: PartitionQueue, failureCount: number, cause: Error): void {
+    const denial = isDenial(cause) ? cause : this.#cluster.findDenial(queue.topic)
+    if (denial !== null)
+      for (const batch of queue.unsent()) this.fail(queue, batch, deliveryDenied(batch, denial))
     const { clock, random, logger } = this.#cluster.ports
     const nowMs = clock.monotonicMs()
     queue.notBeforeMs = nowMs + backoffMs(this.#cluster.config.backoff, failureCount, random)

@@ -73,3 +73,11 @@ export function sendError(topic: string, error: Error): Error {
     topic,
   })
 }
+
+/** Access was denied. If an earlier attempt may have succeeded, the error must not suggest that nothing was written. */
+export function deliveryDenied(batch: ProducerBatch, cause: ClientError): ClientError {
+  const options = { cause, ...locationOf(batch) }
+  if (!batch.mayBeInLog) return new ClientError(cause.code, cause.message, options)
+  const message = `Cannot confirm the write of ${describeBatch(batch)}: a response was lost, and the retry was denied. ${cause.message}`
+  return new ClientError('CLIENT_DELIVERY_UNKNOWN', message, options)
+}

@@ -57,6 +57,12 @@ export class BrowserNetwork implements Network {
           `Cannot connect to ${JSON.stringify(url)}: expected ws:// or wss://, and the subprotocol ${SUBPROTOCOL}`,
         )
       }
+      if (options.tls !== undefined && (!url.startsWith('wss:') || Object.keys(options.tls).length > 0)) {
+        throw new NetworkError(
+          'NETWORK_BAD_ADDRESS',
+          `Cannot connect to ${url}: a browser manages TLS itself; use a wss:// address without tls options`,
+        )
+      }
       if (signal?.aborted === true) {
         throw new NetworkError('NETWORK_ABORTED', `Cannot connect to ${url}: aborted`)
       }

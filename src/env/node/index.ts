@@ -8,6 +8,7 @@ import type { LogLevel } from './node-logger.ts'
 import { lineLogger } from './node-logger.ts'
 import { NodeNetwork } from './node-network.ts'
 import { NodeRandom } from './node-random.ts'
+import { readUrl } from './read-url.ts'
 
 export interface NodeEnvOptions {
   /** The least that is logged; `info` by default. */
@@ -32,6 +33,7 @@ export function nodeEnv(options: NodeEnvOptions = {}): Env {
     files: new NodeFileSystem(),
     network: new NodeNetwork(clock, logger, isGuest),
     logger,
+    readUrl,
   }
 }
 

@@ -16,6 +16,7 @@ import { SimClock, SimTime } from './sim-clock.ts'
 import { SimDisk } from './sim-disk.ts'
 import { SimFileSystem } from './sim-files.ts'
 import type { Simulation } from './simulation.ts'
+import { simCryptography } from './sim-crypto.ts'
 
 /** About what a loaded broker spends in one turn of its event loop. */
 const TURN_MS_MAX = 0.1
@@ -163,6 +164,7 @@ export class SimNode {
     return {
       clock,
       random: this.simulation.stream(`random of ${this.name}#${process.generation}`),
+      cryptography: simCryptography(clock),
       files: new SimFileSystem(this.disk, process),
       network: this.simulation.network.portFor(process, clock),
       logger: namedLogger(process, this.simulation.logger),

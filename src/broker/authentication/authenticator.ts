@@ -1,0 +1,153 @@
+/** The mechanisms, settings and credentials of one SASL listener. Its connections and HTTP requests share them. */
+import { cryptographyOf } from '../../env/crypto.ts'
+import type { Env } from '../../env/index.ts'
+import { ConfigError } from '../../metadata/config-table.ts'
+import type { VerifiedToken } from '../../security/jwt.ts'
+import { audit } from '../../security/audit.ts'
+import { principalText } from '../../security/principal.ts'
+import type { Principal } from '../../security/principal.ts'
+import {
+  checkAuthorizationId,
+  invalidCredentials,
+  SaslError,
+  toBytes,
+} from '../../security/sasl/mechanism.ts'
+import type { SaslMechanism } from '../../security/sasl/mechanism.ts'
+import { parseBearer, parsePlain } from '../../security/sasl/messages.ts'
+import { SCRAM, SCRAM_VARIANTS } from '../../security/sasl/scram.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import { listenerSettings } from '../config/listener-settings.ts'
+import { saslSettingsShape } from '../config/sasl-settings.ts'
+import type { SaslSettings } from '../config/sasl-settings.ts'
+import { CredentialStore } from './credential-store.ts'
+import type { CredentialStoreOptions } from './credential-store.ts'
+import { scramServer } from './scram-server.ts'
+import { EMPTY_REPLY } from './server-mechanism.ts'
+import type { SaslStep } from './server-mechanism.ts'
+import { TokenVerifier } from './token-verifier.ts'
+
+export type AuthenticatorPorts = Pick<Env, 'clock' | 'random' | 'logger' | 'cryptography' | 'readUrl'>
+
+export class Authenticator {
+  readonly ports: AuthenticatorPorts
+  readonly settings: SaslSettings
+  /** The enabled mechanisms, each with its own overrides applied. */
+  readonly mechanisms: ReadonlyMap<SaslMechanism, SaslSettings>
+  readonly #credentials: CredentialStore
+  readonly #tokens: TokenVerifier | null
+
+  /** @throws {ConfigError} If the listener's settings are incomplete. */
+  static async create(
+    ports: AuthenticatorPorts,
+    config: BrokerConfig,
+    listenerName: string,
+    shared: Pick<CredentialStoreOptions, 'hashing' | 'findStored'>,
+  ): Promise<Authenticator> {
+    const settings = listenerSettings(config, listenerName, saslSettingsShape)
+    const mechanisms = new Map<SaslMechanism, SaslSettings>()
+    for (const name of settings.saslMechanisms) {
+      if (name === 'GSSAPI')
+        ports.logger.warn('Cannot enable GSSAPI: it is not implemented', {
+          event: 'sasl.mechanism_ignored',
+          listener: listenerName,
+        })
+      else mechanisms.set(name, listenerSettings(config, listenerName, saslSettingsShape, name.toLowerCase()))
+    }
+    const problem = findSettingsProblem(mechanisms)
+    if (problem !== null)
+      throw new ConfigError(
+        'CONFIG_INVALID',
+        'sasl.enabled.mechanisms',
+        `Cannot enable SASL on listener ${listenerName}: ${problem}`,
+      )
+    const credentials = await CredentialStore.create({
+      ...shared,
+      cryptography: cryptographyOf(ports),
+      bootstrapUsers: settings.saslBootstrapUsers,
+      saltSecret: config.clusterSecret ?? ports.random.uuid(),
+    })
+    return new Authenticator(ports, settings, mechanisms, credentials)
+  }
+
+  private constructor(
+    ports: AuthenticatorPorts,
+    settings: SaslSettings,
+    mechanisms: ReadonlyMap<SaslMechanism, SaslSettings>,
+    credentials: CredentialStore,
+  ) {
+    this.ports = ports
+    this.settings = settings
+    this.mechanisms = mechanisms
+    this.#credentials = credentials
+    const bearerSettings = mechanisms.get('OAUTHBEARER')
+    this.#tokens = bearerSettings === undefined ? null : new TokenVerifier(ports, bearerSettings)
+  }
+
+  /** Returns the first step of a login. */
+  begin(mechanism: SaslMechanism, isAbandoned: () => boolean): SaslStep {
+    switch (mechanism) {
+      case 'PLAIN':
+        return async (message) => {
+          const { user, password } = parsePlain(message)
+          return { reply: EMPTY_REPLY, principal: await this.verifyPassword(user, password, isAbandoned) }
+        }
+      case 'OAUTHBEARER':
+        return async (message) => {
+          const { authorizationId, token } = parseBearer(message)
+          const verified = await this.verifyToken(token)
+          checkAuthorizationId(authorizationId, verified.principal.name)
+          return { reply: EMPTY_REPLY, ...verified }
+        }
+      case 'SCRAM-SHA-256':
+      case 'SCRAM-SHA-512':
+        return scramServer(
+          cryptographyOf(this.ports),
+          this.#credentials,
+          SCRAM[mechanism],
+          this.ports.random.uuid(),
+        )
+    }
+  }
+
+  /** @throws {SaslError | SaslUnavailableError} */
+  async verifyPassword(user: string, password: string, isAbandoned: () => boolean): Promise<Principal> {
+    const plainUsers = this.mechanisms.get('PLAIN')?.saslPlainUsers
+    const isListed = await cryptographyOf(this.ports).isEqual(
+      toBytes(password),
+      toBytes(plainUsers?.get(user) ?? ''),
+    )
+    if (isListed && password.length > 0) return { name: user }
+    // A listener with a JAAS user list admits stored users only if SCRAM would admit them too.
+    const variants = SCRAM_VARIANTS.filter(({ name }) => plainUsers?.size === 0 || this.mechanisms.has(name))
+    if (await this.#credentials.isPasswordValid(user, password, variants, isAbandoned)) return { name: user }
+    throw invalidCredentials(user)
+  }
+
+  /** @throws {SaslError | SaslUnavailableError} */
+  async verifyToken(token: string): Promise<VerifiedToken> {
+    if (this.#tokens === null) throw new SaslError('OAUTHBEARER is not enabled')
+    return this.#tokens.verify(token)
+  }
+
+  /** @param user - The name that the client claimed, if known. */
+  auditFailure(user: string | null, host: string, mechanism: string | null, reason: string): void {
+    const principal = user === null ? null : principalText({ name: user })
+    audit(this.ports.logger, 'login_failed', { principal, host, mechanism, reason })
+  }
+
+  /** How long to withhold a failure. The delay includes the time of the check, which hides how long that took. */
+  failureDelayMs(startedAtMs: number): number {
+    return Math.max(0, startedAtMs + this.settings.saslFailureDelayMs - this.ports.clock.monotonicMs())
+  }
+}
+
+function findSettingsProblem(mechanisms: ReadonlyMap<SaslMechanism, SaslSettings>): string | null {
+  if (mechanisms.size === 0) return 'sasl.enabled.mechanisms lists no supported mechanism'
+  const bearer = mechanisms.get('OAUTHBEARER')
+  if (bearer === undefined) return null
+  if (bearer.oauthJwksUrl === '' && bearer.saslTokenSecrets.length === 0)
+    return 'OAUTHBEARER requires sasl.oauthbearer.jwks.endpoint.url or sasl.token.secrets'
+  if (bearer.oauthJwksUrl !== '' && (bearer.oauthIssuer === '' || bearer.oauthAudiences.length === 0))
+    return 'a JWKS URL requires sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience'
+  return null
+}

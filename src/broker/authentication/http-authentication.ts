@@ -1,0 +1,36 @@
+/** Authenticates HTTP requests on a SASL listener: Basic with a user's password, or Bearer with a token. */
+import type { Principal } from '../../security/principal.ts'
+import { fromBase64, SaslError, SaslUnavailableError, toText } from '../../security/sasl/mechanism.ts'
+import type { Authenticator } from './authenticator.ts'
+
+/**
+ * @param authorization - The Authorization header.
+ * @returns Null if the credentials are missing or invalid.
+ */
+export async function authenticateHttp(
+  authenticator: Authenticator,
+  authorization: string | undefined,
+  host: string,
+): Promise<Principal | null | 'unavailable'> {
+  if (authorization === undefined) return null
+  const { clock } = authenticator.ports
+  const startedAtMs = clock.monotonicMs()
+  try {
+    return await verify(authenticator, authorization)
+  } catch (error) {
+    if (error instanceof SaslUnavailableError) return 'unavailable'
+    if (!(error instanceof SaslError)) throw error
+    authenticator.auditFailure(error.user, host, 'HTTP', error.message)
+    await new Promise<void>((resolve) => clock.after(authenticator.failureDelayMs(startedAtMs), resolve))
+    return null
+  }
+}
+
+async function verify(authenticator: Authenticator, authorization: string): Promise<Principal> {
+  const [, scheme, value] = /^(basic|bearer) +(\S+)$/i.exec(authorization) ?? []
+  if (scheme === undefined || value === undefined) throw new SaslError('expected Basic or Bearer credentials')
+  if (scheme.toLowerCase() === 'bearer') return (await authenticator.verifyToken(value)).principal
+  const [, user, password] = /^([^:]+):([^\0]+)$/.exec(toText(fromBase64(value))) ?? []
+  if (user === undefined || password === undefined) throw new SaslError('malformed Basic credentials')
+  return authenticator.verifyPassword(user, password, () => false)
+}

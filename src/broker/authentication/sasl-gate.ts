@@ -1,0 +1,297 @@
+/**
+ * The authentication state of one connection on a SASL listener. Every request passes here before the dispatcher.
+ *
+ *   initial ─ SaslHandshake ─▶ challenged ⇄ verifying ─▶ authenticated ─ SaslHandshake v1 ─▶ challenged …
+ *
+ * Any failure leads to `closed`. Invariants (docs/faults.md):
+ * - A1: apart from ApiVersions before the first handshake, a request is dispatched only in an unexpired session.
+ * - A2: a connection never changes its user or mechanism.
+ * - A3: a connection that is not authenticated is bounded in time, request size and request count.
+ */
+import { DecodeError } from '../../bytes/decode-error.ts'
+import type { Cancel } from '../../env/index.ts'
+import { apis } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import { decodeRequest, encodeResponse } from '../../protocol/frame.ts'
+import type { RequestFrame, RequestHeader } from '../../protocol/frame.ts'
+import type { Exchange, ServerChannel } from '../../rpc/server-channel.ts'
+import { audit } from '../../security/audit.ts'
+import { ANONYMOUS, principalText } from '../../security/principal.ts'
+import type { Principal } from '../../security/principal.ts'
+import { SaslError, SaslUnavailableError } from '../../security/sasl/mechanism.ts'
+import type { SaslMechanism } from '../../security/sasl/mechanism.ts'
+import type { Authenticator } from './authenticator.ts'
+import { EMPTY_REPLY } from './server-mechanism.ts'
+import type { SaslStep, SaslSuccess } from './server-mechanism.ts'
+
+/** Enough for a client to negotiate the version of ApiVersions itself. */
+const API_VERSIONS_REQUESTS_MAX = 4
+
+/** One more than a login needs, so that the socket is still read and a disconnect is noticed. */
+const IN_FLIGHT_MAX = 2
+
+/** 24 days. Clients convert the lifetime to nanoseconds or pass it to a 32-bit timer. */
+const LIFETIME_MS_MAX = 2 ** 31 - 1
+
+interface Challenged {
+  readonly kind: 'challenged'
+  readonly step: SaslStep
+  /** After SaslHandshake v0, messages have no Kafka header. */
+  readonly isBare: boolean
+}
+
+type State = { readonly kind: 'initial' | 'verifying' | 'authenticated' | 'closed' } | Challenged
+
+export interface SaslGateOptions {
+  /** The client's address, for the audit log. */
+  readonly host: string
+  /** The request size limit after authentication. */
+  readonly messageBytesMax: number
+  readonly dispatch: (exchange: Exchange, principal: Principal) => void
+}
+
+export class SaslGate {
+  readonly #authenticator: Authenticator
+  readonly #channel: ServerChannel
+  readonly #options: SaslGateOptions
+  #state: State = { kind: 'initial' }
+  #mechanism: SaslMechanism | null = null
+  #principal: Principal | null = null
+  /** On the monotonic clock. */
+  #expiresAtMs = Infinity
+  #apiVersionsCount = 0
+  #cancelTimer: Cancel = () => undefined
+
+  constructor(authenticator: Authenticator, channel: ServerChannel, options: SaslGateOptions) {
+    this.#authenticator = authenticator
+    this.#channel = channel
+    this.#options = options
+    channel.connection.setBounds({ messageBytesMax: authenticator.settings.saslMessageBytesMax })
+    channel.limitInFlight(IN_FLIGHT_MAX)
+    this.#startDeadline()
+  }
+
+  receive(exchange: Exchange): void {
+    const state = this.#state
+    const { frame } = exchange
+    const apiKey = frame.length < 2 ? -1 : (frame[0]! << 8) | frame[1]!
+    if (state.kind === 'authenticated' && apiKey !== apis.SaslHandshake.key) {
+      if (this.#isExpired()) this.#expire()
+      else this.#options.dispatch(exchange, this.#principal!)
+    } else if (state.kind === 'initial' && apiKey === apis.ApiVersions.key) {
+      this.#apiVersionsCount++
+      if (this.#apiVersionsCount > API_VERSIONS_REQUESTS_MAX) this.#abort('too many ApiVersions requests')
+      else this.#options.dispatch(exchange, ANONYMOUS)
+    } else if (state.kind !== 'closed') this.#negotiate(exchange, apiKey)
+  }
+
+  /** Call it when the connection has closed. */
+  closed(): void {
+    this.#state = { kind: 'closed' }
+    this.#cancelTimer()
+  }
+
+  #negotiate(exchange: Exchange, apiKey: number): void {
+    const state = this.#state
+    const { frame } = exchange
+    if (frame.length > this.#authenticator.settings.saslMessageBytesMax) {
+      this.#abort('the request exceeds sasl.server.max.receive.size')
+      return
+    }
+    if (state.kind === 'challenged' && state.isBare) {
+      void this.#verify(exchange, null, state.step, frame)
+      return
+    }
+    const request = decodeSaslRequest(frame, apiKey)
+    if (request?.name === 'SaslHandshake') this.#handshake(exchange, request.header, request.body.mechanism)
+    else if (request?.name === 'SaslAuthenticate' && state.kind === 'challenged')
+      void this.#verify(exchange, request.header, state.step, request.body.authBytes)
+    else this.#abort(`unexpected request with API key ${apiKey} before authentication`)
+  }
+
+  #handshake(exchange: Exchange, { apiVersion, correlationId }: RequestHeader, requested: string): void {
+    const mechanisms = [...this.#authenticator.mechanisms.keys()]
+    const response = (error: ErrorName): readonly Uint8Array[] =>
+      encodeResponse('SaslHandshake', apiVersion, correlationId, { errorCode: errorCode(error), mechanisms })
+    const mechanism = mechanisms.find((name) => name === requested)
+    const isBare = apiVersion === 0
+    const isRenewal = this.#state.kind === 'authenticated' && !isBare && mechanism === this.#mechanism
+    if (this.#state.kind !== 'initial' && !isRenewal) {
+      this.#reject(exchange, new SaslError('unexpected SaslHandshake'), response('ILLEGAL_SASL_STATE'), 0)
+    } else if (mechanism === undefined) {
+      this.#reject(
+        exchange,
+        new SaslError('the mechanism is not enabled'),
+        response('UNSUPPORTED_SASL_MECHANISM'),
+        0,
+      )
+    } else {
+      if (isRenewal) this.#startDeadline()
+      this.#mechanism = mechanism
+      const step = this.#authenticator.begin(mechanism, () => this.#isClosed())
+      this.#state = { kind: 'challenged', step, isBare }
+      exchange.respond(response('NONE'))
+    }
+  }
+
+  /** @param header - Null for a bare message. */
+  async #verify(
+    exchange: Exchange,
+    header: RequestHeader | null,
+    step: SaslStep,
+    message: Uint8Array,
+  ): Promise<void> {
+    const startedAtMs = this.#authenticator.ports.clock.monotonicMs()
+    this.#state = { kind: 'verifying' }
+    try {
+      const result = await step(message)
+      if (this.#isClosed()) return
+      let lifetimeMs = 0
+      if ('next' in result) this.#state = { kind: 'challenged', step: result.next, isBare: header === null }
+      else lifetimeMs = this.#startSession(result)
+      exchange.respond(successResponse(header, result.reply, lifetimeMs))
+    } catch (error) {
+      if (error instanceof SaslError) {
+        this.#reject(
+          exchange,
+          error,
+          failureResponse(header, error),
+          this.#authenticator.failureDelayMs(startedAtMs),
+        )
+      } else if (error instanceof SaslUnavailableError) {
+        // Clients treat every error response as final, but retry after a disconnect.
+        this.#abort(error.message)
+      } else {
+        this.#authenticator.ports.logger.error('Cannot authenticate a client: unexpected error', {
+          event: 'sasl.unexpected_error',
+          error: error instanceof Error ? error : String(error),
+        })
+        this.#abort('unexpected error')
+      }
+    }
+  }
+
+  /** Returns the session's lifetime in ms, or 0 if it is unlimited. */
+  #startSession({ principal, expiresAtMs = Infinity }: SaslSuccess): number {
+    const { clock, logger } = this.#authenticator.ports
+    const mechanism = this.#mechanism!
+    if (this.#principal !== null && this.#principal.name !== principal.name)
+      throw new SaslError('the user cannot change during re-authentication', principal.name)
+    const { saslSessionMsMax } = this.#authenticator.mechanisms.get(mechanism)!
+    const limitMs = Math.min(saslSessionMsMax || Infinity, expiresAtMs - clock.wallTimeMs())
+    const lifetimeMs = limitMs === Infinity ? 0 : Math.min(Math.max(1, Math.floor(limitMs)), LIFETIME_MS_MAX)
+    audit(logger, 'login', {
+      principal: principalText(principal),
+      host: this.#options.host,
+      mechanism,
+      isReauthentication: this.#principal !== null,
+    })
+    this.#state = { kind: 'authenticated' }
+    this.#principal = principal
+    this.#expiresAtMs = lifetimeMs === 0 ? Infinity : clock.monotonicMs() + lifetimeMs
+    this.#cancelTimer()
+    // Kafka checks only when a request arrives. A long poll must not outlive a scoped token.
+    if (principal.scope !== undefined) this.#setTimer(lifetimeMs, () => this.#expire())
+    this.#channel.connection.setBounds({ messageBytesMax: this.#options.messageBytesMax })
+    this.#channel.limitInFlight(Infinity)
+    return lifetimeMs
+  }
+
+  #isClosed(): boolean {
+    return this.#state.kind === 'closed'
+  }
+
+  #isExpired(): boolean {
+    return (
+      this.#expiresAtMs !== Infinity && this.#authenticator.ports.clock.monotonicMs() >= this.#expiresAtMs
+    )
+  }
+
+  #expire(): void {
+    this.#authenticator.ports.logger.info('SASL session expired; closing the connection', {
+      event: 'sasl.session_expired',
+      principal: principalText(this.#principal!),
+      host: this.#options.host,
+    })
+    this.closed()
+    this.#channel.close('the SASL session expired')
+  }
+
+  /** Sends an error response after a delay, then closes. */
+  #reject(
+    exchange: Exchange,
+    error: SaslError,
+    response: readonly Uint8Array[] | null,
+    delayMs: number,
+  ): void {
+    if (this.#isClosed()) return
+    this.#fail(error.message, error.user)
+    this.#setTimer(delayMs, () => {
+      this.#channel.closeWhenIdle()
+      exchange.respond(response)
+    })
+  }
+
+  /** Closes without a response. */
+  #abort(reason: string): void {
+    if (this.#isClosed()) return
+    this.#fail(reason, this.#principal?.name ?? null)
+    this.#channel.close(`Cannot authenticate: ${reason}`)
+  }
+
+  #fail(reason: string, user: string | null): void {
+    this.closed()
+    this.#authenticator.auditFailure(user, this.#options.host, this.#mechanism, reason)
+  }
+
+  #startDeadline(): void {
+    this.#setTimer(this.#authenticator.settings.saslTimeoutMs, () =>
+      this.#abort('sasl.authentication.timeout.ms has passed'),
+    )
+  }
+
+  #setTimer(delayMs: number, task: () => void): void {
+    this.#cancelTimer()
+    this.#cancelTimer = this.#authenticator.ports.clock.after(delayMs, task)
+  }
+}
+
+/** Returns null for a malformed request, and for any other API without decoding it. */
+function decodeSaslRequest(
+  frame: Uint8Array,
+  apiKey: number,
+): Exclude<RequestFrame, { kind: 'unserved' }> | null {
+  if (apiKey !== apis.SaslHandshake.key && apiKey !== apis.SaslAuthenticate.key) return null
+  try {
+    const request = decodeRequest(frame)
+    return request.kind === 'unserved' ? null : request
+  } catch (error) {
+    if (error instanceof DecodeError) return null
+    throw error
+  }
+}
+
+function successResponse(
+  header: RequestHeader | null,
+  authBytes: Uint8Array,
+  sessionLifetimeMs: number,
+): readonly Uint8Array[] {
+  if (header === null) return [authBytes]
+  return encodeResponse('SaslAuthenticate', header.apiVersion, header.correlationId, {
+    errorCode: 0,
+    errorMessage: null,
+    authBytes,
+    sessionLifetimeMs,
+  })
+}
+
+/** A bare exchange has no error response. */
+function failureResponse(header: RequestHeader | null, error: SaslError): readonly Uint8Array[] | null {
+  if (header === null) return null
+  return encodeResponse('SaslAuthenticate', header.apiVersion, header.correlationId, {
+    errorCode: errorCode('SASL_AUTHENTICATION_FAILED'),
+    errorMessage: `Authentication failed: ${error.message}`,
+    authBytes: EMPTY_REPLY,
+  })
+}

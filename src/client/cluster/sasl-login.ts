@@ -1,0 +1,185 @@
+/** Authenticates one connection, and re-authenticates it before its session expires (KIP-368). */
+import { cryptographyOf, hasWebCrypto } from '../../env/crypto.ts'
+import type { Cancel } from '../../env/index.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import type { ClientChannel } from '../../rpc/client-channel.ts'
+import { bearerClient, plainClient, scramClient } from '../../security/sasl/client-mechanisms.ts'
+import type { ClientMechanism } from '../../security/sasl/client-mechanisms.ts'
+import { SaslError } from '../../security/sasl/mechanism.ts'
+import { SCRAM } from '../../security/sasl/scram.ts'
+import { abortable } from '../backoff.ts'
+import { brokerError, ClientError, toError } from '../client-error.ts'
+import type { ClientPorts } from '../client-options.ts'
+import { checkToken } from '../security-options.ts'
+import type { SaslOptions, SaslTokenOptions } from '../security-options.ts'
+
+/** The version after which SASL messages travel in SaslAuthenticate. */
+const HANDSHAKE_VERSION = 1
+
+/** Share of the remaining session after which the client re-authenticates. */
+const RENEWAL_SHARE = 0.7
+
+/** Kafka rejects more than one re-authentication per second. */
+const RENEWAL_MS_MIN = 1000
+
+export interface LoginOptions {
+  readonly sasl: SaslOptions
+  /** The broker's address, for messages. */
+  readonly label: string
+  /** Of SaslAuthenticate. */
+  readonly version: number
+  readonly timeoutMs: number
+}
+
+export class SaslLogin {
+  readonly #ports: ClientPorts
+  readonly #channel: ClientChannel
+  readonly #options: LoginOptions
+  readonly #attempted: string
+  readonly #stopping = new AbortController()
+  #expiresAtMs = Infinity
+  #cancelRenewal: Cancel = () => undefined
+
+  constructor(ports: ClientPorts, channel: ClientChannel, options: LoginOptions) {
+    this.#ports = ports
+    this.#channel = channel
+    this.#options = options
+    this.#attempted = `Cannot authenticate to ${options.label} with ${options.sasl.mechanism}`
+  }
+
+  /** @throws {ClientError | ChannelError} The caller must close the channel. */
+  async start(): Promise<void> {
+    await this.#authenticate(await this.#mechanism())
+  }
+
+  /** Cancels all timers. Call it when the channel closes. */
+  stop(): void {
+    this.#cancelRenewal()
+    this.#stopping.abort()
+  }
+
+  async #authenticate(mechanism: ClientMechanism): Promise<void> {
+    const { version, timeoutMs } = this.#options
+    await this.#handshake()
+    try {
+      await mechanism(async (authBytes) => {
+        const response = await this.#channel.call('SaslAuthenticate', version, { authBytes }, { timeoutMs })
+        if (response.errorCode !== 0) {
+          const cause = response.errorMessage?.replace(/^Authentication failed: /, '')
+          throw brokerError(this.#attempted, response.errorCode, cause)
+        }
+        const lifetimeMs = response.sessionLifetimeMs > 0 ? response.sessionLifetimeMs : Infinity
+        this.#expiresAtMs = this.#ports.clock.monotonicMs() + lifetimeMs
+        return response.authBytes
+      })
+    } catch (error) {
+      if (!(error instanceof SaslError)) throw error
+      throw new ClientError('SASL_AUTHENTICATION_FAILED', `${this.#attempted}: ${error.message}`)
+    }
+    this.#scheduleRenewal()
+  }
+
+  async #handshake(): Promise<void> {
+    const { mechanism } = this.#options.sasl
+    // The response follows those of the requests in flight, which may be long polls.
+    const timeoutMs = this.#channel.remainingMs + this.#options.timeoutMs
+    const { errorCode, mechanisms } = await this.#channel.call(
+      'SaslHandshake',
+      HANDSHAKE_VERSION,
+      { mechanism },
+      { timeoutMs },
+    )
+    if (errorCode === 0) return
+    const cause =
+      mechanisms.length > 0
+        ? `the listener offers ${mechanisms.join(', ')}`
+        : 'the listener does not use SASL'
+    throw brokerError(this.#attempted, errorCode, cause)
+  }
+
+  #scheduleRenewal(): void {
+    const { clock } = this.#ports
+    if (this.#expiresAtMs === Infinity || this.#channel.isClosed) return
+    const delayMs = Math.max(RENEWAL_MS_MIN, (this.#expiresAtMs - clock.monotonicMs()) * RENEWAL_SHARE)
+    this.#cancelRenewal = clock.after(delayMs, () => void this.#renew())
+  }
+
+  async #renew(): Promise<void> {
+    const channel = this.#channel
+    try {
+      const mechanism = await this.#mechanism()
+      channel.hold()
+      await this.#authenticate(mechanism)
+      channel.release()
+    } catch (thrown) {
+      if (channel.isClosed) return
+      const error = toError(thrown)
+      this.#ports.logger.warn('Cannot re-authenticate', { event: 'client.reauthentication_failed', error })
+      // If only the token function failed, the session is still usable. Otherwise the next connection reports the cause.
+      if (!channel.isHeld && this.#ports.clock.monotonicMs() < this.#expiresAtMs) this.#scheduleRenewal()
+      else channel.close('re-authentication failed')
+    }
+  }
+
+  async #mechanism(): Promise<ClientMechanism> {
+    const { sasl } = this.#options
+    if (sasl.mechanism === 'OAUTHBEARER') return bearerClient(await this.#token(sasl), sasl.extensions ?? {})
+    if (sasl.mechanism === 'PLAIN') return plainClient(sasl)
+    if (!hasWebCrypto())
+      throw new ClientError(
+        'UNSUPPORTED_SASL_MECHANISM',
+        `${this.#attempted}: Web Crypto is unavailable; serve the page over HTTPS`,
+      )
+    return scramClient(
+      cryptographyOf(this.#ports),
+      SCRAM[sasl.mechanism].hash,
+      sasl,
+      this.#ports.random.uuid(),
+    )
+  }
+
+  async #token({ token }: SaslTokenOptions): Promise<string> {
+    if (typeof token === 'string') return token.trim()
+    const { timeoutMs } = this.#options
+    let cancel: Cancel = () => undefined
+    const pending = new Promise<string>((resolve, reject) => {
+      cancel = this.#ports.clock.after(timeoutMs, () => reject(new Error(`no result in ${timeoutMs} ms`)))
+      Promise.resolve(token()).then(resolve, reject)
+    })
+    try {
+      return checkToken(await abortable(pending, 'the connection closed', this.#stopping.signal))
+    } catch (thrown) {
+      const cause = toError(thrown)
+      const message = `${this.#attempted}: the token function failed: ${cause.message}`
+      if (!this.#stopping.signal.aborted && 'retriable' in cause && cause.retriable === false)
+        throw new ClientError('SASL_AUTHENTICATION_FAILED', message, { cause })
+      throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true, cause })
+    } finally {
+      cancel()
+    }
+  }
+}
+
+/**
+ * A SASL listener disconnects an unauthenticated client without an error code. A handshake for an unknown mechanism
+ * distinguishes that from a network fault: only a SASL listener responds with a list of mechanisms.
+ *
+ * @throws {ClientError} `SASL_AUTHENTICATION_FAILED` if the listener requires SASL.
+ */
+export async function checkSaslNotRequired(
+  channel: ClientChannel,
+  label: string,
+  timeoutMs: number,
+): Promise<void> {
+  const { errorCode, mechanisms } = await channel.call(
+    'SaslHandshake',
+    HANDSHAKE_VERSION,
+    { mechanism: '' },
+    { timeoutMs },
+  )
+  if (errorByCode(errorCode).name !== 'UNSUPPORTED_SASL_MECHANISM' || mechanisms.length === 0) return
+  throw new ClientError(
+    'SASL_AUTHENTICATION_FAILED',
+    `Cannot connect to ${label}: the listener requires SASL (${mechanisms.join(', ')}), but no credentials were given`,
+  )
+}

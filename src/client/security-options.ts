@@ -1,0 +1,90 @@
+/** The client's `tls` and `sasl` options and their validation. Errors never quote a value, since it may be a secret. */
+import type { TlsOptions } from '../env/index.ts'
+import { SASL_MECHANISMS } from '../security/sasl/mechanism.ts'
+import { checkOptions, oneOf } from './check-options.ts'
+import { ClientError } from './client-error.ts'
+
+/** SASL authentication with a user name and a password. */
+export interface SaslPasswordOptions {
+  /** PLAIN sends the password itself, so use it only with TLS. */
+  readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512'
+  readonly username: string
+  readonly password: string
+}
+
+/** SASL authentication with an OAuth access token, or a token from `createToken`. */
+export interface SaslTokenOptions {
+  readonly mechanism: 'OAUTHBEARER'
+  /**
+   * A token, or a function that returns a current one within `connectTimeoutMs`. The function is called for new
+   * connections and before a session expires. If it throws, the client retries, unless the error has `retriable: false`.
+   */
+  readonly token: string | (() => string | Promise<string>)
+  /** SASL extensions (KIP-342), which some hosted Kafka services require. */
+  readonly extensions?: Readonly<Record<string, string>>
+}
+
+/** How a client authenticates. */
+export type SaslOptions = SaslPasswordOptions | SaslTokenOptions
+
+const TLS_OPTIONS = {
+  ca: true,
+  cert: true,
+  key: true,
+  pfx: true,
+  passphrase: true,
+  servername: true,
+  verifyHostname: true,
+  rejectUnauthorized: true,
+  versions: true,
+  ciphers: true,
+} as const satisfies Record<keyof TlsOptions, true>
+
+export function checkTls(tls: boolean | TlsOptions = false): TlsOptions | null {
+  if (typeof tls === 'boolean') return tls ? {} : null
+  if (!isObject(tls)) throw invalid('tls', 'true, false or an object')
+  checkOptions('tls', tls, TLS_OPTIONS)
+  for (const name of ['verifyHostname', 'rejectUnauthorized'] as const)
+    if (tls[name] !== undefined && typeof tls[name] !== 'boolean')
+      throw invalid(`tls.${name}`, 'true or false')
+  if ((tls.cert === undefined) !== (tls.key === undefined))
+    throw invalid('tls', 'both cert and key, or neither')
+  return { ...tls }
+}
+
+export function checkSasl(sasl: SaslOptions | undefined): SaslOptions | null {
+  if (sasl === undefined) return null
+  if (!isObject(sasl)) throw invalid('sasl', 'an object')
+  oneOf('sasl.mechanism', sasl.mechanism, SASL_MECHANISMS)
+  if (sasl.mechanism !== 'OAUTHBEARER') {
+    checkOptions('sasl', sasl, { mechanism: true, username: true, password: true })
+    checkCredential('sasl.username', sasl.username)
+    checkCredential('sasl.password', sasl.password)
+    return { ...sasl }
+  }
+  checkOptions('sasl', sasl, { mechanism: true, token: true, extensions: true })
+  if (typeof sasl.token !== 'function') checkToken(sasl.token)
+  for (const [key, value] of Object.entries(sasl.extensions ?? {}))
+    if (key === 'auth' || !/^[a-z]+$/i.test(key) || typeof value !== 'string' || !/^[ -~]+$/.test(value))
+      throw invalid('sasl.extensions', "keys of ASCII letters other than 'auth', and printable ASCII values")
+  return { ...sasl }
+}
+
+export function checkCredential(name: string, value: unknown): void {
+  if (typeof value !== 'string' || value === '' || value.includes('\0'))
+    throw invalid(name, 'a non-empty string without NUL characters')
+}
+
+/** Returns the token without surrounding whitespace. */
+export function checkToken(token: unknown): string {
+  if (typeof token === 'string' && /^[\w.~+/-]+=*$/.test(token.trim())) return token.trim()
+  throw invalid('sasl.token', 'a bearer token such as a JWT, or a function that returns one')
+}
+
+function isObject(value: unknown): boolean {
+  return typeof value === 'object' && value !== null
+}
+
+function invalid(name: string, expected: string): ClientError {
+  return new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${name}: expected ${expected}`)
+}

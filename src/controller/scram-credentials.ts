@@ -1,0 +1,104 @@
+/**
+ * AlterUserScramCredentials (KIP-554). The metadata log stores the salt and two derived keys. It never stores the salted
+ * password, which would be sufficient to log in.
+ */
+import { HASH_BYTES } from '../env/crypto.ts'
+import type { Cryptography } from '../env/crypto.ts'
+import type { ClusterImage } from '../metadata/cluster-image.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
+import type { MetadataRecordInput } from '../metadata/records.ts'
+import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import type { ErrorName } from '../protocol/errors.ts'
+import { deriveKeys, findScramVariant, ITERATIONS_MAX, ITERATIONS_MIN } from '../security/sasl/scram.ts'
+import type { ScramKeys } from '../security/sasl/scram.ts'
+import { outcomeOf, Refusal, repeated, SUCCESS } from './concern.ts'
+import type { Concern } from './concern.ts'
+
+type Request = RequestOf<'AlterUserScramCredentials'>
+type Response = ResponseOf<'AlterUserScramCredentials'>
+type Change = Request['deletions'][number] | Request['upsertions'][number]
+
+const CHANGES_PER_REQUEST_MAX = 1000
+const NAME_LENGTH_MAX = 255
+const SALT_BYTES_MAX = 128
+
+export interface CredentialChanges extends Request {
+  /** Has no entry for an upsertion whose mechanism or salted password is invalid. */
+  readonly keys: ReadonlyMap<Change, ScramKeys>
+}
+
+/** Derives the keys in advance, because a decision is synchronous. */
+export async function withDerivedKeys(
+  cryptography: Cryptography,
+  request: Request,
+): Promise<CredentialChanges> {
+  const keys = new Map<Change, ScramKeys>()
+  for (const upsertion of request.upsertions.slice(0, CHANGES_PER_REQUEST_MAX)) {
+    const hash = findScramVariant(upsertion.mechanism)?.hash
+    if (hash !== undefined && upsertion.saltedPassword.length === HASH_BYTES[hash])
+      keys.set(upsertion, await deriveKeys(cryptography, hash, upsertion.saltedPassword))
+  }
+  return { ...request, keys }
+}
+
+export function rejectCredentialChanges(
+  { deletions, upsertions }: Request,
+  error: ErrorName,
+  message: string,
+): Response {
+  const users = new Set([...deletions, ...upsertions].map(({ name }) => name))
+  return { throttleTimeMs: 0, results: Array.from(users, (user) => ({ user, ...outcomeOf(error, message) })) }
+}
+
+export const alterScramCredentials: Concern<CredentialChanges, Response> = {
+  decide(request, { image }) {
+    const changes: Change[] = [...request.deletions, ...request.upsertions]
+    if (!isVersionFinalized(image, VersionLevel.SECURITY)) {
+      const message = `Cannot store a SCRAM credential: ${upgradeRequired(image, VersionLevel.SECURITY)}`
+      return { records: [], response: rejectCredentialChanges(request, 'UNSUPPORTED_VERSION', message) }
+    }
+    if (changes.length > CHANGES_PER_REQUEST_MAX) {
+      const message = `A request may change at most ${CHANGES_PER_REQUEST_MAX} credentials`
+      return { records: [], response: rejectCredentialChanges(request, 'POLICY_VIOLATION', message) }
+    }
+    const duplicates = repeated(changes.map(({ name }) => name))
+    const records: MetadataRecordInput[] = []
+    const results = Array.from(new Map(changes.map((change) => [change.name, change])), ([user, change]) => {
+      const record = duplicates.has(user)
+        ? new Refusal('DUPLICATE_RESOURCE', 'The request names the user twice')
+        : recordFor(change, request.keys.get(change), image)
+      if (record instanceof Refusal) return { user, ...outcomeOf(record.error, record.message) }
+      records.push(record)
+      return { user, ...SUCCESS }
+    })
+    return { records, response: { throttleTimeMs: 0, results } }
+  },
+
+  refuse: rejectCredentialChanges,
+}
+
+function recordFor(
+  change: Change,
+  keys: ScramKeys | undefined,
+  image: ClusterImage,
+): MetadataRecordInput | Refusal {
+  const { name, mechanism } = change
+  const unacceptable = (message: string): Refusal => new Refusal('UNACCEPTABLE_CREDENTIAL', message)
+  if (name === '' || name.length > NAME_LENGTH_MAX)
+    return unacceptable(`A user name must have 1 to ${NAME_LENGTH_MAX} characters`)
+  if (findScramVariant(mechanism) === undefined)
+    return new Refusal('UNSUPPORTED_SASL_MECHANISM', `Unknown SCRAM mechanism ${mechanism}`)
+  if (!('salt' in change)) {
+    if (image.scramCredentials.get(name)?.has(mechanism) !== true)
+      return new Refusal('RESOURCE_NOT_FOUND', 'The credential does not exist')
+    return { kind: 'removeUserScramCredential', name, mechanism }
+  }
+  const { salt, iterations } = change
+  if (iterations < ITERATIONS_MIN || iterations > ITERATIONS_MAX)
+    return unacceptable(`The iteration count must be ${ITERATIONS_MIN} to ${ITERATIONS_MAX}`)
+  if (salt.length === 0 || salt.length > SALT_BYTES_MAX)
+    return unacceptable(`The salt must have 1 to ${SALT_BYTES_MAX} bytes`)
+  if (keys === undefined) return unacceptable('The salted password must be as long as the hash')
+  const { storedKey, serverKey } = keys
+  return { kind: 'userScramCredential', name, mechanism, salt, iterations, storedKey, serverKey }
+}

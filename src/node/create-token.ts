@@ -1,0 +1,61 @@
+/** Creates scoped tokens on an application server. No broker is contacted. */
+import { checkOptions } from '../client/check-options.ts'
+import { ClientError } from '../client/client-error.ts'
+import { wholeNumber } from '../client/client-options.ts'
+import { checkCredential } from '../client/security-options.ts'
+import { NodeClock } from '../env/node/node-clock.ts'
+import { findScopeProblem, TOKEN_LIFETIME_MS_MAX, TOKEN_SECRET_LENGTH_MIN } from '../security/token-format.ts'
+import type { TokenOperation } from '../security/token-format.ts'
+
+/** Options of `createToken`. A resource name that ends with `*` is a prefix. */
+export interface TokenOptions {
+  /** One of the brokers' `sasl.token.secrets`. Never send it to a browser. */
+  readonly secret: string
+  /** The user whose ACLs and quotas apply. The token can only narrow that user's permissions. */
+  readonly user: string
+  readonly topics: readonly string[]
+  /** Default: none. */
+  readonly groups?: readonly string[] | undefined
+  /** Default: none. */
+  readonly transactionalIds?: readonly string[] | undefined
+  /** Allowed on every listed resource. Default `['READ']`. */
+  readonly operations?: readonly TokenOperation[] | undefined
+  /** From 1 s to 24 h, in ms. Default 300,000. */
+  readonly lifetimeMs?: number | undefined
+}
+
+const OPTIONS = {
+  secret: true,
+  user: true,
+  topics: true,
+  groups: true,
+  transactionalIds: true,
+  operations: true,
+  lifetimeMs: true,
+} as const satisfies Record<keyof TokenOptions, true>
+
+/**
+ * Creates a short-lived OAUTHBEARER token that is limited to the given resources and operations.
+ *
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+ */
+export async function createToken(options: TokenOptions): Promise<string> {
+  // First, because checkOptions would quote a secret that was passed in place of the options.
+  checkCredential('options.secret', (options as TokenOptions | undefined)?.secret)
+  checkOptions('the options of a token', options, OPTIONS)
+  const { user, topics, groups = [], transactionalIds = [], operations = ['READ'] } = options
+  checkCredential('options.user', user)
+  const lifetimeMs = wholeNumber('lifetimeMs', options.lifetimeMs ?? 300_000, 1000, TOKEN_LIFETIME_MS_MAX)
+  const secret = options.secret.trim()
+  if (secret.length < TOKEN_SECRET_LENGTH_MIN || secret.includes(','))
+    throw invalid(`the secret must have at least ${TOKEN_SECRET_LENGTH_MIN} characters and no comma`)
+  const scope = { topics, groups, transactionalIds, operations }
+  const problem = findScopeProblem(scope)
+  if (problem !== null) throw invalid(problem)
+  const { signScopedToken } = await import('../security/jwt.ts')
+  return signScopedToken(secret, user, scope, new NodeClock().wallTimeMs() + lifetimeMs)
+}
+
+function invalid(cause: string): ClientError {
+  return new ClientError('CLIENT_BAD_ARGUMENT', `Cannot create a token: ${cause}`)
+}

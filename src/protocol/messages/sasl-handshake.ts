@@ -1,0 +1,28 @@
+/**
+ * SaslHandshake (API key 17): selects a SASL mechanism.
+ *
+ * After v0 the SASL messages are bare frames · after v1 they travel in SaslAuthenticate (KIP-152)
+ */
+import { array, int16, message, string } from '../schema/fields.ts'
+import type { Infer, InferInput } from '../schema/fields.ts'
+
+export const SaslHandshakeRequest = message(
+  'SaslHandshakeRequest',
+  { versions: '0-1', flexible: 'none' },
+  {
+    mechanism: string(),
+  },
+)
+export type SaslHandshakeRequest = Infer<typeof SaslHandshakeRequest>
+export type SaslHandshakeRequestInput = InferInput<typeof SaslHandshakeRequest>
+
+export const SaslHandshakeResponse = message(
+  'SaslHandshakeResponse',
+  { versions: '0-1', flexible: 'none' },
+  {
+    errorCode: int16(),
+    mechanisms: array(string()),
+  },
+)
+export type SaslHandshakeResponse = Infer<typeof SaslHandshakeResponse>
+export type SaslHandshakeResponseInput = InferInput<typeof SaslHandshakeResponse>

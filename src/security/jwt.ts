@@ -1,0 +1,134 @@
+/** Signs and verifies JSON Web Tokens with `jose`. Import this module dynamically, so that `jose` loads only if needed. */
+import { createLocalJWKSet, decodeProtectedHeader, errors, jwtVerify, SignJWT } from 'jose'
+import type { JSONWebKeySet, JWTPayload } from 'jose'
+import type { Principal, PrincipalScope } from './principal.ts'
+import { SaslError, toBytes } from './sasl/mechanism.ts'
+import {
+  findScopeProblem,
+  SCOPE_CLAIM,
+  TOKEN_ALGORITHM,
+  TOKEN_AUDIENCE,
+  TOKEN_LIFETIME_MS_MAX,
+} from './token-format.ts'
+
+/** Lets a token of the maximum lifetime pass if the issuer's clock is ahead. */
+const LIFETIME_TOLERANCE_MS = 300_000
+
+export interface VerifiedToken {
+  readonly principal: Principal
+  /** On the wall clock. */
+  readonly expiresAtMs: number
+}
+
+/** Public keys only: a key set never verifies `none` or a symmetric algorithm. */
+export type KeySet = ReturnType<typeof createLocalJWKSet>
+
+export interface OAuthRules {
+  readonly oauthIssuer: string
+  readonly oauthAudiences: string[]
+  readonly oauthSubjectClaim: string
+  readonly oauthClockSkewSeconds: number
+}
+
+export function parseKeySet(text: string): KeySet {
+  try {
+    return createLocalJWKSet(JSON.parse(text) as JSONWebKeySet)
+  } catch {
+    throw new Error('the document is not a JSON Web Key Set')
+  }
+}
+
+export function signScopedToken(
+  secret: string,
+  user: string,
+  scope: PrincipalScope,
+  expiresAtMs: number,
+): Promise<string> {
+  return new SignJWT({ [SCOPE_CLAIM]: scope })
+    .setProtectedHeader({ alg: TOKEN_ALGORITHM, typ: 'JWT' })
+    .setSubject(user)
+    .setAudience(TOKEN_AUDIENCE)
+    .setExpirationTime(Math.ceil(expiresAtMs / 1000))
+    .sign(toBytes(secret))
+}
+
+/** @throws {SaslError} If the token is not a JWT. */
+export function isScopedToken(token: string): boolean {
+  try {
+    return decodeProtectedHeader(token).alg === TOKEN_ALGORITHM
+  } catch (error) {
+    throw rejection(error)
+  }
+}
+
+/** Returns null if none of the secrets signed the token. @throws {SaslError} */
+export async function verifyScopedToken(
+  token: string,
+  secrets: readonly string[],
+  nowMs: number,
+): Promise<VerifiedToken | null> {
+  const options = {
+    algorithms: [TOKEN_ALGORITHM],
+    audience: TOKEN_AUDIENCE,
+    requiredClaims: ['exp'],
+    currentDate: new Date(nowMs),
+  }
+  for (const secret of secrets) {
+    const verified = await jwtVerify(token, toBytes(secret), options).catch(nullForWrongKey)
+    if (verified === null) continue
+    const { payload } = verified
+    const name = userOf(payload, 'sub')
+    const problem = findScopeProblem(payload[SCOPE_CLAIM])
+    if (problem !== null) throw new SaslError(`the token's ${SCOPE_CLAIM} claim is invalid: ${problem}`, name)
+    const expiresAtMs = payload.exp! * 1000
+    if (expiresAtMs - nowMs > TOKEN_LIFETIME_MS_MAX + LIFETIME_TOLERANCE_MS)
+      throw new SaslError('the token is valid for more than 24 hours', name)
+    return { principal: { name, scope: payload[SCOPE_CLAIM] as PrincipalScope }, expiresAtMs }
+  }
+  return null
+}
+
+/** Returns null if none of the keys signed the token. @throws {SaslError} */
+export async function verifyOAuthToken(
+  token: string,
+  keys: KeySet,
+  rules: OAuthRules,
+  nowMs: number,
+): Promise<VerifiedToken | null> {
+  const verified = await jwtVerify(token, keys, {
+    issuer: rules.oauthIssuer,
+    audience: rules.oauthAudiences,
+    clockTolerance: rules.oauthClockSkewSeconds,
+    requiredClaims: ['exp'],
+    currentDate: new Date(nowMs),
+  }).catch(nullForWrongKey)
+  if (verified === null) return null
+  const { payload } = verified
+  // A token that is accepted only because of the tolerance gets a session until the tolerance ends.
+  const toleranceSeconds = payload.exp! * 1000 > nowMs ? 0 : rules.oauthClockSkewSeconds
+  return {
+    principal: { name: userOf(payload, rules.oauthSubjectClaim) },
+    expiresAtMs: (payload.exp! + toleranceSeconds) * 1000,
+  }
+}
+
+function userOf(payload: JWTPayload, claim: string): string {
+  const name = payload[claim]
+  if (typeof name === 'string' && name !== '') return name
+  throw new SaslError(`the token's ${claim} claim is missing or invalid`)
+}
+
+function nullForWrongKey(error: unknown): null {
+  if (error instanceof errors.JWSSignatureVerificationFailed || error instanceof errors.JWKSNoMatchingKey)
+    return null
+  throw rejection(error)
+}
+
+function rejection(error: unknown): SaslError {
+  if (error instanceof errors.JWTExpired) return new SaslError('the token has expired')
+  if (error instanceof errors.JWTClaimValidationFailed)
+    return new SaslError(`the token's ${error.claim} claim is missing or invalid`)
+  if (error instanceof errors.JWKSMultipleMatchingKeys)
+    return new SaslError('the token needs a kid header that identifies one key')
+  return new SaslError('the token is not a JWT with a supported signature')
+}

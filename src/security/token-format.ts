@@ -1,0 +1,48 @@
+/** The format of scoped tokens: a JWT signed with a shared secret, whose `millrace` claim holds a `PrincipalScope`. */
+import type { OperationName } from './acl.ts'
+
+export const TOKEN_ALGORITHM = 'HS256'
+export const TOKEN_AUDIENCE = 'millrace'
+export const SCOPE_CLAIM = 'millrace'
+
+/** RFC 7518 requires a key as long as the hash. */
+export const TOKEN_SECRET_LENGTH_MIN = 32
+
+/** A token cannot be revoked on its own, so its lifetime is limited. */
+export const TOKEN_LIFETIME_MS_MAX = 24 * 3_600_000
+
+/** An operation that a scoped token can allow. */
+export type TokenOperation =
+  'READ' | 'WRITE' | 'CREATE' | 'DELETE' | 'ALTER' | 'DESCRIBE' | 'DESCRIBE_CONFIGS' | 'ALTER_CONFIGS'
+
+const OPERATIONS: readonly (TokenOperation & OperationName)[] = [
+  'READ',
+  'WRITE',
+  'CREATE',
+  'DELETE',
+  'ALTER',
+  'DESCRIBE',
+  'DESCRIBE_CONFIGS',
+  'ALTER_CONFIGS',
+]
+
+/** Why a value is not a valid scope, or null if it is one. */
+export function findScopeProblem(scope: unknown): string | null {
+  if (typeof scope !== 'object' || scope === null) return 'the scope is missing'
+  const { topics, groups, transactionalIds = [], operations, ...unknown } = scope as Record<string, unknown>
+  // An unknown field could be a restriction that this version would not enforce.
+  if (Object.keys(unknown).length > 0) return 'the scope has an unknown field'
+  for (const [field, names] of Object.entries({ topics, groups, transactionalIds }))
+    if (!isNames(names)) return `${field} must be an array of names`
+  if (
+    !isNames(operations) ||
+    operations.length === 0 ||
+    !operations.every((name) => OPERATIONS.some((known) => known === name))
+  )
+    return `operations must list one or more of ${OPERATIONS.join(', ')}`
+  return null
+}
+
+function isNames(value: unknown): value is string[] {
+  return Array.isArray(value) && value.every((name) => typeof name === 'string' && name !== '')
+}
