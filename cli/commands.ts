@@ -43,6 +43,16 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./cluster/cluster.ts')).clusterCommand(context),
   },
   {
+    name: 'user',
+    summary: 'manage users and passwords',
+    load: async (context) => (await import('./security/user.ts')).userCommand(context),
+  },
+  {
+    name: 'token',
+    summary: 'create scoped tokens for browsers',
+    load: async (context) => (await import('./security/token.ts')).tokenCommand(context),
+  },
+  {
     name: 'produce',
     summary: 'write records from stdin or files to a topic',
     load: async (context) => (await import('./records/produce.ts')).produceCommand(context),

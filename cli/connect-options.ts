@@ -1,8 +1,13 @@
 /** The connection flags on the command line. They may appear before, between or after the words of a command. */
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import { parseDuration } from './arguments.ts'
 
-const CONNECT_FLAG = /^(-b|--bootstrap|--bootstrap-server|--connect-timeout|--profile)$/
+export const SASL_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN', 'OAUTHBEARER'] as const
+
+/** The flags that take a value. */
+const CONNECT_FLAG =
+  /^(-b|--bootstrap|--bootstrap-server|--connect-timeout|--profile|--tls-(ca|cert|key)|--sasl-mechanism|--username|--(password|token)-file)$/
 
 /** Adds the flags whose values a profile can store. */
 export function addAddressOptions(command: Command): Command {
@@ -13,6 +18,18 @@ export function addAddressOptions(command: Command): Command {
       command.setOptionValueWithSource('bootstrap', address, 'cli'),
     )
     .option('--connect-timeout <time>', 'how long to wait for a broker (default: 1s)', parseDuration)
+    .option('--tls', 'use TLS (implied by the other --tls flags)')
+    .option('--tls-ca <file>', 'CA certificates to trust (PEM)')
+    .option('--tls-cert <file>', 'client certificate (PEM)')
+    .option('--tls-key <file>', 'key of the client certificate (PEM)')
+    .option('--username <name>', 'log in as this user')
+    .option('--password-file <file>', 'its password (default: $MILLRACE_PASSWORD, else a prompt)')
+    .option('--token-file <file>', 'log in with a token')
+    .addOption(
+      new Option('--sasl-mechanism <name>', 'SASL mechanism; passwords default to the first').choices(
+        SASL_MECHANISMS,
+      ),
+    )
 }
 
 /** Rewrites `-b HOST topic list` as `topic list -b HOST`, because the subcommands declare these flags. */
@@ -29,7 +46,7 @@ export function moveConnectFlags(program: Command, words: readonly string[]): st
       path.push(rest.shift()!)
     } else if (CONNECT_FLAG.test(word)) {
       flags.push(...rest.splice(0, 2))
-    } else if (word.startsWith('-b') || CONNECT_FLAG.test(word.split('=', 1)[0]!)) {
+    } else if (word === '--tls' || word.startsWith('-b') || CONNECT_FLAG.test(word.split('=', 1)[0]!)) {
       flags.push(rest.shift()!)
     } else break
   }

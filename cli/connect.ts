@@ -3,8 +3,10 @@
  * topics that are not there told with the nearest name.
  */
 import type { Command } from 'commander'
-import type { Client } from '../src/index.ts'
+import type { Client, ClientOptions } from '../src/index.ts'
 import { addAddressOptions, passOptionsDown } from './connect-options.ts'
+import { applySecurityFlags, securityOptions } from './connect-security.ts'
+import type { SecurityFlags } from './connect-security.ts'
 import type { Context } from './context.ts'
 import { CommandError, codeOf } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
@@ -22,7 +24,7 @@ const CONNECT_TIMEOUT_MS = 1000
 /** Time for a broker to tell what only it knows, in ms: one that hangs must not hold back what the others tell. */
 export const TELL_TIMEOUT_MS = 2000
 
-export interface ConnectOptions {
+export interface ConnectOptions extends SecurityFlags {
   readonly bootstrap?: string | undefined
   /** In ms. */
   readonly connectTimeout?: number
@@ -47,11 +49,13 @@ export function addConnectOptions(command: Command): Command {
 export async function resolveConnection(
   context: Context,
   options: ConnectOptions,
-): Promise<Required<Profile>> {
+  mayPrompt = false,
+): Promise<ClientOptions & { readonly connectTimeoutMs: number }> {
   const profile = await selectProfile(context, options)
   return {
     bootstrap: options.bootstrap ?? profile.bootstrap,
     connectTimeoutMs: options.connectTimeout ?? profile.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
+    ...(await securityOptions(context, await applySecurityFlags(profile, options), mayPrompt)),
   }
 }
 
@@ -75,11 +79,11 @@ export async function withClient<T>(
   says: 'notices' | 'nothing' = 'notices',
 ): Promise<T> {
   const { Client, silentLogger } = await import('../src/index.ts')
-  const { bootstrap, connectTimeoutMs } = await resolveConnection(context, options)
+  const { connectTimeoutMs, ...connection } = await resolveConnection(context, options, true)
   const notices = new Notices(context.err)
   const client = new Client({
     logger: says === 'notices' ? notices : silentLogger,
-    bootstrap,
+    ...connection,
     clientId: 'millrace-cli',
     bootstrapTimeoutMs: connectTimeoutMs,
     connectTimeoutMs: Math.max(connectTimeoutMs, CONNECT_ATTEMPT_MS_MIN),

@@ -185,6 +185,21 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
     { exitCode: EXIT.failed, advice: 'List the members with `millrace group describe`' },
   ],
 
+  [
+    'SASL_AUTHENTICATION_FAILED',
+    { exitCode: EXIT.notAuthorised, advice: 'Check --username and the password, --token-file, or --profile' },
+  ],
+  [
+    'UNSUPPORTED_SASL_MECHANISM',
+    { exitCode: EXIT.notAuthorised, advice: 'Choose another with --sasl-mechanism' },
+  ],
+  [
+    'ILLEGAL_SASL_STATE',
+    { exitCode: EXIT.notAuthorised, advice: 'Connect without credentials, or to a SASL listener' },
+  ],
+  ['UNACCEPTABLE_CREDENTIAL', { exitCode: EXIT.usage }],
+  ['RESOURCE_NOT_FOUND', { exitCode: EXIT.notFound }],
+
   ['VOTER_NOT_FOUND', { exitCode: EXIT.notFound, advice: 'List the voters with `millrace cluster quorum`' }],
   [
     'DUPLICATE_VOTER',
@@ -203,6 +218,10 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['NETWORK_UNREACHABLE', { exitCode: EXIT.cannotConnect, advice: START_ADVICE }],
   ['NETWORK_TIMED_OUT', { exitCode: EXIT.cannotConnect, advice: START_ADVICE }],
   ['NETWORK_REFUSED_BY_PEER', { exitCode: EXIT.cannotConnect }],
+  [
+    'NETWORK_TLS_FAILED',
+    { exitCode: EXIT.cannotConnect, advice: 'Check --tls, --tls-ca, --tls-cert and --tls-key' },
+  ],
   ['NETWORK_FAILED', { exitCode: EXIT.failed }],
 
   [
@@ -285,8 +304,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
 ])
 
 /** Codes of the protocol that all mean the same here. */
-const NOT_AUTHORISED =
-  /_AUTHORIZATION_FAILED$|^SASL_AUTHENTICATION_FAILED$|^ILLEGAL_SASL_STATE$|^SECURITY_DISABLED$/
+const NOT_AUTHORISED = /_AUTHORIZATION_FAILED$|^SECURITY_DISABLED$/
 /** Codes from the error tables of the protocol, the client and the log: failures, but not faults of this program. */
 const KNOWN_CODE = /^[A-Z][A-Z0-9]*(_[A-Z0-9]+)+$/
 /** How deep errors lie in one another. */
@@ -309,7 +327,7 @@ export function describeError(thrown: unknown): Described {
     return { message: `Failed: ${String(thrown)}`, advice: null, exitCode: EXIT.failed, stack: null }
   }
   const error = plainestOf(thrown)
-  const rule = ruleFor(codeOf(error))
+  const rule = ruleFor(codeOf(error.cause) === 'NETWORK_TLS_FAILED' ? 'NETWORK_TLS_FAILED' : codeOf(error))
   if (rule === null) return fault(error)
   const { exitCode, advice = null } = rule
   if (codeOf(error).startsWith('CONFIG_'))

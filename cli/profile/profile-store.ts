@@ -1,12 +1,13 @@
 /**
  * The file of named connection profiles: `{ "current": "prod", "profiles": { "prod": { "bootstrap": "…" } } }`.
  *
- * It is ready for credentials: only its owner can read it, errors never quote its values, and a rewrite keeps unknown
+ * It holds credentials: only its owner can read it, errors never quote its values, and a rewrite keeps unknown
  * fields. A profile with an unknown field cannot be used, so an older command never ignores a TLS or SASL setting.
  */
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, realpath, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { SASL_MECHANISMS } from '../connect-options.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -14,9 +15,28 @@ import { isJsonObject } from '../json.ts'
 import type { JsonObject } from '../json.ts'
 import { nearestName } from '../nearest.ts'
 
-export interface Profile {
+export interface ProfileSecurity {
+  readonly tls?: boolean | undefined
+  /** Paths of PEM files. Each implies `tls`. */
+  readonly tlsCa?: string | undefined
+  readonly tlsCert?: string | undefined
+  readonly tlsKey?: string | undefined
+  readonly saslMechanism?: (typeof SASL_MECHANISMS)[number] | undefined
+  readonly username?: string | undefined
+  readonly password?: string | undefined
+  readonly tokenFile?: string | undefined
+}
+
+export interface Profile extends ProfileSecurity {
   readonly bootstrap: string
   readonly connectTimeoutMs?: number
+  /** For `millrace token create`. */
+  readonly tokenSecret?: string
+}
+
+const OPTIONAL_TEXT = {
+  expected: 'a non-empty string',
+  accepts: (value: unknown): boolean => value === undefined || (typeof value === 'string' && value !== ''),
 }
 
 const FIELDS: Record<keyof Profile, { expected: string; accepts: (value: unknown) => boolean }> = {
@@ -28,6 +48,18 @@ const FIELDS: Record<keyof Profile, { expected: string; accepts: (value: unknown
     expected: 'a non-negative integer',
     accepts: (value) => value === undefined || (Number.isSafeInteger(value) && Number(value) >= 0),
   },
+  tls: { expected: 'true or false', accepts: (value) => value === undefined || typeof value === 'boolean' },
+  tlsCa: OPTIONAL_TEXT,
+  tlsCert: OPTIONAL_TEXT,
+  tlsKey: OPTIONAL_TEXT,
+  saslMechanism: {
+    expected: `one of ${SASL_MECHANISMS.join(', ')}`,
+    accepts: (value) => value === undefined || SASL_MECHANISMS.some((name) => name === value),
+  },
+  username: OPTIONAL_TEXT,
+  password: OPTIONAL_TEXT,
+  tokenFile: OPTIONAL_TEXT,
+  tokenSecret: OPTIONAL_TEXT,
 }
 
 export class ProfileStore {

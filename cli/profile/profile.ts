@@ -1,6 +1,7 @@
 /** `millrace profile …`: saves, selects, lists and deletes named connection profiles. */
 import { Command, InvalidArgumentError } from 'commander'
 import { addAddressOptions } from '../connect-options.ts'
+import { applySecurityFlags, checkSecurity } from '../connect-security.ts'
 import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
@@ -15,7 +16,8 @@ export function profileCommand(context: Context): Command {
     'Manage named connection profiles, stored in ~/.config/millrace/profiles.json.',
   )
   addAddressOptions(profile.command('set'))
-    .description('create or update a profile')
+    .summary('create or update a profile')
+    .description('Create or update a profile. It stores a password only if --password-file is given.')
     .argument('<profile>', 'profile name', parseName)
     .action((name: string, options: ConnectOptions) => setProfile(context, name, options))
   profile
@@ -61,10 +63,10 @@ function parseName(text: string): string {
 async function update(
   context: Context,
   result: string,
-  change: (store: ProfileStore) => void,
+  change: (store: ProfileStore) => void | Promise<void>,
 ): Promise<void> {
   const store = await ProfileStore.load(context)
-  change(store)
+  await change(store)
   await store.save()
   await context.out.line(printable(result))
 }
@@ -72,13 +74,13 @@ async function update(
 async function setProfile(
   context: Context,
   name: string,
-  { bootstrap, connectTimeout }: ConnectOptions,
+  { bootstrap, connectTimeout, ...flags }: ConnectOptions,
 ): Promise<void> {
   if (bootstrap !== undefined) {
     const { Client } = await import('../../src/index.ts')
     await new Client({ bootstrap }).close() // Validates the address without connecting.
   }
-  await update(context, `Saved profile ${name}`, ({ profiles }) => {
+  await update(context, `Saved profile ${name}`, async ({ profiles }) => {
     const previous = profiles.get(name)
     if (previous === undefined && bootstrap === undefined)
       throw new CommandError(
@@ -86,10 +88,13 @@ async function setProfile(
         `Cannot create profile ${name}: no address was given`,
         'Add -b HOST:PORT',
       )
+    const security = await applySecurityFlags(previous ?? {}, flags)
+    checkSecurity(security)
     profiles.set(name, {
       ...previous,
       bootstrap: bootstrap ?? previous?.['bootstrap'],
       connectTimeoutMs: connectTimeout ?? previous?.['connectTimeoutMs'],
+      ...security,
     })
   })
 }
