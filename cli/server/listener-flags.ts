@@ -14,7 +14,12 @@ export interface NodeAddresses extends ListenerSettings {
 
 const PORT_MAX = 65_535
 /** Added when no configured listener accepts the WebSocket connections that nodes use. */
-const PEER_LISTENER: Listener = { name: 'millrace-peers', protocol: 'http', host: '127.0.0.1', port: 0 }
+export const PEER_LISTENER: Listener = {
+  name: 'millrace-peers',
+  protocol: 'http',
+  host: '127.0.0.1',
+  port: 0,
+}
 const WILDCARD_LOOPBACKS: ReadonlyMap<string, string> = new Map([
   ['0.0.0.0', '127.0.0.1'],
   ['::', '::1'],
@@ -22,10 +27,11 @@ const WILDCARD_LOOPBACKS: ReadonlyMap<string, string> = new Map([
 
 export function formatListeners(listeners: readonly Listener[]): string {
   return listeners
-    .map(
-      ({ name, protocol, host, port }) =>
-        `${name === protocol ? '' : `${name}=`}${protocol}://${formatAddress(host, port)}`,
-    )
+    .map(({ name, protocol, host, port, isKafkaStyle }) => {
+      // In Kafka's form a name such as SSL also selects the security protocol.
+      const scheme = isKafkaStyle === true || name === protocol ? name : `${name}=${protocol}`
+      return `${scheme}://${formatAddress(host, port)}`
+    })
     .join(',')
 }
 

@@ -152,7 +152,7 @@ describe('X1: what is announced costs nothing', () => {
     expect(await reasonAfter(connection, Buffer.from('16030100f8010000f40303', 'hex'))).toBe(
       'network.wrong_protocol',
     )
-    expect(connection.received).toEqual([])
+    expect(Buffer.concat(connection.received).toString()).toMatch(/^HTTP\/1.1 400 /)
   })
 
   it('an SSH banner gets HTTP status 400', async () => {

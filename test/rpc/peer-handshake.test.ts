@@ -250,3 +250,18 @@ describe('a handshake', () => {
     }
   })
 })
+
+test.each([
+  ['the accepted secret', proofKey('next'), proofKey('next'), false, null],
+  ['the main secret', proofKey('the secret of all'), proofKey('next'), false, null],
+  ['a third secret', proofKey('other'), proofKey('next'), false, 'PEER_WRONG_PROOF'],
+  ['no secret', null, proofKey('next'), true, 'PEER_WRONG_PROOF'],
+  ['no secret, where none is accepted', null, null, true, null],
+  ['no secret from another machine, where none is accepted', null, null, false, 'PEER_WRONG_PROOF'],
+])('X12: during a rotation, a node connects with %s', (_, key, accepted, isLoopback, refusal) => {
+  const { dialler, acceptor } = shake(
+    new DiallerHandshake(self(1, { key }), context({ isLoopback: true }), 2, 'raft'),
+    new AcceptorHandshake(self(2, { acceptedKeys: [accepted] }), context({ isLoopback })),
+  )
+  expect([refusalOf(acceptor), dialler.kind === 'done']).toEqual([refusal, refusal === null])
+})

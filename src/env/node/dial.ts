@@ -67,7 +67,16 @@ export function dial(
     target.protocol === 'tcp:'
       ? dialTcp(target, open, limits, clock, deadlines)
       : dialWebSocket(target, open, subprotocol, limits, clock, deadlines)
-  return bounded(attempt, url, options, clock)
+  const connecting = bounded(attempt, url, options, clock)
+  return target.protocol === 'wss:' && options.tls === undefined
+    ? connecting.catch(throwAsUnreachable)
+    : connecting
+}
+
+/** A `wss:` address without TLS options keeps its established error code. `isTlsFailure` recognizes the message. */
+function throwAsUnreachable(error: unknown): never {
+  const isTls = error instanceof NetworkError && error.code === 'NETWORK_TLS_FAILED'
+  throw isTls ? new NetworkError('NETWORK_UNREACHABLE', error.message, { cause: error.cause }) : error
 }
 
 /** Adds the deadline and the signal to an attempt. */
@@ -244,16 +253,17 @@ function refused(target: URL, what: string): NetworkError {
   return new NetworkError('NETWORK_REFUSED_BY_PEER', `Cannot connect to ${target.href}: ${what}`)
 }
 
-function tlsFailed(target: URL, reason: string): NetworkError {
+function tlsFailed(target: URL, reason: string, cause?: Error): NetworkError {
   return new NetworkError(
     'NETWORK_TLS_FAILED',
     `Cannot connect to ${target.protocol}//${target.host}: ${reason}`,
+    { cause },
   )
 }
 
 function unreachable(target: URL, error: Error, resetHint = ''): NetworkError {
   const cause = findTlsCause(error)
-  if (cause !== null) return tlsFailed(target, TLS_FAILURE + cause)
+  if (cause !== null) return tlsFailed(target, TLS_FAILURE + cause, error)
   const at = `${target.protocol}//${target.host}`
   switch (errnoOf(error)) {
     case 'ECONNREFUSED':

@@ -57,7 +57,7 @@ describe('properties files', () => {
 
   it('reports every error with its source', () => {
     const flags = flagsOf({ 'log.roll.hours': 0 })
-    expect(() => load('oops\nnode.id=\\\n x\nnum.partition=1\nlisteners=SSL://a:1', { flags })).toThrow(
+    expect(() => load('oops\nnode.id=\\\n x\nnum.partition=1\nlisteners=OUT://a:1', { flags })).toThrow(
       /f:1: .*\n.*f:2\)\n.*f:4\)\n.*f:5\)\n.*setting log.roll.hours\)$/,
     )
   })
@@ -90,14 +90,14 @@ describe('Kafka’s keys', () => {
   })
 
   it.each([
-    ['listeners=sasl_plaintext://:1', 'uses SASL_PLAINTEXT'],
-    ['listeners=PLAINTEXT://:1\nlistener.security.protocol.map=PLAINTEXT:SSL', 'uses SSL'],
+    ['listeners=PLAINTEXT://:1\nlistener.security.protocol.map=PLAINTEXT:SSL', 'has no certificate'],
     ['listeners=OUT://:1', 'has no security protocol'],
-    ['controller.listener.names=C\nlistener.security.protocol.map=C:SSL', 'uses SSL'],
+    ['listener.security.protocol.map=ANI:SSL', 'listener any has no security protocol'],
     ['advertised.listeners=SSL://a:1', 'no listener named SSL'],
     ['authorizer.class.name=x.Y', 'ACLs are not supported'],
-    ['security.inter.broker.protocol=SSL', 'TLS and SASL'],
-    ['listener.name.out.ssl.client.auth=required', 'would not be authenticated'],
+    ['security.inter.broker.protocol=SSL\ncontroller.quorum.voters=2@a:1', 'no listener matches'],
+    ['listener.name.out.ssl.client.auth=yes', 'none or requested or required'],
+    ['principal.builder.class=x.Y', 'would not be enforced'],
     ['listener.name.out.max.connections=5', 'single listener'],
     ['create.topic.policy.class.name=x.Y', 'would not be enforced'],
     ['log.cleaner.enable=false', 'cannot be disabled'],
@@ -111,12 +111,9 @@ describe('Kafka’s keys', () => {
   ])('rejects %j', (text, cause) => expect(() => load(text)).toThrow(cause))
 
   it('names inert keys and never shows their values', () => {
-    const text = 'ssl.key.password=hunter2\nnum.io.threads=4'
+    const text = 'delegation.token.secret.key=hunter2\nnum.io.threads=4'
     const { warnings, given } = load(text)
-    expect(warnings).toEqual([
-      expect.stringMatching(/ssl.key.password, num.io.threads$/),
-      expect.stringContaining('neither encrypted'),
-    ])
+    expect(warnings).toEqual([expect.stringMatching(/delegation.token.secret.key, num.io.threads$/)])
     expect(JSON.stringify([[...given], explainBrokerConfig({ file: { path: 'f', text } })])).not.toContain(
       'hunter2',
     )

@@ -188,7 +188,7 @@ describe('NodeListener over TCP', () => {
     for (let time = 0; time < 3; time++) {
       const socket = await raw(server)
       socket.write(Buffer.from([0x16, 3, 1, 2, 0, 1, 0]))
-      expect(await untilClosed(socket)).toBe('')
+      expect(await untilClosed(socket)).toBe('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n')
     }
     expect(server.log.filter((line) => line.includes(' WARN ') && line.includes('TLS'))).toHaveLength(1)
   })

@@ -1,5 +1,6 @@
 /** Reads keystores and truststores, and validates them before any connection uses them. The content decides the format. */
 import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
+import type { KeyObject } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { createSecureContext } from 'node:tls'
 import type { Keystore, KeystoreSources, LoadedKeystores } from '../../tls.ts'
@@ -91,11 +92,22 @@ function certificatesOf(blocks: readonly string[]): X509Certificate[] {
   return found.map((block) => new X509Certificate(block))
 }
 
+function readKey(key: string, passphrase: string): KeyObject {
+  try {
+    return createPrivateKey({ key, passphrase })
+  } catch (error) {
+    // OpenSSL's error for a wrong password depends on the bytes that it decrypts to.
+    throw key.includes('ENCRYPTED')
+      ? new Error('ssl.key.password is wrong or missing', { cause: error })
+      : error
+  }
+}
+
 function identityOf(blocks: readonly string[], passphrase: string): Identity {
   const certificates = certificatesOf(blocks)
   const keys = blocks.filter((block) => block.includes('PRIVATE KEY-----'))
   if (keys.length !== 1) throw new Error(`found ${keys.length} private keys, expected one`)
-  const key = createPrivateKey({ key: keys[0]!, passphrase })
+  const key = readKey(keys[0]!, passphrase)
   let next = certificates.find((each) => each.checkPrivateKey(key))
   if (next === undefined) throw new Error('the private key does not match the certificate')
   checkValidity(next)
