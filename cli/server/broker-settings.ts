@@ -34,7 +34,10 @@ export function addBrokerOptions(command: Command): Command {
     .addOption(
       new Option('-p, --port <number>', 'port to listen on; 0 picks a free port').argParser(parsePort),
     )
-    .option('--host <name>', 'address to listen on; 0.0.0.0 accepts remote clients, without authentication')
+    .option(
+      '--host <name>',
+      'address to listen on; 0.0.0.0 accepts remote clients, by default without authentication',
+    )
     .option('-d, --data-dir <path>', 'data directory; created if missing')
     .addOption(
       new Option('-c, --config <file>', "Java properties file, such as Kafka's server.properties").env(

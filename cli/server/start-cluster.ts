@@ -53,6 +53,8 @@ export interface ClusterOptions extends ListenerSettings {
   readonly given: ReadonlyMap<string, string>
   /** Arguments that every broker gets as they are. */
   readonly passedOn: readonly string[]
+  /** Added to the environment of every broker. */
+  readonly variables?: Readonly<Record<string, string>> | undefined
 }
 
 /** The cluster as its brokers told of themselves when they were first ready. */
@@ -95,10 +97,16 @@ async function runOn(
 ): Promise<void> {
   const clusterId = await clusterIdOf(options)
   const voters = nodes.map(({ peerAddress }, index) => `${index + 1}@${peerAddress}`).join(',')
-  // Nodes require a secret on any address but loopback. They all start from here, so one for this run is enough.
+  // Nodes require a secret on any address but loopback, and with security on. One for this run is enough.
   const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\]):/i.test(nodes[0]!.peerAddress)
-  const needsSecret = !isLoopback && (options.given.get('cluster.secret') ?? '') === ''
-  const variables = needsSecret ? { MILLRACE_CLUSTER_SECRET: randomBytes(32).toString('base64url') } : {}
+  const isSecured =
+    options.given.has('authorizer.class.name') ||
+    options.listeners.some((each) => each.securityProtocol !== undefined)
+  const needsSecret = (!isLoopback || isSecured) && (options.given.get('cluster.secret') ?? '') === ''
+  const variables = {
+    ...options.variables,
+    ...(needsSecret && { MILLRACE_CLUSTER_SECRET: randomBytes(32).toString('base64url') }),
+  }
   const defaults = Object.entries(clusterDefaults(options.brokers))
   const children = nodes.map(({ listeners, advertisedListeners }, index) => {
     const nodeId = index + 1

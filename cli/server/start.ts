@@ -11,14 +11,17 @@ import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
-import { describePlace, printClusterPlace, printPlace } from './startup-banner.ts'
+import { bootstrapOf, describePlace, printClusterPlace, printPlace } from './startup-banner.ts'
 import { BROKERS_MAX, PARENT_VARIABLE, PORT_TAKEN, runCluster, STOP_ALL } from './start-cluster.ts'
+import { prepareSecureStart, warnIfSecuredBefore, writeClientAccess } from './start-secure.ts'
+import type { SecureStart } from './start-secure.ts'
 
 const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'silent'] as const
 
 interface StartOptions extends BrokerOptions {
   readonly brokers?: number
   readonly ephemeral?: boolean
+  readonly secure?: boolean
   readonly logLevel?: (typeof LOG_LEVELS)[number]
   readonly output?: 'text' | 'json'
 }
@@ -36,6 +39,7 @@ export function startCommand(context: Context): Command {
         'run a local cluster with one process per broker, on consecutive ports starting at --port',
       ).argParser((text) => parseWhole(text, 1, BROKERS_MAX)),
     )
+    .option('--secure', 'require TLS, SASL and ACLs; creates a local CA, an admin user and a CLI profile')
     .option('--ephemeral', 'keep everything in memory; nothing is read from or written to disk')
     .addOption(
       new Option('--log-level <level>', 'minimum log level (default: warn on a terminal, else info)').choices(
@@ -47,7 +51,6 @@ export function startCommand(context: Context): Command {
 }
 
 async function start(context: Context, options: StartOptions): Promise<void> {
-  const { err } = context
   if (options.ephemeral === true && options.dataDir !== undefined) {
     throw new CommandError(
       EXIT.usage,
@@ -56,11 +59,29 @@ async function start(context: Context, options: StartOptions): Promise<void> {
     )
   }
   context.onBrokenPipe = () => undefined // Nobody reads the addresses any more; the broker serves on.
-  if (options.brokers !== undefined) {
-    await startCluster(context, options, options.brokers)
-    return
-  }
-  const sources = await brokerSources(options, context.environment)
+  if (options.ephemeral === true && options.secure === true)
+    throw new CommandError(
+      EXIT.usage,
+      'Cannot start: --secure stores certificates on disk and conflicts with --ephemeral',
+      'Remove one of the options',
+    )
+  const { loadBrokerConfig } = await import('../../src/index.ts')
+  const secure =
+    options.secure === true
+      ? await prepareSecureStart(loadBrokerConfig(await brokerSources(options, context.environment)))
+      : undefined
+  const effective = { ...options, set: new Map([...(options.set ?? []), ...(secure?.set ?? [])]) }
+  if (options.brokers === undefined) await startSingle(context, effective, secure)
+  else await startCluster(context, effective, options.brokers, secure)
+}
+
+async function startSingle(
+  context: Context,
+  options: StartOptions,
+  secure: SecureStart | undefined,
+): Promise<void> {
+  const { err } = context
+  const sources = await brokerSources(options, { ...context.environment, ...secure?.variables })
   const { startBroker } = await import('../../src/index.ts')
   const startOptions: StartBrokerOptions = {
     ...sources,
@@ -88,8 +109,11 @@ async function start(context: Context, options: StartOptions): Promise<void> {
   try {
     broker = await startBroker({ ...startOptions, ownsProcess: true, signal: starting.signal })
     const place = await describePlace(broker, sources, options.ephemeral === true)
-    if (options.output === 'json') await context.out.line(JSON.stringify(place))
-    else await printPlace(context, place)
+    if (place.dataDirectory !== null)
+      await warnIfSecuredBefore(context, place.dataDirectory, broker.listeners)
+    const security = secure && (await writeClientAccess(context, secure.security, bootstrapOf([place])))
+    if (options.output === 'json') await context.out.line(JSON.stringify({ ...place, security }))
+    else await printPlace(context, place, security)
     if (asked.toStop) stop(true)
     const reason = await broker.stopped
     const unsaved = await broker.close().then(
@@ -120,7 +144,12 @@ async function start(context: Context, options: StartOptions): Promise<void> {
   }
 }
 
-async function startCluster(context: Context, options: StartOptions, brokers: number): Promise<void> {
+async function startCluster(
+  context: Context,
+  options: StartOptions,
+  brokers: number,
+  secure: SecureStart | undefined,
+): Promise<void> {
   if (options.ephemeral === true) {
     throw new CommandError(
       EXIT.usage,
@@ -129,7 +158,10 @@ async function startCluster(context: Context, options: StartOptions, brokers: nu
     )
   }
   const { loadBrokerConfig } = await import('../../src/index.ts')
-  const config = loadBrokerConfig(await brokerSources(options, context.environment))
+  const config = loadBrokerConfig(
+    await brokerSources(options, { ...context.environment, ...secure?.variables }),
+  )
+  await warnIfSecuredBefore(context, config.dataDirectory, config.listeners)
   const passedOn = [
     ...(options.config === undefined ? [] : ['--config', options.config]),
     ...(options.kafkaEnv === true ? ['--kafka-env'] : []),
@@ -146,10 +178,13 @@ async function startCluster(context: Context, options: StartOptions, brokers: nu
       clusterId: config.clusterId,
       given: config.given,
       passedOn,
+      variables: secure?.variables,
     },
     async (place) => {
-      if (options.output === 'json') await context.out.line(JSON.stringify(place))
-      else await printClusterPlace(context, place, config.dataDirectory)
+      const security =
+        secure && (await writeClientAccess(context, secure.security, bootstrapOf(place.brokers)))
+      if (options.output === 'json') await context.out.line(JSON.stringify({ ...place, security }))
+      else await printClusterPlace(context, place, config.dataDirectory, security)
     },
   )
   await context.err.line(`Stopped: ${brokers} brokers`)

@@ -6,6 +6,7 @@ import { resolve } from 'node:path'
 import type { Broker, ConfigSources } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import type { ClusterPlace } from './start-cluster.ts'
+import type { ClientAccess } from './start-secure.ts'
 import { packageVersion } from '../version.ts'
 
 /** What an acknowledgement of a broker's topics means unless they say otherwise. */
@@ -50,7 +51,8 @@ export async function describePlace(
     pid: process.pid,
     clusterId: broker.clusterId,
     nodeId: broker.nodeId,
-    listeners: broker.listeners.map(({ name, host, port }) => {
+    listeners: broker.listeners.map(({ name, host, port, securityProtocol }) => {
+      const scheme = securityProtocol?.endsWith('SSL') === true ? 'wss' : 'ws'
       const protocol = config.listeners.find((listener) => listener.name === name)?.protocol ?? 'any'
       const address = `${reachable(host)}:${port}`
       return {
@@ -61,7 +63,7 @@ export async function describePlace(
         url:
           protocol === 'kafka'
             ? null
-            : `ws://${address}${config.webSocketPath === '/' ? '' : config.webSocketPath}`,
+            : `${scheme}://${address}${config.webSocketPath === '/' ? '' : config.webSocketPath}`,
       }
     }),
     dataDirectory: isEphemeral ? null : resolve(config.dataDirectory),
@@ -77,7 +79,35 @@ function reachable(host: string): string {
 
 const KAFKA_PORT = 9092
 
-export async function printPlace({ out }: Context, place: Place): Promise<void> {
+export function bootstrapOf(brokers: readonly Place[]): string {
+  return brokers.map(({ listeners: [first] }) => first?.bootstrap ?? first?.url).join(',')
+}
+
+function securityRows(access: ClientAccess | undefined, bootstrap: string): (readonly [string, string])[] {
+  if (access === undefined) return []
+  return [
+    [
+      'Security',
+      `SASL_SSL with ACLs; the files below hold the password of the super user ${access.username}`,
+    ],
+    ['CA', access.caFile],
+    ['kcat', `kcat -F ${shellWord(access.kcatFile)} -L`],
+    [
+      'Java',
+      `kafka-topics.sh --bootstrap-server ${bootstrap} --command-config ${shellWord(access.javaFile)} --list`,
+    ],
+  ]
+}
+
+function profileFlag(access: ClientAccess | undefined): string | null {
+  return typeof access?.profile === 'string' ? ` --profile ${access.profile}` : null
+}
+
+function shellWord(text: string): string {
+  return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
+}
+
+export async function printPlace({ out }: Context, place: Place, access?: ClientAccess): Promise<void> {
   const row = (title: string, value: string): Promise<void> =>
     out.line(`  ${out.style('dim', title.padEnd(12))}${value}`)
   await out.line(`${out.style('bold', 'Millrace')} ${place.version}`)
@@ -91,10 +121,12 @@ export async function printPlace({ out }: Context, place: Place): Promise<void> 
   if (dataDirectory !== null)
     await row('Durability', `${durability}: ${DURABILITY_MEANINGS.get(durability) ?? ''}`)
   await row('Cluster', `${place.clusterId}, node ${place.nodeId}`)
+  for (const [title, value] of securityRows(access, bootstrapOf([place]))) await row(title, value)
   await out.line()
   const [first] = place.listeners
   const address = first?.bootstrap ?? first?.url ?? null
-  const where = address === null || first?.port === KAFKA_PORT ? '' : ` -b ${address}`
+  const where =
+    profileFlag(access) ?? (address === null || first?.port === KAFKA_PORT ? '' : ` -b ${address}`)
   await row('Try it', `npx millrace topic create events${where}`)
   await row('', `echo hello | npx millrace produce events${where}`)
   await row('', `npx millrace tail events${where}`)
@@ -107,6 +139,7 @@ export async function printClusterPlace(
   { out }: Context,
   { clusterId, brokers }: ClusterPlace,
   dataDirectory: string,
+  access?: ClientAccess,
 ): Promise<void> {
   const row = (title: string, value: string): Promise<void> =>
     out.line(`  ${out.style('dim', title.padEnd(12))}${value}`)
@@ -125,8 +158,9 @@ export async function printClusterPlace(
     `${durability}, at every in-sync replica: ${DURABILITY_MEANINGS.get(durability) ?? ''}`,
   )
   await row('Cluster', `${clusterId}, processes ${brokers.map(({ pid }) => pid).join(', ')}`)
+  for (const [title, value] of securityRows(access, bootstrap)) await row(title, value)
   await out.line()
-  const where = listeners[0]?.port === KAFKA_PORT ? '' : ` -b ${bootstrap}`
+  const where = profileFlag(access) ?? (listeners[0]?.port === KAFKA_PORT ? '' : ` -b ${bootstrap}`)
   await row('Try it', `npx millrace topic create events${where}`)
   await row('', `npx millrace topic describe events${where}`)
   await row('', `kill -9 one broker, then describe the topic again`)
