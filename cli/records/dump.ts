@@ -120,7 +120,7 @@ class Dump {
 
   async #show(
     file: string,
-    { position, header, bytes }: Extract<DumpedBatch, { kind: 'batch' }>,
+    { position, header, bytes, marker }: Extract<DumpedBatch, { kind: 'batch' }>,
   ): Promise<void> {
     const { describeAttributes, readBatchRecords } = await import('../../src/index.ts')
     const { codec, isControl, isTransactional, hasDeleteHorizon } = describeAttributes(header.attributes)
@@ -133,13 +133,7 @@ class Dump {
       recordCount: header.recordCount,
       sizeBytes: header.batchSize,
       codec,
-      kind: isControl
-        ? 'control'
-        : header.recordCount === 0
-          ? 'empty'
-          : isTransactional
-            ? 'transactional'
-            : 'data',
+      kind: marker?.verdict ?? kindOf(header.recordCount, isControl, isTransactional),
       deleteHorizonMs: hasDeleteHorizon ? header.baseTimestamp : -1,
       maxTimestampMs: header.maxTimestamp,
       producerId: header.producerId,
@@ -184,6 +178,12 @@ class Dump {
     })
     await out.write(lines.map((line) => `${line}\n`).join(''))
   }
+}
+
+function kindOf(recordCount: number, isControl: boolean, isTransactional: boolean): string {
+  if (isControl) return 'control'
+  if (recordCount === 0) return 'empty'
+  return isTransactional ? 'transactional' : 'data'
 }
 
 async function findSegments(path: string): Promise<readonly string[]> {

@@ -4,6 +4,7 @@
 import type { FileSystem } from '../../env/index.ts'
 import { batchSizeAt, readBatchHeader, type BatchHeader } from '../../records/batch-header.ts'
 import { scanBatches } from '../segment/batch-scan.ts'
+import { type MarkerOutcome, readMarkerAt } from '../../records/control-batch.ts'
 
 export type DumpedBatch =
   | {
@@ -11,6 +12,8 @@ export type DumpedBatch =
       readonly position: number
       readonly header: BatchHeader
       readonly bytes: Uint8Array
+      /** Present if the batch ends a transaction. */
+      readonly marker?: MarkerOutcome
     }
   /** The last item of a file that is not sound to its end: what is wrong there. */
   | { readonly kind: 'fault'; readonly position: number; readonly fault: string }
@@ -36,11 +39,13 @@ export async function* dumpSegment(files: FileSystem, path: string): AsyncGenera
         (bytes, at, where) => {
           if (found.length === STEP_BATCHES) return false
           const size = batchSizeAt(bytes, at)
+          const marker = readMarkerAt(bytes, at)
           found.push({
             kind: 'batch',
             position: where,
             header: readBatchHeader(bytes, at),
             bytes: bytes.slice(at, at + size),
+            ...(marker === null ? {} : { marker }),
           })
           return true
         },

@@ -29,6 +29,7 @@ import {
   RECOVERY_POINT_CHECKPOINT,
   SNAPSHOT_SUFFIX,
   TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
 } from '../fs/file-names.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import { LogError } from '../log-error.ts'
@@ -40,6 +41,7 @@ import type { SnapshotIdentity } from '../state/producer-snapshot.ts'
 import { findUnfinishedSwaps } from '../recovery/unfinished-swaps.ts'
 import { IndexChecker } from './verify-indexes.ts'
 import { classifyEntry } from '../fs/directory-entries.ts'
+import { TransactionIndexChecker } from './verify-transactions.ts'
 
 export interface VerifyFault {
   readonly severity: 'damage' | 'unfinished'
@@ -140,6 +142,7 @@ class LogVerifier {
   readonly #faults: VerifyFault[] = []
   /** Names of the swap files, by base offset. */
   readonly #swaps = new Map<number, string>()
+  readonly #transactions = new TransactionIndexChecker()
   #epochs: LeaderEpochCache | null = null
   #nextOffset = 0
   #epoch = -1
@@ -197,6 +200,8 @@ class LogVerifier {
       if (severity === 'unfinished') return false
       this.#nextOffset = baseOffset
     }
+    const transactionIndex = this.#path(baseOffset, TRANSACTION_INDEX_SUFFIX)
+    this.#transactions.beginSegment(await readWhole(this.#files, transactionIndex))
     const indexes = await IndexChecker.open(
       this.#files,
       {
@@ -213,6 +218,7 @@ class LogVerifier {
           return false
         }
         this.#take(item.header)
+        this.#transactions.follow(item.header, item.marker)
         // The indexes beside a swap are those of the segment that it replaces.
         if (swap === undefined) await indexes.follow(item.position, item.header)
       }
@@ -220,6 +226,8 @@ class LogVerifier {
       // After an unclean stop compaction may have been writing it; it is built anew when it is needed.
       const severity: VerifyFault['severity'] = this.#expected.wasClosedCleanly ? 'damage' : 'unfinished'
       this.#faults.push(...(await indexes.end()).map((fault) => ({ severity, ...fault })))
+      const fault = this.#transactions.endSegment()
+      if (fault !== null) this.#faults.push({ severity, path: transactionIndex, position: null, fault })
       return true
     } finally {
       await indexes.close()
