@@ -91,6 +91,7 @@ export async function runChaos(options: RunOptions): Promise<Outcome> {
     ],
     acknowledged: scene?.load.history.count('acknowledged') ?? 0,
     handledByGroup: scene?.group.handledCount ?? 0,
+    transactions: scene?.transactions.counts ?? new Map(),
     writers: scene?.writers ?? [],
     longestGapMs: scene?.longestGapMs ?? 0,
     keptIn: isKept ? kept : null,

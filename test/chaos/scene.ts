@@ -8,7 +8,7 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Client } from '../../src/index.ts'
+import { Client, type NewTopic } from '../../src/index.ts'
 import type { BrokerProcess } from '../support/broker-process.ts'
 import { ClientLogs, within } from '../support/client-logs.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'
@@ -19,6 +19,8 @@ import { confluentKafka } from '../support/programs.ts'
 import { saveCheckpoints } from './damage.ts'
 import { GroupReaders } from './group-readers.ts'
 import type { Victim } from './plan.ts'
+import { type TransactionLoad, transactionTopics } from '../support/transaction-load.ts'
+import { startTransactions, TABLE_SEGMENT_BYTES } from './transactions.ts'
 
 export const TOPIC = 'chaos'
 export const PARTITIONS = 4
@@ -44,6 +46,8 @@ const SETTINGS = {
   'log.segment.bytes': '131072',
   'log.index.interval.bytes': '1024',
   'log.flush.offset.checkpoint.interval.ms': '200',
+  'log.cleaner.backoff.ms': '500',
+  'transaction.state.log.num.partitions': '2',
   'offsets.topic.num.partitions': '2',
   'group.consumer.session.timeout.ms': '3000',
   'group.consumer.heartbeat.interval.ms': '300',
@@ -64,6 +68,7 @@ export class Scene {
   readonly cluster: ClusterProcesses
   readonly load: ClusterLoad
   readonly group: GroupReaders
+  readonly transactions: TransactionLoad
   readonly writers: readonly string[]
   readonly disks: readonly LoopDisk[]
   readonly #directory: string
@@ -107,6 +112,7 @@ export class Scene {
       this.load.writeWithLibrdkafka('librdkafka', librdkafka.command, cluster.bootstrap)
       this.writers = [...this.writers, 'librdkafka']
     }
+    this.transactions = startTransactions({ tcp: tcp!, webSocket: webSocket! }, members!, seed, pauseMs)
     this.group.join()
     this.group.join()
     this.#failed = new Promise((_, reject) => (this.#fail = reject))
@@ -140,7 +146,11 @@ export class Scene {
           open('members', cluster.bootstrap),
           open('observer', cluster.bootstrap),
         ]
-        await createTopic(clients.at(-1)!, brokers)
+        for (const topic of [
+          { name: TOPIC, partitions: PARTITIONS },
+          ...transactionTopics(TABLE_SEGMENT_BYTES),
+        ])
+          await createTopic(clients.at(-1)!, { ...topic, replicationFactor: brokers })
         return new Scene(options, cluster, disks, clients, logs)
       } catch (error) {
         await cluster.kill()
@@ -288,8 +298,7 @@ export class Scene {
 }
 
 /** The brokers have only just begun: on a busy machine the controller may change meanwhile, and it is asked again. */
-async function createTopic(client: Client, brokers: number): Promise<void> {
-  const topic = { name: TOPIC, partitions: PARTITIONS, replicationFactor: brokers }
+async function createTopic(client: Client, topic: NewTopic): Promise<void> {
   await until('the topic is there', async () => {
     try {
       await client.admin().createTopics([topic], { timeoutMs: STEP_MS_MAX })

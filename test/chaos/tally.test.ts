@@ -10,6 +10,7 @@ const outcome = (tally: Tally, faults: Verdict['faults'] = []): Outcome => ({
   skipped: ['power cuts and full disks: mount does not work here'],
   acknowledged: 12_345,
   handledByGroup: 12_344,
+  transactions: new Map([['committed', 7]]),
   writers: ['our client over TCP', 'kafkajs'],
   longestGapMs: 3210,
   verdict: { faults },
@@ -44,8 +45,9 @@ it('the report of a run in which all is well names what was done, checked and sk
     '  forms: kill 1',
     '  skipped: power cuts and full disks: mount does not work here',
     '  checked: 12345 acknowledged records of our client over TCP, kafkajs; 12344 handled by a group',
+    '  transactions: committed 7, aborted 0, unknown 0',
     '  longest time without an acknowledgement of some partition: 3.2 s',
-    '  verdict: lost 0, duplicated 0, reordered 0, diverged 0, read above the high watermark 0, other 0',
+    '  verdict: lost 0, duplicated 0, reordered 0, diverged 0, read above the high watermark 0, aborted read 0, lost transaction 0, torn transaction 0, other 0',
     'chaos: ok',
   ])
 })

@@ -1,5 +1,6 @@
 /** What a run has done so far, and how that is told: a line while it goes on, a report at its end. */
 import type { FaultKind } from '../support/log-checker.ts'
+import { TRANSACTION_FAULT_KINDS } from '../support/transaction-checker.ts'
 
 export const TALLIED = [
   'kills',
@@ -27,6 +28,7 @@ export const VERDICT_KINDS = [
   'reordered',
   'diverged',
   'read above the high watermark',
+  ...TRANSACTION_FAULT_KINDS,
   'other',
 ] as const
 export type VerdictKind = (typeof VERDICT_KINDS)[number]
@@ -89,6 +91,8 @@ export interface Outcome {
   readonly skipped: readonly string[]
   readonly acknowledged: number
   readonly handledByGroup: number
+  /** By outcome. */
+  readonly transactions: ReadonlyMap<string, number>
   readonly writers: readonly string[]
   readonly longestGapMs: number
   readonly verdict: Verdict
@@ -106,6 +110,7 @@ export function formatOutcome(outcome: Outcome): string {
     `  forms: ${tally.forms()}`,
     ...skipped.map((what) => `  skipped: ${what}`),
     `  checked: ${outcome.acknowledged} acknowledged records of ${outcome.writers.join(', ')}; ${outcome.handledByGroup} handled by a group`,
+    `  transactions: ${['committed', 'aborted', 'unknown'].map((name) => `${name} ${outcome.transactions.get(name) ?? 0}`).join(', ')}`,
     `  longest time without an acknowledgement of some partition: ${(outcome.longestGapMs / 1000).toFixed(1)} s`,
     `  verdict: ${VERDICT_KINDS.map((kind) => `${kind} ${count(kind)}`).join(', ')}`,
     ...VERDICT_KINDS.flatMap((kind) => told(verdict, kind)),

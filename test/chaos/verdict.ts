@@ -23,6 +23,11 @@ export async function judge(scene: Scene): Promise<Verdict> {
   scene.longestGapMs = load.takeLongestGapMs()
   await scene.step('an outcome for everything sent', load.stop(), OUTCOMES_MS_MAX)
   await scene.isWhole()
+  const transactionFaults = await scene.step(
+    'the end of all transactions',
+    scene.transactions.finish(),
+    2 * STEP_MS_MAX,
+  )
   const ends = await scene.step('ends of the log', committedEnds(scene))
   const groupFaults = await scene.step(
     'the group handles all',
@@ -42,6 +47,7 @@ export async function judge(scene: Scene): Promise<Verdict> {
   return {
     faults: [
       ...judgeReads(faults),
+      ...transactionFaults,
       ...aboveHighWatermark.map((message) => ({ kind: 'read above the high watermark' as const, message })),
       ...(await judgeReplicas(directories, TOPIC, ends, scene.damagedCaches)),
       ...[...groupFaults, ...unexplained(scene.cluster.complaints), ...withoutOutcome(scene)].map(

@@ -21,6 +21,7 @@ import { DRAWN_KINDS, FAULTS } from './faults.ts'
 import { grow, votersSetting } from './growth.ts'
 import { marksOf } from './marks.ts'
 import { Scene } from './scene.ts'
+import { createTransactionTopics, SimTransactions, TRANSACTION_SETTINGS } from './transactions.ts'
 import { drawWeather, STORM_MS } from './weather.ts'
 import type { Act, Weather } from './weather.ts'
 import { VOLUME_BYTES } from './world.ts'
@@ -109,7 +110,9 @@ export async function runLife(seed: number, options: LifeOptions = {}): Promise<
     seed: `swarm ${seed}`,
     brokers,
     settings: {
-      ...{ ...GROUP_SETTINGS, ...settings },
+      ...GROUP_SETTINGS,
+      ...(hasTransactions(seed) ? TRANSACTION_SETTINGS : {}),
+      ...settings,
       ...{ 'min.insync.replicas': String(minIsr), 'controller.quorum.voters': voters },
     },
     keepsTrace: options.keepsTrace ?? false,
@@ -157,6 +160,11 @@ export function formatFailure({ seed, weather, cluster, failure }: LifeReport): 
   ].join('\n')
 }
 
+/** Chosen by seed, so that no random stream of the other runs shifts. */
+function hasTransactions(seed: number): boolean {
+  return seed % 3 === 0
+}
+
 /** The weather without what is left out. */
 function cut(
   weather: Weather,
@@ -185,6 +193,7 @@ class Life {
   readonly #seed: number
   readonly #options: LifeOptions
   #load: ClusterLoad | null = null
+  #transactions: SimTransactions | null = null
 
   constructor(cluster: SimCluster, weather: Weather, seed: number, options: LifeOptions) {
     this.#cluster = cluster
@@ -214,7 +223,9 @@ class Life {
     const operator = this.#options.hasOperator === false ? null : new SteadyOperator(cluster)
     const group = new GroupLoad(cluster, load.ledger, places)
     if (weather.hasGroup) group.start()
+    if (hasTransactions(this.#seed)) this.#transactions = new SimTransactions(cluster)
     const check = (): void => {
+      this.#transactions?.load.check()
       load.check()
       group.history.check()
     }
@@ -231,6 +242,7 @@ class Life {
       await load.progressEverywhere()
       await scene.finish()
       this.#enter('verdict')
+      await this.#transactions?.finish()
       await load.finish()
       if (weather.hasGroup) await group.finish(HEALING_MS)
       if (operator !== null) {
@@ -247,6 +259,7 @@ class Life {
       this.#mark('producer: ', load.outcomes)
       this.#mark('', load.invariants.marks)
       this.#mark('group: ', group.history.counts)
+      if (this.#transactions !== null) this.#mark('transaction: ', this.#transactions.load.counts)
       if (operator !== null) this.#mark('operator: ', new Map(Object.entries(operator.counts)))
     }
   }
@@ -264,6 +277,7 @@ class Life {
       await this.#cluster.createTopic(topic, { partitions, replicationFactor })
       for (let partition = 0; partition < partitions; partition++) places.push({ topic, partition })
     }
+    if (hasTransactions(this.#seed)) await createTransactionTopics(this.#cluster, replicationFactor)
     return places
   }
 
@@ -278,6 +292,7 @@ class Life {
     for (const act of this.#weather.acts) {
       await cluster.pass(startMs + act.atMs - ROUSED_MS / 2 - cluster.simulation.nowMs)
       this.#load!.rouse(ROUSED_MS)
+      this.#transactions?.rouse(ROUSED_MS / 2)
       await cluster.pass(startMs + act.atMs - cluster.simulation.nowMs)
       check()
       this.#options.watcher?.act(act)

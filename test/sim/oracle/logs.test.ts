@@ -132,7 +132,7 @@ describe('LogRules', () => {
     expect(await checking([by(0, 0), by(1, 2)])).toThrow(/^P1: /)
     expect(await checking([by(0, 0), by(1, 0)])).toThrow(/^P1: /)
     expect(await checking([by(0, 0), by(1, 1, 1)])).toThrow(/^P1: /)
-    expect(await checking([by(0, 0, 1), by(1, 1, 0)])).toThrow(/^P1: /)
+    expect(await checking([by(0, 0, 1), by(1, 1, 0)])).toThrow(/^P3: /)
   })
 
   it('P2: producers that are not remembered as the log has them', async () => {

@@ -8,6 +8,7 @@
  *   R10   offsets follow one another without a gap, and a batch has as many records as offsets
  *   P1    sequences of a producer follow one another, each once
  *   P2    what a replica remembers of its producers is what the batches of its log say
+ *   P3    the epoch of a producer never decreases along a log, markers included
  *   R16   at rest replicas hold the same bytes; compacted ones the same newest record of each key
  */
 import { CodecSet } from '../../../src/records/compression/codec-set.ts'
@@ -17,6 +18,7 @@ import { decodeRecords } from '../../../src/records/record-reader.ts'
 import type { DiskBatch, DiskLog } from './disk-log.ts'
 import type { PartitionTruth } from './truth.ts'
 import { fail } from './violation.ts'
+import { transactionsIn } from './transactions.ts'
 
 const SEQUENCE_MAX = 2 ** 31 - 1
 /** What `src/log/state/producer-state.ts` keeps of each producer. */
@@ -191,13 +193,14 @@ function fold(log: LogUnderTest, producers: Map<number, Producer>, { base, last,
   let producer = producers.get(producerId)
   const where = `${whereOf(log)} at ${base}: producer ${producerId}`
   if (producer !== undefined && producerEpoch < producer.epoch)
-    fail('P1', `${where} in epoch ${producerEpoch} after ${producer.epoch}`)
+    fail('P3', `${where} in epoch ${producerEpoch} after ${producer.epoch}`)
   if (producer === undefined || producerEpoch > producer.epoch) {
     // What came before may have been deleted; a new epoch begins with its first sequence.
-    if (producer !== undefined && baseSequence !== 0)
+    if (producer !== undefined && baseSequence !== 0 && !isControl(header.attributes))
       fail('P1', `${where} begins epoch ${producerEpoch} at ${baseSequence}`)
     producers.set(producerId, (producer = { epoch: producerEpoch, batches: [] }))
   }
+  if (isControl(header.attributes)) return
   const before = producer.batches.at(-1)
   const wanted =
     before === undefined ? baseSequence : before.lastSequence === SEQUENCE_MAX ? 0 : before.lastSequence + 1
@@ -211,8 +214,12 @@ function fold(log: LogUnderTest, producers: Map<number, Producer>, { base, last,
 function newestOf(disk: DiskLog): string {
   const newest = new Map<string, string>()
   const codecs = new CodecSet()
-  for (const batch of splitBatches(disk.bytes(0))) {
-    if (isControl(attributesAt(batch, 0))) continue
+  const batches = [...splitBatches(disk.bytes(0))]
+  const uncommitted = new Set(
+    transactionsIn(batches).flatMap((each) => (each.isCommitted ? [] : each.batches)),
+  )
+  for (const batch of batches) {
+    if (isControl(attributesAt(batch, 0)) || uncommitted.has(batch)) continue
     for (const { key, value, offset } of decodeRecords(batch, codecs)) {
       const name = textOfBytes(key ?? new Uint8Array())
       if (value === null) newest.delete(name)

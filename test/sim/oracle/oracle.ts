@@ -4,7 +4,7 @@
  *
  *   after every event   what moved on the machine whose turn it was: metadata.ts, replicas.ts, quorum.ts, defects.ts, and each
  *                       acknowledgement that a client has just got (R13)
- *   at checkpoints      bytes on all disks: logs.ts, storage.ts, and R2: who could be elected has everything on its platter
+ *   at checkpoints      bytes on all disks: logs.ts, storage.ts, transactions.ts, and R2: who could be elected has everything on its platter
  *   at rest, closed     replicas are equal, nobody waits, nothing moves, nothing is left: rest.ts
  *
  * It reads only, draws nothing, and is the only one that knows what is true (truth.ts).
@@ -29,6 +29,7 @@ import type { Life } from './replicas.ts'
 import { checkNobodyWaits, checkNothingLeft, checkStill, STILL_MS } from './rest.ts'
 import type { Stillness } from './rest.ts'
 import { checkCheckpoints, checkTailCache, inodeOf, LeftoverRule, partsOf } from './storage.ts'
+import { TransactionRules } from './transactions.ts'
 import { Truths } from './truth.ts'
 import type { PartitionTruth } from './truth.ts'
 import { fail, Violation } from './violation.ts'
@@ -67,6 +68,7 @@ export class Oracle {
   readonly #replicas: ReplicaRules
   readonly #quorum = new QuorumRules()
   readonly #logs = new LogRules()
+  readonly #transactions = new TransactionRules()
   readonly #defects: DefectRule
   readonly #members = (): readonly QuorumMember[] =>
     this.#cluster.hosts.map((host) => this.#watch(host).member)
@@ -112,7 +114,9 @@ export class Oracle {
         if (log.disk.look().isRotten) continue
         this.#logs.check(log)
         const partition = this.#partitionOf(host.id, log.truth)
-        if (partition !== null) checkTailCache(host.name, partition.log, log.disk)
+        if (partition === null) continue
+        checkTailCache(host.name, partition.log, log.disk)
+        this.#transactions.check(host.name, partition, log.disk, log.truth)
       }
       const { quarantined } = broker.view.logs
       checkCheckpoints(node, DIRECTORY, (name) =>
@@ -340,7 +344,10 @@ export class Oracle {
       const logs = new Map([[METADATA_LOG, metadata]])
       const life = lifeOf(host)
       const member = { id: host.id, life: life.name, platter: metadata.durable, live: metadata.live }
-      const lookAt = (partition: Partition): void => this.#replicas.look(made.life, partition)
+      const lookAt = (partition: Partition): void => {
+        this.#replicas.look(made.life, partition)
+        this.#transactions.look(host.name, partition)
+      }
       const made: Watched = {
         ...{ host, leftovers, logs, generation, life, registered: null, member, hasServed: false, lookAt },
       }
