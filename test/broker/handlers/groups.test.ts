@@ -92,15 +92,14 @@ describe('FindCoordinator', () => {
     }
   })
 
-  it('has none for transactions, and says so in the one way after which librdkafka does not ask again', async () => {
+  it('finds a transaction coordinator without creating the offsets topic', async () => {
     const host = await stage()
     for (const version of versionsOf('FindCoordinator', 1, 3)) {
       const answer = await host.call('FindCoordinator', version, { key: 't', keyType: 1 })
-      expect(answer).toMatchObject({ nodeId: -1, port: -1 })
-      expect(answer.errorMessage).toMatch('transactions are not supported')
-      expect(nameOf(answer.errorCode)).toBe(
-        version === 2 ? 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED' : 'UNSUPPORTED_VERSION',
-      )
+      expect(answer).toMatchObject({
+        errorCode: 0,
+        nodeId: host.broker.image.topicsByName.get('__transaction_state').partitions[0].leader,
+      })
     }
     expect(host.broker.image.topicsByName.has(OFFSETS_TOPIC)).toBe(false)
   })

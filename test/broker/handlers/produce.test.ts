@@ -116,10 +116,10 @@ describe.each(versionsOf('Produce'))('Produce v%i', (version) => {
     )
   })
 
-  it('a transactional id is refused', async () => {
+  it('a transactional id requires acks=all', async () => {
     const topic = await makeTopic()
-    const answer = await produce(topic, makeBatch(), { version, transactionalId: 'tx' })
-    expect(nameOf(answer.errorCode)).toBe('INVALID_TXN_STATE')
+    const answer = await produce(topic, makeBatch(), { version, transactionalId: 'tx', acks: 1 })
+    expect(nameOf(answer.errorCode)).toBe('INVALID_REQUIRED_ACKS')
   })
 
   it('zstd is taken from version 7 on', async () => {
@@ -305,11 +305,11 @@ describe('Produce', () => {
     )
   })
 
-  it('TX-17: a transactional batch is refused, with a producer id and without', async () => {
+  it('TX-17: a transactional batch without a transactional id is rejected', async () => {
     expect(
       await refusal(makeBatch({ producerId: 1, producerEpoch: 0, baseSequence: 0, isTransactional: true })),
-    ).toBe('INVALID_TXN_STATE')
-    expect(await refusal(makeBatch({ isTransactional: true }))).toBe('INVALID_RECORD')
+    ).toBe('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
+    expect(await refusal(makeBatch({ isTransactional: true }))).toBe('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
   })
 
   it('max.message.bytes bounds the batch', async () => {

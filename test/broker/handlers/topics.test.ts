@@ -307,16 +307,12 @@ describe.each(versionsOf('InitProducerId'))('InitProducerId v%i', (version) => {
     expect(ids.size).toBe(9)
   })
 
-  it('refuses a transactional id in a way that clients report for what it is', async () => {
+  it('redirects a transactional id that this broker does not coordinate', async () => {
     const body = await host.call('InitProducerId', version, {
       transactionalId: 'tx',
       transactionTimeoutMs: 1000,
     })
-    expect([nameOf(body.errorCode), body.producerId, body.producerEpoch]).toEqual([
-      'UNSUPPORTED_VERSION',
-      -1,
-      -1,
-    ])
+    expect([nameOf(body.errorCode), body.producerId, body.producerEpoch]).toEqual(['NOT_COORDINATOR', -1, -1])
   })
 
   it('KIP-360: gives a fresh id to one that wants its epoch raised', async () => {

@@ -1,5 +1,6 @@
 /** The two clusters under comparison: three brokers each, with the same settings. */
 import { setTimeout as pause } from 'node:timers/promises'
+import { errorCode } from '../../../src/protocol/errors.ts'
 import { ClusterProcesses } from '../../support/cluster-processes.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { startKafka } from '../kafka/kafka.ts'
@@ -14,6 +15,8 @@ const SETTINGS = {
   'min.insync.replicas': '1',
   'num.partitions': '1',
   'offsets.topic.num.partitions': '3',
+  'transaction.state.log.num.partitions': '3',
+  'transaction.state.log.min.isr': '1',
   'group.initial.rebalance.delay.ms': '0',
   // Nothing may happen merely because time passes, however busy the machine is.
   'log.retention.check.interval.ms': '86400000',
@@ -81,7 +84,7 @@ async function prepare(bootstrap) {
   const cluster = { bootstrap, controllerId: 1, awaitMetadata: () => Promise.resolve() }
   const session = new Session(cluster, 'controller')
   const succeeded = ({ errorCode }) => errorCode === 0
-  const coordinatorKeys = ['a', 'b', 'c'] // one for each partition of the offsets topic
+  const coordinatorKeys = ['a', 'b', 'c'] // one for each partition of an internal topic
   for (const node of NODES)
     await session.poll('Metadata', {}, { node }, ({ brokers }) => brokers.length === NODES.length)
   for (const node of NODES) {
@@ -92,6 +95,21 @@ async function prepare(bootstrap) {
     for (const { key, nodeId } of found.coordinators)
       await session.poll('OffsetFetch', { groups: [{ groupId: key }] }, { node: nodeId }, ({ groups }) =>
         succeeded(groups[0]),
+      )
+  }
+  for (const node of NODES) {
+    const found = await session.poll(
+      'FindCoordinator',
+      { keyType: 1, coordinatorKeys },
+      { node },
+      ({ coordinators }) => coordinators.every(succeeded),
+    )
+    for (const { key, nodeId } of found.coordinators)
+      await session.poll(
+        'DescribeTransactions',
+        { transactionalIds: [key] },
+        { node: nodeId },
+        ({ transactionStates: [state] }) => state.errorCode === errorCode('TRANSACTIONAL_ID_NOT_FOUND'),
       )
   }
   const quorum = await session.send('DescribeQuorum', {

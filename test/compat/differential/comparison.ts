@@ -39,6 +39,7 @@ const IDENTIFIERS = [
   'topicName',
   'topicId',
   'groupId',
+  'transactionalId',
   'memberId',
   'resourceName',
   'key',
@@ -131,7 +132,7 @@ function normalize({ prefix, aliases }, { api, version, response, ignore }) {
     if (PER_CLUSTER.has(name)) return [-1, 0, ''].includes(value) ? value : 'set'
     if (/errorCode$/i.test(name)) return errorByCode(value).code === value ? errorByCode(value).name : value
     if (name === 'producerId') return aliases.get(value) ?? value
-    if (/(timestamp|AppendTimeMs)$/i.test(name)) return showTime(value)
+    if (/(timestamp|AppendTimeMs|StartTimeMs)$/i.test(name)) return showTime(value)
     if (field.kind === 'bytes')
       return showBytes(Buffer.from(text(Buffer.from(value).toString('latin1')), 'latin1'))
     if (field.kind === 'struct') return struct(field.shape, value)

@@ -4,18 +4,22 @@
  */
 export const DELIBERATE = {
   'missing-apis': [
-    /^ApiVersions \| valid \| apiKeys\/(17|2[4-9]|3[014689]|4[0189]|5[01]|6[156]|7[6-9]|8[3-9]|9[0-2]) \| .* -> absent$/,
+    /^ApiVersions \| valid \| apiKeys\/(3[489]|4[01]|7[6-9]|8[3-9]|9[0-2]) \| .* -> absent$/,
     /^ApiVersions \| valid \| apiKeys\/80\/maxVersion \| 1 -> 0$/,
     /^FindCoordinator \| malformed share key \| .* \| INVALID_REQUEST -> UNSUPPORTED_VERSION$/,
   ],
-  'transactional-batch': [
-    /^Produce \| transactional flag .* \| TRANSACTIONAL_ID_AUTHORIZATION_FAILED -> INVALID_RECORD$/,
+  'transactional-acks': [/^Produce \| transactional with acks=1 \| .* \| NONE -> INVALID_REQUIRED_ACKS$/],
+  'fenced-init': [
+    /^InitProducerId \| fenced instance, open transaction \| errorCode \| CONCURRENT_TRANSACTIONS -> (PRODUCER_FENCED|INVALID_PRODUCER_EPOCH)$/,
   ],
   extensions: [
     /^ApiVersions \| valid \| apiKeys\/1001 \| absent -> .*$/,
     /^.*\/configs\/durability \| absent -> .*$/,
   ],
-  features: [/^ApiVersions \| valid \| \w+Features\/[\w.]+ \| (.* -> absent|absent -> .*millrace.*)$/],
+  features: [
+    /^ApiVersions \| valid \| \w+Features\/[\w.]+ \| (.* -> absent|absent -> .*millrace.*)$/,
+    /^ApiVersions \| valid \| supportedFeatures\/transaction.version(\/minVersion \| 0 -> 2| \| absent -> .*)$/,
+  ],
   'internal-topics': [
     /^(CreateTopics \| internal name|CreatePartitions \| offsets topic) \| .* \| NONE -> INVALID_TOPIC_EXCEPTION$/,
   ],

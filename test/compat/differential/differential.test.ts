@@ -16,7 +16,11 @@ const NEWEST_ONLY = process.env['DIFFERENTIAL_NEWEST'] !== undefined
 
 /** API keys from here on are Millrace's own. */
 const FIRST_OWN_KEY = 1000
-const KAFKA_APIS = clientApiList.filter(({ key }) => key < FIRST_OWN_KEY).map(({ name }) => name)
+/** Not compared: the two clusters run without authentication, authorization or quotas. */
+const SECURITY_APIS = /^Sasl|Acls$|ClientQuotas$|ScramCredentials$/
+const KAFKA_APIS = clientApiList
+  .filter(({ key, name }) => key < FIRST_OWN_KEY && !SECURITY_APIS.test(name))
+  .map(({ name }) => name)
 
 it('has a scenario for every Kafka API that Millrace serves', () => {
   const declared = SCENARIOS.flatMap(({ apis }) => apis)

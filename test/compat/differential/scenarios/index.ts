@@ -11,6 +11,7 @@ import { offsetScenarios } from './offsets.ts'
 import { produceScenarios } from './produce.ts'
 import { randomScenarios } from './random.ts'
 import { topicScenarios } from './topics.ts'
+import { transactionScenarios } from './transactions.ts'
 
 export const SCENARIOS = [
   ...clusterScenarios,
@@ -21,5 +22,6 @@ export const SCENARIOS = [
   ...offsetScenarios,
   ...classicGroupScenarios,
   ...consumerGroupScenarios,
+  ...transactionScenarios,
   ...randomScenarios,
 ]

@@ -55,8 +55,8 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'transactional-offsets-skipped',
     file: 'src/coordinator/shard-loader.ts',
-    find: 'if (isControl(attributes) || isTransactional(attributes)) {',
-    replace: 'if (isTransactional(attributes)) continue\n if (isControl(attributes)) {',
+    find: 'if (transactions === undefined) {',
+    replace: 'if (transactions === undefined) { return 0;',
     what: 'a coordinator skips batches that it does not support and serves older offsets',
     breaks: ['G6', 'G4'],
     scenarios: ['CG-1'],
