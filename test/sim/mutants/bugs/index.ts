@@ -8,6 +8,7 @@ import { LOG_BUGS } from './log.ts'
 import { RAFT_BUGS } from './raft.ts'
 import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
+import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...REPLICATION_BUGS,
@@ -17,5 +18,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...UPGRADE_BUGS,
   ...CONTROLLER_BUGS,
   ...GROUP_BUGS,
+  ...TRANSACTION_COORDINATOR_BUGS,
   ...CLIENT_BUGS,
 ]
