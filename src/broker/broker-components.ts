@@ -11,6 +11,8 @@ import { liveBrokers } from '../metadata/cluster-image.ts'
 import { connectionLimitsOf } from '../metadata/config-limits.ts'
 import type { RaftQuorum } from '../raft/raft-quorum.ts'
 import type { Peers } from '../rpc/peers.ts'
+import { Authorizer } from './authorization/authorizer.ts'
+import { ClientQuotas } from './quotas/client-quotas.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
 import { ControllerGateway } from './cluster/controller-gateway.ts'
 import type { FeatureSupport } from './cluster/feature-support.ts'
@@ -49,6 +51,7 @@ export interface BrokerResources {
 }
 
 export class BrokerComponents {
+  readonly authorizer: Authorizer
   readonly controller: Controller
   readonly gateway: ControllerGateway
   readonly membership: Membership
@@ -71,6 +74,7 @@ export class BrokerComponents {
     this.#config = config
     this.#resources = resources
     this.#fail = fail
+    this.authorizer = new Authorizer(env, config, () => this.follower.image)
     this.controller = new Controller(env, quorum, {
       nodeId: config.nodeId,
       cluster: config,
@@ -167,6 +171,8 @@ export class BrokerComponents {
       config: this.#config,
       clock: this.#env.clock,
       logger: this.#env.logger,
+      authorizer: this.authorizer,
+      quotas: new ClientQuotas(this.#env.clock, this.#config, () => this.follower.image),
       image: () => this.follower.image,
       partitions: this.partitions,
       isHeard: () => this.membership.isHeard,

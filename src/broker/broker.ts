@@ -32,6 +32,7 @@ import {
   votersProblem,
 } from './config/cluster-config.ts'
 import { Faults } from './faults.ts'
+import { httpAccess } from './authorization/http-access.ts'
 import { answerHttp } from './http/http-endpoint.ts'
 import { Certificates } from './network/certificates.ts'
 import { Listeners } from './network/listeners.ts'
@@ -153,10 +154,14 @@ export class Broker {
         config,
         findCredentials: (user) => broker?.image.scramCredentials.get(user),
         certificates,
-        http: (request) =>
+        http: (request, principal) =>
           answerHttp(request, {
             unreadiness: () => broker?.unreadiness() ?? ['The broker is starting'],
             metrics: () => broker?.metrics() ?? '',
+            access: () => {
+              const authorizer = broker !== null && broker.#isServing ? broker.#components.authorizer : null
+              return httpAccess(config, authorizer, request, principal)
+            },
           }),
         ...(peers === null ? {} : { onPeer: (connection) => peers?.accept(connection) }),
       })

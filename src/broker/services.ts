@@ -9,6 +9,8 @@ import type { FetchSession, FetchSessions } from '../replication/fetch-sessions.
 import type { ReplicaSessions } from '../replication/replica-sessions.ts'
 import type { ByteBudget } from '../rpc/byte-budget.ts'
 import type { ServerChannel } from '../rpc/server-channel.ts'
+import type { Authorizer } from './authorization/authorizer.ts'
+import type { ClientQuotas } from './quotas/client-quotas.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
 import type { ControllerGateway } from './cluster/controller-gateway.ts'
 import type { GroupCoordination } from './coordinator/group-coordination.ts'
@@ -25,6 +27,8 @@ export interface BrokerServices {
   readonly config: BrokerConfig
   readonly clock: Clock
   readonly logger: Logger
+  readonly authorizer: Authorizer
+  readonly quotas: ClientQuotas
   /** The cluster as of the last metadata record this broker has put into effect. Read it once a request. */
   readonly image: () => ClusterImage
   readonly partitions: PartitionRegistry
@@ -51,6 +55,8 @@ export interface RequestContext {
   readonly apiVersion: number
   readonly clientId: string | null
   readonly principal: Principal
+  /** The size of the request's frame. */
+  readonly requestBytes: number
   /** Where the client is, as the protocol shows it to others: a slash and its address. Never to be trusted. */
   readonly clientHost: string
   /** The listener the request came in by; metadata answers name its addresses. */
@@ -60,11 +66,11 @@ export interface RequestContext {
   readonly subprotocol: Subprotocol
   /** Another broker has passed the request on: it is answered here, whatever the answer. */
   readonly isForwarded: boolean
-  /** Bytes of records that the answer may hold; one batch always fits. */
+  /** Bytes of records that the answer may hold; one batch always fits, unless this is negative. */
   readonly answerBytesMax: number
   /** The connection the request came by: to close it (the only way to report an error of a request that wants no
    * answer), and to stop waiting when nobody is left to be answered. */
-  readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'watchEnd' | 'unwatchEnd'>
+  readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'mute' | 'watchEnd' | 'unwatchEnd'>
   /** The same object for all pipelined requests of a client, also when another broker forwards them. */
   readonly channel: Pick<ServerChannel, 'watchEnd' | 'unwatchEnd'>
 }

@@ -38,3 +38,9 @@ export const REGISTRATION_ITEMS_MAX = 64
 
 /** Producer ids handed to a broker at a time; a broker that stops wastes at most this many of 2^53. */
 export const PRODUCER_ID_BLOCK_COUNT = 1000
+
+/** ACLs in the cluster, and separately, entities with quotas. */
+export const SECURITY_ENTRIES_MAX = 200_000
+
+/** Characters in a resource name, principal, host or quota entity name. Any such text fits a non-flexible response. */
+export const SECURITY_TEXT_LENGTH_MAX = 4096

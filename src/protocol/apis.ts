@@ -64,6 +64,20 @@ import {
   ListPartitionReassignmentsRequest,
   ListPartitionReassignmentsResponse,
 } from './messages/list-partition-reassignments.ts'
+import {
+  CreateAclsRequest,
+  CreateAclsResponse,
+  DeleteAclsRequest,
+  DeleteAclsResponse,
+  DescribeAclsRequest,
+  DescribeAclsResponse,
+} from './messages/acls.ts'
+import {
+  AlterClientQuotasRequest,
+  AlterClientQuotasResponse,
+  DescribeClientQuotasRequest,
+  DescribeClientQuotasResponse,
+} from './messages/client-quotas.ts'
 import { AddRaftVoterRequest, AddRaftVoterResponse } from './messages/add-raft-voter.ts'
 import { RemoveRaftVoterRequest, RemoveRaftVoterResponse } from './messages/remove-raft-voter.ts'
 import { SaslHandshakeRequest, SaslHandshakeResponse } from './messages/sasl-handshake.ts'
@@ -159,6 +173,9 @@ export const apis = {
   EndTxn: api('EndTxn', 26, EndTxnRequest, EndTxnResponse),
   WriteTxnMarkers: api('WriteTxnMarkers', 27, WriteTxnMarkersRequest, WriteTxnMarkersResponse),
   TxnOffsetCommit: api('TxnOffsetCommit', 28, TxnOffsetCommitRequest, TxnOffsetCommitResponse),
+  DescribeAcls: api('DescribeAcls', 29, DescribeAclsRequest, DescribeAclsResponse),
+  CreateAcls: api('CreateAcls', 30, CreateAclsRequest, CreateAclsResponse),
+  DeleteAcls: api('DeleteAcls', 31, DeleteAclsRequest, DeleteAclsResponse),
   DescribeConfigs: api('DescribeConfigs', 32, DescribeConfigsRequest, DescribeConfigsResponse),
   AlterConfigs: api('AlterConfigs', 33, AlterConfigsRequest, AlterConfigsResponse),
   DescribeLogDirs: api('DescribeLogDirs', 35, DescribeLogDirsRequest, DescribeLogDirsResponse),
@@ -185,6 +202,13 @@ export const apis = {
     ListPartitionReassignmentsResponse,
   ),
   OffsetDelete: api('OffsetDelete', 47, OffsetDeleteRequest, OffsetDeleteResponse),
+  DescribeClientQuotas: api(
+    'DescribeClientQuotas',
+    48,
+    DescribeClientQuotasRequest,
+    DescribeClientQuotasResponse,
+  ),
+  AlterClientQuotas: api('AlterClientQuotas', 49, AlterClientQuotasRequest, AlterClientQuotasResponse),
   DescribeUserScramCredentials: api(
     'DescribeUserScramCredentials',
     50,

@@ -14,7 +14,7 @@
  *   chunk held beyond that waits here, unstarted.
  */
 import { Deque } from '../base/deque.ts'
-import type { Connection } from '../env/index.ts'
+import type { Cancel, Clock, Connection } from '../env/index.ts'
 import { SHORT_MESSAGE_BYTES } from '../env/network.ts'
 import type { ByteBudget } from './byte-budget.ts'
 
@@ -85,6 +85,7 @@ export class ServerChannel {
   #isStarting = false
   /** Set by `closeWhenIdle`: no request is started any more. */
   #isDraining = false
+  #muted: { readonly untilMs: number; readonly cancel: Cancel } | null = null
   readonly #endWatchers = new Set<() => void>()
   readonly #resume = (): void => this.#startWaiting()
 
@@ -145,6 +146,19 @@ export class ServerChannel {
     this.#endWatchers.delete(watcher)
   }
 
+  /** Starts no request for `durationMs`, because the client has exceeded a quota. Responses are still sent. */
+  mute(clock: Clock, durationMs: number): void {
+    const untilMs = clock.monotonicMs() + durationMs
+    if (this.isEnding || (this.#muted !== null && this.#muted.untilMs >= untilMs)) return
+    this.#muted?.cancel()
+    const cancel = clock.after(durationMs, () => {
+      this.#muted = null
+      this.#startWaiting()
+    })
+    this.#muted = { untilMs, cancel }
+    this.#regulate()
+  }
+
   /** Closes because of what the peer did. */
   close(reason: string): void {
     this.connection.close(reason)
@@ -174,7 +188,7 @@ export class ServerChannel {
     this.#isStarting = true
     try {
       for (let next = this.#waiting.peek(); next !== undefined; next = this.#waiting.peek()) {
-        if (this.#isCongested()) break
+        if (this.#isCongested() || this.#muted !== null) break
         // Those that are under way are of one kind.
         const first = this.#started.peek()
         if (first !== undefined && (next.overlap === null || next.overlap !== first.overlap)) break
@@ -204,7 +218,9 @@ export class ServerChannel {
     const { requestBudget } = this.#options
     const overBudget = requestBudget.isExhausted && this.#requestBytes > 0
     if (overBudget) requestBudget.whenAvailable(this.#resume)
-    if (overBudget || this.inFlight >= this.#inFlightMax || this.#isCongested()) this.#pause()
+    // An idle muted connection is still read, so that its end is noticed.
+    const isHeldBack = this.#muted !== null && this.#waiting.count > 0
+    if (isHeldBack || overBudget || this.inFlight >= this.#inFlightMax || this.#isCongested()) this.#pause()
     else if (this.#isPaused) {
       this.#isPaused = false
       this.connection.resume()
@@ -232,6 +248,7 @@ export class ServerChannel {
 
   #closed(reason: string): void {
     this.#isClosed = true
+    this.#muted?.cancel()
     this.#options.requestBudget.forget(this.#resume)
     this.#give(this.#requestBytes, 0)
     this.#options.responseBudget.give(this.#congestedBytes)

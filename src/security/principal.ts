@@ -1,7 +1,6 @@
 /** The authenticated identity of a client. */
 import type { OperationName } from './acl.ts'
 
-/** Immutable: authorization decisions are cached per object. Re-authentication creates a new one. */
 export interface Principal {
   /** The user name, without `User:`. */
   readonly name: string
@@ -24,4 +23,9 @@ export const ANONYMOUS: Principal = { name: 'ANONYMOUS' }
 /** The principal as ACLs and `super.users` name it. */
 export function principalText({ name }: Principal): string {
   return `User:${name}`
+}
+
+/** Whether both have the same name and scope. */
+export function isSamePrincipal(a: Principal, b: Principal): boolean {
+  return a === b || (a.name === b.name && JSON.stringify(a.scope) === JSON.stringify(b.scope))
 }

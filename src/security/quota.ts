@@ -24,6 +24,9 @@ export function entityKey(entity: QuotaEntityParts): string {
   return JSON.stringify(sortEntity(entity).map(({ entityType, entityName }) => [entityType, entityName]))
 }
 
+/** Client ids that agree in this many characters share an account, which bounds its size. */
+const ACCOUNT_ID_LENGTH_MAX = 255
+
 export interface AppliedQuota {
   readonly limit: number
   /** Clients with the same value share the limit. */
@@ -42,7 +45,10 @@ export function findQuota(
     for (const clientName of [clientId, null, undefined]) {
       const limit = quotas.get(entityKey(entityOf(userName, clientName)))?.values.get(key)
       if (limit === undefined) continue
-      const sharedBy = [userName === undefined ? null : user, clientName === undefined ? null : clientId]
+      const sharedBy = [
+        userName === undefined ? null : user,
+        clientName === undefined ? null : clientId.slice(0, ACCOUNT_ID_LENGTH_MAX),
+      ]
       return { limit, account: JSON.stringify([key, ...sharedBy]) }
     }
   }

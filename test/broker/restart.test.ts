@@ -36,7 +36,7 @@ const list = (host: SimBroker) => host.run(host.node.env.files.list(HOME))
 const readyz = (host: SimBroker) =>
   answerHttp(
     { method: 'GET', path: '/readyz', headers: new Map() },
-    { unreadiness: () => host.broker.unreadiness(), metrics: () => '' },
+    { access: () => 'allowed', unreadiness: () => host.broker.unreadiness(), metrics: () => '' },
   )
 
 describe('A broker that starts again', () => {

@@ -14,7 +14,7 @@
  * - A client's request is forwarded in the client's version: another version may lack its fields.
  */
 import type { Clock } from '../../env/index.ts'
-import type { RequestInputOf, RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import type { RequestInputOf, RequestOf, ResponseInputOf, ResponseOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
@@ -25,14 +25,17 @@ import { UnsupportedByPeerError } from '../../rpc/peer-versions.ts'
 export type ControllerApi =
   | 'AddRaftVoter'
   | 'AllocateProducerIds'
+  | 'AlterClientQuotas'
   | 'AlterConfigs'
   | 'AlterPartition'
   | 'AlterPartitionReassignments'
   | 'AlterUserScramCredentials'
   | 'BrokerHeartbeat'
   | 'BrokerRegistration'
+  | 'CreateAcls'
   | 'CreatePartitions'
   | 'CreateTopics'
+  | 'DeleteAcls'
   | 'DeleteTopics'
   | 'DescribeQuorum'
   | 'DrainBroker'
@@ -177,6 +180,17 @@ export class ControllerGateway {
       }
       await this.#pause(Math.min(RETRY_MS, Math.max(0, deadlineMs - this.#clock.monotonicMs())))
     }
+  }
+
+  /** The response that rejects a whole request. The controller is not called. */
+  errorResponse<A extends ControllerApi>(
+    api: A,
+    request: RequestOf<A>,
+    error: ErrorName,
+    message: string,
+  ): ResponseInputOf<A> {
+    // The decoded and the encodable form of a message have the same fields.
+    return this.#options.local.refuse(api, request, error, message) as unknown as ResponseInputOf<A>
   }
 
   /** Calls that wait for a controller are refused at once: this broker stops. */

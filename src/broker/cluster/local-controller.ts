@@ -5,6 +5,8 @@
  * A change that clients build on is answered when every live broker has it in effect: a topic that was created is found
  * wherever one asks next.
  */
+import { createAcls, deleteAcls } from '../../controller/acls.ts'
+import { alterClientQuotas } from '../../controller/client-quotas.ts'
 import { alterPartition } from '../../controller/alter-partition.ts'
 import { alterConfigs, incrementalAlterConfigs } from '../../controller/configs.ts'
 import type { Controller } from '../../controller/controller.ts'
@@ -48,9 +50,12 @@ const SPREAD_MS = 30_000
 
 /** Answered once every live broker has the change in effect. */
 const SPREADS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
+  'AlterClientQuotas',
   'AlterConfigs',
+  'CreateAcls',
   'CreatePartitions',
   'CreateTopics',
+  'DeleteAcls',
   'DeleteTopics',
   'ElectLeaders',
   'IncrementalAlterConfigs',
@@ -76,6 +81,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
     refuse: (_request, error) => ({
       ...{ throttleTimeMs: 0, errorCode: errorCode(error), producerIdStart: -1, producerIdLen: 0 },
     }),
+  },
+  AlterClientQuotas: {
+    decide: ({ controller }, request) => controller.decide(alterClientQuotas, request),
+    ...refusal(alterClientQuotas),
   },
   AlterConfigs: {
     decide: ({ controller }, request) => controller.alterConfigs(request),
@@ -119,6 +128,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
     },
     refuse: (_request, error) => ({ throttleTimeMs: 0, errorCode: errorCode(error), brokerEpoch: -1 }),
   },
+  CreateAcls: {
+    decide: ({ controller }, request) => controller.decide(createAcls, request),
+    ...refusal(createAcls),
+  },
   CreatePartitions: {
     decide: ({ controller }, request) => controller.createPartitions(request),
     ...refusal(createPartitions),
@@ -126,6 +139,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   CreateTopics: {
     decide: ({ controller }, request) => controller.createTopics(request),
     ...refusal(createTopics),
+  },
+  DeleteAcls: {
+    decide: ({ controller }, request) => controller.decide(deleteAcls, request),
+    ...refusal(deleteAcls),
   },
   DeleteTopics: {
     decide: ({ controller }, request) => controller.deleteTopics(request),

@@ -46,10 +46,6 @@ const JAVA_PLUGIN = { harmless: [''], cause: 'Java plugins cannot be loaded, so 
 
 export const UNSUPPORTED_KEYS: ReadonlyMap<string, UnsupportedKey> = new Map([
   [
-    'authorizer.class.name',
-    { harmless: [''], cause: 'ACLs are not supported, so every client would have full access' },
-  ],
-  [
     'principal.builder.class',
     {
       harmless: ['', 'org.apache.kafka.common.security.authenticator.defaultkafkaprincipalbuilder'],
@@ -101,7 +97,6 @@ export const INERT_PREFIXES: readonly string[] = [
   'kafka.metrics.',
   'listener.name.',
   'metrics.',
-  'quota.window.',
   'remote.log.',
   'replica.fetch.',
   'replica.socket.',
@@ -115,7 +110,6 @@ export const INERT_PREFIXES: readonly string[] = [
 ]
 
 export const INERT_KEYS: ReadonlySet<string> = new Set([
-  'allow.everyone.if.no.acl.found',
   'controlled.shutdown.enable',
   'controller.quorum.append.linger.ms',
   'controller.quorum.auto.join.enable',
@@ -167,7 +161,6 @@ export const INERT_KEYS: ReadonlySet<string> = new Set([
   'socket.listen.backlog.size',
   'socket.receive.buffer.bytes',
   'socket.send.buffer.bytes',
-  'super.users',
   'telemetry.max.bytes',
   'unclean.leader.election.interval.ms',
 ])

@@ -20,6 +20,7 @@ import { parseQuorumVoters } from './quorum-voters.ts'
 import type { QuorumVoter } from './quorum-voters.ts'
 import { tlsSettingsShape } from './tls-settings.ts'
 import { saslSettingsShape } from './sasl-settings.ts'
+import { authorizationSettingsShape } from './authorization-settings.ts'
 
 const MIB = 1_048_576
 const MINUTE_MS = 60_000
@@ -338,5 +339,6 @@ export const staticConfigShape = {
   }),
   ...transactionSettingsShape,
   ...saslSettingsShape,
+  ...authorizationSettingsShape,
   ...groupSettingsShape,
 } as const

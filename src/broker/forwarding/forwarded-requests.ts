@@ -8,15 +8,20 @@ import { decodeRequest, encodeResponse } from '../../protocol/frame.ts'
 import { declarationOf } from '../handlers/index.ts'
 import { hasFailed } from '../handlers/produce.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
-import { ANONYMOUS } from '../../security/principal.ts'
+import type { Clock } from '../../env/index.ts'
+import { serveRequest } from '../handlers/serve-request.ts'
+import { principalOf } from './forwarded-principal.ts'
 
 type Answer = ResponseInputOf<'Forward'>
+type ClientConnection = RequestContext['connection']
+type PeerConnection = Omit<ClientConnection, 'mute'>
 
 export function answerForwarded(
   services: BrokerServices,
-  { listenerName, answerBytesMax, request: frame, clientHost }: RequestOf<'Forward'>,
-  from: Pick<RequestContext, 'connection'>,
+  forward: RequestOf<'Forward'>,
+  from: { readonly connection: PeerConnection },
 ): Answer | Promise<Answer> {
+  const { listenerName, answerBytesMax, request: frame, clientHost } = forward
   const request = decode(frame)
   if (typeof request === 'string') return { answer: null, closeReason: request, hasFailed: false }
   if (request.kind === 'unserved' || declarationOf(request.name).forwarding === null) {
@@ -29,8 +34,12 @@ export function answerForwarded(
   const context: RequestContext = {
     apiVersion: header.apiVersion,
     clientId: header.clientId,
-    principal: ANONYMOUS,
-    ...{ listenerName, answerBytesMax, clientHost, isForwarded: true },
+    principal: principalOf(forward),
+    requestBytes: frame.length,
+    listenerName,
+    answerBytesMax,
+    clientHost,
+    isForwarded: true,
     transport: 'websocket',
     subprotocol: 'kafka', // Those who speak another form read no addresses in answers of this kind.
     connection: client,
@@ -40,22 +49,21 @@ export function answerForwarded(
     answer:
       response === null ? null : encodeResponse(name, header.apiVersion, header.correlationId, response),
     closeReason: client.closeReason,
+    muteMs: Math.max(0, Math.round(client.mutedUntilMs - services.clock.monotonicMs())),
     hasFailed: response !== null && name === 'Produce' && hasFailed(response as ResponseInputOf<'Produce'>),
   })
-  const handler = declarationOf(name).handle
-  const response = handler(services, body, context)
+  const response = serveRequest(services, name, body, context)
   return response instanceof Promise ? response.then(answer) : answer(response)
 }
 
 /** The client's connection, as far as a handler has to do with it. */
-class DistantClient implements Pick<
-  RequestContext['connection'],
-  'isEnding' | 'close' | 'watchEnd' | 'unwatchEnd'
-> {
-  readonly #connection: RequestContext['connection']
+class DistantClient implements ClientConnection {
+  readonly #connection: PeerConnection
+  /** Monotonic. */
+  mutedUntilMs = -Infinity
   closeReason: string | null = null
 
-  constructor(connection: RequestContext['connection']) {
+  constructor(connection: PeerConnection) {
     this.#connection = connection
   }
 
@@ -66,6 +74,10 @@ class DistantClient implements Pick<
   /** The client's connection is another broker's to close. */
   close(reason: string): void {
     this.closeReason ??= reason
+  }
+
+  mute(clock: Clock, durationMs: number): void {
+    this.mutedUntilMs = Math.max(this.mutedUntilMs, clock.monotonicMs() + durationMs)
   }
 
   watchEnd(watcher: () => void): void {

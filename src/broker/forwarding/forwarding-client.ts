@@ -30,6 +30,7 @@ import { HANDLE_LOCALLY } from '../handlers/api-declaration.ts'
 import type { FanOut, Forwarding, RequestPart } from '../handlers/api-declaration.ts'
 import { declarationOf } from '../handlers/index.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
+import { PRINCIPAL_SINCE_VERSION, principalFields } from './forwarded-principal.ts'
 
 /**
  * Time for an answer beyond what the request itself allows for waiting, in ms. A broker that is gone is noticed sooner, by
@@ -72,9 +73,9 @@ export interface ForwardingPorts {
   readonly services: BrokerServices
   readonly acquire: (nodeId: number, kind: ForwardKind, signal: AbortSignal) => Promise<ForwardLease>
   /** The broker that must answer; null: this one. */
-  readonly answererOf: (request: ClientRequest) => number | null
+  readonly answererOf: (request: ClientRequest, context: RequestContext) => number | null
   /** What to ask whom, where one broker cannot know all of it; null: one can. */
-  readonly partsOf: (request: ClientRequest) => readonly RequestPart[] | null
+  readonly partsOf: (request: ClientRequest, context: RequestContext) => readonly RequestPart[] | null
   readonly answerRoom: AnswerRoom
 }
 
@@ -107,10 +108,10 @@ export class ForwardingClient {
 
   handle(passage: Passage): Answer | Promise<Answer> {
     if (overlaps(passage.request.name)) return this.#overlap(passage)
-    const parts = this.#ports.partsOf(passage.request)
+    const parts = this.#ports.partsOf(passage.request, passage.context)
     const { fanOut } = forwardingOf(passage.request)
     if (parts !== null && fanOut !== null) return this.#gather(passage, fanOut, parts)
-    return this.#ask(passage, this.#ports.answererOf(passage.request))
+    return this.#ask(passage, this.#ports.answererOf(passage.request, passage.context))
   }
 
   #ask(passage: Passage, answerer: number | null): Answer | Promise<Answer> {
@@ -150,12 +151,12 @@ export class ForwardingClient {
 
   /** Asks at once if those that are under way are answered by the same broker, since the connection has one channel at a time. */
   #overlap(passage: Passage): Answer | Promise<Answer> {
-    const answerer = this.#ports.answererOf(passage.request)
+    const answerer = this.#ports.answererOf(passage.request, passage.context)
     if (this.#waiting.length === 0 && this.#mayStart(answerer)) return this.#start(passage, answerer)
     return new Promise((resolve, reject) => {
       const start = (): void => {
         // Asked again: it may have changed meanwhile, and nothing is under way elsewhere now.
-        const now = this.#ports.answererOf(passage.request)
+        const now = this.#ports.answererOf(passage.request, passage.context)
         new Promise<Answer>((settle) => settle(this.#start(passage, now))).then(resolve, reject)
       }
       this.#waiting.push({ passage, start })
@@ -190,7 +191,7 @@ export class ForwardingClient {
   #settled(): void {
     this.#overlappingCount--
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
-      if (!this.#mayStart(this.#ports.answererOf(next.passage.request))) return
+      if (!this.#mayStart(this.#ports.answererOf(next.passage.request, next.passage.context))) return
       this.#waiting.shift()
       next.start()
     }
@@ -223,6 +224,7 @@ export class ForwardingClient {
     if (isFetch && services.responseBudget.isExhausted)
       await responseBudgetAvailable(services, clock.monotonicMs() + waitMs)
     const answerBytesMax = isFetch ? answerRoom.take(request.body.maxBytes) : 0
+    const isRestricted = services.authorizer.accessOf(context, request.name) !== null
     const way = this.#wayTo(answerer, kind)
     way.inFlight++
     try {
@@ -234,10 +236,12 @@ export class ForwardingClient {
           answerBytesMax,
           request: frame,
           clientHost: context.clientHost,
+          ...principalFields(context.principal),
         },
-        { timeoutMs: waitMs + ANSWER_MS },
+        { timeoutMs: waitMs + ANSWER_MS, version: isRestricted ? PRINCIPAL_SINCE_VERSION : undefined },
       )
       services.counters.forwardedCount++
+      if (answer.muteMs > 0) this.#channel.mute(clock, answer.muteMs)
       if (answer.closeReason !== null) this.#channel.close(answer.closeReason)
       return new PassedAnswer(answer.answer, answer.hasFailed)
     } catch (error) {

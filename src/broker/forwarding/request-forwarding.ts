@@ -19,6 +19,7 @@ import { ForwardingClient } from './forwarding-client.ts'
 import type { Answer, ClientRequest, ForwardingPorts, Passage } from './forwarding-client.ts'
 import { declarationOf } from '../handlers/index.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
+import type { RoutePorts } from '../handlers/routes.ts'
 
 /** What a broker of a cluster forwards with, both ways. */
 export function forwardingBetween(services: BrokerServices, peers: Peers) {
@@ -32,15 +33,22 @@ export function forwardingBetween(services: BrokerServices, peers: Peers) {
     findTransactionCoordinator: (id: string) => services.transactions.findCoordinator(id),
     hasSharedAddress: config.webSocketAddress !== null,
   }
+  const routeFor = (context: RequestContext, api: string): RoutePorts => {
+    const access = services.authorizer.accessOf(context, api)
+    return access === null
+      ? route
+      : { ...route, isHidden: (topic) => access.operations('TOPIC', topic) === 0 }
+  }
   return {
     forwarded: { ...services, responseBudget: peers.forwardResponseBudget },
     forwarding: new RequestForwarding({
       clock,
       services,
       acquire: (nodeId, kind, signal) => peers.forwards.acquire(nodeId, kind, signal),
-      answererOf: ({ name, header, body }) =>
-        declarationOf(name).forwarding?.route(route, body, header.apiVersion) ?? null,
-      partsOf: ({ name, body }) => declarationOf(name).forwarding?.fanOut?.split(route, body) ?? null,
+      answererOf: ({ name, header, body }, context) =>
+        declarationOf(name).forwarding?.route(routeFor(context, name), body, header.apiVersion) ?? null,
+      partsOf: ({ name, body }, context) =>
+        declarationOf(name).forwarding?.fanOut?.split(routeFor(context, name), body) ?? null,
       answerRoom: new AnswerRoom(config.responseBytesMax),
     }),
   }

@@ -1,6 +1,6 @@
 /**
- * What a client may do with a topic, a group or the cluster, for requests that ask (KIP-430): all that there is to do, since nobody is
- * kept from anything. Bits are numbered as Kafka's operations are (AclOperation).
+ * The operations that exist for a topic, a group and the cluster (KIP-430), as bits indexed by operation code. Handlers report
+ * all of them; authorization rules remove those that a client lacks.
  */
 const READ = 1 << 3
 const WRITE = 1 << 4

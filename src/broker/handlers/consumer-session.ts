@@ -2,8 +2,8 @@
  * A consumer's fetch session (KIP-227): the partitions it reads, where, and what it was told of each; so that its requests
  * name only what changed, and so do the answers.
  *
- * A session is known by a number that other clients could guess. All they could do with it is to make its consumer begin
- * anew: the session of a follower is none of theirs, whatever number they name (docs/faults.md X4).
+ * Session ids can be guessed, and a session reveals topic names. So only the principal that opened a session can use or
+ * close it, and no client can use a follower's (docs/faults.md X4).
  */
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
@@ -11,6 +11,8 @@ import type { RequestContext } from '../services.ts'
 import { namedOnce } from './named-once.ts'
 import { FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION } from '../../replication/fetch-sessions.ts'
 import type { FetchSession, FetchSessions } from '../../replication/fetch-sessions.ts'
+import { isSamePrincipal } from '../../security/principal.ts'
+import type { Principal } from '../../security/principal.ts'
 
 type Request = RequestOf<'Fetch'>
 type PartitionRequest = Request['topics'][number]['partitions'][number]
@@ -44,6 +46,15 @@ const NOT_TOLD = -1
 export class ConsumerSession implements FetchSession {
   readonly isPrivileged = false
   readonly #wanted = new Map<string, Wanted>()
+  readonly #owner: Principal
+
+  constructor(owner: Principal) {
+    this.#owner = owner
+  }
+
+  belongsTo(principal: Principal): boolean {
+    return isSamePrincipal(this.#owner, principal)
+  }
 
   get size(): number {
     return this.#wanted.size
@@ -87,20 +98,21 @@ export class ConsumerSession implements FetchSession {
 export function openFetch(
   sessions: FetchSessions<FetchSession>,
   request: Request,
-  { apiVersion, isForwarded }: Pick<RequestContext, 'apiVersion' | 'isForwarded'>,
+  { apiVersion, isForwarded, principal }: Pick<RequestContext, 'apiVersion' | 'isForwarded' | 'principal'>,
 ): OpenedFetch | ErrorName {
   const { sessionId, sessionEpoch } = request
   // What was passed on has no connection that a session could go on with: it is served as if there were no room for one.
   if (apiVersion < SESSIONS_SINCE_VERSION || isForwarded) return withoutSession(request)
   const known = sessions.peek(sessionId)
+  const isOwn = known instanceof ConsumerSession && known.belongsTo(principal)
   if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
-    if (known instanceof ConsumerSession) sessions.end(sessionId)
+    if (isOwn) sessions.end(sessionId)
     if (sessionEpoch === FINAL_EPOCH) return withoutSession(request)
-    const session = new ConsumerSession()
+    const session = new ConsumerSession(principal)
     session.update(request)
     return { wanted: session.wanted, sessionId: sessions.begin(session), session, isIncremental: false }
   }
-  if (!(known instanceof ConsumerSession)) return 'FETCH_SESSION_ID_NOT_FOUND'
+  if (!isOwn) return 'FETCH_SESSION_ID_NOT_FOUND'
   const found = sessions.next(sessionId, sessionEpoch)
   if (typeof found === 'string') return found
   if (!sessions.mayGrow(request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0))) {

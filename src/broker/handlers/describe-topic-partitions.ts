@@ -10,7 +10,7 @@ import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { findTopicNameProblem, isInternalTopic } from '../../metadata/topic-name.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import type { BrokerServices } from '../services.ts'
+import type { BrokerServices, RequestContext } from '../services.ts'
 import { TOPIC_OPERATIONS } from './authorized-operations.ts'
 import { describeLeader } from './metadata.ts'
 
@@ -23,6 +23,7 @@ const PAGE_PARTITIONS_MAX = 2000
 export function handleDescribeTopicPartitions(
   services: BrokerServices,
   request: DescribeTopicPartitionsRequest,
+  context: RequestContext,
 ): DescribeTopicPartitionsResponseInput {
   const image = services.image()
   const from = request.cursor
@@ -37,7 +38,9 @@ export function handleDescribeTopicPartitions(
     request.topics.length === 0
       ? [...image.topicsByName.values()].map(({ name }) => name)
       : [...new Set(request.topics.map(({ name }) => name))]
-  const names = wanted.sort().filter((name) => from === null || name >= from.topicName)
+  const access = services.authorizer.accessOf(context, 'DescribeTopicPartitions')
+  const visible = access === null ? wanted : wanted.filter((name) => access.allows('DESCRIBE', 'TOPIC', name))
+  const names = visible.sort().filter((name) => from === null || name >= from.topicName)
   let room = Math.min(Math.max(1, request.responsePartitionLimit), PAGE_PARTITIONS_MAX)
   const topics: TopicResponse[] = []
   let nextCursor: Cursor | null = null

@@ -184,10 +184,13 @@ function resolve(
   const rack = namesRack ? rackId : null
   // Nor can it choose where all brokers have one address: sent elsewhere, it could come back here without end.
   const mayBeSent = context.transport !== 'websocket' || services.config.webSocketAddress === null
+  const access = services.authorizer.accessOf(context, 'Fetch')
   return wanted.map((each): Target => {
     const { request } = each
     const topicName = (byId ? services.partitions.findTopicName(each.topicId) : each.topic) ?? null
     if (topicName === null) return refusedTarget(each, topicName, 'UNKNOWN_TOPIC_ID')
+    if (access?.check('READ', 'TOPIC', topicName) === false)
+      return refusedTarget(each, null, 'TOPIC_AUTHORIZATION_FAILED')
     const found =
       rack === null
         ? services.partitions.lookup(topicName, request.partition)
@@ -281,6 +284,7 @@ function readAll(
     const isReadable =
       target.error === null && target.divergingEpoch === null && target.closerReplica === NONE
     if (!isReadable) hasError = true
+    if (bytesMax < 0) return null // The client is over its quota.
     if (!isReadable || target.partition === null || (bytes >= bytesMax && bytes > 0)) return null
     const wanted = Math.min(Math.max(0, target.request.partitionMaxBytes), bytesMax - bytes)
     if (isolationLevel === READ_COMMITTED)

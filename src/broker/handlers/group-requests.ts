@@ -13,6 +13,7 @@ import type { ErrorName } from '../../protocol/errors.ts'
 import type { Handler, RequestContext } from '../services.ts'
 import { refuseGroupRequest } from './group-refusals.ts'
 import type { GroupApi } from './group-refusals.ts'
+import type { Access } from '../authorization/authorizer.ts'
 
 /** Requests that name one group. */
 type OneGroupApi = {
@@ -39,14 +40,15 @@ export const oneGroupHandlers: { readonly [A in OneGroupApi]: Handler<A> } = {
 }
 
 function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A> {
-  return async ({ groups }, request, context) => {
+  return async ({ groups, authorizer }, request, context) => {
     // What is decoded can be encoded: both forms hold the same fields.
     const refuse = (error: ErrorName): ResponseInputOf<A> =>
       refuseGroupRequest(api, request, error, context.apiVersion) as unknown as ResponseInputOf<A>
     const shard = groups.findShard(request.groupId)
+    const access = api === 'ConsumerGroupHeartbeat' ? authorizer.accessOf(context, api) : null
     return typeof shard === 'string'
       ? refuse(shard)
-      : answerOr(ask(shard, request, clientOf(context)), refuse)
+      : answerOr(ask(shard, request, clientOf(context, access)), refuse)
   }
 }
 
@@ -70,8 +72,11 @@ export async function answerOr<R>(answer: Promise<R>, refuse: (error: ErrorName)
   }
 }
 
-function clientOf({ apiVersion, clientId, clientHost }: RequestContext): GroupClient {
-  return { apiVersion, clientId: clientId ?? '', clientHost }
+function clientOf({ apiVersion, clientId, clientHost }: RequestContext, access: Access | null): GroupClient {
+  const client = { apiVersion, clientId: clientId ?? '', clientHost }
+  if (access === null) return client
+  const includes = (topic: string): boolean => access.allows('DESCRIBE', 'TOPIC', topic)
+  return { ...client, visibleTopics: { version: access.version, includes } }
 }
 
 /** The answer, or null as soon as nobody waits for it any more. */

@@ -3,12 +3,16 @@
  */
 import type { ClientApiName } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
+import type { Rule } from '../authorization/rule.ts'
+import { rules } from '../authorization/rules.ts'
+import { changeAcls, handleDescribeAcls } from './acls.ts'
 import { anyBroker } from './api-declaration.ts'
 import type { ApiDeclaration } from './api-declaration.ts'
 import { handleApiVersions } from './api-versions.ts'
 import { authenticationApis } from './authentication-apis.ts'
 import { askController } from './controller-requests.ts'
 import { deleteRecordsApi } from './delete-records.ts'
+import { handleDescribeClientQuotas } from './describe-client-quotas.ts'
 import { handleDescribeCluster } from './describe-cluster.ts'
 import { handleDescribeConfigs } from './describe-configs.ts'
 import { describeLogDirsApi } from './describe-log-dirs.ts'
@@ -63,6 +67,11 @@ const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
   DescribeLogDirs: describeLogDirsApi,
   CreatePartitions: anyBroker(askController('CreatePartitions')),
   IncrementalAlterConfigs: incrementalAlterConfigsApi,
+  DescribeAcls: anyBroker(handleDescribeAcls),
+  CreateAcls: anyBroker(changeAcls('CreateAcls')),
+  DeleteAcls: anyBroker(changeAcls('DeleteAcls')),
+  DescribeClientQuotas: anyBroker(handleDescribeClientQuotas),
+  AlterClientQuotas: anyBroker(askController('AlterClientQuotas')),
   DescribeCluster: anyBroker(handleDescribeCluster),
   ListConfigResources: anyBroker(handleListConfigResources),
   DescribeTopicPartitions: anyBroker(handleDescribeTopicPartitions),
@@ -77,7 +86,19 @@ const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
   DrainBroker: anyBroker(askController('DrainBroker')),
 }
 
-/** The declaration for a decoded request. */
-export function declarationOf(name: ClientApiName): ApiDeclaration<ClientApiName> {
-  return declarations[name]
+export interface ServedApi extends ApiDeclaration<ClientApiName> {
+  readonly authorize: Rule<ClientApiName>
+}
+
+// The compiler cannot pair a name with its messages through a union.
+const served = Object.fromEntries(
+  (Object.keys(declarations) as ClientApiName[]).map((name) => [
+    name,
+    { ...declarations[name], authorize: rules[name] },
+  ]),
+) as unknown as Readonly<Record<ClientApiName, ServedApi>>
+
+/** The declaration of an API, with its authorization rule. */
+export function declarationOf(name: ClientApiName): ServedApi {
+  return served[name]
 }

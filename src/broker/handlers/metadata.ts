@@ -21,6 +21,7 @@ import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { CLUSTER_OPERATIONS, TOPIC_OPERATIONS } from './authorized-operations.ts'
 import { namedOnce } from './named-once.ts'
+import { auditChanges, isAudited } from '../authorization/change-audit.ts'
 
 type Request = RequestOf<'Metadata'>
 type Response = ResponseInputOf<'Metadata'>
@@ -40,9 +41,12 @@ export async function handleMetadata(
   request: Request,
   context: RequestContext,
 ): Promise<Response> {
-  const asksForAll = context.apiVersion === 0 ? (request.topics?.length ?? 0) === 0 : request.topics === null
+  const asksForAll = asksForAllTopics(request, context)
   const wanted = asksForAll ? [] : namedOnce(request.topics ?? [], keyOf)
-  const failures = await createMissing(services, wanted, request, context)
+  // Listing all topics stays synchronous, so that request quotas measure it.
+  const failures = asksForAll
+    ? new Map<string, number>()
+    : await createMissing(services, wanted, request, context)
   const image = services.image()
   const topics = asksForAll
     ? [...image.topicsByName.values()].map((topic) => describe(services, image, topic))
@@ -66,6 +70,21 @@ export async function handleMetadata(
   }
 }
 
+export function asksForAllTopics({ topics }: Request, { apiVersion }: RequestContext): boolean {
+  return apiVersion === 0 ? (topics?.length ?? 0) === 0 : topics === null
+}
+
+export function allowsAutoCreation(
+  { config }: BrokerServices,
+  request: Request,
+  { apiVersion }: RequestContext,
+): boolean {
+  return (
+    config.autoCreateTopicsEnable &&
+    (apiVersion < CREATION_FLAG_SINCE_VERSION || request.allowAutoTopicCreation)
+  )
+}
+
 /** What a topic is asked for by: its id, where there is one. */
 function keyOf({ name, topicId }: WantedTopic): string {
   return topicId === ZERO_UUID ? `name ${name}` : topicId
@@ -78,27 +97,23 @@ async function createMissing(
   request: Request,
   context: RequestContext,
 ): Promise<ReadonlyMap<string, number>> {
-  const isWelcome =
-    services.config.autoCreateTopicsEnable &&
-    (context.apiVersion < CREATION_FLAG_SINCE_VERSION || request.allowAutoTopicCreation)
   const image = services.image()
   const names = wanted.flatMap(({ name, topicId }) =>
     name === null || topicId !== ZERO_UUID || image.topicsByName.has(name) ? [] : [name],
   )
   const creatable = names.filter((name) => findTopicNameProblem(name) === null && !isInternalTopic(name))
-  if (!isWelcome || creatable.length === 0) return new Map()
+  if (!allowsAutoCreation(services, request, context) || creatable.length === 0) return new Map()
   // With the cluster's defaults.
   const given = { numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] }
-  const { topics } = await services.controller.call(
-    'CreateTopics',
-    {
-      topics: creatable.map((name) => ({ name, ...given })),
-      timeoutMs: CREATION_TIMEOUT_MS,
-      validateOnly: false,
-    },
-    CREATION_TIMEOUT_MS,
-  )
-  return new Map(topics.map((topic) => [topic.name, topic.errorCode]))
+  const creation = {
+    topics: creatable.map((name) => ({ name, ...given })),
+    timeoutMs: CREATION_TIMEOUT_MS,
+    validateOnly: false,
+  }
+  const response = await services.controller.call('CreateTopics', creation, CREATION_TIMEOUT_MS)
+  if (isAudited(services, context))
+    await auditChanges(services.logger, 'CreateTopics', creation, context, response)
+  return new Map(response.topics.map((topic) => [topic.name, topic.errorCode]))
 }
 
 function describeWanted(

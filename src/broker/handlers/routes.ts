@@ -22,6 +22,8 @@ export interface RoutePorts {
   readonly findTransactionCoordinator: (transactionalId: string) => number | null
   /** WebSocket clients know one address for all brokers, so they cannot query each. */
   readonly hasSharedAddress: boolean
+  /** Topics that the client cannot access are routed like missing ones, so that the route does not reveal them. */
+  readonly isHidden?: (topic: string) => boolean
 }
 
 /** Partitions of one topic that a request names. */
@@ -91,6 +93,7 @@ function mostFrequent({ nodeId }: RoutePorts, brokerIds: readonly number[]): num
   return best === nodeId ? null : best
 }
 
-function findTopic({ image }: RoutePorts, { name, topicId }: RoutedTopic): TopicImage | undefined {
-  return topicId === undefined ? image().topicsByName.get(name) : image().topicsById.get(topicId)
+function findTopic({ image, isHidden }: RoutePorts, { name, topicId }: RoutedTopic): TopicImage | undefined {
+  const topic = topicId === undefined ? image().topicsByName.get(name) : image().topicsById.get(topicId)
+  return topic === undefined || isHidden?.(topic.name) === true ? undefined : topic
 }

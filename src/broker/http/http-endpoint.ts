@@ -1,16 +1,39 @@
 /**
  * What the broker's port answers to plain HTTP: `/healthz` (the process works), `/readyz` (it serves every partition
- * it should), `/metrics`. Everything is read-only.
+ * it should), `/metrics`. Everything is read-only. Probes need no credentials; metrics and the reasons for not being ready name
+ * topics and groups, and need DESCRIBE on the cluster.
  */
 import type { HttpRequest, HttpResponse } from '../../env/index.ts'
+
+export type HttpAccess = 'allowed' | 'denied' | 'unauthenticated' | 'starting'
 
 export interface HealthSources {
   /** Why the broker is not ready, one sentence each; empty when it is. */
   readonly unreadiness: () => readonly string[]
   readonly metrics: () => string
+  /** Whether the client may describe the cluster. */
+  readonly access: () => HttpAccess
 }
 
 const PLAIN_TEXT = { 'content-type': 'text/plain; charset=utf-8' }
+
+const REJECTIONS: Readonly<Record<Exclude<HttpAccess, 'allowed'>, HttpResponse>> = {
+  unauthenticated: {
+    status: 401,
+    headers: { ...PLAIN_TEXT, 'www-authenticate': 'Basic realm="millrace", charset="UTF-8"' },
+    body: 'Cannot serve metrics: valid credentials are required\n',
+  },
+  denied: {
+    status: 403,
+    headers: PLAIN_TEXT,
+    body: 'Cannot serve metrics: DESCRIBE on the cluster is required\n',
+  },
+  starting: {
+    status: 503,
+    headers: PLAIN_TEXT,
+    body: 'Cannot serve metrics: the broker has not loaded its ACLs yet\n',
+  },
+}
 
 export function answerHttp(request: HttpRequest, sources: HealthSources): HttpResponse {
   if (request.method !== 'GET' && request.method !== 'HEAD') {
@@ -26,14 +49,18 @@ export function answerHttp(request: HttpRequest, sources: HealthSources): HttpRe
     case '/readyz': {
       const reasons = sources.unreadiness()
       if (reasons.length === 0) return { status: 200, headers: PLAIN_TEXT, body: 'ready\n' }
-      return { status: 503, headers: PLAIN_TEXT, body: `${reasons.join('\n')}\n` }
+      const text = sources.access() === 'allowed' ? reasons.join('\n') : 'not ready'
+      return { status: 503, headers: PLAIN_TEXT, body: `${text}\n` }
     }
-    case '/metrics':
+    case '/metrics': {
+      const access = sources.access()
+      if (access !== 'allowed') return REJECTIONS[access]
       return {
         status: 200,
         headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' },
         body: sources.metrics(),
       }
+    }
     default:
       return {
         status: 404,

@@ -19,7 +19,7 @@ import type { RequestPurpose } from '../../rpc/peers.ts'
 import type { Exchange } from '../../rpc/server-channel.ts'
 import { PassedAnswer } from '../forwarding/forwarding-client.ts'
 import type { Answer } from '../forwarding/forwarding-client.ts'
-import { declarationOf } from '../handlers/index.ts'
+import { serveRequest } from '../handlers/serve-request.ts'
 import type { BrokerCounters } from '../http/metrics.ts'
 import { answerPeer } from './peer-requests.ts'
 import type { RequestForwarding } from '../forwarding/request-forwarding.ts'
@@ -80,12 +80,13 @@ export class RequestDispatcher {
       transport: connection.transport,
       subprotocol: connection.subprotocol,
       isForwarded: false,
+      requestBytes: exchange.frame.length,
       answerBytesMax: Infinity,
       connection: exchange.channel,
       channel: exchange.channel,
     }
-    const handler = declarationOf(name).handle
-    const here = (part: typeof body = body): Body | Promise<Body> => handler(this.#services, part, context)
+    const here = (part: typeof body = body): Body | Promise<Body> =>
+      serveRequest(this.#services, name, part, context)
     const forwarding = this.#forwarding
     this.#run(exchange, name, header, () =>
       forwarding === null ? here() : forwarding.handle(request, exchange, context, here),

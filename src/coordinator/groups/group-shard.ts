@@ -34,6 +34,7 @@ import { Housekeeping, writeInPieces } from './housekeeping.ts'
 import { existingPartitions, OffsetStore, rejectCommit } from './offset-store.ts'
 import type { CommittedPlace, FetchedTopic, FetchTopic } from './offset-store.ts'
 import { RetentionClock } from './retention-clock.ts'
+import type { VisibleTopics } from './consumer/pattern-visibility.ts'
 
 /** Who sent a request. */
 export interface GroupClient {
@@ -43,6 +44,8 @@ export interface GroupClient {
   readonly clientId: string
   /** Its address, for descriptions. */
   readonly clientHost: string
+  /** Absent: all topics. */
+  readonly visibleTopics?: VisibleTopics
 }
 
 /** What OffsetFetch asks of one group, in the form of v8. */

@@ -4,17 +4,29 @@
  *
  * Request and answer are frames as clients send and get them, header included: whoever passes them on looks at none of what is
  * in the answer, and record batches stay the bytes that they are. A request inside is one of a client in every respect.
+ *
+ * v1 the client's principal and throttle time
  */
-import { bool, int32, message, records, string } from '../schema/fields.ts'
+import { array, bool, int32, int8, message, records, string, struct } from '../schema/fields.ts'
 import type { Infer, InferInput } from '../schema/fields.ts'
 
 export const ForwardRequest = message(
   'ForwardRequest',
-  { versions: '0', flexible: '0+' },
+  { versions: '0-1', flexible: '0+' },
   {
     listenerName: string(), // by which the client came: answers name addresses of it
     answerBytesMax: int32(), // of records in the answer; one batch always fits
     request: records(), // header and body
+    user: string({ versions: '1+', fallback: 'ANONYMOUS', ignorable: true }),
+    scope: struct(
+      {
+        topics: array(string()),
+        groups: array(string()),
+        transactionalIds: array(string()),
+        operations: array(int8()),
+      },
+      { versions: '1+', nullable: '1+', fallback: null },
+    ),
     clientHost: string({ versions: '0+', tag: 0, fallback: '' }), // where the client is, as others are shown it
   },
 )
@@ -23,11 +35,12 @@ export type ForwardRequestInput = InferInput<typeof ForwardRequest>
 
 export const ForwardResponse = message(
   'ForwardResponse',
-  { versions: '0', flexible: '0+' },
+  { versions: '0-1', flexible: '0+' },
   {
     answer: records({ nullable: '0+' }), // header and body; null: the client gets none
     closeReason: string({ nullable: '0+' }), // not null: the client's connection is to be closed
     hasFailed: bool(), // of a Produce: not every batch was taken
+    muteMs: int32({ versions: '1+', fallback: 0, ignorable: true }), // the client has exceeded a quota
   },
 )
 export type ForwardResponse = Infer<typeof ForwardResponse>

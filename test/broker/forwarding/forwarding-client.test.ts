@@ -45,6 +45,7 @@ class Stage {
       ...{ overlapOf: () => 1, onRequest: () => undefined, onClose: () => undefined },
     })
     const services = {
+      authorizer: { accessOf: () => null },
       ...{ clock, responseBudget: budget, counters: { forwardedCount: 0 } },
     } as unknown as ForwardingPorts['services']
     this.client = new ForwardingClient(
@@ -106,6 +107,7 @@ class Stage {
     const frame = new Uint8Array(Buffer.concat(pieces))
     const request = decodeRequest(frame) as ClientRequest
     const context = {
+      principal: { name: 'alice' },
       ...{ apiVersion: request.header.apiVersion, listenerName: 'any', transport: 'websocket' },
       ...{ isForwarded: false, connection: this.channel, clientHost: '/client' },
     } as unknown as RequestContext

@@ -4,7 +4,10 @@ import { makeBatch, produceRequest } from '../support/batches.ts'
 import { SimBroker } from '../support/sim-broker.ts'
 
 const get = (path: string, reasons: readonly string[] = [], method = 'GET') =>
-  answerHttp({ method, path, headers: new Map() }, { unreadiness: () => reasons, metrics: () => 'some 1\n' })
+  answerHttp(
+    { method, path, headers: new Map() },
+    { access: () => 'allowed', unreadiness: () => reasons, metrics: () => 'some 1\n' },
+  )
 
 describe('The HTTP side of a listener', () => {
   it('says that the process works, whatever else is wrong', () => {

@@ -48,6 +48,7 @@ import type { DeadlineKind } from './member-deadlines.ts'
 import { findCommitFault, findFetchFault } from './offset-fencing.ts'
 import type { PatternResolver } from './pattern-resolver.ts'
 import { chooseAssignor } from './target-assignment.ts'
+import { PatternVisibility } from './pattern-visibility.ts'
 
 /** When to try again to remove the expired, in ms, after their removal could not be written. */
 const REMOVAL_RETRY_MS = 1000
@@ -69,6 +70,7 @@ export class ConsumerGroup implements Group {
   readonly classic: ClassicMembers
   readonly #context: GroupContext
   readonly #patterns: PatternResolver
+  readonly #visibility = new PatternVisibility()
   readonly #deadlines: MemberDeadlines
   readonly #successor: Successor
   #replayCount = 0
@@ -216,6 +218,9 @@ export class ConsumerGroup implements Group {
     client: HeartbeatClient,
     upgrade: readonly CoordinatorRecord[],
   ): Promise<ConsumerGroupHeartbeatResponseInput> {
+    const pattern = request.subscribedTopicRegex ?? this.state.members.get(request.memberId)?.pattern ?? null
+    this.#visibility.keepOnly(this.state.patterns)
+    if (this.#visibility.noteHeartbeat(pattern, client.visibleTopics)) this.#isRefreshDue = true
     const ground = this.#ground(upgrade.length === 0 ? this.state : this.#foresee(upgrade))
     const memberId = request.memberId === '' ? this.#context.random.uuid() : request.memberId
     let decision = decideHeartbeat({ ...ground, request, memberId, client })
@@ -251,6 +256,7 @@ export class ConsumerGroup implements Group {
       context: this.#context,
       groupId: this.groupId,
       patterns: this.#patterns,
+      visibility: this.#visibility,
       state,
       isRefreshDue: this.#isRefreshDue,
       mustDeferTarget: this.#timing.mustDeferTarget,

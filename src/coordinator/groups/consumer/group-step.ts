@@ -20,6 +20,7 @@ import { namesRead } from './group-state.ts'
 import type { PatternResolver } from './pattern-resolver.ts'
 import { reconcile } from './reconciler.ts'
 import { chooseAssignor, computeTargets, hashTopics, namesOf, subscribesAlike } from './target-assignment.ts'
+import type { PatternVisibility } from './pattern-visibility.ts'
 
 /** What a step is made on, whoever makes it. */
 export interface StepGround {
@@ -27,6 +28,7 @@ export interface StepGround {
   readonly groupId: string
   readonly state: GroupState
   readonly patterns: PatternResolver
+  readonly visibility: PatternVisibility
   /** Whether topics may have changed since the group's epoch was last decided. */
   readonly isRefreshDue: boolean
   /** Whether a new target assignment has to wait, lest assignments take all the time there is. */
@@ -211,7 +213,7 @@ function resolvePatterns(input: StepGround, members: ReadonlyMap<string, Consume
   let hasChanged = false
   let isComplete = true
   for (const pattern of wanted) {
-    const names = input.patterns.find(groupId, pattern)
+    const names = input.visibility.filter(pattern, input.patterns.find(groupId, pattern))
     const known = state.patterns.get(pattern)
     if (names === null) isComplete = false
     const next = names ?? known

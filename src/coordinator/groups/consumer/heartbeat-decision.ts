@@ -13,6 +13,7 @@ import type { StepDecision, StepGround } from './group-step.ts'
 import type { GroupState } from './group-state.ts'
 import { findEpochFault } from './heartbeat-checks.ts'
 import type { Refusal } from './heartbeat-checks.ts'
+import type { VisibleTopics } from './pattern-visibility.ts'
 
 /** Different regular expressions in one group; each costs a look at every topic's name, and a record. */
 const PATTERNS_PER_GROUP_MAX = 100
@@ -22,6 +23,8 @@ export interface HeartbeatClient {
   readonly apiVersion: number
   readonly clientId: string
   readonly clientHost: string
+  /** Absent: all topics. */
+  readonly visibleTopics?: VisibleTopics
 }
 
 export interface HeartbeatInput extends StepGround {

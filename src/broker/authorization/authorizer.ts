@@ -1,0 +1,155 @@
+/** Decides what a client may do, from the settings, the ACLs in this broker's metadata and the scope of the client's token. */
+import type { Clock, LogFields, Logger } from '../../env/index.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { CLUSTER_NAME } from '../../security/acl.ts'
+import type { AclIndex, OperationName, ResourceTypeName } from '../../security/acl.ts'
+import { audit } from '../../security/audit.ts'
+import {
+  aclOperations,
+  EVERY_OPERATION,
+  hostSpellings,
+  operationBit,
+  representativeTopics,
+  scopeOperations,
+} from '../../security/permissions.ts'
+import type { Subject } from '../../security/permissions.ts'
+import { principalText } from '../../security/principal.ts'
+import type { Principal, PrincipalScope } from '../../security/principal.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+
+/** Any client can cause denials, so their log lines are limited. The rest are counted. */
+const DENIALS_LOGGED_PER_SECOND = 100
+
+export interface Requester {
+  readonly principal: Principal
+  /** A slash and the address. */
+  readonly clientHost: string
+  readonly clientId: string | null
+}
+
+interface AuthorizerPorts {
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+export class Authorizer {
+  /** Whether ACLs are enforced. Token scopes always are. */
+  readonly isEnabled: boolean
+  readonly #ports: AuthorizerPorts
+  readonly #config: BrokerConfig
+  readonly #image: () => ClusterImage
+  #windowStartMs = -Infinity
+  #loggedCount = 0
+  #suppressedCount = 0
+
+  constructor(ports: AuthorizerPorts, config: BrokerConfig, image: () => ClusterImage) {
+    this.isEnabled = config.authorizerClassName !== ''
+    this.#ports = ports
+    this.#config = config
+    this.#image = image
+  }
+
+  /**
+   * The client's permissions under the current ACLs, or null if nothing restricts it.
+   *
+   * @param api - The API or HTTP route, for the audit log.
+   */
+  accessOf({ principal, clientHost, clientId }: Requester, api: string): Access | null {
+    const { scope } = principal
+    if (!this.isEnabled && scope === undefined) return null
+    const name = principalText(principal)
+    const isExempt = !this.isEnabled || this.#config.superUsers.includes(name)
+    if (isExempt && scope === undefined) return null
+    const host = clientHost.slice(1)
+    return new Access({
+      acls: this.#image().acls,
+      isExempt,
+      withoutAcl: this.#config.allowEveryoneIfNoAclFound ? EVERY_OPERATION : 0,
+      subject: { principal: name, hosts: hostSpellings(host) },
+      scope,
+      onDenied: (fields) => this.#logDenial({ principal: name, host, clientId, api, ...fields }),
+    })
+  }
+
+  #logDenial(fields: LogFields): void {
+    const { clock, logger } = this.#ports
+    const nowMs = clock.monotonicMs()
+    if (nowMs - this.#windowStartMs >= 1000) {
+      this.#windowStartMs = nowMs
+      this.#loggedCount = 0
+    }
+    if (this.#loggedCount++ < DENIALS_LOGGED_PER_SECOND) {
+      audit(logger, 'denied', fields)
+    } else if (this.#suppressedCount++ === 0) {
+      clock.after(1000, () => {
+        audit(logger, 'suppressed', { count: this.#suppressedCount })
+        this.#suppressedCount = 0
+      })
+    }
+  }
+}
+
+interface AccessOptions {
+  readonly acls: AclIndex
+  /** Only the scope applies. */
+  readonly isExempt: boolean
+  /** The operations allowed on a resource that has no ACL. */
+  readonly withoutAcl: number
+  readonly subject: Subject
+  readonly scope: PrincipalScope | undefined
+  readonly onDenied: (fields: LogFields) => void
+}
+
+/** The permissions of one client at one moment. */
+export class Access {
+  readonly #options: AccessOptions
+  /** A fetch checks the same topic for each of its partitions. */
+  #last: { readonly type: ResourceTypeName; readonly name: string; readonly mask: number } | null = null
+
+  constructor(options: AccessOptions) {
+    this.#options = options
+  }
+
+  /** Its identity changes whenever an ACL changes. */
+  get version(): object {
+    return this.#options.acls
+  }
+
+  /** For a resource that the client named: a denial goes to the audit log. */
+  check(operation: OperationName, type: ResourceTypeName, name: string = CLUSTER_NAME): boolean {
+    if (this.allows(operation, type, name)) return true
+    this.#options.onDenied({ operation, resourceType: type, resourceName: name })
+    return false
+  }
+
+  /** For filtering a list, or trying one of several sufficient permissions: nothing is logged. */
+  allows(operation: OperationName, type: ResourceTypeName, name: string = CLUSTER_NAME): boolean {
+    return (this.operations(type, name) & operationBit(operation)) !== 0
+  }
+
+  /** The allowed operations as a bit mask. */
+  operations(type: ResourceTypeName, name: string = CLUSTER_NAME): number {
+    if (this.#last?.type === type && this.#last.name === name) return this.#last.mask
+    const { scope } = this.#options
+    const inScope = scope === undefined ? EVERY_OPERATION : scopeOperations(scope, type, name)
+    const mask = inScope & this.#byAcls(type, name)
+    this.#last = { type, name, mask }
+    return mask
+  }
+
+  /** Whether the client may write to some topic, existing or not (KIP-679). Linear in the number of ACLs. */
+  mayWriteSomeTopic(): boolean {
+    const { acls, subject, scope } = this.#options
+    const write = operationBit('WRITE')
+    if (scope?.topics.every((name) => (scopeOperations(scope, 'TOPIC', name) & write) === 0) === true)
+      return false
+    for (const name of representativeTopics(acls, subject))
+      if ((this.#byAcls('TOPIC', name) & write) !== 0) return true
+    return false
+  }
+
+  #byAcls(type: ResourceTypeName, name: string): number {
+    const { acls, isExempt, subject, withoutAcl } = this.#options
+    return isExempt ? EVERY_OPERATION : (aclOperations(acls, subject, type, name) ?? withoutAcl)
+  }
+}

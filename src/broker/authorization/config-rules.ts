@@ -1,0 +1,51 @@
+/** Authorization of the config APIs. Every resource type but topics and groups belongs to the cluster. */
+import type { Outcome } from '../../controller/concern.ts'
+import { GROUP_RESOURCE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
+import type { OperationName } from '../../security/acl.ts'
+import type { Access } from './authorizer.ts'
+import { CLUSTER_DENIED, GROUP_DENIED, perItem, TOPIC_DENIED } from './rule.ts'
+import type { Rules } from './rule.ts'
+
+interface Resource {
+  readonly resourceType: number
+  readonly resourceName: string
+}
+
+export const configRules: Rules<'DescribeConfigs' | 'AlterConfigs' | 'IncrementalAlterConfigs'> = {
+  DescribeConfigs: async ({ access }, request, next) => ({
+    results: await perItem(
+      request.resources,
+      (resource) => deny(access, 'DESCRIBE_CONFIGS', resource),
+      async (resources) => (await next({ ...request, resources })).results,
+    ),
+  }),
+
+  AlterConfigs: async ({ access }, request, next) => ({
+    responses: await perItem(
+      request.resources,
+      (resource) => deny(access, 'ALTER_CONFIGS', resource),
+      async (resources) => (await next({ ...request, resources })).responses,
+    ),
+  }),
+
+  IncrementalAlterConfigs: async ({ access }, request, next) => ({
+    responses: await perItem(
+      request.resources,
+      (resource) => deny(access, 'ALTER_CONFIGS', resource),
+      async (resources) => (await next({ ...request, resources })).responses,
+    ),
+  }),
+}
+
+function deny(
+  access: Access,
+  operation: OperationName,
+  { resourceType, resourceName }: Resource,
+): (Resource & Outcome & { configs: never[] }) | null {
+  const result = { resourceType, resourceName, configs: [] }
+  if (resourceType === TOPIC_RESOURCE)
+    return access.check(operation, 'TOPIC', resourceName) ? null : { ...result, ...TOPIC_DENIED }
+  if (resourceType === GROUP_RESOURCE)
+    return access.check(operation, 'GROUP', resourceName) ? null : { ...result, ...GROUP_DENIED }
+  return access.check(operation, 'CLUSTER') ? null : { ...result, ...CLUSTER_DENIED }
+}

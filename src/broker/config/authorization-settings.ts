@@ -1,0 +1,55 @@
+/** Settings of the authorizer and of client quotas. */
+import { booleanConfig, defineConfig, intConfig } from '../../metadata/config-table.ts'
+
+const STANDARD_AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
+
+export const authorizationSettingsShape = {
+  authorizerClassName: defineConfig(
+    {
+      name: 'authorizer.class.name',
+      fallback: '',
+      update: 'read-only',
+      documentation: "Set to the name of Kafka's StandardAuthorizer to enforce ACLs. No class is loaded.",
+    },
+    'string',
+    `${STANDARD_AUTHORIZER} or empty`,
+    (text) => (text === '' || text === STANDARD_AUTHORIZER ? text : undefined),
+  ),
+  superUsers: defineConfig(
+    {
+      name: 'super.users',
+      fallback: '',
+      update: 'read-only',
+      documentation: 'Principals to which ACLs do not apply.',
+    },
+    'string',
+    'principals separated by semicolons, such as User:admin;User:ops',
+    (text): readonly string[] | undefined => {
+      const principals = text
+        .split(';')
+        .map((part) => part.trim())
+        .filter((part) => part !== '')
+      return principals.every((principal) => principal.includes(':')) ? principals : undefined
+    },
+  ),
+  allowEveryoneIfNoAclFound: booleanConfig({
+    name: 'allow.everyone.if.no.acl.found',
+    fallback: 'false',
+    update: 'read-only',
+    documentation: 'Whether a resource without any ACL is open to every principal.',
+  }),
+  quotaWindowCount: intConfig({
+    name: 'quota.window.num',
+    min: 1,
+    fallback: '11',
+    update: 'read-only',
+    documentation: 'An idle client can use the quota of this many windows, less one, in a burst.',
+  }),
+  quotaWindowSeconds: intConfig({
+    name: 'quota.window.size.seconds',
+    min: 1,
+    fallback: '1',
+    update: 'read-only',
+    documentation: 'Length of a quota window, and the longest delay that request_percentage causes.',
+  }),
+} as const

@@ -1,0 +1,23 @@
+/** A principal in the fields of a Forward request, and back. */
+import type { RequestInputOf, RequestOf } from '../../protocol/apis.ts'
+import { nameOfCode, Operation } from '../../security/acl.ts'
+import type { Principal } from '../../security/principal.ts'
+
+/** The first version of Forward with a principal. A broker that lacks it enforces neither ACLs nor scopes. */
+export const PRINCIPAL_SINCE_VERSION = 1
+
+export function principalFields({
+  name,
+  scope,
+}: Principal): Pick<RequestInputOf<'Forward'>, 'user' | 'scope'> {
+  if (scope === undefined) return { user: name, scope: null }
+  const { topics, groups, transactionalIds = [] } = scope
+  const operations = scope.operations.map((operation) => Operation[operation])
+  return { user: name, scope: { topics, groups, transactionalIds, operations } }
+}
+
+export function principalOf({ user, scope }: RequestOf<'Forward'>): Principal {
+  if (scope === null) return { name: user }
+  const operations = scope.operations.flatMap((code) => nameOfCode(Operation, code) ?? [])
+  return { name: user, scope: { ...scope, operations } }
+}

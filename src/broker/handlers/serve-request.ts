@@ -1,0 +1,33 @@
+/**
+ * The only caller of handlers, for direct and forwarded requests: quotas, then authorization, then the handler and the audit
+ * log. Each step calls the next synchronously, so pipelined requests keep their order.
+ */
+import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
+import { auditChanges, isAudited } from '../authorization/change-audit.ts'
+import type { Served } from '../authorization/rule.ts'
+import type { BrokerServices, RequestContext } from '../services.ts'
+import { declarationOf } from './index.ts'
+
+export function serveRequest(
+  services: BrokerServices,
+  api: ClientApiName,
+  request: RequestOf<ClientApiName>,
+  context: RequestContext,
+): Served<ClientApiName> {
+  if (services.image().quotas.size === 0) return authorizeAndHandle(services, api, request, context)
+  return services.quotas.meter(api, context, (limited) => authorizeAndHandle(services, api, request, limited))
+}
+
+function authorizeAndHandle(
+  services: BrokerServices,
+  api: ClientApiName,
+  request: RequestOf<ClientApiName>,
+  context: RequestContext,
+): Served<ClientApiName> {
+  const { handle, authorize } = declarationOf(api)
+  const access = services.authorizer.accessOf(context, api)
+  if (access === null && !isAudited(services, context)) return handle(services, request, context)
+  const next = (allowed: RequestOf<ClientApiName>): Served<ClientApiName> =>
+    auditChanges(services.logger, api, allowed, context, handle(services, allowed, context))
+  return access === null ? next(request) : authorize({ access, services, context }, request, next)
+}

@@ -1,0 +1,141 @@
+/**
+ * Enforces client quotas. A request is charged on the broker that handles it, whichever way it arrived (docs/faults.md X31).
+ * A client over its quota gets its response at once, with `throttle_time_ms`, and its connection is muted for that long
+ * (KIP-219).
+ */
+import type { Clock } from '../../env/index.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { apis } from '../../protocol/apis.ts'
+import type { ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
+import type { Shape } from '../../protocol/schema/fields.ts'
+import { hasVersion } from '../../protocol/schema/versions.ts'
+import { findQuota } from '../../security/quota.ts'
+import type { QuotaKey } from '../../security/quota.ts'
+import { RateAccounts } from '../../security/rate-accounts.ts'
+import type { Rate } from '../../security/rate-accounts.ts'
+import type { Served } from '../authorization/rule.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import type { RequestContext } from '../services.ts'
+
+type Response = ResponseInputOf<ClientApiName> | null
+
+/** One percent of the event loop, in ms per second. */
+const MS_PER_PERCENT = 10
+/** A flat charge for the work outside the handler: reading, decoding, encoding and sending. */
+const REQUEST_OVERHEAD_MS = 0.05
+/** As `answerBytesMax`: not even one batch. */
+const NO_RECORDS = -1
+
+/** The rates of a client, and the inputs from which they were derived. */
+interface ClientRates {
+  readonly quotas: ClusterImage['quotas']
+  readonly user: string
+  readonly clientId: string | null
+  readonly produce: Rate | null
+  readonly fetch: Rate | null
+  readonly time: Rate | null
+}
+
+export class ClientQuotas {
+  readonly #clock: Clock
+  readonly #image: () => ClusterImage
+  readonly #windowMs: number
+  readonly #accounts: RateAccounts
+  readonly #ratesByChannel = new WeakMap<object, ClientRates>()
+
+  constructor(clock: Clock, config: BrokerConfig, image: () => ClusterImage) {
+    this.#clock = clock
+    this.#image = image
+    this.#windowMs = config.quotaWindowSeconds * 1000
+    this.#accounts = new RateAccounts(
+      clock,
+      Math.max(1, config.quotaWindowCount - 1) * config.quotaWindowSeconds,
+    )
+  }
+
+  /** Calls `handle` synchronously, and charges the client for the request. */
+  meter(
+    api: ClientApiName,
+    context: RequestContext,
+    handle: (context: RequestContext) => Served<ClientApiName>,
+  ): Served<ClientApiName> {
+    const rates = this.#ratesOf(context)
+    const produce = api === 'Produce' ? rates.produce : null
+    const fetch = api === 'Fetch' ? rates.fetch : null
+    // ApiVersions precedes authentication, so all clients would share one account for it.
+    const time = api === 'ApiVersions' ? null : rates.time
+    if (produce === null && fetch === null && time === null) return handle(context)
+
+    const startMs = this.#clock.monotonicMs()
+    const served = handle(fetch === null ? context : this.#limitFetch(context, fetch))
+    const chargedMs = this.#clock.monotonicMs()
+    const requestDelayMs = Math.max(
+      this.#charge(produce, context.requestBytes),
+      Math.min(this.#charge(time, chargedMs - startMs + REQUEST_OVERHEAD_MS), this.#windowMs),
+    )
+    // Before the response, because pipelined requests do not wait for it.
+    if (requestDelayMs > 0) context.connection.mute(this.#clock, requestDelayMs)
+
+    const finish = (response: Response): Response => {
+      const fetchDelayMs =
+        fetch === null ? 0 : this.#charge(fetch, fetchedBytes(response as ResponseInputOf<'Fetch'>))
+      if (fetchDelayMs > 0) context.connection.mute(this.#clock, fetchDelayMs)
+      const elapsedMs = Math.floor(this.#clock.monotonicMs() - chargedMs)
+      const throttleTimeMs = Math.max(fetchDelayMs, requestDelayMs - elapsedMs)
+      const isReported = response !== null && throttleTimeMs > 0 && hasThrottleField(api, context.apiVersion)
+      return isReported ? { ...response, throttleTimeMs } : response
+    }
+    return served instanceof Promise ? served.then(finish) : finish(served)
+  }
+
+  #charge(rate: Rate | null, amount: number): number {
+    return rate === null ? 0 : this.#accounts.charge(rate, amount)
+  }
+
+  /** A client in debt gets no records, even on a new connection. Otherwise one response holds at most one burst. */
+  #limitFetch(context: RequestContext, rate: Rate): RequestContext {
+    const bytesMax = this.#charge(rate, 0) > 0 ? NO_RECORDS : this.#accounts.burstOf(rate)
+    return { ...context, answerBytesMax: Math.min(context.answerBytesMax, bytesMax) }
+  }
+
+  #ratesOf({ channel, principal: { name: user }, clientId }: RequestContext): ClientRates {
+    const { quotas } = this.#image()
+    const cached = this.#ratesByChannel.get(channel)
+    if (cached?.quotas === quotas && cached.user === user && cached.clientId === clientId) return cached
+    const rateOf = (key: QuotaKey, scale = 1): Rate | null => {
+      const quota = findQuota(quotas, key, user, clientId ?? '')
+      if (quota === null) return null
+      return {
+        account: quota.account,
+        overflowAccount: `${key} ${quota.limit} ${user}`,
+        perSecond: quota.limit * scale,
+      }
+    }
+    const rates = {
+      quotas,
+      user,
+      clientId,
+      produce: rateOf('producer_byte_rate'),
+      fetch: rateOf('consumer_byte_rate'),
+      time: rateOf('request_percentage', MS_PER_PERCENT),
+    }
+    this.#ratesByChannel.set(channel, rates)
+    return rates
+  }
+}
+
+function fetchedBytes({ responses }: ResponseInputOf<'Fetch'>): number {
+  let bytes = 0
+  for (const { partitions } of responses) {
+    for (const { records } of partitions) {
+      for (const chunk of records instanceof Uint8Array ? [records] : (records ?? [])) bytes += chunk.length
+    }
+  }
+  return bytes
+}
+
+function hasThrottleField(api: ClientApiName, version: number): boolean {
+  const shape: Shape = apis[api].response.shape
+  const field = shape['throttleTimeMs']
+  return field !== undefined && hasVersion(field.versions, version)
+}

@@ -1,0 +1,118 @@
+/**
+ * Evaluates ACLs as Kafka's StandardAuthorizer does, and token scopes. A set of operations is a bit mask indexed by
+ * operation code, as in the protocol's authorized-operations fields (KIP-430).
+ */
+import {
+  Operation,
+  patternKey,
+  PatternType,
+  Permission,
+  ResourceType,
+  WILDCARD,
+  WILDCARD_PRINCIPAL,
+} from './acl.ts'
+import type { Acl, AclIndex, OperationName, PatternAcls, ResourceTypeName } from './acl.ts'
+import type { PrincipalScope } from './principal.ts'
+
+export const EVERY_OPERATION = -1
+
+/** A client as ACLs name it. */
+export interface Subject {
+  readonly principal: string
+  /** The spellings of its address. */
+  readonly hosts: readonly string[]
+}
+
+export function operationBit(operation: OperationName): number {
+  return maskOf(Operation[operation])
+}
+
+const IMPLY_DESCRIBE =
+  operationBit('READ') | operationBit('WRITE') | operationBit('DELETE') | operationBit('ALTER')
+
+/** Completes a prefix to a name that no longer pattern matches. */
+const UNNAMED = '\0'
+
+/**
+ * The operations that ACLs allow on a resource. Takes two lookups, plus one for each prefix length in use.
+ *
+ * @returns Null if no ACL applies to the resource, for any principal.
+ */
+export function aclOperations(
+  acls: AclIndex,
+  subject: Subject,
+  type: ResourceTypeName,
+  name: string,
+): number | null {
+  const patterns = matchingPatterns(acls, ResourceType[type], name)
+  if (patterns.length === 0) return null
+  let allowed = 0
+  let denied = 0
+  for (const pattern of patterns) {
+    for (const acl of aclsOf(pattern, subject)) {
+      if (acl.host !== WILDCARD && !subject.hosts.includes(acl.host)) continue
+      if (acl.permissionType === Permission.ALLOW) allowed |= maskOf(acl.operation)
+      else denied |= maskOf(acl.operation)
+    }
+  }
+  return withImplied(allowed) & ~denied
+}
+
+/** One name for each topic pattern with an ACL for the subject, and one that only the wildcard matches. */
+export function* representativeTopics(acls: AclIndex, subject: Subject): IterableIterator<string> {
+  yield UNNAMED
+  for (const pattern of acls.byPattern.values()) {
+    const [acl] = aclsOf(pattern, subject)
+    if (acl?.resourceType !== ResourceType.TOPIC) continue
+    yield acl.patternType === PatternType.PREFIXED ? acl.resourceName + UNNAMED : acl.resourceName
+  }
+}
+
+/** The operations that a token allows on a resource. */
+export function scopeOperations(scope: PrincipalScope, type: ResourceTypeName, name: string): number {
+  const patterns: Partial<Record<ResourceTypeName, readonly string[]>> = {
+    TOPIC: scope.topics,
+    GROUP: scope.groups,
+    TRANSACTIONAL_ID: scope.transactionalIds ?? [],
+  }
+  const isListed = (patterns[type] ?? []).some((pattern) =>
+    pattern.endsWith(WILDCARD) ? name.startsWith(pattern.slice(0, -1)) : name === pattern,
+  )
+  return isListed ? withImplied(scope.operations.reduce((mask, each) => mask | operationBit(each), 0)) : 0
+}
+
+/** An address as given and, for IPv6, as Java prints it: ACLs written for Kafka spell `::1` as `0:0:0:0:0:0:0:1`. */
+export function hostSpellings(address: string): readonly string[] {
+  if (!address.includes('::')) return [address]
+  const [head = [], tail = []] = address.split('::').map((part) => (part === '' ? [] : part.split(':')))
+  const zeros = Array.from({ length: 8 - head.length - tail.length }, () => '0')
+  return [address, [...head, ...zeros, ...tail].join(':')]
+}
+
+function matchingPatterns({ byPattern, prefixLengths }: AclIndex, type: number, name: string): PatternAcls[] {
+  const found = [
+    byPattern.get(patternKey(type, PatternType.LITERAL, name)),
+    byPattern.get(patternKey(type, PatternType.LITERAL, WILDCARD)),
+  ]
+  for (const length of prefixLengths.keys()) {
+    if (length <= name.length)
+      found.push(byPattern.get(patternKey(type, PatternType.PREFIXED, name.slice(0, length))))
+  }
+  return found.filter((pattern) => pattern !== undefined)
+}
+
+function aclsOf(pattern: PatternAcls, { principal }: Subject): readonly Acl[] {
+  return [...(pattern.get(principal) ?? []), ...(pattern.get(WILDCARD_PRINCIPAL) ?? [])]
+}
+
+function maskOf(operation: number): number {
+  return operation === Operation.ALL ? EVERY_OPERATION : 1 << operation
+}
+
+/** Only allowed operations imply others; denying READ does not deny DESCRIBE. */
+function withImplied(allowed: number): number {
+  const describe = (allowed & IMPLY_DESCRIBE) === 0 ? 0 : operationBit('DESCRIBE')
+  const describeConfigs =
+    (allowed & operationBit('ALTER_CONFIGS')) === 0 ? 0 : operationBit('DESCRIBE_CONFIGS')
+  return allowed | describe | describeConfigs
+}
