@@ -53,6 +53,16 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./security/token.ts')).tokenCommand(context),
   },
   {
+    name: 'acl',
+    summary: 'add, list and remove ACLs',
+    load: async (context) => (await import('./security/acl.ts')).aclCommand(context),
+  },
+  {
+    name: 'quota',
+    summary: 'set, list and remove client quotas',
+    load: async (context) => (await import('./security/quota.ts')).quotaCommand(context),
+  },
+  {
     name: 'produce',
     summary: 'write records from stdin or files to a topic',
     load: async (context) => (await import('./records/produce.ts')).produceCommand(context),

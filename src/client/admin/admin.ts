@@ -18,6 +18,10 @@ import type {
   ListGroupsOptions,
 } from './admin-group-types.ts'
 import * as groupOffsets from './admin-group-offsets.ts'
+import * as acls from './admin-acls.ts'
+import type { AclBinding, AclFilter } from './admin-acls.ts'
+import * as quotas from './admin-quotas.ts'
+import type { QuotaDescription, QuotaEntity, QuotaLimits } from './admin-quotas.ts'
 import * as features from './admin-features.ts'
 import type { FeatureDescription, UpdateFeaturesOptions } from './admin-features.ts'
 import * as users from './admin-users.ts'
@@ -303,6 +307,39 @@ export class Admin {
    */
   deleteUser(name: string, options: UserOptions = {}): Promise<void> {
     return users.deleteUser(this.#requests, name, options)
+  }
+
+  /**
+   * Creates ACLs. Creating one that exists is not an error.
+   *
+   * @throws {ClientError} `SECURITY_DISABLED` if the broker has no authorizer.
+   */
+  createAcls(bindings: readonly AclBinding[], options: AdminOptions = {}): Promise<void> {
+    return acls.createAcls(this.#requests, bindings, options)
+  }
+
+  /** Lists the ACLs that match the filter; by default all. */
+  describeAcls(filter: AclFilter = {}, options: AdminOptions = {}): Promise<Required<AclBinding>[]> {
+    return acls.describeAcls(this.#requests, filter, options)
+  }
+
+  /** Deletes the ACLs that match any of the filters, and returns them. The filter `{}` matches all. */
+  deleteAcls(filters: readonly AclFilter[], options: AdminOptions = {}): Promise<Required<AclBinding>[]> {
+    return acls.deleteAcls(this.#requests, filters, options)
+  }
+
+  /** Lists the quotas of the entities that include the given user and client id; by default all. */
+  describeQuotas(filter: QuotaEntity = {}, options: AdminOptions = {}): Promise<QuotaDescription[]> {
+    return quotas.describeQuotas(this.#requests, filter, options)
+  }
+
+  /** Sets the given quotas of an entity, and removes those that are null. */
+  alterQuotas(
+    entity: QuotaEntity,
+    limits: Partial<QuotaLimits>,
+    options: ValidatingOptions = {},
+  ): Promise<void> {
+    return quotas.alterQuotas(this.#requests, entity, limits, options)
   }
 
   /** Lists the features that a broker supports, with the levels finalized in the cluster. */

@@ -1,0 +1,124 @@
+/** `millrace quota`: set, list and remove client quotas. */
+import { Command, InvalidArgumentError, Option } from 'commander'
+import type { QuotaDescription, QuotaEntity, QuotaLimits } from '../../src/index.ts'
+import { parseSize } from '../arguments.ts'
+import type { OutputOptions } from '../cluster/broker.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
+import type { Column } from '../terminal/output.ts'
+
+/** The limit flags are numbers for `set`, and switches for `remove`. */
+interface Options extends OutputOptions {
+  readonly user?: string
+  readonly defaultUser?: boolean
+  readonly clientId?: string
+  readonly defaultClientId?: boolean
+  readonly produce?: number | true
+  readonly fetch?: number | true
+  readonly requestPercentage?: number | true
+}
+
+const NO_LIMITS: QuotaLimits = { producerByteRate: null, consumerByteRate: null, requestPercentage: null }
+
+const COLUMNS: readonly Column<QuotaDescription>[] = [
+  { name: 'user', title: 'USER', value: ({ user }) => nameCell(user) },
+  { name: 'clientId', title: 'CLIENT ID', value: ({ clientId }) => nameCell(clientId) },
+  { name: 'producerByteRate', title: 'PRODUCE B/S', value: (row) => row.producerByteRate },
+  { name: 'consumerByteRate', title: 'FETCH B/S', value: (row) => row.consumerByteRate },
+  { name: 'requestPercentage', title: 'REQUEST %', value: (row) => row.requestPercentage },
+]
+
+export function quotaCommand(context: Context): Command {
+  const set = subcommand('set', 'set quotas, which apply per broker')
+    .option('--produce <size>', 'bytes produced per second, such as 10MiB', parseSize)
+    .option('--fetch <size>', 'bytes fetched per second', parseSize)
+    .option('--request-percentage <percent>', "share of the broker's request handling time", parsePercent)
+    .action(async (options: Options) => {
+      const limits = limitsOf(options)
+      if (limits === null)
+        throw new CommandError(
+          EXIT.usage,
+          'Cannot set quotas: no limit is given',
+          'Pass --produce, --fetch or --request-percentage',
+        )
+      await alter(context, options, limits)
+      await context.out.line('Set the quotas')
+    })
+
+  const list = addOutputOption(subcommand('list', 'list quotas')).action((options: Options) =>
+    withClient(context, options, async (client) => {
+      const rows = await client.admin().describeQuotas(entityOf(options))
+      await printRows(context.out, outputFormat(options.output, context.out), COLUMNS, rows)
+    }),
+  )
+
+  const remove = subcommand('remove', 'remove all quotas of a user or client ID, or the given ones')
+    .option('--produce', 'remove the produce quota')
+    .option('--fetch', 'remove the fetch quota')
+    .option('--request-percentage', 'remove the request quota')
+    .action(async (options: Options) => {
+      await alter(context, options, limitsOf(options) ?? NO_LIMITS)
+      await context.out.line('Removed the quotas')
+    })
+
+  return new Command('quota')
+    .description('Set, list and remove client quotas.')
+    .addCommand(set)
+    .addCommand(list)
+    .addCommand(remove)
+}
+
+function subcommand(name: string, description: string): Command {
+  const command = new Command(name)
+    .description(description)
+    .option('--user <name>', 'one user')
+    .addOption(new Option('--default-user', 'each user without its own quota').conflicts('user'))
+    .option('--client-id <id>', 'one client ID')
+    .addOption(
+      new Option('--default-client-id', 'each client ID without its own quota').conflicts('clientId'),
+    )
+  return addConnectOptions(command)
+}
+
+function alter(context: Context, options: Options, limits: Partial<QuotaLimits>): Promise<void> {
+  const entity = entityOf(options)
+  if (entity.user === undefined && entity.clientId === undefined)
+    throw new CommandError(
+      EXIT.usage,
+      'Cannot alter quotas: no user or client ID is given',
+      'Pass --user, --client-id, --default-user or --default-client-id',
+    )
+  return withClient(context, options, (client) => client.admin().alterQuotas(entity, limits))
+}
+
+function entityOf({ user, defaultUser, clientId, defaultClientId }: Options): QuotaEntity {
+  return {
+    // Quotas name a user without the prefix that ACLs have.
+    user: defaultUser === true ? null : user?.replace(/^User:/, ''),
+    clientId: defaultClientId === true ? null : clientId,
+  }
+}
+
+function limitsOf(options: Options): Partial<QuotaLimits> | null {
+  const flags = {
+    producerByteRate: options.produce,
+    consumerByteRate: options.fetch,
+    requestPercentage: options.requestPercentage,
+  }
+  const given = Object.entries(flags).filter(([, value]) => value !== undefined)
+  return given.length === 0
+    ? null
+    : Object.fromEntries(given.map(([name, value]) => [name, value === true ? null : value]))
+}
+
+function nameCell(name: string | null | undefined): string | null {
+  return name === null ? '<default>' : (name ?? null)
+}
+
+function parsePercent(text: string): number {
+  if (/^\d+(\.\d+)?$/.test(text) && Number(text) > 0) return Number(text)
+  throw new InvalidArgumentError('Expected a positive number such as 25 or 0.5.')
+}
