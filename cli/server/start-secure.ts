@@ -58,8 +58,9 @@ export async function prepareSecureStart({
     (user) => user !== '',
   )
   const defaults = Object.entries(security.settings).filter(([key]) => !given.has(key))
+  const tokenSecrets = given.get('sasl.token.secrets') ?? security.settings['sasl.token.secrets']!
   return {
-    security,
+    security: { ...security, settings: { ...security.settings, 'sasl.token.secrets': tokenSecrets } },
     set: new Map([
       ['listener.security.protocol.map', protocols.join(',')],
       ['super.users', superUsers.join(';')],
@@ -120,7 +121,7 @@ export async function writeClientAccess(
 /** Does not change the current profile, or replace one that the user created. */
 async function saveProfile(
   context: Context,
-  { caFile, username, password }: LocalSecurity,
+  { caFile, username, password, settings }: LocalSecurity,
   bootstrap: string,
 ): Promise<string> {
   const store = await ProfileStore.load(context)
@@ -132,6 +133,7 @@ async function saveProfile(
     tls: true,
     tlsCa: caFile,
     saslMechanism: MECHANISM,
+    tokenSecret: settings['sasl.token.secrets']?.split(',')[0]?.trim(),
     username,
     password,
   })
