@@ -59,7 +59,7 @@ export function adminOptions(security: TestSecurity | undefined): Partial<NodeCl
   return {
     tls: { ca },
     sasl: { mechanism: 'SCRAM-SHA-256', username, password },
-  } as Partial<NodeClientOptions>
+  }
 }
 
 export function requireSecurity(security: TestSecurity | undefined): TestSecurity {

@@ -94,7 +94,7 @@ describe('Kafka’s keys', () => {
     ['listeners=OUT://:1', 'has no security protocol'],
     ['listener.security.protocol.map=ANI:SSL', 'listener any has no security protocol'],
     ['advertised.listeners=SSL://a:1', 'no listener named SSL'],
-    ['authorizer.class.name=x.Y', 'ACLs are not supported'],
+    ['authorizer.class.name=x.Y', 'StandardAuthorizer'],
     ['security.inter.broker.protocol=SSL\ncontroller.quorum.voters=2@a:1', 'no listener matches'],
     ['listener.name.out.ssl.client.auth=yes', 'none or requested or required'],
     ['principal.builder.class=x.Y', 'would not be enforced'],

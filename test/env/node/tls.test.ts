@@ -8,6 +8,7 @@ import { lengthPrefix } from '../../../src/env/length-prefix.ts'
 import { nodeEnv } from '../../../src/env/node/index.ts'
 import { SocketWriter } from '../../../src/env/node/socket-writer.ts'
 import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
+import { subjectOf } from '../../../src/env/node/tls/subject.ts'
 import { needsRandomMask } from '../../../src/env/node/websocket-mask.ts'
 import type { ListenTls, TlsOptions } from '../../../src/env/tls.ts'
 
@@ -192,4 +193,11 @@ it('masks WebSocket frames randomly on unencrypted connections beyond loopback',
     expect(await echo('ws', undefined, Buffer.alloc(size, 'abc'))).toBe(true)
   const requests = write.mock.calls.filter((_, index) => index % 2 === 0)
   expect(new Set(requests.map(([[frame]]) => String(frame!.subarray(0, 4)))).size).toBe(5)
+})
+
+it('formats a subject as X500Principal.getName does in Java', () => {
+  const subject = 'C=DE\nO=A\\, B\nDC=d\nstreet=s\nCN=x=y#z + UID=u\nemailAddress=a@example.com'
+  expect(subjectOf({ subject })).toBe(
+    '1.2.840.113549.1.9.1=#160d61406578616d706c652e636f6d,CN=x\\=y\\#z+UID=u,STREET=s,DC=d,O=A\\, B,C=DE',
+  )
 })
