@@ -12,6 +12,7 @@ import type { Consumer, ConsumerRecord, Producer } from '../../src/index.ts'
 import { Librdkafka } from './librdkafka.ts'
 import { checkLogs, formatFaults, LogHistory } from './log-checker.ts'
 import type { LogFault, LogRead, ReadRecord, SentRecord } from './log-checker.ts'
+import { securityMode } from './security-mode.ts'
 
 export interface ClusterLoadOptions {
   readonly seed: number
@@ -116,6 +117,7 @@ export class ClusterLoad {
     const retry = { initialRetryTime: 20, maxRetryTime: 200, retries: 100_000 }
     const kafka = new Kafka({
       brokers: [...bootstrap],
+      ...securityMode?.kafkajs,
       logLevel: logLevel.WARN,
       logCreator: () => (entry) => log(`${entry.namespace}: ${JSON.stringify(entry.log)}`),
       retry,
@@ -167,6 +169,7 @@ export class ClusterLoad {
   writeWithLibrdkafka(name: string, python: string, bootstrap: readonly string[]): void {
     const rdkafka = new Librdkafka(python, {
       'bootstrap.servers': bootstrap.join(','),
+      ...securityMode?.librdkafka,
       'enable.idempotence': true,
       'max.in.flight.requests.per.connection': 1,
       'linger.ms': 0,

@@ -14,6 +14,7 @@ import { BrokerProcess } from './broker-process.ts'
 import { knowEachOther } from './every-broker.ts'
 import { reservePorts } from './free-ports.ts'
 import type { Namespaces } from './namespaces.ts'
+import { securityMode } from './security-mode.ts'
 import { TcpProxy } from './tcp-proxy.ts'
 
 export interface ClusterProcessesOptions {
@@ -114,6 +115,7 @@ export class ClusterProcesses {
             'controller.quorum.voters': voters.join(','),
             ...(advertised === undefined ? {} : { 'advertised.listeners': `any://127.0.0.1:${advertised}` }),
             ...(namespaces === null ? {} : { 'cluster.secret': SECRET }),
+            ...securityMode?.settings,
             ...settings,
           },
         })
@@ -243,7 +245,9 @@ interface Links {
 
 async function openLinks(ports: readonly number[]): Promise<Links> {
   // Brokers know from each other where clients find them, and would go there once their own links are cut.
-  const clients = await Promise.all(ports.map((port) => TcpProxy.open(port, 0, PEER_SUBPROTOCOL)))
+  const clients = await Promise.all(
+    ports.map((port) => TcpProxy.open(port, 0, securityMode?.peerSignature ?? PEER_SUBPROTOCOL)),
+  )
   const between: PeerLink[] = []
   for (const from of ports.keys())
     for (const [to, port] of ports.entries())

@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { nodeEnv } from '../../src/env/node/index.ts'
 import type { ResponseOf } from '../../src/protocol/apis.ts'
 import { RawClient } from './raw-client.ts'
+import { securityMode } from './security-mode.ts'
 
 const METADATA_VERSION = 12
 const ASKING = { timeoutMs: 2000, messageBytesMax: 2 ** 24, sendHighWaterBytes: 2 ** 20 }
@@ -81,8 +82,12 @@ async function ask(
   try {
     let client = clients.get(address)
     if (client === undefined) {
-      client = new RawClient(await nodeEnv().network.connect(`tcp://${address}`, ASKING))
+      client = new RawClient(
+        await nodeEnv().network.connect(`tcp://${address}`, { ...ASKING, tls: securityMode?.tls }),
+      )
       clients.set(address, client)
+      if (securityMode !== undefined)
+        await Promise.race([securityMode.logIn(client), pause(ANSWER_MS_MAX, null, { ref: false })])
     }
     const late = pause(ANSWER_MS_MAX, null, { ref: false })
     const request = { topics: topics.map((name) => ({ name })) }
