@@ -6,6 +6,7 @@ import { findClusterTargets } from './cluster-targets.ts'
 import { findComparisonTargets } from './comparison-targets.ts'
 import { formatNumber } from './format.ts'
 import type { Report } from './report.ts'
+import { findSecurityTargets } from './security-targets.ts'
 import { atLeast, below, type Reader, type TargetResult } from './target.ts'
 
 /** The machine's limits that writing is held against; they are measured in the same rounds. */
@@ -29,6 +30,7 @@ export function findTargets(report: Report): TargetResult[] {
     ...startTargets(get),
     ...memoryTargets(report, get),
     ...openTargets(get),
+    ...findSecurityTargets(get),
     ...findClusterTargets(report, get),
     ...findComparisonTargets(report.cases),
   ]

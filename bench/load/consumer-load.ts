@@ -2,7 +2,7 @@
  * The load generator for reading: the product's own consumer, batch by batch. Every value is touched and its length
  * added up; checksums of batches are verified, as they are by default.
  */
-import { Client, type Consumer, type GroupConsumer } from '../../src/index.ts'
+import { Client, type Consumer, type GroupConsumer, type NodeClientOptions } from '../../src/index.ts'
 import { timed, type LoadResult } from '../usage.ts'
 
 export interface ConsumeWork {
@@ -15,11 +15,11 @@ export interface ConsumeWork {
   readonly group: string | null
 }
 
-/** @param bootstrap - Of the broker; the scheme chooses the transport. */
-export async function consumerLoad(bootstrap: string): Promise<{
+/** @param target - Client options, or only the address; its scheme chooses the transport. */
+export async function consumerLoad(target: string | NodeClientOptions): Promise<{
   run(work: ConsumeWork): Promise<LoadResult>
 }> {
-  const client = new Client({ bootstrap })
+  const client = new Client(typeof target === 'string' ? { bootstrap: target } : target)
   await client.connect()
   return {
     run: async ({ topic, records, passes, group }) => {

@@ -4,7 +4,7 @@
  * Records are made once and sent again and again: what is measured is the way of a record, not the making of values.
  * Values come from a fixed generator and by default do not compress.
  */
-import { Client, type Producer, type ProducerRecord } from '../../src/index.ts'
+import { Client, type Producer, type ProducerRecord, type NodeClientOptions } from '../../src/index.ts'
 import { patternedBytes } from '../limits/pattern.ts'
 import { timed, type LoadResult } from '../usage.ts'
 import { createTopic, deleteTopic, requireInSync, type TopicSpec } from './topics.ts'
@@ -24,14 +24,14 @@ const CHUNK_BYTES = 2 ** 20
 /** Calls of `sendAll` under way: as many bytes as the bare limits have that producing is held against. */
 export const CHUNKS_IN_FLIGHT = 4
 
-/** @param bootstrap - Of the broker; the scheme chooses the transport. */
-export async function producerLoad(bootstrap: string): Promise<{
+/** @param target - Client options, or only the address; its scheme chooses the transport. */
+export async function producerLoad(target: string | NodeClientOptions): Promise<{
   prepare(spec: ProducerSpec): Promise<void>
   attach(spec: ProducerSpec): Promise<void>
   run(work: ProduceWork): Promise<LoadResult>
   remove(): Promise<void>
 }> {
-  const client = new Client({ bootstrap })
+  const client = new Client(typeof target === 'string' ? { bootstrap: target } : target)
   await client.connect()
   let spec: ProducerSpec | null = null
   let producer: Producer | null = null
