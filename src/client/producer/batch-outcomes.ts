@@ -158,7 +158,9 @@ export class BatchOutcomes {
   }
 
   #tooLarge(queue: PartitionQueue, batch: ProducerBatch, error: ClientError): void {
-    if (batch.recordCount < 2 || batch.mayBeInLog) {
+    // In a transaction, halves of a batch that was written after all are out of sequence, which aborts it.
+    const mayDuplicate = batch.mayBeInLog && this.#config.transactions === null
+    if (batch.recordCount < 2 || mayDuplicate) {
       this.fail(queue, batch, error)
       return
     }
