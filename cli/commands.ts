@@ -33,6 +33,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./group/group.ts')).groupCommand(context),
   },
   {
+    name: 'transaction',
+    summary: 'list, describe and abort transactions',
+    load: async (context) => (await import('./transaction/transaction.ts')).transactionCommand(context),
+  },
+  {
     name: 'broker',
     summary: 'list, describe and decommission brokers',
     load: async (context) => (await import('./cluster/broker.ts')).brokerCommand(context),

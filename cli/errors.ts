@@ -154,6 +154,10 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ],
 
   ['GROUP_ID_NOT_FOUND', { exitCode: EXIT.notFound, advice: 'List the groups with `millrace group list`' }],
+  [
+    'TRANSACTIONAL_ID_NOT_FOUND',
+    { exitCode: EXIT.notFound, advice: 'List the IDs with `millrace transaction list`' },
+  ],
   ['INVALID_GROUP_ID', { exitCode: EXIT.usage, advice: 'A group name must not be empty' }],
   [
     'NON_EMPTY_GROUP',

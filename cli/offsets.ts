@@ -1,5 +1,5 @@
 /** Resolves topics to their partitions' offset ranges, and positions given on the command line to offsets. */
-import type { AdminOptions, Client, TopicPartition } from '../src/index.ts'
+import type { AdminOptions, Client, ListOffsetsOptions, TopicPartition } from '../src/index.ts'
 import type { Position } from './arguments.ts'
 import { withTopic } from './connect.ts'
 import { CommandError } from './errors.ts'
@@ -33,7 +33,7 @@ export async function selectPartitions(
 export async function listRanges(
   client: Client,
   partitions: readonly TopicPartition[],
-  options: AdminOptions = {},
+  options: ListOffsetsOptions = {},
 ): Promise<PartitionRange[]> {
   const list = (at: 'earliest' | 'latest') =>
     client.admin().listOffsets(

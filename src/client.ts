@@ -30,7 +30,7 @@ export type {
 export { GroupConsumer } from './client/group/group-consumer.ts'
 export type { PartitionLag, RunOptions } from './client/group/group-consumer.ts'
 export type { GroupConsumerOptions, GroupListener, Subscription } from './client/group/group-options.ts'
-export type { CommittedOffset, OffsetOptions, OffsetToCommit } from './client/group/offsets.ts'
+export type { CommittedOffset, GroupMetadata, OffsetOptions, OffsetToCommit } from './client/group/offsets.ts'
 export type { RecordHandler } from './client/group/workers.ts'
 export { keyPartitioner, murmur2 } from './client/producer/partitioner.ts'
 export type { Partitioner } from './client/producer/partitioner.ts'
@@ -44,6 +44,12 @@ export type {
   ProducerOptions,
   ProducerRecord,
 } from './client/producer/producer-options.ts'
+export type * from './client/admin/admin-transaction-types.ts'
+export type { TransformHandler, TransformOptions, TransformOutput } from './client/group/transform.ts'
+export { Transaction } from './client/transaction/transaction.ts'
+export type { TransactionState } from './client/transaction/transaction.ts'
+export { TransactionError } from './client/transaction/transaction-error.ts'
+export type { TransactionErrorKind } from './client/transaction/transaction-error.ts'
 export { bytes, json, text } from './client/serde.ts'
 export type { Deserializer, Payload, Serde, Serializer } from './client/serde.ts'
 export type { SetUserOptions, UserDescription, UserOptions } from './client/admin/admin-users.ts'

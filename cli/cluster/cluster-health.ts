@@ -4,7 +4,7 @@ import type { Client, LogDirDescription } from '../../src/index.ts'
 import type { OutputOptions } from './broker.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { codeOf } from '../errors.ts'
+import { codeOf, describeError } from '../errors.ts'
 import type { ExitCode } from '../exit-codes.ts'
 import { judge } from './health.ts'
 import type { Finding, Health, HealthFacts, HealthStatus } from './health.ts'
@@ -12,6 +12,7 @@ import { counted } from '../terminal/format.ts'
 import { addOutputOption, formatJson, jsonLine, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import type { Style } from '../terminal/terminal.ts'
+import { findStuckTransactions, STATE_TOPIC } from '../transaction/stuck-transactions.ts'
 
 /** What the process answers; 3 is, as for all commands, that no broker was reached. */
 const EXIT_CODES: Readonly<Record<HealthStatus, ExitCode>> = { healthy: 0, degraded: 1, unavailable: 2 }
@@ -39,7 +40,7 @@ export function healthCommand(context: Context): Command {
     .summary('check cluster health and suggest fixes')
     .description(
       'Check cluster health and suggest fixes. Exit code 0: healthy; 1: degraded, with missing ' +
-        'replicas or voters; 2: some partitions reject writes with acks=all, or there is no active ' +
+        'replicas or voters or a stuck transaction; 2: some partitions reject writes with acks=all, or there is no active ' +
         'controller; 3: no broker could be reached.',
     )
   addOutputOption(command)
@@ -48,7 +49,7 @@ export function healthCommand(context: Context): Command {
       context,
       options,
       async (client) => {
-        const health = judge(await facts(client))
+        const health = judge(await facts(context, client))
         context.exitCode = EXIT_CODES[health.status]
         await show(context, health, options)
       },
@@ -57,7 +58,7 @@ export function healthCommand(context: Context): Command {
   )
 }
 
-async function facts(client: Client): Promise<HealthFacts> {
+async function facts(context: Context, client: Client): Promise<HealthFacts> {
   const admin = client.admin()
   const options = { timeoutMs: CONTROLLER_TIMEOUT_MS }
   const quorum = await admin.describeQuorum(options).catch((error: unknown) => {
@@ -79,7 +80,21 @@ async function facts(client: Client): Promise<HealthFacts> {
       .filter(({ isFenced }) => !isFenced)
       .map(({ id }) => admin.describeLogDirs([id], options).catch((): LogDirDescription[] => [])),
   )
-  return { cluster, topics, minInsyncReplicas, quorum, reassignments, logDirs: logDirs.flat() }
+  const stuckTransactions = topics.some(({ name }) => name === STATE_TOPIC)
+    ? await findStuckTransactions(admin, topics, options).catch(async (error: unknown) => {
+        await context.err.note(`Cannot check for stuck transactions: ${describeError(error).message}`)
+        return undefined
+      })
+    : []
+  return {
+    cluster,
+    topics,
+    minInsyncReplicas,
+    quorum,
+    reassignments,
+    logDirs: logDirs.flat(),
+    stuckTransactions,
+  }
 }
 
 const COLUMNS: readonly Column<Finding>[] = [

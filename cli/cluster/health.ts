@@ -2,7 +2,7 @@
  * What is wrong with a cluster, in words, with what to do about it. Pure: facts in, findings out.
  *
  *   unavailable   some partition takes no records with acks=all, or nobody leads it, or nothing can be decided
- *   degraded      everything works, with fewer copies or votes than there should be
+ *   degraded      everything works, with fewer copies or votes than there should be; or a transaction is stuck
  */
 import type {
   BrokerDescription,
@@ -15,6 +15,7 @@ import type {
   TopicDescription,
 } from '../../src/index.ts'
 import { counted } from '../terminal/format.ts'
+import type { StuckTransaction } from '../transaction/stuck-transactions.ts'
 
 export interface HealthFacts {
   readonly cluster: ClusterDescription
@@ -26,6 +27,8 @@ export interface HealthFacts {
   readonly reassignments: readonly Reassignment[]
   /** Of the brokers that have answered. */
   readonly logDirs: readonly Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'>[]
+  /** Absent if the brokers could not report them. */
+  readonly stuckTransactions?: readonly StuckTransaction[] | undefined
 }
 
 export type HealthStatus = 'healthy' | 'degraded' | 'unavailable'
@@ -39,6 +42,7 @@ export type FindingName =
   | 'under-replicated'
   | 'broker-down'
   | 'voter-silent'
+  | 'stuck-transaction'
 
 export interface Finding {
   readonly status: Exclude<HealthStatus, 'healthy'>
@@ -94,6 +98,7 @@ export function judge(facts: HealthFacts): Health {
     ...underReplicated(partitions),
     ...down.map((broker) => brokerDown(broker, partitions)),
     ...(quorum === null ? [] : silentVoters(quorum)),
+    ...stuckTransactions(facts, partitions),
   ]
   const status = findings.some((one) => one.status === 'unavailable')
     ? 'unavailable'
@@ -194,6 +199,27 @@ function fullDisks({ logDirs }: HealthFacts, partitions: readonly Placed[]): rea
       advice:
         'Free disk space, or reduce retention, for example with `millrace topic alter TOPIC --config retention.ms=1d`',
       partitions: stuck.map(({ name }) => name),
+    },
+  ]
+}
+
+function stuckTransactions(facts: HealthFacts, partitions: readonly Placed[]): readonly Finding[] {
+  const stuck = facts.stuckTransactions ?? []
+  const names = new Set(stuck.map(({ topic, partition }) => `${topic}-${partition}`))
+  const found = partitions.filter(({ name }) => names.has(name))
+  if (found.length === 0) return []
+  const hanging = stuck.find(({ reason }) => reason === 'hanging')
+  const fix =
+    hanging === undefined
+      ? 'Restore the leaders and in-sync replicas of __transaction_state and of the partitions in the transaction'
+      : `Abort the hanging transaction with \`millrace transaction abort --topic ${hanging.topic} --partition ${hanging.partition} --start-offset ${hanging.transactionStartOffset!}\``
+  return [
+    {
+      status: 'degraded',
+      name: 'stuck-transaction',
+      message: `${subject(found, 'has', 'have')} a stuck last stable offset: read_committed consumers cannot advance`,
+      advice: `${fix}; see \`millrace transaction list --stuck\``,
+      partitions: found.map(({ name }) => name),
     },
   ]
 }

@@ -15,6 +15,7 @@ import { codeOf } from '../errors.ts'
 import { placeOf } from '../group/group-view.ts'
 import { selectPartitions } from '../offsets.ts'
 import {
+  addIsolationOption,
   addPrinterOptions,
   findStarts,
   openConsumer,
@@ -22,12 +23,12 @@ import {
   withConsumer,
   withReading,
 } from './reading.ts'
-import type { Reading } from './reading.ts'
+import type { IsolationOptions, Reading } from './reading.ts'
 import type { PrinterOptions } from './record-printer.ts'
 import { StopOffsets } from './stop-offsets.ts'
 import type { AnyConsumer } from './stop-offsets.ts'
 
-interface ConsumeOptions extends ConnectOptions, PrinterOptions {
+interface ConsumeOptions extends ConnectOptions, PrinterOptions, IsolationOptions {
   readonly from?: Position
   readonly until?: Position
   readonly count?: number
@@ -65,6 +66,7 @@ export function consumeCommand(context: Context): Command {
         'join a consumer group and commit the printed records; --from applies to partitions without a committed offset',
       ).conflicts('partitions'),
     )
+  addIsolationOption(command)
   addPrinterOptions(command)
   return addConnectOptions(command).action((topics: string[], options: ConsumeOptions) =>
     withReading(context, options, (reading) => consume(reading, [...new Set(topics)], options)),
@@ -72,7 +74,7 @@ export function consumeCommand(context: Context): Command {
 }
 
 async function consume(reading: Reading, topics: readonly string[], options: ConsumeOptions): Promise<void> {
-  const { context, client, signal } = reading
+  const { context, client, signal, isolation } = reading
   const { group, from = { kind: 'beginning' }, count = Infinity } = options
   const partitions: TopicPartition[] = []
   for (const topic of topics)
@@ -83,7 +85,7 @@ async function consume(reading: Reading, topics: readonly string[], options: Con
   const consumer =
     group === undefined
       ? await openConsumer(reading, await findStarts(reading, partitions, from), scope)
-      : client.consumer({ group, topics, from: toClientPosition(from), commit: 'manual' })
+      : client.consumer({ group, isolation, topics, from: toClientPosition(from), commit: 'manual' })
   await withConsumer(context, consumer, async () => {
     await consumer.ready({ signal })
     // Store where a new group starts. Otherwise each run with `--from latest` would skip to a new end.

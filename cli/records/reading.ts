@@ -16,13 +16,27 @@ import { PRESETS } from './record-format.ts'
 import { recordPrinter } from './record-printer.ts'
 import type { PrinterOptions, RecordPrinter } from './record-printer.ts'
 
-export interface Reading {
+const ISOLATIONS = ['read_uncommitted', 'read_committed'] as const
+
+export interface IsolationOptions {
+  readonly isolation: (typeof ISOLATIONS)[number]
+}
+
+export interface Reading extends IsolationOptions {
   readonly context: Context
   readonly client: Client
   readonly printer: RecordPrinter
   readonly notices: Notices
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal
+}
+
+export function addIsolationOption(command: Command): Command {
+  return command.addOption(
+    new Option('--isolation <level>', 'read_committed skips aborted transactions and waits for open ones')
+      .choices(ISOLATIONS)
+      .default(ISOLATIONS[0]),
+  )
 }
 
 export function addPrinterOptions(command: Command): Command {
@@ -40,7 +54,7 @@ export function addPrinterOptions(command: Command): Command {
 /** Runs `read`, then completes the output. Ctrl-C is a normal exit. */
 export async function withReading(
   context: Context,
-  options: ConnectOptions & PrinterOptions,
+  options: ConnectOptions & PrinterOptions & IsolationOptions,
   read: (reading: Reading) => Promise<void>,
 ): Promise<void> {
   const printer = createPrinter(context, options)
@@ -54,7 +68,7 @@ export async function withReading(
   const unwatch = context.out.onReaderGone(() => context.onBrokenPipe())
   try {
     await withClient(context, options, (client, notices) =>
-      read({ context, client, printer, notices, signal }),
+      read({ context, client, printer, notices, signal, isolation: options.isolation }),
     )
   } catch (error) {
     if (!signal.aborted || codeOf(error) !== 'CLIENT_ABORTED') throw error
@@ -105,13 +119,13 @@ export async function findStarts(
 
 /** @param scope - `topics` also reads partitions that are added later; `until-end` stops at the current end. */
 export async function openConsumer(
-  { client, signal }: Reading,
+  { client, signal, isolation }: Reading,
   starts: readonly Required<Assignment>[],
   scope: 'topics' | 'partitions' | 'until-end',
 ): Promise<Consumer> {
   const topics = [...new Set(starts.map(({ topic }) => topic))]
   const consumer = client.consumer(
-    scope === 'topics' ? { topics, from: 'end' } : { untilEnd: scope === 'until-end' },
+    scope === 'topics' ? { topics, from: 'end', isolation } : { untilEnd: scope === 'until-end', isolation },
   )
   await consumer.ready({ signal })
   if (scope !== 'topics') {

@@ -31,8 +31,8 @@ export class StopOffsets {
     partitions: readonly TopicPartition[],
     until: Position,
   ): Promise<StopOffsets> {
-    const { client, signal } = reading
-    const ranges = await listRanges(client, partitions, { signal })
+    const { client, signal, isolation } = reading
+    const ranges = await listRanges(client, partitions, { signal, isolation })
     const stops = await resolvePosition(client, ranges, until, { signal })
     const nonEmpty = stops.filter(({ offset, startOffset }) => offset > startOffset)
     return new StopOffsets(reading, new Map(nonEmpty.map((stop) => [placeOf(stop), stop.offset])))

@@ -13,6 +13,7 @@ import type { Context } from '../context.ts'
 import { listRanges, selectPartitions } from '../offsets.ts'
 import { Backlog } from './backlog.ts'
 import {
+  addIsolationOption,
   addPrinterOptions,
   findStarts,
   openConsumer,
@@ -20,14 +21,15 @@ import {
   withConsumer,
   withReading,
 } from './reading.ts'
-import type { Reading } from './reading.ts'
+import type { IsolationOptions, Reading } from './reading.ts'
 import type { PrinterOptions } from './record-printer.ts'
 
 const LAST_COUNT = 10
 /** The records of `--last` are sorted in memory. `--from` has no limit. */
 const LAST_COUNT_MAX = 10_000
+const WINDOW_GROWTH = 8
 
-interface TailOptions extends ConnectOptions, PrinterOptions {
+interface TailOptions extends ConnectOptions, PrinterOptions, IsolationOptions {
   readonly last?: number
   readonly from?: Position
   readonly since?: number
@@ -65,6 +67,7 @@ export function tailCommand(context: Context): Command {
       ).conflicts(['last', 'partitions', 'exitAtEnd']),
     )
     .option('-e, --exit-at-end', 'stop at the end instead of following')
+  addIsolationOption(command)
   addPrinterOptions(command)
   return addConnectOptions(command).action((topic: string, options: TailOptions) =>
     withReading(context, options, (reading) =>
@@ -74,14 +77,14 @@ export function tailCommand(context: Context): Command {
 }
 
 async function tail(reading: Reading, topic: string, options: TailOptions): Promise<void> {
-  const { client, signal } = reading
+  const { client, signal, isolation } = reading
   const { group, since, last = LAST_COUNT, exitAtEnd = false } = options
   const from: Position | undefined = since === undefined ? options.from : { kind: 'time', timestampMs: since }
   const partitions = await selectPartitions(client, topic, options.partitions, { signal })
   if (group !== undefined) {
     await follow(
       reading,
-      client.consumer({ group, topics: [topic], from: toClientPosition(from ?? { kind: 'end' }) }),
+      client.consumer({ group, isolation, topics: [topic], from: toClientPosition(from ?? { kind: 'end' }) }),
     )
     return
   }
@@ -100,25 +103,33 @@ async function printLast(
   partitions: readonly TopicPartition[],
   count: number,
 ): Promise<Required<Assignment>[]> {
-  const { context, client, printer, signal } = reading
-  const ranges = await listRanges(client, partitions, { signal })
-  const ends = new Map(ranges.map(({ partition, endOffset }) => [partition, endOffset]))
-  const starts = ranges.flatMap(({ topic, partition, startOffset, endOffset }) => {
-    const from = Math.max(startOffset, endOffset - count)
-    return from < endOffset ? [{ topic, partition, from }] : []
-  })
-  if (starts.length > 0) {
-    const backlog = new Backlog(count)
-    const consumer = await openConsumer(reading, starts, 'until-end')
+  const { context, client, printer, signal, isolation } = reading
+  const ranges = await listRanges(client, partitions, { signal, isolation })
+  const windows = new Map(
+    ranges.map((range) => [range.partition, { ...range, from: range.endOffset, found: 0 }]),
+  )
+  let backlog = new Backlog(count)
+  // Markers, aborted records and compaction leave offsets without a record, so a window may have to grow.
+  for (let span = count; ; span *= WINDOW_GROWTH) {
+    const short = [...windows.values()].filter(
+      ({ found, from, startOffset }) => found < count && from > startOffset,
+    )
+    if (short.length === 0) break
+    for (const window of short) window.from = Math.max(window.startOffset, window.from - span)
+    for (const window of windows.values()) window.found = 0
+    backlog = new Backlog(count)
+    const consumer = await openConsumer(reading, [...windows.values()], 'until-end')
     await withConsumer(context, consumer, async () => {
       for await (const { records, partition, nextOffset } of consumer.batches({ signal })) {
+        const window = windows.get(partition)!
         for (const record of records) backlog.add(record)
-        ends.set(partition, Math.max(nextOffset, ends.get(partition)!))
+        window.found += records.length
+        window.endOffset = Math.max(nextOffset, window.endOffset)
       }
     })
-    await printer.print(backlog.take())
   }
-  return partitions.map((one) => ({ ...one, from: ends.get(one.partition)! }))
+  await printer.print(backlog.take())
+  return partitions.map((one) => ({ ...one, from: windows.get(one.partition)!.endOffset }))
 }
 
 /** In a group, requesting the next batch marks the previous one for commit, so only printed records are committed. */

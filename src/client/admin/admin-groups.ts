@@ -23,6 +23,7 @@ import { brokerError, ClientError, throwFailures, toError } from '../client-erro
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 import { readClassicAssignment } from '../group/classic-assignment.ts'
 import { GroupCoordinator } from '../group/group-coordinator.ts'
+import type { CoordinatorKind } from '../group/group-coordinator.ts'
 
 /** Groups that are asked about at a time: enough to keep every coordinator busy, few enough to hold up nothing else. */
 const GROUPS_AT_ONCE = 32
@@ -258,6 +259,7 @@ export async function forEachGroup<T>(
   groupIds: readonly string[],
   options: AdminOptions,
   ask: (coordinator: GroupCoordinator) => Promise<T>,
+  kind: CoordinatorKind = 'group',
 ): Promise<T[]> {
   // Of text, each character would be a group.
   checkList(attempted, groupIds, 'billing')
@@ -268,7 +270,7 @@ export async function forEachGroup<T>(
   const work = async (): Promise<void> => {
     for (let groupId = waiting.shift(); groupId !== undefined; groupId = waiting.shift()) {
       try {
-        results.set(groupId, await ask(new GroupCoordinator(requests.cluster, groupId)))
+        results.set(groupId, await ask(new GroupCoordinator(requests.cluster, groupId, kind)))
       } catch (error) {
         failures.push(asFailure(groupId, error))
       }

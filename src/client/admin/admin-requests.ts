@@ -91,6 +91,15 @@ export class AdminRequests {
     return tryRefresh(cluster, { deadlineMs, signal: options.signal })
   }
 
+  /** Repeats a read from particular brokers after any retriable error, refreshing the metadata in between. */
+  withFreshMetadata<T extends object>(
+    attempted: string,
+    options: AdminOptions,
+    read: (timeoutMs: number) => Promise<T>,
+  ): Promise<T> {
+    return this.#repeat(attempted, options, null, read)
+  }
+
   /** The way to one broker. @throws {ClientError} `CLIENT_BAD_ARGUMENT` if no live broker has that id. */
   link(brokerId: number): BrokerLink {
     const link = this.cluster.findLink(brokerId, 'requests')
@@ -117,7 +126,7 @@ export class AdminRequests {
   async #repeat<T extends object>(
     attempted: string,
     options: AdminOptions,
-    repeatedCodes: ReadonlySet<string>,
+    repeatedCodes: ReadonlySet<string> | null,
     send: (leftMs: number, hasFailed: boolean) => Promise<T>,
   ): Promise<T> {
     const { ports, config } = this.cluster
@@ -131,7 +140,7 @@ export class AdminRequests {
         if (!wasSentToWrongBroker(answer) || ports.clock.monotonicMs() >= deadlineMs) return answer
         this.cluster.monitor.retrying('admin', attempt, null)
       } catch (error) {
-        const isRepeated = error instanceof ClientError && repeatedCodes.has(error.code)
+        const isRepeated = error instanceof ClientError && (repeatedCodes?.has(error.code) ?? true)
         if (!isRepeated || !error.retriable || ports.clock.monotonicMs() >= deadlineMs) throw error
         hasFailed = true
         this.cluster.monitor.retrying('admin', attempt, error)

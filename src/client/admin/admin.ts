@@ -66,6 +66,13 @@ import type {
   TopicListing,
   ValidatingOptions,
 } from './admin-types.ts'
+import type {
+  ListTransactionsOptions,
+  ProducerDescription,
+  TransactionDescription,
+  TransactionListing,
+} from './admin-transaction-types.ts'
+import * as transactions from './admin-transactions.ts'
 import * as validation from './admin-validation.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
@@ -148,6 +155,46 @@ export class Admin {
   ): Promise<RemainingRecords[]> {
     const calls = validation.isRequested(options) ? validation : records
     return calls.deleteRecords(this.#requests, deletions, options)
+  }
+
+  /** Lists the transactional IDs of all running coordinators, sorted by ID. */
+  listTransactions(options: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
+    return transactions.listTransactions(this.#requests, options)
+  }
+
+  /**
+   * Describes transactional IDs in the order given.
+   *
+   * @throws {ClientError} `TRANSACTIONAL_ID_NOT_FOUND` and others.
+   */
+  describeTransactions(
+    transactionalIds: readonly string[],
+    options: AdminOptions = {},
+  ): Promise<TransactionDescription[]> {
+    return transactions.describeTransactions(this.#requests, transactionalIds, options)
+  }
+
+  /** Returns the producers that the leaders of these partitions know, with their open transactions. */
+  describeProducers(
+    partitions: readonly TopicPartition[],
+    options: AdminOptions = {},
+  ): Promise<ProducerDescription[]> {
+    return transactions.describeProducers(this.#requests, partitions, options)
+  }
+
+  /** Fences the producers of these transactional IDs and aborts their open transactions. An unknown ID is created. */
+  fenceProducers(transactionalIds: readonly string[], options: AdminOptions = {}): Promise<void> {
+    return transactions.fenceProducers(this.#requests, transactionalIds, options)
+  }
+
+  /**
+   * Writes an abort marker to one partition, bypassing the coordinator. Use it only for a hanging transaction: one that a
+   * coordinator still tracks could commit in its other partitions. Otherwise use `fenceProducers`.
+   *
+   * @param producer - From `describeProducers`.
+   */
+  abortTransaction(producer: ProducerDescription, options: AdminOptions = {}): Promise<void> {
+    return transactions.abortTransaction(this.#requests, producer, options)
   }
 
   /** Looks up offsets in the order given. */

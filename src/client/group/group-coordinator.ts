@@ -15,6 +15,7 @@ import type { Cluster } from '../cluster/cluster.ts'
 
 /** Key types of FindCoordinator. */
 const KEY_TYPES = { group: 0, 'transactional ID': 1 } as const
+export type CoordinatorKind = keyof typeof KEY_TYPES
 /** The first version of FindCoordinator that takes several keys, and only that form. */
 const KEYS_SINCE_VERSION = 4
 
@@ -27,11 +28,11 @@ const LOADING = errorCode('COORDINATOR_LOAD_IN_PROGRESS')
 export class GroupCoordinator {
   readonly groupId: string
   readonly #cluster: Cluster
-  readonly #kind: keyof typeof KEY_TYPES
+  readonly #kind: CoordinatorKind
   #nodeId: number | null = null
   #finding: Promise<number> | null = null
 
-  constructor(cluster: Cluster, groupId: string, kind: keyof typeof KEY_TYPES = 'group') {
+  constructor(cluster: Cluster, groupId: string, kind: CoordinatorKind = 'group') {
     this.#kind = kind
     this.#cluster = cluster
     this.groupId = groupId

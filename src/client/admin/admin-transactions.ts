@@ -1,0 +1,203 @@
+/** Lists, describes and aborts transactions (KIP-664). Control plane. */
+import { checkList, checkOptions, checkPartitions } from '../check-options.ts'
+import { brokerError, ClientError, locationOf } from '../client-error.ts'
+import type { BrokerLink } from '../cluster/broker-link.ts'
+import { hasPartition } from '../cluster/stale-metadata.ts'
+import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { GroupCoordinator } from '../group/group-coordinator.ts'
+import { countOrNull, groupBy } from './admin-answers.ts'
+import { forEachGroup, only, repeated } from './admin-groups.ts'
+import type { AdminRequests } from './admin-requests.ts'
+import type {
+  ListTransactionsOptions,
+  ProducerDescription,
+  TransactionDescription,
+  TransactionListing,
+} from './admin-transaction-types.ts'
+import type { AdminOptions } from './admin-types.ts'
+
+/** Other options are rejected, so that `validateOnly` cannot be ignored silently. */
+const ABORT_OPTIONS = { signal: true, timeoutMs: true } as const
+/** The epoch that fences a producer never runs a transaction, so any valid timeout will do. */
+const FENCING_TIMEOUT_MS = 1
+
+export async function listTransactions(
+  requests: AdminRequests,
+  options: ListTransactionsOptions,
+): Promise<TransactionListing[]> {
+  const attempted = 'Cannot list transactions'
+  const { states = [], producerIds = [], signal } = options
+  checkList(attempted, states, 'Ongoing')
+  await requests.refresh(options)
+  return requests.withFreshMetadata(attempted, options, async (timeoutMs) => {
+    const body = { stateFilters: states, producerIdFilters: producerIds }
+    const responses = await Promise.all(
+      Array.from(requests.cluster.nodes.keys(), (brokerId) =>
+        requests.link(brokerId).request('ListTransactions', body, { signal, timeoutMs }),
+      ),
+    )
+    // Brokers behind a shared WebSocket address each list the whole cluster.
+    const found = new Map<string, TransactionListing>()
+    for (const { errorCode, unknownStateFilters, transactionStates } of responses) {
+      if (errorCode !== 0) throw brokerError(attempted, errorCode)
+      if (unknownStateFilters.length > 0)
+        throw new ClientError(
+          'CLIENT_BAD_ARGUMENT',
+          `${attempted}: unknown state '${unknownStateFilters[0]!}'`,
+        )
+      for (const { transactionalId, producerId, transactionState } of transactionStates)
+        found.set(transactionalId, { transactionalId, producerId, state: transactionState })
+    }
+    return [...found.keys()].sort().map((id) => found.get(id)!)
+  })
+}
+
+export function describeTransactions(
+  requests: AdminRequests,
+  ids: readonly string[],
+  options: AdminOptions,
+): Promise<TransactionDescription[]> {
+  return forEachId(requests, 'describe', ids, options, async (coordinator, attempted, timeoutMs) => {
+    const body = { transactionalIds: [coordinator.groupId] }
+    const response = await coordinator.request('DescribeTransactions', () => body, {
+      signal: options.signal,
+      timeoutMs,
+    })
+    const found = only(response.transactionStates, attempted)
+    if (coordinator.isPassing(found.errorCode) || found.errorCode !== 0)
+      throw brokerError(attempted, found.errorCode)
+    return {
+      transactionalId: found.transactionalId,
+      state: found.transactionState,
+      coordinator: coordinator.nodeId!,
+      producerId: found.producerId,
+      producerEpoch: found.producerEpoch,
+      timeoutMs: found.transactionTimeoutMs,
+      startTimestamp: countOrNull(found.transactionStartTimeMs),
+      partitions: found.topics.flatMap(({ topic, partitions }) =>
+        partitions.map((partition) => ({ topic, partition })),
+      ),
+    }
+  })
+}
+
+export async function fenceProducers(
+  requests: AdminRequests,
+  ids: readonly string[],
+  options: AdminOptions,
+): Promise<void> {
+  checkOptions('the options of fenceProducers', options, ABORT_OPTIONS)
+  await forEachId(requests, 'fence', ids, options, async (coordinator, attempted, timeoutMs) => {
+    const body = { transactionalId: coordinator.groupId, transactionTimeoutMs: FENCING_TIMEOUT_MS }
+    const { errorCode } = await coordinator.request('InitProducerId', () => body, {
+      signal: options.signal,
+      timeoutMs,
+    })
+    if (coordinator.isPassing(errorCode) || errorCode !== 0) throw brokerError(attempted, errorCode)
+    return true
+  })
+}
+
+export async function describeProducers(
+  requests: AdminRequests,
+  partitions: readonly TopicPartition[],
+  options: AdminOptions,
+): Promise<ProducerDescription[]> {
+  const attempted = 'Cannot describe producers'
+  checkPartitions(attempted, partitions)
+  // Concurrently, because a health check names every topic of the cluster.
+  const byTopic = groupBy(partitions, ({ topic }) => topic)
+  await Promise.all(Array.from(byTopic.values(), (items) => requests.discover(items, options)))
+  return requests.withFreshMetadata(attempted, options, async (timeoutMs) => {
+    const byLeader = groupBy(partitions, (partition) => leaderOf(requests, attempted, partition))
+    const responses = await Promise.all(
+      Array.from(byLeader, ([link, led]) => {
+        const topics = Array.from(
+          groupBy(led, ({ topic }) => topic),
+          ([name, items]) => ({
+            name,
+            partitionIndexes: items.map(({ partition }) => partition),
+          }),
+        )
+        return link.request('DescribeProducers', { topics }, { signal: options.signal, timeoutMs })
+      }),
+    )
+    const producers: ProducerDescription[] = []
+    for (const { name: topic, partitions: results } of responses.flatMap(({ topics }) => topics)) {
+      for (const { partitionIndex: partition, errorCode, errorMessage, activeProducers } of results) {
+        if (errorCode !== 0)
+          throw brokerError(`${attempted} of ${topic}-${partition}`, errorCode, errorMessage, {
+            topic,
+            partition,
+          })
+        for (const producer of activeProducers) {
+          producers.push({
+            topic,
+            partition,
+            producerId: producer.producerId,
+            producerEpoch: producer.producerEpoch,
+            coordinatorEpoch: countOrNull(producer.coordinatorEpoch),
+            lastSequence: countOrNull(producer.lastSequence),
+            lastTimestamp: countOrNull(producer.lastTimestamp),
+            transactionStartOffset: countOrNull(producer.currentTxnStartOffset),
+          })
+        }
+      }
+    }
+    return producers
+  })
+}
+
+/** Never retried: a second marker could abort the producer's next transaction. */
+export async function abortTransaction(
+  requests: AdminRequests,
+  producer: ProducerDescription,
+  options: AdminOptions,
+): Promise<void> {
+  const attempted = 'Cannot abort a transaction'
+  checkOptions('the options of abortTransaction', options, ABORT_OPTIONS)
+  checkList(attempted, [producer], { topic: 'events', partition: 0, producerId: 0, producerEpoch: 0 })
+  await requests.discover([producer], options)
+  const marker = {
+    producerId: producer.producerId,
+    producerEpoch: producer.producerEpoch,
+    coordinatorEpoch: producer.coordinatorEpoch ?? 0,
+    transactionResult: false,
+    topics: [{ name: producer.topic, partitionIndexes: [producer.partition] }],
+  }
+  const limits = { signal: options.signal, timeoutMs: requests.timeoutMs(options) }
+  const response = await leaderOf(requests, attempted, producer).request(
+    'WriteTxnMarkers',
+    { markers: [marker] },
+    limits,
+  )
+  const { errorCode } = only(response.markers[0]?.topics[0]?.partitions ?? [], attempted)
+  if (errorCode !== 0) throw brokerError(attempted, errorCode, null, producer)
+}
+
+function forEachId<T>(
+  requests: AdminRequests,
+  verb: string,
+  ids: readonly string[],
+  options: AdminOptions,
+  attempt: (coordinator: GroupCoordinator, attempted: string, timeoutMs: number) => Promise<T>,
+): Promise<T[]> {
+  const run = (coordinator: GroupCoordinator): Promise<T> => {
+    const attempted = `Cannot ${verb} transactional ID '${coordinator.groupId}'`
+    return repeated(requests, coordinator, attempted, options, (timeoutMs) =>
+      attempt(coordinator, attempted, timeoutMs),
+    )
+  }
+  return forEachGroup(requests, `Cannot ${verb} transactional IDs`, ids, options, run, 'transactional ID')
+}
+
+function leaderOf({ cluster }: AdminRequests, attempted: string, location: TopicPartition): BrokerLink {
+  const link = cluster.findLeaderLink(location.topic, location.partition, 'requests')
+  if (link !== null) return link
+  const exists = hasPartition(cluster, location)
+  throw new ClientError(
+    exists ? 'LEADER_NOT_AVAILABLE' : 'UNKNOWN_TOPIC_OR_PARTITION',
+    `${attempted}: ${location.topic}-${location.partition} ${exists ? 'has no leader' : 'does not exist'}`,
+    { retriable: exists, ...locationOf(location) },
+  )
+}
