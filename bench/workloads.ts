@@ -13,6 +13,7 @@ import { memory } from './workloads/memory.ts'
 import { open } from './workloads/open.ts'
 import { produce } from './workloads/produce.ts'
 import { requests } from './workloads/requests.ts'
+import { security } from './workloads/security.ts'
 import { startup } from './workloads/startup.ts'
 
 export const workloads: readonly Workload[] = [
@@ -25,6 +26,7 @@ export const workloads: readonly Workload[] = [
   endToEnd,
   startup,
   memory,
+  security,
   open,
   clusterProduce,
   clusterConsume,

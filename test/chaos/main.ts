@@ -8,6 +8,7 @@
  */
 import { randomInt } from 'node:crypto'
 import { Command, InvalidArgumentError, Option } from 'commander'
+import { enableSecurityMode } from '../support/security-mode.ts'
 import type { Counts } from './plan.ts'
 import { runChaos } from './run.ts'
 import { formatOutcome } from './tally.ts'
@@ -24,6 +25,7 @@ interface Flags extends Counts {
   readonly brokers: string
   readonly minutes: number
   readonly pace: number
+  readonly secure?: boolean
 }
 
 const program = new Command('chaos')
@@ -39,6 +41,7 @@ const program = new Command('chaos')
   .option('--disk-faults <count>', 'failing, full and slow disks', parseCount, 20)
   .option('--corruptions <count>', 'damaged files of a stopped broker', parseCount, 6)
   .option('--power-cuts <count>', 'of one machine, or of all', parseCount, 6)
+  .option('--secure', 'run with TLS, SASL and the authorizer')
   .option('--pace <ms>', 'between two calls of a writer: larger for long runs', parseCount, 10)
 
 program.parse()
@@ -55,6 +58,8 @@ const counts: Counts = {
   corruptions,
   powerCuts,
 }
+
+if (flags.secure === true) await enableSecurityMode()
 
 const stopping = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stopping.abort())
@@ -86,7 +91,7 @@ function commandFor(seed: number, flags: Flags): string {
   const others = Object.entries(flags).filter(([name]) => name !== 'seed')
   const given = [['seed', seed] as const, ...others].map(([name, value]) => {
     const option = name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
-    return `--${option} ${value}`
+    return value === true ? `--${option}` : `--${option} ${value}`
   })
   return `npm run chaos -- ${given.join(' ')}`
 }

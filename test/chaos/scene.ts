@@ -16,6 +16,7 @@ import { ClusterProcesses, until } from '../support/cluster-processes.ts'
 import { inSync } from '../support/every-broker.ts'
 import { LoopDisk } from '../support/loop-disk.ts'
 import { confluentKafka } from '../support/programs.ts'
+import { securityMode } from '../support/security-mode.ts'
 import { saveCheckpoints } from './damage.ts'
 import { GroupReaders } from './group-readers.ts'
 import type { Victim } from './plan.ts'
@@ -139,7 +140,7 @@ export class Scene {
       try {
         const logs = new ClientLogs()
         const open = (clientId: string, bootstrap: readonly string[]): Client =>
-          new Client({ ...EAGER, bootstrap, clientId, logger: logs.of(clientId) })
+          new Client({ ...EAGER, ...securityMode?.client, bootstrap, clientId, logger: logs.of(clientId) })
         const clients = [
           open('tcp', cluster.bootstrap),
           open('webSocket', cluster.webSocketUrls),
