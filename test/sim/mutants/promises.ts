@@ -7,7 +7,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('M', 1, 6),
   ...numbered('M', 8, 12),
   ...numbered('P', 1, 4),
-  ...numbered('T', 1, 5),
+  ...numbered('T', 1, 6),
   ...numbered('G', 1, 8),
   ...['S1', 'S2', 'S3', 'S4', 'S6', 'S7', 'S8'],
 ]
@@ -16,7 +16,7 @@ export const INVARIANTS: readonly string[] = [
  * Not planted: stalls (S5) are measured elsewhere, as is what S1 says of memory, and a
  * leader of the quorum has no step by which it could take a snapshot (M7).
  */
-export const UNPLANTED: readonly string[] = ['T6', 'S5', 'M7']
+export const UNPLANTED: readonly string[] = ['S5', 'M7']
 
 /** Those that a naive implementation gets wrong first: each has a planted bug at least. */
 export const TOP_SCENARIOS: readonly string[] = [

@@ -5,6 +5,7 @@ import { CONTROLLER_BUGS } from './controller.ts'
 import { GROUP_BUGS } from './groups.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
+import { LOG_TRANSACTION_BUGS } from './log-transactions.ts'
 import { RAFT_BUGS } from './raft.ts'
 import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
@@ -14,6 +15,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...REPLICATION_BUGS,
   ...LOG_BUGS,
   ...LOG_CONTENT_BUGS,
+  ...LOG_TRANSACTION_BUGS,
   ...RAFT_BUGS,
   ...UPGRADE_BUGS,
   ...CONTROLLER_BUGS,
