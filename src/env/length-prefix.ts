@@ -122,10 +122,10 @@ export function lengthPrefix(messageBytes: number): Uint8Array {
   return prefix
 }
 
-/** Writes the prefix at `position`, and returns where it ends. */
+/** Writes the prefix at `position`, and returns where it ends. Only a SASL reply after SaslHandshake v0 is empty. */
 export function writeLengthPrefix(target: Uint8Array, position: number, messageBytes: number): number {
-  if (!(messageBytes > 0 && messageBytes < 2 ** 31))
-    broken(`A message has from 1 to 2^31 - 1 bytes: got ${messageBytes}`)
+  if (!(messageBytes >= 0 && messageBytes < 2 ** 31))
+    broken(`A message has from 0 to 2^31 - 1 bytes: got ${messageBytes}`)
   target[position] = messageBytes >>> 24
   target[position + 1] = messageBytes >>> 16
   target[position + 2] = messageBytes >>> 8

@@ -8,7 +8,6 @@
  * - What a paused receiver has not taken counts as the sender's `bufferedBytes`; so back-pressure works as on a socket.
  * - Bounds on size and count hold as on a socket; those in time do not, for both ends are our own code.
  */
-import { assert } from '../../base/assert.ts'
 import type { Clock } from '../clock.ts'
 import { nextConnectionId } from '../connection-id.ts'
 import type {
@@ -156,7 +155,6 @@ class InProcessConnection implements Connection {
     if (this.#state !== 'open') return
     let bytes = 0
     for (const piece of message) bytes += piece.length
-    assert(bytes > 0, 'A message has at least one byte')
     const peer = this.#peer
     if (bytes > peer.#messageBytesMax) {
       peer.#stop(`announced a message of ${bytes} bytes: from 1 to ${peer.#messageBytesMax} are allowed`)

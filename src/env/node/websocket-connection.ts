@@ -207,8 +207,8 @@ export function writeMaskedHeader(target: Uint8Array, position: number, payloadB
 }
 
 function writeFrameHeader(target: Uint8Array, start: number, payloadBytes: number, maskBit: number): number {
-  if (!(payloadBytes > 0 && payloadBytes < 2 ** 31))
-    broken(`A message has from 1 to 2^31 - 1 bytes: got ${payloadBytes}`)
+  if (!(payloadBytes >= 0 && payloadBytes < 2 ** 31))
+    broken(`A message has from 0 to 2^31 - 1 bytes: got ${payloadBytes}`)
   let position = start
   target[position++] = BINARY_FINAL
   if (payloadBytes < LENGTH_IN_16_BITS) {
