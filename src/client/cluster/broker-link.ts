@@ -255,8 +255,12 @@ export class BrokerLink {
   #connectError(error: Error): Error {
     if (this.#closing.signal.aborted) return this.#closedError()
     if (error instanceof ClientError) return error
-    // With TLS 1.3, a broker rejects a client certificate only after the connection has opened.
-    if (error instanceof ChannelError && isTlsFailure(error.message))
+    // Normalizes TLS failures: with TLS 1.3, a client certificate is rejected after the connection opens.
+    if (
+      (error instanceof ChannelError || error instanceof NetworkError) &&
+      error.code !== 'NETWORK_TLS_FAILED' &&
+      isTlsFailure(error.message)
+    )
       return this.#connectError(new NetworkError('NETWORK_TLS_FAILED', error.message))
     if (error instanceof NetworkError || error instanceof ChannelError) {
       const retriable = error.code !== 'NETWORK_BAD_ADDRESS' && error.code !== 'NETWORK_TLS_FAILED'

@@ -7,6 +7,7 @@ import { pause } from '../backoff.ts'
 import { ClientError, toError } from '../client-error.ts'
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { isDenial } from '../cluster/denial.ts'
 import type { TopicSelection } from './topic-selection.ts'
 
 /** Time between listings, in ms, unless `metadataMaxAgeMs` is shorter. Each returns the metadata of every topic. */
@@ -68,6 +69,12 @@ export class TopicMatcher {
         if (await this.#list()) this.#onAdded()
       } catch (thrown) {
         if (this.#signal.aborted) return
+        if (isDenial(thrown)) {
+          // The consumer calls `start` again, which reports the error to the application.
+          this.#isPolling = false
+          this.#onAdded()
+          return
+        }
         ports.logger.warn('Cannot list the topics that match a pattern; retrying', {
           event: 'client.list_topics_retry',
           error: toError(thrown),
