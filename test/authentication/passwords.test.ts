@@ -1,6 +1,10 @@
 /** PLAIN, SCRAM and user management on a real broker. */
+import { connect } from 'node:net'
+import { buffer } from 'node:stream/consumers'
 import { expect, it } from 'vitest'
-import { bearer, clientOf, credentials, PASSWORD_MECHANISMS, saslBroker } from './support.ts'
+import { encodeRequest } from '../../src/protocol/frame.ts'
+import { createToken } from '../../src/index.ts'
+import { bearer, clientOf, credentials, PASSWORD_MECHANISMS, saslBroker, SECRET } from './support.ts'
 
 const DENIED = { code: 'SASL_AUTHENTICATION_FAILED', retriable: false }
 
@@ -92,4 +96,35 @@ it.each([
   expect(() => clientOf('in-process://unused', undefined, options)).toThrow(
     /^Cannot use (sasl|tls)(?!.*hunter2)/,
   )
+})
+
+it('confirms a bare PLAIN message with an empty frame', async () => {
+  const { broker } = await saslBroker()
+  const [host, port] = broker.bootstrap.split(':')
+  const socket = connect(Number(port), host)
+  const handshake = Buffer.concat(encodeRequest('SaslHandshake', 0, 1, null, { mechanism: 'PLAIN' }))
+  // The second handshake is illegal, and makes the broker close the connection.
+  for (const frame of [handshake, Buffer.from('\0bob\0bob-password'), handshake])
+    socket.write(Buffer.concat([Buffer.of(0, 0, 0, frame.length), frame]))
+  const received = await buffer(socket)
+  expect(received.readInt32BE(4 + received.readInt32BE(0))).toBe(0)
+})
+
+it('authenticates HTTP requests', async () => {
+  const { broker } = await saslBroker()
+  const token = await createToken({ secret: SECRET, user: 'page', topics: ['t'] })
+  for (const [authorization, status] of [
+    [`Basic ${btoa('bob:bob-password')}`, 200],
+    [`Basic ${btoa('bob:wrong')}`, 401],
+    [`Basic ${btoa('unknown:')}`, 401],
+    ['Basic !', 401],
+    ['Bearer a.b.c', 401],
+    [`Bearer ${token}`, 403],
+  ]) {
+    const response = await fetch(`http://${broker.bootstrap}/metrics`, {
+      method: 'HEAD',
+      headers: { authorization },
+    })
+    expect(response.status, authorization).toBe(status)
+  }
 })

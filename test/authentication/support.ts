@@ -29,7 +29,6 @@ export function clientOf(bootstrap, sasl, options = {}) {
 
 export async function saslBroker(settings = {}) {
   const broker = await startBroker({
-    logLevel: 'error',
     settings: { ...SASL_SETTINGS, 'connection.failed.authentication.delay.ms': 0, ...settings },
   })
   onTestFinished(() => broker.close())

@@ -38,7 +38,7 @@ describe('complete()', () => {
     const commands = await offered('')
     expect(commands).toEqual(expect.arrayContaining(['start', 'topic', 'produce', 'tail']))
     expect(commands).not.toContain('__complete')
-    expect(await offered('to')).toEqual(['topic'])
+    expect(await offered('to')).toEqual(['topic', 'token'])
   })
 
   it('offers subcommands and flags', async () => {

@@ -21,6 +21,8 @@ export interface PageOptions {
   readonly policy: string
   /** Name or address under which the page is served; it is part of its origin. All names mean 127.0.0.1. */
   readonly host?: string
+  /** Base64 SHA-256 of the public key of a test certificate that the browser accepts. */
+  readonly trustedKeyHash?: string
 }
 
 /** What every page can import from '/report.js': it says what the page has to say, violations of the policy included. */
@@ -48,6 +50,7 @@ export async function openPage({
   script,
   policy,
   host = '127.0.0.1',
+  trustedKeyHash,
 }: PageOptions): Promise<{ readonly report: Promise<Report> }> {
   let resolveReport: (report: Report) => void
   const reported = new Promise<Report>((resolve) => (resolveReport = resolve))
@@ -75,6 +78,7 @@ export async function openPage({
     '--disable-gpu',
     '--disable-dev-shm-usage',
     '--no-first-run',
+    ...(trustedKeyHash === undefined ? [] : [`--ignore-certificate-errors-spki-list=${trustedKeyHash}`]),
     '--host-resolver-rules=MAP *.example 127.0.0.1',
     `--user-data-dir=${temporaryDirectory('chromium')}`,
     `http://${host}:${port}/`,

@@ -9,9 +9,11 @@ import type { Cryptography } from '../crypto.ts'
 const HASHES = { 'SHA-256': sha256, 'SHA-512': sha512 }
 const ITERATIONS_PER_MS = 1000
 
+/** PBKDF2 in JavaScript would dominate a run. The cache affects neither results nor virtual time. */
+const derived = new Map<string, Uint8Array>()
+const DERIVED_MAX = 1000
+
 export function simCryptography(clock: Clock): Cryptography {
-  // Simulated clients reconnect often, and PBKDF2 in JavaScript would dominate the run.
-  const derived = new Map<string, Uint8Array>()
   return {
     digest: (hash, data) => Promise.resolve(HASHES[hash](data)),
     hmac: (hash, key, data) => Promise.resolve(hmac(HASHES[hash], key, data)),
@@ -19,6 +21,7 @@ export function simCryptography(clock: Clock): Cryptography {
       const id = [hash, password.join(), salt.join(), iterations].join(' ')
       const key =
         derived.get(id) ?? pbkdf2(HASHES[hash], password, salt, { c: iterations, dkLen: HASH_BYTES[hash] })
+      if (derived.size >= DERIVED_MAX) derived.clear()
       derived.set(id, key)
       return new Promise((resolve) => clock.after(iterations / ITERATIONS_PER_MS, () => resolve(key)))
     },

@@ -1,5 +1,6 @@
 /** All planted bugs. */
 import type { PlantedBug } from '../planted-bug.ts'
+import { AUTHENTICATION_BUGS } from './authentication.ts'
 import { CLIENT_BUGS } from './clients.ts'
 import { CONTROLLER_BUGS } from './controller.ts'
 import { GROUP_BUGS } from './groups.ts'
@@ -13,6 +14,7 @@ import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...REPLICATION_BUGS,
+  ...AUTHENTICATION_BUGS,
   ...LOG_BUGS,
   ...LOG_CONTENT_BUGS,
   ...LOG_TRANSACTION_BUGS,
