@@ -22,11 +22,13 @@
  */
 import {
   attributesAt,
+  baseOffsetAt,
   baseTimestampAt,
   batchSizeAt,
   hasDeleteHorizon,
   isControl,
   lastOffsetAt,
+  leaderEpochAt,
   readBatchHeader,
   recordCountAt,
 } from '../../records/batch-header.ts'
@@ -48,6 +50,7 @@ import type { Segment } from '../segment/segment.ts'
 import { replaceSegments } from './segment-swap.ts'
 import { isMarker } from '../../records/control-batch.ts'
 import { CleanedTransactions } from './cleaned-transactions.ts'
+import { NO_EPOCH } from '../state/leader-epoch-cache.ts'
 
 /** Bytes of log looked at, and of its successor held, before others get their turn: some 20 ms of work. */
 const STEP_BYTES = 2 ** 21
@@ -352,6 +355,7 @@ export class CompactionPass {
     const { codecs } = this.#tools
     const endPosition = segment.writtenBytes
     let position = 0
+    let nextOffset = segment.baseOffset
     const seen: { isEnded: boolean; missing: CodecName | null } = { isEnded: false, missing: null }
     while (position < endPosition && !seen.isEnded) {
       const startPosition = position
@@ -359,6 +363,9 @@ export class CompactionPass {
         if (where - startPosition >= STEP_BYTES) return false
         seen.missing = findMissing(codecs, bytes, at)
         if (seen.missing !== null) return false
+        const fault = this.#findChainFault(bytes, at, nextOffset)
+        if (fault !== null) throw corruptAt(segment.path, where, fault)
+        nextOffset = lastOffsetAt(bytes, at) + 1
         seen.isEnded = !visit(bytes.subarray(at, at + batchSizeAt(bytes, at)))
         return !seen.isEnded
       })
@@ -370,6 +377,16 @@ export class CompactionPass {
       await flush()
       await this.#step(position - startPosition)
     }
+  }
+
+  /** The CRC covers neither field. A corrupt offset would supersede newer records, or end up in a filler with a valid CRC. */
+  #findChainFault(bytes: Uint8Array, at: number, expectedOffset: number): string | null {
+    const baseOffset = baseOffsetAt(bytes, at)
+    if (baseOffset !== expectedOffset) return `Base offset is ${baseOffset}: expected ${expectedOffset}`
+    const epoch = leaderEpochAt(bytes, at)
+    const saved =
+      baseOffset < this.#core.offsets.start ? NO_EPOCH : this.#core.epochs.cache.epochAt(baseOffset)
+    return saved === NO_EPOCH || saved === epoch ? null : `Leader epoch is ${epoch}: expected ${saved}`
   }
 
   async #step(bytes: number): Promise<void> {

@@ -2,6 +2,8 @@
 import { describe, expect, it } from 'vitest'
 import { batchSizeAt } from '../../../src/records/batch-header.ts'
 import { DIRECTORY, append, makeBatch, openLog, simulate, whenDurable } from '../support.ts'
+import { COMPACTED } from '../fixture.ts'
+import { TransactionFixture } from '../transactions/fixture.ts'
 
 /** The base offset lies outside the CRC: a read finds by its neighbours that it has rotted (docs/faults.md D3, ST-3). */
 describe('Base offsets', () => {
@@ -86,4 +88,19 @@ describe('Leader epochs', () => {
       expect(log.damage).toMatchObject({ code: 'LOG_CORRUPT' })
     },
   )
+})
+
+it.each([
+  ['base offset', 7],
+  ['leader epoch', 15],
+])('D3 ST-3: compaction reports a corrupt %s and removes nothing', async (_, byte) => {
+  const fixture = await new TransactionFixture(COMPACTED).open()
+  await fixture.write('a=old a=new z=1')
+  const { log } = fixture
+  const { sizeBytes } = log
+  fixture.node.disk.flipBit(`${log.directory}/00000000000000000000.log`, byte, 6)
+  await fixture.compact()
+  expect(log.damage?.code).toBe('LOG_CORRUPT')
+  expect(log.sizeBytes).toBe(sizeBytes)
+  expect(await fixture.read(1)).toBe('a=new z=1')
 })
