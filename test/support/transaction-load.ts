@@ -15,6 +15,8 @@ const PLACES = [
   ...Array.from({ length: EVENTS_PARTITIONS }, (_, partition) => ({ topic: EVENTS_TOPIC, partition })),
   { topic: TABLE_TOPIC, partition: 0 },
 ]
+/** Allows for retries: an idle connection may have broken unnoticed during the faults. */
+const ADMIN_TIMEOUT_MS = 20_000
 const POLL_MS = 250
 /** Far longer than the writers' transaction timeouts. */
 const STABLE_MS_MAX = 40_000
@@ -79,7 +81,10 @@ export class TransactionLoad {
     }
     const history = this.#writers.flatMap((writer) => writer.history)
     const groupIds = [...new Set(history.flatMap(({ position }) => position?.groupId ?? []))]
-    const groups = groupIds.length === 0 ? [] : await this.#options.reader.admin().listGroupOffsets(groupIds)
+    const groups =
+      groupIds.length === 0
+        ? []
+        : await this.#options.reader.admin().listGroupOffsets(groupIds, { timeoutMs: ADMIN_TIMEOUT_MS })
     const positions = new Map(
       groups.flatMap(({ groupId, offsets }) => offsets.map(({ offset }) => [groupId, offset] as const)),
     )
@@ -90,7 +95,9 @@ export class TransactionLoad {
   async #stableEnds(): Promise<number[]> {
     const queries = PLACES.map((place) => ({ ...place, at: 'latest' as const }))
     const list = async (isolation: 'read_committed' | 'read_uncommitted') =>
-      (await this.#options.reader.admin().listOffsets(queries, { isolation })).map(({ offset }) => offset!)
+      (
+        await this.#options.reader.admin().listOffsets(queries, { isolation, timeoutMs: ADMIN_TIMEOUT_MS })
+      ).map(({ offset }) => offset!)
     for (let waitedMs = 0; ; waitedMs += POLL_MS) {
       const stable = await list('read_committed')
       const ends = await list('read_uncommitted')
