@@ -137,7 +137,8 @@ export const LAYERS: readonly Layer[] = [
   {
     level: 6,
     folders: ['coordinator'],
-    purpose: 'the coordinator runtime and the group coordinator: state machines over internal topics',
+    purpose:
+      'the coordinator runtime and the group and transaction coordinators: state machines over internal topics',
     mayImport: ['metadata', 'records', 'protocol', ...BASE],
   },
   {
