@@ -71,3 +71,22 @@ it.each([0, EPOCH_MAX - 2])(
     }
   },
 )
+
+it("stores a transaction in bytes that Kafka 4.3's TransactionLogValue decodes to the same fields", () => {
+  const value = {
+    state: 'PrepareCommit',
+    producerId: 7,
+    producerEpoch: 3,
+    previousProducerId: 6,
+    nextProducerId: 8,
+    lastProducerEpoch: 2,
+    timeoutMs: 1000,
+    topics: [{ name: 't', partitions: [0, 1] }],
+    startMs: 10,
+    updateMs: 20,
+    transactionVersion: 2,
+  }
+  expect(Buffer.from(TRANSACTION_CODEC.encode({ transactionalId: 'id', value }).value).toString('hex')).toBe(
+    '000100000000000000070003000003e802020274030000000000000001000000000000000014000000000000000a040008000000000000000601080000000000000008020200021e020002',
+  )
+})

@@ -17,7 +17,7 @@ import {
 import { SimCluster } from '../support/sim-cluster.ts'
 
 describe.each([1, 2])('Transaction protocol %i', (protocol) => {
-  it('T2: commits and aborts records and offsets, with one marker for each partition', async () => {
+  it('T1, T2: commits and aborts records and offsets, with one marker for each partition', async () => {
     const cluster = await startCluster()
     const producer = await RawProducer.start(cluster, protocol)
     for (const [offset, isCommit] of [
