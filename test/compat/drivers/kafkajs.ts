@@ -1,10 +1,19 @@
 /** kafkajs, in the process of the test. Of codecs it brings gzip alone and takes the others as plug-ins: here, ours. */
 import { randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import kafkajs, { Kafka, logLevel, Partitioners } from 'kafkajs'
-import type { Admin, Consumer, ISocketFactory, Producer } from 'kafkajs'
+import type {
+  Admin,
+  Consumer,
+  ISocketFactory,
+  KafkaConfig,
+  Producer,
+  SASLOptions,
+  Transaction,
+} from 'kafkajs'
 import { loadCodec } from '../../../src/records/compression/codec-set.ts'
-import type { Settings } from '../support/driver.ts'
+import type { Security, Settings } from '../support/driver.ts'
 import { byPartition, Inbox, LocalDriver, waitFor } from '../support/local-driver.ts'
 import type { Handlers } from '../support/local-driver.ts'
 
@@ -35,9 +44,29 @@ const QUICK = { maxWaitTimeInMs: 100 }
 /** Often enough to last through a change of leader. */
 const RETRY = { initialRetryTime: 50, maxRetryTime: 500, retries: 40 }
 
+function securityConfig(security: Security): KafkaConfig {
+  const { address, caFile, identityFile, mechanism, username, password, token } = security
+  // The default threshold of 10 s is longer than the sessions in the tests.
+  const config: KafkaConfig = {
+    brokers: [address],
+    connectionTimeout: 10_000,
+    reauthenticationThreshold: 1500,
+  }
+  const identity = identityFile === undefined ? undefined : readFileSync(identityFile)
+  if (caFile !== undefined) config.ssl = { ca: readFileSync(caFile), key: identity, cert: identity }
+  if (token !== undefined)
+    config.sasl = { mechanism: 'oauthbearer', oauthBearerProvider: async () => ({ value: token }) }
+  else if (mechanism !== undefined)
+    config.sasl = { mechanism: mechanism.toLowerCase(), username, password } as SASLOptions
+  return config
+}
+
 export class KafkajsDriver extends LocalDriver {
-  readonly #kafka: Kafka
-  readonly #admin: Admin
+  readonly #config: KafkaConfig
+  #kafka: Kafka
+  #admin: Admin
+  #transactional: Producer | null = null
+  #transaction: Transaction | null = null
   readonly #producers = new Map<boolean, Producer>()
   #isAdminConnected = false
   #consumer: Consumer | null = null
@@ -48,13 +77,14 @@ export class KafkajsDriver extends LocalDriver {
   /** @param socketFactory - Undefined: kafkajs's own, over TCP. */
   constructor({ bootstrap }: Settings, socketFactory?: ISocketFactory) {
     super()
-    this.#kafka = new Kafka({
+    this.#config = {
       brokers: [...bootstrap],
       logLevel: logLevel.WARN,
       logCreator: () => (entry) => this.log.push(JSON.stringify(entry.log)),
       retry: RETRY,
       ...(socketFactory === undefined ? {} : { socketFactory }),
-    })
+    }
+    this.#kafka = new Kafka(this.#config)
     this.#admin = this.#kafka.admin()
   }
 
@@ -131,6 +161,52 @@ export class KafkajsDriver extends LocalDriver {
       await this.#consumer!.commitOffsets(offsets)
       return null
     },
+    secure: async ({ security }) => {
+      await this.end()
+      this.#producers.clear()
+      this.#kafka = new Kafka({ ...this.#config, ...securityConfig(security) })
+      this.#admin = this.#kafka.admin()
+      this.#isAdminConnected = false
+      return null
+    },
+    txn_init: async ({ id }) => {
+      await this.#transactional?.disconnect()
+      this.#transactional = this.#kafka.producer({
+        createPartitioner: Partitioners.DefaultPartitioner,
+        transactionalId: id,
+        maxInFlightRequests: 1,
+        retry: RETRY,
+      })
+      await this.#transactional.connect()
+      // kafkajs sends InitProducerId when its first transaction begins.
+      this.#transaction = await this.#transactional.transaction()
+      return null
+    },
+    txn_send: async ({ topic, records }) => {
+      this.#transaction ??= await this.#transactional!.transaction()
+      await this.#transaction.send({
+        topic,
+        messages: records.map(({ partition, value }) => ({ partition, value })),
+      })
+      return null
+    },
+    txn_end: async ({ commit }) => {
+      await (commit ? this.#transaction!.commit() : this.#transaction!.abort())
+      this.#transaction = null
+      return null
+    },
+    txn_copy: async ({ id, group, topic, target, count, commit }) => {
+      await this.do('txn_init', { id })
+      await this.do('join', { group, topic })
+      await this.do('txn_send', { topic: target, records: await this.#inbox.take(count, 30_000) })
+      const partitions = Array.from(this.#inbox.taken, ([partition, offset]) => ({
+        partition,
+        offset: String(offset),
+      }))
+      await this.#transaction!.sendOffsets({ consumerGroupId: group, topics: [{ topic, partitions }] })
+      await this.do('txn_end', { commit })
+      return this.do('leave', {})
+    },
     leave: async () => {
       await this.#consumer?.disconnect()
       this.#consumer = null
@@ -141,6 +217,7 @@ export class KafkajsDriver extends LocalDriver {
   async end(): Promise<void> {
     await this.#consumer?.disconnect()
     await Promise.all(Array.from(this.#producers.values(), (producer) => producer.disconnect()))
+    await this.#transactional?.disconnect()
     await this.#admin.disconnect()
   }
 

@@ -4,7 +4,7 @@ import sys
 import time
 
 import confluent_kafka
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from lines import serve
@@ -14,6 +14,7 @@ SETTINGS = json.loads(sys.argv[1])
 COMMON = {"bootstrap.servers": ",".join(SETTINGS["bootstrap"])}
 
 producers = {}
+transactional = None
 member = None
 taken = {}
 
@@ -21,8 +22,22 @@ taken = {}
 admin = AdminClient(COMMON)
 
 
+def list_metadata():
+    """librdkafka retries a failed login indefinitely, and reports it only to the error callback."""
+    errors = []
+    client = AdminClient({**COMMON, "error_cb": errors.append})
+    for _ in range(SECONDS_MAX):
+        try:
+            return client.list_topics(timeout=1)
+        except KafkaException:
+            client.poll(0)
+            if any(error.code() == KafkaError._AUTHENTICATION for error in errors):
+                break
+    raise ConnectionError(errors)
+
+
 def connect():
-    metadata = admin.list_topics(timeout=SECONDS_MAX)
+    metadata = list_metadata()
     version = f"{confluent_kafka.libversion()[0]} (confluent-kafka {confluent_kafka.__version__} for Python)"
     return {"version": version, "brokers": sorted(metadata.brokers)}
 
@@ -50,6 +65,10 @@ def produce(topic, codec, idempotent, records):
     if producer is None:
         own = {"compression.type": codec, "enable.idempotence": idempotent, "acks": "all", "linger.ms": 5}
         producer = producers[codec, idempotent] = Producer({**COMMON, **own})
+    return send(producer, topic, records)
+
+
+def send(producer, topic, records):
     offsets = [None] * len(records)
 
     def reporter(index):
@@ -73,7 +92,7 @@ def of(message):
 
 
 def read(topic, partition, count, **place):
-    consumer = Consumer({**COMMON, "group.id": "none", "enable.auto.commit": False})
+    consumer = Consumer({**COMMON, "group.id": "reader-unused", "enable.auto.commit": False})
     start = place["from"].get("offset")
     if start is None:
         asked = TopicPartition(topic, partition, place["from"]["time"])
@@ -142,7 +161,61 @@ def leave():
     member.close()
     member = None
     taken.clear()
+    waiting.clear()
+
+
+def secure(security):
+    global admin
+    producers.clear()
+    protocol = ("SASL_" if "mechanism" in security else "") + ("SSL" if "caFile" in security else "PLAINTEXT")
+    COMMON.clear()
+    COMMON["security.protocol"] = protocol
+    fields = {
+        "bootstrap.servers": "address",
+        "ssl.ca.location": "caFile",
+        "ssl.key.location": "identityFile",
+        "ssl.certificate.location": "identityFile",
+        "sasl.mechanism": "mechanism",
+    }
+    if "tokenUrl" in security:
+        COMMON["sasl.oauthbearer.method"] = "oidc"
+        fields["sasl.oauthbearer.token.endpoint.url"] = "tokenUrl"
+        fields["sasl.oauthbearer.client.id"] = "username"
+        fields["sasl.oauthbearer.client.secret"] = "password"
+    else:
+        fields["sasl.username"] = "username"
+        fields["sasl.password"] = "password"
+    COMMON.update({key: security[field] for key, field in fields.items() if field in security})
+    admin = AdminClient(COMMON)
+
+
+def txn_init(id):
+    global transactional
+    transactional = Producer({**COMMON, "transactional.id": id})
+    transactional.init_transactions(2 * SECONDS_MAX)
+
+
+def txn_send(topic, records):
+    transactional.begin_transaction()
+    if None in send(transactional, topic, records):
+        raise IOError("Cannot send all records")
+
+
+def txn_end(commit):
+    end = transactional.commit_transaction if commit else transactional.abort_transaction
+    end(2 * SECONDS_MAX)
+
+
+def txn_copy(id, group, topic, target, count, commit):
+    txn_init(id)
+    join(group, topic)
+    txn_send(target, take(count, SECONDS_MAX * 1000))
+    offsets = [TopicPartition(*key, offset) for key, offset in taken.items()]
+    transactional.send_offsets_to_transaction(offsets, member.consumer_group_metadata(), SECONDS_MAX)
+    txn_end(commit)
+    leave()
 
 
 COMMANDS = (connect, create_topic, describe_topic, delete_topic, produce, read, join, owned, take, commit, leave)
+COMMANDS += (secure, txn_init, txn_send, txn_end, txn_copy)
 serve({each.__name__: each for each in COMMANDS}, lambda: member and member.close())

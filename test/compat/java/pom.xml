@@ -26,5 +26,16 @@
       <artifactId>gson</artifactId>
       <version>2.13.1</version>
     </dependency>
+    <!-- The client's OAuth login needs these two, but does not declare them. -->
+    <dependency>
+      <groupId>com.fasterxml.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>2.21.2</version>
+    </dependency>
+    <dependency>
+      <groupId>org.bitbucket.b_c</groupId>
+      <artifactId>jose4j</artifactId>
+      <version>0.9.6</version>
+    </dependency>
   </dependencies>
 </project>

@@ -1,4 +1,4 @@
-/** Columns of the table, by the name of their test. */
+/** Columns of the tables, by the name of their test. */
 import { CODECS } from './driver.ts'
 
 export const CAPABILITIES = [
@@ -13,4 +13,20 @@ export const CAPABILITIES = [
   'failover',
 ] as const
 
-export type Capability = (typeof CAPABILITIES)[number]
+const TRANSACTIONS = ['commit and abort', 'fencing', 'offsets', 'coordinator failover'] as const
+
+const SECURITY = [
+  'TLS',
+  'mTLS',
+  'PLAIN',
+  'SCRAM-SHA-256',
+  'SCRAM-SHA-512',
+  'OAUTHBEARER',
+  're-authentication',
+  'wrong password',
+] as const
+
+/** By the name in the page's comment before the table. */
+export const TABLES = { results: CAPABILITIES, transactions: TRANSACTIONS, security: SECURITY }
+
+export type Capability = (typeof TABLES)[keyof typeof TABLES][number]

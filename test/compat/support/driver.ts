@@ -18,6 +18,8 @@ export interface Settings {
   readonly bootstrap: readonly string[]
   /** How its consumers form groups. */
   readonly protocol: 'classic' | 'consumer'
+  /** Selects `read_committed` for `read`. Otherwise the client's default applies. */
+  readonly readCommitted?: boolean
 }
 
 export interface SentRecord {
@@ -33,8 +35,48 @@ export interface ReadRecord {
   readonly value: string
 }
 
-/** Every command: what it is given, and what it answers. */
-export interface Commands {
+/** How to connect to a secured listener. Files are PEM. */
+export interface Security {
+  readonly address: string
+  /** Without it, the connection is not encrypted. */
+  readonly caFile?: string
+  /** The client's private key, followed by its certificate. */
+  readonly identityFile?: string
+  readonly mechanism?: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512' | 'OAUTHBEARER'
+  readonly username?: string
+  readonly password?: string
+  /** OAUTHBEARER: clients that implement the client credentials grant use `tokenUrl`; the others use `token`. */
+  readonly tokenUrl?: string
+  readonly token?: string
+}
+
+/** Implemented by the drivers of transactions.test.ts and security.test.ts. */
+export interface OptionalCommands {
+  /** Closes all connections; later commands use these settings. */
+  secure: [args: { readonly security: Security }, answer: null]
+  /** Replaces the transactional producer and initializes it, which fences earlier producers with this ID. */
+  txn_init: [args: { readonly id: string }, answer: null]
+  /** Begins a transaction and waits until the records are acknowledged. */
+  txn_send: [args: { readonly topic: string; readonly records: readonly SentRecord[] }, answer: null]
+  txn_end: [args: { readonly commit: boolean }, answer: null]
+  /** Joins a group, copies `count` records to `target` in one transaction with their offsets, and leaves. */
+  txn_copy: [
+    args: {
+      readonly id: string
+      readonly group: string
+      readonly topic: string
+      readonly target: string
+      readonly count: number
+      readonly commit: boolean
+    },
+    answer: null,
+  ]
+}
+
+export type Commands = RequiredCommands & OptionalCommands
+
+/** The arguments and the result of each command. */
+export interface RequiredCommands {
   /** Connects, and answers what it found. */
   connect: [args: object, answer: { readonly version: string; readonly brokers: readonly number[] }]
   create_topic: [

@@ -1,6 +1,6 @@
 /** What drivers have in common that run in the process of the test, or whose client pushes what it reads. */
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Commands, Driver, ReadRecord, SentRecord } from './driver.ts'
+import type { Commands, Driver, ReadRecord, RequiredCommands, SentRecord } from './driver.ts'
 
 /** Between two looks at what a client has done by itself, in ms. */
 const LOOK_MS = 10
@@ -41,14 +41,18 @@ export function byPartition(records: readonly SentRecord[]): Map<number, number[
 }
 
 /** A driver is a table of its commands. */
-export type Handlers = { [Name in keyof Commands]: (args: Commands[Name][0]) => Promise<Commands[Name][1]> }
+export type Handlers = Pick<AllHandlers, keyof RequiredCommands> & Partial<AllHandlers>
+type AllHandlers = { [Name in keyof Commands]: (args: Commands[Name][0]) => Promise<Commands[Name][1]> }
 
 export abstract class LocalDriver implements Driver {
   readonly log: string[] = []
   protected abstract readonly handlers: Handlers
 
   do<Name extends keyof Commands>(name: Name, args: Commands[Name][0]): Promise<Commands[Name][1]> {
-    return this.handlers[name](args)
+    const handlers: Partial<AllHandlers> = this.handlers
+    const handler = handlers[name]
+    if (handler === undefined) throw new Error(`Cannot run ${name}: the driver does not implement it`)
+    return handler(args)
   }
 
   abstract end(): Promise<void>

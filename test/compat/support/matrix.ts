@@ -6,11 +6,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Reporter, TestCase, TestModule } from 'vitest/node'
 import { findTable } from '../../support/markdown.ts'
-import { CAPABILITIES } from './capability-names.ts'
+import { TABLES } from './capability-names.ts'
 
 const DOCUMENT = join(import.meta.dirname, '../../../docs/compatibility.md')
-const GENERATED = /(?<=<!-- results: written by npm run compat -->\n)[^]*(?=<!-- end of results -->)/
-const RESULTS_HEADER = ['client', 'version', ...CAPABILITIES]
 const REASONS_HEADER = ['client', 'not run', 'reason']
 const NOT_RUN = 'not run'
 
@@ -19,30 +17,43 @@ type Table = readonly (readonly string[])[]
 
 export class MatrixReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {
-    const document = readFileSync(DOCUMENT, 'utf8')
-    const { results, reasons } = collect(modules)
-    const keep = (header: string[]): Table =>
-      (findTable(document, header) ?? []).filter(([client]) => !results.some(([name]) => name === client))
-    if (process.env['CI'] === undefined) {
-      const tables = [
-        render(RESULTS_HEADER, [...keep(RESULTS_HEADER), ...results]),
-        render(REASONS_HEADER, [...keep(REASONS_HEADER), ...reasons]),
-      ]
-      writeFileSync(
-        DOCUMENT,
-        document.replace(GENERATED, () => `\n${tables.join('\n')}\n`),
+    let document = readFileSync(DOCUMENT, 'utf8')
+    const stale: string[] = []
+    for (const [name, columns] of Object.entries<readonly string[]>(TABLES)) {
+      const header = ['client', ...(columns.includes('connect') ? ['version'] : []), ...columns]
+      const pattern = new RegExp(
+        `(?<=<!-- ${name}: written by npm run compat -->\\n)[^]*(?=<!-- end of ${name} -->)`,
       )
-      return
+      const section = pattern.exec(document)![0]
+      const { results, reasons } = collect(modules, columns)
+      stale.push(...compare(header, results, findTable(section, header) ?? []))
+      const merge = (titles: readonly string[], rows: Table): string => {
+        const kept = (findTable(section, titles) ?? []).filter(
+          ([client]) => !results.some(([ran]) => ran === client),
+        )
+        return kept.length + rows.length === 0 ? '' : `${render(titles, [...kept, ...rows])}\n`
+      }
+      document = document.replace(
+        pattern,
+        () => `\n${merge(header, results)}${merge(REASONS_HEADER, reasons)}`,
+      )
     }
-    const stale = compare(results, findTable(document, RESULTS_HEADER) ?? [])
-    if (stale.length === 0) return
-    console.error(`docs/compatibility.md is stale; run npm run compat:\n${stale.join('\n')}`)
-    process.exitCode = 1
+    if (process.env['CI'] === undefined) {
+      writeFileSync(DOCUMENT, document)
+    } else if (stale.length > 0) {
+      console.error(`docs/compatibility.md is stale; run npm run compat:\n${stale.join('\n')}`)
+      process.exitCode = 1
+    }
   }
 }
 
-function collect(modules: readonly TestModule[]): { results: Table; reasons: Table } {
-  const tests = modules.flatMap((module) => [...module.children.allTests()])
+function collect(
+  modules: readonly TestModule[],
+  columns: readonly string[],
+): { results: Table; reasons: Table } {
+  const tests = modules
+    .flatMap((module) => [...module.children.allTests()])
+    .filter((test) => columns.includes(test.meta().compat?.capability ?? ''))
   const results: string[][] = []
   const reasons: string[][] = []
   for (const client of new Set(tests.flatMap((test) => test.meta().compat?.client ?? []))) {
@@ -51,8 +62,9 @@ function collect(modules: readonly TestModule[]): { results: Table; reasons: Tab
     if (runnable.length === 0 || runnable.some((test) => test.result().state === 'skipped')) continue
     const testOf = (capability: string): TestCase =>
       own.find((test) => test.meta().compat!.capability === capability)!
-    const row = [client, testOf('connect').meta().compat!.version ?? '–']
-    for (const capability of CAPABILITIES) {
+    const row = [client]
+    if (columns.includes('connect')) row.push(testOf('connect').meta().compat!.version ?? '–')
+    for (const capability of columns) {
       const test = testOf(capability)
       const { notRun } = test.meta().compat!
       row.push(notRun === null ? test.result().state : NOT_RUN)
@@ -75,14 +87,12 @@ function render(header: readonly string[], rows: Table): string {
 }
 
 /** One line for each result that differs from the page. */
-function compare(results: Table, documented: Table): string[] {
+function compare(header: readonly string[], results: Table, documented: Table): string[] {
   return results.flatMap((row) => {
     const written = documented.find(([client]) => client === row[0])
     return row.flatMap((cell, column) => {
       if (cell === NOT_RUN || cell === written?.[column]) return []
-      return [
-        `  ${row[0]}, ${RESULTS_HEADER[column]}: ${cell}, but the page has ${written?.[column] ?? 'nothing'}`,
-      ]
+      return [`  ${row[0]}, ${header[column]}: ${cell}, but the page has ${written?.[column] ?? 'nothing'}`]
     })
   })
 }

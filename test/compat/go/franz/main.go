@@ -22,14 +22,16 @@ type producerKind struct {
 }
 
 type driver struct {
-	settings  lines.Settings
-	admin     *kadm.Client
-	producers map[producerKind]*kgo.Client
-	member    *kgo.Client
-	waiting   []*kgo.Record
-	taken     []*kgo.Record
-	mutex     sync.Mutex
-	owned     map[int32]bool
+	settings      lines.Settings
+	admin         *kadm.Client
+	producers     map[producerKind]*kgo.Client
+	member        *kgo.Client
+	transactional *kgo.Client
+	security      []kgo.Opt
+	waiting       []*kgo.Record
+	taken         []*kgo.Record
+	mutex         sync.Mutex
+	owned         map[int32]bool
 }
 
 var codecs = map[string]kgo.CompressionCodec{
@@ -51,6 +53,10 @@ func main() {
 // some seconds.
 func (d *driver) client(options ...kgo.Opt) *kgo.Client {
 	own := []kgo.Opt{kgo.SeedBrokers(d.settings.Bootstrap...), kgo.MetadataMinAge(50 * time.Millisecond)}
+	own = append(own, d.security...)
+	if d.settings.ReadCommitted {
+		own = append(own, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
 	client, err := kgo.NewClient(append(own, options...)...)
 	if err != nil {
 		panic(err)
@@ -94,6 +100,16 @@ func (d *driver) run(c *lines.Command) (any, error) {
 		return d.take(c), nil
 	case "commit":
 		return nil, d.member.CommitRecords(ctx, d.taken...)
+	case "secure":
+		return nil, d.secure(c.Security)
+	case "txn_init":
+		return nil, d.initTransactions(ctx, c)
+	case "txn_send":
+		return nil, d.sendInTransaction(ctx, c)
+	case "txn_end":
+		return nil, d.transactional.EndTransaction(ctx, kgo.TransactionEndTry(c.Commit))
+	case "txn_copy":
+		return nil, d.copy(ctx, c)
 	case "leave":
 		d.leave()
 		return nil, nil

@@ -13,8 +13,19 @@ import (
 const Timeout = 60 * time.Second
 
 type Settings struct {
-	Bootstrap []string
-	Protocol  string
+	Bootstrap     []string
+	Protocol      string
+	ReadCommitted bool
+}
+
+type Security struct {
+	Address      string
+	CaFile       string
+	IdentityFile string
+	Mechanism    string
+	Username     string
+	Password     string
+	Token        string
 }
 
 type Record struct {
@@ -46,9 +57,13 @@ type Command struct {
 		Offset int64
 		Time   *int64
 	}
-	Group string
-	Count int
-	Ms    int
+	Group    string
+	Count    int
+	Ms       int
+	ID       string
+	Target   string
+	Commit   bool
+	Security Security
 }
 
 func ReadSettings() (settings Settings) {

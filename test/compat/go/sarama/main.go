@@ -15,9 +15,10 @@ import (
 )
 
 type driver struct {
-	bootstrap []string
-	producers map[string]sarama.SyncProducer
-	member    *member
+	bootstrap     []string
+	producers     map[string]sarama.SyncProducer
+	member        *member
+	transactional sarama.SyncProducer
 }
 
 func main() {
@@ -31,6 +32,9 @@ func main() {
 func newConfig() *sarama.Config {
 	config := sarama.NewConfig()
 	config.Metadata.AllowAutoTopicCreation = false
+	if lines.ReadSettings().ReadCommitted {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
 	return config
 }
 
@@ -49,6 +53,14 @@ func (d *driver) run(c *lines.Command) (any, error) {
 	case "commit":
 		d.member.commit()
 		return nil, nil
+	case "txn_init":
+		return nil, d.initTransactions(c.ID)
+	case "txn_send":
+		return nil, d.sendInTransaction(c.Topic, c.Records)
+	case "txn_end":
+		return nil, d.endTransaction(c.Commit)
+	case "txn_copy":
+		return nil, d.copy(c)
 	case "leave":
 		return nil, d.leave()
 	}

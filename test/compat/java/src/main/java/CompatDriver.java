@@ -38,9 +38,11 @@ public final class CompatDriver {
   private static final Duration POLL = Duration.ofMillis(100);
   private static final long READ_MS_MAX = 30_000;
 
-  private final String bootstrap;
+  private Map<String, Object> connection;
+  private final boolean isReadCommitted;
   private final String protocol;
   private final Map<String, KafkaProducer<String, String>> producers = new HashMap<>();
+  private KafkaProducer<String, String> transactional;
   private Admin admin;
   private KafkaConsumer<String, String> member;
   private final ArrayDeque<ConsumerRecord<String, String>> waiting = new ArrayDeque<>();
@@ -49,7 +51,8 @@ public final class CompatDriver {
   private CompatDriver(JsonObject settings) {
     List<String> brokers = new ArrayList<>();
     settings.getAsJsonArray("bootstrap").forEach(each -> brokers.add(each.getAsString()));
-    bootstrap = String.join(",", brokers);
+    connection = Map.of("bootstrap.servers", String.join(",", brokers));
+    isReadCommitted = settings.has("readCommitted") && settings.get("readCommitted").getAsBoolean();
     protocol = settings.get("protocol").getAsString();
   }
 
@@ -105,26 +108,78 @@ public final class CompatDriver {
         member.commitSync(taken);
         return null;
       case "leave":
-        member.close();
-        member = null;
-        taken.clear();
+        leave();
+        return null;
+      case "secure":
+        close();
+        connection = GSON.fromJson(command.get("security"), Security.class).toConfig();
+        return null;
+      case "txn_init":
+        initTransactions(command);
+        return null;
+      case "txn_send":
+        transactional.beginTransaction();
+        if (send(transactional, topic, command).contains(null)) throw new IOException("Cannot send all records");
+        return null;
+      case "txn_end":
+        endTransaction(command);
+        return null;
+      case "txn_copy":
+        copy(topic, command);
         return null;
       default:
         throw new IllegalArgumentException("no such command: " + command);
     }
   }
 
+  private void initTransactions(JsonObject command) {
+    if (transactional != null) transactional.close();
+    Map<String, Object> config = new HashMap<>(connection);
+    config.put("transactional.id", command.get("id").getAsString());
+    transactional = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer());
+    transactional.initTransactions();
+  }
+
+  private void endTransaction(JsonObject command) {
+    if (command.get("commit").getAsBoolean()) transactional.commitTransaction();
+    else transactional.abortTransaction();
+  }
+
+  private void copy(String topic, JsonObject command) {
+    initTransactions(command);
+    member = consumer(command.get("group").getAsString());
+    member.subscribe(List.of(topic));
+    transactional.beginTransaction();
+    for (var record : take(command.get("count").getAsInt(), READ_MS_MAX))
+      transactional.send(new ProducerRecord<>(command.get("target").getAsString(), (String) record.get("value")));
+    transactional.flush();
+    transactional.sendOffsetsToTransaction(taken, member.groupMetadata());
+    endTransaction(command);
+    leave();
+  }
+
+  private void leave() {
+    member.close();
+    member = null;
+    taken.clear();
+    waiting.clear();
+  }
+
   private List<Long> produce(String topic, JsonObject command) throws InterruptedException {
     String codec = command.get("codec").getAsString();
     boolean isIdempotent = command.get("idempotent").getAsBoolean();
     KafkaProducer<String, String> producer = producers.computeIfAbsent(codec + isIdempotent, key -> {
-      Map<String, Object> config = new HashMap<>();
-      config.put("bootstrap.servers", bootstrap);
+      Map<String, Object> config = new HashMap<>(connection);
       config.put("acks", "all");
       config.put("compression.type", codec);
       config.put("enable.idempotence", isIdempotent);
       return new KafkaProducer<>(config, new StringSerializer(), new StringSerializer());
     });
+    return send(producer, topic, command);
+  }
+
+  private static List<Long> send(KafkaProducer<String, String> producer, String topic, JsonObject command)
+      throws InterruptedException {
     List<Future<RecordMetadata>> sends = new ArrayList<>();
     for (var each : command.getAsJsonArray("records")) {
       JsonObject record = each.getAsJsonObject();
@@ -181,8 +236,8 @@ public final class CompatDriver {
   }
 
   private KafkaConsumer<String, String> consumer(String group) {
-    Map<String, Object> config = new HashMap<>();
-    config.put("bootstrap.servers", bootstrap);
+    Map<String, Object> config = new HashMap<>(connection);
+    if (isReadCommitted) config.put("isolation.level", "read_committed");
     config.put("enable.auto.commit", false);
     config.put("auto.offset.reset", "earliest");
     if (group != null) {
@@ -197,7 +252,7 @@ public final class CompatDriver {
   }
 
   private Admin admin() {
-    if (admin == null) admin = Admin.create(Map.of("bootstrap.servers", bootstrap));
+    if (admin == null) admin = Admin.create(connection);
     return admin;
   }
 
@@ -216,6 +271,9 @@ public final class CompatDriver {
   private void close() {
     if (member != null) member.close();
     producers.values().forEach(KafkaProducer::close);
+    producers.clear();
+    if (transactional != null) transactional.close();
     if (admin != null) admin.close();
+    admin = null;
   }
 }
