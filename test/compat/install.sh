@@ -3,6 +3,7 @@
 # they are (`environment`), for run.sh. What a registry or the machine refuses is named, and its rows are not run.
 #
 #   bash test/compat/install.sh <directory>
+#   bash test/compat/install.sh <directory> streams|flink    only that engine, for npm run test:long
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 cache=$1
@@ -79,6 +80,26 @@ install_node() {
   quietly 180 node npm ci --prefix . --ignore-scripts ||
     missing '@platformatic/kafka' "npm could not install it: $cache/node.log"
 }
+
+# install_engine <name> <pom>: the engine's jars in libs/, and the test job in classes/.
+install_engine() {
+  local home="$cache/$1"
+  if ! cmp -s "$2" "$home/installed.xml"; then
+    rm -rf "$home"
+    mkdir -p "$home"
+    cp "$2" "$home/pom.xml"
+    quietly 600 "$1" mvn -q -B -f "$home/pom.xml" dependency:copy-dependencies -DoutputDirectory=libs || return
+    cp "$2" "$home/installed.xml"
+  fi
+  quietly 120 "$1" javac -proc:none -cp "$home/libs/*" -d "$home/classes" "engines/$1"/*.java
+}
+
+case ${2:-} in
+  '') ;;
+  streams) install_engine streams kafka/pom.xml; exit ;;
+  flink) install_engine flink engines/flink/pom.xml; exit ;;
+  *) echo "Cannot install $2: expected streams or flink" >&2; exit 2 ;;
+esac
 
 install_node &
 install_debian &
