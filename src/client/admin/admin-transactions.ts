@@ -1,5 +1,5 @@
 /** Lists, describes and aborts transactions (KIP-664). Control plane. */
-import { checkList, checkOptions, checkPartitions } from '../check-options.ts'
+import { checkList, checkPartitions } from '../check-options.ts'
 import { brokerError, ClientError, locationOf } from '../client-error.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
 import { hasPartition } from '../cluster/stale-metadata.ts'
@@ -14,10 +14,9 @@ import type {
   TransactionDescription,
   TransactionListing,
 } from './admin-transaction-types.ts'
-import type { AdminOptions } from './admin-types.ts'
+import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
+import { isRequested } from './admin-validation.ts'
 
-/** Other options are rejected, so that `validateOnly` cannot be ignored silently. */
-const ABORT_OPTIONS = { signal: true, timeoutMs: true } as const
 /** The epoch that fences a producer never runs a transaction, so any valid timeout will do. */
 const FENCING_TIMEOUT_MS = 1
 
@@ -84,9 +83,12 @@ export function describeTransactions(
 export async function fenceProducers(
   requests: AdminRequests,
   ids: readonly string[],
-  options: AdminOptions,
+  options: ValidatingOptions,
 ): Promise<void> {
-  checkOptions('the options of fenceProducers', options, ABORT_OPTIONS)
+  if (isRequested(options)) {
+    checkList('Cannot fence transactional IDs', ids, 'billing')
+    return
+  }
   await forEachId(requests, 'fence', ids, options, async (coordinator, attempted, timeoutMs) => {
     const body = { transactionalId: coordinator.groupId, transactionTimeoutMs: FENCING_TIMEOUT_MS }
     const { errorCode } = await coordinator.request('InitProducerId', () => body, {
@@ -152,12 +154,18 @@ export async function describeProducers(
 export async function abortTransaction(
   requests: AdminRequests,
   producer: ProducerDescription,
-  options: AdminOptions,
+  options: ValidatingOptions,
 ): Promise<void> {
   const attempted = 'Cannot abort a transaction'
-  checkOptions('the options of abortTransaction', options, ABORT_OPTIONS)
+  const validateOnly = isRequested(options)
   checkList(attempted, [producer], { topic: 'events', partition: 0, producerId: 0, producerEpoch: 0 })
-  await requests.discover([producer], options)
+  const isOpen = (await describeProducers(requests, [producer], options)).some(
+    ({ producerId, transactionStartOffset: start }) =>
+      producerId === producer.producerId && start !== null && start === producer.transactionStartOffset,
+  )
+  if (!isOpen)
+    throw new ClientError('INVALID_TXN_STATE', `${attempted}: it is not open`, locationOf(producer))
+  if (validateOnly) return
   const marker = {
     producerId: producer.producerId,
     producerEpoch: producer.producerEpoch,

@@ -183,7 +183,7 @@ export class Admin {
   }
 
   /** Fences the producers of these transactional IDs and aborts their open transactions. An unknown ID is created. */
-  fenceProducers(transactionalIds: readonly string[], options: AdminOptions = {}): Promise<void> {
+  fenceProducers(transactionalIds: readonly string[], options: ValidatingOptions = {}): Promise<void> {
     return transactions.fenceProducers(this.#requests, transactionalIds, options)
   }
 
@@ -193,7 +193,7 @@ export class Admin {
    *
    * @param producer - From `describeProducers`.
    */
-  abortTransaction(producer: ProducerDescription, options: AdminOptions = {}): Promise<void> {
+  abortTransaction(producer: ProducerDescription, options: ValidatingOptions = {}): Promise<void> {
     return transactions.abortTransaction(this.#requests, producer, options)
   }
 
