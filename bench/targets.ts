@@ -8,6 +8,7 @@ import { formatNumber } from './format.ts'
 import type { Report } from './report.ts'
 import { findSecurityTargets } from './security-targets.ts'
 import { atLeast, below, type Reader, type TargetResult } from './target.ts'
+import { findTransactionTargets } from './transaction-targets.ts'
 
 /** The machine's limits that writing is held against; they are measured in the same rounds. */
 export const LIMIT_CASES = ['WebSocket one way, 64 KiB', 'append, group commit'] as const
@@ -33,6 +34,7 @@ export function findTargets(report: Report): TargetResult[] {
     ...findSecurityTargets(get),
     ...findClusterTargets(report, get),
     ...findComparisonTargets(report.cases),
+    ...findTransactionTargets(get),
   ]
 }
 

@@ -15,6 +15,7 @@ import { produce } from './workloads/produce.ts'
 import { requests } from './workloads/requests.ts'
 import { security } from './workloads/security.ts'
 import { startup } from './workloads/startup.ts'
+import { transactions } from './workloads/transactions.ts'
 
 export const workloads: readonly Workload[] = [
   limits,
@@ -35,5 +36,6 @@ export const workloads: readonly Workload[] = [
   failOver,
   clusterStartup,
   clusterIdle,
+  transactions,
   groups,
 ]

@@ -13,6 +13,7 @@ export interface ConsumeWork {
   readonly passes: number
   /** Read as the only member of this group, which commits as it goes; null: partitions are assigned. */
   readonly group: string | null
+  readonly isolation?: 'read_uncommitted' | 'read_committed'
 }
 
 /** @param target - Client options, or only the address; its scheme chooses the transport. */
@@ -22,8 +23,8 @@ export async function consumerLoad(target: string | NodeClientOptions): Promise<
   const client = new Client(typeof target === 'string' ? { bootstrap: target } : target)
   await client.connect()
   return {
-    run: async ({ topic, records, passes, group }) => {
-      const options = { topics: [topic], from: 'beginning' as const }
+    run: async ({ topic, records, passes, group, isolation = 'read_uncommitted' }) => {
+      const options = { topics: [topic], from: 'beginning' as const, isolation }
       const consumer = group === null ? client.consumer(options) : client.consumer({ ...options, group })
       try {
         await consumer.ready()
