@@ -10,6 +10,7 @@ import { LOG_TRANSACTION_BUGS } from './log-transactions.ts'
 import { RAFT_BUGS } from './raft.ts'
 import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
+import { TRANSACTION_CLIENT_BUGS } from './transaction-client.ts'
 import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
@@ -24,4 +25,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...GROUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
   ...CLIENT_BUGS,
+  ...TRANSACTION_CLIENT_BUGS,
 ]
