@@ -53,7 +53,7 @@ export async function exchange(client, api, version, body) {
 }
 
 /** Drops the fields that the version lacks, and gives omitted fields their default. */
-function forVersion(shape, version, struct) {
+export function forVersion(shape, version, struct) {
   const convert = (field, value) => {
     if (value === null || value === undefined) return value
     if (field.kind === 'array') return value.map((item) => convert(field.items, item))
