@@ -85,6 +85,8 @@ export class ServerChannel {
   #isStarting = false
   /** Set by `closeWhenIdle`: no request is started any more. */
   #isDraining = false
+  /** Set by `close`. */
+  #isRejected = false
   #muted: { readonly untilMs: number; readonly cancel: Cancel } | null = null
   readonly #endWatchers = new Set<() => void>()
   readonly #resume = (): void => this.#startWaiting()
@@ -161,6 +163,7 @@ export class ServerChannel {
 
   /** Closes because of what the peer did. */
   close(reason: string): void {
+    this.#isRejected = true
     this.connection.close(reason)
   }
 
@@ -201,6 +204,16 @@ export class ServerChannel {
       this.#isStarting = false
     }
     this.#regulate()
+  }
+
+  /** Starts the pipelined requests that only the mute has delayed: a producer with acks=0 may close as soon as it has sent. */
+  #startHeldBack(): void {
+    const overlap = (this.#started.peek() ?? this.#waiting.peek())?.overlap ?? null
+    if (overlap === null) return
+    for (let next = this.#waiting.peek(); next?.overlap === overlap; next = this.#waiting.peek()) {
+      this.#waiting.shift()
+      this.#options.onRequest(next)
+    }
   }
 
   #isCongested(): boolean {
@@ -249,6 +262,7 @@ export class ServerChannel {
   #closed(reason: string): void {
     this.#isClosed = true
     this.#muted?.cancel()
+    if (this.#muted !== null && !this.#isDraining && !this.#isRejected) this.#startHeldBack()
     this.#options.requestBudget.forget(this.#resume)
     this.#give(this.#requestBytes, 0)
     this.#options.responseBudget.give(this.#congestedBytes)

@@ -9,7 +9,10 @@ import {
   AUTHORIZER,
   createTopics,
   errorsOf,
+  fetchedBytes,
   fetchFrom,
+  produceBody,
+  recordsOf,
   logIn,
   PASSWORD,
   produce,
@@ -58,7 +61,7 @@ async function start(brokers, settings = AUTHORIZER) {
 it.each([
   ['without an authorizer', {}],
   ['for a super user', AUTHORIZER],
-])('enforces a token’s scope, also when forwarded, %s (A1)', { timeout: 60_000 }, async (_, settings) => {
+])('enforces a token’s scope, also when forwarded, %s (A4)', { timeout: 60_000 }, async (_, settings) => {
   const { addresses } = await start(3, settings)
   const token = await createToken({ secret, user: 'admin', topics: ['room-*'], groups: ['g'] })
   for (const address of addresses) {
@@ -164,3 +167,22 @@ it('admin.deleteAcls rejects filters that would match more than intended', async
       code: 'CLIENT_BAD_ARGUMENT',
     })
 })
+
+it.each(['tcp', 'ws'])(
+  'appends throttled acks=0 requests of a client that has disconnected: %s',
+  { timeout: 60_000 },
+  async (scheme) => {
+    const { addresses, admin, cli } = await start(1, { 'quota.window.num': 2 })
+    await cli('quota set --user alice --produce 5000')
+    const { raw } = await logIn(await connect(`${scheme}://${addresses[0]}`), { user: 'alice' })
+    const records = recordsOf(1000)
+    for (let count = 0; count < 8; count++)
+      raw.tell('Produce', 12, { ...produceBody(['room-1'], records), acks: 0 })
+    raw.close()
+    await expect
+      .poll(async () => fetchedBytes(await fetchFrom(admin, ['room-1'])) / records.length, {
+        timeout: 15_000,
+      })
+      .toBe(8)
+  },
+)
