@@ -27,7 +27,7 @@ async function start(options = {}) {
   return { ...world, ids, alice: await world.connect('alice') }
 }
 
-describe('authorization (A1)', () => {
+describe('authorization (A4)', () => {
   it('appends only the allowed topics of a forwarded Produce, and closes the connection with acks=0', async () => {
     const { cluster, admin, grant, connect } = await start()
     await grant('alice', 'WRITE TOPIC open')

@@ -44,7 +44,7 @@ function expected(list, topic) {
 }
 
 it.each([1, 2])(
-  'every broker enforces exactly the acknowledged ACLs (A2), seed %i',
+  'every broker enforces exactly the acknowledged ACLs (A5), seed %i',
   { timeout: 60_000 },
   async (seed) => {
     const settings = { 'metadata.log.max.record.bytes.between.snapshots': '1000' }

@@ -33,7 +33,7 @@ async function start(key, value = RATE) {
   return { ...world, alter, secondsOf }
 }
 
-describe('quotas (A3)', () => {
+describe('quotas (A6)', () => {
   it.each([
     ['tcp', 1],
     ['forwarded', 2],

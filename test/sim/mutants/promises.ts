@@ -9,7 +9,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('P', 1, 4),
   ...numbered('T', 1, 6),
   ...numbered('G', 1, 8),
-  ...numbered('A', 1, 3),
+  ...numbered('A', 1, 6),
   ...['S1', 'S2', 'S3', 'S4', 'S6', 'S7', 'S8'],
 ]
 

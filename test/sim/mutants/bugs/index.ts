@@ -1,6 +1,7 @@
 /** All planted bugs. */
 import type { PlantedBug } from '../planted-bug.ts'
 import { AUTHENTICATION_BUGS } from './authentication.ts'
+import { AUTHORIZATION_BUGS } from './authorization.ts'
 import { CLIENT_BUGS } from './clients.ts'
 import { CONTROLLER_BUGS } from './controller.ts'
 import { GROUP_BUGS } from './groups.ts'
@@ -15,6 +16,7 @@ import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...REPLICATION_BUGS,
+  ...AUTHORIZATION_BUGS,
   ...AUTHENTICATION_BUGS,
   ...LOG_BUGS,
   ...LOG_CONTENT_BUGS,
