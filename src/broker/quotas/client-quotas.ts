@@ -13,9 +13,9 @@ import { findQuota } from '../../security/quota.ts'
 import type { QuotaKey } from '../../security/quota.ts'
 import { RateAccounts } from '../../security/rate-accounts.ts'
 import type { Rate } from '../../security/rate-accounts.ts'
-import type { Served } from '../authorization/rule.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
-import type { RequestContext } from '../services.ts'
+import type { ServerChannel } from '../../rpc/server-channel.ts'
+import type { Principal } from '../../security/principal.ts'
 
 type Response = ResponseInputOf<ClientApiName> | null
 
@@ -25,6 +25,17 @@ const MS_PER_PERCENT = 10
 const REQUEST_OVERHEAD_MS = 0.05
 /** As `answerBytesMax`: not even one batch. */
 const NO_RECORDS = -1
+
+/** The part of a request's context that quotas use. */
+interface MeteredRequest {
+  readonly principal: Principal
+  readonly clientId: string | null
+  readonly apiVersion: number
+  readonly requestBytes: number
+  readonly answerBytesMax: number
+  readonly connection: Pick<ServerChannel, 'mute'>
+  readonly channel: object
+}
 
 /** The rates of a client, and the inputs from which they were derived. */
 interface ClientRates {
@@ -54,11 +65,11 @@ export class ClientQuotas {
   }
 
   /** Calls `handle` synchronously, and charges the client for the request. */
-  meter(
+  meter<Context extends MeteredRequest>(
     api: ClientApiName,
-    context: RequestContext,
-    handle: (context: RequestContext) => Served<ClientApiName>,
-  ): Served<ClientApiName> {
+    context: Context,
+    handle: (context: Context) => Response | Promise<Response>,
+  ): Response | Promise<Response> {
     const rates = this.#ratesOf(context)
     const produce = api === 'Produce' ? rates.produce : null
     const fetch = api === 'Fetch' ? rates.fetch : null
@@ -93,12 +104,12 @@ export class ClientQuotas {
   }
 
   /** A client in debt gets no records, even on a new connection. Otherwise one response holds at most one burst. */
-  #limitFetch(context: RequestContext, rate: Rate): RequestContext {
+  #limitFetch<Context extends MeteredRequest>(context: Context, rate: Rate): Context {
     const bytesMax = this.#charge(rate, 0) > 0 ? NO_RECORDS : this.#accounts.burstOf(rate)
     return { ...context, answerBytesMax: Math.min(context.answerBytesMax, bytesMax) }
   }
 
-  #ratesOf({ channel, principal: { name: user }, clientId }: RequestContext): ClientRates {
+  #ratesOf({ channel, principal: { name: user }, clientId }: MeteredRequest): ClientRates {
     const { quotas } = this.#image()
     const cached = this.#ratesByChannel.get(channel)
     if (cached?.quotas === quotas && cached.user === user && cached.clientId === clientId) return cached
