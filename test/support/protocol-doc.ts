@@ -1,4 +1,5 @@
 /** Makes docs/protocol.md from the declarations, so that the document cannot say what the code does not do. */
+import { readdirSync, readFileSync } from 'node:fs'
 import { apiList } from '../../src/protocol/apis.ts'
 import { errors } from '../../src/protocol/errors.ts'
 import type { VersionRange } from '../../src/protocol/schema/versions.ts'
@@ -38,7 +39,7 @@ export function protocolDocument(): string {
     table(
       ['Key', 'API', 'Advertised', 'Served', 'Flexible', 'Declared in'],
       apiList.map((api) => {
-        const file = `messages/${kebab(api.name)}.ts`
+        const file = `messages/${fileDeclaring(api.request.name)}`
         return [
           String(api.key),
           api.name,
@@ -74,8 +75,11 @@ function range({ first, last }: VersionRange): string {
   return first === last ? String(first) : `${first}-${last}`
 }
 
-function kebab(name: string): string {
-  return name.replace(/(?<=[a-z])(?=[A-Z])/g, '-').toLowerCase()
+function fileDeclaring(message: string): string | undefined {
+  const folder = new URL('../../src/protocol/messages/', import.meta.url)
+  return readdirSync(folder).find((name) =>
+    readFileSync(new URL(name, folder), 'utf8').includes(`export const ${message} `),
+  )
 }
 
 /** A table in the form that prettier leaves alone: columns as wide as their widest cell. */

@@ -23,7 +23,7 @@ export const SaslAuthenticateResponse = message(
     errorCode: int16(),
     errorMessage: string({ nullable: '0+' }),
     authBytes: bytes(),
-    sessionLifetimeMs: int64({ versions: '1+', fallback: 0 }), // 0: unlimited
+    sessionLifetimeMs: int64({ versions: '1+', fallback: 0, ignorable: true }), // 0: unlimited
   },
 )
 export type SaslAuthenticateResponse = Infer<typeof SaslAuthenticateResponse>

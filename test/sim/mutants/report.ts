@@ -57,7 +57,7 @@ export function describeRun({ bugs, outcomes, known, broken, errorCount, ms }: P
     `Seeds that lives need from the first on: median ${seeds[Math.floor(seeds.length / 2)] ?? 0}, most ${seeds.at(-1) ?? 0}`,
     `Invariants that no caught bug breaks, so that their checks are untested: ${listed(INVARIANTS, violated)}`,
     `Scenarios of the first fifteen without a caught bug: ${listed(TOP_SCENARIOS, reached)}`,
-    `Not planted, since they do not exist yet or are measured elsewhere: ${UNPLANTED.join(', ')}, TX-7 to TX-17`,
+    `Not planted, since they do not exist yet or are measured elsewhere: ${UNPLANTED.join(', ')}`,
   ]
   if (errorCount > 0) lines.push(`${errorCount} could not be tried`)
   for (const { bug } of outcomes.filter(({ message }) => message === null))
