@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { SignJWT, UnsecuredJWT } from 'jose'
+import { decodeJwt, SignJWT, UnsecuredJWT } from 'jose'
 import { OAuth2Server } from 'oauth2-mock-server'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { TokenVerifier } from '../../src/broker/authentication/token-verifier.ts'
@@ -12,7 +12,8 @@ import { temporaryDirectory } from '../support/temp-directory.ts'
 import { bearer, saslBroker, SECRET } from './support.ts'
 
 const denied = (cause) => ({ code: 'SASL_AUTHENTICATION_FAILED', message: expect.stringContaining(cause) })
-const now = () => Math.floor(Date.now() / 1000)
+const PAST = 1
+const FUTURE = 2 ** 32
 
 async function provider() {
   const server = new OAuth2Server()
@@ -38,9 +39,9 @@ it('checks the claims of OAuth tokens and follows a key rotation', async () => {
   const { login } = await saslBroker(settings)
   await login({ ...bearer(mint), extensions: { tenant: 'a' } })
   for (const [claims, cause] of [
-    [{ exp: now() - 60 }, 'has expired'],
+    [{ exp: PAST }, 'has expired'],
     [{ exp: undefined }, 'exp claim'],
-    [{ nbf: now() + 600 }, 'nbf claim'],
+    [{ nbf: FUTURE }, 'nbf claim'],
     [{ iss: 'another' }, 'iss claim'],
     [{ aud: 'another' }, 'aud claim'],
     [{ sub: 7 }, 'sub claim'],
@@ -67,7 +68,11 @@ it('reads keys from a file, and lets clients retry until it exists', async () =>
 it('drops withdrawn keys at the refresh, but keeps cached keys during an outage', async () => {
   const { keys, settings, mint } = await provider()
   let nowMs = 0
-  const clock = { wallTimeMs: Date.now, monotonicMs: () => nowMs, after: (_, task) => task() }
+  const clock = {
+    wallTimeMs: () => decodeJwt(old).exp * 1000 - 1000,
+    monotonicMs: () => nowMs,
+    after: (_, task) => task(),
+  }
   const readUrl = vi.fn(async () => JSON.stringify({ keys: keys.toJSON() }))
   const verifier = new TokenVerifier(
     { clock, logger: silentLogger, readUrl },
@@ -91,15 +96,16 @@ it('accepts scoped tokens of each configured secret, and no token without a vali
   await login(create(SECRET))
   await login(create(`new-${SECRET}`))
   await expect(login(create(`wrong-${SECRET}`))).rejects.toMatchObject(denied('trusted key'))
+  const { exp } = decodeJwt(await create(SECRET).token())
   const scope = { topics: ['t'], groups: [], operations: ['READ'] }
   for (const [claims, cause] of [
-    [{ exp: now() - 1 }, 'has expired'],
-    [{ exp: now() + 90_000 }, '24 hours'],
+    [{ exp: PAST }, 'has expired'],
+    [{ exp: exp + 90_000 }, '24 hours'],
     [{ millrace: undefined }, 'scope is missing'],
     [{ millrace: { ...scope, topics: '*' } }, 'topics must be'],
     [{ millrace: { ...scope, partitions: [0] } }, 'unknown field'],
   ]) {
-    const jwt = new SignJWT({ sub: 'page', aud: 'millrace', exp: now() + 600, millrace: scope, ...claims })
+    const jwt = new SignJWT({ sub: 'page', aud: 'millrace', exp, millrace: scope, ...claims })
     const token = await jwt.setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET))
     await expect(login(bearer(token))).rejects.toMatchObject(denied(cause))
   }

@@ -135,6 +135,7 @@ const DEFAULTS: {
     })),
   }),
   Metadata: (request, { broker }) => metadata(request, broker.partitionCount),
+  SaslHandshake: () => ({ errorCode: errorCode('ILLEGAL_SASL_STATE'), mechanisms: [] }),
   InitProducerId: () => ({ errorCode: 0, producerId: 7, producerEpoch: 0 }),
 }
 
