@@ -3,6 +3,7 @@
 const CAUSES: readonly (readonly [RegExp, string])[] = [
   [/CERT_HAS_EXPIRED/, 'the certificate has expired'],
   [/CERT_NOT_YET_VALID/, 'the certificate is not valid yet'],
+  [/DEPTH_ZERO_SELF_SIGNED/, 'the self-signed certificate is not signed by a trusted CA'],
   [
     /SELF_SIGNED_CERT|UNABLE_TO_(VERIFY_LEAF|GET_ISSUER)|CERT_(UNTRUSTED|SIGNATURE_FAILURE)|INVALID_CA/,
     'the certificate is not signed by a trusted CA',
