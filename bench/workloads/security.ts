@@ -180,6 +180,9 @@ function unauthenticatedCase(context: WorkloadContext, local: LocalSecurity, tls
       const broker = await startBroker(context, 'unauthenticated', {
         ...local.settings,
         [MAP_KEY]: 'ANY:SASL_SSL',
+        // Keeps the first connections open until the last one is established.
+        'connection.handshake.timeout.ms': '120000',
+        'connection.message.timeout.ms': '120000',
       })
       const sockets: TLSSocket[] = []
       try {
@@ -191,6 +194,8 @@ function unauthenticatedCase(context: WorkloadContext, local: LocalSecurity, tls
         }
         await sleep(holdMs)
         const value = sockets.filter(({ destroyed }) => !destroyed).length
+        if (value < connections)
+          throw new Error(`Cannot measure memory: only ${value} of ${connections} connections are open`)
         return {
           metrics: [
             ...memoryMetrics(broker),
