@@ -183,6 +183,7 @@ function unauthenticatedCase(context: WorkloadContext, local: LocalSecurity, tls
         // Keeps the first connections open until the last one is established.
         'connection.handshake.timeout.ms': '120000',
         'connection.message.timeout.ms': '120000',
+        'sasl.authentication.timeout.ms': '120000',
       })
       const sockets: TLSSocket[] = []
       try {
