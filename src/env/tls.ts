@@ -80,6 +80,9 @@ export type LoadKeystores = (sources: KeystoreSources, previous?: LoadedKeystore
 export const TLS_FAILURE = 'TLS failed: '
 export const TLS_REQUIRED = `${TLS_FAILURE}the listener requires TLS, but the client sent plaintext`
 
+/** Node's TLS server verifies a client certificate after the handshake, and rejects it without an alert. */
+export const CERTIFICATE_HINT = '; the server may not trust the CA of the client certificate'
+
 /** Whether a close reason means that reconnecting with the same TLS settings would fail again. */
 export function isTlsFailure(reason: string): boolean {
   return reason.includes(TLS_FAILURE)

@@ -12,7 +12,7 @@ import { mapSubject, parseMappingRules } from '../../src/broker/config/principal
 import type { ConnectOptions } from '../../src/env/index.ts'
 import { nodeEnv } from '../../src/env/node/index.ts'
 import { createAuthority, issueCertificate } from '../../src/env/node/tls/local-ca.ts'
-import { explainBrokerConfig, loadBrokerConfig, startBroker } from '../../src/index.ts'
+import { Client, explainBrokerConfig, loadBrokerConfig, startBroker } from '../../src/index.ts'
 import { openssl, skipUnless } from '../support/programs.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
@@ -196,9 +196,24 @@ it('X12: nodes never fall back from TLS to plaintext', () => {
   expect(() => load('1@h:1,2@i:1')).toThrow('listener PLAINTEXT has no TLS')
 })
 
+it('stops retrying when the broker does not trust the client certificate', async () => {
+  const { broker } = await start({ 'ssl.client.auth': 'required' })
+  const client = new Client({
+    bootstrap: broker.bootstrap,
+    tls: { ca, ...other },
+    bootstrapTimeoutMs: 600_000,
+  })
+  onTestFinished(() => client.close())
+  await expect(client.connect()).rejects.toMatchObject({
+    retriable: false,
+    message: expect.stringContaining('CA of the client certificate'),
+  })
+})
+
 it('keeps the security protocol when --port changes the listener', async () => {
-  const sources = await brokerSources({ port: 7, set: new Map(Object.entries(BASE)) }, {})
-  expect(loadBrokerConfig(sources).listeners).toMatchObject([{ port: 7, securityProtocol: 'SSL' }])
+  const port = 7
+  const sources = await brokerSources({ port, set: new Map(Object.entries(BASE)) }, {})
+  expect(loadBrokerConfig(sources).listeners).toMatchObject([{ port, securityProtocol: 'SSL' }])
 })
 
 it('X33: shows no secret in config explain, warnings or errors', () => {

@@ -10,7 +10,7 @@ import { backoffMs } from '../../base/backoff.ts'
 import { EncodeError } from '../../bytes/encode-error.ts'
 import type { Connection } from '../../env/index.ts'
 import { NetworkError } from '../../env/index.ts'
-import { isTlsFailure } from '../../env/tls.ts'
+import { CERTIFICATE_HINT, isTlsFailure } from '../../env/tls.ts'
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { apis } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
@@ -28,6 +28,9 @@ export const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion:
 
 /** Versions of ApiVersions that are tried: ours, the one the broker names, and 0, which every broker has. */
 const HANDSHAKE_ATTEMPTS_MAX = 3
+
+/** One early close can be a restart. This many in a row count as a rejection of the client certificate. */
+const EARLY_CLOSES_MAX = 3
 
 const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
 
@@ -53,6 +56,8 @@ export class BrokerLink {
   /** The last connection closed without a response to anything but ApiVersions. */
   #mayRequireSasl = false
   #failureCount = 0
+  /** Consecutive connections with a client certificate that the broker closed before its first response. */
+  #earlyCloseCount = 0
   #notBeforeMs = 0
   readonly #watchers = new Set<() => void>()
   /** When the attempt to connect began that is under way, on the monotonic clock. */
@@ -156,6 +161,9 @@ export class BrokerLink {
       return ready
     } catch (thrown) {
       this.#failureCount++
+      this.#earlyCloseCount = toError(thrown).message.includes(CERTIFICATE_HINT)
+        ? this.#earlyCloseCount + 1
+        : 0
       this.#notBeforeMs = clock.monotonicMs() + backoffMs(this.#config.backoff, this.#failureCount, random)
       const error = this.#connectError(toError(thrown))
       if (!this.isClosed) {
@@ -259,7 +267,7 @@ export class BrokerLink {
     if (
       (error instanceof ChannelError || error instanceof NetworkError) &&
       error.code !== 'NETWORK_TLS_FAILED' &&
-      isTlsFailure(error.message)
+      (isTlsFailure(error.message) || this.#isCertificateRejected())
     )
       return this.#connectError(new NetworkError('NETWORK_TLS_FAILED', error.message))
     if (error instanceof NetworkError || error instanceof ChannelError) {
@@ -270,6 +278,11 @@ export class BrokerLink {
       })
     }
     return error
+  }
+
+  /** A rejected certificate looks like a dropped connection, so a client that has connected before keeps retrying. */
+  #isCertificateRejected(): boolean {
+    return this.#earlyCloseCount >= EARLY_CLOSES_MAX && this.#monitor.counters.connections.opened === 0
   }
 
   #closedError(): ClientError {

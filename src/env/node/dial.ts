@@ -10,7 +10,7 @@ import { onAbort } from '../../base/on-abort.ts'
 import type { Clock } from '../clock.ts'
 import type { Connection, ConnectOptions, Subprotocol } from '../network.ts'
 import { NetworkError } from '../network.ts'
-import { TLS_FAILURE, TLS_REQUIRED } from '../tls.ts'
+import { CERTIFICATE_HINT, TLS_FAILURE, TLS_REQUIRED } from '../tls.ts'
 import type { TlsOptions } from '../tls.ts'
 import type { Deadlines } from './deadlines.ts'
 import { DirectReads } from './direct-reads.ts'
@@ -26,8 +26,6 @@ const KEEP_ALIVE_MS = 60_000
 /** Of `ws:` without a port. */
 const HTTP_PORT = 80
 const HTTPS_PORT = 443
-/** Node's TLS server verifies a client certificate after the handshake, and rejects it without an alert. */
-const CERTIFICATE_HINT = '; the server may not trust the CA of the client certificate'
 
 /** `reads` is null for a TLS socket, which is read as a stream. */
 type OpenSocket = () => { readonly socket: Socket; readonly reads: DirectReads | null }
