@@ -4,7 +4,7 @@ import { atLeastShare, atMostTimes, below, type Reader, type TargetResult } from
 export function findTransactionTargets(get: Reader): TargetResult[] {
   const throughput = (name: string): number | null => get('transactions', name, 'throughput', 'MB/s')
   const p50 = (system: string): number | null => get('transactions', `commit, ${system}`, 'p50', 'µs')
-  const peak = get('transactions', '100,000 transactional IDs', 'largest RSS peak', 'MB')
+  const peak = get('transactions', '100000 transactional IDs', 'largest RSS peak', 'MB')
   return [
     atLeastShare(
       'committing every 100 ms',

@@ -163,7 +163,7 @@ async function idsCase(context: WorkloadContext): Promise<Case> {
   const { ids } = sizesOf(context)
   let known = 0
   return {
-    name: `${ids.toLocaleString('en-US')} transactional IDs`,
+    name: `${ids} transactional IDs`,
     conditions: { ...conditionsOf(context), recordBytes: null, partitions: null },
     run: async () => {
       known = (await load.call('initializeIds', known === 0 ? ids : ids * ID_CHURN)) as number

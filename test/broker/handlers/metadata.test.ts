@@ -346,7 +346,7 @@ describe('ApiVersions', () => {
 describe('a connection', () => {
   it.each([
     ['an API that there is not', 999, 0],
-    ['an API of Kafka that is not served', 17, 0],
+    ['an API of Kafka that is not served', 38, 0],
     ['a negative API', -1, 0],
     ['Produce v2, announced and not served', 0, 2],
     ['Produce v14', 0, 14],

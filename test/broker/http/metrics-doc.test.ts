@@ -27,6 +27,9 @@ it('docs/metrics.md gives the type, labels and meaning of every metric', async (
     protocolType: 'test',
     protocols: [{ name: 'test', metadata: new Uint8Array(0) }],
   })
+  const producer = cluster.client('writer').producer({ transactionalId: 'open' })
+  const transaction = await cluster.run(producer.beginTransaction())
+  await cluster.run(transaction.send({ topic: 'orders', value: 'a' }))
   const served = cluster.host(1).broker.metrics()
   expect(served).toContain(`\nmillrace_feature_level{feature="millrace.version"} ${LATEST_VERSION_LEVEL}\n`)
 

@@ -38,7 +38,7 @@ it('moves the advertised port of a server.properties with --port', async () => {
     '--port',
     '7',
   )
-  expect(settings['advertised.listeners']).toBe('PLAINTEXT=any://a:7')
+  expect(settings['advertised.listeners']).toBe('PLAINTEXT://a:7')
 })
 
 it('keeps using data that is stored under the literal log.dir', async () => {

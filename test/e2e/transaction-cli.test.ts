@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { findStuckTransactions } from '../../../cli/transaction/stuck-transactions.ts'
-import { TransactionSession } from '../../../src/client/transaction/transaction-session.ts'
-import { silentLogger } from '../../../src/index.ts'
-import { startBroker } from '../../../src/testing.ts'
-import { runCommand } from '../../support/run-command.ts'
+import { findStuckTransactions } from '../../cli/transaction/stuck-transactions.ts'
+import { TransactionSession } from '../../src/client/transaction/transaction-session.ts'
+import { silentLogger } from '../../src/index.ts'
+import { startBroker } from '../../src/testing.ts'
+import { runCommand } from '../support/run-command.ts'
 
 let broker, client, producer
 
@@ -93,9 +93,9 @@ it('does not report a transaction that ends during the check', async () => {
 
 it('reads at the chosen isolation level', async () => {
   await (await write('abc')).commit()
-  await (await write('XXX')).abort()
+  await (await write('XZX')).abort()
   await write('Y')
-  expect(await values('consume orders -e')).toBe('abcXXXY')
+  expect(await values('consume orders -e')).toBe('abcXZXY')
   expect(await values('consume orders -e --isolation read_committed')).toBe('abc')
   expect(await values('consume orders -e -g readers --isolation read_committed')).toBe('abc')
   expect(await values('tail orders -e -n 2')).toBe('XY')

@@ -2,12 +2,12 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
-import { Client, json, silentLogger } from '../../../src/index.ts'
-import { LineProcess } from '../../support/child-process.ts'
-import { ClusterProcesses, until } from '../../support/cluster-processes.ts'
-import { temporaryDirectory } from '../../support/temp-directory.ts'
+import { Client, json, silentLogger } from '../../src/index.ts'
+import { LineProcess } from '../support/child-process.ts'
+import { ClusterProcesses, until } from '../support/cluster-processes.ts'
+import { temporaryDirectory } from '../support/temp-directory.ts'
 
-const EXAMPLE = join(import.meta.dirname, '../../../examples/exactly-once.mjs')
+const EXAMPLE = join(import.meta.dirname, '../../examples/exactly-once.mjs')
 const WAIT_MS = 90_000
 
 it(
