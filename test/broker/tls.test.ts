@@ -199,7 +199,7 @@ it('X12: nodes never fall back from TLS to plaintext', () => {
 it('stops retrying when the broker does not trust the client certificate', async () => {
   const { broker } = await start({ 'ssl.client.auth': 'required' })
   const client = new Client({
-    bootstrap: broker.bootstrap,
+    bootstrap: `127.0.0.1:${broker.listeners[0].port}`,
     tls: { ca, ...other },
     bootstrapTimeoutMs: 600_000,
   })
