@@ -78,7 +78,10 @@ async function aclCase(
       }) as const,
   )
   while (acls.length > 0) await client.admin().createAcls(acls.splice(0, ACLS_PER_REQUEST))
-  return throughputCase(context, 'SASL and ACLs', broker, { bootstrap, sasl: { ...sasl, username: 'app' } })
+  return await throughputCase(context, 'SASL and ACLs', broker, {
+    bootstrap,
+    sasl: { ...sasl, username: 'app' },
+  })
 }
 
 async function kafkaCases(context: WorkloadContext, stores: Settings, tls: { ca: string }): Promise<Case[]> {

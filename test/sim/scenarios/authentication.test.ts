@@ -199,7 +199,7 @@ describe('a SASL listener', () => {
 
 describe('the client', () => {
   /** Writes 200 records in 20 s while a group member reads them, and checks that each arrives once and in order. */
-  async function stream(cluster, client, fault = async (index) => {}) {
+  async function stream(cluster, client, fault = async () => {}) {
     const values = Array.from({ length: 200 }, (_, index) => String(index))
     const producer = client.producer()
     const read = []

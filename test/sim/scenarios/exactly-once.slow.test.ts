@@ -34,7 +34,7 @@ it.each(SEEDS)('gives exact results while brokers and workers fail (seed %i)', a
       worker.kill()
       return () => {
         worker.restart()
-        supervise(worker.name)
+        void supervise(worker.name)
       }
     },
     (worker) => {
@@ -58,7 +58,7 @@ it.each(SEEDS)('gives exact results while brokers and workers fail (seed %i)', a
     },
   ]
 
-  for (const name of WORKERS) supervise(name)
+  for (const name of WORKERS) void supervise(name)
   for (let step = 0; step < FAULT_COUNT; step++) {
     // Slow links make a fault likely to hit a commit in progress.
     world.delay(WORKERS, brokerNames, [1, 30])

@@ -52,11 +52,11 @@ describe.each(['auto', 1])('transaction protocol %s', (transactionProtocol) => {
     const { world } = job
     const zombie = world.machine('a')
     let calls = 0
-    job.work('a', () => (++calls === 1 ? zombie.clock.sleep(delayMs) : undefined))
+    void job.work('a', () => (++calls === 1 ? zombie.clock.sleep(delayMs) : undefined))
     await world.run(job.feed(6))
     await world.run(() => calls > 0)
     zombie.pause()
-    job.work('b')
+    void job.work('b')
     await job.expectExactOutput()
     zombie.resume()
     await world.clock.advance(delayMs + 1000)
@@ -69,9 +69,9 @@ describe.each(['auto', 1])('transaction protocol %s', (transactionProtocol) => {
     const { world } = job
     await world.run(job.feed(6))
     const tx = await world.run(job.producer('a').beginTransaction())
-    tx.send(record(0))
+    void tx.send(record(0))
     await world.run(tx.sendOffsets('job', [{ topic: 'input', partition: 0, offset: 1 }]))
-    job.work('b')
+    void job.work('b')
     await world.clock.advance(5000)
     await world.run(tx.commit())
     await job.expectExactOutput()
@@ -81,7 +81,7 @@ describe.each(['auto', 1])('transaction protocol %s', (transactionProtocol) => {
     await using job = await start()
     const { world } = job
     let calls = 0
-    job.work('a', () => ++calls === 1 && world.cut(['a'], job.brokerNames), {
+    void job.work('a', () => ++calls === 1 && world.cut(['a'], job.brokerNames), {
       deliveryTimeoutMs: 500,
       lineTimeoutMs: 500,
     })
