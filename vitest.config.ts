@@ -7,12 +7,11 @@ import { BUILT, fromBuild } from './test/support/from-build.ts'
  */
 const ALONE = [
   'test/bench/peers/rabbitmq.test.ts',
-  'test/e2e/cli.test.ts',
   'test/env/node/node-network.test.ts',
   'test/records/compression/codecs.test.ts',
 ]
-/** What .ci/run has steps of their own for. */
-const FIRST = ['test/architecture.test.ts', 'test/docs.test.ts']
+/** These need no build. */
+const FIRST = ['test/architecture.test.ts']
 /** Sweeps and tests with many processes: `npm run test:slow`, a step of .ci/run. */
 const SLOW = [
   'test/**/*.slow.test.ts',
@@ -21,6 +20,8 @@ const SLOW = [
   'test/e2e/{bench,kill,main-job,power-cut,settings-files,start-brokers,testing-package,tls-ingress}.test.ts',
   'test/sim/scenarios/{broker-crash,full-disk,gateway,group-crowd,group-members}.test.ts',
   'test/sim/run/{pool,timeline}.test.ts',
+  'test/docs.test.ts',
+  'test/e2e/{cli,kafkajs,kcat,librdkafka,lost-directory}.test.ts',
   'test/chaos/verdict.test.ts',
   'test/broker/partitions/many-*.test.ts',
   'test/raft/raft-{quorum,over-peers}.test.ts',
