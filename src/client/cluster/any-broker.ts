@@ -21,10 +21,17 @@ export async function askAnyBroker<A extends ApiName>(
   options: RequestOptions,
 ): Promise<ResponseOf<A>> {
   const { signal } = options
-  return firstOf(cluster, await cluster.links(signal), async (link) => {
-    const ready = await link.unthrottled(`Cannot send ${api}`, signal)
-    return ready.request(api, bodyFor(ready), options)
-  })
+  const links = await cluster.links(signal)
+  try {
+    return await firstOf(cluster, links, async (link) => {
+      const ready = await link.unthrottled(`Cannot send ${api}`, signal)
+      return ready.request(api, bodyFor(ready), options)
+    })
+  } catch (error) {
+    // Every known address may be stale, and only a refresh falls back to the bootstrap list.
+    if (error instanceof ClientError && error.retriable) cluster.refreshSoon()
+    throw error
+  }
 }
 
 /** What the first of several brokers gave. @throws {ClientError} As `askAnyBroker`. */

@@ -135,7 +135,8 @@ export class GroupCoordinator {
     const found = answer.coordinators[0] ?? answer
     if (found.errorCode !== 0) throw brokerError(attempted, found.errorCode, found.errorMessage)
     // Its address comes with metadata, which knows the way for this kind of connection.
-    if (!this.#cluster.nodes.has(found.nodeId)) await this.#cluster.refresh()
+    const known = this.#cluster.nodes.get(found.nodeId)
+    if (known?.host !== found.host || known.port !== found.port) await this.#cluster.refresh()
     this.#nodeId = found.nodeId
     return found.nodeId
   }
