@@ -239,7 +239,7 @@ export class PartitionRegistry {
 
   /**
    * Tries again to open the logs that the disk had no room for, or the process no handle (docs/faults.md ST-8, ST-9), and
-   * begins those anew that are damaged and counted on no more (ST-2).
+   * begins those anew that are damaged and counted on no more (ST-2). Unreadable logs that cannot be replaced are retried (ST-10).
    * Runs between two deltas, as `apply` does.
    */
   async reopen(image: ClusterImage): Promise<void> {
@@ -248,7 +248,11 @@ export class PartitionRegistry {
       if (topic?.id !== served.id) continue
       const indexes: number[] = []
       for (const [index, error] of [...served.faults])
-        if (error instanceof FileError || (await this.#logs.replaceDamaged(topic, index, served)))
+        if (
+          error instanceof FileError ||
+          (await this.#logs.replaceDamaged(topic, index, served)) ||
+          (await this.#logs.retryUnreadable(name, index, served))
+        )
           indexes.push(index)
       for (const [index, partition] of served.partitions.entries())
         if (typeof partition !== 'string' && isDamaged(partition)) indexes.push(index)

@@ -76,6 +76,18 @@ export class ReplicaLogs {
     return this.setDamagedAside(topic, index, served, served.faults.get(index)!)
   }
 
+  /** Retries a log that could not be read at startup. @returns Whether it is open now. */
+  async retryUnreadable(topic: string, partition: number, served: LogFaults): Promise<boolean> {
+    const { logs } = this.#options
+    if (!logs.quarantined.has(logDirectoryName(topic, partition))) return false
+    try {
+      return await logs.retryOpen(topic, partition)
+    } catch (error) {
+      this.#recordFault(topic, partition, served, error as Error)
+      return false
+    }
+  }
+
   async setDamagedAside(topic: TopicImage, index: number, served: LogFaults, error: Error): Promise<boolean> {
     this.#logger.warn('Quarantining a corrupt log; its records will be fetched from the leader', {
       event: 'partition.quarantined',
@@ -103,14 +115,18 @@ export class ReplicaLogs {
       served.faults.delete(partition)
       return result
     } catch (error) {
-      served.faults.set(partition, error as Error)
-      this.#logger.error('Cannot use the log of a partition; the partition is offline', {
-        event: 'partition.offline',
-        topic,
-        partition,
-        error: error as Error,
-      })
+      this.#recordFault(topic, partition, served, error as Error)
       return undefined
     }
+  }
+
+  #recordFault(topic: string, partition: number, served: LogFaults, error: Error): void {
+    served.faults.set(partition, error)
+    this.#logger.error('Cannot use the log of a partition; the partition is offline', {
+      event: 'partition.offline',
+      topic,
+      partition,
+      error,
+    })
   }
 }

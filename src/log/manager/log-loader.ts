@@ -18,6 +18,11 @@ import { readTopicId } from '../partition-metadata.ts'
 import type { Quarantine } from './quarantine.ts'
 import { rewriteTails } from '../recovery/tail-rewrite.ts'
 import { classifyEntry } from '../fs/directory-entries.ts'
+import { isUnreadable } from '../fs/atomic-file.ts'
+
+/** Backoff for a log that could not be read. It grows long, because each attempt delays metadata changes on this broker. */
+const RETRY_MS = 4000
+const RETRY_MS_MAX = 600_000
 
 /** The parts of `LogManager` that loading uses. */
 export interface LoaderHost {
@@ -31,7 +36,7 @@ export interface LoaderHost {
 }
 
 export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promise<void> {
-  const { files, logger } = ports
+  const { clock, files, logger } = ports
   const path = host.home.path
   const found = new Map<CheckpointName, OffsetCheckpoint>()
   for (const name of [
@@ -64,10 +69,12 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
       directory: path,
       logs: own.length,
     })
-  await forEachInParallel(own, async ({ topic, partition }) => {
+  const load = async (topic: string, partition: number, retries: number): Promise<void> => {
     const key = partitionKey(topic, partition)
     try {
-      for (const doubt of doubts) if (doubt.key === key) throw doubt.error
+      let doubt = doubts.find((each) => each.key === key)
+      if (doubt !== undefined && retries > 0) [doubt] = await rewriteTails(ports, path, [key], recoveryPoints)
+      if (doubt !== undefined) throw doubt.error
       const topicId = await readTopicId(files, `${path}/${key}`)
       if (topicId === null)
         throw new LogError(
@@ -79,7 +86,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         logStartOffset: found.get(LOG_START_CHECKPOINT)!.get(key) ?? 0,
         cleanedEndOffset: found.get(CLEANER_CHECKPOINT)!.get(key) ?? 0,
         trustedFromOffset: found.get(TIMESTAMP_CHECKPOINT)!.get(key) ?? Infinity,
-        isClean: host.home.wasClosedCleanly && host.highWatermarks.has(key), // see `quarantine.ts`
+        isClean: retries === 0 && host.home.wasClosedCleanly && host.highWatermarks.has(key), // see `quarantine.ts`
       })
     } catch (error) {
       const fault = host.quarantine.add(topic, partition, error, found)
@@ -88,8 +95,14 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         log: key,
         error: fault,
       })
+      if (!isUnreadable(error)) return
+      host.quarantine.retries.set(key, {
+        dueMs: clock.monotonicMs() + Math.min(RETRY_MS * 2 ** retries, RETRY_MS_MAX),
+        run: () => load(topic, partition, retries + 1),
+      })
     }
-  })
+  }
+  await forEachInParallel(own, ({ topic, partition }) => load(topic, partition, 0))
   host.home.noteLostLogs([...host.logs.keys(), ...host.quarantine.errors.keys()], recoveryPoints)
   for (const error of host.quarantine.addGone(path, names, host.logs, found))
     logger.error('Cannot find a log that was flushed; another replica must lead', {

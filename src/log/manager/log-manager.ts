@@ -223,6 +223,22 @@ export class LogManager {
   }
 
   /**
+   * Tries again to open a log that could not be read at startup, if its backoff has passed.
+   *
+   * @returns Whether this call opened it.
+   * @throws {LogError} `LOG_DIRECTORY_FAILED`. @throws {FileError} If the disk is full or no descriptor is available.
+   */
+  retryOpen(topic: string, partition: number): Promise<boolean> {
+    return this.#change(async () => {
+      const key = partitionKey(topic, partition)
+      const retry = this.#quarantine.retries.get(key)
+      if (this.#isClosed || retry === undefined || this.#ports.clock.monotonicMs() < retry.dueMs) return false
+      await retry.run()
+      return this.#logs.has(key)
+    })
+  }
+
+  /**
    * Deletes a log: its name is free when this resolves, its files go after `fileDeleteDelayMs`. A missing one is no
    * error.
    *
@@ -374,6 +390,7 @@ export class LogManager {
       },
     })
     this.#logs.set(partitionKey(topic, partition), log)
+    this.#quarantine.delete(partitionKey(topic, partition))
     return log
   }
 

@@ -14,9 +14,17 @@ import { isMovedAway, parseLogDirectoryName, RECOVERY_POINT_CHECKPOINT } from '.
 import { LogError } from '../log-error.ts'
 import type { LogMark } from './checkpoint-offsets.ts'
 
+interface OpenRetry {
+  /** On the monotonic clock. */
+  readonly dueMs: number
+  readonly run: () => Promise<void>
+}
+
 export class Quarantine {
   /** Why, by the names of the logs' directories. */
   readonly errors = new Map<string, LogError>()
+  /** The next attempt for each log that failed with a read error, which may be transient. */
+  readonly retries = new Map<string, OpenRetry>()
   readonly #marks = new Map<string, ReadonlyMap<CheckpointName, LogMark>>()
 
   /**
@@ -40,6 +48,7 @@ export class Quarantine {
       if (offset !== undefined) marks.set(name, { topic, partition, offset })
     }
     this.errors.set(key, fault)
+    this.retries.delete(key)
     this.#marks.set(key, marks)
     return fault
   }
@@ -69,9 +78,10 @@ export class Quarantine {
     return errors
   }
 
-  /** The log's directory has gone. */
+  /** The log was opened, or its directory is gone. */
   delete(key: string): void {
     this.errors.delete(key)
+    this.retries.delete(key)
     this.#marks.delete(key)
   }
 

@@ -96,6 +96,29 @@ describe('A start that cannot read', () => {
     expect(node.disk.contents(`${HOME}/${NO_FAILURE}`)).not.toBeNull()
   })
 
+  it('ST-7 ST-10: a log retries it after a backoff, and first rewrites what a failed sync left in doubt', async () => {
+    const { simulation, node, unreadable } = await twoLogs('retry')
+    await simulation.runUntil(node.restart().files.remove(`${HOME}/${NO_FAILURE}`))
+    const heal = unreadable((path) => path.includes('/bad-0/') && path.endsWith('.log'))
+    const manager = await simulation.runUntil(open(node.env))
+    const retryLater = async () => {
+      await simulation.runUntil(new Promise((resolve) => simulation.schedule(5000, 'retry', resolve)))
+      return simulation.runUntil(manager.retryOpen('bad', 0))
+    }
+    expect(await retryLater()).toBe(false)
+    heal()
+    const rewritten = new Set<string>()
+    node.disk.onOperation = (_number, kind, path) => {
+      if (kind === 'rename' && path.endsWith('.log.tmp')) rewritten.add(path.split('/').at(-2)!)
+    }
+    expect([await retryLater(), await retryLater()]).toEqual([false, true])
+    expect([...rewritten]).toEqual(['bad-0'])
+    expect(manager.quarantined.size).toBe(0)
+    expect(manager.get('bad', 0)?.durableEndOffset).toBe(COUNT)
+    await simulation.runUntil(manager.close())
+    expect(await simulation.runUntil(faultsIn(node.env, HOME))).toEqual([])
+  })
+
   it.each([
     ['anything', () => true, ['good']],
     ['whose directory it is', (path: string) => path.endsWith('meta.properties'), ['good']],

@@ -203,6 +203,21 @@ describe('A log that fails while its broker lives', () => {
     expect(cluster.said.some(({ fields }) => String(fields['event']).endsWith('quarantined'))).toBe(false)
   })
 
+  it('ST-10 S3: the last replica recovers without a restart from a read error at startup', async () => {
+    const { cluster, load } = await underLoad([2])
+    const host = cluster.host(2)
+    await cluster.run(cluster.end(host, 'close'))
+    const path = (path) => /\/orders-0\/.+\.log$/.test(path)
+    const heal = host.node.disk.fail({ kind: 'stat', isSticky: true, path })
+    await cluster.run(cluster.revive(host))
+    await cluster.pass(UPKEEP_MS)
+    expect(host.broker!.unreadiness().join()).toMatch(/Partition orders-0 is offline/)
+    heal()
+    await cluster.untilWhole(2 * UPKEEP_MS)
+    await load.progress()
+    await load.finish()
+  })
+
   it('ST-9: a topic whose leader has no handle left for its log is led by another, and the replica joins as soon as it can', async () => {
     const cluster = await SimCluster.start({ seed: 'in the way' })
     const freeHandles = useUpHandles(cluster.host(1))
