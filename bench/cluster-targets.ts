@@ -132,7 +132,7 @@ function findCeiling(get: Reader, durability: 'os' | 'disk'): number | null {
 
 function costTargets({ cases }: Report, get: Reader): TargetResult[] {
   const peaks = cases
-    .filter(({ workload }) => workload !== COMPARE_WORKLOAD) // those are of other systems, too
+    .filter(({ workload, name }) => workload !== COMPARE_WORKLOAD && !name.includes('Apache Kafka')) // Only Millrace counts.
     .flatMap(({ workload, name, metrics }) =>
       metrics
         .filter((metric) => metric.name === 'brokers RSS peak')

@@ -69,7 +69,8 @@ describe('findClusterTargets()', () => {
     })
     expect(find('RSS of the three', small)).toMatchObject({ isReached: true })
     const other = caseOf('compare', 'another system', { 'brokers RSS peak': [2000, 'MB'] })
-    expect(find('RSS of the three', small, other)).toMatchObject({ isReached: true })
+    const kafka = caseOf('security', 'Apache Kafka, TLS', { 'brokers RSS peak': [2000, 'MB'] })
+    expect(find('RSS of the three', small, other, kafka)).toMatchObject({ isReached: true })
   })
 
   it('a bound is within itself', () => {
