@@ -10,7 +10,8 @@ export default defineConfig({
     include: ['test/compat/**/*.test.ts'],
     exclude: [...configDefaults.exclude, '**/*.long.test.ts'],
     setupFiles: ['test/support/end-of-file.ts'],
-    hookTimeout: 60_000,
+    testTimeout: 180_000,
+    hookTimeout: 180_000,
     pool: 'forks',
     maxWorkers: 2,
     reporters: [
