@@ -1,6 +1,7 @@
 /** The same expectations for Kafka and Millrace: our client over SASL_SSL, and the error codes of the SASL and SCRAM APIs. */
 import { UnsecuredJWT } from 'jose'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { flagsOf } from '../../src/broker/config/broker-config.ts'
 import { nodeEnv } from '../../src/env/node/index.ts'
 import { createToken, startBroker } from '../../src/index.ts'
 import { errorByCode } from '../../src/protocol/errors.ts'
@@ -55,7 +56,7 @@ describe.skipIf(kafkaMissing !== null).each(['Kafka', 'Millrace'])('%s with SASL
       const broker = await startBroker({
         logLevel: 'error',
         ephemeral: true,
-        settings: { ...settings, 'sasl.token.secrets': SECRET },
+        flags: flagsOf({ ...settings, 'sasl.token.secrets': SECRET }),
       })
       stop = () => broker.close()
     }
