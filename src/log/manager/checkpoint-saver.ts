@@ -4,12 +4,15 @@
  * Invariant: a write takes the values of the moment it begins, so whoever waits for one that had not begun when they asked
  * finds their own value on disk, and all who wait share one write. Control plane.
  */
+import type { OffsetCheckpoint } from './checkpoint-file.ts'
 import type { CheckpointName, LogDirectory, OffsetEntry } from './log-directory.ts'
 
 export class CheckpointSaver {
   readonly #home: LogDirectory
   readonly #entries: (name: CheckpointName) => Iterable<OffsetEntry>
   readonly #saves = new Map<CheckpointName, { running: Promise<void> | null; next: Promise<void> | null }>()
+  /** Reads in progress. The first write waits for them, because Windows cannot replace an open file. */
+  readonly #reads = new Map<CheckpointName, Promise<OffsetCheckpoint>>()
 
   /** @param entries - The present values for a checkpoint. */
   constructor(home: LogDirectory, entries: (name: CheckpointName) => Iterable<OffsetEntry>) {
@@ -19,7 +22,11 @@ export class CheckpointSaver {
 
   /** Whether the checkpoint has entries on disk, or a write that has started may give it some. */
   async mayExist(name: CheckpointName): Promise<boolean> {
-    return this.#saves.has(name) || (await this.#home.readCheckpoint(name)).size > 0
+    if (this.#saves.has(name)) return true
+    const read =
+      this.#reads.get(name) ?? this.#home.readCheckpoint(name).finally(() => this.#reads.delete(name))
+    this.#reads.set(name, read)
+    return (await read).size > 0
   }
 
   /** Resolves when the values of now, or later ones, survive a power cut. @throws {FileError} */
@@ -27,7 +34,7 @@ export class CheckpointSaver {
     const save = this.#saves.get(name) ?? { running: null, next: null }
     this.#saves.set(name, save)
     save.next ??= (async () => {
-      await save.running?.catch(() => undefined) // told to who waited for that one
+      await (save.running ?? this.#reads.get(name))?.catch(() => undefined) // told to who waited for that one
       save.running = save.next
       save.next = null
       await this.#home.writeCheckpoint(name, this.#entries(name))

@@ -417,7 +417,7 @@ export class LogManager {
   async #dropMarks(): Promise<void> {
     for (const name of CHECKPOINTS) await this.#save(name)
     // Only room hangs on this one, so it is written where there is something in it to forget.
-    if ((await this.#home.readCheckpoint(CLEANER_CHECKPOINT)).size > 0) await this.#save(CLEANER_CHECKPOINT)
+    if (await this.#checkpoints.mayExist(CLEANER_CHECKPOINT)) await this.#save(CLEANER_CHECKPOINT)
     if (await this.#checkpoints.mayExist(TIMESTAMP_CHECKPOINT)) await this.#save(TIMESTAMP_CHECKPOINT)
     this.#hasStaleMarks = false
   }
