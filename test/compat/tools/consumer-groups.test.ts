@@ -9,7 +9,10 @@ test.skipIf(kafkaMissing !== null)(
   'kafka-consumer-groups resets, describes and deletes offsets',
   { timeout: 180_000 },
   async () => {
-    const { bootstrap } = await BrokerProcess.forTest({ directory: temporaryDirectory('groups') })
+    const { bootstrap } = await BrokerProcess.forTest({
+      directory: temporaryDirectory('groups'),
+      settings: { 'offsets.topic.num.partitions': '1' },
+    })
     await using client = new Client({ bootstrap })
     await using producer = client.producer()
     await client.admin().createTopics([{ name: 'orders', partitions: 2 }])
@@ -30,8 +33,10 @@ test.skipIf(kafkaMissing !== null)(
     const stored = await tool(
       'kafka-console-consumer',
       '--topic=__consumer_offsets',
-      '--from-beginning',
-      '--max-messages=2',
+      // Without a partition the tool joins a group, whose records can arrive first.
+      '--partition=0',
+      '--offset=earliest',
+      '--max-messages=3',
       '--formatter=org.apache.kafka.tools.consumer.OffsetsMessageFormatter',
     )
     expect(stored).toContain(

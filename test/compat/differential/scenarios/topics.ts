@@ -134,7 +134,9 @@ async function describeTopics(s) {
     includeTopicAuthorizedOperations: true,
   })
   if (version >= 4)
-    await metadata(s, 'unknown topics', [s.unknownTopic.name, '__cluster_metadata', '__transaction_state'])
+    await metadata(s, 'unknown topics', [s.unknownTopic.name, '__cluster_metadata', '__transaction_state'], {
+      ignore: PLACEMENT,
+    })
   if (version >= 10) {
     // Versions 10 and 11 reject the whole request, so the cluster fields are filler.
     const ignore = version < 12 ? ['brokers', 'clusterId', 'controllerId'] : []
