@@ -13,6 +13,15 @@ import { secureSetup } from './secure-setup.ts'
 const NODE_SUITES = 'TLS_AES_128_GCM_SHA256,TLS_AES_256_GCM_SHA384,TLS_CHACHA20_POLY1305_SHA256'
 const NODE_SUITE_BYTES = '\x13\x01\x13\x02\x13\x03'
 
+/** kafkajs's own provider turns a connection lost during login into a fatal error. This one leaves it retriable. */
+function plainProvider(username: string, password: string) {
+  const message = Buffer.from(`\0${username}\0${password}`)
+  const length = Buffer.alloc(4)
+  length.writeInt32BE(message.length)
+  const request = { encode: () => Buffer.concat([length, message]) }
+  return ({ saslAuthenticate }) => ({ authenticate: () => saslAuthenticate({ request }) })
+}
+
 async function createMode(directory: string) {
   const setup = await secureSetup(directory)
   const { ca, caFile, username, password } = setup
@@ -21,7 +30,10 @@ async function createMode(directory: string) {
     peerSignature: NODE_SUITE_BYTES,
     tls: { ca },
     client: adminOptions(setup),
-    kafkajs: { ssl: { ca }, sasl: { mechanism: 'plain', username, password } as const },
+    kafkajs: {
+      ssl: { ca },
+      sasl: { mechanism: 'plain', authenticationProvider: plainProvider(username, password) },
+    },
     librdkafka: {
       'security.protocol': 'SASL_SSL',
       'ssl.ca.location': caFile,
