@@ -58,16 +58,14 @@ describe('Fencing in a partition', () => {
     const fixture = await open('1:a=1 1:commit 1:a=2')
     await fixture.restart()
     const check = (fields: object) =>
-      fixture.log
-        .producers()
-        .checkMarker({
-          producerId: 1,
-          producerEpoch: 0,
-          coordinatorEpoch: 5,
-          isCommit: true,
-          transactionVersion: 1,
-          ...fields,
-        })
+      fixture.log.producers().checkMarker({
+        producerId: 1,
+        producerEpoch: 0,
+        coordinatorEpoch: 5,
+        isCommit: true,
+        transactionVersion: 1,
+        ...fields,
+      })
     expect(check({})).toEqual({ kind: 'new' })
     expect(check({ coordinatorEpoch: 4 })).toMatchObject({ error: 'TRANSACTION_COORDINATOR_FENCED' })
     expect(check({ transactionVersion: 2 })).toMatchObject({ error: 'INVALID_PRODUCER_EPOCH' })

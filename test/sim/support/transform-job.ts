@@ -46,16 +46,14 @@ export async function startJob({ seed = 1, brokers = 3, transactionProtocol = 'a
 
     /** Runs a worker until it fails. `onRecord` may delay it. */
     async work(name, onRecord = () => undefined, options = {}) {
-      await using consumer = world
-        .client(name)
-        .consumer({
-          group: 'job',
-          topics: ['input'],
-          from: 'beginning',
-          commit: 'manual',
-          isolation: 'read_committed',
-          value: json(),
-        })
+      await using consumer = world.client(name).consumer({
+        group: 'job',
+        topics: ['input'],
+        from: 'beginning',
+        commit: 'manual',
+        isolation: 'read_committed',
+        value: json(),
+      })
       await using producer = job.producer(name, options)
       await consumer.transform(producer, async ({ value }) => {
         await onRecord(value)
