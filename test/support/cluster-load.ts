@@ -148,14 +148,18 @@ export class ClusterLoad {
     this.#run(write())
   }
 
-  /** kafkajs does not ask again for a producer id when it is not answered in time, as by a broker that has only just begun. */
+  /** kafkajs does not retry InitProducerId after a timeout or a lost connection. */
   async #connected(connect: () => Promise<void>): Promise<void> {
     for (;;) {
       try {
         await connect()
         return
       } catch (error) {
-        if ((error as Error).name !== 'KafkaJSRequestTimeoutError' || this.#isStopping) throw error
+        if (
+          !/^KafkaJS(RequestTimeout|Connection|ConnectionClosed)Error$/.test((error as Error).name) ||
+          this.#isStopping
+        )
+          throw error
       }
     }
   }
