@@ -1,0 +1,46 @@
+/**
+ * AlterShareGroupOffsets (API key 91): sets the start offsets of a share group without members (KIP-932).
+ */
+import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
+import type { Infer, InferInput } from '../schema/fields.ts'
+
+export const AlterShareGroupOffsetsRequest = message(
+  'AlterShareGroupOffsetsRequest',
+  { versions: '0', flexible: '0+' },
+  {
+    groupId: string(),
+    topics: array(
+      struct({
+        topicName: string(),
+        partitions: array(struct({ partitionIndex: int32(), startOffset: int64() })),
+      }),
+    ),
+  },
+)
+export type AlterShareGroupOffsetsRequest = Infer<typeof AlterShareGroupOffsetsRequest>
+export type AlterShareGroupOffsetsRequestInput = InferInput<typeof AlterShareGroupOffsetsRequest>
+
+export const AlterShareGroupOffsetsResponse = message(
+  'AlterShareGroupOffsetsResponse',
+  { versions: '0', flexible: '0+' },
+  {
+    throttleTimeMs: int32({ fallback: 0 }),
+    errorCode: int16(),
+    errorMessage: string({ nullable: '0+', fallback: null }),
+    responses: array(
+      struct({
+        topicName: string(),
+        topicId: uuid(),
+        partitions: array(
+          struct({
+            partitionIndex: int32(),
+            errorCode: int16(),
+            errorMessage: string({ nullable: '0+', fallback: null }),
+          }),
+        ),
+      }),
+    ),
+  },
+)
+export type AlterShareGroupOffsetsResponse = Infer<typeof AlterShareGroupOffsetsResponse>
+export type AlterShareGroupOffsetsResponseInput = InferInput<typeof AlterShareGroupOffsetsResponse>

@@ -1,0 +1,55 @@
+/**
+ * DescribeShareGroupOffsets (API key 90): the start offsets of share groups (KIP-932).
+ *
+ * v1 lag (KIP-1226)
+ */
+import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
+import type { Infer, InferInput } from '../schema/fields.ts'
+
+export const DescribeShareGroupOffsetsRequest = message(
+  'DescribeShareGroupOffsetsRequest',
+  { versions: '0-1', flexible: '0+' },
+  {
+    groups: array(
+      struct({
+        groupId: string(),
+        topics: array(struct({ topicName: string(), partitions: array(int32()) }), { nullable: '0+' }), // null: all
+      }),
+    ),
+  },
+)
+export type DescribeShareGroupOffsetsRequest = Infer<typeof DescribeShareGroupOffsetsRequest>
+export type DescribeShareGroupOffsetsRequestInput = InferInput<typeof DescribeShareGroupOffsetsRequest>
+
+export const DescribeShareGroupOffsetsResponse = message(
+  'DescribeShareGroupOffsetsResponse',
+  { versions: '0-1', flexible: '0+' },
+  {
+    throttleTimeMs: int32({ fallback: 0 }),
+    groups: array(
+      struct({
+        groupId: string(),
+        topics: array(
+          struct({
+            topicName: string(),
+            topicId: uuid(),
+            partitions: array(
+              struct({
+                partitionIndex: int32(),
+                startOffset: int64(), // -1: none yet
+                leaderEpoch: int32(),
+                lag: int64({ versions: '1+', ignorable: true, fallback: -1 }),
+                errorCode: int16(),
+                errorMessage: string({ nullable: '0+', fallback: null }),
+              }),
+            ),
+          }),
+        ),
+        errorCode: int16(),
+        errorMessage: string({ nullable: '0+', fallback: null }),
+      }),
+    ),
+  },
+)
+export type DescribeShareGroupOffsetsResponse = Infer<typeof DescribeShareGroupOffsetsResponse>
+export type DescribeShareGroupOffsetsResponseInput = InferInput<typeof DescribeShareGroupOffsetsResponse>

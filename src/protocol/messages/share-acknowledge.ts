@@ -1,0 +1,76 @@
+/**
+ * ShareAcknowledge (API key 79): acknowledges records that a member of a share group has acquired (KIP-932).
+ *
+ * v1 the first stable version
+ * v2 lock renewal (KIP-1222)
+ */
+import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
+import type { Infer, InferInput } from '../schema/fields.ts'
+
+/** Values of `acknowledgeTypes`. A gap is an acquired offset that holds no record. */
+export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
+
+/** Ascending and disjoint. A batch has one type for all of its offsets, or one for each. */
+export const acknowledgementBatches = array(
+  struct({ firstOffset: int64(), lastOffset: int64(), acknowledgeTypes: array(int8()) }),
+)
+
+/** Set with NOT_LEADER_OR_FOLLOWER; -1 where the leader is unknown. */
+export const currentLeader = struct({ leaderId: int32(), leaderEpoch: int32() })
+
+/** Addresses of the brokers that `currentLeader` names. */
+export const nodeEndpoints = array(
+  struct({
+    nodeId: int32(),
+    host: string(),
+    port: int32(),
+    rack: string({ nullable: '1+', fallback: null }),
+  }),
+  { fallback: [] },
+)
+
+export const ShareAcknowledgeRequest = message(
+  'ShareAcknowledgeRequest',
+  { versions: '1-2', flexible: '1+' },
+  {
+    groupId: string({ nullable: '1+', fallback: null }),
+    memberId: string({ nullable: '1+' }),
+    shareSessionEpoch: int32(), // 0 opens the session, -1 closes it
+    isRenewAck: bool({ versions: '2+', fallback: false }),
+    topics: array(
+      struct({
+        topicId: uuid(),
+        partitions: array(struct({ partitionIndex: int32(), acknowledgementBatches })),
+      }),
+    ),
+  },
+)
+export type ShareAcknowledgeRequest = Infer<typeof ShareAcknowledgeRequest>
+export type ShareAcknowledgeRequestInput = InferInput<typeof ShareAcknowledgeRequest>
+
+export const ShareAcknowledgeResponse = message(
+  'ShareAcknowledgeResponse',
+  { versions: '1-2', flexible: '1+' },
+  {
+    throttleTimeMs: int32({ fallback: 0 }),
+    errorCode: int16(),
+    errorMessage: string({ nullable: '1+', fallback: null }),
+    acquisitionLockTimeoutMs: int32({ versions: '2+', ignorable: true, fallback: 0 }),
+    responses: array(
+      struct({
+        topicId: uuid(),
+        partitions: array(
+          struct({
+            partitionIndex: int32(),
+            errorCode: int16(),
+            errorMessage: string({ nullable: '1+', fallback: null }),
+            currentLeader,
+          }),
+        ),
+      }),
+    ),
+    nodeEndpoints,
+  },
+)
+export type ShareAcknowledgeResponse = Infer<typeof ShareAcknowledgeResponse>
+export type ShareAcknowledgeResponseInput = InferInput<typeof ShareAcknowledgeResponse>

@@ -1,0 +1,83 @@
+/**
+ * ShareFetch (API key 78): acknowledges records and acquires more for a member of a share group (KIP-932).
+ *
+ * v1 the first stable version
+ * v2 acquire mode (KIP-1206), lock renewal (KIP-1222)
+ */
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  int8,
+  message,
+  records,
+  string,
+  struct,
+  uuid,
+} from '../schema/fields.ts'
+import type { Infer, InferInput } from '../schema/fields.ts'
+import { acknowledgementBatches, currentLeader, nodeEndpoints } from './share-acknowledge.ts'
+
+/** Values of `shareAcquireMode`: whether `maxRecords` may be exceeded to acquire whole batches. */
+export const SHARE_ACQUIRE_MODES = { batchOptimized: 0, recordLimit: 1 } as const
+
+export const ShareFetchRequest = message(
+  'ShareFetchRequest',
+  { versions: '1-2', flexible: '1+' },
+  {
+    groupId: string({ nullable: '1+', fallback: null }),
+    memberId: string({ nullable: '1+' }),
+    shareSessionEpoch: int32(), // 0 opens the session, -1 closes it
+    maxWaitMs: int32(),
+    minBytes: int32(),
+    maxBytes: int32({ fallback: 0x7fffffff }),
+    maxRecords: int32(),
+    batchSize: int32(),
+    shareAcquireMode: int8({ versions: '2+', ignorable: true, fallback: 0 }),
+    isRenewAck: bool({ versions: '2+', fallback: false }),
+    topics: array(
+      struct({
+        topicId: uuid(),
+        partitions: array(struct({ partitionIndex: int32(), acknowledgementBatches })),
+      }),
+    ),
+    forgottenTopicsData: array(struct({ topicId: uuid(), partitions: array(int32()) }), { fallback: [] }),
+  },
+)
+export type ShareFetchRequest = Infer<typeof ShareFetchRequest>
+export type ShareFetchRequestInput = InferInput<typeof ShareFetchRequest>
+
+export const ShareFetchResponse = message(
+  'ShareFetchResponse',
+  { versions: '1-2', flexible: '1+' },
+  {
+    throttleTimeMs: int32({ fallback: 0 }),
+    errorCode: int16(),
+    errorMessage: string({ nullable: '1+', fallback: null }),
+    acquisitionLockTimeoutMs: int32(),
+    responses: array(
+      struct({
+        topicId: uuid(),
+        partitions: array(
+          struct({
+            partitionIndex: int32(),
+            errorCode: int16(),
+            errorMessage: string({ nullable: '1+', fallback: null }),
+            acknowledgeErrorCode: int16(),
+            acknowledgeErrorMessage: string({ nullable: '1+', fallback: null }),
+            currentLeader,
+            records: records(), // whole batches, which may hold records that were not acquired
+            acquiredRecords: array(
+              struct({ firstOffset: int64(), lastOffset: int64(), deliveryCount: int16() }),
+            ),
+          }),
+        ),
+      }),
+    ),
+    nodeEndpoints,
+  },
+)
+export type ShareFetchResponse = Infer<typeof ShareFetchResponse>
+export type ShareFetchResponseInput = InferInput<typeof ShareFetchResponse>

@@ -1,0 +1,42 @@
+/**
+ * ShareGroupHeartbeat (API key 76): joins, keeps and leaves the membership of a share group (KIP-932).
+ *
+ * v1 the first stable version
+ */
+import { array, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
+import type { Infer, InferInput } from '../schema/fields.ts'
+
+export const ShareGroupHeartbeatRequest = message(
+  'ShareGroupHeartbeatRequest',
+  { versions: '1', flexible: '1+' },
+  {
+    groupId: string(),
+    memberId: string(), // chosen by the member
+    memberEpoch: int32(), // 0 joins, -1 leaves
+    // Null where nothing changed since the last heartbeat.
+    rackId: string({ nullable: '1+', fallback: null }),
+    subscribedTopicNames: array(string(), { nullable: '1+', fallback: null }),
+  },
+)
+export type ShareGroupHeartbeatRequest = Infer<typeof ShareGroupHeartbeatRequest>
+export type ShareGroupHeartbeatRequestInput = InferInput<typeof ShareGroupHeartbeatRequest>
+
+export const ShareGroupHeartbeatResponse = message(
+  'ShareGroupHeartbeatResponse',
+  { versions: '1', flexible: '1+' },
+  {
+    throttleTimeMs: int32({ fallback: 0 }),
+    errorCode: int16(),
+    errorMessage: string({ nullable: '1+', fallback: null }),
+    memberId: string({ nullable: '1+', fallback: null }),
+    memberEpoch: int32(),
+    heartbeatIntervalMs: int32(),
+    // Null where the assignment is unchanged.
+    assignment: struct(
+      { topicPartitions: array(struct({ topicId: uuid(), partitions: array(int32()) })) },
+      { nullable: '1+', fallback: null },
+    ),
+  },
+)
+export type ShareGroupHeartbeatResponse = Infer<typeof ShareGroupHeartbeatResponse>
+export type ShareGroupHeartbeatResponseInput = InferInput<typeof ShareGroupHeartbeatResponse>
