@@ -6,8 +6,8 @@
  * the tail has as much room as the middle.
  */
 import { contestsOf, type Contest } from './comparison.ts'
-import { formatDuration, formatNumber, formatSpread } from './format.ts'
-import { Histogram } from './histogram.ts'
+import { formatDuration, formatNumber, formatSpread } from './core/format.ts'
+import { Histogram } from './core/histogram.ts'
 import type { Report } from './report.ts'
 import type { CaseResult, MetricResult } from './runner.ts'
 

@@ -3,7 +3,7 @@
  * of one run.
  */
 import { contestsOf, type Contest } from './comparison.ts'
-import { formatNumber } from './format.ts'
+import { formatNumber } from './core/format.ts'
 import type { CaseResult } from './runner.ts'
 import type { TargetResult } from './target.ts'
 

@@ -4,7 +4,7 @@
  * The cases of such a run are named `<system>: <what>`.
  */
 import { findCaseDifferences, UnlikeError } from './diff.ts'
-import { formatNumber, formatSpread, formatTable } from './format.ts'
+import { formatNumber, formatSpread, formatTable } from './core/format.ts'
 import type { CaseResult } from './runner.ts'
 
 export const COMPARE_WORKLOAD = 'compare'

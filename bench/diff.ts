@@ -5,7 +5,7 @@
  * Versions of Node and of Millrace may differ: that is what comparisons are for.
  */
 import { MACHINE_PARTS } from './environment.ts'
-import { formatNumber, formatSpread, formatTable } from './format.ts'
+import { formatNumber, formatSpread, formatTable } from './core/format.ts'
 import type { Report } from './report.ts'
 import type { CaseResult } from './runner.ts'
 import { NO_CONDITIONS, type Conditions } from './workload.ts'

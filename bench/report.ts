@@ -9,7 +9,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Environment } from './environment.ts'
-import { formatBytes, formatNumber, formatSpread, formatTable } from './format.ts'
+import { formatBytes, formatNumber, formatSpread, formatTable } from './core/format.ts'
 import type { CaseResult } from './runner.ts'
 import { findTargets } from './targets.ts'
 import type { Conditions } from './workload.ts'

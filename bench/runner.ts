@@ -8,8 +8,8 @@
 import { createHash } from 'node:crypto'
 import { mkdtemp, mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { spreadOf, type Spread } from './format.ts'
-import { Histogram, type HistogramData } from './histogram.ts'
+import { spreadOf, type Spread } from './core/format.ts'
+import { Histogram, type HistogramData } from './core/histogram.ts'
 import { warmMemory } from './warm-memory.ts'
 import type { Case, Conditions, Durability, Measurement, Metric, Workload } from './workload.ts'
 

@@ -1,5 +1,5 @@
 /** One thing that Millrace set out to reach, and whether a run reached it. */
-import { formatNumber } from './format.ts'
+import { formatNumber } from './core/format.ts'
 
 export interface TargetResult {
   readonly target: string

@@ -4,7 +4,7 @@
  */
 import { findClusterTargets } from './cluster-targets.ts'
 import { findComparisonTargets } from './comparison-targets.ts'
-import { formatNumber } from './format.ts'
+import { formatNumber } from './core/format.ts'
 import type { Report } from './report.ts'
 import { findSecurityTargets } from './security-targets.ts'
 import { atLeast, below, type Reader, type TargetResult } from './target.ts'

@@ -5,7 +5,7 @@
  *
  * Work is given as an amount, never as a time: every repetition of a case does the same work and proves it by a hash.
  */
-import type { Histogram } from './histogram.ts'
+import type { Histogram } from './core/histogram.ts'
 
 /** What an acknowledgement of a topic stands on. */
 export type Durability = 'disk' | 'os' | 'memory'

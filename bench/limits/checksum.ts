@@ -1,7 +1,7 @@
 /** CRC-32C over one buffer, again and again: native code and its fallback. */
 import { createRequire } from 'node:module'
 import { NO_CONDITIONS, type Case, type WorkloadContext } from '../workload.ts'
-import { patternedBytes } from './pattern.ts'
+import { patternedBytes } from '../core/pattern.ts'
 
 type Checksum = (bytes: Uint8Array) => number
 

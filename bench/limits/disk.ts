@@ -8,9 +8,9 @@
 import { closeSync, fdatasync, fdatasyncSync, openSync, unlinkSync, writeSync, writevSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { Histogram } from '../histogram.ts'
+import { Histogram } from '../core/histogram.ts'
 import { NO_CONDITIONS, type Case, type Measurement, type WorkloadContext } from '../workload.ts'
-import { patternedBytes } from './pattern.ts'
+import { patternedBytes } from '../core/pattern.ts'
 
 const datasync = promisify(fdatasync)
 

@@ -1,5 +1,5 @@
 /** Names of the replication skeleton's cases, by which targets find the ceiling of a figure in its own workload. */
-import { formatBytes, formatNumber } from '../format.ts'
+import { formatBytes, formatNumber } from '../core/format.ts'
 
 /** Large enough that the cost of a message is spread, small enough to keep three processes busy at a time. */
 export const SKELETON_BATCH_BYTES = [65_536, 262_144] as const

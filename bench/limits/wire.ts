@@ -7,10 +7,10 @@
 import { connect } from 'node:net'
 import { once } from 'node:events'
 import { WebSocket } from 'ws'
-import { Histogram } from '../histogram.ts'
+import { Histogram } from '../core/histogram.ts'
 import { NO_CONDITIONS, type Case, type Measurement, type WorkloadContext } from '../workload.ts'
 import { Worker } from '../worker.ts'
-import { patternedBytes } from './pattern.ts'
+import { patternedBytes } from '../core/pattern.ts'
 import type { WireAddresses, WireExpectation, WireReceipt } from './wire-peer.ts'
 
 /** Around 64 KiB the loopback of some kernels dips, so one size is not enough. */

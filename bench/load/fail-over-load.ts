@@ -4,9 +4,9 @@
  * acknowledged must be there, none twice, in the order in which they were sent.
  */
 import { Client, type Producer } from '../../src/index.ts'
-import { Histogram, type HistogramData } from '../histogram.ts'
-import { patternedBytes } from '../limits/pattern.ts'
-import { Pace } from '../pace.ts'
+import { Histogram, type HistogramData } from '../core/histogram.ts'
+import { patternedBytes } from '../core/pattern.ts'
+import { Pace } from '../core/pace.ts'
 import { awaitInSync, createTopic, deleteTopic, leaderOf, type TopicSpec } from './topics.ts'
 
 export interface FailOverWork {

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { patternedBytes } from '../limits/pattern.ts'
+import { patternedBytes } from '../core/pattern.ts'
 import { timed, type LoadResult } from '../usage.ts'
 import { produceFrame, recordBatch, SIZE_BYTES } from './frames.ts'
 import type { RequestWork } from './request-load.ts'

@@ -4,8 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client, type GroupConsumer } from '../../src/index.ts'
-import { Histogram, type HistogramData } from '../histogram.ts'
-import { Pace } from '../pace.ts'
+import { Histogram, type HistogramData } from '../core/histogram.ts'
+import { Pace } from '../core/pace.ts'
 
 export interface JoinWork {
   readonly group: string

@@ -9,9 +9,9 @@
  * A value begins with its record's number, by which a consumer in this process finds when it was due.
  */
 import { Client, type Consumer, type Producer } from '../../src/index.ts'
-import { Histogram, type HistogramData } from '../histogram.ts'
-import { patternedBytes } from '../limits/pattern.ts'
-import { Pace } from '../pace.ts'
+import { Histogram, type HistogramData } from '../core/histogram.ts'
+import { patternedBytes } from '../core/pattern.ts'
+import { Pace } from '../core/pace.ts'
 import { createTopic, deleteTopic, requireInSync, type TopicSpec } from './topics.ts'
 
 export interface OpenLoopWork {

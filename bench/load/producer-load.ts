@@ -5,7 +5,7 @@
  * Values come from a fixed generator and by default do not compress.
  */
 import { Client, type Producer, type ProducerRecord, type NodeClientOptions } from '../../src/index.ts'
-import { patternedBytes } from '../limits/pattern.ts'
+import { patternedBytes } from '../core/pattern.ts'
 import { timed, type LoadResult } from '../usage.ts'
 import { createTopic, deleteTopic, requireInSync, type TopicSpec } from './topics.ts'
 

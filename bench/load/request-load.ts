@@ -4,7 +4,7 @@
  * producer puts those together that are sent in one turn, as it does by default.
  */
 import { Client, type Producer, type ProducerRecord } from '../../src/index.ts'
-import { patternedBytes } from '../limits/pattern.ts'
+import { patternedBytes } from '../core/pattern.ts'
 import { timed, type LoadResult } from '../usage.ts'
 import { createTopic, deleteTopic, requireInSync, type TopicSpec } from './topics.ts'
 

@@ -1,7 +1,7 @@
 /** The load generator for transactions: throughput, commit latency and many transactional IDs. */
 import { Client, type Transaction } from '../../src/index.ts'
-import { Histogram, type HistogramData } from '../histogram.ts'
-import { patternedBytes } from '../limits/pattern.ts'
+import { Histogram, type HistogramData } from '../core/histogram.ts'
+import { patternedBytes } from '../core/pattern.ts'
 import { timed, type LoadResult } from '../usage.ts'
 import { CHUNKS_IN_FLIGHT } from './producer-load.ts'
 import { createTopic, deleteTopic, requireInSync, type TopicSpec } from './topics.ts'

@@ -6,7 +6,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { Client } from '../../src/index.ts'
-import { patternedBytes } from '../limits/pattern.ts'
+import { patternedBytes } from '../core/pattern.ts'
 import { consumerLoad } from '../load/consumer-load.ts'
 import { sendWindowed } from '../load/frame-load.ts'
 import { produceFrame, recordBatch } from '../load/frames.ts'

@@ -1,6 +1,6 @@
 """The load generator of bench/peers/librdkafka.ts: librdkafka through its Python package, driven by lines of JSON.
 
-The values are those of bench/limits/pattern.ts, so that what is read back adds up to the same for every system.
+The values are those of bench/core/pattern.ts, so that what is read back adds up to the same for every system.
 """
 
 import json

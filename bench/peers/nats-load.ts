@@ -6,10 +6,10 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { StreamInfo } from '@nats-io/jetstream'
-import { Histogram } from '../histogram.ts'
-import { patternedBytes } from '../limits/pattern.ts'
+import { Histogram } from '../core/histogram.ts'
+import { patternedBytes } from '../core/pattern.ts'
 import type { OpenLoopResult } from '../load/open-loop-load.ts'
-import { Pace } from '../pace.ts'
+import { Pace } from '../core/pace.ts'
 import { timed, type LoadResult } from '../usage.ts'
 import { encodePublish, NatsConnection, type NatsMessage } from './nats-connection.ts'
 import { CHUNK_BYTES, producedText, ReadSum, REPLICAS, type PeerWork } from './system.ts'

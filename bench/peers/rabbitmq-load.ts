@@ -10,10 +10,10 @@
  * Values are stored as they are: the server does not look into them, though its own clients put AMQP's data section around.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Histogram } from '../histogram.ts'
-import { patternedBytes } from '../limits/pattern.ts'
+import { Histogram } from '../core/histogram.ts'
+import { patternedBytes } from '../core/pattern.ts'
 import type { OpenLoopResult } from '../load/open-loop-load.ts'
-import { Pace } from '../pace.ts'
+import { Pace } from '../core/pace.ts'
 import { timed, type LoadResult } from '../usage.ts'
 import { FROM, PUBLISHER, RabbitConnection } from './rabbitmq-connection.ts'
 import { encodeEntry, encodePublish, readConfirm, readDelivery } from './rabbitmq-frames.ts'

@@ -8,7 +8,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { formatNumber, formatTable } from '../format.ts'
+import { formatNumber, formatTable } from '../core/format.ts'
 
 /** The parts of a `.cpuprofile` that are read: a tree of calls, and per sample which node was running, for how long. */
 export interface CpuProfile {

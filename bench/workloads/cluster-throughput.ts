@@ -6,7 +6,7 @@
  */
 import { join } from 'node:path'
 import { CLUSTER_SIZE, type ClusterProcess } from '../cluster-process.ts'
-import { formatBytes } from '../format.ts'
+import { formatBytes } from '../core/format.ts'
 import { skeletonCases } from '../limits/skeleton.ts'
 import type { ConsumeWork } from '../load/consumer-load.ts'
 import { CHUNKS_IN_FLIGHT, type ProduceWork } from '../load/producer-load.ts'

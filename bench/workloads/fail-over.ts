@@ -6,7 +6,7 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
-import { Histogram } from '../histogram.ts'
+import { Histogram } from '../core/histogram.ts'
 import type { FailOverResult, FailOverWork } from '../load/fail-over-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import type { TopicSpec } from '../load/topics.ts'

@@ -5,7 +5,7 @@
 import { join } from 'node:path'
 import { Client } from '../../src/index.ts'
 import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
-import { Histogram } from '../histogram.ts'
+import { Histogram } from '../core/histogram.ts'
 import type { CommitResult, CommitWork } from '../load/group-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { createTopic } from '../load/topics.ts'

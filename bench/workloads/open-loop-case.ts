@@ -1,5 +1,5 @@
 /** A case of latency at a fixed rate, against one broker or a cluster (load/open-loop-load.ts). */
-import { Histogram } from '../histogram.ts'
+import { Histogram } from '../core/histogram.ts'
 import type { OpenLoopResult, OpenLoopWork } from '../load/open-loop-load.ts'
 import type { TopicSpec } from '../load/topics.ts'
 import { memoryMetrics, type Measured } from '../usage.ts'

@@ -7,7 +7,7 @@
 import { rmSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { BrokerProcess } from '../broker-process.ts'
-import { formatBytes } from '../format.ts'
+import { formatBytes } from '../core/format.ts'
 import type { ProduceWork } from '../load/producer-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { memoryMetrics } from '../usage.ts'

@@ -4,7 +4,7 @@
  */
 import { join, resolve } from 'node:path'
 import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
-import { Histogram } from '../histogram.ts'
+import { Histogram } from '../core/histogram.ts'
 import type { ConsumeWork } from '../load/consumer-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import type { TopicSpec } from '../load/topics.ts'

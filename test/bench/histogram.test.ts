@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
-import { Histogram } from '../../bench/histogram.ts'
+import { Histogram } from '../../bench/core/histogram.ts'
 
 const SEED = Number(process.env['SEED'] ?? 20261121)
 const durations = fc.array(

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { format, resolveConfig } from 'prettier'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { Histogram } from '../../bench/histogram.ts'
+import { Histogram } from '../../bench/core/histogram.ts'
 import {
   BEGIN_MARKER,
   COMPARED_BEGIN_MARKER,

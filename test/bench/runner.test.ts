@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { Histogram } from '../../bench/histogram.ts'
+import { Histogram } from '../../bench/core/histogram.ts'
 import { runWorkload } from '../../bench/runner.ts'
 import { NO_CONDITIONS, type Case, type Measurement, type Workload } from '../../bench/workload.ts'
 
