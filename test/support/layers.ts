@@ -186,13 +186,19 @@ export const LAYERS: readonly Layer[] = [
     level: null,
     folders: ['cli'],
     purpose: 'the `millrace` command',
-    mayImport: ['index.ts', 'base'],
+    mayImport: ['index.ts', 'base', 'bench/core'],
+  },
+  {
+    level: null,
+    folders: ['bench/core'],
+    purpose: 'load generators, histograms and charts, shared by the harness and `millrace bench`',
+    mayImport: ['index.ts'],
   },
   {
     level: null,
     folders: ['bench'],
     purpose: 'the benchmark harness, with adapters to peers',
-    mayImport: ['index.ts', 'testing.ts'],
+    mayImport: ['index.ts', 'testing.ts', 'bench/core'],
   },
 ]
 
@@ -235,7 +241,7 @@ export const BROWSER_FOLDERS: readonly string[] = [
 /** Files that nothing imports because a process, a package export or only the tests start from them. */
 export const ENTRY_POINTS: readonly string[] = [
   ...PUBLIC_SURFACES.map((name) => `src/${name}`),
-  ...['cli/main.ts', 'bench/main.ts', 'bench/worker-main.ts', 'bench/metronome.ts'],
+  ...['cli/main.ts', 'bench/main.ts', 'bench/worker-main.ts', 'bench/core/metronome.ts'],
   'src/node/records-worker.ts',
   // Stands in place of engine.ts in the browser's build.
   'src/protocol/schema/engine-interpreted.ts',
