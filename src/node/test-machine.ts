@@ -10,6 +10,7 @@ import { Gate, gatedClock } from '../env/memory/gate.ts'
 import { gatedNetwork } from '../env/memory/gated-network.ts'
 import type { Links } from '../env/memory/links.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
+import { RunningClock } from '../env/memory/running-clock.ts'
 import type { DiskFailure, DiskSlowness } from '../env/memory/troubled-files.ts'
 import { DiskTrouble, troubledFiles } from '../env/memory/troubled-files.ts'
 import { held } from './held.ts'
@@ -82,7 +83,7 @@ export class ClusterBroker {
     const network = links.networkOf(this.name, env.network, (url) => this.#host.nameOf(url))
     return {
       ...env,
-      clock: gatedClock(env.clock, this.#gate),
+      clock: gatedClock(new RunningClock(env.clock), this.#gate),
       files: troubledFiles(env.files, this.#disk),
       network: gatedNetwork(network, this.#gate),
     }
