@@ -10,6 +10,8 @@ const collect = runInNewContext('gc') as () => void
 
 /** Bytes; buffers are counted whole from when they are allocated, touched or not. Takes some tens of ms. */
 export function heldBytes(): number {
+  // V8 frees dead buffers in the background, and counts them until the next collection has waited for that.
+  collect()
   collect()
   const { heapUsed, external } = process.memoryUsage()
   return heapUsed + external
