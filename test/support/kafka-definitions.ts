@@ -63,6 +63,16 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'Whose directories, where all brokers have one address; Kafka answers for the broker that is asked',
   'ListGroupsRequest.brokerId':
     'Whose groups, where all brokers have one address; Kafka answers for the broker that is asked',
+  'ShareFetchRequest.brokerId': 'The broker of the share session, where all brokers have one address',
+  'ShareAcknowledgeRequest.brokerId': 'As in ShareFetchRequest',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.acquiredCount': 'Locked records',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.delayedCount':
+    'Records that wait for a backoff or a not-before time',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.deadLetterPendingCount':
+    'Records that wait to be dead-lettered',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.deadLetteredCount':
+    'Records dead-lettered so far',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.deadLetterError': 'Why dead-lettering fails',
 }
 
 /** Fails unless the message is declared as Kafka defines the one of that name. */

@@ -4,6 +4,7 @@
  * v1 lag (KIP-1226)
  */
 import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import type { Infer, InferInput } from '../schema/fields.ts'
 
 export const DescribeShareGroupOffsetsRequest = message(
@@ -41,6 +42,18 @@ export const DescribeShareGroupOffsetsResponse = message(
                 lag: int64({ versions: '1+', ignorable: true, fallback: -1 }),
                 errorCode: int16(),
                 errorMessage: string({ nullable: '0+', fallback: null }),
+                // Ours. Records that are locked, that wait for a backoff or a not-before time, and that wait to be dead-lettered.
+                acquiredCount: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
+                delayedCount: int32({ tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: -1 }),
+                deadLetterPendingCount: int32({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: -1 }),
+                // Ours. Records dead-lettered so far, and why dead-lettering fails now.
+                deadLetteredCount: int64({ tag: OWN_TAG_FIRST + 3, ignorable: true, fallback: -1 }),
+                deadLetterError: string({
+                  tag: OWN_TAG_FIRST + 4,
+                  nullable: '0+',
+                  ignorable: true,
+                  fallback: null,
+                }),
               }),
             ),
           }),

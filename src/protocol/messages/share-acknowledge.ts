@@ -5,6 +5,7 @@
  * v2 lock renewal (KIP-1222)
  */
 import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import type { Infer, InferInput } from '../schema/fields.ts'
 
 /** Values of `acknowledgeTypes`. A gap is an acquired offset that holds no record. */
@@ -43,6 +44,7 @@ export const ShareAcknowledgeRequest = message(
         partitions: array(struct({ partitionIndex: int32(), acknowledgementBatches })),
       }),
     ),
+    brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: the session's broker, for forwarding
   },
 )
 export type ShareAcknowledgeRequest = Infer<typeof ShareAcknowledgeRequest>

@@ -17,6 +17,7 @@ import {
   struct,
   uuid,
 } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import type { Infer, InferInput } from '../schema/fields.ts'
 import { acknowledgementBatches, currentLeader, nodeEndpoints } from './share-acknowledge.ts'
 
@@ -44,6 +45,7 @@ export const ShareFetchRequest = message(
       }),
     ),
     forgottenTopicsData: array(struct({ topicId: uuid(), partitions: array(int32()) }), { fallback: [] }),
+    brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: the session's broker, for forwarding
   },
 )
 export type ShareFetchRequest = Infer<typeof ShareFetchRequest>
