@@ -40,7 +40,7 @@ import { GroupLifecycle } from './group-lifecycle.ts'
 import { groupRecord } from './group-record.ts'
 import { JoinHandler } from './join-handler.ts'
 import type { ClassicClient } from './join-handler.ts'
-import { truncateReason } from './join-request.ts'
+import { leaveReasons } from './join-request.ts'
 import { TopicsOfMembers } from './subscribed-topics.ts'
 
 /** What DescribeGroups says of a group; the shard adds what the request asked for. */
@@ -187,25 +187,14 @@ export class ClassicGroup implements Group {
     const life = this.#life
     if (life.state === 'Dead') return Promise.resolve(leaveAnswer(life.closedWith, []))
     const isMany = apiVersion >= LEAVE_MANY_VERSION
-    const leaving = isMany
-      ? request.members
-      : [{ memberId: request.memberId, groupInstanceId: null, reason: null }]
+    const leaving = isMany ? request.members : [{ memberId: request.memberId, groupInstanceId: null }]
     const gone = new Set<ReadonlyMember>()
-    const answers = leaving.map(({ memberId, groupInstanceId, reason }) => {
+    const answers = leaving.map(({ memberId, groupInstanceId }) => {
       const error = this.#findLeaving(memberId, groupInstanceId, gone)
-      if (error === 'NONE') {
-        const because = truncateReason(reason)
-        this.#context.logger.info('Member left the group', {
-          event: 'group.member_left',
-          groupId: this.groupId,
-          memberId,
-          groupInstanceId,
-          because,
-        })
-      }
       return { memberId, groupInstanceId, errorCode: errorCode(error), error }
     })
-    life.removeAll([...gone], `${gone.size} members left`)
+    const reasonOf = leaveReasons(request)
+    life.removeAll([...gone], ({ id, instanceId }) => reasonOf(id, instanceId))
     const first = answers[0]
     const answer = isMany
       ? leaveAnswer(

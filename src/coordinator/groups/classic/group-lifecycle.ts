@@ -285,13 +285,16 @@ export class GroupLifecycle {
 
   /** Removes a member, and begins or completes a round for the others. */
   remove(member: ClassicMember, reason: string): void {
-    this.removeAll([member], reason)
+    this.removeAll([member], () => reason)
   }
 
   /** Removes members, and begins or completes one round for the others. */
-  removeAll(members: readonly ClassicMember[], reason: string): void {
-    for (const member of members) this.#drop(member)
-    if (members.length > 0) this.rebalance(reason)
+  removeAll(members: readonly ClassicMember[], reasonOf: (member: ClassicMember) => string): void {
+    for (const member of members) this.#drop(member, reasonOf(member))
+    const [first] = members
+    if (first === undefined) return
+    const others = members.length === 1 ? '' : ` and ${members.length - 1} more`
+    this.rebalance(`member ${first.id}${others} left: ${reasonOf(first)}`)
   }
 
   /** Begins a round; if one is under way, looks whether it is complete. */
@@ -403,7 +406,7 @@ export class GroupLifecycle {
         groupId: this.groupId,
         memberId: member.id,
       })
-      this.#drop(member)
+      this.#drop(member, 'it did not rejoin within the rebalance timeout')
     }
     if (this.#members.size === 0) this.#becomeEmpty()
     else if (this.#members.electLeader()) this.#begin()
@@ -517,7 +520,7 @@ export class GroupLifecycle {
     const late = Array.from(this.#owingSync, (id) => this.#members.find(id)).filter(
       (member) => member !== undefined,
     )
-    this.removeAll(late, `${late.length} members did not send SyncGroup within the rebalance timeout`)
+    this.removeAll(late, () => 'it did not send SyncGroup within the rebalance timeout')
   }
 
   #stopSyncRound(): void {
@@ -548,11 +551,18 @@ export class GroupLifecycle {
       groupId,
       memberId,
     })
-    this.remove(member, `the session of member ${memberId} expired`)
+    this.remove(member, 'its session expired')
   }
 
   /** Takes a member out. What it waits for is answered in a way that lets it join as a new one, should it be alive. */
-  #drop(member: ClassicMember): void {
+  #drop(member: ClassicMember, reason: string): void {
+    this.#context.logger.info('Member left the group', {
+      event: 'group.member_left',
+      groupId: this.groupId,
+      memberId: member.id,
+      groupInstanceId: member.instanceId,
+      reason,
+    })
     this.#changeCount++
     this.#sessions.failJoin(member, 'UNKNOWN_MEMBER_ID')
     this.#sessions.failSync(member, 'UNKNOWN_MEMBER_ID')

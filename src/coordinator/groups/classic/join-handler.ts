@@ -59,7 +59,7 @@ export class JoinHandler {
     ) {
       const message = 'Cannot add a member: the group has reached group.max.size or the batch size limit'
       this.#context.logger.info(message, {
-        event: 'group.member_joined',
+        event: 'group.join_rejected',
         groupId: life.groupId,
         memberId,
         size: life.members.size,
@@ -77,6 +77,7 @@ export class JoinHandler {
         return refuse('MEMBER_ID_REQUIRED', id)
       }
       const member = new ClassicMember(id, groupInstanceId, claim)
+      this.#logJoin(id, claim, request, 'new member')
       return waitFor(apiVersion, (waiter) =>
         life.admit(
           member,
@@ -175,6 +176,7 @@ export class JoinHandler {
       oldId,
       id,
     })
+    this.#logJoin(id, claim, request, `replaces static member ${oldId}`)
     life.takeOver(member, id)
     life.updateClaim(member, claim)
     const goesOn =
@@ -194,6 +196,18 @@ export class JoinHandler {
         waiter,
         canSkip ? { ...answer, skipAssignment: true } : { ...answer, leader: oldLeaderId ?? '', members: [] },
       )
+    })
+  }
+
+  #logJoin(memberId: string, claim: MemberClaim, request: JoinGroupRequest, cause: string): void {
+    this.#context.logger.info('Member joined the group', {
+      event: 'group.member_joined',
+      groupId: this.#life.groupId,
+      memberId,
+      groupInstanceId: request.groupInstanceId,
+      clientId: claim.clientId,
+      clientHost: claim.clientHost,
+      reason: this.#rebalanceReason(request, cause),
     })
   }
 

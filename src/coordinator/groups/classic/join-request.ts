@@ -7,6 +7,7 @@
 import type { Random } from '../../../env/index.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { JoinGroupRequest } from '../../../protocol/messages/join-group.ts'
+import type { LeaveGroupRequest } from '../../../protocol/messages/leave-group.ts'
 import type { GroupConfig } from '../../group-config.ts'
 import type { MemberClaim } from './classic-member.ts'
 
@@ -72,4 +73,18 @@ const REASON_CHARACTERS_MAX = 255
 /** A client's reason for joining or leaving (KIP-800), shortened for the log. */
 export function truncateReason(reason: string | null): string | null {
   return reason === null ? null : reason.slice(0, REASON_CHARACTERS_MAX)
+}
+
+/** Finds why a member leaves, for the log. A LeaveGroup names each member by its id or only by its instance id. */
+export function leaveReasons({
+  members,
+}: LeaveGroupRequest): (memberId: string, instanceId: string | null) => string {
+  const byId = new Map(members.map(({ memberId, reason }) => [memberId, reason]))
+  const byInstance = new Map(members.map(({ groupInstanceId, reason }) => [groupInstanceId, reason]))
+  return (memberId, instanceId) => {
+    const reason = truncateReason(
+      (byId.has(memberId) ? byId.get(memberId) : byInstance.get(instanceId)) ?? null,
+    )
+    return reason === null || reason === '' ? 'LeaveGroup' : `LeaveGroup: ${reason}`
+  }
 }

@@ -31,12 +31,19 @@ import {
 import { PENDING_MEMBERS_MAX } from '../classic/group-lifecycle.ts'
 import type { MemberClaim } from '../classic/classic-member.ts'
 import { writeAssignment } from '../classic/consumer-protocol.ts'
-import { MEMBER_ID_REQUIRED_VERSION, claimOf, findJoinFault, newMemberId } from '../classic/join-request.ts'
+import {
+  MEMBER_ID_REQUIRED_VERSION,
+  claimOf,
+  findJoinFault,
+  leaveReasons,
+  newMemberId,
+} from '../classic/join-request.ts'
 import { listPartitions } from './assignment-sets.ts'
 import { CONSUMER_PROTOCOL_TYPE, readClaim, speaksClassic, withClaim } from './classic-claim.ts'
 import type { ClassicSpeakingMember } from './classic-claim.ts'
 import { newMember } from './consumer-member.ts'
 import type { ConsumerMember } from './consumer-member.ts'
+import type { LeaveReason } from './group-events.ts'
 import { decideStep } from './group-step.ts'
 import type { StepDecision, StepGround } from './group-step.ts'
 import type { GroupState } from './group-state.ts'
@@ -63,7 +70,7 @@ export interface ClassicHost {
   /** Writes what was decided, and takes note of it. Null: it is more than a batch of the log may hold. */
   readonly apply: (decision: StepDecision) => Written | null
   /** Removes members. Afterwards the group may be another: a classic one, if no others than such members are left. */
-  readonly remove: (members: readonly ConsumerMember[]) => Written
+  readonly remove: (members: readonly ConsumerMember[], reasonOf: LeaveReason) => Written
 }
 
 interface Joining {
@@ -137,7 +144,8 @@ export class ClassicMembers {
     }
     if (replaced !== null && !speaksClassic(replaced) && state.members.size - state.classicCount === 1) {
       // Its place was the last one of the consumer protocol, so that the group is on its way back.
-      if (!this.#host.remove([replaced]).isReplayed) return refuse('COORDINATOR_NOT_AVAILABLE')
+      const removal = this.#host.remove([replaced], () => 'a classic member replaces the static member')
+      if (!removal.isReplayed) return refuse('COORDINATOR_NOT_AVAILABLE')
       return state.members.size === 0 ? null : this.join(request, client)
     }
     const input = {
@@ -240,7 +248,11 @@ export class ClassicMembers {
       const error = this.#findLeaving(memberId, groupInstanceId, gone)
       return { memberId, groupInstanceId, errorCode: errorCode(error), error }
     })
-    const committed = gone.size > 0 ? this.#host.remove([...gone]).committed : this.#context.write([])
+    const reasonOf = leaveReasons(request)
+    const committed =
+      gone.size > 0
+        ? this.#host.remove([...gone], ({ memberId, instanceId }) => reasonOf(memberId, instanceId)).committed
+        : this.#context.write([])
     const answer = isMany
       ? leaveAnswer(
           'NONE',

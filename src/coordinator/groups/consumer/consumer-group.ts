@@ -34,6 +34,8 @@ import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH, currentRecord } from './consumer-membe
 import type { ConsumerMember } from './consumer-member.ts'
 import { describeGroup } from './describe-group.ts'
 import type { DescribedConsumerGroup } from './describe-group.ts'
+import { GroupEvents } from './group-events.ts'
+import type { LeaveReason } from './group-events.ts'
 import { groupTombstones, planRemoval } from './group-removal.ts'
 import type { StepDecision, StepGround } from './group-step.ts'
 import { GroupState, isConsumerGroupRecord } from './group-state.ts'
@@ -52,6 +54,11 @@ import { PatternVisibility } from './pattern-visibility.ts'
 
 /** When to try again to remove the expired, in ms, after their removal could not be written. */
 const REMOVAL_RETRY_MS = 1000
+
+const TIMEOUT_REASONS: Readonly<Record<DeadlineKind, string>> = {
+  session: 'its session expired',
+  revocation: 'it did not revoke its partitions within the rebalance timeout',
+}
 
 /** The classic group that the group becomes when all members that are left speak the classic protocol. */
 export interface Successor {
@@ -77,6 +84,7 @@ export class ConsumerGroup implements Group {
   /** A load may have passed over changes of topics, too. */
   #isRefreshDue = true
   readonly #timing: GroupTiming
+  readonly #events: GroupEvents
   /** Wall clock, ms; for groups whose log does not say since when they are empty. */
   #loadedMs: number | null = null
 
@@ -87,6 +95,7 @@ export class ConsumerGroup implements Group {
     this.#patterns = patterns
     this.#successor = successor
     this.#timing = new GroupTiming(context, groupId)
+    this.#events = new GroupEvents(context.logger, groupId, this.state)
     const deadlines = new MemberDeadlines(context.clock, (expired) => this.#removeExpired(expired))
     this.#deadlines = deadlines
     this.classic = new ClassicMembers(context, {
@@ -95,7 +104,7 @@ export class ConsumerGroup implements Group {
       state: this.state,
       ground: () => this.#ground(this.state),
       apply: (decision) => this.#apply(decision),
-      remove: (members) => this.#remove(members),
+      remove: (members, reasonOf) => this.#remove(members, reasonOf),
     })
   }
 
@@ -288,6 +297,7 @@ export class ConsumerGroup implements Group {
     if (decision.targetMs !== null) this.#timing.targetComputed(decision.targetMs)
     if (decision.raisesEpoch) this.#timing.epochRaised()
     if (decision.replacedId !== null) this.#deadlines.remove(decision.replacedId)
+    this.#events.stepApplied(decision)
     return written
   }
 
@@ -313,9 +323,11 @@ export class ConsumerGroup implements Group {
       }
       const written = this.#write([currentRecord(this.groupId, away)])
       if (written.isReplayed) this.#deadlines.set(memberId, 'revocation', Infinity)
+      if (written.isReplayed)
+        this.#events.left(member, 'the static member stopped; its partitions stay reserved')
       committed = written.committed
     } else {
-      committed = this.#remove([member]).committed
+      committed = this.#remove([member], () => 'the consumer closed or unsubscribed').committed
     }
     await committed
     return { errorCode: errorCode('NONE'), memberId, memberEpoch, heartbeatIntervalMs: 0 }
@@ -328,26 +340,29 @@ export class ConsumerGroup implements Group {
   }
 
   /** Removes members, which frees their partitions, and raises the group's epoch so that the others get them. */
-  #remove(members: readonly ConsumerMember[]): Written {
+  #remove(members: readonly ConsumerMember[], reasonOf: LeaveReason): Written {
     const { groupId, state } = this
     const removed = new Set(members)
     const left = [...state.members.values()].filter((member) => !removed.has(member))
     const downgraded = left.length > 0 && left.every(speaksClassic) ? this.#downgrade(left) : null
+    if (downgraded?.isReplayed === true)
+      for (const member of members) this.#events.left(member, reasonOf(member))
     if (downgraded !== null) return downgraded
     const { records, patterns } = planRemoval(this.#context, groupId, state, members, left)
     if (members.length > 1 && batchBytesOf(records) > this.#context.batchBytesMax()) {
       // Each for itself is as good: what must be one batch is the removal of one member.
       const half = Math.ceil(members.length / 2)
-      const first = this.#remove(members.slice(0, half))
+      const first = this.#remove(members.slice(0, half), reasonOf)
       // By the first half the group may have become a classic one, which sees to the others itself.
       const others = members.slice(half).filter(({ memberId }) => state.members.has(memberId))
-      return first.isReplayed && others.length > 0 ? this.#remove(others) : first
+      return first.isReplayed && others.length > 0 ? this.#remove(others, reasonOf) : first
     }
     const written = this.#write(records)
     if (written.isReplayed) {
       for (const { memberId } of members) this.#deadlines.remove(memberId)
       this.#patterns.keepOnly(groupId, patterns)
       this.#timing.epochRaised()
+      this.#events.removed(members, reasonOf)
     }
     return written
   }
@@ -396,7 +411,10 @@ export class ConsumerGroup implements Group {
         kind,
       })
     }
-    const { isReplayed, committed } = this.#remove(members)
+    const { isReplayed, committed } = this.#remove(
+      members,
+      ({ memberId }) => TIMEOUT_REASONS[expired.get(memberId)!],
+    )
     if (!isReplayed) this.#deadlines.retry(REMOVAL_RETRY_MS)
     committed.catch((error: unknown) => {
       // Refused, it is tried again; made and not committed, the shard is closed and its successor sees to it.

@@ -56,7 +56,11 @@ export interface StepDecision {
   readonly replacedId: string | null
   /** Whether all that `isRefreshDue` stands for has been looked at. */
   readonly isRefreshed: boolean
+  /** The member was not in the group, and replaces no other. */
+  readonly isNew: boolean
   readonly raisesEpoch: boolean
+  /** Why the epoch is raised, for the log; null if it is not. */
+  readonly rebalanceReason: string | null
   /** Time that computing a target assignment took, in ms; null when none was. */
   readonly targetMs: number | null
 }
@@ -90,6 +94,7 @@ export function decideStep(input: StepInput): StepDecision {
       chooseAssignor(state.members.values(), consumerAssignors)
   let epoch = state.epoch
   let patterns: ResolvedPatterns = state.patterns
+  let rebalanceReason: string | null = null
   let isRefreshed = !input.isRefreshDue
   if (input.isRefreshDue || hasSubscriptionChanged || hasAssignorChanged) {
     const resolved = resolvePatterns(input, members)
@@ -103,6 +108,11 @@ export function decideStep(input: StepInput): StepDecision {
       isNew || (hasSubscriptionChanged && isReadyToRead) || hasAssignorChanged || resolved.hasChanged
     if (mustRaise || hash !== state.metadataHash) {
       epoch++
+      if (isNew) rebalanceReason = `member ${updated.memberId} joined`
+      else if (hasSubscriptionChanged) rebalanceReason = `member ${updated.memberId} changed its subscription`
+      else if (hasAssignorChanged) rebalanceReason = 'the members prefer another assignor'
+      else if (resolved.hasChanged) rebalanceReason = 'a subscribed pattern matches other topics'
+      else rebalanceReason = 'a subscribed topic was created, deleted or given more partitions'
       records.push(...epochRecords(groupId, state, epoch, hash))
     }
   }
@@ -148,7 +158,9 @@ export function decideStep(input: StepInput): StepDecision {
     after,
     replacedId: replaced?.memberId ?? null,
     isRefreshed,
+    isNew,
     raisesEpoch: epoch > state.epoch,
+    rebalanceReason,
     targetMs,
   }
 }
