@@ -57,6 +57,8 @@ export type Keystore = { readonly path: string; readonly password: string } | { 
 export interface KeystoreSources {
   readonly keystore: Keystore | null
   readonly truststore: Keystore | null
+  /** A PEM file with the private key, if the keystore holds only certificates. */
+  readonly keyFile?: string | undefined
   /** Decrypts an encrypted PEM key. */
   readonly keyPassword: string
 }

@@ -130,6 +130,20 @@ skipUnless(openssl())('PKCS#12', () => {
   })
 })
 
+it('reads the key from a file of its own, and reloads both files', async () => {
+  const paths = { 'ssl.keystore.location': file(own.cert), 'ssl.key.location': file(own.key) }
+  const { broker, connect } = await start({ ...paths, 'ssl.reload.interval.ms': 100 })
+  await connect()
+  writeFileSync(paths['ssl.key.location'], other.key)
+  await expect.poll(() => broker.metrics(), LONG).toContain('reload_failed{listener="SSL"} 1')
+  writeFileSync(paths['ssl.keystore.location'], other.cert)
+  await expect.poll(() => broker.metrics(), LONG).toContain('reload_failed{listener="SSL"} 0')
+  await connect({ tls: { ca: stranger.cert } })
+  await expect(start({ 'ssl.key.location': join(directory, 'none') })).rejects.toThrow(
+    'no such file (key file',
+  )
+})
+
 it('X30: reloads a certificate without closing connections, and keeps the old one if the new one is invalid', async () => {
   const path = file(own.key + own.cert)
   const { broker, connect, log } = await start({

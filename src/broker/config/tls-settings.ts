@@ -41,6 +41,10 @@ export const tlsSettingsShape = {
     'ssl.keystore.location',
     'PEM or PKCS#12 file with the private key and certificate chain of the broker.',
   ),
+  sslKeyLocation: pathConfig(
+    'ssl.key.location',
+    'PEM file with the private key, if ssl.keystore.location holds only certificates.',
+  ),
   sslKeystoreType: choiceConfig(
     'ssl.keystore.type',
     STORE_TYPES,
@@ -147,6 +151,7 @@ export function tlsSettingsOf(
 ): ListenerTlsSettings {
   const settings = listenerSettings(config, name, tlsSettingsShape)
   const { sslCiphers, sslKeystoreLocation, sslTruststoreLocation, sslTruststoreCertificates } = settings
+  const { sslKeyLocation } = settings
   const inlineKeystore = settings.sslKeystoreKey + settings.sslKeystoreChain
   const hasClientAuth =
     securityProtocol === 'SSL' || config.listenerOverrides.has(overrideKey(name, 'ssl.client.auth'))
@@ -160,11 +165,14 @@ export function tlsSettingsOf(
   if (versions.length === 0) conflict = 'ssl.cipher.suites has no suite for ssl.enabled.protocols'
   else if (sslKeystoreLocation !== '' && inlineKeystore !== '')
     conflict = 'both ssl.keystore.location and an inline keystore are set. Remove one'
+  else if (sslKeyLocation !== '' && sslKeystoreLocation === '')
+    conflict = 'ssl.key.location is set without a certificate file. Set ssl.keystore.location'
   else if (sslTruststoreLocation !== '' && sslTruststoreCertificates !== '')
     conflict = 'both ssl.truststore.location and ssl.truststore.certificates are set. Remove one'
   return {
     keystore: storeOf(sslKeystoreLocation, settings.sslKeystorePassword, inlineKeystore),
     truststore: storeOf(sslTruststoreLocation, settings.sslTruststorePassword, sslTruststoreCertificates),
+    keyFile: sslKeyLocation === '' ? undefined : sslKeyLocation,
     keyPassword: settings.sslKeyPassword,
     clientAuth: hasClientAuth ? settings.sslClientAuth : 'none',
     options: {

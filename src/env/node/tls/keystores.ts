@@ -21,18 +21,22 @@ interface Identity {
 
 /** Implements `LoadKeystores`. */
 export async function loadKeystores(
-  { keystore, truststore, keyPassword }: KeystoreSources,
+  { keystore, truststore, keyFile, keyPassword }: KeystoreSources,
   previous?: LoadedKeystores,
 ): Promise<LoadedKeystores> {
   const keyBytes = await withStore('keystore', keystore, read)
   const trustBytes = await withStore('truststore', truststore, read)
+  const separateKey = keyFile === undefined ? null : { path: keyFile, password: '' }
+  const separateBytes = await withStore('key file', separateKey, read)
   const digest = createHash('sha256')
+    .update(separateBytes ?? '')
     .update(keyBytes ?? '')
     .update(trustBytes ?? '')
     .digest('hex')
   if (digest === previous?.digest) return previous
+  const keyBlocks = await withStore('key file', separateKey, (store) => pemBlocks(store, separateBytes!))
   const identity = await withStore('keystore', keystore, async (store) =>
-    identityOf(await pemBlocks(store, keyBytes!), keyPassword),
+    identityOf([...(await pemBlocks(store, keyBytes!)), ...(keyBlocks ?? [])], keyPassword),
   )
   const ca = await withStore('truststore', truststore, async (store) =>
     certificatesOf(await pemBlocks(store, trustBytes!)).map(String),
