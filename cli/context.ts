@@ -7,8 +7,8 @@ import { Terminal } from './terminal/terminal.ts'
 export interface Context {
   /** Results, and nothing else. */
   readonly out: Terminal
-  /** Everything that is said beside them: errors, progress, summaries. */
-  readonly err: Terminal
+  /** Errors, progress and summaries. `start --log-format json` replaces it. */
+  err: Terminal
   readonly input: Readable & { readonly isTTY?: boolean }
   readonly environment: Readonly<Record<string, string | undefined>>
   /** What the process will answer; a command that fails without throwing sets it. */

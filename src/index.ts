@@ -32,7 +32,7 @@ export type { ListenerSecurity, ListenerSpec, SecurityProtocol } from './broker/
 export type { QuorumVoter } from './broker/config/quorum-voters.ts'
 export type { ClientAddress } from './broker/network/client-addresses.ts'
 export type { FileErrorCode, NetworkErrorCode } from './env/index.ts'
-export type { LogLevel } from './env/node/index.ts'
+export type { LogFormat, LogLevel } from './env/node/index.ts'
 export type { LogErrorCode } from './log/log-error.ts'
 export type { ConfigEntries } from './metadata/config-table.ts'
 export type { BatchHeader } from './records/batch-header.ts'

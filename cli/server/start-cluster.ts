@@ -18,6 +18,7 @@ import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
+import { JsonTerminal } from './json-terminal.ts'
 import { formatListeners, planAddresses } from './listener-flags.ts'
 import type { ListenerSettings, NodeAddresses } from './listener-flags.ts'
 import type { Place } from './startup-banner.ts'
@@ -248,7 +249,9 @@ class BrokerChild {
   }
 
   async #say(line: string): Promise<void> {
-    await this.#context.err.line(`${this.#context.err.style('dim', `broker ${this.#nodeId} |`)} ${line}`)
+    const { err } = this.#context
+    if (err instanceof JsonTerminal) await err.brokerLine(this.#nodeId, line)
+    else await err.line(`${err.style('dim', `broker ${this.#nodeId} |`)} ${line}`)
   }
 }
 

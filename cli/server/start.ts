@@ -11,6 +11,7 @@ import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
+import { JsonTerminal } from './json-terminal.ts'
 import { bootstrapOf, describePlace, printClusterPlace, printPlace } from './startup-banner.ts'
 import { BROKERS_MAX, PARENT_VARIABLE, PORT_TAKEN, runCluster, STOP_ALL } from './start-cluster.ts'
 import { prepareSecureStart, warnIfSecuredBefore, writeClientAccess } from './start-secure.ts'
@@ -23,6 +24,7 @@ interface StartOptions extends BrokerOptions {
   readonly ephemeral?: boolean
   readonly secure?: boolean
   readonly logLevel?: (typeof LOG_LEVELS)[number]
+  readonly logFormat?: 'text' | 'json'
   readonly output?: 'text' | 'json'
 }
 
@@ -46,8 +48,22 @@ export function startCommand(context: Context): Command {
         LOG_LEVELS,
       ),
     )
-    .addOption(new Option('-o, --output <format>', 'format of the startup summary').choices(['text', 'json']))
-  return command.action((options: StartOptions) => start(context, options))
+    .addOption(
+      new Option(
+        '--log-format <format>',
+        'format of the log; json writes one object per line (default: text)',
+      ).choices(['text', 'json']),
+    )
+    .addOption(
+      new Option('-o, --output <format>', 'format of the startup summary (default: that of the log)').choices(
+        ['text', 'json'],
+      ),
+    )
+  return command.action((options: StartOptions) => {
+    if (options.logFormat !== 'json') return start(context, options)
+    context.err = new JsonTerminal(context.err.stream)
+    return start(context, { output: 'json', ...options })
+  })
 }
 
 async function start(context: Context, options: StartOptions): Promise<void> {
@@ -87,6 +103,7 @@ async function startSingle(
     ...sources,
     ephemeral: options.ephemeral ?? false,
     logLevel: options.logLevel ?? (err.isTty ? 'warn' : 'info'),
+    logFormat: options.logFormat ?? 'text',
   }
   let broker: Broker | null = null
   const asked = { toStop: false }
@@ -167,6 +184,7 @@ async function startCluster(
     ...(options.kafkaEnv === true ? ['--kafka-env'] : []),
     ...[...(options.set ?? [])].flatMap(([key, value]) => ['--set', `${key}=${value}`]),
     ...['--log-level', options.logLevel ?? 'warn'],
+    ...['--log-format', options.logFormat ?? 'text'],
   ]
   await runCluster(
     context,

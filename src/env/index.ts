@@ -7,6 +7,7 @@ import type { Cryptography } from './crypto.ts'
 import type { FileSystem } from './files.ts'
 import type { Logger } from './logger.ts'
 import type { Network } from './network.ts'
+import type { ProcessMonitor } from './process-monitor.ts'
 import type { Random } from './random.ts'
 import type { LoadKeystores } from './tls.ts'
 import type { WorkerThread } from './worker.ts'
@@ -25,6 +26,8 @@ export interface Env {
   readonly recordsWorker?: WorkerThread
   /** Absent where there is no TLS. */
   readonly loadKeystores?: LoadKeystores
+  /** Absent on simulated machines. */
+  readonly monitor?: ProcessMonitor
 }
 
 export type { Cancel, Clock } from './clock.ts'

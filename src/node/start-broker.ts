@@ -11,9 +11,10 @@ import type { Env } from '../env/index.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
 import { nodeEnv, tuneBrokerHeap } from '../env/node/index.ts'
-import type { LogLevel } from '../env/node/index.ts'
+import type { LogFormat, LogLevel } from '../env/node/index.ts'
 import { loadKeystores } from '../env/node/tls/keystores.ts'
 import { checkOptions } from '../client/check-options.ts'
+import { ClientError } from '../client/client-error.ts'
 import { inProcessNetwork, joinNetworks } from './in-process.ts'
 import { recordsWorker } from './start-records-worker.ts'
 
@@ -30,6 +31,8 @@ export interface StartBrokerOptions extends ConfigSources {
   readonly signal?: AbortSignal
   /** Initial log level. Default `info`. */
   readonly logLevel?: LogLevel | 'silent'
+  /** `json` writes one JSON object per line. Default `text`. */
+  readonly logFormat?: LogFormat
   /** Receives each log line without its line break. Default: standard error. */
   readonly logTo?: (line: string) => void
 }
@@ -47,8 +50,11 @@ const OPTIONS: Readonly<Record<keyof StartBrokerOptions, true>> = {
   ownsProcess: true,
   signal: true,
   logLevel: true,
+  logFormat: true,
   logTo: true,
 }
+
+const LOG_FORMATS: readonly LogFormat[] = ['text', 'json']
 
 /** Where an ephemeral broker's data would be. */
 const EPHEMERAL_DIRECTORY = '/millrace'
@@ -79,10 +85,16 @@ export async function startBrokerOn(
   adapt: (env: Env) => Env,
 ): Promise<Broker> {
   let config = loadBrokerConfig(options)
-  const { logLevel = 'info', logTo, ephemeral = false } = options
+  const { logLevel = 'info', logFormat = 'text', logTo, ephemeral = false } = options
+  if (!LOG_FORMATS.includes(logFormat))
+    throw new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      'Cannot start the broker: logFormat must be "text" or "json"',
+    )
   const machine = nodeEnv({
     isGuest,
     logLevel,
+    logFormat,
     ...(logTo === undefined ? {} : { logTo }),
   })
   const memoryFiles = options.files ?? new MemoryFileSystem(machine)
@@ -102,11 +114,13 @@ export async function startBrokerOn(
   const directory = ephemeral ? EPHEMERAL_DIRECTORY : absolutePath(config.dataDirectory)
   await checkNotKafkaDirectory(env.files, directory)
   const { addressOf, signal } = options
-  return Broker.start(adapt(env), {
+  const broker = await Broker.start(adapt(env), {
     config,
     directory,
     memoryFiles,
     ...(addressOf === undefined ? {} : { addressOf }),
     ...(signal === undefined ? {} : { signal }),
   })
+  void broker.stopped.then(machine.monitor?.watchEventLoop())
+  return broker
 }

@@ -93,8 +93,10 @@ export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | 
  * that a node passes on for its clients, which may stand for long, `admin` those that its clients make of the controller:
  * their answers wait for signs of life that nodes give by `control`.
  * `markers` and `verification` carry WriteTxnMarkers and AddPartitionsToTxn, once the feature level allows transactions.
+ * `offsets` carries the ListOffsets requests with which a group coordinator computes lag.
  */
-export type PeerPurpose = 'raft' | 'control' | 'replica' | 'forward' | 'admin' | 'markers' | 'verification'
+export type PeerPurpose =
+  'raft' | 'control' | 'replica' | 'forward' | 'admin' | 'markers' | 'verification' | 'offsets'
 
 const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['raft', 1],
@@ -104,6 +106,7 @@ const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['admin', 5],
   ['markers', 6],
   ['verification', 7],
+  ['offsets', 8],
 ])
 
 export function purposeNumber(purpose: PeerPurpose): number {

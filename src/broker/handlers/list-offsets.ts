@@ -64,10 +64,10 @@ export const listOffsetsApi: ApiDeclaration<'ListOffsets'> = {
   },
 }
 
-async function handleListOffsets(
+export async function handleListOffsets(
   services: BrokerServices,
   request: Request,
-  context: RequestContext,
+  context: Pick<RequestContext, 'apiVersion'>,
 ): Promise<Response> {
   const repeated = findRepeated(request)
   const topics = request.topics.map(({ name }) => ({ name, partitions: [] as PartitionResponse[] }))

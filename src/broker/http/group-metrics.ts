@@ -2,9 +2,8 @@
  * Metrics of the groups that this broker coordinates, under the names that kafka_exporter gives them. Computed when somebody
  * asks, and only then.
  *
- * The coordinator knows what a group has committed; the leader of a partition knows where its log ends. Lag is told where one
- * broker is both; elsewhere the committed offset is told by the one and the end by the other, and whoever collects from all
- * brokers has both.
+ * The coordinator knows what a group has committed; the leader of a partition knows where its log ends. The coordinator
+ * reports the lag, with high watermarks that it gets from the other leaders for each scrape (scrape-sampler.ts).
  *
  * Names of groups come from clients: their number and length are bounded here, and what is left out is counted
  * (docs/faults.md X25).
@@ -28,6 +27,11 @@ export const GROUP_OFFSETS_MAX = 10_000
 /** Longer names of groups are left out: as long as those of topics may be, in UTF-16 units. */
 export const GROUP_NAME_LENGTH_MAX = 249
 
+/** Whether a committed offset is reported, after `reportedCount` others. */
+export function isReported(groupId: string, reportedCount: number): boolean {
+  return reportedCount < GROUP_OFFSETS_MAX && groupId.length <= GROUP_NAME_LENGTH_MAX
+}
+
 export function groupFamilies(
   { groups, loadingCount, offsets }: GroupCensus,
   findPartition: (topic: string, index: number) => Pick<Partition, 'highWatermark'> | null,
@@ -36,7 +40,7 @@ export function groupFamilies(
   const lags: MetricSample[] = []
   let hiddenCount = 0
   for (const { groupId, topic, partition, offset } of offsets) {
-    if (committed.length >= GROUP_OFFSETS_MAX || groupId.length > GROUP_NAME_LENGTH_MAX) {
+    if (!isReported(groupId, committed.length)) {
       hiddenCount++
       continue
     }
@@ -67,8 +71,13 @@ export function groupFamilies(
     ),
     gauge(
       'kafka_consumergroup_lag',
-      'High watermark minus committed offset, where this broker is both coordinator and leader.',
+      'High watermark minus committed offset, for groups that this broker coordinates.',
       lags,
+    ),
+    gauge(
+      'millrace_group_lags_unknown',
+      'Committed offsets without a lag, because the partition has no leader or it did not respond.',
+      [{ labels: NO_LABELS, value: committed.length - lags.length }],
     ),
     gauge(
       'millrace_group_offsets_hidden',

@@ -5,13 +5,18 @@
  * Labels come from the cluster image, so no client can make them many (docs/faults.md X25); those of groups are bounded in
  * group-metrics.ts.
  */
+import type { ProcessMonitor } from '../../env/process-monitor.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
 import { liveBrokers } from '../../metadata/cluster-image.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { groupFamilies } from './group-metrics.ts'
 import type { GroupCensus } from './group-metrics.ts'
-import { labelsOf, NO_LABELS, renderFamily } from './metric-family.ts'
+import { IsrCounters } from './isr-metrics.ts'
+import { labelsOf, renderFamily, singleFamily as single } from './metric-family.ts'
 import type { MetricFamily } from './metric-family.ts'
+import { diskFamilies, processFamilies } from './process-metrics.ts'
+import { RequestDurations } from './request-metrics.ts'
+import type { ScrapeSample } from './scrape-sampler.ts'
 import { transactionFamilies } from './transaction-metrics.ts'
 import type { TransactionSources } from './transaction-metrics.ts'
 
@@ -26,6 +31,8 @@ export class BrokerCounters {
   forwardedCount = 0
   producedBytes = 0
   fetchedBytes = 0
+  readonly requestDurations = new RequestDurations()
+  readonly isr = new IsrCounters()
 }
 
 export interface MetricsSources {
@@ -40,13 +47,30 @@ export interface MetricsSources {
   readonly groups: GroupCensus
   readonly transactions: TransactionSources
   readonly findPartition: (topic: string, index: number) => Partition | null
+  /** Null omits the metrics that need I/O. */
+  readonly sample: ScrapeSample | null
+  readonly monitor: ProcessMonitor | undefined
+  readonly isReady: boolean
+  readonly isActiveController: boolean
 }
 
 /** All metrics in Prometheus' text format 0.0.4. */
 export function renderMetrics(sources: MetricsSources): string {
+  const { counters, findPartition, sample, monitor } = sources
+  const disk = sample?.disk ?? null
+  const findEnd = (topic: string, index: number): Pick<Partition, 'highWatermark'> | null => {
+    const highWatermark =
+      findPartition(topic, index)?.highWatermark ?? sample?.endOffsets.get(topic)?.get(index)
+    return highWatermark === undefined ? null : { highWatermark }
+  }
   return [
     ...brokerFamilies(sources),
-    ...groupFamilies(sources.groups, sources.findPartition),
+    counters.requestDurations.family(),
+    ...counters.isr.families(),
+    ...leaderFamilies(sources),
+    ...(disk === null ? [] : diskFamilies(disk)),
+    ...(monitor === undefined ? [] : processFamilies(monitor)),
+    ...groupFamilies(sources.groups, findEnd),
     ...transactionFamilies(sources.transactions),
     ...topicFamilies(sources),
   ]
@@ -55,12 +79,6 @@ export function renderMetrics(sources: MetricsSources): string {
 }
 
 function brokerFamilies({ image, counters, ...now }: MetricsSources): MetricFamily[] {
-  const single = (name: string, type: MetricFamily['type'], help: string, value: number): MetricFamily => ({
-    name,
-    type,
-    help,
-    samples: [{ labels: NO_LABELS, value }],
-  })
   return [
     single(
       'kafka_brokers',
@@ -74,6 +92,13 @@ function brokerFamilies({ image, counters, ...now }: MetricsSources): MetricFami
       help: 'Finalized level of the feature.',
       samples: Array.from(image.features, ([feature, value]) => ({ labels: labelsOf({ feature }), value })),
     },
+    single('millrace_ready', 'gauge', 'Whether /readyz responds with 200.', Number(now.isReady)),
+    single(
+      'millrace_active_controller',
+      'gauge',
+      'Whether this node is the active controller.',
+      Number(now.isActiveController),
+    ),
     single('millrace_connections', 'gauge', 'Open connections.', now.connectionCount),
     single('millrace_request_bytes', 'gauge', 'Bytes of requests in flight.', now.requestBytes),
     single(
@@ -119,6 +144,28 @@ function brokerFamilies({ image, counters, ...now }: MetricsSources): MetricFami
       'counter',
       'Bytes of batches returned by fetches.',
       counters.fetchedBytes,
+    ),
+  ]
+}
+
+function leaderFamilies({ image, findPartition }: MetricsSources): MetricFamily[] {
+  let ledCount = 0
+  let underMinIsrCount = 0
+  for (const { name, partitions } of image.topicsByName.values()) {
+    for (const index of partitions.keys()) {
+      const partition = findPartition(name, index)
+      if (partition === null) continue
+      ledCount++
+      if (partition.isUnderMinIsr) underMinIsrCount++
+    }
+  }
+  return [
+    single('millrace_leader_partitions', 'gauge', 'Partitions that this broker leads.', ledCount),
+    single(
+      'millrace_under_min_isr_partitions',
+      'gauge',
+      'Partitions that this broker leads and that reject writes with acks=all.',
+      underMinIsrCount,
     ),
   ]
 }

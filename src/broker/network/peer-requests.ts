@@ -8,6 +8,7 @@
  *   forward   requests of clients that came to the other node and are this one's to answer
  *   markers   transaction markers from a coordinator
  *   verification   a partition leader's check that a write belongs to an open transaction
+ *   offsets   a group coordinator's query for high watermarks, to report lag
  */
 import type { ApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { RequestPurpose } from '../../rpc/peers.ts'
@@ -17,6 +18,7 @@ import type { ControllerApi } from '../cluster/controller-gateway.ts'
 import { answerForwarded } from '../forwarding/forwarded-requests.ts'
 import { isControllerApi } from '../cluster/local-controller.ts'
 import type { BrokerServices } from '../services.ts'
+import { handleListOffsets } from '../handlers/list-offsets.ts'
 import { handleAddPartitionsToTxn } from '../handlers/transaction-requests.ts'
 import { writeMarkers } from '../transactions/marker-writes.ts'
 
@@ -49,6 +51,8 @@ export function answerPeer(
     return writeMarkers(services, request as RequestOf<'WriteTxnMarkers'>)
   if (from.purpose === 'verification' && api === 'AddPartitionsToTxn')
     return handleAddPartitionsToTxn(services, request as RequestOf<'AddPartitionsToTxn'>, from)
+  if (from.purpose === 'offsets' && api === 'ListOffsets')
+    return handleListOffsets(services, request as RequestOf<'ListOffsets'>, from)
   if (from.purpose === 'forward' && api === 'Forward')
     return answerForwarded(forwarded, request as RequestOf<'Forward'>, from)
   return null

@@ -9,6 +9,7 @@
  *   that the client tries again elsewhere or later. A broken invariant stops the broker.
  */
 import { AssertionError } from '../../base/assert.ts'
+import type { DurationHistogram } from '../../base/duration-histogram.ts'
 import { DecodeError } from '../../bytes/decode-error.ts'
 import { apis } from '../../protocol/apis.ts'
 import type { ApiName, ResponseInputOf } from '../../protocol/apis.ts'
@@ -62,6 +63,7 @@ export class RequestDispatcher {
     clientHost: string,
     principal: Principal = ANONYMOUS,
   ): void {
+    const startMs = this.#services.clock.monotonicMs()
     const request = this.#decode(exchange, decodeRequest)
     if (request === null) return
     const { header } = request
@@ -88,13 +90,15 @@ export class RequestDispatcher {
     const here = (part: typeof body = body): Body | Promise<Body> =>
       serveRequest(this.#services, name, part, context)
     const forwarding = this.#forwarding
-    this.#run(exchange, name, header, () =>
+    const durations = this.#counters.requestDurations.histogramOf('client', name)
+    this.#run(exchange, name, header, durations, startMs, () =>
       forwarding === null ? here() : forwarding.handle(request, exchange, context, here),
     )
   }
 
   /** Starts one request of another node, which has proven that it is that node. */
   dispatchPeer(exchange: Exchange, fromNodeId: number, purpose: RequestPurpose): void {
+    const startMs = this.#services.clock.monotonicMs()
     const request = this.#decode(exchange, decodePeerRequest)
     if (request === null) return
     const { header } = request
@@ -104,7 +108,8 @@ export class RequestDispatcher {
     }
     const { name, body } = request
     const from = { nodeId: fromNodeId, purpose, apiVersion: header.apiVersion, connection: exchange.channel }
-    this.#run(exchange, name, header, () => {
+    const durations = this.#counters.requestDurations.histogramOf('peer', name)
+    this.#run(exchange, name, header, durations, startMs, () => {
       const answer = answerPeer(this.#services, this.#forwarded, name, body, from)
       if (answer === null)
         this.#violation(
@@ -119,16 +124,23 @@ export class RequestDispatcher {
     exchange: Exchange,
     name: ApiName,
     header: RequestHeader,
+    durations: DurationHistogram,
+    startMs: number,
     handle: () => Answer | Promise<Answer>,
   ): void {
+    const { clock } = this.#services
     try {
       const result = handle()
       if (!(result instanceof Promise)) {
         this.#answer(exchange, name, header, result)
+        durations.record(clock.monotonicMs() - startMs)
         return
       }
       result.then(
-        (body) => this.#answer(exchange, name, header, body),
+        (body) => {
+          this.#answer(exchange, name, header, body)
+          durations.record(clock.monotonicMs() - startMs)
+        },
         (error: unknown) => this.#failed(exchange, name, header, error),
       )
     } catch (error) {

@@ -4,15 +4,18 @@
 import type { Env } from '../index.ts'
 import { NodeClock } from './node-clock.ts'
 import { NodeFileSystem } from './node-file-system.ts'
-import type { LogLevel } from './node-logger.ts'
+import type { LogFormat, LogLevel } from './node-logger.ts'
 import { lineLogger } from './node-logger.ts'
 import { NodeNetwork } from './node-network.ts'
+import { NodeProcessMonitor } from './node-process-monitor.ts'
 import { NodeRandom } from './node-random.ts'
 import { readUrl } from './read-url.ts'
 
 export interface NodeEnvOptions {
   /** The least that is logged; `info` by default. */
   readonly logLevel?: LogLevel
+  /** `text` by default. */
+  readonly logFormat?: LogFormat
   /** Gets each line, without its end; standard error by default, which leaves standard output to commands. */
   readonly logTo?: (line: string) => void
   /**
@@ -26,18 +29,20 @@ export function nodeEnv(options: NodeEnvOptions = {}): Env {
   const { isGuest = false } = options
   const clock = new NodeClock({ isGuest })
   const write = options.logTo ?? ((line: string) => process.stderr.write(`${line}\n`))
-  const logger = lineLogger(options.logLevel ?? 'info', write)
+  const logger = lineLogger(options.logLevel ?? 'info', write, options.logFormat)
+  const files = new NodeFileSystem()
   return {
     clock,
     random: new NodeRandom(),
-    files: new NodeFileSystem(),
+    files,
     network: new NodeNetwork(clock, logger, isGuest),
     logger,
     readUrl,
+    monitor: new NodeProcessMonitor(files.syncDurations),
   }
 }
 
 export { loadNativeCrc32c, loadNativeZstd, nativeGzip } from './native.ts'
 export type { Crc32c, NativeCodec } from './native.ts'
-export type { LogLevel } from './node-logger.ts'
+export type { LogFormat, LogLevel } from './node-logger.ts'
 export { tuneBrokerHeap } from './broker-heap.ts'

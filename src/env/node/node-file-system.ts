@@ -12,6 +12,7 @@ import { close as closeDescriptor, constants, fstat as statDescriptor, open as o
 import { totalmem } from 'node:os'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
+import { DurationHistogram } from '../../base/duration-histogram.ts'
 import type { File, FileStat, FileSystem, OpenMode } from '../files.ts'
 import { FileError } from '../files.ts'
 import { pathParts } from '../paths.ts'
@@ -22,6 +23,7 @@ import { errnoOf, toFileError, toReadError, toSyncError } from './file-errors.ts
 import { HeldDirectories } from './held-directories.ts'
 import { NodeFile } from './node-file.ts'
 import { openFileLimit } from './file-limit.ts'
+import { timedSync } from './timed-sync.ts'
 
 const open = promisify(openDescriptor)
 const close = promisify(closeDescriptor)
@@ -47,7 +49,8 @@ const UNSYNCED_BYTES_MAX = 2 ** 29
 
 export class NodeFileSystem implements FileSystem {
   readonly unsyncedBytesMax = Math.min(UNSYNCED_BYTES_MAX, Math.floor(memoryBytes() * UNSYNCED_SHARE))
-  readonly #gauges = { reads: new DiskGauge(), writes: new DiskGauge() }
+  readonly syncDurations = new DurationHistogram()
+  readonly #gauges = { reads: new DiskGauge(), writes: new DiskGauge(), syncs: this.syncDurations }
   readonly #held = new HeldDirectories()
 
   get openFilesMax(): number {
@@ -136,7 +139,7 @@ export class NodeFileSystem implements FileSystem {
       }
       const handle = await fs.open(directory, constants.O_RDONLY)
       try {
-        await handle.sync()
+        await timedSync(this.syncDurations, () => handle.sync())
       } catch (error) {
         throw toSyncError(error, 'Cannot sync the directory', directory)
       } finally {

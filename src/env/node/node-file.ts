@@ -11,11 +11,13 @@
  */
 import * as fs from 'node:fs'
 import { promisify } from 'node:util'
+import type { DurationHistogram } from '../../base/duration-histogram.ts'
 import type { File, OpenMode } from '../files.ts'
 import { FileError } from '../files.ts'
 import { readIntoBuffers } from './broker-heap.ts'
 import type { DiskGauge } from './disk-gauge.ts'
 import { toFileError, toReadError, toSyncError } from './file-errors.ts'
+import { timedSync } from './timed-sync.ts'
 
 const fdatasync = promisify(fs.fdatasync)
 const ftruncate = promisify(fs.ftruncate)
@@ -32,6 +34,7 @@ const SYNC_WRITE_BYTES_MAX = 4 * 1024 * 1024
 export interface DiskGauges {
   readonly reads: DiskGauge
   readonly writes: DiskGauge
+  readonly syncs: DurationHistogram
 }
 
 interface WaitingAppend {
@@ -105,10 +108,9 @@ export class NodeFile implements File {
     this.#check('Cannot sync', true)
     // What was appended before this call may still wait for the threadpool.
     const lastAppend = this.#waiting.length > 0 || this.#isWriting ? this.#afterWaiting() : null
+    const sync = (): Promise<void> => timedSync(this.#gauges.syncs, () => fdatasync(this.#fd))
     try {
-      await this.#track(
-        lastAppend === null ? fdatasync(this.#fd) : lastAppend.then(() => fdatasync(this.#fd)),
-      )
+      await this.#track(lastAppend === null ? sync() : lastAppend.then(sync))
     } catch (error) {
       throw toSyncError(error, 'Cannot sync', this.#path)
     }

@@ -1,7 +1,8 @@
 /**
- * The logging port as lines of text, one per call:
+ * The logging port as one line per call, in text or JSON:
  *
  *   2026-01-01T00:00:00.000Z INFO  message key=value key="value with spaces" error="CODE: message"
+ *   {"time":"2026-01-01T00:00:00.000Z","level":"info","message":"message","key":"value","error":{"message":"…"}}
  *
  * Nothing in a line can end it or move a terminal's cursor: control characters, line separators and marks that
  * reverse text are written as escapes, whatever a peer sent (faults.md X27).
@@ -11,24 +12,57 @@ import type { AdjustableLogger } from '../log-levels.ts'
 import type { LogFields } from '../logger.ts'
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent'
+export type LogFormat = 'text' | 'json'
+
+type LineLevel = Exclude<LogLevel, 'silent'>
+
+/** A field with one of these names gets the prefix `field_` in JSON. */
+const RESERVED_KEYS: ReadonlySet<string> = new Set(['time', 'level', 'message'])
 
 const LEVELS = { debug: 'DEBUG', info: 'INFO', warn: 'WARN', error: 'ERROR', silent: 'OFF' } as const
 
 /** @param write - Gets each line without its line end. */
-export function lineLogger(level: LogLevel, write: (line: string) => void): AdjustableLogger {
+export function lineLogger(
+  level: LogLevel,
+  write: (line: string) => void,
+  format: LogFormat = 'text',
+): AdjustableLogger {
   const levels = new LogLevels(LEVELS[level])
+  const toLine = format === 'json' ? jsonLine : textLine
   const at =
-    (own: 'debug' | 'info' | 'warn' | 'error') =>
+    (own: LineLevel) =>
     (message: string, fields: LogFields = {}) => {
       if (!levels.isEnabled(LEVELS[own], fields['event'])) return
-      const time = new Date().toISOString()
-      let line = `${time} ${own.toUpperCase().padEnd(5)} ${escape(message)}`
-      for (const [key, value] of Object.entries(fields)) {
-        if (value !== undefined) line += ` ${escape(key)}=${fieldText(value, own === 'error')}`
-      }
-      write(line)
+      write(toLine(new Date().toISOString(), own, message, fields))
     }
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), levels }
+}
+
+function textLine(time: string, level: LineLevel, message: string, fields: LogFields): string {
+  let line = `${time} ${level.toUpperCase().padEnd(5)} ${escape(message)}`
+  for (const [key, value] of Object.entries(fields)) {
+    if (value !== undefined) line += ` ${escape(key)}=${fieldText(value, level === 'error')}`
+  }
+  return line
+}
+
+function jsonLine(time: string, level: LineLevel, message: string, fields: LogFields): string {
+  const entry: Record<string, unknown> = { time, level, message }
+  for (const [key, value] of Object.entries(fields))
+    entry[RESERVED_KEYS.has(key) ? `field_${key}` : key] = fieldJson(value, level === 'error')
+  // JSON itself escapes only C0. The escapes of the rest are valid JSON and parse to the same text.
+  return escape(JSON.stringify(entry))
+}
+
+function fieldJson(value: LogFields[string], withStack: boolean): unknown {
+  if (typeof value === 'number' && !Number.isFinite(value)) return String(value)
+  if (!(value instanceof Error)) return value
+  return {
+    code: 'code' in value && typeof value.code === 'string' ? value.code : undefined,
+    message: value.message,
+    stack: withStack ? value.stack : undefined,
+    cause: value.cause instanceof Error ? fieldJson(value.cause, false) : undefined,
+  }
 }
 
 function fieldText(value: Exclude<LogFields[string], undefined>, withStack: boolean): string {

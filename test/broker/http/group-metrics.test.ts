@@ -40,6 +40,15 @@ describe('The metrics of groups', () => {
     expect(text).not.toMatch(/^forged/m)
   })
 
+  it('show control characters as text, and keep different names apart', () => {
+    const labelOf = (groupId: string) =>
+      /consumergroup="(.*)",partition/.exec(render([place(groupId, 1)]))![1]
+    expect(labelOf('\u001b[2J\r\u0000\u009b\u202eé')).toBe(
+      '\\\\u001b[2J\\\\u000d\\\\u0000\\\\u009b\\\\u202eé',
+    )
+    expect(labelOf('\\u001b')).not.toBe(labelOf('\u001b'))
+  })
+
   it('stay bounded, and count what they leave out', () => {
     const many = Array.from({ length: GROUP_OFFSETS_MAX + 3 }, (_, partition) => place('g', 0, partition))
     const text = render([place('n'.repeat(GROUP_NAME_LENGTH_MAX + 1), 0), ...many])

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { answerHttp } from '../../../src/broker/http/http-endpoint.ts'
+import { samplesOf } from '../../support/metric-samples.ts'
 import { makeBatch, produceRequest } from '../support/batches.ts'
 import { SimBroker } from '../support/sim-broker.ts'
 
@@ -19,6 +20,18 @@ describe('The HTTP side of a listener', () => {
     expect(get('/readyz', ['One', 'Two'])).toMatchObject({ status: 503, body: 'One\nTwo\n' })
   })
 
+  it('is in sync only when it is ready and in every ISR, and gives reasons only with access', () => {
+    const probe = (reasons: string[], behind: string | null, access = 'allowed') =>
+      answerHttp(
+        { method: 'GET', path: '/syncz', headers: new Map() },
+        { access: () => access, unreadiness: () => reasons, replicasBehind: () => behind },
+      )
+    expect(probe([], null)).toMatchObject({ status: 200, body: 'in sync\n' })
+    expect(probe(['Starting'], null)).toMatchObject({ status: 503, body: 'Starting\n' })
+    expect(probe([], 'Behind')).toMatchObject({ status: 503, body: 'Behind\n' })
+    expect(probe([], 'Behind', 'denied')).toMatchObject({ status: 503, body: 'not in sync\n' })
+  })
+
   it('gives metrics in the format that Prometheus asks for', () => {
     const { status, headers, body } = get('/metrics')
     expect([status, headers['content-type'], body]).toEqual([
@@ -36,14 +49,6 @@ describe('The HTTP side of a listener', () => {
     expect(get('/healthz', [], 'HEAD').status).toBe(200)
   })
 })
-
-/** Samples by name and labels. */
-function samplesOf(text: string): Map<string, number> {
-  const lines = text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))
-  return new Map(
-    lines.map((line) => [line.slice(0, line.lastIndexOf(' ')), Number(line.slice(line.lastIndexOf(' ')))]),
-  )
-}
 
 describe('The metrics', () => {
   it('carry the names and labels of kafka_exporter, with what is so', async () => {
@@ -78,10 +83,12 @@ describe('The metrics', () => {
     const host = await SimBroker.start({ seed: 'families' })
     await host.createTopic('t', 3)
     const text = host.broker.metrics()
-    const names = [...text.matchAll(/^# TYPE (\S+) (gauge|counter)$/gm)].map(([, name]) => name)
+    const names = [...text.matchAll(/^# TYPE (\S+) (gauge|counter|histogram)$/gm)].map(([, name]) => name)
     expect(new Set(names).size).toBe(names.length)
     for (const line of text.trim().split('\n')) {
-      expect(line).toMatch(/^(# (HELP|TYPE) [a-z_]+ .+|[a-z_]+(\{([a-z]+="[^"]*",?)+\})? -?\d+)$/)
+      expect(line).toMatch(
+        /^(# (HELP|TYPE) [a-z_]+ .+|[a-z_]+(\{([a-z]+="[^"]*",?)+\})? -?\d+(\.\d+)?(e-\d+)?)$/,
+      )
     }
   })
 

@@ -10,6 +10,7 @@ import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { getSystemErrorName } from 'node:util'
 import { afterAll, describe, expect, test } from 'vitest'
+import { DurationHistogram } from '../../../src/base/duration-histogram.ts'
 import { DiskGauge } from '../../../src/env/node/disk-gauge.ts'
 import { toFileError } from '../../../src/env/node/file-errors.ts'
 import { NodeFile } from '../../../src/env/node/node-file.ts'
@@ -128,7 +129,11 @@ describe('NodeFileSystem', () => {
     const slow = new DiskGauge()
     for (let call = 0; call < 20; call++) slow.recordHere(40, 100)
     const fd = fs.openSync(path, 'w+')
-    const file = new NodeFile(fd, path, 'append', 0, { reads: slow, writes: slow })
+    const file = new NodeFile(fd, path, 'append', 0, {
+      reads: slow,
+      writes: slow,
+      syncs: new DurationHistogram(),
+    })
     const order: number[] = []
     const appends = Array.from({ length: 200 }, (_, index) =>
       file.append([Buffer.from(`${index},`)])!.then(() => order.push(index)),

@@ -1,0 +1,42 @@
+/** Metrics of the process and its disk. Those that begin with `process_` have Prometheus' standard names. */
+import type { ProcessMonitor } from '../../env/process-monitor.ts'
+import { histogramSamples, singleFamily } from './metric-family.ts'
+import type { MetricFamily } from './metric-family.ts'
+
+export interface DiskSpace {
+  readonly totalBytes: number
+  readonly usableBytes: number
+}
+
+export function processFamilies(monitor: ProcessMonitor): MetricFamily[] {
+  const { residentBytes, cpuMs, startedAtMs } = monitor.usage()
+  return [
+    {
+      name: 'millrace_fsync_duration_seconds',
+      type: 'histogram',
+      help: 'Time of each file or directory sync, including its wait for a thread.',
+      samples: histogramSamples(monitor.syncDurations),
+    },
+    {
+      name: 'millrace_event_loop_delay_seconds',
+      type: 'histogram',
+      help: 'How late a timer with a period of 50 ms fired.',
+      samples: histogramSamples(monitor.eventLoopDelays),
+    },
+    singleFamily('process_cpu_seconds_total', 'counter', 'User and system CPU time.', cpuMs / 1000),
+    singleFamily('process_resident_memory_bytes', 'gauge', 'Resident memory.', residentBytes),
+    singleFamily(
+      'process_start_time_seconds',
+      'gauge',
+      'Start of the process in Unix time.',
+      startedAtMs / 1000,
+    ),
+  ]
+}
+
+export function diskFamilies({ totalBytes, usableBytes }: DiskSpace): MetricFamily[] {
+  return [
+    singleFamily('millrace_disk_size_bytes', 'gauge', 'Size of the data volume.', totalBytes),
+    singleFamily('millrace_disk_usable_bytes', 'gauge', 'Usable space on the data volume.', usableBytes),
+  ]
+}

@@ -1,0 +1,41 @@
+/**
+ * The process monitor over Node's timers and resource usage.
+ *
+ * `monitorEventLoopDelay` reports only percentiles, which cannot be aggregated over time or over brokers.
+ */
+import { DurationHistogram } from '../../base/duration-histogram.ts'
+import type { Cancel } from '../clock.ts'
+import type { ProcessMonitor, ProcessUsage } from '../process-monitor.ts'
+
+/** Every longer stall is seen, at most this much too short; an idle broker wakes 20 times a second for it. */
+const SAMPLE_INTERVAL_MS = 50
+
+export class NodeProcessMonitor implements ProcessMonitor {
+  readonly syncDurations: DurationHistogram
+  readonly eventLoopDelays = new DurationHistogram()
+
+  constructor(syncDurations: DurationHistogram) {
+    this.syncDurations = syncDurations
+  }
+
+  usage(): ProcessUsage {
+    const { user, system } = process.cpuUsage()
+    return {
+      residentBytes: process.memoryUsage.rss(),
+      cpuMs: (user + system) / 1000,
+      startedAtMs: performance.timeOrigin,
+    }
+  }
+
+  watchEventLoop(): Cancel {
+    let dueMs = performance.now() + SAMPLE_INTERVAL_MS
+    const timer = setTimeout(() => {
+      const nowMs = performance.now()
+      this.eventLoopDelays.record(Math.max(0, nowMs - dueMs))
+      dueMs = nowMs + SAMPLE_INTERVAL_MS
+      timer.refresh()
+    }, SAMPLE_INTERVAL_MS)
+    timer.unref()
+    return () => clearTimeout(timer)
+  }
+}

@@ -1,0 +1,23 @@
+/** The port for measurements of the real process and its disk. Simulated machines have none. */
+import type { DurationHistogram } from '../base/duration-histogram.ts'
+import type { Cancel } from './clock.ts'
+
+export interface ProcessUsage {
+  readonly residentBytes: number
+  /** User and system time of all threads. */
+  readonly cpuMs: number
+  /** Wall clock. */
+  readonly startedAtMs: number
+}
+
+export interface ProcessMonitor {
+  /** Every file and directory sync of this environment, including its wait for a thread. */
+  readonly syncDurations: DurationHistogram
+  /** How late a periodic timer fired, while `watchEventLoop` is in effect. */
+  readonly eventLoopDelays: DurationHistogram
+
+  usage(): ProcessUsage
+
+  /** Samples the event loop until cancelled. It does not keep the process alive. */
+  watchEventLoop(): Cancel
+}
