@@ -25,6 +25,7 @@ import { toLogConfig } from './config/log-settings.ts'
 import { Membership } from './cluster/membership.ts'
 import { MetadataFollower } from './cluster/metadata-follower.ts'
 import type { BrokerCounters } from './http/metrics.ts'
+import { ScrapeSampler } from './http/scrape-sampler.ts'
 import { PartitionRegistry } from './partitions/partition-registry.ts'
 import { PartitionUpkeep } from './partitions/partition-upkeep.ts'
 import { ProducerIdSource } from './cluster/producer-id-source.ts'
@@ -61,6 +62,7 @@ export class BrokerComponents {
   readonly transactions: TransactionCoordination
   readonly follower: MetadataFollower
   readonly upkeep: PartitionUpkeep
+  readonly scrapeSampler: ScrapeSampler
   readonly #producerIds = new ProducerIdSource(() => this.#reserveProducerIds())
   readonly #env: Env
   readonly #config: BrokerConfig
@@ -145,6 +147,7 @@ export class BrokerComponents {
       apply: (delta) => this.partitions.apply(delta),
       applied: (delta) => {
         resources.listeners.connectionLimits = connectionLimitsOf(delta.after, config.nodeId, config.given)
+        resources.counters.isr.record(delta, config.nodeId)
         this.groups.apply(delta)
         this.transactions.apply(delta)
       },
@@ -158,6 +161,13 @@ export class BrokerComponents {
       renewLeaderEpochs: (partitions) => this.#callController('RenewLeaderEpochs', partitions),
       resignReplicas: (partitions) => this.#callController('ResignReplicas', partitions),
       onDefect: fail,
+    })
+    this.scrapeSampler = new ScrapeSampler(env, {
+      nodeId: config.nodeId,
+      image: () => this.follower.image,
+      committedOffsets: () => this.groups.census().offsets,
+      channelTo: (nodeId) => peers!.offsets(nodeId),
+      diskSpace: () => logs.space(),
     })
     // There is one data directory, and it also holds the metadata log: nothing can be served without it.
     logs.onDirectoryFailed = fail

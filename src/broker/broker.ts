@@ -39,6 +39,8 @@ import { Listeners } from './network/listeners.ts'
 import type { BoundListener } from './network/listeners.ts'
 import { receivesValidatedBatches, toUpkeep } from './config/log-settings.ts'
 import { BrokerCounters, renderMetrics } from './http/metrics.ts'
+import type { ScrapeSample } from './http/scrape-sampler.ts'
+import { describeReplicasBehind } from './partitions/replicas-behind.ts'
 import { quorumOptions } from './cluster/quorum-options.ts'
 import { setStraysAside } from './partitions/stray-logs.ts'
 
@@ -157,7 +159,9 @@ export class Broker {
         http: (request, principal) =>
           answerHttp(request, {
             unreadiness: () => broker?.unreadiness() ?? ['The broker is starting'],
-            metrics: () => broker?.metrics() ?? '',
+            replicasBehind: () =>
+              broker === null ? null : describeReplicasBehind(broker.image, config.nodeId),
+            metrics: () => broker?.scrapeMetrics() ?? '',
             access: () => {
               const authorizer = broker !== null && broker.#isServing ? broker.#components.authorizer : null
               return httpAccess(config, authorizer, request, principal)
@@ -260,9 +264,22 @@ export class Broker {
     return [...offline, ...replication.unreadiness()]
   }
 
-  /** All metrics, in Prometheus' text format. */
+  /** The metrics that need no I/O: all but disk space and the lag of partitions that other brokers lead. */
   metrics(): string {
+    return this.#renderMetrics(null)
+  }
+
+  /** All metrics in Prometheus' text format, as `GET /metrics` serves them. */
+  async scrapeMetrics(): Promise<string> {
+    return this.#renderMetrics(await this.#components.scrapeSampler.sample())
+  }
+
+  #renderMetrics(sample: ScrapeSample | null): string {
     const general = renderMetrics({
+      sample,
+      monitor: this.#env.monitor,
+      isReady: this.unreadiness().length === 0,
+      isActiveController: this.#components.controller.isActive,
       image: this.#components.follower.image,
       counters: this.#resources.counters,
       connectionCount: this.#resources.listeners.connectionCount,

@@ -169,6 +169,11 @@ export class Peers {
     return this.#channelTo(nodeId, 'verification')
   }
 
+  /** Requests of this node, as a group coordinator, for the high watermarks of a partition leader. */
+  offsets(nodeId: number): PeerChannel {
+    return this.#channelTo(nodeId, 'offsets')
+  }
+
   /** Takes over a connection whose subprotocol is `millrace-peer`, in the turn in which it was accepted. */
   accept(connection: Connection): void {
     assert(

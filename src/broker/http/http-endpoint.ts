@@ -1,6 +1,7 @@
 /**
  * What the broker's port answers to plain HTTP: `/healthz` (the process works), `/readyz` (it serves every partition
- * it should), `/metrics`. Everything is read-only. Probes need no credentials; metrics and the reasons for not being ready name
+ * it should), `/syncz` (it is also in every ISR), `/metrics`.
+ * Everything is read-only. Probes need no credentials; metrics and the reasons for not being ready name
  * topics and groups, and need DESCRIBE on the cluster.
  */
 import type { HttpRequest, HttpResponse } from '../../env/index.ts'
@@ -10,7 +11,9 @@ export type HttpAccess = 'allowed' | 'denied' | 'unauthenticated' | 'starting'
 export interface HealthSources {
   /** Why the broker is not ready, one sentence each; empty when it is. */
   readonly unreadiness: () => readonly string[]
-  readonly metrics: () => string
+  /** Which of its replicas are outside the ISR; null if none is. */
+  readonly replicasBehind: () => string | null
+  readonly metrics: () => string | Promise<string>
   /** Whether the client may describe the cluster. */
   readonly access: () => HttpAccess
 }
@@ -35,7 +38,10 @@ const REJECTIONS: Readonly<Record<Exclude<HttpAccess, 'allowed'>, HttpResponse>>
   },
 }
 
-export function answerHttp(request: HttpRequest, sources: HealthSources): HttpResponse {
+export function answerHttp(
+  request: HttpRequest,
+  sources: HealthSources,
+): HttpResponse | Promise<HttpResponse> {
   if (request.method !== 'GET' && request.method !== 'HEAD') {
     return {
       status: 405,
@@ -46,20 +52,21 @@ export function answerHttp(request: HttpRequest, sources: HealthSources): HttpRe
   switch (request.path) {
     case '/healthz':
       return { status: 200, headers: PLAIN_TEXT, body: 'ok\n' }
-    case '/readyz': {
-      const reasons = sources.unreadiness()
-      if (reasons.length === 0) return { status: 200, headers: PLAIN_TEXT, body: 'ready\n' }
-      const text = sources.access() === 'allowed' ? reasons.join('\n') : 'not ready'
-      return { status: 503, headers: PLAIN_TEXT, body: `${text}\n` }
+    case '/readyz':
+      return probeResponse('ready', sources.unreadiness(), sources)
+    case '/syncz': {
+      const behind = sources.replicasBehind()
+      return probeResponse(
+        'in sync',
+        [...sources.unreadiness(), ...(behind === null ? [] : [behind])],
+        sources,
+      )
     }
     case '/metrics': {
       const access = sources.access()
       if (access !== 'allowed') return REJECTIONS[access]
-      return {
-        status: 200,
-        headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' },
-        body: sources.metrics(),
-      }
+      const text = sources.metrics()
+      return typeof text === 'string' ? metricsResponse(text) : text.then(metricsResponse)
     }
     default:
       return {
@@ -68,4 +75,14 @@ export function answerHttp(request: HttpRequest, sources: HealthSources): HttpRe
         body: 'This is a Millrace broker: see /healthz, /readyz and /metrics, or connect a Kafka client over TCP or WebSocket\n',
       }
   }
+}
+
+function probeResponse(state: string, reasons: readonly string[], sources: HealthSources): HttpResponse {
+  if (reasons.length === 0) return { status: 200, headers: PLAIN_TEXT, body: `${state}\n` }
+  const text = sources.access() === 'allowed' ? reasons.join('\n') : `not ${state}`
+  return { status: 503, headers: PLAIN_TEXT, body: `${text}\n` }
+}
+
+function metricsResponse(body: string): HttpResponse {
+  return { status: 200, headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }, body }
 }
