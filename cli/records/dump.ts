@@ -1,6 +1,6 @@
 /** `millrace dump`: the batches of a segment file, or of all segments in a directory, and their records if asked for. */
 import { readdir, stat } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { Command } from 'commander'
 import type { DumpedBatch } from '../../src/index.ts'
 import type { Context } from '../context.ts'
@@ -9,6 +9,7 @@ import { EXIT } from '../exit-codes.ts'
 import { isoTime } from '../terminal/format.ts'
 import { addOutputOption, jsonLine, outputFormat, tableLines, toObject } from '../terminal/output.ts'
 import type { Column, OutputFormat } from '../terminal/output.ts'
+import { printable } from '../terminal/terminal.ts'
 import { payloadText, toRecordObject } from './record-format.ts'
 import type { ShownRecord } from './record-format.ts'
 
@@ -116,6 +117,12 @@ class Dump {
       await err.line(`${err.style('red', 'damaged:')} ${file}:${position} ${fault}`)
       this.#context.exitCode = EXIT.failed
     }
+    const journal = await findJournal(dirname(resolve(files[0]!)))
+    if (journal === null) return
+    await err.line(
+      `${err.style('yellow', 'unfinished:')} ${printable(journal)} If the broker is not running, the journal needs replay ` +
+        'and the segments may lack the newest records. Start the broker and stop it cleanly',
+    )
   }
 
   async #show(
@@ -184,6 +191,17 @@ function kindOf(recordCount: number, isControl: boolean, isTransactional: boolea
   if (isControl) return 'control'
   if (recordCount === 0) return 'empty'
   return isTransactional ? 'transactional' : 'data'
+}
+
+/** A journal file in a partition's directory or in the data directory above it. */
+async function findJournal(logDirectory: string): Promise<string | null> {
+  for (const directory of [logDirectory, dirname(logDirectory)]) {
+    // The notice is optional, and a copied segment may lie below a directory that cannot be listed.
+    const names = await readdir(directory).catch(() => [])
+    const name = names.find((each) => /^\d{20}\.journal$/.test(each))
+    if (name !== undefined) return join(directory, name)
+  }
+  return null
 }
 
 async function findSegments(path: string): Promise<readonly string[]> {

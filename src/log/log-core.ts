@@ -117,6 +117,7 @@ export class LogCore {
     }
     this.writer = new LogWriter(ports, host, {
       directory: ports.directory,
+      topicId: ports.topicId,
       tailBuffer: this.cache.buffer,
       config: options.config,
       endOffset: recovered.logEndOffset,

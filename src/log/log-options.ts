@@ -1,6 +1,8 @@
 /** What a log is opened with, and what it asks of the data directory it is in. */
 import type { FileError, FileSystem } from '../env/index.ts'
 import { FilePool, type PooledDirectory } from './fs/file-pool.ts'
+import type { Journal } from './journal/journal.ts'
+import type { JournaledWrites } from './journal/journal-reader.ts'
 import type { LogConfig, LogPorts } from './log-config.ts'
 import { SyncDebtBudget } from './write/flush-policy.ts'
 import type { TailCacheBudget } from './write/tail-cache.ts'
@@ -30,6 +32,8 @@ export interface LogShared {
   readonly pool: FilePool
   readonly cacheBudget: TailCacheBudget
   readonly debtBudget: SyncDebtBudget
+  /** Absent: every log syncs its own segments. */
+  readonly journal?: Journal
 }
 
 /** @param openFilesMax - Handles of cold segments and indexes kept open. */
@@ -43,6 +47,7 @@ export interface LogSurroundings extends LogPorts {
   readonly pool: PooledDirectory
   readonly cacheBudget: TailCacheBudget
   readonly debtBudget: SyncDebtBudget
+  readonly journal?: Journal
   readonly directory: string
   readonly topicId: string
   readonly partition: number
@@ -63,6 +68,8 @@ export interface PartitionLogOptions {
   /** From the checkpoint: see `timestamp-trust.ts`. Default: no header is trusted. */
   readonly trustedFromOffset?: number
   readonly wasClosedCleanly: boolean
+  /** What the data directory's journal holds of this log. */
+  readonly journaled?: JournaledWrites | undefined
   readonly checkpoints?: LogCheckpoints
   readonly shared?: LogShared
 }

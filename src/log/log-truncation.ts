@@ -6,6 +6,7 @@
  * - While the end of a log is cut it takes no appends (`cutting`), and no write or sync is under way.
  * - On disk, marks are lowered before bytes go, and bytes are gone for good before others take their place
  *   (docs/faults.md D2, D6).
+ * - Journal entries are revoked first, or a replay would restore the truncated batches.
  * - Every change that takes away bytes a reader may be reading raises `generation` (RP-20).
  */
 import type { FileError } from '../env/index.ts'
@@ -140,6 +141,7 @@ export class LogTruncation {
   async cutAt(offset: number, keepsEpochAt: boolean): Promise<void> {
     this.#core.writer.stop()
     await this.#core.writer.settle()
+    await this.#core.writer.leaveJournal()
     if (this.#core.state.kind === 'failed') throw this.#core.state.error
     const wanted = Math.min(offset, this.#core.writer.writtenEndOffset)
     const boundary = await findBoundary(this.#core.segments.all, wanted, this.#core.writer.writtenEndOffset)
@@ -230,6 +232,7 @@ export class LogTruncation {
     this.#isRestarting = true
     this.#core.writer.stop()
     await this.#core.writer.settle()
+    await this.#core.writer.leaveJournal()
     this.#core.segments.beginTruncation()
     this.#core.offsets.lowerRecoveryPoint(Math.min(this.#core.segments.first.baseOffset, offset))
     await this.#core.checkpoints.saveRecoveryPoint()

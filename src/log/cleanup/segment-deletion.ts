@@ -45,6 +45,7 @@ async function deleteExpiredSegments(core: LogCore, nowMs: number, highWatermark
 /** An empty active segment for a log that has expired as a whole; false if it is not committed as a whole any more. */
 export async function beginSegment(core: LogCore, highWatermark: number): Promise<boolean> {
   await core.writer.drain()
+  await core.writer.syncJournaled()
   if (core.state.kind !== 'open' || core.offsets.end > highWatermark) return false
   const segment = core.roll(core.offsets.end, core.ports.clock.monotonicMs())
   await createSegmentFile(core.ports, segment)

@@ -1,6 +1,7 @@
 /**
  * Names of files and directories in a data directory, as Kafka has them.
  *
+ *   <20 digits>.journal                       the write-ahead journal; the digits order its files
  *   <topic>-<partition>/                      one log
  *   <topic>-<partition>.<32 hex>-delete/      a deleted log on its way out
  *   <topic>-<partition>.<32 hex>-stray/       a log that no topic of the cluster claims
@@ -20,6 +21,7 @@ export const OFFSET_INDEX_SUFFIX = '.index'
 export const TIME_INDEX_SUFFIX = '.timeindex'
 export const TRANSACTION_INDEX_SUFFIX = '.txnindex'
 export const SNAPSHOT_SUFFIX = '.snapshot'
+export const JOURNAL_SUFFIX = '.journal'
 export const TEMPORARY_SUFFIX = '.tmp'
 /** Behind `.log`: see `segment-swap.ts`. */
 export const CLEANED_SUFFIX = '.cleaned'
@@ -56,9 +58,10 @@ const LOG_DIRECTORY_NAME = /^(.+)-(0|[1-9]\d{0,9})$/
 const DELETED_DIRECTORY_NAME = /^[\w.-]+-\d+\.[0-9a-f]{32}-delete$/
 const MOVED_DIRECTORY_NAME = /\.([0-9a-f]{32})-(?:delete|stray)$/
 const OFFSET_FILE_NAME = /^(\d{20})(\.log|\.index|\.timeindex|\.txnindex|\.snapshot)$/
+const JOURNAL_NAME = /^(\d{20})\.journal$/
 
 /** Files named after an offset, with the metadata log's snapshots. */
-const OWN_OFFSET_FILE_NAME = /^\d{20}(\.(log|index|timeindex|txnindex|snapshot)|-\d{10}\.checkpoint)$/
+const OWN_OFFSET_FILE_NAME = /^\d{20}(\.(log|index|timeindex|txnindex|snapshot|journal)|-\d{10}\.checkpoint)$/
 const OWN_FILE_NAMES: ReadonlySet<string> = new Set([
   EPOCH_CHECKPOINT,
   PARTITION_METADATA,
@@ -98,6 +101,12 @@ export function parseOffsetFileName(
   if (match === null) return null
   const offset = Number(match[1])
   return Number.isSafeInteger(offset) ? { offset, suffix: match[2]! } : null
+}
+
+/** The sequence number of a journal file, or null for any other name. */
+export function parseJournalName(name: string): number | null {
+  const sequence = Number(JOURNAL_NAME.exec(name)?.[1])
+  return Number.isSafeInteger(sequence) ? sequence : null
 }
 
 export function isSafeTopicName(topic: string): boolean {

@@ -10,6 +10,7 @@ import {
   LOG_SUFFIX,
   OFFSET_INDEX_SUFFIX,
   offsetFileName,
+  parseJournalName,
   parseOffsetFileName,
   SNAPSHOT_SUFFIX,
   TIME_INDEX_SUFFIX,
@@ -27,6 +28,8 @@ export interface LogFiles {
   readonly transactionIndexes: readonly number[]
   /** Names that no live log has: unfinished atomic writes, indexes without a segment. */
   readonly leftovers: readonly string[]
+  /** Journal entries were saved here while the log could not be opened. */
+  readonly hasSavedJournal: boolean
 }
 
 /** Lists what is in a log's directory. Files of other names are left alone: they are not ours. */
@@ -48,6 +51,7 @@ export async function listLogFiles(files: FileSystem, directory: string): Promis
     snapshots: offsetsOf(SNAPSHOT_SUFFIX),
     transactionIndexes: offsetsOf(TRANSACTION_INDEX_SUFFIX),
     leftovers,
+    hasSavedJournal: names.some((name) => parseJournalName(name) === 0),
   }
 }
 

@@ -5,7 +5,7 @@
  * A fault is `damage` when something is wrong that was known to be safe or that a start would not put right by itself, and
  * `unfinished` when an unclean stop explains it: the end of a log, above its recovery point. The next start cuts it from the
  * first fault on, whichever segment has that, and nothing that was acknowledged by `disk` durability is among it (docs/faults.md
- * D1 to D3). So is an index that does not fit its log after such a stop.
+ * D1 to D3), unless the journal restores it. So is an index that does not fit its log after such a stop.
  *
  * Offsets of a log join up: compaction leaves fillers where records went. A replacement of segments that a stop has cut short
  * is looked at as the next start will finish it. Control plane; bounded by one batch and a few buffers.
@@ -40,6 +40,7 @@ import { decodeProducerSnapshot } from '../state/producer-snapshot.ts'
 import type { SnapshotIdentity } from '../state/producer-snapshot.ts'
 import { findUnfinishedSwaps } from '../recovery/unfinished-swaps.ts'
 import { IndexChecker } from './verify-indexes.ts'
+import { verifyJournal, withJournalFaults } from './verify-journal.ts'
 import { classifyEntry } from '../fs/directory-entries.ts'
 import { TransactionIndexChecker } from './verify-transactions.ts'
 
@@ -102,6 +103,7 @@ export async function* verifyDirectory(
     const startOffsets = await read(LOG_START_CHECKPOINT, parseOffsetCheckpoint)
     const wasClosedCleanly = names.includes(CLEAN_SHUTDOWN)
     const { clusterId = null, nodeId = null } = meta ?? {}
+    const journal = await verifyJournal(files, directory, names, faults)
     yield { kind: 'directory', clusterId, nodeId, wasClosedCleanly, faults }
     for (const name of names) {
       const found = parseLogDirectoryName(name)
@@ -109,12 +111,13 @@ export async function* verifyDirectory(
       const key = partitionKey(found.topic, found.partition)
       const kind = await classifyEntry(files, `${directory}/${name}`)
       if ((kind === 'foreign' || kind === 'empty') && recoveryPoints?.has(key) !== true) continue
-      yield await new LogVerifier(files, `${directory}/${name}`, {
+      const log = await new LogVerifier(files, `${directory}/${name}`, {
         recoveryPoint:
           recoveryPoints?.get(key) ?? (await ownRecoveryPoint(files, `${directory}/${name}`, key)),
         startOffset: startOffsets?.get(key) ?? null,
         wasClosedCleanly,
       }).verify(found.topic, found.partition)
+      yield await withJournalFaults(files, directory, journal, log)
     }
   } finally {
     await lock.release()

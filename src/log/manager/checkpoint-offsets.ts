@@ -9,6 +9,7 @@ import {
   RECOVERY_POINT_CHECKPOINT,
   TIMESTAMP_CHECKPOINT,
 } from '../fs/file-names.ts'
+import type { JournaledWrites } from '../journal/journal-reader.ts'
 import type { CheckpointName } from './log-directory.ts'
 import type { PartitionLog } from '../partition-log.ts'
 
@@ -19,6 +20,7 @@ export interface LogMarks {
   readonly cleanedEndOffset: number
   readonly trustedFromOffset: number
   readonly isClean: boolean
+  readonly journaled?: JournaledWrites | undefined
 }
 
 export interface LogMark {

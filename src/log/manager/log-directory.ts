@@ -76,7 +76,7 @@ export class LogDirectory {
   #hasMark: boolean
   #distrusting: Promise<void> | null = null
   readonly #lock: { release(): Promise<void> }
-  readonly #meta: MetaProperties & { readonly clusterId: string }
+  #meta: MetaProperties & { readonly clusterId: string }
 
   private constructor(
     { files, logger }: LogDirectoryPorts,
@@ -164,6 +164,14 @@ export class LogDirectory {
 
   async writeCheckpoint(name: CheckpointName, entries: Iterable<OffsetEntry>): Promise<void> {
     await writeAtomically(this.#files, this.path, name, formatOffsetCheckpoint(entries))
+  }
+
+  /** Records whether the directory may need a journal replay, which makes older releases reject it. @throws {FileError} */
+  async markJournal(usesJournal: boolean): Promise<void> {
+    if (usesJournal === (this.#meta.usesJournal === true)) return
+    const meta = { ...this.#meta, usesJournal }
+    await writeAtomically(this.#files, this.path, META_PROPERTIES, formatMetaProperties(meta))
+    this.#meta = meta
   }
 
   /** Says that all logs are closed and the checkpoints final. Nothing may be written after it. */
@@ -275,6 +283,7 @@ async function claim(
     clusterId: foundClusterId ?? clusterId ?? random.uuid(),
     nodeId,
     directoryId: found?.directoryId ?? random.uuid(),
+    usesJournal: found?.usesJournal === true,
   }
   if (found?.directoryId !== meta.directoryId || found.clusterId !== meta.clusterId) {
     await writeAtomically(files, path, META_PROPERTIES, formatMetaProperties(meta))

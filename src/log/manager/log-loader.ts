@@ -19,6 +19,8 @@ import type { Quarantine } from './quarantine.ts'
 import { rewriteTails } from '../recovery/tail-rewrite.ts'
 import { classifyEntry } from '../fs/directory-entries.ts'
 import { isUnreadable } from '../fs/atomic-file.ts'
+import { type JournalContents, type JournaledWrites, readJournal } from '../journal/journal-reader.ts'
+import { removeJournalFiles, saveWrites } from '../journal/journal-replay.ts'
 
 /** Backoff for a log that could not be read. It grows long, because each attempt delays metadata changes on this broker. */
 const RETRY_MS = 4000
@@ -69,7 +71,12 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
       directory: path,
       logs: own.length,
     })
-  const load = async (topic: string, partition: number, retries: number): Promise<void> => {
+  const load = async (
+    topic: string,
+    partition: number,
+    retries: number,
+    journaled?: JournaledWrites,
+  ): Promise<void> => {
     const key = partitionKey(topic, partition)
     try {
       let doubt = doubts.find((each) => each.key === key)
@@ -87,6 +94,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         cleanedEndOffset: found.get(CLEANER_CHECKPOINT)!.get(key) ?? 0,
         trustedFromOffset: found.get(TIMESTAMP_CHECKPOINT)!.get(key) ?? Infinity,
         isClean: retries === 0 && host.home.wasClosedCleanly && host.highWatermarks.has(key), // see `quarantine.ts`
+        journaled,
       })
     } catch (error) {
       const fault = host.quarantine.add(topic, partition, error, found)
@@ -102,11 +110,37 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
       })
     }
   }
-  await forEachInParallel(own, ({ topic, partition }) => load(topic, partition, 0))
+  const journal = await readJournal(files, path, names)
+  await forEachInParallel(own, ({ topic, partition }) =>
+    load(topic, partition, 0, journal.logs.get(partitionKey(topic, partition))),
+  )
+  await emptyJournal(ports, host, journal)
   host.home.noteLostLogs([...host.logs.keys(), ...host.quarantine.errors.keys()], recoveryPoints)
   for (const error of host.quarantine.addGone(path, names, host.logs, found))
     logger.error('Cannot find a log that was flushed; another replica must lead', {
       event: 'log.lost',
       error,
     })
+}
+
+/** Every log that opened has replayed and synced its entries. The others get a copy of theirs. */
+async function emptyJournal(
+  { files, logger }: LogManagerPorts,
+  { home, logs, quarantine }: LoaderHost,
+  journal: JournalContents,
+): Promise<void> {
+  for (const end of journal.tornEnds)
+    logger.warn('Ignored the invalid end of a journal file after an unclean shutdown', {
+      event: 'log.journal_torn',
+      ...end,
+    })
+  for (const [log, writes] of journal.logs) {
+    if (quarantine.errors.has(log)) await saveWrites(files, home.path, log, writes)
+    else if (!logs.has(log))
+      logger.warn('Cannot replay journal entries: the directory of their log is missing; discarding them', {
+        event: 'log.journal_orphaned',
+        log,
+      })
+  }
+  await removeJournalFiles(files, home.path, journal.paths)
 }

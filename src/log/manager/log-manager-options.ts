@@ -1,5 +1,6 @@
 /** What a `LogManager` stands on, and what it is told. */
 import type { FileSystem, Random } from '../../env/index.ts'
+import type { JournalOptions } from '../journal/journal.ts'
 import type { LogConfig, LogPorts } from '../log-config.ts'
 import type { PartitionLog } from '../partition-log.ts'
 
@@ -29,6 +30,8 @@ export interface LogManagerOptions {
   readonly highWatermarkOf?: (log: PartitionLog) => number | null
   /** Whether every future batch of the log has a `maxTimestamp` that a leader validated. Default: no. */
   readonly receivesValidatedBatches?: (log: PartitionLog) => boolean
+  /** Default: no journal is written. One that exists is always replayed. */
+  readonly journal?: JournalOptions
   /** Bytes of written batches that all logs together keep in memory. */
   readonly tailCacheBytes?: number
   readonly retentionCheckMs?: number
@@ -43,6 +46,7 @@ export interface LogManagerOptions {
 
 /** Where the options say nothing. */
 export const DEFAULTS = {
+  journal: { isAllowed: (): boolean => false, bytesMax: 0, activeLogsMin: Infinity },
   tailCacheBytes: 128 * 2 ** 20,
   retentionCheckMs: 300_000,
   checkpointMs: 60_000,

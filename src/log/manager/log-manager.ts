@@ -9,12 +9,12 @@
  * - A log that is corrupt or cannot be read does not keep others from opening. It is set down in `quarantined`, untouched (D3).
  * - A failed write or sync anywhere in the directory, but for lack of room, ends all its logs in the same turn: what the
  *   disk did with the one may be what it did with the others (D4). From then on nothing is written here, nor a clean mark.
- * - The clean mark is written only if every log closed well, after the checkpoints.
+ * - The clean mark is written only if every log closed well, after the checkpoints. The journal is empty by then.
  *
  * Topics of durability `memory` live on a file system in memory, and go with the process. Control plane.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
-import type { FileError, FileSystem } from '../../env/index.ts'
+import { FileError, type FileSystem } from '../../env/index.ts'
 import { findDeviceFailure, isDeviceFailure } from '../fs/atomic-file.ts'
 import { type OffsetCheckpoint, partitionKey } from './checkpoint-file.ts'
 import { CheckpointSaver } from './checkpoint-saver.ts'
@@ -43,6 +43,7 @@ import { removeTree } from '../fs/remove-tree.ts'
 import { TailCacheBudget } from '../write/tail-cache.ts'
 import { findNameConflict } from '../fs/directory-entries.ts'
 import { loadLogs } from './log-loader.ts'
+import { Journal } from '../journal/journal.ts'
 import { BoundedFileSystem } from '../fs/bounded-files.ts'
 
 /** Handles of cold segments and indexes kept open. */
@@ -57,6 +58,7 @@ export class LogManager {
   readonly #ports: LogManagerPorts
   readonly #options: LogManagerOptions
   readonly #home: LogDirectory
+  readonly #journal: Journal
   readonly #shared: LogShared
   readonly #memoryShared: LogShared
   readonly #logs = new Map<string, PartitionLog>()
@@ -96,13 +98,19 @@ export class LogManager {
     ])
     this.#highWatermarks = new Map(highWatermarks)
     const cacheBudget = new TailCacheBudget(options.tailCacheBytes ?? DEFAULTS.tailCacheBytes)
-    this.#shared = shareOn(this.#ports.files, OPEN_FILES_MAX, cacheBudget)
+    this.#journal = new Journal(this.#ports, options.journal ?? DEFAULTS.journal, {
+      directory: home.path,
+      announce: () => home.markJournal(true),
+      failed: (cause) => void this.fail(asFileError(cause, home.path)),
+    })
+    this.#shared = { ...shareOn(this.#ports.files, OPEN_FILES_MAX, cacheBudget), journal: this.#journal }
     this.#memoryShared = shareOn(options.memoryFiles, OPEN_FILES_MAX, cacheBudget)
     this.#upkeep = new LogUpkeep(ports, options, {
       lastLivedMs: home.lastLivedMs,
       logs: () => this.logs(),
       highWatermarkOf: (log) => this.#highWatermarkOf(log),
       save: (name) => this.#save(name),
+      drainJournal: () => this.#journal.drain(),
       fail: (cause) => void this.fail(cause),
     })
   }
@@ -308,10 +316,14 @@ export class LogManager {
       }
     }
     try {
+      await attempt(() => this.#journal.close())
       await forEachInParallel(this.logs(), (log) => attempt(() => log.close()))
       await this.#upkeep.idle()
       for (const name of CHECKPOINTS) await attempt(() => this.#save(name))
       await attempt(() => this.#upkeep.saveTimestampTrust())
+      // A quarantined log may hold journal entries of its own.
+      if (faults.length === 0 && this.quarantined.size === 0)
+        await attempt(() => this.#home.markJournal(false))
       if (faults.length === 0) await attempt(() => this.#home.markClean(brokerEpoch))
     } finally {
       await this.#home.release()
@@ -331,6 +343,7 @@ export class LogManager {
     if (this.#isClosed) return
     await this.#endWork()
     try {
+      await this.#journal.stop()
       await this.#upkeep.forEach(this.logs(), (log) => log.abandon())
       await this.#upkeep.idle()
     } finally {
@@ -376,6 +389,7 @@ export class LogManager {
       cleanedEndOffset: marks.cleanedEndOffset,
       trustedFromOffset: marks.trustedFromOffset,
       wasClosedCleanly: marks.isClean,
+      journaled: marks.journaled,
       shared: config.durability === 'memory' ? this.#memoryShared : this.#shared,
       checkpoints: {
         saveRecoveryPoint: async () => {
@@ -453,6 +467,7 @@ export class LogManager {
     const message = `The data directory ${this.directory} has failed: ${cause.message}`
     const error = new LogError('LOG_DIRECTORY_FAILED', message, { cause })
     this.#failure = error
+    void this.#journal.stop()
     this.#ports.logger.error('Cannot use the data directory; it is offline until the next startup', {
       event: 'log.directory_offline',
       error,
@@ -484,4 +499,9 @@ export class LogManager {
       })
     }
   }
+}
+
+function asFileError(cause: unknown, path: string): FileError {
+  if (cause instanceof FileError) return cause
+  return new FileError('FILE_IO', `Cannot use the journal of ${path}: ${String(cause)}`, path, { cause })
 }

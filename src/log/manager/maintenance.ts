@@ -32,6 +32,8 @@ export interface UpkeepHost {
   readonly highWatermarkOf: (log: PartitionLog) => number
   /** Writes a checkpoint for good. */
   readonly save: (name: CheckpointName) => Promise<void>
+  /** Empties the journal. */
+  readonly drainJournal: () => Promise<void>
   /** Takes the directory out of service. */
   readonly fail: (cause: FileError) => void
 }
@@ -162,6 +164,8 @@ export class LogUpkeep {
 
   /** See `LogManager`. @param isDue - Of which logs; the others keep the recovery points that they have. */
   async checkpoint(isDue: (log: PartitionLog) => boolean = () => true): Promise<void> {
+    // First, because it frees disk space and needs none.
+    await this.#host.drainJournal()
     await this.forEach(this.#host.logs().filter(isDue), (log) => log.checkpoint())
     await this.#saveMarks()
     await this.saveTimestampTrust()

@@ -8,6 +8,8 @@
  *     node.id=1
  *     version=1
  *
+ * `version` is 2 while the directory may need a journal replay. Kafka and older releases reject that version.
+ *
  * A data directory that comes from another node or cluster is refused before anything in it is touched (faults.md
  * ST-14); a log of an earlier topic of the same name is not taken for the present one's (RP-21). Control plane.
  */
@@ -18,15 +20,22 @@ export interface MetaProperties {
   readonly clusterId: string | null
   readonly nodeId: number
   readonly directoryId: string
+  /** Default: false. */
+  readonly usesJournal?: boolean
 }
 
-export function formatMetaProperties({ clusterId, nodeId, directoryId }: MetaProperties): Uint8Array {
+export function formatMetaProperties({
+  clusterId,
+  nodeId,
+  directoryId,
+  usesJournal,
+}: MetaProperties): Uint8Array {
   const lines = [
     '#',
     ...(clusterId === null ? [] : [`cluster.id=${clusterId}`]),
     `directory.id=${directoryId}`,
     `node.id=${nodeId}`,
-    'version=1',
+    usesJournal === true ? 'version=2' : 'version=1',
     '',
   ]
   return new TextEncoder().encode(lines.join('\n'))
@@ -35,13 +44,15 @@ export function formatMetaProperties({ clusterId, nodeId, directoryId }: MetaPro
 /** @returns Null when a key is missing, malformed, or of another version. `directory.id` may be missing: Kafka before 3.7. */
 export function parseMetaProperties(
   content: Uint8Array,
-): { clusterId: string | null; nodeId: number; directoryId: string | null } | null {
+): { clusterId: string | null; nodeId: number; directoryId: string | null; usesJournal?: true } | null {
   const values = parsePairs(content, /^\s*([^#!=:\s]+)\s*[=:]\s*(.*?)\s*$/)
   const nodeIdText = values.get('node.id') ?? ''
   const directoryId = values.get('directory.id') ?? null
-  if (values.get('version') !== '1' || !/^\d{1,10}$/.test(nodeIdText)) return null
+  const version = values.get('version')
+  if ((version !== '1' && version !== '2') || !/^\d{1,10}$/.test(nodeIdText)) return null
   if (directoryId !== null && !isUuidText(directoryId)) return null
-  return { clusterId: values.get('cluster.id') ?? null, nodeId: Number(nodeIdText), directoryId }
+  const meta = { clusterId: values.get('cluster.id') ?? null, nodeId: Number(nodeIdText), directoryId }
+  return version === '2' ? { ...meta, usesJournal: true } : meta
 }
 
 export function formatPartitionMetadata(topicId: string): Uint8Array {

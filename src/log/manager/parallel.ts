@@ -5,6 +5,7 @@ const PARALLEL_MAX = 16
 export async function forEachInParallel<T>(
   items: readonly T[],
   work: (item: T) => Promise<void>,
+  parallelMax = PARALLEL_MAX,
 ): Promise<void> {
   let next = 0
   const failures: unknown[] = []
@@ -17,6 +18,6 @@ export async function forEachInParallel<T>(
       }
     }
   }
-  await Promise.all(Array.from({ length: PARALLEL_MAX }, worker))
+  await Promise.all(Array.from({ length: parallelMax }, worker))
   if (failures.length > 0) throw failures[0]
 }

@@ -13,6 +13,7 @@
  * - What is kept is a prefix of what was appended: CRC, offsets that join up, leader epochs that never fall and that the
  *   epoch checkpoint agrees with, which is durable before the first batch of an epoch is written (ST-3).
  * - Nothing below the recovery point is ever cut. If it is missing or wrong: `LOG_CORRUPT`, with every segment as it was.
+ * - Batches that the journal holds beyond the valid end are appended first, and then checked like the rest.
  * - Indexes, snapshots and the epoch checkpoint are rebuilt when they are missing or disagree.
  * - What is kept is synced before it counts as durable: it may have lived only in the page cache until now.
  * - It may crash at any step, any number of times: it removes from the end, and the next start begins over (ST-12).
@@ -21,6 +22,8 @@ import { BATCH_HEADER_BYTES, baseOffsetAt, leaderEpochAt } from '../../records/b
 import { isLackOfRoom, readCache, writeAtomically } from '../fs/atomic-file.ts'
 import { parseEpochCheckpoint, type EpochEntry } from '../manager/checkpoint-file.ts'
 import { EPOCH_CHECKPOINT, offsetFileName, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
+import type { JournaledWrites } from '../journal/journal-reader.ts'
+import { entriesAfter, readSavedWrites, replayEntries, SAVED_JOURNAL } from '../journal/journal-replay.ts'
 import { type LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import type { LogConfig } from '../log-config.ts'
 import { isLost, LogError } from '../log-error.ts'
@@ -40,6 +43,7 @@ export interface RecoveryOptions {
   readonly recoveryPoint: number
   readonly logStartOffset: number
   readonly wasClosedCleanly: boolean
+  readonly journaled?: JournaledWrites | undefined
 }
 
 /** What recovery took away, and why. */
@@ -68,7 +72,16 @@ export interface RecoveredLog {
 }
 
 /** @throws {LogError} `LOG_CORRUPT`. @throws {FileError} */
-export async function recoverLog(ports: LogSurroundings, options: RecoveryOptions): Promise<RecoveredLog> {
+export function recoverLog(ports: LogSurroundings, options: RecoveryOptions): Promise<RecoveredLog> {
+  return recover(ports, options, false)
+}
+
+/** @param isReplayed - The journal's batches have been appended. */
+async function recover(
+  ports: LogSurroundings,
+  options: RecoveryOptions,
+  isReplayed: boolean,
+): Promise<RecoveredLog> {
   const { config, recoveryPoint } = options
   await finishSwaps(ports.files, ports.directory)
   const found = await listLogFiles(ports.files, ports.directory)
@@ -78,8 +91,12 @@ export async function recoverLog(ports: LogSurroundings, options: RecoveryOption
     throw corrupt(ports, `it has no segment, and offsets ${logStartOffset} to ${recoveryPoint} were flushed`)
   }
   const savedEpochs = await readEpochCheckpoint(ports)
+  const journaled = options.journaled ?? (found.hasSavedJournal ? await readSavedWrites(ports) : undefined)
   const isClean =
-    options.wasClosedCleanly && segments.length > 0 && (await endsAt(ports, segments, recoveryPoint))
+    options.wasClosedCleanly &&
+    journaled === undefined &&
+    segments.length > 0 &&
+    (await endsAt(ports, segments, recoveryPoint))
   let end: SoundEnd | null = null
   if (!isClean && segments.length > 0) {
     end = await findSoundEnd(ports, segments, savedEpochs, { ...options, logStartOffset })
@@ -92,6 +109,14 @@ export async function recoverLog(ports: LogSurroundings, options: RecoveryOption
     }
   }
   // Everything above only read, but for swaps that had begun. From here on files change.
+  if (!isReplayed && end !== null && journaled?.topicId === ports.topicId) {
+    const entries = entriesAfter(journaled, end.offset)
+    if (entries.length > 0) {
+      await cutAt(ports, segments, end)
+      await replayEntries(ports, segments.at(-1)!.path, end.offset, entries)
+      return recover(ports, options, true)
+    }
+  }
   // A snapshot is trusted if the batches it stands for were synced, or committed and deleted since.
   const keptOffset = segments[countBelow(segments, logStartOffset)]?.baseOffset ?? 0
   const trustedOffset = Math.max(recoveryPoint, keptOffset)
@@ -106,6 +131,7 @@ export async function recoverLog(ports: LogSurroundings, options: RecoveryOption
     segments.push(segment)
   }
   if (!isClean) await makeDurable(ports, segments, recoveryPoint)
+  if (found.hasSavedJournal) await removeLogFiles(ports, [], [], [SAVED_JOURNAL])
   const logEndOffset = segments.at(-1)!.endOffset
   const transactions = await recoverTransactions(
     ports,

@@ -10,6 +10,8 @@
  *   under way, so a late completion says nothing about bytes that came after a truncation (docs/faults.md D8, RP-18).
  * - A sync covers, in this order, segments that were closed since the last, the active one, and the directory if a
  *   file was created in it: all of an offset's bytes, and the names that lead to them (D1, ST-6).
+ * - With `disk` durability the journal may commit a write in place of a sync. Such writes are synced before the next segment is
+ *   created, so only the last segment ever needs a replay.
  * - Where a sync is due, at most `UNSYNCED_BYTES_MAX` wait for it. When one is due that nobody asks for: `flush-policy.ts`.
  * - The first failed sync or failed write that is no lack of room ends the writer for good (D4). Lack of room stops
  *   it until `resume`, with whatever it left in the file still there for `PartitionLog` to cut.
@@ -20,6 +22,9 @@ import { Deque } from '../../base/deque.ts'
 import type { Clock, FileSystem, Logger } from '../../env/index.ts'
 import type { FileError } from '../../env/index.ts'
 import { isLackOfRoom } from '../fs/atomic-file.ts'
+import type { Journal } from '../journal/journal.ts'
+import { JournalMember } from '../journal/journal-member.ts'
+import { LogError } from '../log-error.ts'
 import { gather } from './gather-write.ts'
 import type { Segment } from '../segment/segment.ts'
 import { FlushLimits, SyncDebt, type SyncDebtBudget } from './flush-policy.ts'
@@ -39,8 +44,8 @@ const NO_HANDLE_PAUSE_MS = 250
 export interface LogWriterHost {
   /** All below `endOffset` is with the operating system. */
   written(endOffset: number): void
-  /** All below `endOffset` survives a power cut. */
-  synced(endOffset: number): void
+  /** More records survive a power cut. */
+  synced(): void
   /** There was no room to write or create. The writer has stopped; nothing at or above the written end counts. */
   noSpace(error: FileError): void
   /** The log is lost to this process. */
@@ -49,6 +54,7 @@ export interface LogWriterHost {
 
 export interface LogWriterOptions {
   readonly directory: string
+  readonly topicId: string
   /** Where batches go that must not keep their buffers alive. */
   readonly tailBuffer: TailBuffer
   readonly config: LogConfig
@@ -91,6 +97,11 @@ export class LogWriter {
   #enqueuedTotal = 0
   #writtenTotal = 0
   readonly #debt: SyncDebt
+  /** Syncs that have begun, and the number of the last one that has synced its segments. */
+  #syncCount = 0
+  #finishedSyncCount = 0
+  readonly #journal: Journal | null
+  readonly #member: JournalMember
 
   constructor(
     ports: {
@@ -98,6 +109,7 @@ export class LogWriter {
       readonly files: FileSystem
       readonly logger: Logger
       readonly debtBudget: SyncDebtBudget
+      readonly journal?: Journal
     },
     host: LogWriterHost,
     options: LogWriterOptions,
@@ -111,6 +123,13 @@ export class LogWriter {
     this.#tailBuffer = options.tailBuffer
     this.#flushLimits = new FlushLimits(ports.clock, () => {
       if (this.#isOpen() && this.#unsynced.length > 0) this.#requestSync()
+    })
+    this.#journal = ports.journal ?? null
+    const name = options.directory.slice(options.directory.lastIndexOf('/') + 1)
+    this.#member = new JournalMember(name, options.topicId, {
+      committed: () => host.synced(),
+      dropped: () => this.#requestSync(),
+      syncTo: (endOffset) => this.#syncForJournal(endOffset),
     })
     this.#writtenEndOffset = options.endOffset
     this.#syncedEndOffset = options.endOffset
@@ -130,9 +149,10 @@ export class LogWriter {
     return this.#enqueuedTotal - this.#writtenTotal
   }
 
-  /** Bytes written and not yet synced. */
+  /** Bytes written and not yet synced, in the segment or in the journal. */
   get unsyncedBytes(): number {
-    return this.#debt.bytes
+    const isJournaled = this.#member.covers(this.#syncedEndOffset, this.#writtenEndOffset)
+    return isJournaled ? this.#member.queuedBytes : this.#debt.bytes
   }
 
   /** Whether to sync what is written would make a burst wait for the disk. */
@@ -146,7 +166,7 @@ export class LogWriter {
 
   /** Records below this offset are as durable as the configuration requires. */
   get durableEndOffset(): number {
-    return this.#awaitsSync() ? this.#syncedEndOffset : this.#writtenEndOffset
+    return this.#awaitsSync() ? this.#member.durableEndOffset(this.#syncedEndOffset) : this.#writtenEndOffset
   }
 
   configure(config: LogConfig): void {
@@ -212,6 +232,27 @@ export class LogWriter {
     }
   }
 
+  /** Resolves when the writes that went to the journal are synced in their segment, or the writer has failed. */
+  async syncJournaled(endOffset = Infinity): Promise<void> {
+    if (!this.#hasJournaledWrites(endOffset)) return
+    // The next sync covers everything that is written now.
+    const syncCount = this.#syncCount + 1
+    this.#requestSync()
+    while (!this.hasFailed && this.#finishedSyncCount < syncCount) await this.#step()
+  }
+
+  /**
+   * After `stop` and `settle`: makes the log independent of the journal, so that it can be truncated or deleted.
+   *
+   * @throws {LogError} `LOG_FAILED`, `LOG_DIRECTORY_FAILED`.
+   */
+  async leaveJournal(): Promise<void> {
+    if (this.#journal === null || this.#member.endOffset === 0) return
+    if (!this.#journal.isStopped) await this.#syncForJournal(Infinity)
+    await this.#journal.revoke(this.#member)
+    await this.settle()
+  }
+
   /** Resolves when no write and no sync is under way. Nothing new starts if nothing is enqueued. */
   async settle(): Promise<void> {
     while (this.#writing !== null || this.#syncing !== null) await Promise.all([this.#writing, this.#syncing])
@@ -264,6 +305,8 @@ export class LogWriter {
   async end(): Promise<void> {
     this.stop()
     await this.settle()
+    // A failure has taken the data directory offline, which leaves the entries for the next startup.
+    await this.leaveJournal().catch(() => undefined)
     this.#flushLimits.cancelTimer()
     this.#debt.pay(this.#debt.bytes)
   }
@@ -312,6 +355,10 @@ export class LogWriter {
           await this.#syncing
           continue
         }
+        if (this.#queue.peek()!.segment !== this.#active && this.#hasJournaledWrites(Infinity)) {
+          await this.syncJournaled()
+          continue
+        }
         await this.#writeOnce()
       }
     } catch (error) {
@@ -343,9 +390,27 @@ export class LogWriter {
       this.#active = segment
     }
     this.#host.written(this.#writtenEndOffset)
-    if (this.#isSyncDue()) this.#requestSync()
-    else this.#flushLimits.startTimer()
+    if (!this.#isSyncDue()) this.#flushLimits.startTimer()
+    else if (!this.#addToJournal(batches[0]!.baseOffset, chunks, bytes)) this.#requestSync()
     this.#tellWaiting()
+  }
+
+  /** @returns False if the write needs a sync of the segment, as it does when that is new. */
+  #addToJournal(baseOffset: number, chunks: readonly Uint8Array[], bytes: number): boolean {
+    if (this.#journal === null || !this.#syncsWrites) return false
+    if (this.#isDirectoryDirty || this.#closing.length > 0) return false
+    return this.#journal.add(this.#member, baseOffset, this.#writtenEndOffset, chunks, bytes)
+  }
+
+  /** Whether a write below `endOffset` went to the journal and is not synced in its segment. */
+  #hasJournaledWrites(endOffset: number): boolean {
+    return this.#syncedEndOffset < Math.min(endOffset, this.#member.endOffset)
+  }
+
+  async #syncForJournal(endOffset: number): Promise<void> {
+    await this.syncJournaled(endOffset)
+    if (this.hasFailed && this.#hasJournaledWrites(endOffset))
+      throw new LogError('LOG_FAILED', `Cannot sync ${this.#directory}: an earlier write or sync has failed`)
   }
 
   #awaitsSync(): boolean {
@@ -381,7 +446,7 @@ export class LogWriter {
     this.#wantsSync = true
     this.#syncing ??= this.#sync().finally(() => {
       this.#syncing = null
-      if (this.#wantsSync && this.#state === 'open') this.#requestSync()
+      if (this.#wantsSync && !this.hasFailed) this.#requestSync()
     })
   }
 
@@ -399,6 +464,7 @@ export class LogWriter {
 
   async #syncOnce(): Promise<void> {
     this.#syncTargetOffset = this.#writtenEndOffset
+    const syncCount = ++this.#syncCount
     const owedBytes = this.#debt.bytes
     const segments = this.#unsynced
     const closing = [...this.#closing]
@@ -410,12 +476,14 @@ export class LogWriter {
     for (const segment of segments) await segment.appendFile?.sync()
     for (const segment of closing) await this.#closeSegment(segment)
     this.#closing = this.#closing.filter((segment) => !closing.includes(segment))
+    this.#finishedSyncCount = syncCount
     if (isDirectoryDirty && !(await this.#syncDirectory())) return
     this.#debt.pay(owedBytes)
     if (this.#state === 'failed' || this.#syncTargetOffset <= this.#syncedEndOffset) return
     this.#syncedEndOffset = this.#syncTargetOffset
-    this.#host.synced(this.#syncedEndOffset)
-    if (this.#syncsWrites && this.#unsynced.length > 0) this.#wantsSync = true
+    this.#host.synced()
+    const isJournaled = this.#member.covers(this.#syncedEndOffset, this.#writtenEndOffset)
+    if (this.#syncsWrites && this.#unsynced.length > 0 && !isJournaled) this.#wantsSync = true
   }
 
   /**
@@ -468,6 +536,7 @@ export class LogWriter {
     if (this.#state === 'failed') return
     if (isLackOfRoom(error)) {
       this.stop()
+      this.#journal?.releaseSpace()
       this.#host.noSpace(error)
     } else {
       this.#fail(error)

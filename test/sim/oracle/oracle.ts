@@ -17,6 +17,7 @@ import type { Ledger } from '../support/cluster-clients.ts'
 import { DIRECTORY } from '../support/sim-cluster.ts'
 import type { Host, SimCluster } from '../support/sim-cluster.ts'
 import { DefectRule } from './defects.ts'
+import { replayedEndOffset } from './disk-journal.ts'
 import { DiskLog } from './disk-log.ts'
 import type { Layer } from './disk-log.ts'
 import { checkEqual, LogRules } from './logs.ts'
@@ -88,7 +89,7 @@ export class Oracle {
     this.#replicas = new ReplicaRules(this.truths, {
       minIsr: (truth) => this.#minIsr(truth),
       presentMinIsr: (truth) => this.#presentMinIsr(truth),
-      isOnPlatter: (id, truth, offset) => this.#logOf(id, truth.name, 'durable').reaches(offset),
+      isOnPlatter: (id, truth, offset) => this.#survives(id, truth.name, offset),
       hostIds: () => cluster.hosts.map(({ id }) => id),
     })
     this.#defects = new DefectRule(cluster.said, cluster.ended)
@@ -216,9 +217,7 @@ export class Oracle {
           'R13',
           `${log} was acknowledged at ${offset}, and committed is ${truth?.trueHighWatermark ?? 'nothing'}`,
         )
-      const holders = this.#cluster.hosts.filter(({ id }) =>
-        this.#logOf(id, log, 'durable').reaches(offset + 1),
-      )
+      const holders = this.#cluster.hosts.filter(({ id }) => this.#survives(id, log, offset + 1))
       if (holders.length < this.#minIsr(truth))
         fail(
           'R13',
@@ -237,7 +236,7 @@ export class Oracle {
       if (
         id !== truth.image!.leader &&
         !this.#hasOutlived(id) &&
-        !this.#logOf(id, truth.name, 'durable').reaches(startOffset)
+        !this.#survives(id, truth.name, startOffset)
       )
         fail(
           'R14',
@@ -265,7 +264,7 @@ export class Oracle {
       if (this.#volumes.get(id) !== this.#cluster.host(id).node.disk.image.root || this.#hasOutlived(id))
         continue
       const platter = this.#logOf(id, truth.name, 'durable')
-      if (platter.reaches(truth.trueHighWatermark)) continue
+      if (this.#survives(id, truth.name, truth.trueHighWatermark)) continue
       const what = `${truth.name} is committed up to ${truth.trueHighWatermark}, and b${id}, which could be elected in partition epoch ${truth.image.partitionEpoch}, has ${platter.endOffset} on its platter`
       truth.suspect(id, new Violation('R2', what))
     }
@@ -326,6 +325,14 @@ export class Oracle {
     const present = this.#presentMinIsr(truth)
     this.#cluster.noteMinIsr(topic, Math.min(present, usual))
     return this.#cluster.leastMinIsr.get(topic)!
+  }
+
+  /** Whether a broker's log would reach an offset after a power cut, by its segments or by a replay of the journal. */
+  #survives(id: number, name: string, offset: number): boolean {
+    const segments = this.#logOf(id, name, 'durable')
+    if (segments.reaches(offset)) return true
+    const { node } = this.#cluster.host(id)
+    return segments.exists && replayedEndOffset(node, DIRECTORY, name, segments.endOffset) >= offset
   }
 
   #logOf(id: number, name: string, layer: Layer): DiskLog {

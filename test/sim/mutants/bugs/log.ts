@@ -1,7 +1,9 @@
 /** Mistakes in the log: what is durable, what recovery believes, what is cut. */
 import type { PlantedBug } from '../planted-bug.ts'
+import { JOURNAL_BUGS } from './journal.ts'
 
 export const LOG_BUGS: readonly PlantedBug[] = [
+  ...JOURNAL_BUGS,
   {
     id: 'durable-when-written',
     file: 'src/log/log-core.ts',

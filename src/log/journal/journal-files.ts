@@ -1,0 +1,127 @@
+/**
+ * The files of the journal: the one that takes writes, and retired ones that wait for their logs to sync.
+ *
+ * Invariants:
+ * - A file is removed only after every log in it has synced its segment past its entries.
+ * - Files are removed oldest first, each durably before the next: a revocation must outlive the entries that it revokes.
+ * - Nothing is appended to a file after a failed append.
+ *
+ * Data plane.
+ */
+import type { Clock, File, FileSystem } from '../../env/index.ts'
+import { isLackOfRoom } from '../fs/atomic-file.ts'
+import { JOURNAL_SUFFIX, offsetFileName } from '../fs/file-names.ts'
+import { forEachInParallel } from '../manager/parallel.ts'
+import type { JournalMember } from './journal-member.ts'
+
+/** Segment syncs at a time. Node's thread pool has four threads, and a commit must not wait for one. */
+const SYNCS_MAX = 2
+/** Attempts at a step that finds no disk space or file descriptor, and the pause between them: half a minute. */
+const TRIES_MAX = 120
+const RETRY_MS = 250
+
+export interface JournalFile {
+  readonly sequence: number
+  readonly path: string
+  readonly handle: File
+  /** The end offset of each log's last entry in it. */
+  readonly members: Map<JournalMember, number>
+  /** What its entries count against the journal's bound. */
+  weight: number
+}
+
+export interface JournalFilesHost {
+  readonly directory: string
+  /** Whether the data directory may no longer be written. */
+  isStopped(): boolean
+  failed(error: unknown): void
+}
+
+export class JournalFiles {
+  readonly #clock: Clock
+  readonly #files: FileSystem
+  readonly #host: JournalFilesHost
+  /** Oldest first, including the current one. */
+  readonly #all: JournalFile[] = []
+  #current: JournalFile | null = null
+  #sequence = 0
+  #removals = Promise.resolve()
+
+  constructor(ports: { readonly clock: Clock; readonly files: FileSystem }, host: JournalFilesHost) {
+    this.#clock = ports.clock
+    this.#files = ports.files
+    this.#host = host
+  }
+
+  get current(): JournalFile | null {
+    return this.#current
+  }
+
+  get count(): number {
+    return this.#all.length
+  }
+
+  get weight(): number {
+    let weight = 0
+    for (const file of this.#all) weight += file.weight
+    return weight
+  }
+
+  /** Whether a file may hold entries of the log that are not revoked. */
+  has(member: JournalMember): boolean {
+    return this.#all.some(({ members }) => members.has(member))
+  }
+
+  revoked(member: JournalMember): void {
+    for (const { members } of this.#all) members.delete(member)
+  }
+
+  /** Creates the current file, with a durable name. @throws {FileError} */
+  async create(): Promise<JournalFile> {
+    // From the clock, so that a number is not used again after a restart.
+    const sequence = Math.max(this.#sequence + 1, Math.floor(this.#clock.wallTimeMs()))
+    this.#sequence = sequence
+    const path = `${this.#host.directory}/${offsetFileName(sequence, JOURNAL_SUFFIX)}`
+    const handle = await this.#files.open(path, 'create')
+    const file: JournalFile = { sequence, path, handle, members: new Map(), weight: 0 }
+    this.#all.push(file)
+    this.#current = file
+    await this.#files.syncDirectory(this.#host.directory)
+    return file
+  }
+
+  /**
+   * Ends the current file, which must be idle.
+   *
+   * @returns Resolves when all retired files are removed, or the journal has stopped.
+   */
+  retire(): Promise<void> {
+    const file = this.#current
+    this.#current = null
+    if (file !== null) {
+      this.#removals = this.#removals
+        .then(() => this.#remove(file))
+        .catch((error: unknown) => this.#host.failed(error))
+    }
+    return this.#removals
+  }
+
+  async #remove(file: JournalFile): Promise<void> {
+    await file.handle.close()
+    const sync = async ([member, endOffset]: [JournalMember, number]): Promise<void> => {
+      if (!this.#host.isStopped()) await member.host.syncTo(endOffset)
+    }
+    await forEachInParallel([...file.members], sync, SYNCS_MAX)
+    for (let tries = 1; !this.#host.isStopped(); tries++) {
+      try {
+        await this.#files.remove(file.path)
+        await this.#files.syncDirectory(this.#host.directory)
+        this.#all.shift()
+        return
+      } catch (error) {
+        if (!isLackOfRoom(error) || tries === TRIES_MAX) throw error
+        await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve))
+      }
+    }
+  }
+}

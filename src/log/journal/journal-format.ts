@@ -1,0 +1,127 @@
+/**
+ * The bytes of a journal file. Integers are big-endian.
+ *
+ *   file  := frame*
+ *   frame := crc: uint32 | size: uint32 | version: int16 = 1 | sequence: int64 | entry*
+ *   entry := ownerSize: int16 | owner | baseOffset: int64 | endOffset: int64 | size: uint32 | batches
+ *   owner := "<topic>-<partition> <topic id>" in ASCII
+ *
+ * A frame's `size` is its whole length, and `crc` is the CRC-32C of the bytes after it. `sequence` repeats the number in the
+ * file's name, so that blocks of an older file are never valid in a newer one. `batches` are the bytes that were written to the
+ * segment. An entry without batches revokes all earlier entries of its log.
+ *
+ * A torn write leaves a frame that extends past the end of the file or has a wrong CRC. A format change needs a new version.
+ * Data plane.
+ */
+import { crc32c } from '../../bytes/crc32c.ts'
+import { int16At, int64At, setInt16At, setInt32At, setInt64At, uint32At } from '../../records/integers.ts'
+
+export const JOURNAL_VERSION = 1
+export const FRAME_HEADER_BYTES = 18
+/** A frame is one write, which may hold up the event loop. No entry is larger. */
+export const FRAME_BYTES_MAX = 2 ** 20
+
+const SIZE_POSITION = 4
+const VERSION_POSITION = 8
+const SEQUENCE_POSITION = 10
+const OWNER_SIZE_BYTES = 2
+/** `baseOffset`, `endOffset` and `size`. */
+const RANGE_BYTES = 20
+
+/** One write of one log. */
+export interface JournalEntry {
+  /** From `encodeOwner`. */
+  readonly owner: Uint8Array
+  readonly baseOffset: number
+  readonly endOffset: number
+  readonly chunks: readonly Uint8Array[]
+  /** Of all chunks. */
+  readonly size: number
+}
+
+/** An entry within a frame. */
+export interface DecodedEntry {
+  /** The name of the log's directory. */
+  readonly log: string
+  readonly topicId: string
+  readonly baseOffset: number
+  readonly endOffset: number
+  /** Where its batches begin in the frame. */
+  readonly position: number
+  readonly size: number
+}
+
+export function encodeOwner(log: string, topicId: string): Uint8Array {
+  return new TextEncoder().encode(`${log} ${topicId}`)
+}
+
+export function encodedSize({ owner, size }: Pick<JournalEntry, 'owner' | 'size'>): number {
+  return OWNER_SIZE_BYTES + owner.length + RANGE_BYTES + size
+}
+
+/** Builds one frame after another in the same memory. */
+export class FrameBuilder {
+  readonly #bytes = new Uint8Array(FRAME_BYTES_MAX)
+  #end = FRAME_HEADER_BYTES
+
+  hasSpaceFor(entry: JournalEntry): boolean {
+    return this.#end + encodedSize(entry) <= FRAME_BYTES_MAX
+  }
+
+  add({ owner, baseOffset, endOffset, chunks, size }: JournalEntry): void {
+    const bytes = this.#bytes
+    setInt16At(bytes, this.#end, owner.length)
+    bytes.set(owner, this.#end + OWNER_SIZE_BYTES)
+    let position = this.#end + OWNER_SIZE_BYTES + owner.length
+    setInt64At(bytes, position, baseOffset)
+    setInt64At(bytes, position + 8, endOffset)
+    setInt32At(bytes, position + 16, size)
+    position += RANGE_BYTES
+    for (const chunk of chunks) {
+      bytes.set(chunk, position)
+      position += chunk.length
+    }
+    this.#end = position
+  }
+
+  /** @returns The frame, borrowed until the next `add`. */
+  seal(sequence: number): Uint8Array {
+    const frame = this.#bytes.subarray(0, this.#end)
+    this.#end = FRAME_HEADER_BYTES
+    setInt32At(frame, SIZE_POSITION, frame.length)
+    setInt16At(frame, VERSION_POSITION, JOURNAL_VERSION)
+    setInt64At(frame, SEQUENCE_POSITION, sequence)
+    setInt32At(frame, 0, crc32c(frame, SIZE_POSITION))
+    return frame
+  }
+}
+
+/** The length of the frame that begins with `header`; null if this is not a frame of the file with that sequence number. */
+export function findFrameSize(header: Uint8Array, sequence: number): number | null {
+  if (header.length < FRAME_HEADER_BYTES || int64At(header, SEQUENCE_POSITION) !== sequence) return null
+  const size = uint32At(header, SIZE_POSITION)
+  return size >= FRAME_HEADER_BYTES && size <= FRAME_BYTES_MAX ? size : null
+}
+
+/** @param frame - At least a header. `unsupported`: the CRC is right, but this release cannot have written the frame. */
+export function decodeFrame(frame: Uint8Array): DecodedEntry[] | 'torn' | 'unsupported' {
+  const isWhole = uint32At(frame, SIZE_POSITION) === frame.length
+  if (!isWhole || uint32At(frame, 0) !== crc32c(frame, SIZE_POSITION) >>> 0) return 'torn'
+  if (int16At(frame, VERSION_POSITION) !== JOURNAL_VERSION) return 'unsupported'
+  const decoder = new TextDecoder()
+  const entries: DecodedEntry[] = []
+  for (let start = FRAME_HEADER_BYTES; start < frame.length;) {
+    if (start + OWNER_SIZE_BYTES > frame.length) return 'unsupported'
+    const ownerStart = start + OWNER_SIZE_BYTES
+    const ownerEnd = ownerStart + int16At(frame, start)
+    const position = ownerEnd + RANGE_BYTES
+    if (ownerEnd <= ownerStart || position > frame.length) return 'unsupported'
+    const [log, topicId] = decoder.decode(frame.subarray(ownerStart, ownerEnd)).split(' ')
+    const size = uint32At(frame, ownerEnd + 16)
+    start = position + size
+    if (log === undefined || topicId === undefined || start > frame.length) return 'unsupported'
+    const baseOffset = int64At(frame, ownerEnd)
+    entries.push({ log, topicId, baseOffset, endOffset: int64At(frame, ownerEnd + 8), position, size })
+  }
+  return entries
+}

@@ -1,0 +1,83 @@
+/**
+ * One log's state in the journal.
+ *
+ *   ──── synced in the segment ────┤ run start ├── committed ──┤── queued ──┤ end
+ *
+ * The run is the latest stretch of writes that went to the journal without a gap. A write that bypasses the journal ends it.
+ * Committed entries count as durable only once the segment is synced up to the start of the run, because replay cannot
+ * bridge a gap. Data plane.
+ */
+import { encodeOwner } from './journal-format.ts'
+
+/** The log's side of the journal. */
+export interface JournalHost {
+  /** Entries were committed. */
+  committed(): void
+  /** Entries were dropped for lack of disk space: the log must sync its segment instead. */
+  dropped(): void
+  /** Syncs the segment up to the offset. @throws If that failed. */
+  syncTo(endOffset: number): Promise<void>
+}
+
+export class JournalMember {
+  readonly owner: Uint8Array
+  readonly host: JournalHost
+  /** The latest activity window in which the log wrote; see `write-activity.ts`. */
+  window = -Infinity
+  #runStartOffset = 0
+  #committedEndOffset = 0
+  #endOffset = 0
+  #queuedBytes = 0
+
+  /** @param log - The name of the log's directory. */
+  constructor(log: string, topicId: string, host: JournalHost) {
+    this.owner = encodeOwner(log, topicId)
+    this.host = host
+  }
+
+  /** The end of the latest entry; 0 if there was none since the last `revoked`. */
+  get endOffset(): number {
+    return this.#endOffset
+  }
+
+  /** Bytes of batches that wait for a commit. */
+  get queuedBytes(): number {
+    return this.#queuedBytes
+  }
+
+  /** The end of what the segment and the journal hold durably between them. */
+  durableEndOffset(syncedEndOffset: number): number {
+    if (syncedEndOffset < this.#runStartOffset) return syncedEndOffset
+    return Math.max(syncedEndOffset, this.#committedEndOffset)
+  }
+
+  /** Whether the run holds everything from `startOffset` to `endOffset`. */
+  covers(startOffset: number, endOffset: number): boolean {
+    return this.#runStartOffset <= startOffset && endOffset === this.#endOffset
+  }
+
+  queued(baseOffset: number, endOffset: number, size: number): void {
+    if (baseOffset !== this.#endOffset) this.#runStartOffset = baseOffset
+    this.#endOffset = endOffset
+    this.#queuedBytes += size
+  }
+
+  committed(endOffset: number, size: number): void {
+    this.#committedEndOffset = endOffset
+    this.#queuedBytes -= size
+    this.host.committed()
+  }
+
+  dropped(size: number): void {
+    this.#runStartOffset = this.#endOffset
+    this.#queuedBytes -= size
+    this.host.dropped()
+  }
+
+  /** No entry of this log can be replayed any more. */
+  revoked(): void {
+    this.#runStartOffset = 0
+    this.#committedEndOffset = 0
+    this.#endOffset = 0
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * Uses the journal at startup: extends a log that lost its unsynced end, and keeps the entries of a log that cannot be opened.
+ *
+ * Invariants:
+ * - Replay only appends batches that continue the valid end of a log. It never replaces a valid batch, so it can be interrupted
+ *   and repeated, and it does nothing when the page cache has survived.
+ * - The batches belong to the last segment, because a log syncs its journaled writes before it creates the next one.
+ * - Journal files are removed only when each of their logs is synced or has its own copy of the entries.
+ *
+ * Control plane.
+ */
+import type { FileSystem, Logger } from '../../env/index.ts'
+import { baseOffsetAt, batchSizeAt } from '../../records/batch-header.ts'
+import { JOURNAL_SUFFIX, offsetFileName, TEMPORARY_SUFFIX } from '../fs/file-names.ts'
+import { encodeOwner, FrameBuilder } from './journal-format.ts'
+import { type JournaledWrites, readEntries, readJournal, type StoredEntry } from './journal-reader.ts'
+
+/** The sequence number of the copy in a log's directory. */
+const SAVED_SEQUENCE = 0
+export const SAVED_JOURNAL = offsetFileName(SAVED_SEQUENCE, JOURNAL_SUFFIX)
+
+interface ReplayPorts {
+  readonly files: FileSystem
+  readonly logger: Logger
+  /** The log's directory. */
+  readonly directory: string
+}
+
+/** The entries that continue a log which ends at `endOffset`. The first one may begin below it. */
+export function entriesAfter({ entries }: JournaledWrites, endOffset: number): StoredEntry[] {
+  const found: StoredEntry[] = []
+  let nextOffset = endOffset
+  for (const entry of entries) {
+    if (entry.endOffset <= nextOffset) continue
+    if (entry.baseOffset > nextOffset) break
+    found.push(entry)
+    nextOffset = entry.endOffset
+  }
+  return found
+}
+
+/**
+ * Appends the batches from `endOffset` on to a segment. Recovery then checks and syncs them like any others.
+ *
+ * @param path - Of the last segment, which ends with a valid batch at `endOffset`.
+ * @param entries - From `entriesAfter`.
+ */
+export async function replayEntries(
+  { files, logger }: ReplayPorts,
+  path: string,
+  endOffset: number,
+  entries: readonly StoredEntry[],
+): Promise<void> {
+  let bytes = 0
+  const file = await files.open(path, 'append')
+  try {
+    for await (const [, batches] of readEntries(files, entries)) {
+      let start = 0
+      while (start < batches.length && baseOffsetAt(batches, start) < endOffset)
+        start += batchSizeAt(batches, start)
+      await file.append([batches.subarray(start)])
+      bytes += batches.length - start
+    }
+    await file.sync()
+  } finally {
+    await file.close()
+  }
+  logger.info('Restored the end of a log from the journal', {
+    event: 'log.journal_replayed',
+    path,
+    startOffset: endOffset,
+    endOffset: entries.at(-1)!.endOffset,
+    bytes,
+  })
+}
+
+/** Copies a log's entries into its own directory, where they wait until the log can be opened or is deleted. */
+export async function saveWrites(
+  files: FileSystem,
+  home: string,
+  log: string,
+  { topicId, entries }: JournaledWrites,
+): Promise<void> {
+  const path = `${home}/${log}/${SAVED_JOURNAL}`
+  const owner = encodeOwner(log, topicId)
+  const builder = new FrameBuilder()
+  await files.remove(path + TEMPORARY_SUFFIX)
+  const file = await files.open(path + TEMPORARY_SUFFIX, 'create')
+  try {
+    for await (const [{ baseOffset, endOffset, size }, batches] of readEntries(files, entries)) {
+      builder.add({ owner, baseOffset, endOffset, size, chunks: [batches] })
+      await file.append([builder.seal(SAVED_SEQUENCE)])
+    }
+    await file.sync()
+  } finally {
+    await file.close()
+  }
+  await files.rename(path + TEMPORARY_SUFFIX, path)
+  await files.syncDirectory(`${home}/${log}`)
+}
+
+/** What `saveWrites` left in a log's directory. */
+export async function readSavedWrites({
+  files,
+  directory,
+}: ReplayPorts): Promise<JournaledWrites | undefined> {
+  const [writes] = (await readJournal(files, directory, [SAVED_JOURNAL])).logs.values()
+  return writes
+}
+
+/** Removes journal files oldest first, each durably, so that no entry outlives its revocation. */
+export async function removeJournalFiles(
+  files: FileSystem,
+  directory: string,
+  paths: readonly string[],
+): Promise<void> {
+  for (const path of paths) {
+    await files.remove(path)
+    await files.syncDirectory(directory)
+  }
+}

@@ -1,0 +1,293 @@
+/**
+ * The write-ahead journal of a data directory: one sync makes the small writes of all its logs durable (group commit).
+ *
+ *   log A ─ write to its segment ─┐
+ *   log B ─ write to its segment ─┼─► queue ─► append, sync ─► committed: A and B acknowledge
+ *   log C ─ large write ─► syncs its own segment
+ *
+ * Reads never use the journal. Only startup does, to extend segments that lost their unsynced end: `journal-replay.ts`.
+ *
+ * Invariants (docs/decisions/0010-write-ahead-journal.md):
+ * - An entry is a copy of bytes that were written to a segment, so the journal can reject or drop any entry: the log then syncs
+ *   the segment. A full journal or a full disk costs speed only.
+ * - A log's entries are durably revoked before it is truncated or deleted.
+ * - A failed write or sync, other than for lack of space, stops the journal and leaves its files for the next startup (D4).
+ * - The files and the queue together stay within `bytesMax`, apart from revocations and frame headers.
+ *
+ * Data plane: one object and one copy per write.
+ */
+import type { Clock, FileSystem, Logger } from '../../env/index.ts'
+import { isLackOfRoom } from '../fs/atomic-file.ts'
+import { LogError } from '../log-error.ts'
+import { type JournalFile, JournalFiles } from './journal-files.ts'
+import { encodedSize, FrameBuilder, type JournalEntry } from './journal-format.ts'
+import type { JournalMember } from './journal-member.ts'
+import { WriteActivity } from './write-activity.ts'
+
+/** A larger write syncs its segment: at 64 KiB, writing the bytes twice already costs about as much as the sync that it saves. */
+const WRITE_BYTES_MAX = 128 * 2 ** 10
+/** The least that an entry counts against the bound. This limits the number of entries, which replay indexes in memory. */
+const ENTRY_WEIGHT_MIN = 512
+/** Retiring a file costs one sync per log, so a file grows with the number of its logs. */
+const FILE_BYTES_MIN = 64 * 2 ** 20
+const FILE_BYTES_PER_LOG = 512 * 2 ** 10
+/** How long the journal takes no entries after the disk was full. */
+const NO_SPACE_PAUSE_MS = 5000
+
+export interface JournalOptions {
+  /** Whether the feature level allows the journal. Once true, it stays true. */
+  readonly isAllowed: () => boolean
+  /** The bound on its files; 0 disables it. */
+  readonly bytesMax: number
+  /** The journal is used while at least this many logs are being written to. */
+  readonly activeLogsMin: number
+}
+
+/** The data directory's side of the journal. */
+export interface JournalOwner {
+  readonly directory: string
+  /** Makes older releases reject the directory. Called before a file is created. @throws {FileError} */
+  announce(): Promise<void>
+  /** The journal has stopped, and the data directory must go offline. */
+  failed(error: unknown): void
+}
+
+interface QueuedEntry extends JournalEntry {
+  readonly member: JournalMember
+}
+
+export class Journal {
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #options: JournalOptions
+  readonly #owner: JournalOwner
+  readonly #files: JournalFiles
+  readonly #activity = new WriteActivity()
+  #builder: FrameBuilder | null = null
+  #queue: QueuedEntry[] = []
+  /** The entries of the commit in progress. */
+  #committing: readonly QueuedEntry[] = []
+  /** Of entries that are not in a file yet. */
+  #queuedWeight = 0
+  /** Resolves when the commit loop ends; null while none runs. */
+  #running: Promise<void> | null = null
+  #isScheduled = false
+  /** Callers of `drain` who wait for the loop to retire the current file. */
+  #drains: ((removed: Promise<void>) => void)[] = []
+  /** Callers of `revoke` who wait for the end of a commit. */
+  #waiting: (() => void)[] = []
+  #pausedUntilMs = -Infinity
+  #isAllowed = false
+  #isStopped = false
+
+  constructor(
+    ports: { readonly clock: Clock; readonly files: FileSystem; readonly logger: Logger },
+    options: JournalOptions,
+    owner: JournalOwner,
+  ) {
+    this.#clock = ports.clock
+    this.#logger = ports.logger
+    this.#options = options
+    this.#owner = owner
+    this.#files = new JournalFiles(ports, {
+      directory: owner.directory,
+      isStopped: () => this.#isStopped,
+      failed: (error) => this.#fail(error),
+    })
+  }
+
+  /** Whether the data directory has failed or was abandoned. */
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  /**
+   * Offers the journal a write that is in the log's segment. The member is notified when it is committed or dropped.
+   *
+   * @param chunks - Borrowed until then.
+   * @returns False if the log must sync its segment instead.
+   */
+  add(
+    member: JournalMember,
+    baseOffset: number,
+    endOffset: number,
+    chunks: readonly Uint8Array[],
+    size: number,
+  ): boolean {
+    if (size > WRITE_BYTES_MAX || this.#isStopped) return false
+    const nowMs = this.#clock.monotonicMs()
+    if (this.#activity.record(member, nowMs) < this.#options.activeLogsMin) return false
+    this.#isAllowed ||= this.#options.isAllowed()
+    if (!this.#isAllowed || nowMs < this.#pausedUntilMs) return false
+    const entry = { member, owner: member.owner, baseOffset, endOffset, chunks, size }
+    if (this.#files.weight + this.#queuedWeight + weightOf(entry) > this.#options.bytesMax) return false
+    member.queued(baseOffset, endOffset, size)
+    this.#enqueue(entry)
+    return true
+  }
+
+  /**
+   * Resolves when no entry of the log can be replayed. The log must have stopped writing and synced its segment.
+   *
+   * @throws {LogError} `LOG_DIRECTORY_FAILED`.
+   */
+  async revoke(member: JournalMember): Promise<void> {
+    while (!this.#isStopped && (member.queuedBytes > 0 || this.#files.has(member))) {
+      if (this.#clock.monotonicMs() < this.#pausedUntilMs) {
+        // Removing the files needs no disk space.
+        await this.drain()
+      } else {
+        const entry = { member, owner: member.owner, baseOffset: 0, endOffset: 0, chunks: [], size: 0 }
+        this.#enqueue(entry)
+        while (this.#isPending(entry)) await new Promise<void>((resolve) => this.#waiting.push(resolve))
+      }
+    }
+    this.#assertRunning()
+    member.revoked()
+  }
+
+  /** Resolves when the logs have synced all earlier entries and their files are removed, or the journal has stopped. */
+  drain(): Promise<void> {
+    if (this.#running === null && this.#queue.length === 0) return this.#files.retire()
+    return new Promise((resolve) => {
+      this.#drains.push(resolve)
+      this.#start()
+    })
+  }
+
+  /** A log found the disk full: frees the journal's space, and takes no entries for a while. */
+  releaseSpace(): void {
+    this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.#clock.monotonicMs() + NO_SPACE_PAUSE_MS)
+    void this.drain()
+  }
+
+  /** Takes no more entries, and removes all files. @throws {LogError} `LOG_DIRECTORY_FAILED` if it has stopped. */
+  async close(): Promise<void> {
+    this.#pausedUntilMs = Infinity
+    await this.drain()
+    this.#assertRunning()
+  }
+
+  /** Writes and removes nothing from now on. Resolves when its files are closed. */
+  stop(): Promise<void> {
+    this.#isStopped = true
+    return this.drain()
+  }
+
+  #isPending(entry: QueuedEntry): boolean {
+    return this.#queue.includes(entry) || this.#committing.includes(entry)
+  }
+
+  #enqueue(entry: QueuedEntry): void {
+    this.#queue.push(entry)
+    this.#queuedWeight += weightOf(entry)
+    if (this.#running !== null || this.#isScheduled) return
+    this.#isScheduled = true
+    this.#clock.endOfTurn(this.#startScheduled)
+  }
+
+  readonly #startScheduled = (): void => {
+    this.#isScheduled = false
+    this.#start()
+  }
+
+  #start(): void {
+    if (this.#running !== null || (this.#queue.length === 0 && this.#drains.length === 0)) return
+    this.#running = this.#commitQueue().finally(() => {
+      this.#running = null
+      this.#start()
+    })
+  }
+
+  /** One commit. It alone uses the current file, so the file is retired here. */
+  async #commitQueue(): Promise<void> {
+    const entries = this.#queue
+    const drains = this.#drains
+    this.#queue = []
+    this.#drains = []
+    this.#committing = entries
+    try {
+      if (entries.length > 0 && !this.#isStopped) await this.#commit(entries)
+    } catch (error) {
+      if (isLackOfRoom(error)) this.#drop(entries, error)
+      else this.#fail(error)
+    }
+    this.#committing = []
+    if (drains.length > 0 || this.#isFileFull()) {
+      const removed = this.#files.retire()
+      for (const resolve of drains) resolve(removed)
+    }
+    for (const resolve of this.#waiting.splice(0)) resolve()
+  }
+
+  async #commit(entries: readonly QueuedEntry[]): Promise<void> {
+    const file = this.#files.current ?? (await this.#createFile())
+    for (const entry of entries) {
+      const weight = weightOf(entry)
+      file.weight += weight
+      this.#queuedWeight -= weight
+      if (entry.size > 0) file.members.set(entry.member, entry.endOffset)
+    }
+    const builder = (this.#builder ??= new FrameBuilder())
+    for (let index = 0; index < entries.length;) {
+      if (this.isStopped) return
+      do builder.add(entries[index++]!)
+      while (index < entries.length && builder.hasSpaceFor(entries[index]!))
+      const appending = file.handle.append([builder.seal(file.sequence)])
+      if (appending !== undefined) await appending
+    }
+    await file.handle.sync()
+    if (this.isStopped) return
+    for (const { member, endOffset, size } of entries) {
+      if (size > 0) member.committed(endOffset, size)
+      else this.#files.revoked(member)
+    }
+  }
+
+  async #createFile(): Promise<JournalFile> {
+    await this.#owner.announce()
+    return this.#files.create()
+  }
+
+  /** While an older file waits for its logs, the current one grows up to the bound instead of queuing more syncs. */
+  #isFileFull(): boolean {
+    const file = this.#files.current
+    if (file === null || this.#files.count > 1) return false
+    const bytes = Math.max(FILE_BYTES_MIN, file.members.size * FILE_BYTES_PER_LOG)
+    return file.weight >= Math.min(bytes, this.#options.bytesMax / 2)
+  }
+
+  /** The file may end in a torn frame, which would hide later ones. It is retired at once, and the queue is dropped too. */
+  #drop(entries: readonly QueuedEntry[], error: Error): void {
+    this.#logger.warn(
+      'Cannot write to the journal: no disk space or file descriptor is available; logs sync separately',
+      {
+        event: 'log.journal_no_space',
+        error,
+      },
+    )
+    const dropped = [...entries, ...this.#queue]
+    this.#queue = []
+    this.#queuedWeight = 0
+    this.releaseSpace()
+    void this.#files.retire()
+    if (this.#isStopped) return
+    for (const { member, size } of dropped) if (size > 0) member.dropped(size)
+  }
+
+  #fail(error: unknown): void {
+    if (this.#isStopped) return
+    this.#isStopped = true
+    this.#owner.failed(error)
+  }
+
+  #assertRunning(): void {
+    if (!this.#isStopped) return
+    const message = `Cannot update the journal of ${this.#owner.directory}: the data directory is offline`
+    throw new LogError('LOG_DIRECTORY_FAILED', message)
+  }
+}
+
+function weightOf(entry: JournalEntry): number {
+  return Math.max(ENTRY_WEIGHT_MIN, encodedSize(entry))
+}

@@ -1,0 +1,279 @@
+/** When logs use the journal, and what startup makes of it. `faults.slow.test.ts` injects faults at every operation. */
+import { describe, expect, it } from 'vitest'
+import { SAVED_JOURNAL } from '../../../src/log/journal/journal-replay.ts'
+import { readBatchHeader } from '../../../src/records/batch-header.ts'
+import { faultsIn, makeBatch, whenDurable } from '../support.ts'
+import { HOME, isJournal, JournalFixture, LOSE_ALL } from './fixture.ts'
+
+const SEGMENT = `${HOME}/orders-0/00000000000000000000.log`
+const LARGE = 70_000
+
+async function started(...options: [config?: object, journal?: object]) {
+  const fixture = new JournalFixture('journal', ...options)
+  return fixture.run(fixture.start())
+}
+
+const textOf = (fixture: JournalFixture, name: string) =>
+  Buffer.from(fixture.node.disk.contents(`${HOME}/${name}`)!).toString()
+
+describe('Group commit', () => {
+  it('D1: acknowledges writes of all logs without syncing their segments, and restores them after a power cut', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round())
+    const syncs = await fixture.syncsOf(() => fixture.round(5))
+    expect(syncs.filter((path) => !isJournal(path))).toEqual([])
+    expect(syncs.length).toBeLessThanOrEqual(2 * 5)
+    expect(fixture.models.map(({ log }) => log.pendingBytes)).toEqual([0, 0, 0])
+    await fixture.checkAfterPowerCut()
+    expect(fixture.manager.logs().map((log) => log.logEndOffset)).toEqual([14, 14, 14])
+  })
+
+  it.each([
+    ['the feature level does not allow it', {}, { isAllowed: () => false }],
+    ['its size is 0', {}, { bytesMax: 0 }],
+    ['few logs are active', {}, { activeLogsMin: 4 }],
+  ])('is not used if %s', async (_reason, config, journal) => {
+    const fixture = await started(config, journal)
+    await fixture.run(fixture.round(3))
+    expect(fixture.journalFiles()).toEqual([])
+    expect(textOf(fixture, 'meta.properties')).toContain('version=1')
+    await fixture.checkAfterPowerCut()
+  })
+
+  it('D1 ST-6: is not used for the first write of a segment, whose name is not synced yet', async () => {
+    const fixture = await started()
+    await fixture.checkAfterPowerCut()
+  })
+
+  it('is not used for os durability', async () => {
+    const fixture = await started({ durability: 'os', flushMessages: 1 })
+    await fixture.run(fixture.round(3))
+    expect(fixture.journalFiles()).toEqual([])
+  })
+
+  it('D1: a small write waits for the sync of a large write before it', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round())
+    const { disk } = fixture.node
+    disk.latency = { ...disk.latency, sync: [500, 500] }
+    fixture.append(0, LARGE)
+    await fixture.run(fixture.sleep(5))
+    disk.latency = { ...disk.latency, sync: [1, 1] }
+    fixture.append(0)
+    await fixture.run(fixture.sleep(50))
+    expect(fixture.models[0].acknowledgedEnd).toBe(4)
+    await fixture.run(fixture.settle())
+    expect(disk.contents(`${HOME}/${fixture.journalFiles()[0]}`)!.length).toBeLessThan(LARGE)
+    await fixture.checkAfterPowerCut()
+  })
+
+  it('S1 D1: stays within its bound, and removes a file only after its logs have synced', async () => {
+    const fixture = await started({}, { bytesMax: 8192 })
+    const seen = new Set<string>()
+    for (let round = 0; round < 30; round++) {
+      for (const partition of [0, 1, 2]) fixture.append(partition, 400)
+      await fixture.run(fixture.settle())
+      const names = fixture.journalFiles()
+      for (const name of names) seen.add(name)
+      const sizes = names.map((name) => fixture.node.disk.contents(`${HOME}/${name}`)!.length)
+      expect(sizes.reduce((sum, size) => sum + size, 0)).toBeLessThanOrEqual(8192 + 200)
+    }
+    expect(seen.size).toBeGreaterThan(3)
+    await fixture.checkAfterPowerCut()
+  })
+
+  it('is empty after a checkpoint and after a clean stop, and only then lets older releases in', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round())
+    await fixture.run(fixture.manager.checkpoint())
+    expect(fixture.journalFiles()).toEqual([])
+    await fixture.run(fixture.round())
+    expect(fixture.journalFiles()).toHaveLength(1)
+    expect(textOf(fixture, 'meta.properties')).toContain('version=2')
+    await fixture.run(fixture.manager.close())
+    fixture.node.powerCut(LOSE_ALL)
+    expect(fixture.journalFiles()).toEqual([])
+    expect(textOf(fixture, 'meta.properties')).toContain('version=1')
+    await fixture.check()
+    expect(fixture.manager.wasClosedCleanly).toBe(true)
+  })
+
+  it('D1 ST-8: acknowledges nothing that found no space in the journal before the segment is synced', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round())
+    const { disk } = fixture.node
+    disk.onOperation = (_number, kind, path) => {
+      if (kind === 'append') disk.freeBytes = isJournal(path) ? 30 : 2 ** 40
+    }
+    fixture.append(0)
+    await fixture.run(fixture.settle())
+    expect(fixture.models[0].acknowledgedEnd).toBe(6)
+    disk.onOperation = () => undefined
+    disk.freeBytes = 2 ** 40
+    await fixture.checkAfterPowerCut()
+  })
+
+  it('D4 ST-7: a failed sync of the journal acknowledges nothing and takes the directory offline', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round())
+    fixture.node.disk.fail({ kind: 'sync', path: isJournal })
+    await fixture.run(fixture.round())
+    expect(fixture.manager.failure?.code).toBe('LOG_DIRECTORY_FAILED')
+    expect(fixture.models.map(({ acknowledgedEnd }) => acknowledgedEnd)).toEqual([4, 4, 4])
+    await expect(fixture.run(fixture.manager.close())).rejects.toMatchObject({
+      code: 'LOG_NOT_CLOSED_CLEANLY',
+    })
+    await fixture.checkAfterPowerCut()
+  })
+})
+
+describe('Replay', () => {
+  it('D2: does not restore truncated records', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round(3))
+    await fixture.run(fixture.truncate(0, 4))
+    await fixture.checkAfterPowerCut()
+    expect(fixture.manager.get('orders', 0)!.logEndOffset).toBe(4)
+  })
+
+  it('D1: a truncation syncs the records that it keeps before it revokes their entries', async () => {
+    const fixture = await started()
+    const { node, simulation } = fixture
+    await fixture.run(fixture.round(3))
+    node.disk.onOperation = (_number, kind) => void (kind === 'truncate' && node.powerCut(LOSE_ALL))
+    void fixture.truncate(0, 6)
+    await simulation.runUntil(() => !node.isUp)
+    node.disk.onOperation = () => undefined
+    await fixture.check()
+  })
+
+  it('D2: does not restore records to a log that was reset', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round(3))
+    const [model] = fixture.models
+    await fixture.run(model.cut(0, () => model.log.truncateFullyAndStartAt(4)))
+    await fixture.checkAfterPowerCut()
+    expect(fixture.manager.get('orders', 0)!.logEndOffset).toBe(4)
+  })
+
+  it('D2 RP-21: does not give a recreated log the records of its predecessor', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round(3))
+    await fixture.run(fixture.recreate(0))
+    await fixture.run(fixture.round())
+    await fixture.checkAfterPowerCut()
+    expect(fixture.manager.get('orders', 0)!.logEndOffset).toBe(2)
+  })
+
+  it('D2 ST-8: a truncation succeeds on a full disk, by emptying the journal', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round(3))
+    fixture.node.disk.freeBytes = 0
+    await fixture.run(fixture.truncate(0, 4))
+    fixture.node.disk.freeBytes = 2 ** 40
+    await fixture.checkAfterPowerCut()
+  })
+
+  it('D1: is never needed for a closed segment', async () => {
+    const fixture = await started({ segmentBytes: 400 })
+    const missing: number[] = []
+    fixture.node.disk.onOperation = (_number, kind, path) => {
+      const first = fixture.node.disk.find(SEGMENT)
+      const isNext = kind === 'append' && /orders-0\/\d+\.log$/.test(path) && path !== SEGMENT
+      if (isNext && first?.kind === 'file') missing.push(first.live.size - first.durable.size)
+    }
+    await fixture.run(fixture.round(4))
+    expect([...new Set(missing)]).toEqual([0])
+  })
+
+  it('TX-5: restores producer state and leader epochs, also for records below the log start offset', async () => {
+    const fixture = await started()
+    const { log } = fixture.models[0]
+    const send = (target: typeof log, epoch: number) => {
+      const batch = makeBatch({ producerId: 7, baseSequence: 0, records: 2 })
+      return target.appendAsLeader(batch, readBatchHeader(batch), epoch)
+    }
+    send(log, 3)
+    await fixture.run(whenDurable(log, 4))
+    log.startEpoch(5, 4)
+    await fixture.run(log.deleteRecordsBefore(4))
+    await fixture.run(fixture.sleep(50))
+    fixture.node.powerCut(LOSE_ALL)
+    fixture.node.restart()
+    const again = (await fixture.run(fixture.open())).get('orders', 0)!
+    expect([again.logStartOffset, again.logEndOffset, again.latestEpoch]).toEqual([4, 4, 5])
+    expect(send(again, 5)).toMatchObject({ kind: 'duplicate', baseOffset: 2 })
+  })
+
+  it('D1: leaves compacted segments as they are', async () => {
+    const config = {
+      segmentBytes: 300,
+      isCompacted: true,
+      deletesOldSegments: false,
+      minCleanableDirtyRatio: 0,
+    }
+    const fixture = await started(config)
+    await fixture.run(fixture.round(6))
+    await fixture.run(fixture.sleep(100))
+    expect(await fixture.run(fixture.manager.compact())).toBeGreaterThan(0)
+    await fixture.run(fixture.round())
+    expect(fixture.journalFiles()).toHaveLength(1)
+    await fixture.checkAfterPowerCut()
+  })
+
+  it('D1: keeps the entries of a log that cannot be read until it can', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round(3))
+    fixture.node.powerCut(LOSE_ALL)
+    const heal = fixture.node.disk.fail({ kind: 'read', path: (path) => path === SEGMENT, isSticky: true })
+    fixture.node.restart()
+    await fixture.run(fixture.open())
+    expect([...fixture.manager.quarantined.keys()]).toEqual(['orders-0'])
+    expect(fixture.journalFiles()).toEqual([])
+    await fixture.run(fixture.manager.close())
+    expect(textOf(fixture, 'meta.properties')).toContain('version=2')
+    heal()
+    await fixture.checkAfterPowerCut()
+    expect(fixture.node.disk.find(`${HOME}/orders-0/${SAVED_JOURNAL}`)).toBeNull()
+  })
+
+  it('D1: fails the startup if the journal cannot be read, and leaves it for the next one', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round(3))
+    fixture.node.powerCut(LOSE_ALL)
+    fixture.node.disk.fail({ kind: 'read', path: isJournal, after: 2 })
+    fixture.node.restart()
+    await expect(fixture.run(fixture.open())).rejects.toMatchObject({ code: 'FILE_UNREADABLE' })
+    await fixture.checkAfterPowerCut()
+  })
+
+  it('D2: a flipped bit anywhere in the journal never harms what the segments hold', async () => {
+    for (let position = 0; ; position += 67) {
+      const fixture = await started()
+      await fixture.run(fixture.round(2))
+      await fixture.run(fixture.truncate(0, 2))
+      fixture.append(0, LARGE)
+      await fixture.run(fixture.round())
+      const path = `${HOME}/${fixture.journalFiles()[0]}`
+      if (position >= fixture.node.disk.contents(path)!.length) break
+      fixture.node.crash()
+      fixture.node.disk.flipBit(path, position, position % 8)
+      await fixture.check()
+    }
+  })
+
+  it('is announced by verify for each log that needs it', async () => {
+    const fixture = await started()
+    await fixture.run(fixture.round(3))
+    fixture.node.powerCut(LOSE_ALL)
+    const faults = await fixture.run(faultsIn(fixture.node.restart(), HOME))
+    expect(faults).toMatchObject([
+      { severity: 'unfinished', path: `${HOME}/${fixture.journalFiles()[0]}` },
+      ...[0, 1, 2].map((partition) => ({
+        severity: 'unfinished',
+        path: `${HOME}/orders-${partition}`,
+        fault: expect.stringContaining('Offsets 2 to 7 are only in the journal'),
+      })),
+    ])
+  })
+})
