@@ -37,7 +37,7 @@ import { answerHttp } from './http/http-endpoint.ts'
 import { Certificates } from './network/certificates.ts'
 import { Listeners } from './network/listeners.ts'
 import type { BoundListener } from './network/listeners.ts'
-import { receivesValidatedBatches, toUpkeep } from './config/log-settings.ts'
+import { receivesValidatedBatches, toJournalOptions, toUpkeep } from './config/log-settings.ts'
 import { BrokerCounters, renderMetrics } from './http/metrics.ts'
 import type { ScrapeSample } from './http/scrape-sampler.ts'
 import { describeReplicasBehind } from './partitions/replicas-behind.ts'
@@ -106,6 +106,7 @@ export class Broker {
         clusterId: config.clusterId === '' ? null : config.clusterId,
         isUnused: () => isUnusedDirectory(files, directory),
         ...toUpkeep(config),
+        journal: toJournalOptions(config, () => broker?.image ?? null),
         receivesValidatedBatches: (log) =>
           broker !== null && receivesValidatedBatches(broker.image, config.nodeId, log),
         highWatermarkOf: (log) =>

@@ -21,6 +21,8 @@ export const VersionLevel = {
   SECURITY: 2,
   /** Transactional batches, markers, transaction state and pending offsets. */
   TRANSACTIONS: 2,
+  /** The write-ahead journal of a data directory. */
+  JOURNAL: 2,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

@@ -47,6 +47,8 @@ const SETTINGS = {
   'log.segment.bytes': '131072',
   'log.index.interval.bytes': '1024',
   'log.flush.offset.checkpoint.interval.ms': '200',
+  'log.journal.min.partitions': '1',
+  'log.journal.bytes': '262144',
   'log.cleaner.backoff.ms': '500',
   'transaction.state.log.num.partitions': '2',
   'offsets.topic.num.partitions': '2',

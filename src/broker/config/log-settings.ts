@@ -3,6 +3,7 @@
  */
 import { DEFAULT_LOG_CONFIG, SEGMENT_BYTES_MAX } from '../../log/log-config.ts'
 import type { LogConfig } from '../../log/log-config.ts'
+import type { JournalOptions } from '../../log/journal/journal.ts'
 import type { LogManagerOptions } from '../../log/manager/log-manager-options.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { BrokerConfig } from './broker-config.ts'
@@ -53,6 +54,18 @@ export function toUpkeep(broker: BrokerConfig): Pick<LogManagerOptions, Upkeep> 
     cleanerIntervalMs,
     cleanerMapBytes,
     cleanerBytesPerSecond,
+  }
+}
+
+/** @param image - Null until the broker has started. */
+export function toJournalOptions(broker: BrokerConfig, image: () => ClusterImage | null): JournalOptions {
+  return {
+    bytesMax: broker.journalBytes,
+    activeLogsMin: broker.journalMinPartitions,
+    isAllowed: () => {
+      const current = image()
+      return current !== null && isVersionFinalized(current, VersionLevel.JOURNAL)
+    },
   }
 }
 

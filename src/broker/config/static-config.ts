@@ -248,6 +248,21 @@ export const staticConfigShape = {
     update: 'read-only',
     documentation: 'Memory that caches the newest batches of all partitions.',
   }),
+  journalBytes: longConfig({
+    name: 'log.journal.bytes',
+    min: 0,
+    fallback: String(512 * MIB),
+    update: 'read-only',
+    documentation: 'Maximum size of the journal, in which partitions share one sync. 0 disables it.',
+  }),
+  journalMinPartitions: longConfig({
+    name: 'log.journal.min.partitions',
+    min: 1,
+    fallback: '4',
+    update: 'read-only',
+    documentation:
+      'The journal is used while at least this many partitions of the broker receive small writes.',
+  }),
   retentionCheckMs: longConfig({
     name: 'log.retention.check.interval.ms',
     min: 100,

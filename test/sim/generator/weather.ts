@@ -60,7 +60,7 @@ export function drawWeather(random: Prng, { faults: known, groupChance = 0.2 }: 
   const replicationFactor = anyOf(random, [2, 3, 3, brokers])
   const faults = drawKinds(random, known)
   const everyMs = anyOf(random, [[28, 330], [110, 820], [280, 1650]] as const) // prettier-ignore
-  return {
+  const weather: Weather = {
     brokers,
     replicationFactor,
     minIsr: Math.min(replicationFactor, anyOf(random, [1, 2, 2])),
@@ -94,6 +94,15 @@ export function drawWeather(random: Prng, { faults: known, groupChance = 0.2 }: 
     newcomersAtMs: Array.from({ length: random.below(3) }, () => random.between(0, STORM_MS)),
     batchBytesMax: anyOf(random, [1_000_000, 300]),
     founders: random.chance(0.2) ? 1 : brokers,
+  }
+  return { ...weather, settings: { ...weather.settings, ...drawJournal(random) } }
+}
+
+/** Runs have few partitions, so most lower the threshold. A small journal changes files often and fills up. */
+function drawJournal(random: Prng): Settings {
+  return {
+    'log.journal.min.partitions': String(anyOf(random, [1, 1, 1, 4])),
+    'log.journal.bytes': String(anyOf(random, [0, 4096, 65_536, 2 ** 29, 2 ** 29])),
   }
 }
 
