@@ -21,6 +21,7 @@ const SOURCES = [
   'tsconfig.build.json',
   'vite.node.config.ts',
   'vite.browser.config.ts',
+  'vite.console.config.ts',
 ]
 const COMMAND = join('dist', 'cli', 'main.js')
 
@@ -29,6 +30,7 @@ const STEPS = {
   modules: { outputs: ['dist/src', 'dist/cli', 'dist/bench'], except: COMMAND, run: compile },
   node: { outputs: ['dist/lib', COMMAND], run: () => bundle('vite.node.config.ts') },
   browser: { outputs: ['dist/browser'], run: () => bundle('vite.browser.config.ts') },
+  console: { outputs: ['dist/console'], run: () => bundle('vite.console.config.ts') },
   commonjs: { outputs: ['dist/cjs'], run: () => bundle('vite.node.config.ts', 'commonjs') },
   ws: { outputs: ['dist/ws'], run: () => bundle('vite.node.config.ts', 'ws') },
 }

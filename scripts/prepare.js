@@ -53,8 +53,8 @@ const isGlobal = env.npm_config_global === 'true' || env.npm_config_location ===
 if (isGitInstall && isGlobal) repairGlobalGitInstall()
 
 if (isGitInstall || hasBuildTools()) {
-  // `npx millrace` in a clone also runs this hook, and needs only the command.
-  node('scripts/build.js', ...(env.npm_command === 'exec' && !isGitInstall ? ['node'] : []))
+  // `npx millrace` in a clone also runs this hook, and needs only the command and the console that it serves.
+  node('scripts/build.js', ...(env.npm_command === 'exec' && !isGitInstall ? ['node', 'console'] : []))
 } else if (!existsSync(join(ROOT, 'dist/cli/main.js'))) {
   // Not a failure: an image build may run `npm ci --omit=dev` and copy dist/ in afterwards.
   console.warn(

@@ -14,7 +14,7 @@ const files = new Map(
         (name) => `${folder}/${name}`,
       ),
     )
-    .filter((path) => path.endsWith('.ts') && !path.includes('node_modules'))
+    .filter((path) => /\.tsx?$/.test(path) && !path.includes('node_modules'))
     .sort()
     .map((path) => [path, readFileSync(join(root, path), 'utf8')]),
 )

@@ -3,7 +3,7 @@
  * what to try next.
  */
 import { resolve } from 'node:path'
-import type { Broker, ConfigSources } from '../../src/index.ts'
+import type { Broker, BrokerConfig, ConfigSources } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import type { ClusterPlace } from './start-cluster.ts'
 import type { ClientAccess } from './start-secure.ts'
@@ -31,6 +31,8 @@ export interface Place {
     /** For WebSocket clients; null for a listener without. */
     readonly url: string | null
   }[]
+  /** The web console; null if it is off or no listener serves it. */
+  readonly consoleUrl: string | null
   /** Null when everything is in memory. */
   readonly dataDirectory: string | null
   /** Default of new topics: `disk`, `os` or `memory`. */
@@ -66,9 +68,20 @@ export async function describePlace(
             : `${scheme}://${address}${config.webSocketPath === '/' ? '' : config.webSocketPath}`,
       }
     }),
+    consoleUrl: findConsoleUrl(broker, config),
     dataDirectory: isEphemeral ? null : resolve(config.dataDirectory),
     durability: isEphemeral ? 'memory' : durability,
   }
+}
+
+function findConsoleUrl({ listeners }: Broker, config: BrokerConfig): string | null {
+  const spec = config.listeners.find(
+    ({ protocol, isController }) => protocol !== 'kafka' && isController !== true,
+  )
+  const listener = listeners.find(({ name }) => name === spec?.name)
+  if (config.consoleMode === 'off' || listener === undefined) return null
+  const scheme = listener.securityProtocol?.endsWith('SSL') === true ? 'https' : 'http'
+  return `${scheme}://${reachable(listener.host)}:${listener.port}/`
 }
 
 /** An address of this machine that leads to `host`. */
@@ -116,7 +129,8 @@ export async function printPlace({ out }: Context, place: Place, access?: Client
     if (bootstrap !== null) await row('Kafka', out.style('green', bootstrap))
     if (url !== null) await row('WebSocket', out.style('green', url))
   }
-  const { dataDirectory, durability } = place
+  const { consoleUrl, dataDirectory, durability } = place
+  if (consoleUrl !== null) await row('Console', out.style('green', consoleUrl))
   await row('Data', dataDirectory ?? 'in memory, gone when it stops')
   if (dataDirectory !== null)
     await row('Durability', `${durability}: ${DURABILITY_MEANINGS.get(durability) ?? ''}`)
@@ -151,6 +165,8 @@ export async function printClusterPlace(
   await out.line()
   if (bootstrap !== '') await row('Kafka', out.style('green', bootstrap))
   for (const { url } of listeners) if (url !== null) await row('WebSocket', out.style('green', url))
+  const consoleUrl = brokers[0]?.consoleUrl ?? null
+  if (consoleUrl !== null) await row('Console', out.style('green', consoleUrl))
   await row('Data', resolve(dataDirectory))
   const durability = brokers[0]?.durability ?? 'disk'
   await row(

@@ -119,6 +119,8 @@ export interface ListenOptions {
    * request without `Origin` does not come from a page.
    */
   readonly origins: readonly string[]
+  /** Admits further pages. Called only if the `Host` header names this port; see `hosts`. */
+  readonly isOwnOrigin?: (origin: string, host: string) => boolean
   /**
    * Host names by which a web page may address this port, beside `localhost`, `host` and IP addresses. A page that names
    * another was led here by its own name server (DNS rebinding).
@@ -206,7 +208,7 @@ export interface HttpRequest {
 export interface HttpResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
-  readonly body: string
+  readonly body: string | Uint8Array
 }
 
 export type NetworkErrorCode =

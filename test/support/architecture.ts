@@ -9,6 +9,7 @@ import { posix } from 'node:path'
 import ts from 'typescript'
 import {
   BROWSER_FOLDERS,
+  CONSOLE_PACKAGES,
   ENTRY_POINTS,
   findFolder,
   NODE_FOLDERS,
@@ -61,9 +62,9 @@ const under = (path: string, folders: readonly string[]): boolean =>
 const isSource = (file: SourceText): boolean => !file.path.startsWith('test/')
 /** Describes a package that has no types of its own: it says what is there, not how we would have it. */
 const isDeclaration = ({ path }: SourceText): boolean => path.endsWith('.d.ts')
-/** Must be deterministic: everything in `src/` but the adapters to the real world. */
+/** Must be deterministic: everything in `src/` but the adapters to the real world and the console's page. */
 const isPure = ({ path }: SourceText): boolean =>
-  path.startsWith('src/') && !under(path, ['src/env/node/', 'src/env/browser/'])
+  path.startsWith('src/') && !under(path, ['src/env/node/', 'src/env/browser/', 'src/console/'])
 const isPureButSim = (file: SourceText): boolean => isPure(file) && !under(file.path, ['src/env/sim/'])
 /** The commands that run simulations, and real clusters, measure real time and have processes; their tests do not. */
 const isRunner = (path: string): boolean =>
@@ -307,7 +308,7 @@ function checkImports(file: SourceText, texts: ReadonlyMap<string, string>): Fin
   const owner = findFolder(file.path)
   return file.imports.flatMap(({ specifier, line, target, isReExport }) => {
     const finding = (message: string): Finding[] => [{ path: file.path, line, message }]
-    if (target !== null && target.endsWith('.ts') && !texts.has(target)) {
+    if (target !== null && /\.tsx?$/.test(target) && !texts.has(target)) {
       return finding(`${specifier} does not exist`)
     }
     if (!isSource(file)) return []
@@ -332,6 +333,7 @@ function checkPackage(path: string, specifier: string): string[] {
     return [`${specifier} is banned here; use a port of src/env, whose adapter lies in src/env/node`]
   }
   const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
+  if (CONSOLE_PACKAGES.includes(name) && under(path, ['src/console/'])) return []
   const doors = PEER_CLIENTS.includes(name) ? ['bench/peers/'] : PACKAGE_DOORS[name]
   if (doors === undefined)
     return [`${name} is no dependency of ours; see docs/decisions/0001-dependencies.md`]

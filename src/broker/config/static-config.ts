@@ -12,6 +12,7 @@ import { REGISTRATION_TEXT_LENGTH_MAX } from '../../metadata/limits.ts'
 import { VOTERS_MAX } from '../../raft/voter-set.ts'
 import { parseClientAddress } from '../network/client-addresses.ts'
 import type { ClientAddress } from '../network/client-addresses.ts'
+import { consoleSettingsShape } from './console-settings.ts'
 import { groupSettingsShape } from './group-settings.ts'
 import { transactionSettingsShape } from './transaction-settings.ts'
 import { parseListenerSpecs } from './listener-spec.ts'
@@ -356,4 +357,5 @@ export const staticConfigShape = {
   ...saslSettingsShape,
   ...authorizationSettingsShape,
   ...groupSettingsShape,
+  ...consoleSettingsShape,
 } as const

@@ -6,6 +6,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import type { ReadConsoleFile } from '../../env/console-files.ts'
 import { NetworkError } from '../../env/index.ts'
 import type {
   Clock,
@@ -16,6 +17,7 @@ import type {
   Logger,
   Network,
 } from '../../env/index.ts'
+import type { BrokerImage } from '../../metadata/cluster-image.ts'
 import type { ConnectionLimits } from '../../metadata/config-limits.ts'
 import { ByteBudget } from '../../rpc/byte-budget.ts'
 import { ServerChannel } from '../../rpc/server-channel.ts'
@@ -26,6 +28,8 @@ import { Authenticator, type AuthenticatorPorts } from '../authentication/authen
 import { HASHING_QUEUE_MAX, type UserCredentials } from '../authentication/credential-store.ts'
 import { authenticateHttp } from '../authentication/http-authentication.ts'
 import { SaslGate } from '../authentication/sasl-gate.ts'
+import { isConsoleOrigin } from '../http/console-origin.ts'
+import { respondWithConsole } from '../http/console-page.ts'
 import { overlapOf } from './pipelining.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { lacksClusterSecret } from '../config/security-checks.ts'
@@ -51,6 +55,10 @@ export interface ListenersOptions {
   readonly http: (request: HttpRequest, principal: Principal | null) => HttpResponse | Promise<HttpResponse>
   /** A user's SCRAM credentials in the current metadata. */
   readonly findCredentials: (user: string) => UserCredentials | undefined
+  /** Absent: the console is not served. */
+  readonly readConsoleFile?: ReadConsoleFile | undefined
+  /** The registered brokers, whose console pages may connect. */
+  readonly brokers?: () => Iterable<BrokerImage>
   /** Required for TLS listeners. Opened and closed with the listeners. */
   readonly certificates?: Certificates
   /** Takes connections of other nodes, from the first moment on; absent: none are let in. */
@@ -175,6 +183,7 @@ export class Listeners {
           tls,
           http: (request) => this.#respondToHttp(spec, request),
           origins: config.origins,
+          isOwnOrigin: (origin, host) => this.#isConsoleOrigin(spec, origin, host),
           takesPeers,
           hosts: [
             ...config.webSocketHosts,
@@ -213,6 +222,8 @@ export class Listeners {
     const { http } = this.#options
     const tlsUser = this.#tlsUserOf(spec, request)
     if (tlsUser === undefined) return { status: 403, headers: {}, body: '' }
+    const page = await this.#respondWithConsole(spec, request)
+    if (page !== null) return page
     const authenticator = this.#authenticators.get(spec.name)
     if (authenticator === undefined) return http(request, principalOf(tlsUser))
     // Until the metadata is current, a password that was replaced would still be accepted.
@@ -222,6 +233,31 @@ export class Listeners {
     if (principal === 'unavailable')
       return { status: 503, headers: {}, body: 'Cannot check the credentials at the moment; retry later\n' }
     return http(request, principal)
+  }
+
+  async #respondWithConsole(spec: ListenerSpec, request: HttpRequest): Promise<HttpResponse | null> {
+    const { config, readConsoleFile } = this.#options
+    if (config.consoleMode === 'off' || spec.isController === true || readConsoleFile === undefined)
+      return null
+    const settings = {
+      isReadOnly: config.consoleMode === 'read-only',
+      webSocketPath: config.webSocketPath,
+      mechanisms: [...(this.#authenticators.get(spec.name)?.mechanisms.keys() ?? [])],
+    }
+    return respondWithConsole(request, settings, readConsoleFile)
+  }
+
+  #isConsoleOrigin(spec: ListenerSpec, origin: string, host: string): boolean {
+    const { config, brokers } = this.#options
+    if (config.consoleMode === 'off') return false
+    const advertised = [...(brokers?.() ?? [])]
+      .flatMap(({ listeners }) => listeners)
+      .filter(({ name }) => name === spec.name)
+    return isConsoleOrigin(origin, {
+      usesTls: usesTls(spec),
+      host,
+      advertised: config.webSocketAddress === null ? advertised : [...advertised, config.webSocketAddress],
+    })
   }
 
   #accept(connection: Connection, spec: ListenerSpec, quota: ConnectionQuota): void {

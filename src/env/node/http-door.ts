@@ -89,10 +89,12 @@ function refusalOf(request: IncomingMessage, options: ListenOptions): string | n
   if (hasTooManyHeaders(request)) return TOO_MANY_HEADERS
   if (!options.protocols.includes('websocket')) return '404 Not Found'
   if (request.url !== (options.path ?? ROOT)) return '404 Not Found'
-  const { origin, host } = request.headers
+  const { origin, host = '' } = request.headers
   if (origin !== undefined) {
-    if (!options.origins.some((welcome) => isWelcome(origin, welcome))) return '403 Forbidden'
-    if (!isOurHost(host ?? '', options)) return '421 Misdirected Request'
+    const isOurs = isOurHost(host, options)
+    const isOwnPage = isOurs && options.isOwnOrigin?.(origin, host) === true
+    if (!isOwnPage && !options.origins.some((welcome) => isWelcome(origin, welcome))) return '403 Forbidden'
+    if (!isOurs) return '421 Misdirected Request'
   }
   return chosenProtocol(request, options) === null ? '400 Subprotocol kafka Required' : null
 }

@@ -1,0 +1,76 @@
+/** The brokers with their load and disks. */
+import { Badge, Progress } from '@mantine/core'
+import type { ReactNode } from 'react'
+import type { BrokerDescription, ClusterDescription } from '../../browser.ts'
+import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
+import type { Column } from '../ui/data-table.tsx'
+import { formatBytes, sumOf } from '../ui/format.ts'
+import { Empty, Panel } from '../ui/states.tsx'
+import { Name, Status } from '../ui/text.tsx'
+import { replicaLag } from './partitions.ts'
+import type { PartitionRow } from './partitions.ts'
+import { useDisks } from './queries.ts'
+import type { Disk } from './queries.ts'
+
+const NEARLY_FULL_PERCENT = 90
+
+interface Props {
+  readonly cluster: ClusterDescription
+  readonly partitions: readonly PartitionRow[]
+}
+
+export function BrokersPanel({ cluster, partitions }: Props): ReactNode {
+  const disks = useDisks()
+  const columns: Column<BrokerDescription>[] = [
+    {
+      title: 'Broker',
+      width: '180px',
+      cell: ({ id }) => (
+        <>
+          <Name text={`Broker ${id}`} to={['brokers', id]} />
+          {id === cluster.controllerId && <Badge>Controller</Badge>}
+        </>
+      ),
+    },
+    {
+      title: 'Status',
+      width: '90px',
+      cell: ({ isFenced }) => <Status tone={isFenced ? 'bad' : 'good'}>{isFenced ? 'Down' : 'Up'}</Status>,
+    },
+    nameColumn('Address', ({ host, port, rack }) => `${host}:${port}${rack === null ? '' : ` (${rack})`}`),
+    numberColumn('Leaders', ({ id }) => partitions.filter(({ leader }) => leader === id).length),
+    numberColumn('Replicas', ({ id }) => partitions.filter(({ replicas }) => replicas.includes(id)).length),
+    numberColumn('Lag', ({ id }) => sumOf(partitions.map((row) => replicaLag(row, id)))),
+    numberColumn('Stored', ({ id }) => disks?.get(id)?.logBytes ?? null, formatBytes),
+    { title: 'Disk', width: 'minmax(200px, 1.6fr)', cell: ({ id }) => <DiskBar disk={disks?.get(id)} /> },
+  ]
+  return (
+    <Panel title="Brokers">
+      <DataTable
+        label="Brokers"
+        rows={cluster.brokers}
+        columns={columns}
+        keyOf={({ id }) => id}
+        empty={<Empty title="No brokers" />}
+      />
+    </Panel>
+  )
+}
+
+function DiskBar({ disk }: { readonly disk: Disk | undefined }): ReactNode {
+  const { totalBytes = null, usableBytes = null } = disk ?? {}
+  if (totalBytes === null || usableBytes === null || totalBytes === 0) return formatBytes(null)
+  const percent = Math.round(100 * (1 - usableBytes / totalBytes))
+  return (
+    <>
+      <Progress
+        value={percent}
+        color={percent >= NEARLY_FULL_PERCENT ? 'red' : 'blue'}
+        size="sm"
+        w={70}
+        aria-label="Disk used"
+      />
+      <span className="dimmed">{formatBytes(usableBytes)} free</span>
+    </>
+  )
+}

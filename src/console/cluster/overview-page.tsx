@@ -1,0 +1,105 @@
+/** The first page: health, throughput, the replica map, brokers and the metadata quorum. */
+import { Alert } from '@mantine/core'
+import { TriangleAlert } from 'lucide-react'
+import type { ReactNode } from 'react'
+import type { ClusterDescription, TopicDescription } from '../../browser.ts'
+import { counted, formatBytes, formatCount, sumOf, visible } from '../ui/format.ts'
+import { Loaded, Page } from '../ui/states.tsx'
+import { Stat } from '../ui/text.tsx'
+import { TimeChart } from '../ui/time-chart.tsx'
+import { BrokersPanel } from './brokers-panel.tsx'
+import { hasProblem, partitionRows } from './partitions.ts'
+import { useCluster, useDisks, useTopics, useUsage } from './queries.ts'
+import { QuorumPanel } from './quorum-panel.tsx'
+import { ReplicaMap } from './replica-map.tsx'
+import { useFindings } from './use-findings.ts'
+
+const TONES = { Healthy: 'good', Degraded: 'warn', Unavailable: 'bad', Unknown: 'neutral' } as const
+
+export function OverviewPage(): ReactNode {
+  const cluster = useCluster()
+  const topics = useTopics()
+  return (
+    <Page
+      title="Overview"
+      actions={
+        cluster.data && (
+          <span className="dimmed">
+            Cluster <span className="mono">{cluster.data.clusterId}</span>
+          </span>
+        )
+      }
+    >
+      <Loaded query={cluster}>
+        {(described) => (
+          <Loaded query={topics}>{(all) => <Overview cluster={described} topics={all} />}</Loaded>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+interface Props {
+  readonly cluster: ClusterDescription
+  readonly topics: readonly TopicDescription[]
+}
+
+function Overview({ cluster, topics }: Props): ReactNode {
+  const usage = useUsage('', topics).data
+  const partitions = partitionRows(topics, usage)
+  const findings = useFindings(cluster, partitions)
+  const disks = [...(useDisks()?.values() ?? [])]
+  const status = useCluster().isError ? 'Unknown' : (findings[0]?.status ?? 'Healthy')
+  const liveCount = cluster.brokers.filter(({ isFenced }) => !isFenced).length
+  const problemCount = partitions.filter(hasProblem).length
+  const internalCount = topics.filter(({ isInternal }) => isInternal).length
+  const summary = findings.length === 0 ? 'No problems found' : counted(findings.length, 'problem')
+  return (
+    <>
+      <div className="stats">
+        <Stat label="Health" tone={TONES[status]} detail={status === 'Unknown' ? 'Not connected' : summary}>
+          {status}
+        </Stat>
+        <Stat
+          label="Brokers up"
+          detail={
+            cluster.controllerId === null ? 'No controller' : `Controller: broker ${cluster.controllerId}`
+          }
+        >
+          {liveCount} of {cluster.brokers.length}
+        </Stat>
+        <Stat label="Topics" detail={`and ${internalCount} internal`}>
+          {formatCount(topics.length - internalCount)}
+        </Stat>
+        <Stat
+          label="Partitions"
+          detail={problemCount === 0 ? 'All in sync' : `${formatCount(problemCount)} under-replicated`}
+        >
+          {formatCount(partitions.length)}
+        </Stat>
+        <Stat label="Stored" detail="All replicas on live brokers">
+          {formatBytes(sumOf(disks.map(({ logBytes }) => logBytes)))}
+        </Stat>
+      </div>
+      {status !== 'Unknown' && findings.length > 0 && (
+        <Alert color={status === 'Degraded' ? 'yellow' : 'red'} icon={<TriangleAlert size={18} />} py="sm">
+          {findings.map(({ message }) => (
+            <div key={message}>{visible(message)}</div>
+          ))}
+        </Alert>
+      )}
+      <div className="columns">
+        <TimeChart title="Records written per second" samples={usage?.recordRates ?? []} />
+        <TimeChart
+          title="Bytes written per second"
+          samples={usage?.byteRates ?? []}
+          format={formatBytes}
+          formatTick={formatBytes}
+        />
+      </div>
+      <ReplicaMap brokers={cluster.brokers} partitions={partitions} />
+      <BrokersPanel cluster={cluster} partitions={partitions} />
+      <QuorumPanel />
+    </>
+  )
+}

@@ -1,0 +1,90 @@
+/** Polls the cluster's state. The queries are separate, so that one that waits for a dead broker delays no other. */
+import { useQuery } from '@tanstack/react-query'
+import type { UseQueryResult } from '@tanstack/react-query'
+import type {
+  ClusterDescription,
+  LogDirDescription,
+  QuorumDescription,
+  TopicDescription,
+} from '../../browser.ts'
+import { READ, useSession } from '../session/session.ts'
+import { sumOf } from '../ui/format.ts'
+import { nextUsage } from './usage.ts'
+import type { Usage } from './usage.ts'
+
+export interface Disk {
+  readonly totalBytes: number | null
+  readonly usableBytes: number | null
+  readonly logBytes: number | null
+}
+
+const DISK_POLL_MS = 10_000
+
+/** Also serves as the heartbeat of the connection. */
+export function useCluster(): UseQueryResult<ClusterDescription> {
+  const { admin } = useSession()
+  return useQuery({
+    queryKey: ['cluster'],
+    queryFn: () => admin.describeCluster(READ),
+    staleTime: 1000,
+    retryOnMount: false,
+  })
+}
+
+export function useTopics(): UseQueryResult<TopicDescription[]> {
+  const { admin } = useSession()
+  return useQuery({ queryKey: ['topics'], queryFn: () => admin.describeTopics(null, READ) })
+}
+
+export function useQuorum(): UseQueryResult<QuorumDescription> {
+  const { admin } = useSession()
+  return useQuery({ queryKey: ['quorum'], queryFn: () => admin.describeQuorum(READ) })
+}
+
+/** By broker ID. A broker that does not respond or does not permit the request is absent. */
+export function useDisks(): ReadonlyMap<number, Disk> | undefined {
+  const { admin } = useSession()
+  const ids =
+    useCluster()
+      .data?.brokers.filter(({ isFenced }) => !isFenced)
+      .map(({ id }) => id) ?? []
+  return useQuery({
+    queryKey: ['disks', ids],
+    refetchInterval: DISK_POLL_MS,
+    queryFn: async () => {
+      const results = await Promise.allSettled(ids.map((id) => admin.describeLogDirs([id], READ)))
+      const directories = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+      return new Map(directories.map((directory) => [directory.brokerId, diskOf(directory)]))
+    },
+  }).data
+}
+
+/** @param scope - Names the set of topics, whose samples are compared with each other. */
+export function useUsage(
+  scope: string,
+  topics: readonly TopicDescription[] | undefined,
+): UseQueryResult<Usage> {
+  const { admin, queries } = useSession()
+  const queryKey = ['usage', scope]
+  return useQuery({
+    queryKey,
+    enabled: topics !== undefined,
+    structuralSharing: false,
+    queryFn: async () => {
+      const led = topics!.flatMap(({ name, partitions }) =>
+        partitions
+          .filter(({ leader }) => leader !== null)
+          .map(({ partition }) => ({ topic: name, partition })),
+      )
+      const [[ranges, timeMs], replicas] = await Promise.all([
+        admin.listOffsetRanges(led, READ).then((found) => [found, Date.now()] as const),
+        admin.describeReplicas(topics!, READ),
+      ])
+      return nextUsage(queries.getQueryData<Usage>(queryKey), { topics: topics!, ranges, replicas, timeMs })
+    },
+  })
+}
+
+function diskOf({ totalBytes, usableBytes, partitions }: LogDirDescription): Disk {
+  return { totalBytes, usableBytes, logBytes: sumOf(partitions.map(({ sizeBytes }) => sizeBytes)) ?? 0 }
+}

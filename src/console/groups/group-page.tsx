@@ -1,0 +1,132 @@
+/** One consumer group: its lag over time, members and offsets. */
+import { useQuery } from '@tanstack/react-query'
+import { History, Trash2 } from 'lucide-react'
+import type { ReactNode } from 'react'
+import type { GroupDescription, GroupMember } from '../../browser.ts'
+import { READ, useSession } from '../session/session.ts'
+import { navigate } from '../shell/route.ts'
+import { Action, ConfirmForm } from '../ui/action.tsx'
+import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
+import type { Column } from '../ui/data-table.tsx'
+import { formatCount, sumOf } from '../ui/format.ts'
+import { withSample } from '../ui/history.ts'
+import type { Sample } from '../ui/history.ts'
+import { Empty, Loaded, Page, Panel } from '../ui/states.tsx'
+import { Name, Stat, StateBadge } from '../ui/text.tsx'
+import { TimeChart } from '../ui/time-chart.tsx'
+import { partitionKey, readGroupPartitions } from './group-lag.ts'
+import type { GroupPartition } from './group-lag.ts'
+import { ResetForm } from './reset-form.tsx'
+
+interface GroupView {
+  readonly group: GroupDescription
+  readonly partitions: readonly GroupPartition[]
+  readonly lags: readonly Sample[]
+}
+
+const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
+  nameColumn('Client', ({ clientId }) => clientId),
+  nameColumn('Member', ({ instanceId, memberId }) => instanceId ?? memberId),
+  nameColumn('Host', ({ clientHost }) => clientHost.replace(/^\//, '')),
+  nameColumn('Assignment', ({ assignment }) =>
+    (assignment ?? []).map(({ topic, partition }) => `${topic}-${partition}`).join(', '),
+  ),
+  numberColumn('Partitions', ({ assignment }) => assignment?.length ?? null),
+]
+
+export function GroupPage({ groupId }: { readonly groupId: string }): ReactNode {
+  const { admin, queries } = useSession()
+  const queryKey = ['group', groupId]
+  const query = useQuery({
+    queryKey,
+    queryFn: async (): Promise<GroupView> => {
+      const groups = await admin.describeGroups([groupId], READ)
+      const [partitions = []] = await readGroupPartitions(admin, groups)
+      const lag = sumOf(partitions.map((one) => one.lag))
+      return {
+        group: groups[0]!,
+        partitions,
+        lags: withSample(queries.getQueryData<GroupView>(queryKey)?.lags, Date.now(), lag),
+      }
+    },
+  })
+  const remove = async (): Promise<string> => {
+    await admin.deleteGroups([groupId])
+    navigate('groups')
+    return `Deleted group ${groupId}`
+  }
+  const { data } = query
+  const actions = data && (
+    <>
+      <Action label="Delete group" icon={Trash2}>
+        <ConfirmForm
+          submit="Delete"
+          run={remove}
+        >{`This permanently deletes the committed offsets of ${groupId}. The group must have no members.`}</ConfirmForm>
+      </Action>
+      <Action label="Reset offsets" icon={History} look="primary" isWide>
+        <ResetForm group={data.group} partitions={data.partitions} />
+      </Action>
+    </>
+  )
+  return (
+    <Page
+      title={groupId}
+      parent={{ path: 'groups', label: 'Groups' }}
+      badge={<StateBadge state={data?.group.state ?? null} />}
+      actions={actions}
+    >
+      <Loaded query={query}>{(view) => <Details {...view} />}</Loaded>
+    </Page>
+  )
+}
+
+function Details({ group, partitions, lags }: GroupView): ReactNode {
+  const owners = new Map(
+    group.members.flatMap(({ assignment, clientId }) =>
+      (assignment ?? []).map((one) => [partitionKey(one), clientId]),
+    ),
+  )
+  const columns: Column<GroupPartition>[] = [
+    nameColumn('Topic', ({ topic }) => topic, 'topics'),
+    numberColumn('Partition', ({ partition }) => partition, String),
+    numberColumn('Committed', ({ committed }) => committed),
+    numberColumn('End offset', ({ endOffset }) => endOffset),
+    numberColumn('Lag', ({ lag }) => lag),
+    nameColumn('Client', (one) => owners.get(partitionKey(one)) ?? ''),
+  ]
+  return (
+    <>
+      <div className="stats">
+        <Stat label="Lag">{formatCount(lags.at(-1)?.value ?? null)}</Stat>
+        <Stat label="Members">{group.members.length}</Stat>
+        <Stat label="Protocol">{group.kind}</Stat>
+        <Stat label="Assignor">
+          <Name text={group.assignor ?? '–'} />
+        </Stat>
+        <Stat label="Coordinator">Broker {group.coordinator}</Stat>
+      </div>
+      <TimeChart title="Lag over time" samples={lags} />
+      <Panel title="Members">
+        <DataTable
+          label="Members"
+          rows={group.members}
+          columns={MEMBER_COLUMNS}
+          keyOf={({ memberId }) => memberId}
+          maxHeight="320px"
+          empty={<Empty title="No members">Offsets can be reset while no consumer is running.</Empty>}
+        />
+      </Panel>
+      <Panel title="Offsets">
+        <DataTable
+          label="Offsets"
+          rows={partitions}
+          columns={columns}
+          keyOf={partitionKey}
+          maxHeight="480px"
+          empty={<Empty title="No committed offsets" />}
+        />
+      </Panel>
+    </>
+  )
+}

@@ -1,0 +1,85 @@
+/** The list of consumer groups. */
+import { useQuery } from '@tanstack/react-query'
+import type { ReactNode } from 'react'
+import type { Admin, GroupListing } from '../../browser.ts'
+import { describeEach } from '../session/describe-each.ts'
+import { READ, useSession } from '../session/session.ts'
+import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
+import type { Column } from '../ui/data-table.tsx'
+import { FilterInput, useFilter } from '../ui/filter-input.tsx'
+import { sumOf } from '../ui/format.ts'
+import { Empty, Loaded, Page } from '../ui/states.tsx'
+import { StateBadge } from '../ui/text.tsx'
+import { readGroupPartitions } from './group-lag.ts'
+
+interface Row extends GroupListing {
+  readonly memberCount: number | null
+  readonly topics: string
+  readonly lag: number | null
+}
+
+const COLUMNS: readonly Column<Row>[] = [
+  nameColumn('Group', ({ groupId }) => groupId, 'groups'),
+  {
+    title: 'State',
+    width: 'minmax(170px, 1fr)',
+    cell: ({ state }) => <StateBadge state={state} />,
+    sortBy: ({ state }) => state ?? '',
+  },
+  { title: 'Protocol', cell: ({ kind }) => kind },
+  nameColumn('Topics', ({ topics }) => topics),
+  numberColumn('Members', ({ memberCount }) => memberCount),
+  numberColumn('Lag', ({ lag }) => lag),
+]
+
+export function GroupsPage(): ReactNode {
+  const { admin } = useSession()
+  const query = useQuery({ queryKey: ['groups'], queryFn: () => readGroups(admin) })
+  const matches = useFilter()
+  return (
+    <Page title="Groups" actions={<FilterInput label="Filter groups or topics" />}>
+      <div className="panel">
+        <Loaded query={query}>
+          {(rows) => (
+            <DataTable
+              label="Groups"
+              rows={rows.filter(({ groupId, topics }) => matches(groupId, topics))}
+              columns={COLUMNS}
+              keyOf={({ groupId }) => groupId}
+              empty={
+                rows.length > 0 ? (
+                  <Empty title="No group matches the filter" />
+                ) : (
+                  <Empty title="No groups yet">
+                    A group appears when a consumer joins it or commits an offset.
+                  </Empty>
+                )
+              }
+            />
+          )}
+        </Loaded>
+      </div>
+    </Page>
+  )
+}
+
+async function readGroups(admin: Admin): Promise<Row[]> {
+  const listed = await admin.listGroups({ ...READ, kinds: ['classic', 'consumer'] })
+  const described = await describeEach(
+    listed.map(({ groupId }) => groupId),
+    (ids) => admin.describeGroups(ids, READ),
+  )
+  const partitions = await readGroupPartitions(admin, described)
+  const details = new Map(
+    described.map(({ groupId, members }, index) => [groupId, { members, partitions: partitions[index]! }]),
+  )
+  return listed.map((group) => {
+    const found = details.get(group.groupId)
+    return {
+      ...group,
+      memberCount: found?.members.length ?? null,
+      topics: [...new Set(found?.partitions.map(({ topic }) => topic))].join(', '),
+      lag: sumOf(found?.partitions.map(({ lag }) => lag) ?? []),
+    }
+  })
+}

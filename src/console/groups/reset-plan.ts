@@ -1,0 +1,59 @@
+/** Works out a group's new offsets. A target outside a log moves to its nearest end. */
+import type { Admin, TopicPartition } from '../../browser.ts'
+import { READ } from '../session/session.ts'
+import { parseInteger, parseTime } from '../ui/input.ts'
+import type { GroupPartition } from './group-lag.ts'
+
+export type ResetKind = 'earliest' | 'latest' | 'time' | 'offset' | 'shift'
+
+export interface PlannedReset extends TopicPartition {
+  readonly committed: number | null
+  readonly offset: number
+  readonly lag: number
+}
+
+/** @param argument - The time, offset or shift as typed. A shift leaves out partitions without a committed offset. */
+export async function planReset(
+  admin: Admin,
+  partitions: readonly GroupPartition[],
+  kind: ResetKind,
+  argument: string,
+): Promise<PlannedReset[]> {
+  const targets = await targetsOf(admin, partitions, kind, argument)
+  return partitions.flatMap(({ topic, partition, committed, startOffset, endOffset }, index) => {
+    if (startOffset === null || endOffset === null)
+      throw new Error(`Cannot plan the reset: the leader of ${topic}-${partition} does not respond`)
+    const target = targets[index] ?? null
+    if (target === null) return []
+    const offset = Math.min(Math.max(target, startOffset), endOffset)
+    return [{ topic, partition, committed, offset, lag: endOffset - offset }]
+  })
+}
+
+async function targetsOf(
+  admin: Admin,
+  partitions: readonly GroupPartition[],
+  kind: ResetKind,
+  argument: string,
+): Promise<(number | null)[]> {
+  switch (kind) {
+    case 'earliest':
+      return partitions.map(() => 0)
+    case 'latest':
+      return partitions.map(() => Infinity)
+    case 'offset':
+      return partitions.map(() => parseInteger('the offset', argument))
+    case 'shift': {
+      const shift = parseInteger('the shift', argument, -Infinity)
+      return partitions.map(({ committed }) => (committed === null ? null : committed + shift))
+    }
+    case 'time': {
+      const at = { timestamp: parseTime(argument) }
+      const found = await admin.listOffsets(
+        partitions.map(({ topic, partition }) => ({ topic, partition, at })),
+        READ,
+      )
+      return found.map(({ offset }) => offset ?? Infinity)
+    }
+  }
+}

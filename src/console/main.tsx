@@ -1,0 +1,22 @@
+/** The console's entry point. The page is an ordinary browser client, with exactly the rights of the user who signs in. */
+import '@mantine/core/styles.css'
+import 'uplot/dist/uPlot.min.css'
+import './shell/theme.css'
+import './shell/shell.css'
+import './ui/ui.css'
+import './cluster/cluster.css'
+import './records/records.css'
+import { MantineProvider } from '@mantine/core'
+import { createRoot } from 'react-dom/client'
+import { readSettings } from './session/settings.ts'
+import { App } from './shell/app.tsx'
+import { theme } from './shell/theme.ts'
+
+const root = document.getElementById('console')!
+
+// The page's policy forbids the style elements that Mantine would generate; theme.css has the variables.
+createRoot(root).render(
+  <MantineProvider theme={theme} defaultColorScheme="auto" withCssVariables={false} withGlobalClasses={false}>
+    <App settings={readSettings(root)} />
+  </MantineProvider>,
+)

@@ -1,0 +1,109 @@
+/** Converts keys, values and header values between bytes and what the console shows, reads and saves. */
+import type { ConsumerRecord } from '../../browser.ts'
+import { visible } from '../ui/format.ts'
+
+export type Encoding = 'json' | 'text' | 'hex'
+
+export const ENCODINGS = [
+  { value: 'json', label: 'JSON' },
+  { value: 'text', label: 'Text' },
+  { value: 'hex', label: 'Hex' },
+]
+
+/** More than a table cell can show. */
+const PREVIEW_BYTES = 240
+const HEX_LINE_BYTES = 16
+
+const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const lenient = new TextDecoder('utf-8', { ignoreBOM: true })
+
+export function toText(bytes: Uint8Array): string {
+  return lenient.decode(bytes)
+}
+
+export function detectEncoding(bytes: Uint8Array): Encoding {
+  const text = toText(bytes)
+  if (looksBinary(text)) return 'hex'
+  return isJson(text) ? 'json' : 'text'
+}
+
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** The start of a payload on one line. */
+export function previewOf(bytes: Uint8Array): string {
+  const start = bytes.subarray(0, PREVIEW_BYTES)
+  const isTruncated = start.length < bytes.length
+  // Truncation may split the last character.
+  const text = isTruncated ? toText(start).slice(0, -1) : toText(start)
+  return (looksBinary(text) ? toHex(start) : visible(text)) + (isTruncated ? '…' : '')
+}
+
+export function hexDump(bytes: Uint8Array): string {
+  const lines: string[] = []
+  for (let position = 0; position < bytes.length; position += HEX_LINE_BYTES) {
+    const line = bytes.subarray(position, position + HEX_LINE_BYTES)
+    const ascii = String.fromCharCode(...line).replace(/[^ -~]/g, '.')
+    lines.push(
+      `${position.toString(16).padStart(6, '0')}  ${toHex(line).padEnd(3 * HEX_LINE_BYTES)} ${ascii}`,
+    )
+  }
+  return lines.join('\n')
+}
+
+/** JSON is checked, and then sent as typed. */
+export function encodePayload(name: string, text: string, encoding: Encoding): Uint8Array {
+  if (encoding === 'json' && !isJson(text))
+    throw new Error(`Cannot send the record: its ${name} is not valid JSON`)
+  if (encoding !== 'hex') return new TextEncoder().encode(text)
+  const digits = text.replace(/\s/g, '')
+  if (digits.length % 2 === 1 || /[^\da-f]/i.test(digits))
+    throw new Error(`Cannot send the record: its ${name} must be pairs of hexadecimal digits`)
+  return Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16))
+}
+
+/** One line of the format that `millrace produce --input ndjson` reads. */
+export function toJsonLine({
+  topic,
+  partition,
+  offset,
+  timestamp,
+  key,
+  value,
+  headers,
+}: ConsumerRecord): string {
+  const line = {
+    topic,
+    partition,
+    offset,
+    timestampMs: timestamp,
+    ...jsonFields('key', key),
+    ...jsonFields('value', value),
+    headers: headers.map((header) => ({ key: header.key, ...jsonFields('value', header.value) })),
+  }
+  return `${JSON.stringify(line)}\n`
+}
+
+function jsonFields(name: string, bytes: Uint8Array | null): Record<string, string | null> {
+  if (bytes === null) return { [name]: null }
+  try {
+    return { [name]: strict.decode(bytes) }
+  } catch {
+    const binary = Array.from(bytes, (byte) => String.fromCharCode(byte)).join('')
+    return { [name]: btoa(binary), [`${name}Encoding`]: 'base64' }
+  }
+}
+
+function looksBinary(text: string): boolean {
+  return text.includes('\ufffd') || text.includes('\0')
+}
+
+function toHex(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ')
+}

@@ -1,0 +1,144 @@
+/** Browses a topic's records. Everything that selects them is in the page's address. */
+import { Checkbox, NativeSelect, SegmentedControl, TextInput } from '@mantine/core'
+import { useDebouncedValue } from '@mantine/hooks'
+import type { ReactNode } from 'react'
+import type { TopicDescription } from '../../browser.ts'
+import { setParameters, useParameter, useRoute } from '../shell/route.ts'
+import { FilterInput } from '../ui/filter-input.tsx'
+import { parseInteger, parseTime, timeFieldOf } from '../ui/input.ts'
+import { Empty } from '../ui/states.tsx'
+import type { RecordSelection } from './kept-records.ts'
+import { LiveRecords } from './live-records.tsx'
+import { PagedRecords } from './paged-records.tsx'
+import type { Start } from './record-page.ts'
+
+const MODES = [
+  { value: 'live', label: 'Live' },
+  { value: 'oldest', label: 'Oldest' },
+  { value: 'offset', label: 'Offset' },
+  { value: 'time', label: 'Time' },
+]
+const TYPING_PAUSE_MS = 250
+const DEFAULT_AGE_MS = 3_600_000
+
+interface Props {
+  readonly topic: TopicDescription
+}
+
+export function RecordsPanel({ topic }: Props): ReactNode {
+  const [search] = useDebouncedValue(useRoute().query.toString(), TYPING_PAUSE_MS)
+  return (
+    <div className="panel">
+      <Toolbar topic={topic} />
+      <Records
+        key={`${topic.partitions.length} ${search}`}
+        topic={topic}
+        query={new URLSearchParams(search)}
+      />
+    </div>
+  )
+}
+
+function Toolbar({ topic }: Props): ReactNode {
+  const [mode] = useParameter('from')
+  const [at, setAt] = useParameter('at')
+  const [partition, setPartition] = useParameter('partition')
+  const [isolation, setIsolation] = useParameter('isolation')
+  const setMode = (from: string): void => {
+    const time = new Date(Date.now() - DEFAULT_AGE_MS).toISOString()
+    setParameters({ from, at: from === 'offset' ? '0' : from === 'time' ? time : '' })
+  }
+  const partitions = topic.partitions.map((one) => ({
+    value: String(one.partition),
+    label: `Partition ${one.partition}`,
+  }))
+  return (
+    <div className="toolbar">
+      <SegmentedControl
+        aria-label="Start from"
+        data={MODES}
+        value={mode === '' ? 'live' : mode}
+        onChange={setMode}
+      />
+      {mode === 'offset' && (
+        <TextInput
+          aria-label="Start offset"
+          inputMode="numeric"
+          w={130}
+          value={at}
+          onChange={(event) => setAt(event.target.value)}
+        />
+      )}
+      {mode === 'time' && (
+        <TextInput
+          aria-label="Start time"
+          type="datetime-local"
+          step={1}
+          defaultValue={timeFieldOf(Date.parse(at))}
+          // The address has UTC, so that a link means the same in every time zone.
+          onChange={({ target: { value } }) =>
+            setAt(Number.isNaN(Date.parse(value)) ? '' : new Date(value).toISOString())
+          }
+        />
+      )}
+      <NativeSelect
+        aria-label="Partition"
+        data={[{ value: '', label: 'All partitions' }, ...partitions]}
+        value={partition}
+        onChange={(event) => setPartition(event.target.value)}
+      />
+      <FilterInput label="Filter keys, values, headers" />
+      <Checkbox
+        label="Committed only"
+        checked={isolation !== ''}
+        onChange={(event) => setIsolation(event.target.checked ? 'read_committed' : '')}
+      />
+    </div>
+  )
+}
+
+function Records({ topic, query }: Props & { readonly query: URLSearchParams }): ReactNode {
+  let selection: RecordSelection
+  let start: Start | null
+  try {
+    selection = selectionOf(topic, query)
+    start = startOf(query)
+  } catch (error) {
+    return <Empty title="Check the selection">{(error as Error).message}</Empty>
+  }
+  return start === null ? (
+    <LiveRecords selection={selection} />
+  ) : (
+    <PagedRecords selection={selection} start={start} />
+  )
+}
+
+function selectionOf({ name, partitions }: TopicDescription, query: URLSearchParams): RecordSelection {
+  const chosen = query.get('partition')
+  const numbers = partitions
+    .map(({ partition }) => partition)
+    .filter((one) => chosen === null || String(one) === chosen)
+  if (numbers.length === 0)
+    throw new Error(`Cannot read partition ${chosen ?? ''}: the topic has no such partition`)
+  return {
+    topic: name,
+    partitions: numbers,
+    filter: query.get('q') ?? '',
+    isolation: query.has('isolation') ? 'read_committed' : 'read_uncommitted',
+  }
+}
+
+/** Null for the live tail. */
+function startOf(query: URLSearchParams): Start | null {
+  const at = query.get('at') ?? ''
+  switch (query.get('from')) {
+    case 'oldest':
+      return { offset: 0 }
+    case 'offset':
+      return { offset: parseInteger('the offset', at) }
+    case 'time':
+      return { timestamp: parseTime(at) }
+    default:
+      return null
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * Follows a topic and keeps its newest records. Data plane: records are collected as they arrive, but only those that
+ * are still among the newest at the next `take` are copied and shown.
+ */
+import type { Client, ConsumerRecord } from '../../browser.ts'
+import { READ } from '../session/session.ts'
+import { countFitting, detached, FETCH_LIMITS, matcherOf } from './kept-records.ts'
+import type { RecordSelection } from './kept-records.ts'
+
+export interface TailView {
+  /** The newest first. */
+  readonly records: readonly ConsumerRecord[]
+  readonly readCount: number
+  /** Records that were passed over to stay at the end of the log. */
+  readonly skippedCount: number
+  /** Whether the start offsets are known. */
+  readonly hasStarted: boolean
+}
+
+export const TAIL_RECORDS_MAX = 1000
+/** Existing records to start with, over all partitions. */
+const BACKLOG_COUNT = 200
+/** A partition that is further behind jumps to its end, unless a filter has to see every record. */
+const LAG_MAX = 100_000
+/** Collected records hold their fetch responses, so they are copied after this many even if nothing is shown. */
+const READS_PER_MERGE = 20_000
+const BYTES_PER_MERGE = 16 * 1024 * 1024
+
+export class Tail {
+  readonly #client: Client
+  readonly #selection: RecordSelection
+  #records: readonly ConsumerRecord[] = []
+  #collected: ConsumerRecord[] = []
+  #unmergedCount = 0
+  #unmergedBytes = 0
+  #readCount = 0
+  #skippedCount = 0
+  /** The next offset of each partition, so that `run` continues after a pause or an error. */
+  readonly #positions = new Map<number, number>()
+  #hasStarted = false
+
+  constructor(client: Client, selection: RecordSelection) {
+    this.#client = client
+    this.#selection = selection
+  }
+
+  /** Reads until the signal aborts it, or the client fails. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { topic, partitions, filter, isolation } = this.#selection
+    if (!this.#hasStarted) await this.#findBacklog(signal)
+    const matches = matcherOf(filter)
+    const consumer = this.#client.consumer({ ...FETCH_LIMITS, isolation, onOutOfRange: 'beginning' })
+    try {
+      consumer.assign(
+        partitions.map((partition) => ({ topic, partition, from: this.#positions.get(partition) ?? 'end' })),
+      )
+      for await (const { partition, records, nextOffset, highWatermark } of consumer.batches({ signal })) {
+        for (const record of records) {
+          this.#unmergedBytes += record.value?.length ?? 0
+          if (matches(record)) this.#collected.push(record)
+        }
+        this.#readCount += records.length
+        this.#unmergedCount += records.length
+        if (this.#unmergedCount > READS_PER_MERGE || this.#unmergedBytes > BYTES_PER_MERGE) this.#merge()
+        // Committed records may end long before the high watermark.
+        const skips =
+          filter === '' && isolation === 'read_uncommitted' && highWatermark - nextOffset > LAG_MAX
+        const position = skips ? highWatermark - TAIL_RECORDS_MAX : nextOffset
+        if (skips) consumer.seek({ topic, partition }, position)
+        this.#skippedCount += position - nextOffset
+        this.#positions.set(partition, position)
+      }
+    } finally {
+      await consumer.close()
+    }
+  }
+
+  take(): TailView {
+    this.#merge()
+    return {
+      records: this.#records,
+      readCount: this.#readCount,
+      skippedCount: this.#skippedCount,
+      hasStarted: this.#hasStarted,
+    }
+  }
+
+  async #findBacklog(signal: AbortSignal): Promise<void> {
+    const { topic, partitions, isolation } = this.#selection
+    const ranges = await this.#client.admin().listOffsetRanges(
+      partitions.map((partition) => ({ topic, partition })),
+      { ...READ, isolation, signal },
+    )
+    const filledCount = ranges.filter(({ startOffset, endOffset }) => startOffset !== endOffset).length
+    const share = Math.ceil(BACKLOG_COUNT / Math.max(1, filledCount))
+    for (const { partition, startOffset, endOffset } of ranges)
+      if (startOffset !== null && endOffset !== null)
+        this.#positions.set(partition, Math.max(startOffset, endOffset - share))
+    this.#hasStarted = true
+  }
+
+  #merge(): void {
+    this.#unmergedCount = 0
+    this.#unmergedBytes = 0
+    if (this.#collected.length === 0) return
+    // New arrivals always go on top: sorting everything would pin records with a timestamp in the future there.
+    const arrived = this.#collected.reverse().sort((a, b) => b.timestamp - a.timestamp)
+    const fresh = arrived.slice(0, countFitting(arrived, TAIL_RECORDS_MAX)).map(detached)
+    const all = [...fresh, ...this.#records]
+    this.#records = all.slice(0, countFitting(all, TAIL_RECORDS_MAX))
+    this.#collected = []
+  }
+}

@@ -1,0 +1,49 @@
+/** One user's connection and everything cached from it. Credentials stay in memory, and signing out discards all of it. */
+import { QueryClient } from '@tanstack/react-query'
+import { createContext, useContext } from 'react'
+import { Client } from '../../browser.ts'
+import type { Admin, SaslOptions } from '../../browser.ts'
+import type { Settings } from './settings.ts'
+
+export interface Session {
+  readonly client: Client
+  readonly admin: Admin
+  readonly queries: QueryClient
+  readonly isReadOnly: boolean
+  /** Null without SASL. */
+  readonly user: string | null
+}
+
+/** Reads give up early: the next poll repeats them, and a dead broker must not freeze the page. */
+export const READ = { timeoutMs: 4000 } as const
+const POLL_MS = 2000
+const UNUSED_CACHE_MS = 60_000
+
+export const SessionContext = createContext<Session | null>(null)
+
+export function useSession(): Session {
+  return useContext(SessionContext)!
+}
+
+export function openSession(settings: Settings, sasl?: SaslOptions): Session {
+  const scheme = location.protocol === 'https:' ? 'wss' : 'ws'
+  const client = new Client({
+    bootstrap: `${scheme}://${location.host}${settings.webSocketPath}`,
+    clientId: 'millrace-console',
+    sasl,
+  })
+  const queries = new QueryClient({
+    defaultOptions: {
+      // The browser's offline flag says nothing about a broker on this machine.
+      queries: { networkMode: 'always', refetchInterval: POLL_MS, retry: false, gcTime: UNUSED_CACHE_MS },
+      mutations: { networkMode: 'always', gcTime: 0 },
+    },
+  })
+  const user = sasl === undefined ? null : sasl.mechanism === 'OAUTHBEARER' ? 'Token holder' : sasl.username
+  return { client, admin: client.admin(), queries, isReadOnly: settings.isReadOnly, user }
+}
+
+export async function closeSession({ client, queries }: Session): Promise<void> {
+  queries.clear()
+  await client.close()
+}

@@ -1,0 +1,15 @@
+/** The settings that the broker writes into the page. */
+import type { SaslOptions } from '../../browser.ts'
+
+export type Mechanism = SaslOptions['mechanism']
+
+export interface Settings {
+  readonly isReadOnly: boolean
+  readonly webSocketPath: string
+  /** Empty if the listener needs no sign-in. */
+  readonly mechanisms: readonly Mechanism[]
+}
+
+export function readSettings(root: HTMLElement): Settings {
+  return JSON.parse(decodeURIComponent(root.dataset['settings']!)) as Settings
+}

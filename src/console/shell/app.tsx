@@ -1,0 +1,30 @@
+/** Shows the sign-in form until there is a session, and then the console. */
+import { QueryClientProvider } from '@tanstack/react-query'
+import { useState } from 'react'
+import type { ReactNode } from 'react'
+import { closeSession, openSession, SessionContext } from '../session/session.ts'
+import type { Settings } from '../session/settings.ts'
+import { SignIn } from '../session/sign-in.tsx'
+import { Notices } from './notices.tsx'
+import { Shell } from './shell.tsx'
+
+export function App({ settings }: { readonly settings: Settings }): ReactNode {
+  const [session, setSession] = useState(() =>
+    settings.mechanisms.length === 0 ? openSession(settings) : null,
+  )
+  if (session === null) return <SignIn settings={settings} onSignedIn={setSession} />
+  const signOut = (): void => {
+    setSession(null)
+    document.title = 'Millrace'
+    void closeSession(session)
+  }
+  return (
+    <SessionContext value={session}>
+      <QueryClientProvider client={session.queries}>
+        <Notices>
+          <Shell onSignOut={signOut} />
+        </Notices>
+      </QueryClientProvider>
+    </SessionContext>
+  )
+}

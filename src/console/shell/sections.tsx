@@ -1,0 +1,66 @@
+/** The console's sections: navigation, shortcut and pages of each. */
+import { ArrowLeftRight, Gauge, Grid3x3, KeyRound, Layers, ShieldCheck, Users } from 'lucide-react'
+import type { LucideIcon } from 'lucide-react'
+import type { ReactNode } from 'react'
+import { BrokerPage } from '../cluster/broker-page.tsx'
+import { OverviewPage } from '../cluster/overview-page.tsx'
+import { ReplicationPage } from '../cluster/replication-page.tsx'
+import { GroupPage } from '../groups/group-page.tsx'
+import { GroupsPage } from '../groups/groups-page.tsx'
+import { AclsPage } from '../security/acls-page.tsx'
+import { UsersPage } from '../security/users-page.tsx'
+import { TopicPage } from '../topics/topic-page.tsx'
+import { TopicsPage } from '../topics/topics-page.tsx'
+import { TransactionsPage } from '../transactions/transactions-page.tsx'
+import { Empty, Page } from '../ui/states.tsx'
+
+export interface Section {
+  readonly path: string
+  readonly label: string
+  readonly icon: LucideIcon
+  /** Pressed after `g`. */
+  readonly key: string
+  /** @param name - The second segment of the address, or ''. */
+  readonly page: (name: string, tab: string) => ReactNode
+}
+
+export const SECTIONS: readonly Section[] = [
+  { path: '', label: 'Overview', icon: Gauge, key: 'o', page: () => <OverviewPage /> },
+  { path: 'replication', label: 'Replication', icon: Grid3x3, key: 'r', page: () => <ReplicationPage /> },
+  {
+    path: 'topics',
+    label: 'Topics',
+    icon: Layers,
+    key: 't',
+    page: (name, tab) => (name === '' ? <TopicsPage /> : <TopicPage name={name} tab={tab} />),
+  },
+  {
+    path: 'groups',
+    label: 'Groups',
+    icon: Users,
+    key: 'g',
+    page: (name) => (name === '' ? <GroupsPage /> : <GroupPage groupId={name} />),
+  },
+  {
+    path: 'transactions',
+    label: 'Transactions',
+    icon: ArrowLeftRight,
+    key: 'x',
+    page: () => <TransactionsPage />,
+  },
+  { path: 'users', label: 'Users', icon: KeyRound, key: 'u', page: () => <UsersPage /> },
+  { path: 'acls', label: 'ACLs', icon: ShieldCheck, key: 'a', page: () => <AclsPage /> },
+]
+
+export function pageOf([first, name = '', tab = '']: readonly string[]): ReactNode {
+  if (first === 'brokers' && /^\d+$/.test(name)) return <BrokerPage id={Number(name)} />
+  return (
+    SECTIONS.find(({ path }) => path === first)?.page(name, tab) ?? (
+      <Page title="Page not found">
+        <Empty title="There is no page at this address">
+          <a href="#/">Go to the overview</a>
+        </Empty>
+      </Page>
+    )
+  )
+}

@@ -1,0 +1,124 @@
+/** The settings of a topic or broker, with overrides first. */
+import { Badge, Checkbox, Text, TextInput } from '@mantine/core'
+import { useInputState } from '@mantine/hooks'
+import { useQuery } from '@tanstack/react-query'
+import { Pencil } from 'lucide-react'
+import type { ReactNode } from 'react'
+import type { ConfigEntry, ConfigResource, ConfigSource } from '../../browser.ts'
+import { READ, useSession } from '../session/session.ts'
+import { Action, ActionForm } from '../ui/action.tsx'
+import { DataTable, nameColumn } from '../ui/data-table.tsx'
+import type { Column } from '../ui/data-table.tsx'
+import { FilterInput, useFilter } from '../ui/filter-input.tsx'
+import { formatBytes, formatDuration } from '../ui/format.ts'
+import { Empty, Loaded } from '../ui/states.tsx'
+import { Name } from '../ui/text.tsx'
+
+const SOURCES: Readonly<Record<ConfigSource, string>> = {
+  topic: 'Topic',
+  broker: 'Broker',
+  'cluster-default': 'Cluster',
+  static: 'Startup',
+  default: 'Default',
+  other: 'Other',
+}
+
+interface Props {
+  readonly resource: ConfigResource
+}
+
+export function ConfigPanel({ resource }: Props): ReactNode {
+  const { admin } = useSession()
+  const matches = useFilter()
+  const query = useQuery({
+    queryKey: ['configs', resource],
+    queryFn: async () => {
+      const [described] = await admin.describeConfigs([resource], { ...READ, includeDocumentation: true })
+      const keyOf = ({ source, name }: ConfigEntry): string => `${Number(source === 'default')}${name}`
+      return described!.configs.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
+    },
+  })
+  const columns: Column<ConfigEntry>[] = [
+    nameColumn('Setting', ({ name }) => name),
+    { title: 'Value', width: 'minmax(200px, 2fr)', cell: (entry) => <Value entry={entry} /> },
+    {
+      title: 'Source',
+      width: '100px',
+      cell: ({ source }) =>
+        source === 'default' ? <span className="dimmed">Default</span> : <Badge>{SOURCES[source]}</Badge>,
+    },
+    {
+      title: '',
+      width: '48px',
+      cell: (entry) =>
+        !entry.isReadOnly && (
+          <Action label={`Edit ${entry.name}`} icon={Pencil} look="icon">
+            <EditForm resource={resource} entry={entry} />
+          </Action>
+        ),
+    },
+  ]
+  return (
+    <div className="panel">
+      <div className="toolbar">
+        <FilterInput label="Filter settings" />
+      </div>
+      <Loaded query={query}>
+        {(entries) => (
+          <DataTable
+            label="Settings"
+            rows={entries.filter(({ name }) => matches(name))}
+            columns={columns}
+            keyOf={({ name }) => name}
+            maxHeight={`max(320px, 100vh - ${resource.type === 'topic' ? 310 : 160}px)`}
+            empty={<Empty title="No setting matches the filter" />}
+          />
+        )}
+      </Loaded>
+    </div>
+  )
+}
+
+function Value({ entry: { name, value, isSensitive } }: { readonly entry: ConfigEntry }): ReactNode {
+  if (value === null || value === '')
+    return <span className="dimmed">{isSensitive ? 'Hidden' : 'Not set'}</span>
+  const number = Number(value)
+  const format = name.endsWith('.ms') ? formatDuration : name.endsWith('.bytes') ? formatBytes : null
+  return (
+    <>
+      <span className="mono name">
+        <Name text={value} />
+      </span>
+      {number >= 1000 && Number.isSafeInteger(number) && <span className="dimmed">{format?.(number)}</span>}
+    </>
+  )
+}
+
+function EditForm({ resource, entry }: Props & { readonly entry: ConfigEntry }): ReactNode {
+  const { admin } = useSession()
+  const [value, setValue] = useInputState(entry.value ?? '')
+  const [isRemoved, setRemoved] = useInputState(false)
+  const run = async (): Promise<string> => {
+    await admin.alterConfigs([{ ...resource, set: { [entry.name]: isRemoved ? null : value } }])
+    return `Changed ${entry.name}`
+  }
+  return (
+    <ActionForm submit="Save" run={run}>
+      <Text size="sm" c="dimmed">
+        {entry.documentation}
+      </Text>
+      <TextInput
+        label="Value"
+        type={entry.isSensitive ? 'password' : 'text'}
+        data-autofocus
+        autoComplete="off"
+        disabled={isRemoved}
+        value={value}
+        onChange={setValue}
+      />
+      {entry.source === resource.type && (
+        <Checkbox label="Remove the override and use the default" checked={isRemoved} onChange={setRemoved} />
+      )}
+    </ActionForm>
+  )
+}

@@ -1,0 +1,99 @@
+/** The forms that create, extend and delete a topic. */
+import { Group, Text, TextInput } from '@mantine/core'
+import { useInputState } from '@mantine/hooks'
+import { useState } from 'react'
+import type { ReactNode } from 'react'
+import type { TopicDescription } from '../../browser.ts'
+import { useSession } from '../session/session.ts'
+import { navigate } from '../shell/route.ts'
+import { ActionForm, ConfirmForm } from '../ui/action.tsx'
+import { counted } from '../ui/format.ts'
+import { parseInteger } from '../ui/input.ts'
+import { PairsInput } from '../ui/pairs-input.tsx'
+import type { Pair } from '../ui/pairs-input.tsx'
+
+interface Props {
+  readonly topic: TopicDescription
+}
+
+export function CreateTopicForm(): ReactNode {
+  const { admin } = useSession()
+  const [name, setName] = useInputState('')
+  const [partitions, setPartitions] = useInputState('')
+  const [replicas, setReplicas] = useInputState('')
+  const [configs, setConfigs] = useState<readonly Pair[]>([])
+  const run = async (): Promise<string> => {
+    await admin.createTopics([
+      {
+        name,
+        partitions: partitions === '' ? undefined : parseInteger('the number of partitions', partitions, 1),
+        replicationFactor: replicas === '' ? undefined : parseInteger('the replication factor', replicas, 1),
+        configs: Object.fromEntries(configs),
+      },
+    ])
+    navigate('topics', name)
+    return `Created topic ${name}`
+  }
+  return (
+    <ActionForm submit="Create" run={run}>
+      <TextInput label="Name" required data-autofocus autoComplete="off" value={name} onChange={setName} />
+      <Group grow>
+        <TextInput
+          label="Partitions"
+          inputMode="numeric"
+          placeholder="Cluster default"
+          value={partitions}
+          onChange={setPartitions}
+        />
+        <TextInput
+          label="Replication factor"
+          inputMode="numeric"
+          placeholder="Cluster default"
+          value={replicas}
+          onChange={setReplicas}
+        />
+      </Group>
+      <PairsInput noun="Setting" pairs={configs} onChange={setConfigs} />
+    </ActionForm>
+  )
+}
+
+export function AddPartitionsForm({ topic: { name, partitions } }: Props): ReactNode {
+  const { admin } = useSession()
+  const [text, setText] = useInputState(String(partitions.length + 1))
+  const run = async (): Promise<string> => {
+    const count = parseInteger('the number of partitions', text, partitions.length + 1)
+    await admin.createPartitions([{ name, count }])
+    return `Topic ${name} now has ${counted(count, 'partition')}`
+  }
+  return (
+    <ActionForm submit="Add" run={run}>
+      <Text size="sm">
+        The topic has {counted(partitions.length, 'partition')}. Partitions cannot be removed, and adding some
+        changes the partition to which a key is sent.
+      </Text>
+      <TextInput
+        label="New total"
+        inputMode="numeric"
+        required
+        data-autofocus
+        value={text}
+        onChange={setText}
+      />
+    </ActionForm>
+  )
+}
+
+export function DeleteTopicForm({ topic: { name } }: Props): ReactNode {
+  const { admin } = useSession()
+  const run = async (): Promise<string> => {
+    await admin.deleteTopics([name])
+    navigate('topics')
+    return `Deleted topic ${name}`
+  }
+  return (
+    <ConfirmForm submit="Delete" run={run} phrase={name}>
+      This permanently deletes the topic and all of its records.
+    </ConfirmForm>
+  )
+}

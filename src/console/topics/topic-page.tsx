@@ -1,0 +1,99 @@
+/** One topic: its records, partitions and settings. */
+import { useQuery } from '@tanstack/react-query'
+import { Plus, Send, Trash2 } from 'lucide-react'
+import type { ReactNode } from 'react'
+import type { TopicDescription } from '../../browser.ts'
+import { PartitionsTable } from '../cluster/partitions-table.tsx'
+import { partitionRows } from '../cluster/partitions.ts'
+import { useUsage } from '../cluster/queries.ts'
+import { recordCountOf } from '../cluster/usage.ts'
+import { ProduceForm } from '../records/produce-form.tsx'
+import { RecordsPanel } from '../records/records-panel.tsx'
+import { isMissing } from '../session/errors.ts'
+import { READ, useSession } from '../session/session.ts'
+import { hrefOf } from '../shell/route.ts'
+import { Action } from '../ui/action.tsx'
+import { formatBytes, formatCount, sumOf } from '../ui/format.ts'
+import { Loaded, Page } from '../ui/states.tsx'
+import { Stat } from '../ui/text.tsx'
+import { ConfigPanel } from './config-panel.tsx'
+import { AddPartitionsForm, DeleteTopicForm } from './topic-forms.tsx'
+import { TopicStatus } from './topic-status.tsx'
+
+const TABS = { records: 'Records', partitions: 'Partitions', settings: 'Settings' }
+
+/** The responding broker may not know a topic that was created a moment ago. */
+const MISSING_RETRIES = 2
+const MISSING_RETRY_MS = 200
+
+export function TopicPage({ name, tab }: { readonly name: string; readonly tab: string }): ReactNode {
+  const { admin } = useSession()
+  const query = useQuery({
+    queryKey: ['topic', name],
+    queryFn: async () => (await admin.describeTopics([name], READ))[0]!,
+    retry: (count, error) => isMissing(error) && count < MISSING_RETRIES,
+    retryDelay: MISSING_RETRY_MS,
+  })
+  const topic = isMissing(query.error) ? undefined : query.data
+  const actions = topic?.isInternal === false && (
+    <>
+      <Action label="Delete topic" icon={Trash2}>
+        <DeleteTopicForm topic={topic} />
+      </Action>
+      <Action label="Add partitions" icon={Plus}>
+        <AddPartitionsForm topic={topic} />
+      </Action>
+      <Action label="Produce record" icon={Send} look="primary" isWide>
+        <ProduceForm topic={topic} />
+      </Action>
+    </>
+  )
+  return (
+    <Page
+      title={name}
+      parent={{ path: 'topics', label: 'Topics' }}
+      badge={topic && <TopicStatus topic={topic} />}
+      actions={actions}
+    >
+      <Loaded query={query}>
+        {(found) => (
+          <Topic key={found.topicId} topic={found} tab={Object.hasOwn(TABS, tab) ? tab : 'records'} />
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Topic({ topic, tab }: { readonly topic: TopicDescription; readonly tab: string }): ReactNode {
+  const usage = useUsage(topic.name, [topic]).data
+  const partitions = usage?.topics.get(topic.name) ?? []
+  return (
+    <>
+      <div className="stats">
+        <Stat label="Records">{formatCount(sumOf(partitions.map(recordCountOf)))}</Stat>
+        <Stat label="Records per second">{formatCount(usage?.recordRates.at(-1)?.value ?? null)}</Stat>
+        <Stat label="Size">{formatBytes(sumOf(partitions.map(({ sizeBytes }) => sizeBytes)))}</Stat>
+        <Stat label="Partitions">{formatCount(topic.partitions.length)}</Stat>
+        <Stat label="Replication factor">{topic.partitions[0]?.replicas.length}</Stat>
+      </div>
+      <nav className="tabs" aria-label="Topic">
+        {Object.entries(TABS).map(([path, label]) => (
+          <a
+            key={path}
+            href={hrefOf(['topics', topic.name, path])}
+            aria-current={path === tab ? 'page' : undefined}
+          >
+            {label}
+          </a>
+        ))}
+      </nav>
+      {tab === 'records' && <RecordsPanel topic={topic} />}
+      {tab === 'partitions' && (
+        <div className="panel">
+          <PartitionsTable rows={partitionRows([topic], usage)} />
+        </div>
+      )}
+      {tab === 'settings' && <ConfigPanel resource={{ type: 'topic', name: topic.name }} />}
+    </>
+  )
+}

@@ -1,0 +1,113 @@
+/** Transactional IDs and their open transactions. */
+import { Switch } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
+import { Ban } from 'lucide-react'
+import type { ReactNode } from 'react'
+import type { Admin, TransactionDescription } from '../../browser.ts'
+import { describeEach } from '../session/describe-each.ts'
+import { READ, useSession } from '../session/session.ts'
+import { useParameter } from '../shell/route.ts'
+import { Action, ConfirmForm } from '../ui/action.tsx'
+import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
+import type { Column } from '../ui/data-table.tsx'
+import { FilterInput, useFilter } from '../ui/filter-input.tsx'
+import { formatDuration, formatTime } from '../ui/format.ts'
+import { Empty, Loaded, Page } from '../ui/states.tsx'
+import { StateBadge } from '../ui/text.tsx'
+
+const COLUMNS: readonly Column<TransactionDescription>[] = [
+  nameColumn('Transactional ID', ({ transactionalId }) => transactionalId),
+  {
+    title: 'State',
+    width: '156px',
+    cell: ({ state }) => <StateBadge state={state} />,
+    sortBy: ({ state }) => state,
+  },
+  {
+    title: 'Started',
+    width: '166px',
+    cell: ({ startTimestamp }) => formatTime(startTimestamp).slice(0, 19),
+    sortBy: ({ startTimestamp }) => startTimestamp,
+  },
+  nameColumn('Partitions', ({ partitions }) =>
+    partitions.map(({ topic, partition }) => `${topic}-${partition}`).join(', '),
+  ),
+  numberColumn(
+    'Timeout',
+    ({ timeoutMs }) => timeoutMs,
+    (ms) => formatDuration(ms ?? 0),
+  ),
+  numberColumn('Producer', ({ producerId }) => producerId, String),
+  numberColumn('Epoch', ({ producerEpoch }) => producerEpoch, String),
+  {
+    title: '',
+    width: '48px',
+    cell: ({ state, transactionalId }) => state === 'Ongoing' && <Abort transactionalId={transactionalId} />,
+  },
+]
+
+export function TransactionsPage(): ReactNode {
+  const { admin } = useSession()
+  const [only, setOnly] = useParameter('only')
+  const query = useQuery({
+    queryKey: ['transactions', only],
+    queryFn: () => readTransactions(admin, only !== ''),
+  })
+  const matches = useFilter()
+  const actions = (
+    <>
+      <Switch
+        label="Only open"
+        mr="xs"
+        checked={only !== ''}
+        onChange={(event) => setOnly(event.target.checked ? 'open' : '')}
+      />
+      <FilterInput label="Filter transactional IDs" />
+    </>
+  )
+  return (
+    <Page title="Transactions" actions={actions}>
+      <div className="panel">
+        <Loaded query={query}>
+          {(rows) => (
+            <DataTable
+              label="Transactions"
+              rows={rows.filter(({ transactionalId }) => matches(transactionalId))}
+              columns={COLUMNS}
+              keyOf={({ transactionalId }) => transactionalId}
+              empty={
+                <Empty title="No transactions to show">
+                  A producer with a transactional ID appears here when it starts.
+                </Empty>
+              }
+            />
+          )}
+        </Loaded>
+      </div>
+    </Page>
+  )
+}
+
+function Abort({ transactionalId }: { readonly transactionalId: string }): ReactNode {
+  const { admin } = useSession()
+  const run = async (): Promise<string> => {
+    await admin.fenceProducers([transactionalId])
+    return `Fenced ${transactionalId} and aborted its open transaction`
+  }
+  return (
+    <Action label={`Abort ${transactionalId}`} icon={Ban} look="icon">
+      <ConfirmForm submit="Abort" run={run}>
+        This aborts the open transaction and fences its producer, which must be restarted.
+      </ConfirmForm>
+    </Action>
+  )
+}
+
+async function readTransactions(admin: Admin, isOnlyOpen: boolean): Promise<TransactionDescription[]> {
+  const states = isOnlyOpen ? ['Ongoing', 'PrepareCommit', 'PrepareAbort', 'PrepareEpochFence'] : undefined
+  const listed = await admin.listTransactions({ ...READ, states })
+  return describeEach(
+    listed.map(({ transactionalId }) => transactionalId),
+    (ids) => admin.describeTransactions(ids, READ),
+  )
+}

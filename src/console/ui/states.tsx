@@ -1,0 +1,149 @@
+/** Pages and panels, and what they show while loading, when empty and after an error. */
+import { Alert, Group, Loader, Title } from '@mantine/core'
+import { useDocumentTitle } from '@mantine/hooks'
+import type { UseQueryResult } from '@tanstack/react-query'
+import { CircleAlert, Inbox, Lock, SearchX } from 'lucide-react'
+import type { LucideIcon } from 'lucide-react'
+import { useRef } from 'react'
+import type { ReactNode } from 'react'
+import { useCluster } from '../cluster/queries.ts'
+import { codeOf, isDenied, isMissing } from '../session/errors.ts'
+import { hrefOf } from '../shell/route.ts'
+import { visible } from './format.ts'
+import { Name } from './text.tsx'
+
+/** An error for a call with thousands of items names each of them. */
+const MESSAGE_LENGTH_MAX = 600
+
+interface PageProps {
+  readonly title: string
+  readonly parent?: { readonly path: string; readonly label: string }
+  readonly badge?: ReactNode
+  readonly actions?: ReactNode
+  readonly children: ReactNode
+}
+
+export function Page({ title, parent, badge, actions, children }: PageProps): ReactNode {
+  useDocumentTitle(`${visible(title)} · Millrace`)
+  return (
+    <>
+      <header className="page-header">
+        <div className="page-title">
+          {parent !== undefined && <a href={hrefOf([parent.path])}>{parent.label}</a>}
+          <Title order={1}>
+            <Name text={title} />
+          </Title>
+          {badge}
+        </div>
+        <Group gap="xs">{actions}</Group>
+      </header>
+      {children}
+    </>
+  )
+}
+
+interface PanelProps {
+  readonly title: string
+  readonly aside?: ReactNode
+  readonly children: ReactNode
+}
+
+export function Panel({ title, aside, children }: PanelProps): ReactNode {
+  return (
+    <section className="panel" aria-label={title}>
+      <header>
+        <h2>{title}</h2>
+        {aside}
+      </header>
+      {children}
+    </section>
+  )
+}
+
+interface EmptyProps {
+  readonly title: string
+  readonly icon?: LucideIcon
+  readonly children?: ReactNode
+}
+
+export function Empty({ title, icon: Icon = Inbox, children }: EmptyProps): ReactNode {
+  return (
+    <div className="empty">
+      <Icon size={26} strokeWidth={1.5} />
+      <strong>{title}</strong>
+      <span>{children}</span>
+    </div>
+  )
+}
+
+export function Loading(): ReactNode {
+  return (
+    <div className="empty" role="progressbar" aria-label="Loading">
+      <Loader size="sm" />
+    </div>
+  )
+}
+
+export function ErrorAlert({ error }: { readonly error: Error }): ReactNode {
+  return (
+    <Alert color="red" className="wrapping" icon={<CircleAlert size={18} />}>
+      {messageOf(error)}
+    </Alert>
+  )
+}
+
+export function Failure({ error }: { readonly error: Error }): ReactNode {
+  if (isDenied(error))
+    return (
+      <Empty icon={Lock} title="Not permitted">
+        {messageOf(error)}
+      </Empty>
+    )
+  if (isMissing(error))
+    return (
+      <Empty icon={SearchX} title="Not found">
+        {messageOf(error)}
+      </Empty>
+    )
+  if (codeOf(error) === 'SECURITY_DISABLED')
+    return (
+      <Empty icon={Lock} title="Authorization is off">
+        Every client may do everything. Set authorizer.class.name, or start the broker with --secure.
+      </Empty>
+    )
+  return (
+    <Empty icon={CircleAlert} title="Cannot load this">
+      {messageOf(error)}
+    </Empty>
+  )
+}
+
+interface LoadedProps<T> {
+  readonly query: UseQueryResult<T>
+  readonly children: (data: T) => ReactNode
+}
+
+/** After a failed refresh the previous data stays, with a warning, unless it was deleted or access was revoked. */
+export function Loaded<T>({ query: { data, error }, children }: LoadedProps<T>): ReactNode {
+  const isConnected = useCluster().isSuccess
+  // A query without data forgets its error during each new attempt.
+  const lastError = useRef(error)
+  if (error !== null || data !== undefined) lastError.current = error
+  if (data === undefined)
+    return lastError.current === null ? <Loading /> : <Failure error={lastError.current} />
+  if (error !== null && (isDenied(error) || isMissing(error))) return <Failure error={error} />
+  return (
+    <>
+      {error !== null && isConnected && (
+        <div className="stale" role="status">
+          Not up to date. {messageOf(error)}
+        </div>
+      )}
+      {children(data)}
+    </>
+  )
+}
+
+function messageOf({ message }: Error): string {
+  return visible(message.length > MESSAGE_LENGTH_MAX ? `${message.slice(0, MESSAGE_LENGTH_MAX)}…` : message)
+}
