@@ -1,0 +1,196 @@
+/**
+ * The manifest of a backup, and the validation of one that was read from disk. docs/backup.md specifies the format.
+ *
+ * Invariant: no text of a manifest becomes part of a path. File names are derived from array indexes.
+ */
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+
+export const FORMAT = 'millrace-backup'
+/** Raise it for any change that an older restore must not ignore. Unknown fields are ignored. */
+export const FORMAT_VERSION = 1
+
+export type Configs = Readonly<Record<string, string>>
+
+export interface Manifest {
+  readonly format: typeof FORMAT
+  readonly version: number
+  readonly clusterId: string
+  /** When the end offsets were read, in ms since the Unix epoch. */
+  readonly createdAtMs: number
+  /** Dynamic cluster-wide defaults. */
+  readonly clusterConfigs: Configs
+  readonly topics: readonly SavedTopic[]
+  readonly groups: readonly SavedGroup[]
+}
+
+export interface SavedTopic {
+  readonly name: string
+  readonly replicationFactor: number
+  /** The topic's own overrides. */
+  readonly configs: Configs
+  readonly partitions: readonly SavedPartition[]
+}
+
+/** The committed records in `[startOffset, endOffset)`. An empty range has no file. */
+export interface SavedPartition {
+  readonly startOffset: number
+  readonly endOffset: number
+  readonly recordCount: number
+  /** Offsets of the range that the broker deleted before the backup reached them. */
+  readonly missedCount: number
+  readonly fileBytes: number
+  readonly sha256: string | null
+}
+
+export interface SavedGroup {
+  readonly groupId: string
+  readonly offsets: readonly SavedOffset[]
+}
+
+export interface SavedOffset {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  readonly metadata: string | null
+}
+
+const TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
+const SHA_256 = /^[0-9a-f]{64}$/
+/** A restore that wrote to these would bypass the coordinators. */
+const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
+  '__cluster_metadata',
+  '__consumer_offsets',
+  '__transaction_state',
+  '__share_group_state',
+])
+/** Strings of the protocol have a 16-bit length. */
+const TEXT_BYTES_MAX = 32_767
+
+export function isInternalTopic(name: string): boolean {
+  return INTERNAL_TOPICS.has(name)
+}
+
+export function recordFileName(topicIndex: number, partition: number): string {
+  return `${topicIndex}-${partition}.records.gz`
+}
+
+export function damagedBackup(directory: string, cause: string): CommandError {
+  return new CommandError(
+    EXIT.failed,
+    `Cannot use the backup in ${directory}: ${cause}`,
+    'Copy the backup again, or use another one',
+  )
+}
+
+/** @throws {CommandError} If the text is not a valid manifest of a supported version. */
+export function parseManifest(directory: string, text: string): Manifest {
+  try {
+    const root = object(JSON.parse(text), 'the document')
+    if (root['format'] !== FORMAT) throw new InvalidField('format', `"${FORMAT}"`)
+    const version = count(root['version'], 'version', 1)
+    if (version > FORMAT_VERSION) {
+      throw new CommandError(
+        EXIT.failed,
+        `Cannot use the backup in ${directory}: its format version is ${version}, and this release reads up to ${FORMAT_VERSION}`,
+        'Use a newer release of Millrace',
+      )
+    }
+    const topics = list(root['topics'], 'topics', parseTopic)
+    const partitionCounts = new Map(topics.map(({ name, partitions }) => [name, partitions.length]))
+    if (partitionCounts.size < topics.length) throw new InvalidField('topics', 'distinct names')
+    const groups = list(root['groups'], 'groups', (group, at) => parseGroup(group, at, partitionCounts))
+    return {
+      format: FORMAT,
+      version,
+      clusterId: string(root['clusterId'], 'clusterId'),
+      createdAtMs: count(root['createdAtMs'], 'createdAtMs'),
+      clusterConfigs: configs(root['clusterConfigs'], 'clusterConfigs'),
+      topics,
+      groups,
+    }
+  } catch (error) {
+    if (!(error instanceof InvalidField || error instanceof SyntaxError)) throw error
+    throw damagedBackup(directory, `its manifest is invalid: ${error.message}`)
+  }
+}
+
+class InvalidField extends Error {
+  constructor(path: string, expected: string) {
+    super(`expected ${expected} in ${path}`)
+  }
+}
+
+function parseTopic(value: unknown, at: string): SavedTopic {
+  const topic = object(value, at)
+  const name = string(topic['name'], `${at}.name`)
+  if (!TOPIC_NAME.test(name) || isInternalTopic(name))
+    throw new InvalidField(`${at}.name`, 'the name of a user topic')
+  const partitions = list(topic['partitions'], `${at}.partitions`, parsePartition)
+  if (partitions.length === 0) throw new InvalidField(`${at}.partitions`, 'a partition')
+  return {
+    name,
+    replicationFactor: count(topic['replicationFactor'], `${at}.replicationFactor`, 1, 32_767),
+    configs: configs(topic['configs'], `${at}.configs`),
+    partitions,
+  }
+}
+
+function parsePartition(value: unknown, at: string): SavedPartition {
+  const partition = object(value, at)
+  const startOffset = count(partition['startOffset'], `${at}.startOffset`)
+  const endOffset = count(partition['endOffset'], `${at}.endOffset`, startOffset)
+  const sha256 = startOffset === endOffset ? null : string(partition['sha256'], `${at}.sha256`)
+  if (sha256 !== null && !SHA_256.test(sha256)) throw new InvalidField(`${at}.sha256`, 'a SHA-256 digest')
+  return {
+    startOffset,
+    endOffset,
+    recordCount: count(partition['recordCount'], `${at}.recordCount`, 0, endOffset - startOffset),
+    missedCount: count(partition['missedCount'], `${at}.missedCount`),
+    fileBytes: count(partition['fileBytes'], `${at}.fileBytes`),
+    sha256,
+  }
+}
+
+function parseGroup(value: unknown, at: string, partitionCounts: ReadonlyMap<string, number>): SavedGroup {
+  const group = object(value, at)
+  const offsets = list(group['offsets'], `${at}.offsets`, (item, path): SavedOffset => {
+    const position = object(item, path)
+    const topic = string(position['topic'], `${path}.topic`)
+    const partitionCount = partitionCounts.get(topic)
+    if (partitionCount === undefined) throw new InvalidField(`${path}.topic`, 'a topic of this backup')
+    return {
+      topic,
+      partition: count(position['partition'], `${path}.partition`, 0, partitionCount - 1),
+      offset: count(position['offset'], `${path}.offset`),
+      metadata: position['metadata'] === null ? null : string(position['metadata'], `${path}.metadata`),
+    }
+  })
+  return { groupId: string(group['groupId'], `${at}.groupId`), offsets }
+}
+
+function configs(value: unknown, at: string): Configs {
+  const entries = Object.entries(object(value, at))
+  return Object.fromEntries(entries.map(([key, text]) => [string(key, at), string(text, at)]))
+}
+
+function object(value: unknown, at: string): Readonly<Record<string, unknown>> {
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    throw new InvalidField(at, 'an object')
+  return value as Record<string, unknown>
+}
+
+function list<T>(value: unknown, at: string, parse: (item: unknown, at: string) => T): T[] {
+  if (!Array.isArray(value)) throw new InvalidField(at, 'an array')
+  return value.map((item, index) => parse(item, `${at}[${index}]`))
+}
+
+function string(value: unknown, at: string): string {
+  if (typeof value === 'string' && Buffer.byteLength(value) <= TEXT_BYTES_MAX) return value
+  throw new InvalidField(at, `a string of at most ${TEXT_BYTES_MAX} bytes`)
+}
+
+function count(value: unknown, at: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
+  if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
+  throw new InvalidField(at, `a whole number from ${min} to ${max}`)
+}

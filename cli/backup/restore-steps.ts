@@ -1,0 +1,135 @@
+/**
+ * Carries out a restore: creates topics, writes records, commits group positions, and applies the topics' own configs last.
+ * Every step can be repeated, and a topic with its own configs is finished. `--resume` relies on both.
+ */
+import type { Client, CodecName, ConfigChange, Producer } from '../../src/index.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { counted } from '../terminal/format.ts'
+import type { BackupReader } from './backup-reader.ts'
+import { encodedSize } from './record-codec.ts'
+import { newTopic } from './restore-plan.ts'
+import type { RestorePlan, TopicPlan } from './restore-plan.ts'
+import { exceededLimits, loadingConfigs } from './restored-configs.ts'
+import { total } from './summary.ts'
+import { inParallel, TransferProgress } from './transfer.ts'
+import { isSendableTimestamp } from './verification.ts'
+
+export interface StepOptions {
+  readonly compression: CodecName | 'none'
+  readonly applyRetention?: boolean
+}
+
+export async function runRestore(
+  context: Context,
+  client: Client,
+  reader: BackupReader,
+  { topics, groups }: RestorePlan,
+  options: StepOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const admin = client.admin()
+  const missing = topics
+    .filter(({ exists }) => !exists)
+    .map((topic) => newTopic(topic, { ...topic.configs, ...loadingConfigs(topic) }))
+  if (missing.length > 0) await admin.createTopics(missing, { signal })
+
+  const producer = client.producer({ compression: options.compression, mayCreateTopics: false })
+  const recordCount = total(
+    topics.map(({ saved }) => saved),
+    'recordCount',
+  )
+  const progress = new TransferProgress(context.err, 'Restoring', recordCount)
+  const partitions = topics.flatMap((topic) =>
+    topic.saved.partitions.map((_, partition) => ({ topic, partition })),
+  )
+  try {
+    await inParallel(partitions, signal, ({ topic, partition }, aborted) =>
+      writePartition(producer, reader, topic, partition, progress, aborted),
+    )
+  } finally {
+    // After a failure, closing would wait for records that no longer matter.
+    await producer.abort()
+  }
+  await inParallel(groups, signal, ({ groupId, offsets }) =>
+    admin.alterGroupOffsets(groupId, offsets, { signal }),
+  )
+  if (topics.length > 0) await applyConfigs(context, client, topics, options, signal)
+}
+
+async function writePartition(
+  producer: Producer,
+  reader: BackupReader,
+  { name: topic, saved, restoredCounts }: TopicPlan,
+  partition: number,
+  progress: TransferProgress,
+  signal: AbortSignal,
+): Promise<void> {
+  let nextOffset = restoredCounts[partition]!
+  let readCount = 0
+  for await (const chunk of reader.records(saved, partition)) {
+    const records = chunk.slice(nextOffset - readCount)
+    readCount += chunk.length
+    const ranges = await producer.sendAll(
+      records.map(({ key, value, headers, timestamp }) => ({
+        topic,
+        partition,
+        key,
+        value,
+        headers:
+          headers.length === 0 ? undefined : headers.map((header) => [header.key, header.value] as const),
+        timestamp: isSendableTimestamp(timestamp) ? timestamp : -1,
+      })),
+      { signal },
+    )
+    for (const { baseOffset, count } of ranges.toSorted((a, b) => a.baseOffset - b.baseOffset)) {
+      // Group positions were computed for a partition that holds nothing else.
+      if (baseOffset >= 0 && baseOffset !== nextOffset) {
+        throw new CommandError(
+          EXIT.failed,
+          `Cannot restore ${topic}-${partition}: another producer is writing to it`,
+          'Stop that producer, delete the topic, and repeat the restore with --resume',
+        )
+      }
+      nextOffset += count
+    }
+    progress.advance(
+      chunk.length,
+      records.length,
+      records.reduce((sum, record) => sum + encodedSize(record), 0),
+    )
+  }
+}
+
+async function applyConfigs(
+  { err }: Context,
+  client: Client,
+  topics: readonly TopicPlan[],
+  { applyRetention = false }: StepOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const admin = client.admin()
+  const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }))
+  const described = await admin.describeConfigs(resources, { includeSynonyms: true, signal })
+  const notes: string[] = []
+  const changes = topics.map((topic, index): ConfigChange => {
+    const { name, configs, invalidTimestampCount } = topic
+    const set = new Map(Object.keys(loadingConfigs(topic)).map((key) => [key, configs[key] ?? null]))
+    for (const { key, limit } of applyRetention
+      ? []
+      : exceededLimits(topic, described[index]!.configs, Date.now())) {
+      set.set(key, '-1')
+      notes.push(
+        `${name} has ${key}=-1, because its limit would delete restored records. To apply the limit: millrace topic alter ${name} --config ${key}=${limit}`,
+      )
+    }
+    if (invalidTimestampCount > 0)
+      notes.push(
+        `${name}: restored ${counted(invalidTimestampCount, 'record')} without a timestamp, which was before 1970 or too large`,
+      )
+    return { type: 'topic', name, set: Object.fromEntries(set) }
+  })
+  await admin.alterConfigs(changes, { signal })
+  for (const note of notes) await err.note(note)
+}

@@ -1,0 +1,162 @@
+/** `millrace restore`: verifies a backup, checks it against the target cluster, and only then writes to it. */
+import { Command, Option } from 'commander'
+import type { Client } from '../../src/index.ts'
+import { parseReplicationFactor } from '../arguments.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { ConnectOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { nearestName } from '../nearest.ts'
+import { counted, isoTime } from '../terminal/format.ts'
+import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
+import type { OutputFormat } from '../terminal/output.ts'
+import { BackupReader } from './backup-reader.ts'
+import { readClusterConfigs } from './cluster-snapshot.ts'
+import type { Manifest, SavedTopic } from './manifest.ts'
+import { planRestore } from './restore-plan.ts'
+import type { PlanOptions } from './restore-plan.ts'
+import { runRestore } from './restore-steps.ts'
+import type { StepOptions } from './restore-steps.ts'
+import { TOPIC_COLUMNS, totalsText } from './summary.ts'
+import { interruptible } from './transfer.ts'
+import { verifyBackup } from './verification.ts'
+
+interface RestoreOptions extends ConnectOptions, PlanOptions, StepOptions {
+  readonly topic?: readonly string[]
+  readonly clusterConfigs?: boolean
+  readonly dryRun?: boolean
+  readonly verifyOnly?: boolean
+  readonly output?: OutputFormat
+}
+
+interface Outcome {
+  readonly verb: string
+  readonly topics: readonly SavedTopic[]
+  readonly groupCount: number
+}
+
+export function restoreCommand(context: Context): Command {
+  const command = new Command('restore')
+    .description(
+      'Create topics from a backup and set group positions. The backup is verified before anything is written. ' +
+        'Offsets start at 0 and have no gaps; group positions are translated to match.',
+    )
+    .argument('<directory>', 'a directory written by `millrace backup`')
+    .option('-t, --topic <name...>', 'only these topics (default: all)')
+    .option('--prefix <text>', 'put this before each topic name')
+    .option(
+      '-r, --replication-factor <count>',
+      'replicas per partition (default: as saved)',
+      parseReplicationFactor,
+    )
+    .option('--no-groups', 'do not set group positions')
+    .option('--cluster-configs', 'also apply the saved cluster-wide configs')
+    .option('--apply-retention', 'apply retention limits even if they delete restored records')
+    .addOption(
+      new Option('--compression <codec>', 'codec of the restored batches')
+        .choices(['none', 'gzip', 'snappy', 'lz4', 'zstd'])
+        .default('none'),
+    )
+    .option('--resume', 'continue an interrupted restore')
+    .option('--dry-run', 'verify the backup and check the cluster, without writing')
+    .option('--verify-only', 'verify the backup without connecting to a cluster')
+  addOutputOption(command)
+  return addConnectOptions(command).action(async (directory: string, options: RestoreOptions) => {
+    const reader = await BackupReader.open(directory)
+    const selected = selectTopics(reader.manifest, options.topic)
+    const { verb, topics, groupCount } =
+      options.verifyOnly === true
+        ? await cancellable(context, (signal) => verify(context, reader, selected, signal))
+        : await withClient(context, options, (client) =>
+            cancellable(context, (signal) => restore(context, client, reader, selected, options, signal)),
+          )
+    const { out, err } = context
+    await printRows(out, outputFormat(options.output, out), TOPIC_COLUMNS, topics)
+    await err.line(
+      `${verb} ${totalsText(topics, groupCount)} from the backup of ${isoTime(reader.manifest.createdAtMs)}`,
+    )
+  })
+}
+
+function cancellable(context: Context, work: (signal: AbortSignal) => Promise<Outcome>): Promise<Outcome> {
+  return interruptible(context, (signal) =>
+    work(signal).catch((error: unknown) => {
+      throw signal.aborted
+        ? new CommandError(EXIT.interrupted, 'Cannot finish the restore: it was interrupted')
+        : error
+    }),
+  )
+}
+
+function selectTopics({ topics }: Manifest, names: readonly string[] | undefined): readonly SavedTopic[] {
+  if (names === undefined) return topics
+  const saved = topics.map(({ name }) => name)
+  const missing = names.find((name) => !saved.includes(name))
+  if (missing === undefined) return topics.filter(({ name }) => names.includes(name))
+  const nearest = nearestName(missing, saved)
+  throw new CommandError(
+    EXIT.notFound,
+    `Cannot restore ${JSON.stringify(missing)}: the backup has no such topic`,
+    nearest === null ? 'List its topics with --verify-only' : `Did you mean ${nearest}?`,
+  )
+}
+
+async function verify(
+  context: Context,
+  reader: BackupReader,
+  topics: readonly SavedTopic[],
+  signal: AbortSignal,
+): Promise<Outcome> {
+  const { groups } = await verifyBackup(context, reader, topics, signal)
+  return { verb: 'Verified', topics, groupCount: groups.length }
+}
+
+async function restore(
+  context: Context,
+  client: Client,
+  reader: BackupReader,
+  selected: readonly SavedTopic[],
+  options: RestoreOptions,
+  signal: AbortSignal,
+): Promise<Outcome> {
+  // A wrong address or password should not show only after a long verification.
+  await client.connect({ signal })
+  const verified = await verifyBackup(context, reader, selected, signal)
+  const plan = await planRestore(client, reader, verified, options, signal)
+  const { dryRun = false } = options
+  await restoreClusterConfigs(context, client, reader.manifest, options, signal)
+  try {
+    if (!dryRun) await runRestore(context, client, reader, plan, options, signal)
+  } catch (error) {
+    await context.err.note('The restore is incomplete. Continue it by repeating the command with --resume')
+    throw error
+  }
+  return {
+    verb: dryRun ? 'Dry run: would restore' : 'Restored',
+    topics: plan.topics.map(({ name, saved }) => ({ ...saved, name })),
+    groupCount: plan.groups.length,
+  }
+}
+
+/** They affect every topic of the target cluster, so they are applied only on request. */
+async function restoreClusterConfigs(
+  { err }: Context,
+  client: Client,
+  { clusterConfigs }: Manifest,
+  options: RestoreOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const current = await readClusterConfigs(client, { signal })
+  const changes = Object.entries(clusterConfigs).filter(([key, value]) => current?.[key] !== value)
+  if (changes.length === 0) return
+  if (options.clusterConfigs === true) {
+    const change = { type: 'broker', name: '', set: Object.fromEntries(changes) } as const
+    await client.admin().alterConfigs([change], { validateOnly: options.dryRun ?? false, signal })
+  } else {
+    const keys = changes.map(([key]) => key).join(', ')
+    await err.note(
+      `Skipping ${counted(changes.length, 'cluster-wide config')} (${keys}); --cluster-configs applies them`,
+    )
+  }
+}

@@ -1,0 +1,376 @@
+/** `backup` and `restore` between embedded brokers. */
+import { randomBytes } from 'node:crypto'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { PartitionReader } from '../../../cli/backup/partition-reader.ts'
+import { Consumer, Producer } from '../../../src/index.ts'
+import { startBroker } from '../../../src/testing.ts'
+import { runCommand } from '../../support/run-command.ts'
+import { temporaryDirectory } from '../../support/temp-directory.ts'
+import { committed, forge, manifestOf, overridesOf, sha256, withoutOffsets } from './support.ts'
+
+const root = temporaryDirectory('backup')
+const PATIENCE = { timeout: 30_000 }
+let sourceBroker, targetBroker, source, target
+
+beforeAll(async () => {
+  sourceBroker = await startBroker({ settings: { 'log.cleaner.backoff.ms': '100' } })
+  targetBroker = await startBroker({ settings: { 'log.retention.hours': '48' } })
+  source = sourceBroker.client()
+  target = targetBroker.client()
+})
+afterEach(() => vi.restoreAllMocks())
+afterAll(async () => {
+  for (const closable of [source, target, sourceBroker, targetBroker]) await closable.close()
+})
+
+const run = (broker, words) => runCommand(words.filter(Boolean), '', { MILLRACE_BOOTSTRAP: broker.bootstrap })
+const backup = (name, flags = `-t ${name}`) =>
+  run(sourceBroker, ['backup', join(root, name), ...flags.split(' ')])
+const restore = (name, flags = '') => run(targetBroker, ['restore', join(root, name), ...flags.split(' ')])
+const topicNames = async () => (await target.admin().listTopics()).map(({ name }) => name)
+const numbered = (count, bytes = 1) =>
+  Array.from({ length: count }, (_, index) => ({ value: String(index).padEnd(bytes) }))
+
+async function fill(topic, records, options = {}, producerOptions = {}) {
+  await source.admin().createTopics([{ name: topic, ...options }], { ifNotExists: true })
+  const producer = source.producer(producerOptions)
+  await producer.sendAll(records.map((record) => ({ topic, partition: 0, ...record })))
+  await producer.close()
+}
+
+async function roundTrip(topic, flags = '') {
+  expect(await backup(topic)).toMatchObject({ code: 0 })
+  const result = await restore(topic, flags)
+  expect(result).toMatchObject({ code: 0 })
+  expect(withoutOffsets(await committed(target, topic))).toEqual(
+    withoutOffsets(await committed(source, topic)),
+  )
+  return result
+}
+
+/** Commits every offset of partition 0 to a group of its own, and compares the next record after a restore. */
+async function expectSamePositions(topic) {
+  const [{ endOffset }] = await source.admin().listOffsetRanges([{ topic, partition: 0 }])
+  const groupIds = Array.from({ length: endOffset + 2 }, (_, offset) => `${topic}/${offset}`)
+  await Promise.all(
+    groupIds.map((groupId, offset) =>
+      source.admin().alterGroupOffsets(groupId, [{ topic, partition: 0, offset, metadata: `m${offset}` }]),
+    ),
+  )
+  await roundTrip(topic)
+  const [before, after] = [await committed(source, topic), await committed(target, topic)]
+  const restored = await target.admin().listGroupOffsets(groupIds)
+  for (const [offset, { offsets }] of restored.entries()) {
+    expect(offsets[0].metadata).toBe(`m${offset}`)
+    expect(offsets[0].offset).toBeLessThanOrEqual(after.length)
+    expect(after[offsets[0].offset]?.value).toBe(before.find((record) => record.offset >= offset)?.value)
+  }
+  return after
+}
+
+describe('A restore', () => {
+  it('keeps bytes, nulls, headers, timestamps, partitions and configs', async () => {
+    const binary = Uint8Array.from({ length: 256 }, (_, byte) => byte)
+    const records = [
+      {
+        key: binary,
+        value: binary,
+        headers: [
+          ['a', binary],
+          ['a', null],
+          ['', ''],
+          ['ü\n', 'x'],
+        ],
+      },
+      { key: null, value: '', timestamp: -1 },
+      { key: '', value: null, timestamp: 0, partition: 2 },
+    ]
+    const configs = { 'retention.ms': '-1', 'segment.bytes': '5000' }
+    await fill('__proto__', records, { partitions: 3, configs })
+    const { out, err } = await roundTrip('__proto__', '-o json --compression gzip')
+    expect(JSON.parse(out)).toMatchObject([{ topic: '__proto__', partitions: 3, records: 3 }])
+    expect(err).toMatch(/Restoring: .*Restored 1 topic, 3 records/s)
+    expect(await committed(target, '__proto__')).toHaveLength(3)
+    expect(await overridesOf(target, '__proto__')).toEqual(configs)
+  })
+
+  it('omits aborted and open transactions and trimmed records, and keeps each group at its next record', async () => {
+    const topic = 'transactions'
+    await fill(topic, [{ value: 'trimmed' }, { value: 'plain' }])
+    await source.admin().deleteRecords([{ topic, partition: 0, before: 1 }])
+    const producer = source.producer({ transactionalId: 'writer' })
+    for (const [value, end] of [
+      ['a', 'abort'],
+      ['b', 'commit'],
+      ['c', 'abort'],
+      ['d', 'commit'],
+      ['e', 'abort'],
+      ['open'],
+    ]) {
+      const transaction = await producer.beginTransaction()
+      await transaction.send({ topic, value })
+      if (end !== undefined) await transaction[end]()
+    }
+    const restored = await expectSamePositions(topic)
+    expect(restored.map(({ value }) => value)).toEqual(['plain', 'b', 'd'])
+    await producer.close()
+  })
+
+  it('closes the gaps of a compacted topic, and keeps tombstones and older records without a key', async () => {
+    const topic = 'compacted'
+    await fill(topic, [{ value: 'no key' }], {
+      configs: { 'segment.bytes': '1024', 'min.cleanable.dirty.ratio': '0' },
+    })
+    await source.admin().alterConfigs([{ type: 'topic', name: topic, set: { 'cleanup.policy': 'compact' } }])
+    await fill(
+      topic,
+      numbered(12).map((record, index) => ({ ...record, key: index % 4 === 1 ? `k${index}` : 'k' })),
+    )
+    await fill(topic, [{ key: 'k5', value: null }])
+    await fill(topic, [{ key: 'roll', value: 'x'.repeat(1024) }])
+    await expect.poll(async () => (await committed(source, topic)).length, PATIENCE).toBe(6)
+    await expectSamePositions(topic)
+    expect(await overridesOf(target, topic)).toEqual(await overridesOf(source, topic))
+  })
+
+  it('keeps append times, and a record that fits the topic only when compressed', async () => {
+    const configs = { 'message.timestamp.type': 'LogAppendTime', 'max.message.bytes': '20000' }
+    await fill('stamped', [{ value: 'x'.repeat(3_000_000) }], { configs }, { compression: 'gzip' })
+    await roundTrip('stamped')
+    expect(await overridesOf(target, 'stamped')).toEqual(configs)
+  })
+
+  it('suspends a retention limit that would delete restored records, unless told otherwise', async () => {
+    await fill('old', [{ value: 'x', timestamp: Date.now() - 72 * 3_600_000 }], {
+      configs: { 'retention.bytes': '10' },
+    })
+    expect((await roundTrip('old')).err).toContain('millrace topic alter old --config retention.ms=172800000')
+    expect(await overridesOf(target, 'old')).toEqual({ 'retention.ms': '-1', 'retention.bytes': '-1' })
+    await restore('old', '--prefix new. --apply-retention')
+    expect(await overridesOf(target, 'new.old')).toEqual({ 'retention.bytes': '10' })
+  })
+
+  it('applies cluster-wide configs only on request, and adapts to a smaller cluster', async () => {
+    const resource = { type: 'broker', name: '' }
+    const applied = async () =>
+      (await target.admin().describeConfigs([resource]))[0].configs.map(({ value }) => value)
+    await source.admin().alterConfigs([{ ...resource, set: { 'log.segment.bytes': '123456' } }])
+    await fill('wide', numbered(1))
+    await backup('wide')
+    await source.admin().alterConfigs([{ ...resource, set: { 'log.segment.bytes': null } }])
+    forge(join(root, 'wide'), ({ topics: [topic] }) => {
+      topic.replicationFactor = 3
+      topic.configs = { 'min.insync.replicas': '2', 'leader.replication.throttled.replicas': '0:7' }
+    })
+    expect((await restore('wide')).err).toMatch(/needs 3 replicas.*--replication-factor/s)
+    expect(await restore('wide', '-r 1 --cluster-configs --dry-run')).toMatchObject({ code: 0 })
+    expect(await topicNames()).not.toContain('wide')
+    expect((await restore('wide', '-r 1')).err).toContain('Skipping 1 cluster-wide config')
+    expect(await overridesOf(target, 'wide')).toEqual({ 'min.insync.replicas': '1' })
+    expect(await applied()).not.toContain('123456')
+    await restore('wide', '--resume --cluster-configs')
+    expect(await applied()).toContain('123456')
+  })
+
+  it('writes nothing if a topic exists or a group has members', async () => {
+    for (const topic of ['free', 'taken']) await fill(topic, numbered(2))
+    await source.admin().alterGroupOffsets('busy', [{ topic: 'free', partition: 0, offset: 1 }])
+    await backup('taken', '-t free taken')
+    await target.admin().createTopics([{ name: 'taken' }])
+    expect((await restore('taken')).err).toContain('Cannot restore taken: the topic exists')
+    expect((await restore('taken', '--resume')).err).toContain('not a partial restore of this backup')
+    const producer = target.producer()
+    await producer.sendAll(['a', 'b'].map((value) => ({ topic: 'taken', value })))
+    expect((await restore('taken', '--resume')).err).toContain('not a partial restore of this backup')
+    const member = target.consumer({ group: 'busy', topics: ['taken'], from: 'beginning' })
+    await member.records().next()
+    expect((await restore('taken', '-t free')).err).toContain('group "busy": it has members')
+    expect(await topicNames()).not.toContain('free')
+    expect(await restore('taken', '-t free --no-groups')).toMatchObject({ code: 0 })
+    expect(await restore('taken', '-t fre')).toMatchObject({ code: 5 })
+    await member.close()
+  })
+
+  it('continues after an interruption without losing or repeating a record', async () => {
+    await fill('resumed', numbered(30, 50_000), { configs: { 'retention.ms': '99999999' } })
+    await source.admin().alterGroupOffsets('resumer', [{ topic: 'resumed', partition: 0, offset: 25 }])
+    await backup('resumed')
+    const { sendAll } = Producer.prototype
+    vi.spyOn(Producer.prototype, 'sendAll').mockImplementationOnce(async function (records, options) {
+      await sendAll.call(this, records.slice(0, 3))
+      process.emit('SIGHUP', 'SIGHUP')
+      return sendAll.call(this, records.slice(3), options)
+    })
+    expect(await restore('resumed')).toMatchObject({ code: 130, err: expect.stringContaining('--resume') })
+    expect(await committed(target, 'resumed')).toHaveLength(3)
+    expect(await restore('resumed', '--resume')).toMatchObject({ code: 0 })
+    expect(await committed(target, 'resumed')).toEqual(await committed(source, 'resumed'))
+    expect(await overridesOf(target, 'resumed')).toEqual({ 'retention.ms': '99999999' })
+    expect(await target.admin().listGroupOffsets(['resumer'])).toMatchObject([{ offsets: [{ offset: 25 }] }])
+    expect((await restore('resumed', '--resume')).err).toContain('Restored 0 topics')
+  })
+
+  it('fails if another producer writes to the topic', async () => {
+    await fill('shared', numbered(2))
+    await backup('shared')
+    const { sendAll } = Producer.prototype
+    vi.spyOn(Producer.prototype, 'sendAll').mockImplementationOnce(async function (...args) {
+      await target.producer().send({ topic: 'shared', value: 'foreign' })
+      return sendAll.apply(this, args)
+    })
+    expect((await restore('shared')).err).toContain('another producer is writing')
+  })
+})
+
+describe('A damaged backup is rejected before anything is written', () => {
+  const FILE = '1-0.records.gz'
+  const flip = (name, position) => (directory) => {
+    const bytes = readFileSync(join(directory, name))
+    bytes[(position + bytes.length) % bytes.length] ^= 1
+    writeFileSync(join(directory, name), bytes)
+  }
+  const forged = (change) => (directory) => forge(directory, change)
+  const named = (name) => forged(({ topics }) => (topics[1].name = name))
+
+  beforeAll(async () => {
+    for (const topic of ['intact', 'harmed']) await fill(topic, [{ value: randomBytes(500) }, { value: 'b' }])
+    await backup('original', '-t intact harmed')
+  })
+
+  it.each([
+    ['a changed record', flip(FILE, 200), 'is damaged'],
+    ['a change that gzip ignores', flip(FILE, 5), 'does not match its checksum'],
+    ['a truncated file', (directory) => truncateSync(join(directory, FILE), 100), 'it has 100 bytes'],
+    ['a missing file', (directory) => rmSync(join(directory, FILE)), 'is missing'],
+    ['a changed manifest', flip('manifest.json', 50), 'does not match its checksum'],
+    ['changed checksums', flip('SHA256SUMS', -30), 'does not match manifest.json'],
+    ['an interrupted backup', (directory) => rmSync(join(directory, 'SHA256SUMS')), 'incomplete'],
+    ['a newer format', forged((manifest) => (manifest.version = 2)), 'format version is 2'],
+    ['a path as a name', named('../../etc/passwd'), 'the name of a user topic'],
+    ['an escape in a name', named('\u001b[2J'), 'the name of a user topic'],
+    ['an internal topic', named('__consumer_offsets'), 'the name of a user topic'],
+    ['a repeated name', named('intact'), 'distinct names'],
+    [
+      'a wrong count',
+      forged(({ topics }) => (topics[1].partitions[0].recordCount = 1)),
+      'does not have 1 records',
+    ],
+    ['an unknown config', forged(({ topics }) => (topics[1].configs = { '\u001b[2J': '1' })), 'harmed'],
+    [
+      'a position in no partition',
+      forged(({ groups }) =>
+        groups.push({
+          groupId: 'g',
+          offsets: [{ topic: 'harmed', partition: 1, offset: 0, metadata: null }],
+        }),
+      ),
+      'groups[0].offsets[0].partition',
+    ],
+    [
+      'a forged record size',
+      (directory) => {
+        const bytes = gzipSync(Buffer.from('7fffffff', 'hex'))
+        writeFileSync(join(directory, FILE), bytes)
+        forge(directory, ({ topics }) =>
+          Object.assign(topics[1].partitions[0], { fileBytes: bytes.length, sha256: sha256(bytes) }),
+        )
+      },
+      'claims 2147483647 bytes',
+    ],
+  ])('%s', async (name, damage, message) => {
+    cpSync(join(root, 'original'), join(root, name), { recursive: true })
+    damage(join(root, name))
+    const { code, err } = await restore(name)
+    expect(code).not.toBe(0)
+    expect(err).toContain(message)
+    expect(err).not.toMatch(/\u001b|a bug/u) // eslint-disable-line no-control-regex
+    expect(await topicNames()).not.toContain('intact')
+  })
+
+  it('and --verify-only needs no cluster', async () => {
+    const verify = (name) => runCommand(['restore', join(root, name), '--verify-only'])
+    expect(await verify('original')).toMatchObject({
+      code: 0,
+      err: expect.stringContaining('Verified 2 topics'),
+    })
+    expect(await verify('nowhere')).toMatchObject({ code: 5 })
+  })
+})
+
+describe('A backup', () => {
+  /** Runs `act` after the offset ranges were fixed and before the records are read. */
+  function beforeReading(act) {
+    const { read } = PartitionReader.prototype
+    vi.spyOn(PartitionReader.prototype, 'read').mockImplementationOnce(async function* (...args) {
+      await act()
+      yield* read.apply(this, args)
+    })
+  }
+
+  it('takes all user topics by default, and never overwrites', async () => {
+    await fill('all', numbered(1))
+    await source.admin().alterGroupOffsets('any', [{ topic: 'all', partition: 0, offset: 1 }])
+    expect(await backup('all', '')).toMatchObject({ code: 0 })
+    const names = (await source.admin().listTopics()).map(({ name }) => name)
+    expect(manifestOf(join(root, 'all')).topics.map(({ name }) => name)).toEqual(names)
+    const files = readdirSync(join(root, 'all'))
+    expect((await backup('all')).err).toContain('not empty')
+    expect(readdirSync(join(root, 'all'))).toEqual(files)
+    expect(await backup('__consumer_offsets')).toMatchObject({ code: 2 })
+    expect(await backup('missing')).toMatchObject({ code: 5 })
+  })
+
+  it('stops at the offsets of its start, and reports what retention deleted first', async () => {
+    const topic = 'moving'
+    await fill(topic, numbered(5))
+    beforeReading(async () => {
+      await fill(topic, [{ value: 'later' }])
+      await source.admin().deleteRecords([{ topic, partition: 0, before: 2 }])
+    })
+    expect((await backup(topic)).err).toContain('2 offsets of moving were deleted')
+    await restore(topic)
+    expect((await committed(target, topic)).map(({ value }) => value)).toEqual(['2', '3', '4'])
+  })
+
+  it('fails if a topic is recreated', async () => {
+    await fill('recreated', numbered(2))
+    beforeReading(async () => {
+      await source.admin().deleteTopics(['recreated'])
+      await fill('recreated', numbered(3))
+    })
+    expect((await backup('recreated')).err).toMatch(/Cannot back up recreated.* during the backup/)
+    expect(existsSync(join(root, 'recreated'))).toBe(false)
+  })
+
+  it('fails if a partition makes no progress', async () => {
+    await fill('stalled', numbered(2))
+    const { assign } = Consumer.prototype
+    vi.spyOn(Consumer.prototype, 'assign').mockImplementation(function (assignments) {
+      assign.call(this, assignments)
+      this.pause()
+    })
+    const range = { topic: 'stalled', partition: 0, startOffset: 0, endOffset: 2 }
+    const reading = new PartitionReader(source, 20).read(range, new AbortController().signal)
+    await expect(reading.next()).rejects.toThrow('no progress')
+  })
+
+  it('removes its files when it is interrupted, and leaves a directory that it did not create', async () => {
+    await fill('interrupted', numbered(2))
+    mkdirSync(join(root, 'interrupted'))
+    beforeReading(() => process.emit('SIGHUP', 'SIGHUP'))
+    expect(await backup('interrupted')).toMatchObject({ code: 130 })
+    expect(readdirSync(join(root, 'interrupted'))).toEqual([])
+  })
+})
