@@ -40,7 +40,7 @@ export function healthCommand(context: Context): Command {
     .summary('check cluster health and suggest fixes')
     .description(
       'Check cluster health and suggest fixes. Exit code 0: healthy; 1: degraded, with missing ' +
-        'replicas or voters or a stuck transaction; 2: some partitions reject writes with acks=all, or there is no active ' +
+        'replicas or voters, a stuck transaction or a corrupt segment; 2: some partitions reject writes with acks=all, or there is no active ' +
         'controller; 3: no broker could be reached.',
     )
   addOutputOption(command)

@@ -2,7 +2,7 @@
  * What is wrong with a cluster, in words, with what to do about it. Pure: facts in, findings out.
  *
  *   unavailable   some partition takes no records with acks=all, or nobody leads it, or nothing can be decided
- *   degraded      everything works, with fewer copies or votes than there should be; or a transaction is stuck
+ *   degraded      everything works, with fewer copies or votes than there should be; or a transaction is stuck or a segment corrupt
  */
 import type {
   BrokerDescription,
@@ -26,7 +26,8 @@ export interface HealthFacts {
   readonly quorum: QuorumDescription | null
   readonly reassignments: readonly Reassignment[]
   /** Of the brokers that have answered. */
-  readonly logDirs: readonly Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'>[]
+  readonly logDirs: readonly (Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'> &
+    Partial<Pick<LogDirDescription, 'partitions'>>)[]
   /** Absent if the brokers could not report them. */
   readonly stuckTransactions?: readonly StuckTransaction[] | undefined
 }
@@ -43,6 +44,7 @@ export type FindingName =
   | 'broker-down'
   | 'voter-silent'
   | 'stuck-transaction'
+  | 'corrupt-segment'
 
 export interface Finding {
   readonly status: Exclude<HealthStatus, 'healthy'>
@@ -99,6 +101,7 @@ export function judge(facts: HealthFacts): Health {
     ...down.map((broker) => brokerDown(broker, partitions)),
     ...(quorum === null ? [] : silentVoters(quorum)),
     ...stuckTransactions(facts, partitions),
+    ...corruptSegments(facts, partitions),
   ]
   const status = findings.some((one) => one.status === 'unavailable')
     ? 'unavailable'
@@ -219,6 +222,28 @@ function stuckTransactions(facts: HealthFacts, partitions: readonly Placed[]): r
       name: 'stuck-transaction',
       message: `${subject(found, 'has', 'have')} a stuck last stable offset: read_committed consumers cannot advance`,
       advice: `${fix}; see \`millrace transaction list --stuck\``,
+      partitions: found.map(({ name }) => name),
+    },
+  ]
+}
+
+function corruptSegments({ logDirs }: HealthFacts, partitions: readonly Placed[]): readonly Finding[] {
+  const replicas = logDirs.flatMap(({ brokerId, partitions: stored = [] }) =>
+    stored
+      .filter((one) => one.corruptSegments !== undefined)
+      .map(({ topic, partition }) => ({ brokerId, name: `${topic}-${partition}` })),
+  )
+  const names = new Set(replicas.map(({ name }) => name))
+  const found = partitions.filter(({ name }) => names.has(name))
+  if (found.length === 0) return []
+  const ids = idsOf(replicas.map(({ brokerId }) => brokerId))
+  return [
+    {
+      status: 'degraded',
+      name: 'corrupt-segment',
+      message: `${subject(found, 'has', 'have')} corrupt segments on ${brokers(ids, 'and')}`,
+      advice:
+        'Start all replicas so that the scrub can repair them, and check the disk. If no replica has a valid copy, see scrub.unrepaired in the broker log, then restore a backup or use `millrace topic trim`',
       partitions: found.map(({ name }) => name),
     },
   ]

@@ -43,6 +43,7 @@ import { LogReader } from './read/log-reader.ts'
 import { recoverLog, type RecoveredLog, type RecoveryCut } from './recovery/log-recovery.ts'
 import { emptySlice, type LogSlice } from './read/log-slice.ts'
 import { claimDirectory } from './partition-metadata.ts'
+import { LogScrub } from './scrub/log-scrub.ts'
 import type { ProducerState } from './state/producer-state.ts'
 import { type CachedBatch, TailCacheBudget } from './write/tail-cache.ts'
 import type { TimestampedOffset } from './read/timestamp-lookup.ts'
@@ -76,6 +77,8 @@ export class PartitionLog implements LogEvents {
   readonly recoveryCut: RecoveryCut | null
   /** For the cleaner. */
   readonly compaction: LogCompaction
+  /** For the background scrub. */
+  readonly scrub: LogScrub
 
   /** Called after `durableEndOffset` rose. */
   onDurable: (durableEndOffset: number) => void = () => undefined
@@ -109,6 +112,11 @@ export class PartitionLog implements LogEvents {
     this.#reader = new LogReader(this.#core, damaged)
     this.#lookup = new LogLookup(this.#core, damaged)
     this.compaction = new LogCompaction(this.#core, damaged)
+    this.scrub = new LogScrub(this.#core, {
+      compaction: this.compaction,
+      markDamaged: damaged,
+      clearDamage: () => (this.#damage = null),
+    })
   }
 
   /**

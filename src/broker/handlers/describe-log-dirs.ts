@@ -47,7 +47,13 @@ async function handleDescribeLogDirs(
     const partitions = topics.get(topic) ?? []
     topics.set(topic, partitions)
     const offsetLag = lag ?? UNKNOWN_LAG
-    partitions.push({ partitionIndex: index, partitionSize: log.sizeBytes, offsetLag, isFutureKey: false })
+    partitions.push({
+      partitionIndex: index,
+      partitionSize: log.sizeBytes,
+      offsetLag,
+      isFutureKey: false,
+      corruptSegments: log.scrub.faults.length,
+    })
   }
   const space = await services.logs.space()
   return {

@@ -30,6 +30,8 @@ export interface LogDirDescription {
     /** Offsets behind the leader's last reported high watermark; null before the first report. */
     readonly offsetLag: number | null
     readonly isFuture: boolean
+    /** Segments that the broker's scrub found corrupt and has not repaired. Absent if there are none. */
+    readonly corruptSegments?: number
   })[]
 }
 

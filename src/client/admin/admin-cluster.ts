@@ -62,12 +62,13 @@ export async function logDirsOf(
   return answer.results.map(({ errorCode, logDir, topics, totalBytes, usableBytes }) => {
     if (errorCode !== 0) throw brokerError(`${attempted}, ${logDir}`, errorCode)
     const partitions = topics.flatMap(({ name, partitions: parts }) =>
-      parts.map(({ partitionIndex, partitionSize, offsetLag, isFutureKey }) => ({
+      parts.map(({ partitionIndex, partitionSize, offsetLag, isFutureKey, corruptSegments }) => ({
         topic: name,
         partition: partitionIndex,
         sizeBytes: partitionSize,
         offsetLag: countOrNull(offsetLag),
         isFuture: isFutureKey,
+        ...(corruptSegments === 0 ? {} : { corruptSegments }),
       })),
     )
     return {

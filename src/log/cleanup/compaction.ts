@@ -25,12 +25,16 @@ export class LogCompaction {
   readonly #core: LogCore
   readonly #onDamage: (error: LogError) => void
   #running: Promise<unknown> | null = null
-  #isAborted = false
+  readonly #aborting = new AbortController()
 
   /** @param onDamage - Told each `LOG_CORRUPT` that a pass ends with. */
   constructor(core: LogCore, onDamage: (error: LogError) => void) {
     this.#core = core
     this.#onDamage = onDamage
+  }
+
+  get #isAborted(): boolean {
+    return this.#aborting.signal.aborted
   }
 
   /** What the checkpoint may say: compaction has judged all below. */
@@ -84,9 +88,25 @@ export class LogCompaction {
     }
   }
 
+  /**
+   * Runs other work that rewrites segments in place of a pass. `abort` signals it and waits for it.
+   *
+   * @returns Null, without running it, during a pass and after `abort`.
+   */
+  async exclusively<T>(task: (signal: AbortSignal) => Promise<T>): Promise<T | null> {
+    if (this.#running !== null || this.#isAborted) return null
+    const running = task(this.#aborting.signal)
+    this.#running = running.catch(() => undefined) // The caller gets the error below.
+    try {
+      return await running
+    } finally {
+      this.#running = null
+    }
+  }
+
   /** Ends a pass under way and refuses later ones. Resolves when no file is touched any more. */
   async abort(): Promise<void> {
-    this.#isAborted = true
+    this.#aborting.abort()
     await this.#running
   }
 }

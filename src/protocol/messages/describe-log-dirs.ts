@@ -45,6 +45,8 @@ export const DescribeLogDirsResponse = message(
                 partitionSize: int64(), // bytes
                 offsetLag: int64(), // behind the high watermark, or behind the current log if it is a future one
                 isFutureKey: bool(),
+                // Ours: segments that the scrub found corrupt and has not repaired.
+                corruptSegments: int32({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: 0 }),
               }),
             ),
           }),
