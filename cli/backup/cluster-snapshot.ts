@@ -146,7 +146,7 @@ async function readGroups(
       groupId,
       offsets: offsets.flatMap(({ topic, partition, offset, metadata }) =>
         offset !== null && partition < (partitionCounts.get(topic) ?? 0)
-          ? { topic, partition, offset, metadata }
+          ? { topic, partition, offset, metadata: metadata ?? '' }
           : [],
       ),
     }))

@@ -52,7 +52,7 @@ export interface SavedOffset {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-  readonly metadata: string | null
+  readonly metadata: string
 }
 
 const TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
@@ -163,7 +163,7 @@ function parseGroup(value: unknown, at: string, partitionCounts: ReadonlyMap<str
       topic,
       partition: count(position['partition'], `${path}.partition`, 0, partitionCount - 1),
       offset: count(position['offset'], `${path}.offset`),
-      metadata: position['metadata'] === null ? null : string(position['metadata'], `${path}.metadata`),
+      metadata: string(position['metadata'], `${path}.metadata`),
     }
   })
   return { groupId: string(group['groupId'], `${at}.groupId`), offsets }

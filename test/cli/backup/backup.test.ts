@@ -273,7 +273,7 @@ describe('A damaged backup is rejected before anything is written', () => {
       forged(({ groups }) =>
         groups.push({
           groupId: 'g',
-          offsets: [{ topic: 'harmed', partition: 1, offset: 0, metadata: null }],
+          offsets: [{ topic: 'harmed', partition: 1, offset: 0, metadata: '' }],
         }),
       ),
       'groups[0].offsets[0].partition',

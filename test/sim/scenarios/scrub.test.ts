@@ -97,7 +97,7 @@ describe('The scrub', () => {
     await nextPass(cluster, host)
     await nextPass(cluster, host)
     expect(bytesOf(host)).toBe(damaged)
-    expect(logged(cluster, 'scrub.corrupt')).toEqual([host.name])
+    expect(logged(cluster, 'scrub.corrupt'), 'D11').toEqual([host.name])
     expect(metric(host, 'unrepaired_segments')).toBe(1)
     expect(await findings(cluster, admin)).toEqual([
       'corrupt-segment: orders-0 has corrupt segments on broker 2',
