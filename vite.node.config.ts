@@ -54,6 +54,7 @@ const modules: UserConfig = {
       input: {
         'cli/main': 'cli/main.ts',
         'lib/records-worker': RECORDS_WORKER,
+        'lib/metronome': 'bench/core/metronome.ts',
         ...Object.fromEntries(LIBRARY.map((name) => [`lib/${name}`, `src/${name}.ts`])),
       },
       output: {

@@ -51,20 +51,20 @@ export class Histogram {
     return this.#count === 0 ? 0 : this.#sumNs / this.#count
   }
 
-  /** @param valueNs - Duration in ns, 0 or more; fractions are rounded. */
-  record(valueNs: number): void {
+  /** @param valueNs - Duration in ns, 0 or more; fractions are rounded. @param count - Operations that took this long. */
+  record(valueNs: number, count = 1): void {
     const value = Math.min(Math.round(valueNs), 2 ** RANGE_BITS - 1)
     const index = bucketIndex(value)
-    this.#counts[index]! += 1
-    this.#count += 1
-    this.#sumNs += value
+    this.#counts[index]! += count
+    this.#count += count
+    this.#sumNs += value * count
     if (value < this.#minNs) this.#minNs = value
     if (value > this.#maxNs) this.#maxNs = value
   }
 
   /** Records a duration given in ms, as clocks give it. */
-  recordMs(valueMs: number): void {
-    this.record(valueMs * 1e6)
+  recordMs(valueMs: number, count = 1): void {
+    this.record(valueMs * 1e6, count)
   }
 
   /** Adds all that `other` holds. */

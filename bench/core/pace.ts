@@ -40,11 +40,21 @@ export class Pace {
     try {
       for (let next = 0; next < count;) {
         while (next < count && this.dueMs(next) <= performance.now()) send(next++)
-        if (next < count) await this.#metronome.sleepUntil(this.dueMs(next) - AHEAD_MS)
+        if (next < count) await this.approach(next)
       }
     } finally {
-      await this.#metronome.stop()
+      await this.stop()
     }
+  }
+
+  /** For a loop of the caller's own: lets the event loop turn, and sleeps until just before `index` is due. */
+  approach(index: number): Promise<void> {
+    return this.#metronome.sleepUntil(this.dueMs(index) - AHEAD_MS)
+  }
+
+  /** Ends the thread. `run` does so itself. */
+  stop(): Promise<void> {
+    return this.#metronome.stop()
   }
 }
 

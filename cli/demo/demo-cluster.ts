@@ -1,5 +1,5 @@
 /**
- * The brokers of the demo: processes of the built command, in a directory that goes with them. Nothing of them outlives this
+ * The brokers of `demo` and `bench --local`: processes of the built command, in a directory that goes with them. Nothing of them outlives this
  * process: each holds a channel to it and ends when that closes, and all that is left is removed at exit.
  */
 import { spawn } from 'node:child_process'
@@ -14,15 +14,6 @@ import { EXIT } from '../exit-codes.ts'
 import { freePorts } from '../free-ports.ts'
 
 const HOST = '127.0.0.1'
-
-/** A dead broker is found out sooner than by default, so that nobody has to wait for it. */
-const SETTINGS: Readonly<Record<string, string>> = {
-  'broker.session.timeout.ms': '1500',
-  'broker.heartbeat.interval.ms': '250',
-  'controller.quorum.fetch.timeout.ms': '1000',
-  'default.replication.factor': '3',
-  'min.insync.replicas': '2',
-}
 
 /** Lines of a broker's log that are kept for when it does not start. */
 const LOG_LINES_MAX = 5
@@ -42,12 +33,16 @@ interface Seat {
 
 export class DemoCluster {
   readonly #count: number
-  readonly #directory = mkdtempSync(join(tmpdir(), 'millrace-demo-'))
+  readonly #settings: Readonly<Record<string, string>>
+  readonly #directory: string
   readonly #clusterId = randomBytes(16).toString('base64url')
   #seats: readonly Seat[] = []
   readonly #atExit = (): void => this.destroy()
 
-  constructor(count: number) {
+  /** @param command - Names the temporary directory. */
+  constructor(command: string, count: number, settings: Readonly<Record<string, string>>) {
+    this.#directory = mkdtempSync(join(tmpdir(), `millrace-${command}-`))
+    this.#settings = settings
     this.#count = count
     process.once('exit', this.#atExit)
   }
@@ -98,7 +93,7 @@ export class DemoCluster {
   #start(seat: Seat): Promise<void> {
     const voters = this.#seats.map(({ id, port }) => `${id}@${HOST}:${port}`).join(',')
     const settings = {
-      ...SETTINGS,
+      ...this.#settings,
       'node.id': String(seat.id),
       'cluster.id': this.#clusterId,
       'controller.quorum.voters': voters,

@@ -30,6 +30,15 @@ const STEP_MS_MAX = 20_000
 /** Between two looks at what the cluster says of itself, in ms. */
 const LOOK_MS = 50
 
+/** A dead broker is found out sooner than by default, so that nobody has to wait for it. */
+const SETTINGS: Readonly<Record<string, string>> = {
+  'broker.session.timeout.ms': '1500',
+  'broker.heartbeat.interval.ms': '250',
+  'controller.quorum.fetch.timeout.ms': '1000',
+  'default.replication.factor': '3',
+  'min.insync.replicas': '2',
+}
+
 export function demoCommand(context: Context): Command {
   return new Command('demo')
     .description(
@@ -42,7 +51,7 @@ export function demoCommand(context: Context): Command {
 async function main(context: Context): Promise<void> {
   const interrupted = new AbortController()
   const release = onInterrupt(() => interrupted.abort())
-  const cluster = new DemoCluster(BROKERS)
+  const cluster = new DemoCluster('demo', BROKERS, SETTINGS)
   const screen = new DemoScreen(context.out)
   try {
     const verdict = await play(cluster, screen, interrupted.signal)
