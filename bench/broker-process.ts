@@ -24,6 +24,8 @@ export interface BrokerProcessOptions {
   readonly settings?: Readonly<Record<string, string>>
   /** To listen on; any free one when not given. */
   readonly port?: number
+  /** The `main.js` of another build. */
+  readonly command?: string | undefined
 }
 
 export type BrokerContext = Pick<WorkloadContext, 'onClose' | 'profileDirectory'>
@@ -70,7 +72,7 @@ export class BrokerProcess implements Measured {
     const startMs = performance.now()
     const child = spawn(
       process.execPath,
-      [...flags, CLI, 'start', ...place, '--log-level', 'warn', ...settings],
+      [...flags, options.command ?? CLI, 'start', ...place, '--log-level', 'warn', ...settings],
       { stdio: ['ignore', 'pipe', 'pipe'] },
     )
     const ended = once(child, 'exit').then(() => undefined)

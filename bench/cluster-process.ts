@@ -19,6 +19,8 @@ export interface ClusterProcessOptions {
   /** Of the data of all brokers; created when missing. */
   readonly directory: string
   readonly settings?: Readonly<Record<string, string>>
+  /** The `main.js` of another build. */
+  readonly command?: string
 }
 
 export class ClusterProcess implements Measured {
@@ -107,6 +109,7 @@ export class ClusterProcess implements Measured {
     return BrokerProcess.start(this.#context, {
       directory: join(this.#options.directory, `broker-${nodeId}`),
       port: this.#ports[nodeId - 1]!,
+      command: this.#options.command,
       settings: { ...this.#settings, 'node.id': String(nodeId) },
     })
   }

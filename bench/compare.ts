@@ -23,6 +23,7 @@ import { redis } from './peers/redis.ts'
 import {
   CHUNK_BYTES,
   ENCODED_ONCE,
+  isWanted,
   REPLICAS,
   type PeerContext,
   type PeerLoad,
@@ -80,7 +81,7 @@ export function compareWorkload(
       const works = new Map<string, string>()
       const cases: Case[] = []
       for (const system of SYSTEMS) {
-        if (wanted.length > 0 && !wanted.some((part) => system.name.toLowerCase().includes(part.toLowerCase()))) continue // prettier-ignore
+        if (!isWanted(system, wanted)) continue
         const obstacle = await system.findObstacle(peerContext)
         if (obstacle !== null) {
           onAbsent({ system: system.name, why: obstacle })

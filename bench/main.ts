@@ -14,6 +14,7 @@ import { Command, InvalidArgumentError, Option } from 'commander'
 import { drawCharts, drawPictures } from './chart.ts'
 import { compareWorkload, SYSTEMS } from './compare.ts'
 import { formatComparison } from './comparison.ts'
+import { formatTable } from './core/format.ts'
 import { diffReports } from './diff.ts'
 import { describeEnvironment } from './environment.ts'
 import { writeDocument } from './markdown.ts'
@@ -21,6 +22,8 @@ import { installPeers } from './peers/install.ts'
 import { formatProfiles } from './profile/profile.ts'
 import { formatReport, formatTargets, readReport, writeReport, type Absence, type Report } from './report.ts'
 import { runWorkload, type CaseResult } from './runner.ts'
+import { versusKafka } from './versus/versus-kafka.ts'
+import { VERSUS_LEGEND, versusTables } from './versus/versus-tables.ts'
 import type { Durability, Workload } from './workload.ts'
 import { workloads } from './workloads.ts'
 
@@ -75,10 +78,17 @@ program
   .option('--toy', 'small sizes, one repetition: shows that the systems can be driven', false)
   .option('--repeat <count>', `repetitions of every case (${REPETITIONS_DEFAULT}; 1 at toy size)`, parseCount)
   .addOption(
-    new Option('--durability <name>', 'what a replica has done when it confirms')
+    new Option('--durability <name>', 'what a replica has done when it confirms, in the systems suite')
       .choices(['disk', 'os'])
       .default('os'),
   )
+  .addOption(
+    new Option(
+      '--suite <name>',
+      'kafka: partitions, mixed loads and the targets; systems: all systems on one partition; both by default',
+    ).choices(['kafka', 'systems']),
+  )
+  .option('--baseline <path>', 'a built checkout of an earlier commit, for the kafka suite')
   .option('--only <text>', 'only cases whose names contain this', '')
   .option(
     '--data-dir <path>',
@@ -132,6 +142,8 @@ const interruption = new AbortController()
 
 interface CompareCommandOptions extends Omit<RunCommandOptions, 'profile'> {
   readonly packages: string
+  readonly suite?: 'kafka' | 'systems'
+  readonly baseline?: string
 }
 
 async function run(wanted: readonly string[], options: RunCommandOptions): Promise<void> {
@@ -140,7 +152,7 @@ async function run(wanted: readonly string[], options: RunCommandOptions): Promi
     program.error(`Cannot select workloads: no ${unknown.join(', ')}, only ${names.join(', ')}`)
   const profileDirectory = options.profile ? makeProfileDirectory(options.results) : null
   const chosen = workloads.filter(({ name }) => wanted.length === 0 || wanted.includes(name))
-  const { report, path } = await measure(chosen, options, profileDirectory)
+  const { report, path } = await measure(chosen, options, profileDirectory, [])
   console.log(formatReport(report))
   if (!options.toy) console.log(`\n${formatTargets(report)}`)
   if (profileDirectory !== null) console.log(`\n${formatProfiles(profileDirectory)}`)
@@ -149,17 +161,30 @@ async function run(wanted: readonly string[], options: RunCommandOptions): Promi
 
 async function compare(wanted: readonly string[], options: CompareCommandOptions): Promise<void> {
   const absent: Absence[] = []
-  const workload = compareWorkload(resolve(options.packages), wanted, (absence) => absent.push(absence))
-  const { report, path } = await measure([workload], { ...options, profile: false }, null, absent)
-  console.log(`${formatReport({ ...report, cases: [] })}\n\n${formatComparison(report.cases)}\n`)
+  const onAbsent = (absence: Absence): void => {
+    if (!absent.some(({ system }) => system === absence.system)) absent.push(absence)
+  }
+  const packages = resolve(options.packages)
+  const baseline = options.baseline === undefined ? null : resolve(options.baseline)
+  const suites = [
+    ...(options.suite === 'systems' ? [] : [versusKafka({ packages, wanted, baseline, onAbsent })]),
+    ...(options.suite === 'kafka' ? [] : [compareWorkload(packages, wanted, onAbsent)]),
+  ]
+  const { report, path } = await measure(suites, { ...options, profile: false }, null, absent)
+  console.log(`${formatReport({ ...report, cases: [] })}\n`)
+  for (const { header, rows } of versusTables(report.cases))
+    console.log(`${formatTable(header, rows)}\n${VERSUS_LEGEND}\n`)
+  if (options.suite !== 'kafka') {
+    console.log(`${formatComparison(report.cases)}\n`)
+    for (const { name, settings } of SYSTEMS) console.log(`${name}: ${settings}`)
+  }
   if (!options.toy) console.log(`${formatTargets(report)}\n`)
-  for (const { name, settings } of SYSTEMS) console.log(`${name}: ${settings}`)
-  for (const { system, why } of absent) console.log(`Left out: ${system}: ${why}`)
   tellFiles(report, path)
 }
 
 /** Draws the report's pictures beside it and says where all is. */
 function tellFiles(report: Report, path: string): void {
+  for (const { system, why } of report.absent ?? []) console.log(`Left out: ${system}: ${why}`)
   console.log(`\n${path}`)
   for (const { name, svg } of drawPictures(report)) {
     const target = `${path.slice(0, -'.json'.length)}-${name}.svg`
@@ -177,7 +202,7 @@ async function measure(
   chosen: readonly Workload[],
   options: RunCommandOptions,
   profileDirectory: string | null,
-  absent?: readonly Absence[],
+  absent: Absence[],
 ): Promise<{ report: Report; path: string }> {
   const repetitions = options.repeat ?? (options.toy || options.profile ? 1 : REPETITIONS_DEFAULT)
   mkdirSync(options.dataDir, { recursive: true })
@@ -192,11 +217,12 @@ async function measure(
     isToy: options.toy,
     environment,
     cases,
-    ...(absent && { absent }),
+    absent,
   }
   for (const workload of chosen) {
     const onProgress = (text: string) => void process.stderr.write(`${text}\n`)
-    const runOptions = {
+    const countBefore = cases.length
+    await runWorkload(workload, {
       isToy: options.toy,
       repetitions,
       directory: resolve(options.dataDir),
@@ -205,9 +231,17 @@ async function measure(
       only: options.only,
       signal: interruption.signal,
       onProgress,
-    }
-    cases.push(...(await runWorkload(workload, runOptions)))
-    writeReport(report, options.results) // so that a failure of a later one does not cost what was measured
+      // Saved after every run, so that neither a failure nor Ctrl-C loses what was measured.
+      onResults: (results) => {
+        cases.splice(countBefore, Infinity, ...results)
+        writeReport(report, options.results)
+      },
+      onFailure: (name, { message }) => {
+        process.exitCode = 1
+        onProgress(`${workload.name}, ${name}: ${message}`)
+        absent.push({ system: `${workload.name}, ${name}`, why: message.split('\n', 1)[0]! })
+      },
+    })
   }
   return { report, path: writeReport(report, options.results) }
 }

@@ -10,6 +10,8 @@ import { formatNumber, formatSpread } from './core/format.ts'
 import { formatConditions, type Report } from './report.ts'
 import type { CaseResult } from './runner.ts'
 import { findTargets } from './targets.ts'
+import { VERSUS_WORKLOAD } from './versus/names.ts'
+import { VERSUS_LEGEND, versusTables } from './versus/versus-tables.ts'
 
 export const BEGIN_MARKER = '<!-- measured: begin -->'
 export const END_MARKER = '<!-- measured: end -->'
@@ -18,8 +20,10 @@ export const COMPARED_END_MARKER = '<!-- compared: end -->'
 
 const HEADLINE_METRICS: readonly string[] = ['throughput', 'p50', 'p99', 'without acks']
 
+const COMPARISONS: readonly string[] = [COMPARE_WORKLOAD, VERSUS_WORKLOAD]
+
 const isComparison = ({ cases }: Report): boolean =>
-  cases.length > 0 && cases.every(({ workload }) => workload === COMPARE_WORKLOAD)
+  cases.length > 0 && cases.every(({ workload }) => COMPARISONS.includes(workload))
 
 const markersOf = (report: Report): readonly [string, string] =>
   isComparison(report) ? [COMPARED_BEGIN_MARKER, COMPARED_END_MARKER] : [BEGIN_MARKER, END_MARKER]
@@ -79,10 +83,11 @@ export function formatMarkdown(report: Report, pictures: readonly string[], note
     ...(note === undefined ? [] : [note]),
     ...formatTargets(report),
     ...pictures.map((name) => `![${name.replace(/\.svg$/, '').replaceAll('-', ' ')}](${name})`),
+    ...formatVersus(cases),
     ...(isComparison(report) ? contestsOf(cases).flatMap(formatContest) : []),
     ...absent.map(({ system, why }) => `Left out: ${system}: ${why}.`),
     ...workloads
-      .filter((workload) => workload !== COMPARE_WORKLOAD)
+      .filter((workload) => !COMPARISONS.includes(workload))
       .flatMap((workload) => [
         `### ${workload}`,
         formatCases(cases.filter((each) => each.workload === workload)),
@@ -96,6 +101,11 @@ function formatTargets(report: Report): string[] {
   )
   if (rows.length === 0) return []
   return ['### Targets', markdownTable(['target', 'measured', 'reached?'], rows)]
+}
+
+function formatVersus(cases: readonly CaseResult[]): string[] {
+  const tables = versusTables(cases).map(({ header, rows }) => markdownTable(header, rows))
+  return tables.length === 0 ? [] : ['### Figures', VERSUS_LEGEND, ...tables]
 }
 
 /** Conditions are those of the first: the others have the same, but for who acknowledges. */

@@ -21,11 +21,11 @@ export interface Report {
   readonly isToy: boolean
   readonly environment: Environment
   readonly cases: readonly CaseResult[]
-  /** Of a comparison: what should have been compared, too. Missing in reports of other runs. */
+  /** Systems that are not installed, and cases that failed. */
   readonly absent?: readonly Absence[]
 }
 
-/** A system, or a client of one, that could not be measured. */
+/** A system, a client of one, or a case that could not be measured. */
 export interface Absence {
   readonly system: string
   readonly why: string

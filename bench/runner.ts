@@ -29,6 +29,10 @@ export interface RunOptions {
   readonly signal: AbortSignal
   /** Told before each run of a case. */
   readonly onProgress: (text: string) => void
+  /** Receives the results so far after each run of a case. */
+  readonly onResults?: (results: readonly CaseResult[]) => void
+  /** If given, a case that fails is reported here and dropped, and the others continue. */
+  readonly onFailure?: (name: string, error: Error) => void
 }
 
 export interface CaseResult {
@@ -54,7 +58,7 @@ const WORK_HASH_DIGITS = 16
 /**
  * Runs one workload.
  *
- * @throws {Error} If repetitions of a case did different work, or a case failed.
+ * @throws {Error} If repetitions of a case did different work, or a case failed, unless `onFailure` is given.
  */
 export async function runWorkload(workload: Workload, options: RunOptions): Promise<CaseResult[]> {
   await mkdir(options.directory, { recursive: true })
@@ -91,24 +95,42 @@ function rejectionOf(signal: AbortSignal): {
 }
 
 async function runInTurn(
-  { name: workload, fillsMemory = false }: Workload,
+  { name: workload, fillsMemory = false, warmsItself = false }: Workload,
   cases: readonly Case[],
   options: RunOptions,
   interrupted: Promise<never>,
 ): Promise<CaseResult[]> {
   const measured = new Map<Case, Measurement[]>(cases.map((each) => [each, []]))
-  const warmUpRounds = options.isToy || options.profileDirectory !== null ? 0 : 1
-  for (let round = -warmUpRounds; round < options.repetitions; round++) {
-    for (const each of round % 2 === 0 ? cases : cases.toReversed()) {
-      const counted = round < 0 ? 'warm-up' : `${round + 1} of ${options.repetitions}`
-      options.onProgress(`${workload}, ${each.name}: ${counted}`)
-      if (fillsMemory && !options.isToy)
-        await Promise.race([warmMemory(options.directory, each.conditions), interrupted])
-      const measurement = await Promise.race([each.run(), interrupted])
-      if (round >= 0) measured.get(each)!.push(measurement)
+  const folded = new Map<Case, CaseResult>()
+  const results = (): CaseResult[] => cases.flatMap((each) => folded.get(each) ?? [])
+  const runOnce = async (each: Case, round: number): Promise<void> => {
+    const counted = round < 0 ? 'warm-up' : `${round + 1} of ${options.repetitions}`
+    options.onProgress(`${workload}, ${each.name}: ${counted}`)
+    if (fillsMemory && !options.isToy)
+      await Promise.race([warmMemory(options.directory, each.conditions), interrupted])
+    const measurement = await Promise.race([each.run(), interrupted])
+    if (round < 0) return
+    measured.get(each)!.push(measurement)
+    folded.set(each, fold(workload, each, measured.get(each)!))
+  }
+  const warmUpRounds = options.isToy || warmsItself || options.profileDirectory !== null ? 0 : 1
+  for (const section of new Set(cases.map((each) => each.section))) {
+    for (let round = -warmUpRounds; round < options.repetitions; round++) {
+      const turns = cases.filter((each) => each.section === section && measured.has(each))
+      for (const each of round % 2 === 0 ? turns : turns.toReversed()) {
+        try {
+          await runOnce(each, round)
+        } catch (error) {
+          if (options.onFailure === undefined || options.signal.aborted) throw error
+          measured.delete(each)
+          folded.delete(each)
+          options.onFailure(each.name, error instanceof Error ? error : new Error(String(error)))
+        }
+        options.onResults?.(results())
+      }
     }
   }
-  return cases.map((each) => fold(workload, each, measured.get(each)!))
+  return results()
 }
 
 function fold(workload: string, { name, conditions }: Case, runs: readonly Measurement[]): CaseResult {

@@ -9,6 +9,7 @@ import type { Report } from './report.ts'
 import { findSecurityTargets } from './security-targets.ts'
 import { atLeast, below, type Reader, type TargetResult } from './target.ts'
 import { findTransactionTargets } from './transaction-targets.ts'
+import { findVersusTargets } from './versus/versus-targets.ts'
 
 /** The machine's limits that writing is held against; they are measured in the same rounds. */
 export const LIMIT_CASES = ['WebSocket one way, 64 KiB', 'append, group commit'] as const
@@ -32,7 +33,8 @@ export function findTargets(report: Report): TargetResult[] {
     ...memoryTargets(report, get),
     ...openTargets(get),
     ...findSecurityTargets(get),
-    ...findClusterTargets(report, get),
+    ...findVersusTargets(report.cases),
+    ...findClusterTargets(get),
     ...findComparisonTargets(report.cases),
     ...findTransactionTargets(get),
   ]

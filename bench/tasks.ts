@@ -10,6 +10,7 @@ import { frameLoad } from './load/frame-load.ts'
 import { openLoopLoad } from './load/open-loop-load.ts'
 import { producerLoad } from './load/producer-load.ts'
 import { requestLoad } from './load/request-load.ts'
+import { topicLoad } from './load/topic-load.ts'
 import { transactionLoad } from './load/transaction-load.ts'
 import { kafkaLoad } from './peers/kafka-load.ts'
 import { natsLoad } from './peers/nats-load.ts'
@@ -32,6 +33,7 @@ export const tasks = {
   'rabbitmq-load': rabbitmqLoad,
   'redis-load': redisLoad,
   'request-load': requestLoad,
+  'topic-load': topicLoad,
   'transaction-load': transactionLoad,
 } as const
 

@@ -16,6 +16,8 @@ export interface Workload {
   readonly summary: string
   /** Its cases write much, or make much to read: the runner has memory at hand before them (`warm-memory.ts`). */
   readonly fillsMemory?: boolean
+  /** It warms up what it measures, so the runner needs no round that does not count. */
+  readonly warmsItself?: boolean
   /** Opens all that the cases need; what has to be closed again goes to `context.onClose`. */
   open(context: WorkloadContext): Promise<readonly Case[]>
 }
@@ -36,6 +38,8 @@ export interface WorkloadContext {
 export interface Case {
   /** Unique within the workload. */
   readonly name: string
+  /** Cases of one section take turns. Sections run one after the other. */
+  readonly section?: string
   readonly conditions: Conditions
   /** Does the work once. Called again for every repetition. */
   run(): Promise<Measurement>

@@ -15,6 +15,13 @@ export interface FailOverWork {
   readonly ratePerSecond: number
 }
 
+export interface FailOverSetup {
+  /** The broker that leads the topic's only partition. */
+  readonly leader: number
+  /** That broker's `broker.session.timeout.ms`. */
+  readonly sessionTimeoutMs: number
+}
+
 export interface FailOverResult {
   /** Longest time without an acknowledgement, in ms. */
   readonly gapMs: number
@@ -27,7 +34,7 @@ const READ_MS_MAX = 30_000
 
 /** @param bootstrap - Of the cluster; the scheme chooses the transport. */
 export async function failOverLoad(bootstrap: string): Promise<{
-  prepare(spec: TopicSpec): Promise<number>
+  prepare(wanted: { spec: TopicSpec; isController: boolean }): Promise<FailOverSetup>
   run(work: FailOverWork): Promise<FailOverResult>
   remove(): Promise<void>
 }> {
@@ -36,13 +43,18 @@ export async function failOverLoad(bootstrap: string): Promise<{
   let spec: TopicSpec | null = null
   let producer: Producer | null = null
   return {
-    /** @returns The broker that leads the topic's only partition. */
-    prepare: async (wanted) => {
+    prepare: async ({ spec: wanted, isController }) => {
       spec = wanted
-      await createTopic(client, wanted)
+      const { leaderId: controller, voters } = await client.admin().describeQuorum()
+      const ids = voters.map(({ nodeId }) => nodeId)
+      const leader = ids.find((id) => (id === controller) === isController)!
+      await createTopic(client, { ...wanted, assignments: [[leader, ...ids.filter((id) => id !== leader)]] })
       producer = client.producer({ batchBytesMax: 1 })
       await producer.send({ topic: wanted.topic, partition: 0 })
-      return await leaderOf(client, wanted.topic)
+      const actual = await leaderOf(client, wanted.topic)
+      if (actual !== leader)
+        throw new Error(`Cannot prepare a failover: broker ${actual} leads, expected ${leader}`)
+      return { leader, sessionTimeoutMs: await readSessionTimeoutMs(client, leader) }
     },
     run: async (work) => {
       const { gapMs, latency } = await produce(producer!, spec!.topic, work)
@@ -57,6 +69,11 @@ export async function failOverLoad(bootstrap: string): Promise<{
       await deleteTopic(client, spec!.topic)
     },
   }
+}
+
+async function readSessionTimeoutMs(client: Client, broker: number): Promise<number> {
+  const [described] = await client.admin().describeConfigs([{ type: 'broker', name: String(broker) }])
+  return Number(described!.configs.find(({ name }) => name === 'broker.session.timeout.ms')!.value)
 }
 
 async function produce(

@@ -14,6 +14,8 @@ export interface TopicSpec {
   readonly durability: Durability
   /** Default 1. With more, all of them are in sync before a measurement begins, and after it. */
   readonly replicas?: number
+  /** Broker IDs by partition, the leader first. Default: chosen by the controller. */
+  readonly assignments?: readonly (readonly number[])[]
   /** Instead of those that Millrace knows durability by. */
   readonly configs?: Readonly<Record<string, string | number>>
 }
@@ -25,7 +27,11 @@ const POLL_MS = 20
 export async function createTopic(client: Client, spec: TopicSpec): Promise<void> {
   const { topic, partitions, durability, replicas = 1 } = spec
   const configs = spec.configs ?? { durability, 'file.delete.delay.ms': 0, 'retention.ms': -1 }
-  await client.admin().createTopics([{ name: topic, partitions, replicationFactor: replicas, configs }])
+  const layout =
+    spec.assignments === undefined
+      ? { partitions, replicationFactor: replicas }
+      : { assignments: spec.assignments }
+  await client.admin().createTopics([{ name: topic, ...layout, configs }])
   if (replicas > 1) await awaitInSync(client, spec)
 }
 

@@ -96,7 +96,8 @@ export async function startKafka(
       'log.dirs': join(own, 'data'),
       'offsets.topic.replication.factor': nodes,
       'min.insync.replicas': Math.max(1, nodes - 1),
-      'file.delete.delay.ms': 0,
+      // Deleted topics leave the page cache at once, as Millrace's do, instead of being written back for a minute.
+      'log.segment.delete.delay.ms': 100,
       ...settings,
     }
     const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}\n`)

@@ -105,6 +105,8 @@ class Load:
                 "check.crcs": True,
                 # With 100,000 small records waiting, its default, it rests for a second whatever the broker does. 64 MiB still bound it.
                 "queued.min.messages": 10_000_000,
+                # When those 64 MiB are full it also pauses for a second by default, which would penalize the faster broker.
+                "fetch.queue.backoff.ms": 5,
             }
         )
 

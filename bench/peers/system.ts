@@ -36,6 +36,10 @@ export interface System {
   readonly findClientObstacle?: (context: PeerContext, client: string) => string | null
 }
 
+/** @param wanted - Parts of systems' names; empty: all. */
+export const isWanted = ({ name }: System, wanted: readonly string[]): boolean =>
+  wanted.length === 0 || wanted.some((part) => name.toLowerCase().includes(part.toLowerCase()))
+
 export interface RunningSystem {
   readonly servers: Measured
   /** Starts a client in a process of its own. */

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { findClusterTargets } from '../../bench/cluster-targets.ts'
-import type { Report } from '../../bench/report.ts'
 import type { CaseResult } from '../../bench/runner.ts'
 import { NO_CONDITIONS } from '../../bench/workload.ts'
 
@@ -22,7 +21,7 @@ const find = (text: string, ...cases: CaseResult[]) => {
     cases
       .find((each) => each.workload === workload && each.name.startsWith(name))
       ?.metrics.find((each) => each.name === metric && each.unit === unit)?.median ?? null
-  return findClusterTargets({ cases } as unknown as Report, get).find(({ target }) => target.includes(text))
+  return findClusterTargets(get).find(({ target }) => target.includes(text))
 }
 
 describe('findClusterTargets()', () => {
@@ -49,36 +48,14 @@ describe('findClusterTargets()', () => {
     expect(find('1 KiB, os: at least 50 %', os, skeletons[0]!)).toMatchObject({ measured: null })
   })
 
-  it('holds latencies that were wanted of another machine against bare replication on this one', () => {
-    const latency = (name: string, p99: number) => caseOf('cluster-end-to-end', name, { p99: [p99, 'µs'] })
-    const own = latency('acknowledged, 100 B at 1 000/s, os', 2000)
-    const bare = latency('replication skeleton, 100 B at 1 000/s, os', 1000)
-
-    const factor = find('os, in proportion: p99', own, bare)
-
-    expect(factor).toMatchObject({ measured: '2.00 times: 2 000 against 1 000 µs', isReached: true })
-    expect(factor!.target).toContain('at most 2.22 times that of bare replication')
-  })
-
-  it('counts the memory of three brokers in MiB, the largest of all workloads', () => {
-    const small = caseOf('cluster-produce', 'a', { 'brokers RSS peak': [300, 'MB'] })
-    const large = caseOf('cluster-requests', 'b', { 'brokers RSS peak': [471.9, 'MB'] })
-    expect(find('RSS of the three', small, large)).toMatchObject({
-      measured: '450 MiB (cluster-requests, b)',
-      isReached: false,
+  it('holds the pause after a kill against the session timeout', () => {
+    const pause = (name: string) =>
+      caseOf('fail-over', name, { 'without acks': [1800, 'ms'], 'session timeout': [9000, 'ms'] })
+    const cases = [pause('leader killed'), pause('leader and controller killed')]
+    expect(find('kill -9 of a leader:', ...cases)).toMatchObject({ isReached: false })
+    expect(find('is the controller', ...cases)).toMatchObject({
+      measured: '0.200 times: 1 800 against 9 000 ms',
+      isReached: true,
     })
-    expect(find('RSS of the three', small)).toMatchObject({ isReached: true })
-    const other = caseOf('compare', 'another system', { 'brokers RSS peak': [2000, 'MB'] })
-    const kafka = caseOf('security', 'Apache Kafka, TLS', { 'brokers RSS peak': [2000, 'MB'] })
-    expect(find('RSS of the three', small, other, kafka)).toMatchObject({ isReached: true })
-  })
-
-  it('a bound is within itself', () => {
-    const shutDown = caseOf('fail-over', 'leader shut down', { 'without acks': [200, 'ms'] })
-    expect(find('leader shut down', shutDown)).toMatchObject({ isReached: true })
-    const killed = caseOf('fail-over', 'leader killed, session time-out 9 s', {
-      'without acks': [10_001, 'ms'],
-    })
-    expect(find('leader killed', killed)).toMatchObject({ measured: '10.0 s', isReached: false })
   })
 })

@@ -54,6 +54,35 @@ describe('runWorkload()', () => {
     expect(results[1]).toMatchObject({ name: 'b', repetitions: 3, latency: null })
   })
 
+  it('runs sections one after the other, and drops only a case that fails', async () => {
+    const order: string[] = []
+    const failures: string[] = []
+    const saved: number[] = []
+    const measure = (name: string, section: string): Case => ({
+      ...caseOf(name, () => {
+        if (order.push(name) > 2 && name === 'b') throw new Error('broken')
+        return { metrics: [rate(1)], work: 'same' }
+      }),
+      section,
+    })
+    const workload = {
+      ...workloadOf([measure('a', 'x'), measure('c', 'y'), measure('b', 'x')]),
+      warmsItself: true,
+    }
+
+    const results = await runWorkload(workload, {
+      ...options,
+      directory,
+      onResults: ({ length }) => saved.push(length),
+      onFailure: (name, { message }) => failures.push(`${name} ${message}`),
+    })
+
+    expect(order.join('')).toBe('ab' + 'ba' + 'a' + 'ccc')
+    expect(failures).toEqual(['b broken'])
+    expect(saved.join('')).toBe('12111222')
+    expect(results).toMatchObject(['a', 'c'].map((name) => ({ name, repetitions: 3 })))
+  })
+
   it('pools latencies and names only percentiles that have samples beyond them', async () => {
     const latency = new Histogram()
     for (let ns = 1; ns <= 100; ns++) latency.record(ns)
@@ -75,7 +104,7 @@ describe('runWorkload()', () => {
     let count = 0
     const changing = workloadOf([caseOf('a', () => ({ metrics: [], work: `${++count} bytes` }))])
     await expect(runWorkload(changing, { ...options, directory })).rejects.toThrow(
-      'Cannot repeat w, a: the repetitions did different work: 2 bytes | 3 bytes | 4 bytes',
+      'Cannot repeat w, a: the repetitions did different work: 2 bytes | 3 bytes',
     )
   })
 
