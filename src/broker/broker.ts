@@ -157,6 +157,8 @@ export class Broker {
         config,
         findCredentials: (user) => broker?.image.scramCredentials.get(user),
         certificates,
+        readConsoleFile: env.readConsoleFile,
+        brokers: () => broker?.image.brokers.values() ?? [],
         http: (request, principal) =>
           answerHttp(request, {
             unreadiness: () => broker?.unreadiness() ?? ['The broker is starting'],

@@ -3,6 +3,7 @@
  * clock, timers, randomness, disk, network or process; `test/architecture.test.ts` enforces it.
  */
 import type { Clock } from './clock.ts'
+import type { ReadConsoleFile } from './console-files.ts'
 import type { Cryptography } from './crypto.ts'
 import type { FileSystem } from './files.ts'
 import type { Logger } from './logger.ts'
@@ -28,6 +29,8 @@ export interface Env {
   readonly loadKeystores?: LoadKeystores
   /** Absent on simulated machines. */
   readonly monitor?: ProcessMonitor
+  /** Absent where a broker has no web console. */
+  readonly readConsoleFile?: ReadConsoleFile
 }
 
 export type { Cancel, Clock } from './clock.ts'

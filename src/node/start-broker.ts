@@ -10,6 +10,7 @@ import { checkNotKafkaDirectory } from '../broker/config/cluster-config.ts'
 import type { Env } from '../env/index.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
+import { readConsoleFile } from '../env/node/console-files.ts'
 import { nodeEnv, tuneBrokerHeap } from '../env/node/index.ts'
 import type { LogFormat, LogLevel } from '../env/node/index.ts'
 import { loadKeystores } from '../env/node/tls/keystores.ts'
@@ -102,6 +103,7 @@ export async function startBrokerOn(
     ...machine,
     recordsWorker: recordsWorker(),
     loadKeystores,
+    readConsoleFile,
     files: ephemeral ? memoryFiles : machine.files,
     network: joinNetworks(inProcessNetwork(machine.clock), machine.network),
   }

@@ -183,6 +183,12 @@ export const LAYERS: readonly Layer[] = [
     ],
   },
   {
+    level: 10,
+    folders: ['console'],
+    purpose: 'the web console, a page that every broker serves',
+    mayImport: ['browser.ts'],
+  },
+  {
     level: null,
     folders: ['cli'],
     purpose: 'the `millrace` command',
@@ -229,12 +235,26 @@ export const PEER_CLIENTS: readonly string[] = [
   '@redis/client',
 ]
 
+/** Development dependencies that the build bundles into the console. */
+export const CONSOLE_PACKAGES: readonly string[] = [
+  'react',
+  'react-dom',
+  '@mantine/core',
+  '@mantine/hooks',
+  '@tanstack/react-query',
+  '@tanstack/react-virtual',
+  'lucide-react',
+  'uplot',
+]
+
 /** Folders that may import `node:` modules. */
 export const NODE_FOLDERS: readonly string[] = ['src/env/node/', 'cli/', 'bench/']
 
 /** Folders that also run in browsers, where `Buffer` does not exist. */
 export const BROWSER_FOLDERS: readonly string[] = [
-  ...['base', 'bytes', 'protocol', 'records', 'rpc', 'client', 'env/browser'].map((name) => `src/${name}/`),
+  ...['base', 'bytes', 'protocol', 'records', 'rpc', 'client', 'env/browser', 'console'].map(
+    (name) => `src/${name}/`,
+  ),
   ...['src/client.ts', 'src/browser.ts', 'src/protocol.ts'],
 ]
 
@@ -243,6 +263,7 @@ export const ENTRY_POINTS: readonly string[] = [
   ...PUBLIC_SURFACES.map((name) => `src/${name}`),
   ...['cli/main.ts', 'bench/main.ts', 'bench/worker-main.ts', 'bench/core/metronome.ts'],
   'src/node/records-worker.ts',
+  'src/console/main.tsx',
   // Stands in place of engine.ts in the browser's build.
   'src/protocol/schema/engine-interpreted.ts',
 ]
