@@ -83,6 +83,16 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./records/tail.ts')).tailCommand(context),
   },
   {
+    name: 'backup',
+    summary: 'save topics, configs and group positions to a directory',
+    load: async (context) => (await import('./backup/backup.ts')).backupCommand(context),
+  },
+  {
+    name: 'restore',
+    summary: 'verify a backup and restore it to a cluster',
+    load: async (context) => (await import('./backup/restore.ts')).restoreCommand(context),
+  },
+  {
     name: 'dump',
     summary: 'print the batches of a segment file',
     load: async (context) => (await import('./records/dump.ts')).dumpCommand(context),

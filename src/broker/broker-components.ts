@@ -33,6 +33,7 @@ import { registrationOf } from './cluster/registration.ts'
 import { ReplicationLinks } from './partitions/replication-links.ts'
 import { RequestDispatcher } from './network/request-dispatcher.ts'
 import { forwardingBetween } from './forwarding/request-forwarding.ts'
+import { Scrubber } from './scrub/scrubber.ts'
 import type { BrokerServices } from './services.ts'
 import { AppendOrder } from './produce/append-order.ts'
 import { ValidationScheduler } from './produce/validation-scheduler.ts'
@@ -63,6 +64,7 @@ export class BrokerComponents {
   readonly follower: MetadataFollower
   readonly upkeep: PartitionUpkeep
   readonly scrapeSampler: ScrapeSampler
+  readonly scrubber: Scrubber
   readonly #producerIds = new ProducerIdSource(() => this.#reserveProducerIds())
   readonly #env: Env
   readonly #config: BrokerConfig
@@ -169,6 +171,13 @@ export class BrokerComponents {
       channelTo: (nodeId) => peers!.offsets(nodeId),
       diskSpace: () => logs.space(),
     })
+    this.scrubber = new Scrubber(env, {
+      config,
+      peers,
+      partitions: this.partitions,
+      image: () => this.follower.image,
+      onDefect: fail,
+    })
     // There is one data directory, and it also holds the metadata log: nothing can be served without it.
     logs.onDirectoryFailed = fail
   }
@@ -211,6 +220,7 @@ export class BrokerComponents {
     this.membership.stop()
     this.gateway.close()
     this.upkeep.stop()
+    this.scrubber.stop()
     this.replication.close()
     this.controller.stop()
     this.transactions.close()

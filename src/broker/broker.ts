@@ -297,7 +297,7 @@ export class Broker {
         return typeof found === 'string' ? null : found
       },
     })
-    return general + this.#resources.listeners.metrics()
+    return general + this.#resources.listeners.metrics() + this.#components.scrubber.metrics()
   }
 
   /**
@@ -360,6 +360,7 @@ export class Broker {
       this.#env.logger.warn(problem, { event: 'broker.cluster_problem', nodeId: this.nodeId })
     logs.startMaintenance()
     upkeep.start()
+    this.#components.scrubber.start()
     listeners.serve((exchange, listenerName, clientHost, principal) =>
       dispatcher.dispatch(exchange, listenerName, clientHost, principal),
     )

@@ -23,6 +23,8 @@ export const VersionLevel = {
   TRANSACTIONS: 2,
   /** The write-ahead journal of a data directory. */
   JOURNAL: 2,
+  /** ReadReplica and its peer connections. */
+  SEGMENT_REPAIR: 2,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

@@ -90,6 +90,7 @@ import {
   AlterUserScramCredentialsRequest,
   AlterUserScramCredentialsResponse,
 } from './messages/alter-user-scram-credentials.ts'
+import { ReadReplicaRequest, ReadReplicaResponse } from './messages/read-replica.ts'
 import { RenewLeaderEpochsRequest, RenewLeaderEpochsResponse } from './messages/renew-leader-epochs.ts'
 import { ResignReplicasRequest, ResignReplicasResponse } from './messages/resign-replicas.ts'
 import { UnregisterBrokerRequest, UnregisterBrokerResponse } from './messages/unregister-broker.ts'
@@ -278,6 +279,7 @@ export const apis = {
   DrainBroker: api('DrainBroker', 1001, DrainBrokerRequest, DrainBrokerResponse),
   Forward: peerApi('Forward', 1002, ForwardRequest, ForwardResponse),
   ResignReplicas: peerApi('ResignReplicas', 1003, ResignReplicasRequest, ResignReplicasResponse),
+  ReadReplica: peerApi('ReadReplica', 1005, ReadReplicaRequest, ReadReplicaResponse),
 } as const
 
 type Apis = typeof apis

@@ -94,9 +94,10 @@ export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | 
  * their answers wait for signs of life that nodes give by `control`.
  * `markers` and `verification` carry WriteTxnMarkers and AddPartitionsToTxn, once the feature level allows transactions.
  * `offsets` carries the ListOffsets requests with which a group coordinator computes lag.
+ * `repair` carries ReadReplica, once the feature level allows it.
  */
 export type PeerPurpose =
-  'raft' | 'control' | 'replica' | 'forward' | 'admin' | 'markers' | 'verification' | 'offsets'
+  'raft' | 'control' | 'replica' | 'forward' | 'admin' | 'markers' | 'verification' | 'offsets' | 'repair'
 
 const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['raft', 1],
@@ -107,6 +108,7 @@ const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['markers', 6],
   ['verification', 7],
   ['offsets', 8],
+  ['repair', 9],
 ])
 
 export function purposeNumber(purpose: PeerPurpose): number {

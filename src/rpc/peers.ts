@@ -174,6 +174,11 @@ export class Peers {
     return this.#channelTo(nodeId, 'offsets')
   }
 
+  /** Reads of this node's scrub from the other node's replicas. */
+  repair(nodeId: number): PeerChannel {
+    return this.#channelTo(nodeId, 'repair')
+  }
+
   /** Takes over a connection whose subprotocol is `millrace-peer`, in the turn in which it was accepted. */
   accept(connection: Connection): void {
     assert(

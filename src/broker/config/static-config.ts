@@ -14,6 +14,7 @@ import { parseClientAddress } from '../network/client-addresses.ts'
 import type { ClientAddress } from '../network/client-addresses.ts'
 import { consoleSettingsShape } from './console-settings.ts'
 import { groupSettingsShape } from './group-settings.ts'
+import { scrubSettingsShape } from './scrub-settings.ts'
 import { transactionSettingsShape } from './transaction-settings.ts'
 import { parseListenerSpecs } from './listener-spec.ts'
 import type { ListenerSpec } from './listener-spec.ts'
@@ -354,6 +355,7 @@ export const staticConfigShape = {
     documentation: 'How long a partition keeps the state of an idle idempotent producer.',
   }),
   ...transactionSettingsShape,
+  ...scrubSettingsShape,
   ...saslSettingsShape,
   ...authorizationSettingsShape,
   ...groupSettingsShape,

@@ -9,6 +9,7 @@
  *   markers   transaction markers from a coordinator
  *   verification   a partition leader's check that a write belongs to an open transaction
  *   offsets   a group coordinator's query for high watermarks, to report lag
+ *   repair    reads of a replica by the other node's scrub
  */
 import type { ApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { RequestPurpose } from '../../rpc/peers.ts'
@@ -20,6 +21,7 @@ import { isControllerApi } from '../cluster/local-controller.ts'
 import type { BrokerServices } from '../services.ts'
 import { handleListOffsets } from '../handlers/list-offsets.ts'
 import { handleAddPartitionsToTxn } from '../handlers/transaction-requests.ts'
+import { handleReadReplica } from '../scrub/replica-reads.ts'
 import { writeMarkers } from '../transactions/marker-writes.ts'
 
 /** Who sent a request of a node. */
@@ -53,6 +55,8 @@ export function answerPeer(
     return handleAddPartitionsToTxn(services, request as RequestOf<'AddPartitionsToTxn'>, from)
   if (from.purpose === 'offsets' && api === 'ListOffsets')
     return handleListOffsets(services, request as RequestOf<'ListOffsets'>, from)
+  if (from.purpose === 'repair' && api === 'ReadReplica')
+    return handleReadReplica(services, request as RequestOf<'ReadReplica'>)
   if (from.purpose === 'forward' && api === 'Forward')
     return answerForwarded(forwarded, request as RequestOf<'Forward'>, from)
   return null

@@ -3,7 +3,7 @@
 /** Invariants that some check sees to. A planted bug must violate each of them, or nobody knows whether the check works. */
 export const INVARIANTS: readonly string[] = [
   ...numbered('R', 1, 17),
-  ...numbered('D', 1, 10),
+  ...numbered('D', 1, 11),
   ...numbered('M', 1, 6),
   ...numbered('M', 8, 12),
   ...numbered('P', 1, 4),

@@ -11,6 +11,7 @@ import { LOG_TRANSACTION_BUGS } from './log-transactions.ts'
 import { RAFT_BUGS } from './raft.ts'
 import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
+import { SCRUB_BUGS } from './scrub.ts'
 import { TRANSACTION_CLIENT_BUGS } from './transaction-client.ts'
 import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
 
@@ -21,6 +22,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LOG_BUGS,
   ...LOG_CONTENT_BUGS,
   ...LOG_TRANSACTION_BUGS,
+  ...SCRUB_BUGS,
   ...RAFT_BUGS,
   ...UPGRADE_BUGS,
   ...CONTROLLER_BUGS,
