@@ -17,6 +17,8 @@ import type { BrokerConfig } from './config/broker-config.ts'
 import { ControllerGateway } from './cluster/controller-gateway.ts'
 import type { FeatureSupport } from './cluster/feature-support.ts'
 import { GroupCoordination } from './coordinator/group-coordination.ts'
+import { handleAsBroker } from './handlers/share-peer-requests.ts'
+import { ShareCoordination } from './share/share-coordination.ts'
 import { TransactionCoordination } from './transactions/transaction-coordination.ts'
 import type { Faults } from './faults.ts'
 import type { Listeners } from './network/listeners.ts'
@@ -60,6 +62,7 @@ export class BrokerComponents {
   readonly replication: ReplicationLinks
   readonly partitions: PartitionRegistry
   readonly groups: GroupCoordination
+  readonly shares: ShareCoordination
   readonly transactions: TransactionCoordination
   readonly follower: MetadataFollower
   readonly upkeep: PartitionUpkeep
@@ -134,6 +137,14 @@ export class BrokerComponents {
       controller: this.gateway,
       image: () => this.follower.image,
     })
+    this.shares = new ShareCoordination(env, {
+      config,
+      peers,
+      groups: this.groups,
+      authorizer: this.authorizer,
+      image: () => this.follower.image,
+      onDefect: fail,
+    })
     this.transactions = new TransactionCoordination(env, {
       config,
       peers,
@@ -200,6 +211,7 @@ export class BrokerComponents {
       validation: new ValidationScheduler(this.#env),
       appendOrder: new AppendOrder(listeners.writeBudget),
       groups: this.groups,
+      shares: this.shares,
       transactions: this.transactions,
       logs,
       responseBudget: listeners.responseBudget,
@@ -207,6 +219,7 @@ export class BrokerComponents {
       fetchSessions: this.replication.fetchSessions,
       replicaSessions: this.replication.replicaSessions,
     }
+    this.shares.links.callLocally = (api, request) => handleAsBroker(services, api, request)
     return new RequestDispatcher({
       counters,
       services,
@@ -223,6 +236,7 @@ export class BrokerComponents {
     this.scrubber.stop()
     this.replication.close()
     this.controller.stop()
+    this.shares.close()
     this.transactions.close()
     this.groups.close()
     await faults.during(() => this.follower.idle())

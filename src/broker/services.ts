@@ -17,6 +17,7 @@ import type { GroupCoordination } from './coordinator/group-coordination.ts'
 import type { BrokerCounters } from './http/metrics.ts'
 import type { PartitionRegistry } from './partitions/partition-registry.ts'
 import type { ProducerIdSource } from './cluster/producer-id-source.ts'
+import type { ShareCoordination } from './share/share-coordination.ts'
 import type { TransactionCoordination } from './transactions/transaction-coordination.ts'
 import type { AppendOrder } from './produce/append-order.ts'
 import type { ValidationScheduler } from './produce/validation-scheduler.ts'
@@ -40,6 +41,7 @@ export interface BrokerServices {
   readonly validation: ValidationScheduler
   readonly appendOrder: AppendOrder
   readonly groups: GroupCoordination
+  readonly shares: ShareCoordination
   readonly transactions: TransactionCoordination
   readonly logs: LogManager
   readonly counters: BrokerCounters

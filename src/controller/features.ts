@@ -12,7 +12,13 @@
 import { ALL_BROKERS, BROKER_RESOURCE, configsOf } from '../metadata/cluster-image.ts'
 import { explainConfig } from '../metadata/config-resolution.ts'
 import { quote } from '../metadata/config-table.ts'
-import { derivedLevels, FEATURES, MILLRACE_VERSION, TRANSACTION_VERSION } from '../metadata/features.ts'
+import {
+  derivedLevels,
+  FEATURES,
+  MILLRACE_VERSION,
+  SHARE_VERSION,
+  TRANSACTION_VERSION,
+} from '../metadata/features.ts'
 import type { FeatureRange, NodeFeatures, SupportedFeature } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
@@ -90,7 +96,7 @@ export const updateFeatures: Concern<RequestOf<'UpdateFeatures'>, ResponseOf<'Up
 function findProblem(update: FeatureUpdate, context: DecisionContext): string | null {
   const { feature: name, maxVersionLevel: level, upgradeType, allowDowngrade } = update
   if (upgradeType < UPGRADE || upgradeType > UNSAFE_DOWNGRADE) return `unknown upgrade type ${upgradeType}`
-  if (name === TRANSACTION_VERSION) {
+  if (name === TRANSACTION_VERSION || name === SHARE_VERSION) {
     const isInEffect = new Map(derivedLevels(context.image)).get(name) === level
     return isInEffect ? null : `it follows ${MILLRACE_VERSION} and cannot be set separately`
   }

@@ -24,6 +24,12 @@ export interface GroupConfig {
   readonly consumerMigrationPolicy: ConsumerMigrationPolicy
   /** `group.consumer.regex.refresh.interval.ms`: how old the topics matched by a regular expression may get. */
   readonly consumerRegexRefreshMs: number
+  /** `group.share.session.timeout.ms`: session of a share group member. */
+  readonly shareSessionTimeoutMs: number
+  /** `group.share.heartbeat.interval.ms`: heartbeat interval of such a member. */
+  readonly shareHeartbeatIntervalMs: number
+  /** `group.share.max.size`: members of a share group. */
+  readonly shareGroupSizeMax: number
   /** `offset.metadata.max.bytes`: what a client may attach to a committed offset. */
   readonly offsetMetadataBytesMax: number
   /** `offsets.retention.minutes`, in ms: how long the offsets of a group without members are kept. */
@@ -62,6 +68,9 @@ export const DEFAULT_GROUP_CONFIG: GroupConfig = {
   consumerAssignors: ['uniform', 'range'],
   consumerMigrationPolicy: 'bidirectional',
   consumerRegexRefreshMs: 600_000,
+  shareSessionTimeoutMs: 45_000,
+  shareHeartbeatIntervalMs: 5_000,
+  shareGroupSizeMax: 200,
   offsetMetadataBytesMax: 4_096,
   offsetsRetentionMs: 10_080 * 60_000,
   offsetsRetentionCheckMs: 600_000,

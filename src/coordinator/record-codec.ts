@@ -18,4 +18,6 @@ export interface RecordCodec<R> {
   decode(key: Uint8Array, value: Uint8Array | null): R | null
   /** The error for a client whose write of these records exceeds the topic's batch size limit. */
   tooLargeError(records: readonly R[]): ErrorName
+  /** Whether a client's throughput depends on the latency of this record, so that it must not wait for an append round. */
+  isUrgent?(record: R): boolean
 }

@@ -152,6 +152,7 @@ export class ShardWriter<R> {
       this.#openTimestamp = this.#clock.wallTimeMs()
       this.#rounds.join(() => this.#flush())
     }
+    if (this.#options.codec.isUrgent?.(records[0]!) === true) this.#clock.endOfTurn(() => this.#flush())
     for (const { key, value } of encoded) this.#open.append({ key, value, timestamp: this.#openTimestamp })
     this.#replay(() => {
       for (const record of records) this.#options.replay(record)

@@ -6,21 +6,14 @@ import { configsOf, GROUP_RESOURCE } from './cluster-image.ts'
 import type { ClusterImage } from './cluster-image.ts'
 import { resolveConfigs } from './config-resolution.ts'
 import type { ConfigLayer } from './config-resolution.ts'
-import {
-  booleanConfig,
-  ConfigError,
-  ConfigTable,
-  defineConfig,
-  intConfig,
-  wordConfig,
-} from './config-table.ts'
+import { shareConfigShape } from './config-share.ts'
+import { ConfigError, ConfigTable, intConfig } from './config-table.ts'
 import type { ConfigDefinition, ConfigEntries, ConfigOf } from './config-table.ts'
 
 const INERT = {
   isInert: true,
-  documentation: 'No effect: share groups and streams groups are not supported.',
+  documentation: 'No effect: streams groups are not supported.',
 }
-const OFFSET_RESET = /^(latest|earliest|by_duration:P(?=.)(\d+D)?(T(?=.)(\d+H)?(\d+M)?(\d+(\.\d+)?S)?)?)$/
 
 function inertInt(name: string, min: number, fallback: number): ConfigDefinition<number> {
   return intConfig({ ...INERT, name, min, fallback: String(fallback) })
@@ -49,29 +42,28 @@ export const groupConfigs = new ConfigTable('group', {
     isInert: true,
     documentation: 'No effect: assignments are computed without delay.',
   }),
-  shareAutoOffsetReset: defineConfig(
-    { ...INERT, name: 'share.auto.offset.reset', fallback: 'latest' },
-    'string',
-    'latest, earliest or by_duration:PnDTnHnMn.nS',
-    (text) => (OFFSET_RESET.test(text) ? text : undefined),
-  ),
-  shareIsolationLevel: wordConfig({
-    ...INERT,
-    name: 'share.isolation.level',
-    words: ['read_committed', 'read_uncommitted'],
-    fallback: 'read_uncommitted',
+  shareSessionTimeoutMs: intConfig({
+    name: 'share.session.timeout.ms',
+    min: 1,
+    fallback: '45000',
+    synonyms: ['group.share.session.timeout.ms'],
+    documentation: 'Session timeout of share group members.',
   }),
-  shareRenewAcknowledgeEnable: booleanConfig({
-    ...INERT,
-    name: 'share.renew.acknowledge.enable',
-    fallback: 'true',
+  shareHeartbeatIntervalMs: intConfig({
+    name: 'share.heartbeat.interval.ms',
+    min: 1,
+    fallback: '5000',
+    synonyms: ['group.share.heartbeat.interval.ms'],
+    documentation: 'Heartbeat interval of share group members. Must be below the session timeout.',
   }),
-  shareAssignmentIntervalMs: inertInt('share.assignment.interval.ms', 0, 1000),
-  shareDeliveryCountLimit: inertInt('share.delivery.count.limit', 2, 5),
-  shareHeartbeatIntervalMs: inertInt('share.heartbeat.interval.ms', 1, 5000),
-  sharePartitionMaxRecordLocks: inertInt('share.partition.max.record.locks', 100, 2000),
-  shareRecordLockDurationMs: inertInt('share.record.lock.duration.ms', 1000, 30000),
-  shareSessionTimeoutMs: inertInt('share.session.timeout.ms', 1, 45000),
+  shareAssignmentIntervalMs: intConfig({
+    name: 'share.assignment.interval.ms',
+    min: 0,
+    fallback: '1000',
+    isInert: true,
+    documentation: 'No effect: assignments are computed without delay.',
+  }),
+  ...shareConfigShape,
   streamsAssignmentIntervalMs: inertInt('streams.assignment.interval.ms', 0, 1000),
   streamsHeartbeatIntervalMs: inertInt('streams.heartbeat.interval.ms', 1, 5000),
   streamsInitialRebalanceDelayMs: inertInt('streams.initial.rebalance.delay.ms', 0, 3000),
@@ -79,28 +71,59 @@ export const groupConfigs = new ConfigTable('group', {
   streamsSessionTimeoutMs: inertInt('streams.session.timeout.ms', 1, 45000),
 })
 
-function boundConfig(bound: 'min' | 'max', key: string, fallback: number): ConfigDefinition<number> {
+/** @param name - The group setting, such as `share.session.timeout.ms`. */
+function boundConfig(
+  bound: 'min' | 'max',
+  name: string,
+  fallback: number,
+  range: { readonly min: number; readonly max?: number } = { min: 1 },
+): ConfigDefinition<number> {
   return intConfig({
-    name: `group.consumer.${bound}.${key}`,
-    min: 1,
+    name: `group.${name.replace('.', `.${bound}.`)}`,
+    ...range,
     fallback: String(fallback),
     update: 'read-only',
-    documentation: `${bound === 'min' ? 'Minimum' : 'Maximum'} of the group setting consumer.${key}.`,
+    documentation: `${bound === 'min' ? 'Minimum' : 'Maximum'} of the group setting ${name}.`,
   })
 }
 
 /** Broker settings that bound the values a group may set. */
 export const groupBoundShape = {
-  consumerSessionTimeoutMsMin: boundConfig('min', 'session.timeout.ms', 45_000),
-  consumerSessionTimeoutMsMax: boundConfig('max', 'session.timeout.ms', 60_000),
-  consumerHeartbeatIntervalMsMin: boundConfig('min', 'heartbeat.interval.ms', 5000),
-  consumerHeartbeatIntervalMsMax: boundConfig('max', 'heartbeat.interval.ms', 15_000),
+  consumerSessionTimeoutMsMin: boundConfig('min', 'consumer.session.timeout.ms', 45_000),
+  consumerSessionTimeoutMsMax: boundConfig('max', 'consumer.session.timeout.ms', 60_000),
+  consumerHeartbeatIntervalMsMin: boundConfig('min', 'consumer.heartbeat.interval.ms', 5000),
+  consumerHeartbeatIntervalMsMax: boundConfig('max', 'consumer.heartbeat.interval.ms', 15_000),
+  shareSessionTimeoutMsMin: boundConfig('min', 'share.session.timeout.ms', 45_000),
+  shareSessionTimeoutMsMax: boundConfig('max', 'share.session.timeout.ms', 60_000),
+  shareHeartbeatIntervalMsMin: boundConfig('min', 'share.heartbeat.interval.ms', 5000),
+  shareHeartbeatIntervalMsMax: boundConfig('max', 'share.heartbeat.interval.ms', 15_000),
+  lockDurationMsMin: boundConfig('min', 'share.record.lock.duration.ms', 15_000, { min: 1000, max: 30_000 }),
+  lockDurationMsMax: boundConfig('max', 'share.record.lock.duration.ms', 60_000, {
+    min: 30_000,
+    max: 3_600_000,
+  }),
+  deliveryCountLimitMin: boundConfig('min', 'share.delivery.count.limit', 2, { min: 2, max: 5 }),
+  deliveryCountLimitMax: boundConfig('max', 'share.delivery.count.limit', 10, { min: 5, max: 25 }),
+  recordLocksMaxMin: boundConfig('min', 'share.partition.max.record.locks', 100, { min: 100, max: 2000 }),
+  recordLocksMaxMax: boundConfig('max', 'share.partition.max.record.locks', 4000, { min: 2000, max: 10_000 }),
 } as const
+
+const BOUNDED_PROPERTIES = [
+  'consumerSessionTimeoutMs',
+  'consumerHeartbeatIntervalMs',
+  'shareSessionTimeoutMs',
+  'shareHeartbeatIntervalMs',
+  'lockDurationMs',
+  'deliveryCountLimit',
+  'recordLocksMax',
+] as const
 
 /** A group's own settings; undefined where the broker's value applies. */
 export interface GroupOverrides {
   readonly consumerSessionTimeoutMs: number | undefined
   readonly consumerHeartbeatIntervalMs: number | undefined
+  readonly shareSessionTimeoutMs: number | undefined
+  readonly shareHeartbeatIntervalMs: number | undefined
 }
 
 export function groupOverridesOf(image: ClusterImage, groupId: string): GroupOverrides {
@@ -110,6 +133,8 @@ export function groupOverridesOf(image: ClusterImage, groupId: string): GroupOve
   return {
     consumerSessionTimeoutMs: read(groupConfigs.shape.consumerSessionTimeoutMs),
     consumerHeartbeatIntervalMs: read(groupConfigs.shape.consumerHeartbeatIntervalMs),
+    shareSessionTimeoutMs: read(groupConfigs.shape.shareSessionTimeoutMs),
+    shareHeartbeatIntervalMs: read(groupConfigs.shape.shareHeartbeatIntervalMs),
   }
 }
 
@@ -128,7 +153,7 @@ export function checkGroupConstraints(
   bounds: ConfigOf<typeof groupBoundShape>,
 ): void {
   const config = resolveConfigs(groupConfigs.shape, groupLayers(entries, staticEntries))
-  for (const property of ['consumerSessionTimeoutMs', 'consumerHeartbeatIntervalMs'] as const) {
+  for (const property of BOUNDED_PROPERTIES) {
     const { name } = groupConfigs.shape[property]
     if (!entries.has(name)) continue
     const value = config[property]
@@ -139,7 +164,10 @@ export function checkGroupConstraints(
     if (value < bounds[min])
       throw invalid(`it must be at least ${groupBoundShape[min].name} (${bounds[min]})`)
     if (value > bounds[max]) throw invalid(`it must be at most ${groupBoundShape[max].name} (${bounds[max]})`)
-    if (config.consumerSessionTimeoutMs <= config.consumerHeartbeatIntervalMs)
-      throw invalid('the session timeout must be longer than the heartbeat interval')
+    for (const type of ['consumer', 'share'] as const) {
+      const isTooShort = config[`${type}SessionTimeoutMs`] <= config[`${type}HeartbeatIntervalMs`]
+      if (isTooShort && property.startsWith(type))
+        throw invalid('the session timeout must be longer than the heartbeat interval')
+    }
   }
 }

@@ -25,6 +25,8 @@ export const VersionLevel = {
   JOURNAL: 2,
   /** ReadReplica and its peer connections. */
   SEGMENT_REPAIR: 2,
+  /** Share group records in `__consumer_offsets`, and the peer connections that carry share state. */
+  SHARE_GROUPS: 2,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 
@@ -85,9 +87,15 @@ export const TRANSACTION_VERSION = 'transaction.version'
 /** The level with an epoch bump for each transaction (KIP-890). */
 const TRANSACTION_VERSION_LEVEL = 2
 
+/** Kafka's tools look for share groups by this feature. It follows `millrace.version`, too. */
+export const SHARE_VERSION = 'share.version'
+const SHARE_VERSION_LEVEL = 1
+
 /** The levels that ApiVersions reports beside the stored ones. */
 export function derivedLevels(image: FinalizedFeatures): [name: string, level: number][] {
-  return isVersionFinalized(image, VersionLevel.TRANSACTIONS)
-    ? [[TRANSACTION_VERSION, TRANSACTION_VERSION_LEVEL]]
-    : []
+  const levels: [name: string, level: number][] = []
+  if (isVersionFinalized(image, VersionLevel.SHARE_GROUPS)) levels.push([SHARE_VERSION, SHARE_VERSION_LEVEL])
+  if (isVersionFinalized(image, VersionLevel.TRANSACTIONS))
+    levels.push([TRANSACTION_VERSION, TRANSACTION_VERSION_LEVEL])
+  return levels
 }

@@ -114,6 +114,28 @@ import { OffsetDeleteRequest, OffsetDeleteResponse } from './messages/offset-del
 import { OffsetFetchRequest, OffsetFetchResponse } from './messages/offset-fetch.ts'
 import { SyncGroupRequest, SyncGroupResponse } from './messages/sync-group.ts'
 import { UpdateFeaturesRequest, UpdateFeaturesResponse } from './messages/update-features.ts'
+import {
+  OpenShareStateRequest,
+  OpenShareStateResponse,
+  WriteShareStateRequest,
+  WriteShareStateResponse,
+} from './messages/share-state.ts'
+import { ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse } from './messages/share-group-heartbeat.ts'
+import { ShareGroupDescribeRequest, ShareGroupDescribeResponse } from './messages/share-group-describe.ts'
+import { ShareFetchRequest, ShareFetchResponse } from './messages/share-fetch.ts'
+import { ShareAcknowledgeRequest, ShareAcknowledgeResponse } from './messages/share-acknowledge.ts'
+import {
+  DescribeShareGroupOffsetsRequest,
+  DescribeShareGroupOffsetsResponse,
+} from './messages/describe-share-group-offsets.ts'
+import {
+  AlterShareGroupOffsetsRequest,
+  AlterShareGroupOffsetsResponse,
+} from './messages/alter-share-group-offsets.ts'
+import {
+  DeleteShareGroupOffsetsRequest,
+  DeleteShareGroupOffsetsResponse,
+} from './messages/delete-share-group-offsets.ts'
 import { assert } from '../base/assert.ts'
 import type { Infer, InferInput, Message } from './schema/fields.ts'
 import { hasVersion, parseVersions } from './schema/versions.ts'
@@ -272,14 +294,43 @@ export const apis = {
     DescribeTopicPartitionsRequest,
     DescribeTopicPartitionsResponse,
   ),
+  ShareGroupHeartbeat: api(
+    'ShareGroupHeartbeat',
+    76,
+    ShareGroupHeartbeatRequest,
+    ShareGroupHeartbeatResponse,
+  ),
+  ShareGroupDescribe: api('ShareGroupDescribe', 77, ShareGroupDescribeRequest, ShareGroupDescribeResponse),
+  ShareFetch: api('ShareFetch', 78, ShareFetchRequest, ShareFetchResponse),
+  ShareAcknowledge: api('ShareAcknowledge', 79, ShareAcknowledgeRequest, ShareAcknowledgeResponse),
   AddRaftVoter: api('AddRaftVoter', 80, AddRaftVoterRequest, AddRaftVoterResponse),
   RemoveRaftVoter: api('RemoveRaftVoter', 81, RemoveRaftVoterRequest, RemoveRaftVoterResponse),
+  DescribeShareGroupOffsets: api(
+    'DescribeShareGroupOffsets',
+    90,
+    DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsResponse,
+  ),
+  AlterShareGroupOffsets: api(
+    'AlterShareGroupOffsets',
+    91,
+    AlterShareGroupOffsetsRequest,
+    AlterShareGroupOffsetsResponse,
+  ),
+  DeleteShareGroupOffsets: api(
+    'DeleteShareGroupOffsets',
+    92,
+    DeleteShareGroupOffsetsRequest,
+    DeleteShareGroupOffsetsResponse,
+  ),
   // Numbers from 1000 on are our own: Kafka gives its own out one by one.
   RenewLeaderEpochs: peerApi('RenewLeaderEpochs', 1000, RenewLeaderEpochsRequest, RenewLeaderEpochsResponse),
   DrainBroker: api('DrainBroker', 1001, DrainBrokerRequest, DrainBrokerResponse),
   Forward: peerApi('Forward', 1002, ForwardRequest, ForwardResponse),
   ResignReplicas: peerApi('ResignReplicas', 1003, ResignReplicasRequest, ResignReplicasResponse),
-  ReadReplica: peerApi('ReadReplica', 1005, ReadReplicaRequest, ReadReplicaResponse),
+  ReadReplica: peerApi('ReadReplica', 1006, ReadReplicaRequest, ReadReplicaResponse),
+  OpenShareState: peerApi('OpenShareState', 1004, OpenShareStateRequest, OpenShareStateResponse),
+  WriteShareState: peerApi('WriteShareState', 1005, WriteShareStateRequest, WriteShareStateResponse),
 } as const
 
 type Apis = typeof apis

@@ -93,11 +93,22 @@ export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | 
  * that a node passes on for its clients, which may stand for long, `admin` those that its clients make of the controller:
  * their answers wait for signs of life that nodes give by `control`.
  * `markers` and `verification` carry WriteTxnMarkers and AddPartitionsToTxn, once the feature level allows transactions.
+ * `share-state` and `dead-letters` carry the state and the dead letters of share groups, once it allows those.
  * `offsets` carries the ListOffsets requests with which a group coordinator computes lag.
  * `repair` carries ReadReplica, once the feature level allows it.
  */
 export type PeerPurpose =
-  'raft' | 'control' | 'replica' | 'forward' | 'admin' | 'markers' | 'verification' | 'offsets' | 'repair'
+  | 'raft'
+  | 'control'
+  | 'replica'
+  | 'forward'
+  | 'admin'
+  | 'markers'
+  | 'verification'
+  | 'share-state'
+  | 'dead-letters'
+  | 'offsets'
+  | 'repair'
 
 const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['raft', 1],
@@ -109,6 +120,8 @@ const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['verification', 7],
   ['offsets', 8],
   ['repair', 9],
+  ['share-state', 10],
+  ['dead-letters', 11],
 ])
 
 export function purposeNumber(purpose: PeerPurpose): number {

@@ -179,6 +179,16 @@ export class Peers {
     return this.#channelTo(nodeId, 'repair')
   }
 
+  /** Requests of this node, as a partition leader, to the coordinator of a share group. */
+  shareState(nodeId: number): PeerChannel {
+    return this.#channelTo(nodeId, 'share-state')
+  }
+
+  /** Dead letters that this node sends to a partition leader for share groups. */
+  deadLetters(nodeId: number): PeerChannel {
+    return this.#channelTo(nodeId, 'dead-letters')
+  }
+
   /** Takes over a connection whose subprotocol is `millrace-peer`, in the turn in which it was accepted. */
   accept(connection: Connection): void {
     assert(

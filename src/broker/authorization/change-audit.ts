@@ -29,6 +29,17 @@ const CHANGES: { readonly [K in ApiName]?: ListChanges<K> } = {
   DeleteGroups: (_, { results }) => results.map(({ groupId, errorCode }) => ({ groupId, errorCode })),
   OffsetDelete: ({ groupId }, { topics, errorCode }) =>
     errorCode === 0 ? partitionChanges(topics, { groupId }) : [{ groupId, errorCode }],
+  AlterShareGroupOffsets: ({ groupId }, { responses, errorCode }) =>
+    errorCode === 0
+      ? partitionChanges(
+          responses.map(({ topicName, partitions }) => ({ name: topicName, partitions })),
+          { groupId },
+        )
+      : [{ groupId, errorCode }],
+  DeleteShareGroupOffsets: ({ groupId }, { responses, errorCode }) =>
+    errorCode === 0
+      ? responses.map((result) => ({ groupId, topic: result.topicName, errorCode: result.errorCode }))
+      : [{ groupId, errorCode }],
   AlterConfigs: configChanges,
   IncrementalAlterConfigs: configChanges,
   AlterPartitionReassignments: (_, { responses, errorCode }) =>

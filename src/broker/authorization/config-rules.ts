@@ -1,6 +1,8 @@
 /** Authorization of the config APIs. Every resource type but topics and groups belongs to the cluster. */
 import type { Outcome } from '../../controller/concern.ts'
 import { GROUP_RESOURCE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
+import { DELETE_OPERATION } from '../../metadata/config-codes.ts'
+import { shareConfigShape } from '../../metadata/config-share.ts'
 import type { OperationName } from '../../security/acl.ts'
 import type { Access } from './authorizer.ts'
 import { CLUSTER_DENIED, GROUP_DENIED, perItem, TOPIC_DENIED } from './rule.ts'
@@ -23,7 +25,7 @@ export const configRules: Rules<'DescribeConfigs' | 'AlterConfigs' | 'Incrementa
   AlterConfigs: async ({ access }, request, next) => ({
     responses: await perItem(
       request.resources,
-      (resource) => deny(access, 'ALTER_CONFIGS', resource),
+      (resource) => deny(access, 'ALTER_CONFIGS', resource) ?? denyDeadLetterTopic(access, resource),
       async (resources) => (await next({ ...request, resources })).responses,
     ),
   }),
@@ -31,7 +33,7 @@ export const configRules: Rules<'DescribeConfigs' | 'AlterConfigs' | 'Incrementa
   IncrementalAlterConfigs: async ({ access }, request, next) => ({
     responses: await perItem(
       request.resources,
-      (resource) => deny(access, 'ALTER_CONFIGS', resource),
+      (resource) => deny(access, 'ALTER_CONFIGS', resource) ?? denyDeadLetterTopic(access, resource),
       async (resources) => (await next({ ...request, resources })).responses,
     ),
   }),
@@ -48,4 +50,30 @@ function deny(
   if (resourceType === GROUP_RESOURCE)
     return access.check(operation, 'GROUP', resourceName) ? null : { ...result, ...GROUP_DENIED }
   return access.check(operation, 'CLUSTER') ? null : { ...result, ...CLUSTER_DENIED }
+}
+
+interface Change extends Resource {
+  readonly configs: readonly {
+    readonly name: string
+    readonly value: string | null
+    readonly configOperation?: number
+  }[]
+}
+
+/** Naming a dead-letter topic makes the group's consumers write to it, so it takes the right to write to it. */
+function denyDeadLetterTopic(
+  access: Access,
+  { resourceType, resourceName, configs }: Change,
+): (Resource & Outcome) | null {
+  if (resourceType !== GROUP_RESOURCE) return null
+  const isDenied = configs.some(({ name, value, configOperation }) => {
+    const topic =
+      name === shareConfigShape.deadLetterTopic.name && configOperation !== DELETE_OPERATION
+        ? (value ?? '').trim()
+        : ''
+    return topic !== '' && !access.check('WRITE', 'TOPIC', topic)
+  })
+  if (!isDenied) return null
+  const errorMessage = 'Cannot set the dead-letter topic: WRITE on that topic is required'
+  return { resourceType, resourceName, ...TOPIC_DENIED, errorMessage }
 }

@@ -10,6 +10,7 @@ import { groupRules } from './group-rules.ts'
 import { recordRules } from './record-rules.ts'
 import { unrestricted } from './rule.ts'
 import type { Rules } from './rule.ts'
+import { shareRules } from './share-rules.ts'
 import { topicRules } from './topic-rules.ts'
 import { transactionRules } from './transaction-rules.ts'
 
@@ -20,6 +21,7 @@ export const rules: Rules<ClientApiName> = {
   ...recordRules,
   ...topicRules,
   ...groupRules,
+  ...shareRules,
   ...transactionRules,
   ...configRules,
   ...clusterRules,

@@ -219,7 +219,7 @@ export class ForwardingClient {
     const { clock, services, answerRoom } = this.#ports
     const forwarding = forwardingOf(request)
     const waitMs = Math.max(0, forwarding.maxWaitMs(request.body))
-    const isFetch = request.name === 'Fetch'
+    const isFetch = request.name === 'Fetch' || request.name === 'ShareFetch'
     const kind = forwarding.isLongPoll ? 'standing' : 'brief'
     if (isFetch && services.responseBudget.isExhausted)
       await responseBudgetAvailable(services, clock.monotonicMs() + waitMs)

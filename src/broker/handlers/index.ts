@@ -28,6 +28,7 @@ import { handleMetadata } from './metadata.ts'
 import { offsetForLeaderEpochApi } from './offset-for-leader-epoch.ts'
 import { produceApi } from './produce.ts'
 import { toConfiguredBroker } from './routes.ts'
+import { shareApis } from './share-apis.ts'
 import { transactionApis } from './transaction-apis.ts'
 
 const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
@@ -36,6 +37,7 @@ const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
   ListOffsets: listOffsetsApi,
   Metadata: anyBroker(handleMetadata),
   ...coordinatorApis,
+  ...shareApis,
   FindCoordinator: anyBroker(handleFindCoordinator),
   ApiVersions: anyBroker(handleApiVersions),
   ...authenticationApis,

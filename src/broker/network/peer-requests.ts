@@ -10,6 +10,8 @@
  *   verification   a partition leader's check that a write belongs to an open transaction
  *   offsets   a group coordinator's query for high watermarks, to report lag
  *   repair    reads of a replica by the other node's scrub
+ *   share-state    a partition leader's reads and writes of a share group's delivery state
+ *   dead-letters   its copies of failed records
  */
 import type { ApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { RequestPurpose } from '../../rpc/peers.ts'
@@ -20,6 +22,7 @@ import { answerForwarded } from '../forwarding/forwarded-requests.ts'
 import { isControllerApi } from '../cluster/local-controller.ts'
 import type { BrokerServices } from '../services.ts'
 import { handleListOffsets } from '../handlers/list-offsets.ts'
+import { handleSharePeer } from '../handlers/share-peer-requests.ts'
 import { handleAddPartitionsToTxn } from '../handlers/transaction-requests.ts'
 import { handleReadReplica } from '../scrub/replica-reads.ts'
 import { writeMarkers } from '../transactions/marker-writes.ts'
@@ -59,7 +62,7 @@ export function answerPeer(
     return handleReadReplica(services, request as RequestOf<'ReadReplica'>)
   if (from.purpose === 'forward' && api === 'Forward')
     return answerForwarded(forwarded, request as RequestOf<'Forward'>, from)
-  return null
+  return handleSharePeer(services, api, request, from)
 }
 
 function mayAsk(api: ControllerApi, request: unknown, { purpose, nodeId }: PeerContext): boolean {

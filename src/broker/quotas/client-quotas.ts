@@ -72,7 +72,7 @@ export class ClientQuotas {
   ): Response | Promise<Response> {
     const rates = this.#ratesOf(context)
     const produce = api === 'Produce' ? rates.produce : null
-    const fetch = api === 'Fetch' ? rates.fetch : null
+    const fetch = api === 'Fetch' || api === 'ShareFetch' ? rates.fetch : null
     // ApiVersions precedes authentication, so all clients would share one account for it.
     const time = api === 'ApiVersions' ? null : rates.time
     if (produce === null && fetch === null && time === null) return handle(context)
@@ -89,7 +89,9 @@ export class ClientQuotas {
 
     const finish = (response: Response): Response => {
       const fetchDelayMs =
-        fetch === null ? 0 : this.#charge(fetch, fetchedBytes(response as ResponseInputOf<'Fetch'>))
+        fetch === null
+          ? 0
+          : this.#charge(fetch, fetchedBytes(response as ResponseInputOf<'Fetch' | 'ShareFetch'>))
       if (fetchDelayMs > 0) context.connection.mute(this.#clock, fetchDelayMs)
       const elapsedMs = Math.floor(this.#clock.monotonicMs() - chargedMs)
       const throttleTimeMs = Math.max(fetchDelayMs, requestDelayMs - elapsedMs)
@@ -135,7 +137,7 @@ export class ClientQuotas {
   }
 }
 
-function fetchedBytes({ responses }: ResponseInputOf<'Fetch'>): number {
+function fetchedBytes({ responses }: ResponseInputOf<'Fetch' | 'ShareFetch'>): number {
   let bytes = 0
   for (const { partitions } of responses) {
     for (const { records } of partitions) {

@@ -12,6 +12,7 @@ export const GROUP_CODEC: RecordCodec<CoordinatorRecord> = {
     records.every(({ kind }) => kind === 'OffsetCommit')
       ? 'INVALID_COMMIT_OFFSET_SIZE'
       : 'UNKNOWN_SERVER_ERROR',
+  isUrgent: ({ kind }) => kind === 'ShareState',
 }
 
 /** An upper bound for the size of a batch of these records. Costs as much as encoding them. */

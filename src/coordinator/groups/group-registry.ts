@@ -11,6 +11,7 @@
  */
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
+import type { ShareRecord } from '../share/share-group.ts'
 import type { GroupContext } from './group-context.ts'
 import { ClassicGroup } from './classic/classic-group.ts'
 import { ConsumerGroup } from './consumer/consumer-group.ts'
@@ -19,8 +20,8 @@ import { upgradeRecords } from './consumer/conversion.ts'
 import type { ConsumerGroupRecord } from './consumer/group-state.ts'
 import { PatternResolver } from './consumer/pattern-resolver.ts'
 
-/** A record of a group, in distinction to one of an offset. */
-export type GroupRecord = Exclude<CoordinatorRecord, { kind: 'OffsetCommit' }>
+/** A record of a classic or consumer group. */
+export type GroupRecord = Exclude<CoordinatorRecord, { kind: 'OffsetCommit' } | ShareRecord>
 
 /**
  * Groups of one shard. Each takes some kilobytes when it is empty, so that clients that make up names could fill the memory;

@@ -1,5 +1,5 @@
 /**
- * The state machine of one partition of `__consumer_offsets`, in one leader epoch: groups of both protocols and committed
+ * The state machine of one partition of `__consumer_offsets`, in one leader epoch: groups of all types and committed
  * offsets. One method for each request, about one group; requests about several are the handlers' to take apart.
  *
  * Invariants (docs/faults.md):
@@ -22,6 +22,10 @@ import type { ImageDelta } from '../../metadata/image-delta.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import type { TransactionMarker } from '../coordinator-log.ts'
 import type { TransactionReplay } from '../shard-context.ts'
+import { isShareRecord } from '../share/share-group.ts'
+import type { ShareGroup } from '../share/share-group.ts'
+import { ShareGroups } from '../share/share-groups.ts'
+import { ShareStates } from '../share/share-states.ts'
 import { mayUpgrade } from '../group-config.ts'
 import type { GroupContext } from './group-context.ts'
 import { heartbeatAnswer, joinFault, leaveAnswer, syncFault } from './classic/answers.ts'
@@ -86,6 +90,8 @@ export class GroupShard {
     },
     marker: (producerId, isCommit) => this.#offsets.replayMarker(producerId, isCommit),
   }
+  readonly shareGroups: ShareGroups
+  readonly shareStates: ShareStates
   readonly #context: GroupContext
   readonly #groups: GroupRegistry
   readonly #offsets = new OffsetStore()
@@ -97,31 +103,39 @@ export class GroupShard {
     this.#groups = new GroupRegistry(context)
     this.#time = new RetentionClock(context.clock)
     this.#housekeeping = new Housekeeping(context, this.#groups, this.#offsets, this.#time)
+    const isOtherType = (id: string): boolean => this.#groups.find(id) !== null || this.#offsets.has(id)
+    this.shareGroups = new ShareGroups(context, isOtherType)
+    this.shareStates = new ShareStates(context, this.shareGroups)
   }
 
   replay(record: CoordinatorRecord): void {
     if (record.kind === 'OffsetCommit') this.#offsets.replay(record)
+    else if (isShareRecord(record)) this.shareGroups.replay(record)
     else this.#groups.replay(record)
   }
 
   loaded(): void {
     this.#groups.loaded()
+    this.shareGroups.loaded()
     this.#housekeeping.start()
   }
 
   close(error: ErrorName): void {
     this.#housekeeping.stop()
     this.#groups.close(error)
+    this.shareGroups.close()
   }
 
   /** Topics were created, deleted or given more partitions. To be called with each change of the image, once it is in effect. */
   topicsChanged(delta: ImageDelta): void {
     const names = findTopicChanges(delta)
     if (names.size > 0) this.#groups.topicsChanged(names)
+    if (delta.deletedTopics.length > 0) this.shareGroups.removeDeletedTopics()
   }
 
   /** All groups as they stand, for metrics: changes that are not committed yet are among it. */
-  *groups(): IterableIterator<Group> {
+  *groups(): IterableIterator<Group | ShareGroup> {
+    yield* this.shareGroups.all()
     for (const groupId of this.#groups.groupIds()) yield this.#groups.find(groupId)!
   }
 
@@ -138,6 +152,7 @@ export class GroupShard {
     const refuse = (error: ErrorName): ResponseOf<'JoinGroup'> =>
       joinFault(error, memberId, client.apiVersion)
     if (groupId === '') return refuse('INVALID_GROUP_ID')
+    if (this.shareGroups.find(groupId) !== null) return refuse('INCONSISTENT_GROUP_PROTOCOL')
     const groups = this.#groups
     const consumer = groups.findConsumer(groupId)
     if (consumer?.isEmpty === false) {
@@ -206,6 +221,8 @@ export class GroupShard {
     // An existing group validates the request itself.
     const fault = isNew ? findRequestFault(request, client.apiVersion, this.#context.config) : null
     if (fault !== null) return consumerFault(fault.error, fault.message)
+    if (this.shareGroups.find(groupId) !== null)
+      return consumerFault('GROUP_ID_NOT_FOUND', 'Cannot accept the heartbeat: the group is a share group')
     if (isNew && memberEpoch !== JOIN_EPOCH) {
       return consumerFault(
         'GROUP_ID_NOT_FOUND',
@@ -393,10 +410,8 @@ export class GroupShard {
       if (states.size > 0 && !states.has(groupState.toLowerCase())) return
       listed.push({ groupId, protocolType, groupState, groupType })
     }
-    for (const groupId of this.#groups.groupIds()) {
-      const { kind, stateName, protocolType } = this.#groups.find(groupId)!
+    for (const { groupId, kind, stateName, protocolType } of this.groups())
       list(groupId, kind, stateName, protocolType)
-    }
     for (const groupId of this.#offsets.groupIds())
       if (this.#groups.find(groupId) === null) list(groupId, 'classic', 'Empty', '')
     await this.#context.write([])
@@ -405,6 +420,8 @@ export class GroupShard {
 
   /** DeleteGroups of one: the group and its offsets, all of them when it is acknowledged. */
   async deleteGroup(groupId: string): Promise<ErrorName> {
+    const shareGroup = this.shareGroups.find(groupId)
+    if (shareGroup !== null) return this.shareGroups.delete(shareGroup)
     const group = this.#groups.find(groupId)
     if (group === null && !this.#offsets.has(groupId)) return 'GROUP_ID_NOT_FOUND'
     const fault = group?.findDeleteFault() ?? null
@@ -432,6 +449,7 @@ export class GroupShard {
   ): ErrorName | null {
     const group = this.#groups.find(groupId)
     if (group !== null) return group.findCommitFault(member, apiVersion, false, partitions)
+    if (this.shareGroups.find(groupId) !== null) return 'GROUP_ID_NOT_FOUND'
     // Without a group there can be no member of it; anybody else may commit (tools, and consumers that assign themselves).
     if (member.generationIdOrMemberEpoch < 0) return null
     if (this.#offsets.has(groupId)) return 'UNKNOWN_MEMBER_ID'

@@ -1,6 +1,7 @@
 /**
  * The records of `__consumer_offsets`: every change of a group or of its offsets is one of these, and the state of a
- * partition's coordinator is nothing but their fold. Formats and numbers are Kafka's, so that its tools can read the topic.
+ * partition's coordinator is nothing but their fold. Formats and numbers are Kafka's, so that its tools can read the topic;
+ * only those of share groups are not.
  *
  *   key   := kind: int16 | body in version 0                     big-endian
  *   value := version: int16 | body in that version               or no value: removes what the key names
@@ -20,6 +21,7 @@ import { hasVersion } from '../../protocol/schema/versions.ts'
 import * as consumer from './consumer-group.ts'
 import { GroupMetadataKey, GroupMetadataValue } from './group-metadata.ts'
 import { OffsetCommitKey, OffsetCommitValue } from './offset-commit.ts'
+import * as share from './share-group.ts'
 
 /** Every kind of record: Kafka's number for it, the key, the value, and the version of the value that we write. */
 export const coordinatorRecordKinds = {
@@ -67,6 +69,10 @@ export const coordinatorRecordKinds = {
     value: consumer.ConsumerGroupRegularExpressionValue,
     version: 0,
   },
+  // Numbers from 1000 on are Millrace's own.
+  ShareGroup: { number: 1000, key: share.ShareGroupKey, value: share.ShareGroupValue, version: 0 },
+  ShareMember: { number: 1001, key: share.ShareMemberKey, value: share.ShareMemberValue, version: 0 },
+  ShareState: { number: 1002, key: share.ShareStateKey, value: share.ShareStateValue, version: 0 },
 } as const
 
 type Kinds = typeof coordinatorRecordKinds

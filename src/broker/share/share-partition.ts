@@ -1,0 +1,321 @@
+/**
+ * One partition as one share group consumes it, on the partition's leader and in one leader epoch. It drives the delivery
+ * window: reads the log for it, stores its changes, runs its timers and wakes waiting fetches.
+ *
+ * Invariant: a client learns of a lock, a renewal or an acknowledgement only after `commit` has succeeded. So a leader that has
+ * been replaced can neither deliver nor confirm anything, and its successor knows every lock.
+ */
+import { Alarm } from '../../base/alarm.ts'
+import type { AcknowledgementBatch, ShareFailure } from '../../coordinator/share/acknowledgements.ts'
+import { DeliveryWindow } from '../../coordinator/share/delivery-window.ts'
+import { RecordState } from '../../coordinator/share/record-ranges.ts'
+import type { RecordRange } from '../../coordinator/share/record-ranges.ts'
+import type { LogSlice } from '../../log/partition-log.ts'
+import type { ShareConfig } from '../../metadata/config-share.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import type { Partition } from '../../replication/partition.ts'
+import type { Requester } from '../authorization/authorizer.ts'
+import { Acquisition, loadCodecs } from './acquisition.ts'
+import type { AcquireRequest } from './acquisition.ts'
+import { DeadLetters } from './dead-letters.ts'
+import type { DeadLetterPorts } from './dead-letters.ts'
+import { StateWriter } from './state-writer.ts'
+
+/** How often an idle share partition checks that it still owns the state, and how long it stays in memory unused. In ms. */
+const CHECK_INTERVAL_MS = 30_000
+/** Locks and delays that end this close together share one pass over the window, in ms. */
+const TIMER_STEP_MS = 10
+/** Reads for one fetch; records to redeliver may lie far apart. */
+const READS_MAX = 8
+const READ_BYTES_MIN = 4096
+/** The size of the first read, before the size of the records is known. */
+const FIRST_READ_BYTES = 1_048_576
+/** Allows for records that are larger than the last ones. */
+const READ_MARGIN = 1.25
+
+export interface SharePartitionOptions {
+  readonly groupId: string
+  readonly partition: Partition
+  readonly leaderEpoch: number
+  readonly ownerId: string
+  readonly config: () => ShareConfig
+  readonly nextOffset: number
+  readonly ranges: readonly RecordRange[]
+  readonly deadLetteredCount: number
+  /** The consumer for which it is opened. */
+  readonly consumer: Requester
+  readonly onClosed: () => void
+}
+
+export class SharePartition {
+  readonly #ports: DeadLetterPorts
+  readonly #options: SharePartitionOptions
+  readonly #window: DeliveryWindow
+  readonly #writer: StateWriter
+  readonly #deadLetters: DeadLetters
+  readonly #alarm: Alarm
+  readonly #watchers = new Set<() => void>()
+  readonly #logChanged = (): void => (this.#isLed() ? this.#wake() : this.close())
+  /** Acquisitions run one at a time; concurrent ones would all read the same batches. */
+  #lastAcquisition: Promise<unknown> = Promise.resolve()
+  #bytesPerRecord: number | null = null
+  #wakeCount = 0
+  #wasUsed = true
+  /** Monotonic. */
+  #nextCheckMs: number
+  #isClosed = false
+
+  constructor(ports: DeadLetterPorts, options: SharePartitionOptions) {
+    const { clock, random, onDefect } = ports
+    const { groupId, partition, config } = options
+    const window = new DeliveryWindow({ clock, config }, options.nextOffset, options.ranges)
+    this.#ports = ports
+    this.#options = options
+    this.#window = window
+    this.#writer = new StateWriter(
+      {
+        clock,
+        random,
+        onDefect,
+        send: (ranges, sequence) => this.#send(ranges, sequence),
+        onFenced: (error) => this.#fenced(error),
+      },
+      window,
+    )
+    const onChange = (): void => {
+      void this.commit()
+      this.#wake()
+    }
+    const owner = { groupId, partition, window, config, commit: () => this.commit(), onChange }
+    this.#deadLetters = new DeadLetters(ports, owner, options.deadLetteredCount)
+    this.#deadLetters.noteConsumer(options.consumer)
+    this.#alarm = new Alarm(clock, () => this.#tick())
+    this.#nextCheckMs = clock.monotonicMs() + CHECK_INTERVAL_MS
+    // After an unclean election, or a restart with a topic in memory, the log may be shorter than what was delivered.
+    window.truncate(partition.log.logEndOffset)
+    partition.watch(this.#logChanged)
+    this.#followUp()
+  }
+
+  /** False once it is closed, or this broker no longer leads in its epoch. */
+  get isOpen(): boolean {
+    return !this.#isClosed && this.#isLed()
+  }
+
+  /** Changes whenever a fetch that found nothing should try again. */
+  get wakeCount(): number {
+    return this.#wakeCount
+  }
+
+  get mayHaveRecords(): boolean {
+    const offset = this.#window.findReadOffset(0)
+    return offset !== null && offset < this.#visibleEndOffset()
+  }
+
+  /** Called for each request that uses the partition. */
+  use(consumer: Requester): void {
+    this.#wasUsed = true
+    this.#deadLetters.noteConsumer(consumer)
+  }
+
+  /** Whether about `bytes` can be delivered; otherwise how many. @throws {LogError | FileError} */
+  async readableBytes(bytes: number): Promise<number> {
+    const offset = Math.max(
+      this.#window.findReadOffset(0) ?? Infinity,
+      this.#options.partition.log.logStartOffset,
+    )
+    if (offset >= this.#visibleEndOffset()) return 0
+    const slice = await this.#read(offset, bytes, true)
+    return slice.endOffset < this.#visibleEndOffset() ? bytes : slice.bytes
+  }
+
+  /**
+   * Locks records for a member. The caller must pass a result with records to `deliver` or `cancel`.
+   *
+   * @throws {LogError | FileError | RecordError} if the log cannot be read; nothing is locked then.
+   */
+  acquire(request: AcquireRequest): Promise<Acquisition> {
+    const run = (): Promise<Acquisition> => this.#acquire(request)
+    const acquisition = this.#lastAcquisition.then(run)
+    // The caller gets the error. The records are dropped too, so that an idle partition holds none.
+    const forget = (): void => undefined
+    this.#lastAcquisition = acquisition.then(forget, forget)
+    return acquisition
+  }
+
+  /** Restarts the locks of a committed acquisition. @returns The ranges that may be sent. */
+  deliver({ ranges }: Acquisition): RecordRange[] {
+    return this.#window.confirm(ranges)
+  }
+
+  cancel({ ranges }: Acquisition): void {
+    this.#window.cancel(ranges)
+    this.#changed()
+  }
+
+  /** Takes effect at once; the caller must `commit` before it reports success. */
+  acknowledge(memberId: string, batches: readonly AcknowledgementBatch[]): ShareFailure | null {
+    if (this.#window.expire()) this.#changed()
+    const wasFull = !this.mayHaveRecords
+    const failure = this.#window.acknowledge(memberId, batches)
+    if (wasFull && this.mayHaveRecords) this.#wake()
+    this.#followUp()
+    return failure
+  }
+
+  releaseAll(memberId: string): void {
+    this.#window.releaseAll(memberId)
+    if (this.#window.hasChanges) this.#changed()
+  }
+
+  /** Stores all changes so far. @returns NONE, or an error if the outcome is unknown. */
+  commit(): Promise<ErrorName> {
+    return this.#writer.commit()
+  }
+
+  watch(watcher: () => void): void {
+    this.#watchers.add(watcher)
+  }
+
+  unwatch(watcher: () => void): void {
+    this.#watchers.delete(watcher)
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#options.partition.unwatch(this.#logChanged)
+    this.#alarm.clear()
+    this.#writer.close()
+    this.#deadLetters.close()
+    this.#options.onClosed()
+    this.#wake()
+  }
+
+  async #acquire(request: AcquireRequest): Promise<Acquisition> {
+    const acquisition = new Acquisition(this.#window, request, this.#options.config())
+    try {
+      let readCount = 0
+      while (readCount < READS_MAX && (await this.#readInto(acquisition, request))) readCount++
+      // All of it was skipped or delayed, and there is more.
+      if (readCount === READS_MAX && acquisition.recordCount === 0) this.#wake()
+    } catch (error) {
+      // What earlier reads found is delivered, and the next fetch gets the error.
+      if (acquisition.recordCount === 0) throw error
+    } finally {
+      if (acquisition.recordCount === 0 && this.#window.hasChanges) void this.commit()
+      this.#followUp()
+    }
+    return acquisition
+  }
+
+  /** @returns False if there is nothing more to read. */
+  async #readInto(acquisition: Acquisition, request: AcquireRequest): Promise<boolean> {
+    const { clock, codecs } = this.#ports
+    if (!this.isOpen) return false
+    this.#window.skip({ startOffset: 0, endOffset: this.#options.partition.log.logStartOffset })
+    const offset = acquisition.readOffset
+    if (offset === null || offset >= this.#visibleEndOffset()) return false
+    const recordCount = Math.min(request.recordsMax - acquisition.recordCount, this.#window.freeLockCount)
+    const expectedBytes =
+      this.#bytesPerRecord === null
+        ? FIRST_READ_BYTES
+        : Math.ceil(recordCount * this.#bytesPerRecord * READ_MARGIN)
+    const wantedBytes = Math.max(READ_BYTES_MIN, expectedBytes)
+    const leftBytes = Math.max(0, request.bytesMax - acquisition.bytes)
+    const isFirst = request.atLeastOneBatch && acquisition.bytes === 0
+    const slice = await this.#read(
+      offset,
+      Math.min(wantedBytes, leftBytes),
+      isFirst || wantedBytes < leftBytes,
+    )
+    if (this.#options.config().honorsNotBefore) await loadCodecs(codecs, slice)
+    if (slice.bytes === 0 || (slice.bytes > leftBytes && !isFirst) || !this.#isLed()) return false
+    this.#bytesPerRecord = slice.bytes / (slice.endOffset - slice.startOffset)
+    acquisition.take(slice, offset, codecs, clock.wallTimeMs())
+    return true
+  }
+
+  #read(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
+    const { partition, config } = this.#options
+    return config().isolationLevel === 'read_committed'
+      ? partition.readStable(offset, bytesMax, atLeastOneBatch)
+      : partition.readCommitted(offset, bytesMax, atLeastOneBatch)
+  }
+
+  #visibleEndOffset(): number {
+    return visibleEndOffset(this.#options.partition, this.#options.config())
+  }
+
+  #isLed(): boolean {
+    const { partition, leaderEpoch } = this.#options
+    return partition.stopped === null && partition.isLeader && partition.leaderEpoch === leaderEpoch
+  }
+
+  #send(ranges: RecordRange[], sequence: number): Promise<ErrorName> {
+    const { groupId, partition, ownerId } = this.#options
+    return this.#ports.links.writeState({
+      groupId,
+      topicId: partition.topicId,
+      partition: partition.index,
+      ownerId,
+      sequence,
+      nextOffset: this.#window.nextOffset,
+      deadLetteredCount: this.#deadLetters.copiedCount,
+      deadLetterError: this.#deadLetters.error,
+      ranges,
+    })
+  }
+
+  #fenced(error: ErrorName): void {
+    if (this.#isClosed) return
+    const { groupId, partition } = this.#options
+    this.#ports.logger.info('Unloaded a share partition: its coordinator rejected a write', {
+      event: 'share.fenced',
+      groupId,
+      topic: partition.topic,
+      partition: partition.index,
+      error,
+    })
+    this.close()
+  }
+
+  #tick(): void {
+    if (this.#window.expire()) this.#changed()
+    const nowMs = this.#ports.clock.monotonicMs()
+    if (nowMs >= this.#nextCheckMs) {
+      this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS
+      const { ranges } = this.#window
+      const hasWork = ranges.count(RecordState.ACQUIRED) + ranges.deadLetterCount > 0 || this.#writer.isBusy
+      if (this.#wasUsed || this.#watchers.size > 0 || hasWork) void this.commit()
+      else this.close()
+      this.#wasUsed = false
+    }
+    this.#followUp()
+  }
+
+  /** After a change that no request waits for. */
+  #changed(): void {
+    void this.commit()
+    this.#wake()
+    this.#followUp()
+  }
+
+  /** Starts the background work that the window needs now. */
+  #followUp(): void {
+    if (this.#isClosed) return
+    const dueMs = this.#ports.clock.monotonicMs() + Math.max(TIMER_STEP_MS, this.#window.dueInMs)
+    this.#alarm.set(Math.min(this.#nextCheckMs, Math.ceil(dueMs / TIMER_STEP_MS) * TIMER_STEP_MS))
+    this.#deadLetters.start()
+  }
+
+  #wake(): void {
+    this.#wakeCount++
+    for (const watcher of [...this.#watchers]) watcher()
+  }
+}
+
+/** The offset after the last record that the group may receive. */
+export function visibleEndOffset(partition: Partition, { isolationLevel }: ShareConfig): number {
+  return isolationLevel === 'read_committed' ? partition.lastStableOffset : partition.highWatermark
+}

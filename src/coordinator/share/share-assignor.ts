@@ -1,0 +1,48 @@
+/**
+ * Assigns partitions to the members of a share group. For each topic, every partition gets the same number of subscribers: the
+ * smallest that leaves no subscriber idle.
+ *
+ * Locks, not assignments, keep members apart, so an assignment needs no handover. It is a function of the group's records and is
+ * not stored.
+ */
+
+/** Kafka's name for its assignor with the same balance. */
+export const SHARE_ASSIGNOR_NAME = 'simple'
+
+export interface AssignedTopic {
+  readonly topicId: string
+  readonly topicName: string
+  readonly partitions: number[]
+}
+
+export interface AssignableTopic {
+  readonly topicId: string
+  readonly topicName: string
+  readonly partitionCount: number
+}
+
+/** @param members - By member id. @returns The topics of each member. */
+export function assignShares(
+  members: ReadonlyMap<string, { readonly topicNames: readonly string[] }>,
+  topics: readonly AssignableTopic[],
+): Map<string, AssignedTopic[]> {
+  const assignment = new Map<string, AssignedTopic[]>()
+  const subscribers = new Map(topics.map(({ topicName }): [string, string[]] => [topicName, []]))
+  for (const memberId of [...members.keys()].sort()) {
+    assignment.set(memberId, [])
+    for (const name of members.get(memberId)!.topicNames) subscribers.get(name)?.push(memberId)
+  }
+  // It continues across topics, so that the remainders do not all go to the same members.
+  let turn = 0
+  for (const { topicId, topicName, partitionCount } of topics) {
+    const memberIds = subscribers.get(topicName)!
+    if (memberIds.length === 0 || partitionCount === 0) continue
+    const shares = memberIds.map((): number[] => [])
+    const sharerCount = Math.ceil(memberIds.length / partitionCount)
+    for (let partition = 0; partition < partitionCount; partition++)
+      for (let sharer = 0; sharer < sharerCount; sharer++) shares[turn++ % shares.length]!.push(partition)
+    for (const [index, memberId] of memberIds.entries())
+      assignment.get(memberId)!.push({ topicId, topicName, partitions: shares[index]! })
+  }
+  return assignment
+}

@@ -1,0 +1,103 @@
+/** The group settings that govern delivery in a share group: Kafka's (KIP-932, KIP-1191), and Millrace's delays. */
+import { booleanConfig, defineConfig, intConfig, wordConfig } from './config-table.ts'
+import type { ConfigOf } from './config-table.ts'
+import { findTopicNameProblem } from './topic-name.ts'
+
+/** The record header that delays the first delivery: a decimal Unix time in ms. */
+export const NOT_BEFORE_HEADER = 'millrace-not-before'
+
+/** Where a group starts without a stored position. A number is a duration before now, in ms. */
+export type OffsetReset = 'latest' | 'earliest' | number
+
+const DURATION = /^by_duration:P(?=.)(?:(\d+)D)?(?:T(?=.)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$/
+const DURATION_UNITS_MS = [86_400_000, 3_600_000, 60_000, 1000]
+
+export const shareConfigShape = {
+  offsetReset: defineConfig(
+    {
+      name: 'share.auto.offset.reset',
+      fallback: 'latest',
+      documentation: 'Where a share group starts in a partition for which it has no state.',
+    },
+    'string',
+    'latest, earliest or by_duration:PnDTnHnMn.nS',
+    parseOffsetReset,
+  ),
+  isolationLevel: wordConfig({
+    name: 'share.isolation.level',
+    words: ['read_committed', 'read_uncommitted'],
+    fallback: 'read_uncommitted',
+    documentation: 'With read_committed, records of open and aborted transactions are not delivered.',
+  }),
+  allowsRenewal: booleanConfig({
+    name: 'share.renew.acknowledge.enable',
+    fallback: 'true',
+    documentation: 'Whether members may renew their locks.',
+  }),
+  deliveryCountLimit: intConfig({
+    name: 'share.delivery.count.limit',
+    min: 2,
+    fallback: '5',
+    synonyms: ['group.share.delivery.count.limit'],
+    documentation: 'Deliveries of a record after which it is dead-lettered or archived.',
+  }),
+  recordLocksMax: intConfig({
+    name: 'share.partition.max.record.locks',
+    min: 100,
+    fallback: '2000',
+    synonyms: ['group.share.partition.max.record.locks'],
+    documentation: 'Records of one partition that may be locked at a time.',
+  }),
+  lockDurationMs: intConfig({
+    name: 'share.record.lock.duration.ms',
+    min: 1000,
+    fallback: '30000',
+    synonyms: ['group.share.record.lock.duration.ms'],
+    documentation: 'How long a delivered record stays locked without a renewal.',
+  }),
+  retryBackoffMs: intConfig({
+    name: 'share.retry.backoff.ms',
+    min: 0,
+    fallback: '0',
+    documentation:
+      'Delay before a record is redelivered after a release or lock expiry. It doubles with each delivery.',
+  }),
+  retryBackoffMsMax: intConfig({
+    name: 'share.retry.backoff.max.ms',
+    min: 0,
+    fallback: '300000',
+    documentation: 'The delay at which the retry backoff stops doubling.',
+  }),
+  honorsNotBefore: booleanConfig({
+    name: 'share.not.before.enable',
+    fallback: 'false',
+    documentation: `Whether the record header ${NOT_BEFORE_HEADER}, a Unix time in ms, delays the first delivery.`,
+  }),
+  deadLetterTopic: defineConfig(
+    {
+      name: 'errors.deadletterqueue.topic.name',
+      fallback: '',
+      documentation:
+        'Topic for records that are rejected or reach the delivery count limit. If empty, they are archived without a copy.',
+    },
+    'string',
+    'empty, or a topic name that does not start with two underscores',
+    (text) =>
+      text === '' || (findTopicNameProblem(text) === null && !text.startsWith('__')) ? text : undefined,
+  ),
+  copiesDeadLetters: booleanConfig({
+    name: 'errors.deadletterqueue.copy.record.enable',
+    fallback: 'true',
+    documentation:
+      'Whether a dead letter has the key, value and headers of the original, or only its origin.',
+  }),
+} as const
+
+export type ShareConfig = ConfigOf<typeof shareConfigShape>
+
+function parseOffsetReset(text: string): OffsetReset | undefined {
+  if (text === 'latest' || text === 'earliest') return text
+  const match = DURATION.exec(text)
+  if (match === null) return undefined
+  return DURATION_UNITS_MS.reduce((sum, unitMs, index) => sum + unitMs * Number(match[index + 1] ?? 0), 0)
+}

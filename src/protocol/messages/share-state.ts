@@ -1,0 +1,61 @@
+/**
+ * OpenShareState and WriteShareState (API keys 1004 and 1005, Millrace's own): a partition leader takes over, and then updates,
+ * the delivery state that a share group's coordinator stores for that partition. Between brokers only. Kafka's equivalents
+ * (ReadShareGroupState, WriteShareGroupState) cannot carry locks or delays.
+ */
+import { array, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
+
+/** Consecutive offsets in one state. Ascending and disjoint; `endOffset` is exclusive. */
+export const recordRanges = array(
+  struct({
+    startOffset: int64(),
+    endOffset: int64(),
+    state: int8(),
+    deliveryCount: int16(),
+    memberId: string(), // the holder of the lock, or empty
+    dueMs: int64(), // wall clock: the end of a delay, or 0
+  }),
+)
+
+const sharePartition = {
+  groupId: string(),
+  topicId: uuid(),
+  partition: int32(),
+  ownerId: uuid(), // random, new for each OpenShareState
+}
+
+export const OpenShareStateRequest = message(
+  'OpenShareStateRequest',
+  { versions: '0', flexible: '0+' },
+  { ...sharePartition, leaderEpoch: int32() },
+)
+
+export const OpenShareStateResponse = message(
+  'OpenShareStateResponse',
+  { versions: '0', flexible: '0+' },
+  {
+    errorCode: int16(),
+    nextOffset: int64({ fallback: -1 }), // -1: the group has no position yet
+    deadLetteredCount: int64({ fallback: 0 }),
+    ranges: recordRanges,
+  },
+)
+
+export const WriteShareStateRequest = message(
+  'WriteShareStateRequest',
+  { versions: '0', flexible: '0+' },
+  {
+    ...sharePartition,
+    sequence: int64(), // rises with each attempt of one owner
+    nextOffset: int64(),
+    deadLetteredCount: int64(),
+    deadLetterError: string({ nullable: '0+' }),
+    ranges: recordRanges, // what changed
+  },
+)
+
+export const WriteShareStateResponse = message(
+  'WriteShareStateResponse',
+  { versions: '0', flexible: '0+' },
+  { errorCode: int16() },
+)
