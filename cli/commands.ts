@@ -113,6 +113,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./profile/profile.ts')).profileCommand(context),
   },
   {
+    name: 'bench',
+    summary: 'measure throughput and latency of a cluster',
+    load: async (context) => (await import('./bench/bench.ts')).benchCommand(context),
+  },
+  {
     name: 'demo',
     summary: 'watch a local cluster survive the loss of its leader',
     load: async (context) => (await import('./demo/demo.ts')).demoCommand(context),

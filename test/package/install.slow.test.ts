@@ -125,6 +125,11 @@ describe('the installed package', () => {
     expect((await succeed(project, node, '-e', script)).out).toBe('true\n')
   })
 
+  it('runs the benchmark', async () => {
+    const flags = ['--local', '--brokers', '1', '--records', '10', '--warm-up', '0ms']
+    expect((await succeed(project, command, 'bench', ...flags)).out).toMatch(/^end-to-end\t10\t/m)
+  })
+
   it('runs the demo', async () => {
     expect((await succeed(project, command, 'demo')).out).toContain('Nothing was lost')
   })
