@@ -73,7 +73,12 @@ export class Rebalance {
 
   /** What the member shall own. */
   aim(target: readonly TopicIdPartitions[]): void {
+    const { membership, progress } = this.#ports
+    const granted = this.#target ?? []
     this.#target = target
+    // A partition that is revoked before it was taken changes nothing here, but the coordinator waits for its release.
+    const owned = byTopicId(progress.all())
+    if (hasPartitionOutside(granted, [...target, ...owned])) membership.own(owned)
     this.#start()
   }
 
@@ -278,6 +283,16 @@ function isSame(wanted: OwnedPartition, owned: Owned | null): boolean {
     wanted.topic === owned.topic &&
     wanted.partition === owned.partition
   )
+}
+
+function hasPartitionOutside(
+  topics: readonly TopicIdPartitions[],
+  others: readonly TopicIdPartitions[],
+): boolean {
+  return topics.some(({ topicId, partitions }) => {
+    const known = new Set(others.flatMap((other) => (other.topicId === topicId ? other.partitions : [])))
+    return partitions.some((partition) => !known.has(partition))
+  })
 }
 
 function byTopicId(partitions: readonly OwnedPartition[]): TopicIdPartitions[] {
