@@ -1,0 +1,37 @@
+# From the repository root: docker build -f deploy/docker/Dockerfile -t millrace:0.1.0 .
+ARG NODE_IMAGE=node:22-bookworm-slim
+
+FROM ${NODE_IMAGE} AS build
+USER node
+WORKDIR /home/node/source
+COPY --chown=node:node package.json package-lock.json ./
+RUN npm ci --ignore-scripts
+COPY --chown=node:node . .
+# The image holds what the npm package holds, with the dependency versions of the lock file.
+RUN npm run build \
+  && npm pack --ignore-scripts --silent \
+  && mkdir ../package \
+  && tar -xzf millrace-*.tgz -C .. \
+  && cp package-lock.json ../package/ \
+  && cd ../package \
+  && npm ci --omit=dev --ignore-scripts \
+  && chmod 755 dist/cli/main.js
+
+FROM ${NODE_IMAGE}
+LABEL org.opencontainers.image.title="Millrace" org.opencontainers.image.licenses="Apache-2.0"
+COPY --from=build --chown=root:root /home/node/package /opt/millrace
+COPY deploy/docker/broker.properties /etc/millrace/broker.properties
+# Group 0 may write too, for platforms that assign an arbitrary user id.
+RUN ln -s /opt/millrace/dist/cli/main.js /usr/local/bin/millrace \
+  && install -d -o 1000 -g 0 -m 770 /var/lib/millrace
+# Numeric, so that Kubernetes can verify runAsNonRoot.
+USER 1000:1000
+# The default log.dir is relative, so data stays on the volume even with a replaced settings file.
+WORKDIR /var/lib/millrace
+VOLUME /var/lib/millrace
+ENV NODE_ENV=production MILLRACE_CONFIG=/etc/millrace/broker.properties
+EXPOSE 9092
+HEALTHCHECK --interval=10s --timeout=5s --start-period=5m \
+  CMD ["node", "-e", "fetch('http://127.0.0.1:9092/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+ENTRYPOINT ["millrace"]
+CMD ["start", "--log-format", "json"]

@@ -1,0 +1,108 @@
+{{/* A StatefulSet's name may have 52 characters. */}}
+{{- define "millrace.name" -}}
+{{- contains "millrace" .Release.Name | ternary .Release.Name (printf "%s-millrace" .Release.Name) | replace "." "-" | trunc 52 | trimSuffix "-" -}}
+{{- end -}}
+
+{{- define "millrace.selector" -}}
+app.kubernetes.io/name: millrace
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "millrace.labels" -}}
+{{ include "millrace.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
+{{- end -}}
+
+{{/* Each pod has a DNS name under this domain. */}}
+{{- define "millrace.podDomain" -}}
+{{ include "millrace.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{- define "millrace.bootstrapHost" -}}
+{{ include "millrace.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{- define "millrace.secretName" -}}
+{{ .Values.existingSecret | default (include "millrace.name" .) }}
+{{- end -}}
+
+{{- define "millrace.protocol" -}}
+{{ if .Values.auth.enabled }}SASL_{{ end }}{{ if .Values.tls.secretName }}SSL{{ else }}PLAINTEXT{{ end }}
+{{- end -}}
+
+{{/* The settings that the chart derives, as YAML. None depends on replicas, so scaling restarts no broker. */}}
+{{- define "millrace.settings" -}}
+{{- $name := include "millrace.name" . -}}
+{{- $domain := include "millrace.podDomain" . -}}
+{{- $protocol := include "millrace.protocol" . -}}
+{{- $port := int .Values.port -}}
+{{- $voters := list -}}
+{{- range until (int .Values.voters) -}}
+{{- $voters = append $voters (printf "%d@%s-%d.%s:%d" . $name . $domain $port) -}}
+{{- end -}}
+node.id: $(POD_INDEX)
+cluster.id: {{ .Values.clusterId | default (printf "%s/%s" .Release.Namespace .Release.Name | sha256sum | trunc 22) | quote }}
+controller.quorum.voters: {{ join "," $voters | quote }}
+listeners: {{ printf "%s://%s:%d" $protocol .Values.bindAddress $port | quote }}
+advertised.listeners: {{ printf "%s://$(POD_NAME).%s:%d" $protocol $domain $port | quote }}
+{{- /* A subdirectory, because the root of a volume can hold lost+found. */}}
+log.dir: /var/lib/millrace/data
+{{- if .Values.tls.secretName }}
+ssl.keystore.location: /etc/millrace/tls/tls.crt
+ssl.key.location: /etc/millrace/tls/tls.key
+ssl.truststore.location: /etc/millrace/tls/ca.crt
+listener.name.{{ lower $protocol }}.ssl.client.auth: {{ .Values.tls.clientAuth }}
+{{- end }}
+{{- end -}}
+
+{{/* Settings that `settings` may override, as YAML. */}}
+{{- define "millrace.defaultSettings" -}}
+{{- $factor := min 3 (int .Values.voters) -}}
+default.replication.factor: {{ $factor }}
+min.insync.replicas: {{ max 1 (sub $factor 1) }}
+{{- if .Values.auth.enabled }}
+authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users: User:admin
+{{- end }}
+{{- end -}}
+
+{{/* The action of a probe. Takes the root context and a path. */}}
+{{- define "millrace.probe" -}}
+{{- $values := (index . 0).Values -}}
+{{- $path := index . 1 -}}
+{{- if eq $values.tls.clientAuth "required" -}}
+{{- /* The kubelet cannot present a certificate, so the probe uses the broker's own. */ -}}
+exec:
+  command:
+    - node
+    - -e
+    - |
+      const read = (name) => require('node:fs').readFileSync('/etc/millrace/tls/' + name)
+      const url = 'https://' + process.env.POD_NAME + '.{{ include "millrace.podDomain" (index . 0) }}:{{ int $values.port }}{{ $path }}'
+      const lookup = (name, options, done) => require('node:dns').lookup(process.env.POD_IP, options, done)
+      const options = { lookup, cert: read('tls.crt'), key: read('tls.key'), ca: read('ca.crt') }
+      require('node:https').get(url, options, ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1))
+{{- else -}}
+httpGet:
+  path: {{ $path }}
+  port: broker
+  scheme: {{ if $values.tls.secretName }}HTTPS{{ else }}HTTP{{ end }}
+{{- end -}}
+{{- end -}}
+
+{{- define "millrace.validate" -}}
+{{- if and (gt (int .Values.replicas) 0) (lt (int .Values.replicas) (int .Values.voters)) -}}
+{{- fail "Cannot run fewer replicas than voters: a new cluster waits for every voter. Lower voters or raise replicas" -}}
+{{- end -}}
+{{- if and (ne .Values.tls.clientAuth "none") (not .Values.tls.secretName) -}}
+{{- fail "Cannot use tls.clientAuth: TLS is off. Set tls.secretName" -}}
+{{- end -}}
+{{- $derived := include "millrace.settings" . | fromYaml -}}
+{{- range $key, $_ := .Values.settings -}}
+{{- if or (hasKey $derived $key) (has $key (list "broker.id" "log.dirs" "cluster.secret" "ssl.client.auth")) -}}
+{{- fail (printf "Cannot set %s in settings: the chart derives it from other values" $key) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}

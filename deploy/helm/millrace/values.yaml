@@ -1,0 +1,89 @@
+image:
+  # No image is published: build deploy/docker/Dockerfile and push it to your registry.
+  repository: localhost/millrace
+  # Default: the chart's appVersion.
+  tag: ''
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Pod N is node N. Decommission the highest brokers before you lower this.
+replicas: 3
+# The first pods form the metadata quorum. Fixed at installation; later use `millrace cluster quorum`.
+voters: 3
+# Default: derived from the namespace and the release name.
+clusterId: ''
+clusterDomain: cluster.local
+port: 9092
+# Use '[::]' in an IPv6 cluster.
+bindAddress: 0.0.0.0
+
+# A Secret with the keys cluster-secret and, with auth.enabled, admin-password. Default: generated once.
+# Required where charts are rendered without cluster access, as in Argo CD: each rendering would generate new values.
+existingSecret: ''
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt; setting it turns TLS on. Brokers reload it when it changes.
+  secretName: ''
+  # none, requested or required
+  clientAuth: none
+
+auth:
+  # SASL and ACLs, with the super user admin.
+  enabled: false
+
+# Broker settings by name, such as log.retention.hours: 72. They appear in the pod spec: pass secrets in extraEnv.
+settings: {}
+logLevel: info
+logFormat: json
+
+persistence:
+  size: 20Gi
+  # Default: that of the cluster.
+  storageClass: ''
+
+# There is no CPU limit, because throttling stalls the event loop. Memory above the process's needs is page cache.
+resources:
+  requests:
+    cpu: 1
+    memory: 1Gi
+
+# Time for log recovery and catching up, after which the container restarts. A rollout waits meanwhile.
+startupTimeoutSeconds: 86400
+terminationGracePeriodSeconds: 120
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# For the Prometheus Operator.
+podMonitor:
+  enabled: false
+  labels: {}
+  # Added to the endpoint, such as interval or basicAuth.
+  endpoint: {}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+
+# Default: prefer one broker per node.
+affinity: {}
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ''
+podAnnotations: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

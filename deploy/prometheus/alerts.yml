@@ -1,0 +1,160 @@
+# Expects one job per cluster, with a name that starts with "millrace". Adjust the thresholds to your workload.
+groups:
+  - name: millrace
+    rules:
+      - alert: MillraceBrokerDown
+        expr: up{job=~"millrace.*"} == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Broker {{ $labels.instance }} cannot be scraped'
+          description: Check the process, its log and the credentials of the scraper.
+
+      - alert: MillraceBrokerNotReady
+        expr: millrace_ready{job=~"millrace.*"} == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Broker {{ $labels.instance }} is not ready'
+          description: GET /readyz on that broker gives the reasons.
+
+      - alert: MillraceNoActiveController
+        expr: sum by (job) (millrace_active_controller{job=~"millrace.*"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Cluster {{ $labels.job }} has no active controller'
+          description: Leaders cannot be elected. Start a majority of the voters.
+
+      - alert: MillracePartitionsWithoutLeader
+        expr: count by (job) (max by (job, topic, partition) (kafka_topic_partition_leader{job=~"millrace.*"}) == -1)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} partitions of {{ $labels.job }} have no leader'
+          description: They serve no reads or writes. Run millrace cluster health.
+
+      - alert: MillraceUnderMinIsr
+        expr: sum by (job) (millrace_under_min_isr_partitions{job=~"millrace.*"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} partitions of {{ $labels.job }} are below min.insync.replicas'
+          description: They reject writes with acks=all. Run millrace cluster health.
+
+      - alert: MillraceUnderReplicated
+        expr: count by (job) (max by (job, topic, partition) (kafka_topic_partition_under_replicated_partition{job=~"millrace.*"}) == 1)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} partitions of {{ $labels.job }} are under-replicated'
+          description: A replica is stopped or lagging. Do not restart another broker.
+
+      - alert: MillraceOfflinePartitions
+        expr: millrace_offline_partitions{job=~"millrace.*"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} partitions are offline on {{ $labels.instance }}'
+          description: GET /readyz on that broker gives the reasons.
+
+      - alert: MillraceIsrFlapping
+        expr: sum by (job) (changes(millrace_isr_shrinks_total{job=~"millrace.*"}[15m])) > 10
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Replicas of {{ $labels.job }} keep leaving the ISR'
+          description: Look for a slow disk, a stalled event loop or packet loss.
+
+      - alert: MillraceDiskSpaceLow
+        expr: millrace_disk_usable_bytes{job=~"millrace.*"} / millrace_disk_size_bytes < 0.15
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the data volume is free on {{ $labels.instance }}'
+          description: A full volume rejects writes. Lower retention, move partitions or grow the volume.
+
+      - alert: MillraceSlowFsync
+        expr: histogram_quantile(0.99, rate(millrace_fsync_duration_seconds_bucket{job=~"millrace.*"}[5m])) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'p99 fsync latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}'
+          description: Writes with durability=disk wait for it. Check the device and its IOPS limit.
+
+      - alert: MillraceSlowProduce
+        expr: histogram_quantile(0.99, rate(millrace_request_duration_seconds_bucket{job=~"millrace.*", api="Produce"}[5m])) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'p99 Produce latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}'
+          description: Check fsync latency and event loop delay on this broker and its followers.
+
+      - alert: MillraceEventLoopStalled
+        expr: rate(millrace_event_loop_delay_seconds_sum{job=~"millrace.*"}[5m]) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Timers are overdue {{ $value | humanizePercentage }} of the time on {{ $labels.instance }}'
+          description: The broker lacks CPU. Raise its limit, or spread its partitions over more brokers.
+
+      - alert: MillraceRequestFailures
+        expr: increase(millrace_request_failures_total{job=~"millrace.*"}[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Requests failed with an internal error on {{ $labels.instance }}'
+          description: Search its log for network.request_failed.
+
+      - alert: MillraceConsumerGroupStalled
+        expr: |
+          max by (job, consumergroup) (
+            kafka_consumergroup_lag{job=~"millrace.*"} > 0
+            and changes(kafka_consumergroup_current_offset[10m]) == 0
+          )
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Group {{ $labels.consumergroup }} has lag and has stopped committing'
+          description: Check its consumers with millrace group describe, or delete the group if it is unused.
+
+      - alert: MillraceConsumerLagGrowing
+        expr: |
+          sum by (job, consumergroup) (kafka_consumergroup_lag{job=~"millrace.*"}) > 10000
+          and sum by (job, consumergroup) (deriv(kafka_consumergroup_lag[15m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Group {{ $labels.consumergroup }} is {{ $value }} records behind and losing ground'
+          description: Add consumers or partitions.
+
+      - alert: MillraceCertificateExpiring
+        expr: millrace_tls_certificate_expiry_timestamp_seconds{job=~"millrace.*"} - time() < 14 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
+          description: Replace the keystore; the broker reloads it.
+
+      - alert: MillraceCertificateReloadFailed
+        expr: millrace_tls_reload_failed{job=~"millrace.*"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Broker {{ $labels.instance }} cannot load its new certificate'
+          description: It would not start again. Search its log for tls.reload_failed.

@@ -1,0 +1,166 @@
+/** The Helm chart: what it renders, and three real brokers started from that. */
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { parseAllDocuments } from 'yaml'
+import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
+import { Client } from '../../../src/index.ts'
+import { run } from '../../support/child-process.ts'
+import { reservePorts } from '../../support/free-ports.ts'
+import { skipUnless } from '../../support/programs.ts'
+import { LoopbackPod, podAddress } from './loopback-pod.ts'
+import { DEPLOY, PATIENTLY, tool, useHosts } from './support.ts'
+
+const CHART = join(DEPLOY, 'helm/millrace')
+const BOOTSTRAP_HOST = 'log-millrace.data.svc.cluster.local'
+const POD_DOMAIN = 'log-millrace-headless.data.svc.cluster.local'
+
+async function render(values: object = {}) {
+  const args = ['template', 'log', CHART, '--namespace', 'data', '--kube-version', '1.30.0', '--values', '-']
+  const { code, out, err } = await run('helm', args, { input: JSON.stringify(values) })
+  if (code !== 0) throw new Error(err)
+  const objects = parseAllDocuments(out.toString()).map((document) => document.toJS())
+  return (kind: string, name = 'log-millrace') =>
+    objects.find((object) => object.kind === kind && object.metadata.name === name)
+}
+
+/** Creates the pods and the DNS records that Kubernetes would, and starts nothing. */
+async function install(values: object, extraSecrets = {}) {
+  const [port] = await reservePorts(1)
+  const find = await render({ ...values, port })
+  const statefulSet = find('StatefulSet')
+  const { serviceName, replicas } = statefulSet.spec
+  const indexes = Array.from({ length: replicas }, (_, index) => index)
+  const records = indexes.map((index) => [
+    `${statefulSet.metadata.name}-${index}.${serviceName}.data.svc.cluster.local`,
+    podAddress(index),
+  ])
+  const variables = useHosts({ ...Object.fromEntries(records), [BOOTSTRAP_HOST]: podAddress(0) })
+  const generated = Object.fromEntries(
+    Object.entries(find('Secret').data).map(([key, text]) => [key, atob(text)]),
+  )
+  const secrets = { 'log-millrace': generated, ...extraSecrets }
+  const pods = indexes.map((index) => new LoopbackPod(statefulSet, index, secrets, variables))
+  onTestFinished(() => Promise.all(pods.map((pod) => pod.process?.kill('SIGKILL'))))
+  const connect = (options = {}) => {
+    const client = new Client({ bootstrap: `${BOOTSTRAP_HOST}:${port}`, ...options })
+    onTestFinished(() => client.close())
+    return client
+  }
+  return { pods, connect, password: generated['admin-password'] }
+}
+
+const untilPasses = (pod: LoopbackPod, kind) => expect.poll(() => pod.probe(kind), PATIENTLY).toBe(true)
+
+async function startAll(pods: LoopbackPod[]) {
+  for (const pod of pods) pod.start()
+  for (const pod of pods) await untilPasses(pod, 'startup')
+}
+
+async function tlsSecret() {
+  const authority = await createAuthority()
+  const { cert, key } = await issueCertificate(authority, 'CN=broker', {
+    hosts: [BOOTSTRAP_HOST, `*.${POD_DOMAIN}`],
+  })
+  return { 'tls.crt': cert, 'tls.key': key, 'ca.crt': authority.cert }
+}
+
+async function readAll(client: Client, topic: string) {
+  const values = []
+  for await (const { value } of client.consumer({ topics: [topic], from: 'beginning', untilEnd: true }))
+    values.push(Buffer.from(value).toString())
+  return values
+}
+
+skipUnless(tool('helm', 'version'))('the Helm chart', () => {
+  it('passes helm lint', async () => {
+    const { code, out } = await run('helm', ['lint', '--strict', '--kube-version', '1.30.0', CHART])
+    expect(code, out.toString()).toBe(0)
+  })
+
+  it('lets pods start and find each other before any is ready, and evicts one at a time', async () => {
+    const find = await render({ podMonitor: { enabled: true } })
+    const { spec } = find('StatefulSet')
+    expect(spec.podManagementPolicy).toBe('Parallel')
+    const selector = spec.template.metadata.labels
+    expect(find('Service', spec.serviceName).spec).toMatchObject({ publishNotReadyAddresses: true, selector })
+    expect(find('PodDisruptionBudget').spec).toEqual({
+      maxUnavailable: 1,
+      selector: { matchLabels: selector },
+    })
+    expect(find('PodMonitor').spec.selector.matchLabels).toEqual(selector)
+    expect((await render({ replicas: 5 }))('StatefulSet').spec.template).toEqual(spec.template)
+  })
+
+  it('passes settings on unchanged', async () => {
+    const settings = {
+      'log.retention.bytes': 10_000_000_000,
+      'auto.create.topics.enable': false,
+      'min.insync.replicas': 1,
+      'broker.rack': 'a "$(b)"',
+    }
+    const { args } = (await render({ settings }))('StatefulSet').spec.template.spec.containers[0]
+    expect(args.slice(-5)).toEqual([
+      '--set=auto.create.topics.enable=false',
+      '--set=broker.rack=a "$$(b)"',
+      '--set=default.replication.factor=3',
+      '--set=log.retention.bytes=10000000000',
+      '--set=min.insync.replicas=1',
+    ])
+  })
+
+  it.each([
+    [{ replicas: 2 }, 'Cannot run fewer replicas than voters'],
+    [{ tls: { clientAuth: 'required' } }, 'TLS is off'],
+    [{ tls: { enabled: true } }, 'enabled'],
+    [{ settings: { 'node.id': 7 } }, 'Cannot set node.id'],
+    [{ auth: { enabled: true }, podMonitor: { enabled: true } }, 'no credentials'],
+  ])('rejects %j', async (values, message) => {
+    await expect(render(values)).rejects.toThrow(message)
+  })
+
+  it('forms a cluster that takes writes throughout a rolling restart', async () => {
+    const { pods, connect } = await install({})
+    pods[0].start()
+    await untilPasses(pods[0], 'liveness')
+    expect(await pods[0].probe('startup')).toBe(false)
+    await startAll(pods.slice(1))
+    await untilPasses(pods[0], 'startup')
+    const client = connect()
+    await client.admin().createTopics([{ name: 'events' }])
+    const producer = client.producer()
+    for (const [index, pod] of [...pods.entries()].reverse()) {
+      expect(await pod.process.kill('SIGTERM')).toEqual({ code: 0, signal: null })
+      await producer.send({ topic: 'events', value: `without ${index}` })
+      await startAll([pod])
+      await untilPasses(pod, 'readiness')
+    }
+    expect(await readAll(client, 'events')).toEqual(['without 2', 'without 1', 'without 0'])
+  })
+
+  it('forms a cluster with TLS, SASL and ACLs, whose probes need no credentials', async () => {
+    const secret = await tlsSecret()
+    const values = { tls: { secretName: 'certificate' }, auth: { enabled: true } }
+    const { pods, connect, password } = await install(values, { certificate: secret })
+    await startAll(pods)
+    const tls = { ca: secret['ca.crt'] }
+    const client = connect({ tls, sasl: { mechanism: 'SCRAM-SHA-256', username: 'admin', password } })
+    await client.admin().createTopics([{ name: 'events' }])
+    await client.producer().send({ topic: 'events', value: 'secured' })
+    expect(await readAll(client, 'events')).toEqual(['secured'])
+    const stranger = connect({
+      tls,
+      sasl: { mechanism: 'SCRAM-SHA-256', username: 'admin', password: 'wrong' },
+    })
+    await expect(stranger.admin().describeCluster()).rejects.toMatchObject({
+      code: 'SASL_AUTHENTICATION_FAILED',
+    })
+  })
+
+  it('probes a single broker that requires client certificates', async () => {
+    const values = { replicas: 1, voters: 1, tls: { secretName: 'certificate', clientAuth: 'required' } }
+    const { pods } = await install(values, { certificate: await tlsSecret() })
+    expect(await pods[0].probe('liveness')).toBe(false)
+    await startAll(pods)
+    expect(await pods[0].probe('liveness')).toBe(true)
+  })
+})
