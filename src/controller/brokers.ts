@@ -1,7 +1,7 @@
 /**
  * Membership of brokers (KIP-631): registration, heartbeats, and leaving.
  *
- *   absent ── register ──> fenced ── heartbeat, caught up ──> live ── silence, or register again ──> fenced
+ *   absent ── register ──> fenced ── heartbeat, caught up ──> live ── silence, exit, or register again ──> fenced
  *                            ▲                                 │
  *                            └── all who live know who leads ── wants to shut down: others lead
  *
@@ -17,6 +17,7 @@ import type { BrokerImage, ListenerImage, TopicImage } from '../metadata/cluster
 import { isInMemory } from '../metadata/config-resolution.ts'
 import { FEATURES } from '../metadata/features.ts'
 import { REGISTRATION_ITEMS_MAX, REGISTRATION_TEXT_LENGTH_MAX } from '../metadata/limits.ts'
+import { NO_LEADER } from '../metadata/partition-fold.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { Refusal } from './concern.ts'
@@ -116,6 +117,36 @@ export const fenceBroker: Concern<FenceBroker, BrokerUnregistered> = {
     return { records, response: { error: 'NONE', errorMessage: null } }
   },
   refuse: (_request, error, errorMessage) => ({ error, errorMessage }),
+}
+
+export interface FenceExitedBroker {
+  readonly brokerId: number
+  /** Checked when the command is decided: the broker may have reconnected or restarted meanwhile. */
+  readonly hasExited: () => boolean
+}
+
+/**
+ * Fences a broker that has evidently exited, before its session expires. The evidence can be wrong, so it never causes an
+ * unclean election: if fencing would, the broker is left to the session timeout (faults.md R18).
+ *
+ * The response is whether the broker was fenced.
+ */
+export const fenceExitedBroker: Concern<FenceExitedBroker, boolean> = {
+  decide({ brokerId, hasExited }, context) {
+    const broker = context.image.brokers.get(brokerId)
+    if (broker === undefined || broker.isFenced || !hasExited()) return { records: [], response: false }
+    const records = fence(broker, context)
+    const mayLoseRecords = records.some((record) => isUncleanElection(record, context))
+    return mayLoseRecords ? { records: [], response: false } : { records, response: true }
+  },
+  refuse: () => false,
+}
+
+function isUncleanElection(record: MetadataRecordInput, { image }: DecisionContext): boolean {
+  if (record.kind !== 'partitionChange') return false
+  const { topicId, partitionId, leader = NO_LEADER } = record
+  const { isr, eligibleLeaderReplicas } = image.topicsById.get(topicId)!.partitions[partitionId]!
+  return leader !== NO_LEADER && !isr.includes(leader) && !eligibleLeaderReplicas.includes(leader)
 }
 
 function register(request: RegisterBroker, context: DecisionContext): Decision<BrokerRegistered> {

@@ -20,7 +20,13 @@ import type { QuorumError } from '../raft/metadata-quorum.ts'
 import type { MetadataQuorum } from '../raft/metadata-quorum.ts'
 import { BrokerSessions } from './broker-sessions.ts'
 import { alterPartition } from './alter-partition.ts'
-import { brokerHeartbeat, fenceBroker, registerBroker, unregisterBroker } from './brokers.ts'
+import {
+  brokerHeartbeat,
+  fenceBroker,
+  fenceExitedBroker,
+  registerBroker,
+  unregisterBroker,
+} from './brokers.ts'
 import type {
   BrokerHeartbeat,
   BrokerHeartbeatAnswer,
@@ -75,6 +81,8 @@ export class Controller {
   onActive: (epoch: number) => void = () => undefined
   /** Called when it decides no more. */
   onInactive: () => void = () => undefined
+  /** Whether the process of a broker has evidently exited. Set by the owner. */
+  hasExited: (brokerId: number) => boolean = () => false
 
   constructor(ports: ControllerPorts, quorum: MetadataQuorum, settings: ControllerSettings) {
     this.#ports = ports
@@ -286,6 +294,19 @@ export class Controller {
     return this.#decider.run(concern, request)
   }
 
+  /** Fences the brokers for which `hasExited` holds, if this controller is active. Never rejects. */
+  async fenceExitedBrokers(): Promise<void> {
+    for (const { id: brokerId, isFenced } of this.image.brokers.values()) {
+      const hasExited = (): boolean => this.hasExited(brokerId)
+      if (isFenced || !hasExited()) continue
+      if (!(await this.#decider.run(fenceExitedBroker, { brokerId, hasExited }))) continue
+      this.#ports.logger.warn(
+        'Broker closed its connections and refuses new ones; fenced the broker and elected new partition leaders',
+        { event: 'controller.broker_exited', brokerId },
+      )
+    }
+  }
+
   #activate(epoch: number): void {
     this.#sessions = this.#newSessions()
     // What silenced the last controller has most likely silenced the broker in its process.
@@ -294,6 +315,7 @@ export class Controller {
       this.#sessions.wasHeard(lastLeader.id, lastLeader.heardMs)
     // In this turn, so before any other command; if there is no room for it now, the next round tries again.
     void this.#decider.run(formatCluster, null)
+    void this.fenceExitedBrokers()
     this.#chores.start()
     this.onActive(epoch)
   }
@@ -324,6 +346,7 @@ export class Controller {
         round: async () => {
           if (!this.#decider.mayDecide()) return
           if (!this.image.features.has(MILLRACE_VERSION)) await this.#decider.run(formatCluster, null)
+          await this.fenceExitedBrokers()
           await this.#fenceSilentBrokers()
           await this.#relieveDeafBrokers()
           await this.#replaceLostBrokers()

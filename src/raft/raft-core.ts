@@ -31,11 +31,16 @@ import type { DiskEvent, Role, Transitions } from './role.ts'
 import { Unattached } from './unattached.ts'
 import type { Voter } from './voter-set.ts'
 
+/** How long the first voter waits after its leader has exited, as a share of `retryMs`. */
+const FIRST_CANDIDATE_DELAY = 0.25
+
 export type RaftEvent =
   | { readonly kind: 'message'; readonly message: RaftMessage }
   | { readonly kind: 'tick' }
   /** This node must lead no more: it shuts down, or its log refuses to append. */
   | { readonly kind: 'resign' }
+  /** A node has evidently exited. This may be wrong, so it only ends the wait for a timeout. */
+  | { readonly kind: 'exited'; readonly nodeId: number }
   | DiskEvent
 
 export class RaftCore {
@@ -88,7 +93,8 @@ export class RaftCore {
       return
     }
     if (event.kind === 'resign') return this.leader?.resign()
-    this.#onDisk(event)
+    if (event.kind === 'exited') this.#onExited(event.nodeId)
+    else this.#onDisk(event)
   }
 
   /** @see Leader.changeVoters */
@@ -260,6 +266,19 @@ export class RaftCore {
     const { electionTimeoutMs, retryMs } = state.settings
     const waitMs = place < 0 ? electionTimeoutMs : Math.min(place * retryMs, electionTimeoutMs)
     this.#toUnattached(null, state.drawDeadline(waitMs))
+  }
+
+  /**
+   * Gives up a leader that has exited. Voters stand in the order of their ids, so that they do not split the vote, and the
+   * first waits a moment for the others to notice too. They still need a pre-vote: a leader that a majority hears stays.
+   */
+  #onExited(nodeId: number): void {
+    const { state } = this
+    if (this.#role.kind !== 'follower' || nodeId !== state.leaderId) return
+    const { electionTimeoutMs, retryMs } = state.settings
+    const place = state.peers.filter((id) => id !== nodeId && id < state.self.id).length
+    const waitMs = Math.min((place + FIRST_CANDIDATE_DELAY) * retryMs, electionTimeoutMs)
+    this.#toUnattached(null, state.nowMs + waitMs)
   }
 
   #refuseFetch(request: FetchRequest): void {

@@ -33,7 +33,7 @@ export interface RaftQuorumOptions extends SnapshotLimits {
   readonly segmentBytes?: number
 }
 
-/** For brokers on one site: a leader that died is replaced in two to three seconds, one that leaves at once. */
+/** For brokers on one site: a silent leader is replaced in two to three seconds, one that leaves or exits at once. */
 export const RAFT_SETTINGS: RaftSettings = {
   electionTimeoutMs: 300,
   fetchTimeoutMs: 2000,

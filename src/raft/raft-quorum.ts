@@ -281,6 +281,11 @@ export class RaftQuorum implements MetadataQuorum {
     return null
   }
 
+  /** Reports evidence that a node has exited. If it is the leader, an election starts without waiting for the fetch timeout. */
+  nodeExited(nodeId: number): void {
+    this.#step({ kind: 'exited', nodeId })
+  }
+
   async close(): Promise<void> {
     if (this.#isClosing) return
     this.#isClosing = true

@@ -21,6 +21,10 @@ export class PeerAddresses {
     return known[(failedIndex + 1) % known.length] ?? null
   }
 
+  all(nodeId: number): readonly string[] {
+    return this.#addressesOf(nodeId)
+  }
+
   failed(nodeId: number, address: string): void {
     this.#failed.set(nodeId, address)
   }

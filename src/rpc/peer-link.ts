@@ -19,7 +19,7 @@ export interface PeerLinkOptions {
   readonly limits: PeerLimits
   readonly addresses: PeerAddresses
   /** In the turn in which the session is proven. */
-  readonly onUp: (session: PeerSession) => void
+  readonly onUp: (session: PeerSession, url: string) => void
   /** An attempt came to nothing; the next one begins when somebody wants it. */
   readonly onFailed: (error: PeerError) => void
 }
@@ -104,7 +104,7 @@ export class PeerLink {
       opened: (session) => {
         this.#state = { kind: 'up', session, sinceMs: this.#ports.clock.monotonicMs() }
         this.#toldCode = null
-        onUp(session)
+        onUp(session, url)
       },
       failed: (error) => {
         addresses.failed(this.nodeId, url)

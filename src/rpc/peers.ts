@@ -13,6 +13,7 @@
 import { assert } from '../base/assert.ts'
 import type { Connection } from '../env/index.ts'
 import { ByteBudget } from './byte-budget.ts'
+import { ExitDetector } from './exit-detector.ts'
 import { ForwardChannels } from './forward-channels.ts'
 import type { ForwardWay, ForwardWayEvents } from './forward-channels.ts'
 import type { PeerChannel } from './peer-channel.ts'
@@ -104,6 +105,8 @@ export class Peers {
   readonly forwardResponseBudget: ByteBudget
   /** For requests of clients that this node passes on. */
   readonly forwards: ForwardChannels
+  /** Which nodes have evidently exited. */
+  readonly exits: ExitDetector
   #isClosed = false
   #onAllGone: () => void = () => undefined
 
@@ -136,6 +139,7 @@ export class Peers {
       admits: (peer) => this.#sessions.conflictWith(peer),
       onSession: (session) => this.#accepted(session),
     })
+    this.exits = new ExitDetector(ports, this.#door, this.#addresses)
     this.#mail = new PeerMail(this.#sessions, this.#limits, (toId) => this.#mailLinkTo(toId))
   }
 
@@ -220,6 +224,7 @@ export class Peers {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#door.close()
+    this.exits.close()
     for (const link of this.#mailLinks.values()) link.close()
     for (const { link, channel } of this.#channels.values()) {
       link.close()
@@ -298,8 +303,8 @@ export class Peers {
   ): PeerLink {
     const link = new PeerLink(this.#ports, this.#door, {
       ...{ nodeId, purpose, limits: this.#limits, addresses: this.#addresses },
-      onUp: (session) => {
-        this.#began(session)
+      onUp: (session, url) => {
+        this.#began(session, url)
         on.onUp(session)
       },
       onFailed: (error) => {
@@ -313,7 +318,7 @@ export class Peers {
 
   #accepted(session: PeerSession): void {
     const { connection, peer, purpose } = session
-    this.#began(session)
+    this.#began(session, null)
     if (purpose === 'raft') {
       this.#mail.opened(session, (reason) => this.#ended(session, null, reason))
       return
@@ -341,9 +346,11 @@ export class Peers {
     this.#serving.add(channel)
   }
 
-  #began(session: PeerSession): void {
+  /** @param url - The address that this node dialled; null for an accepted connection. */
+  #began(session: PeerSession, url: string | null): void {
     const { connection, peer, purpose, isDialled } = session
     this.#sessions.add(session)
+    this.exits.sessionBegan(session, url)
     this.#features.set(peer.nodeId, peer.features ?? [])
     this.#options.onAttempt?.(peer.nodeId, null)
     const fields = { nodeId: peer.nodeId, purpose, isDialled, remote: connection.remote }
@@ -354,6 +361,7 @@ export class Peers {
     const { peer, purpose, isDialled } = session
     this.#sessions.remove(session)
     link?.lost(session)
+    this.exits.sessionEnded(session)
     this.#ports.logger[levelOf(purpose)]('Node disconnected', {
       event: 'peer.disconnected',
       nodeId: peer.nodeId,

@@ -41,8 +41,8 @@ const COMPLAINTS_TOLD = 30
 /** What a rolling restart may take away of anybody's time, in ms; more would be a broker that left without handing over. */
 const RESTART_GAP_MS_MAX = 2 * SESSION_MS
 
-/** What a controller says of a broker that it has not heard for a session, and so not seen off. */
-const IS_SILENT = /event=controller\.session_expired/
+/** What a controller says of a broker that stopped without a controlled shutdown. */
+const IS_SILENT = /event=controller\.(session_expired|broker_exited)/
 
 const seed = seedFromEnv('faults of a cluster')
 const told: string[] = []

@@ -86,6 +86,10 @@ export class Membership {
   #isCaughtUp = true
   /** When the last request was sent that the controller has answered: the session lasts from then on at least. */
   #heardAtMs = 0
+  /** Counts calls of `revokeLease`. */
+  #revocationCount = 0
+  /** `#revocationCount` when the last acknowledged heartbeat was sent. */
+  #confirmedRevocationCount = 0
   #obstacle: string | null = null
   #endPause: () => void = () => undefined
   #whenLive: (() => void)[] = []
@@ -111,9 +115,20 @@ export class Membership {
     return this.#obstacle
   }
 
-  /** Whether the session lasts for certain: after it the controller fences this broker, and others lead. */
+  /** Whether the session has certainly not expired. After it, the controller fences this broker and others lead. */
   get isHeard(): boolean {
     return this.#options.isAlone || this.#clock.monotonicMs() - this.#heardAtMs < this.#options.sessionMs
+  }
+
+  /** Whether the controller cannot have fenced this broker unnoticed, by a timeout or because it seemed to have exited. */
+  get hasLease(): boolean {
+    return this.isHeard && this.#confirmedRevocationCount === this.#revocationCount
+  }
+
+  /** All connections to a node were lost, so that node may take this one for exited. The next heartbeat renews the lease. */
+  revokeLease(): void {
+    this.#revocationCount++
+    this.beatNow()
   }
 
   /** Why the broker is not a full member of the cluster; null if it is. */
@@ -220,17 +235,20 @@ export class Membership {
   }
 
   #beat(): void {
+    const revocationCount = this.#revocationCount
     this.#beating = this.#beatOnce().finally(() => {
       this.#beating = null
       if (this.#isStopped || (this.#options.isAlone && this.#isLive)) return
       // Until the broker is let in, it asks often: each answer may be the one.
-      const delayMs = this.#isLive ? this.#options.heartbeatMs : RETRY_MIN_MS
+      const isRoutine = this.#isLive && revocationCount === this.#revocationCount
+      const delayMs = isRoutine ? this.#options.heartbeatMs : RETRY_MIN_MS
       this.#cancelBeat = this.#clock.after(delayMs, () => this.#beat())
     })
   }
 
   async #beatOnce(): Promise<void> {
     const sentMs = this.#clock.monotonicMs()
+    const revocationCount = this.#revocationCount
     const found = await this.#heartbeat(false, this.#options.heartbeatMs)
     if (typeof found === 'string') return
     const { name } = errorByCode(found.errorCode)
@@ -248,6 +266,7 @@ export class Membership {
     }
     if (found.errorCode !== errorCode('NONE')) return
     this.#heardAtMs = sentMs
+    this.#confirmedRevocationCount = revocationCount
     this.#isCaughtUp = found.isCaughtUp
     this.#setLive(!found.isFenced)
   }

@@ -64,6 +64,8 @@ export class BrokerLink {
   #openingSinceMs: number | null = null
   /** Called when the broker is silent, and again after each `SILENCE_MS` more. Set by the owner. */
   onSilent: () => void = () => undefined
+  /** Called when a connection attempt fails for the first time since the last success. Set by the owner. */
+  onUnreachable: () => void = () => undefined
 
   constructor(ports: ClientPorts, config: ClientConfig, address: Address, monitor: Monitor) {
     this.#monitor = monitor
@@ -169,6 +171,7 @@ export class BrokerLink {
       if (!this.isClosed) {
         this.#monitor.counters.connections.failed++
         this.#monitor.emit('connectError', { address: this.address.label, error })
+        if (this.#failureCount === 1) this.onUnreachable()
       }
       throw error
     }

@@ -22,6 +22,7 @@ import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import { HEDGE_PATIENCE_MS } from '../client-options.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 import { isDenial } from './denial.ts'
+import { FailoverPoll } from './failover-poll.ts'
 import { hedged } from './hedge.ts'
 import type { PartitionInfo, TopicInfo } from './topic-info.ts'
 import { presentInfo, TOPIC_NAME_LENGTH_MAX, TopicsInUse, UNKNOWN_TOPIC_WAIT_MS } from './topics-in-use.ts'
@@ -82,6 +83,7 @@ export class Cluster {
   #informant: BrokerLink | null = null
   readonly #closing = new AbortController()
   readonly #watchers = new Set<() => void>()
+  readonly #failoverPoll: FailoverPoll
 
   constructor(ports: ClientPorts, config: ClientConfig, bootstrap: readonly Address[]) {
     this.ports = ports
@@ -89,6 +91,11 @@ export class Cluster {
     this.monitor = new Monitor(config.clientId, ports.logger)
     this.#bootstrap = bootstrap
     this.#via = bootstrap[0]!
+    this.#failoverPoll = new FailoverPoll(ports, config, {
+      awaitsFailover: (way) => this.#awaitsFailover(way),
+      // The requests that wait for the broker report their own failures.
+      refresh: () => this.refresh().catch(() => undefined),
+    })
   }
 
   get nodes(): ReadonlyMap<number, NodeInfo> {
@@ -328,6 +335,7 @@ export class Cluster {
   close(): void {
     if (this.isClosed) return
     this.#closing.abort()
+    this.#failoverPoll.close()
     for (const { link } of this.#links.values()) link.close()
     this.#links.clear()
   }
@@ -454,6 +462,13 @@ export class Cluster {
     }
   }
 
+  /** Whether a listed broker has no connection, while another one has. */
+  #awaitsFailover(way: string): boolean {
+    if (![...this.#nodes.values()].some((node) => node.way === way)) return false
+    const connected = [...this.#links.values()].filter(({ link }) => link.ready !== null)
+    return connected.length > 0 && connected.every((each) => each.way !== way)
+  }
+
   /** Brokers that are silent on one of the connections to them, by the names of their connections. */
   #silentWays(): ReadonlySet<string> {
     const ways = new Set<string>()
@@ -486,6 +501,7 @@ export class Cluster {
     if (known !== undefined) return known.link
     const link = new BrokerLink(this.ports, this.config, address, this.monitor)
     link.onSilent = () => this.refreshSoon()
+    link.onUnreachable = () => this.#failoverPoll.start(way)
     if (this.isClosed) link.close()
     else this.#links.set(key, { link, way })
     return link

@@ -59,6 +59,8 @@ export class AssignedPartition {
   /** No fetch before this, on the monotonic clock. */
   notBeforeMs = 0
   failureCount = 0
+  /** The leader epoch in which the last fetch failed. A backoff does not outlast it. */
+  failedLeaderEpoch = -1
   /** Since when no broker knows the partition, on the monotonic clock; Infinity while one does. */
   unknownSinceMs = Infinity
   /** Bytes to ask for; more than usual where a batch did not fit. */

@@ -221,7 +221,19 @@ export class FetchResponses {
     this.#cluster.refreshSoon()
   }
 
+  /** Ends the backoff if another leader has been elected since the last failure. @returns Whether there was one to end. */
+  resetBackoffForNewLeader(partition: AssignedPartition): boolean {
+    const leaderEpoch = this.#cluster.findPartition(partition.topic, partition.partition)?.leaderEpoch ?? -1
+    if (leaderEpoch === partition.failedLeaderEpoch) return false
+    const hadFailed = partition.failureCount > 0
+    partition.failedLeaderEpoch = leaderEpoch
+    partition.failureCount = 0
+    partition.notBeforeMs = 0
+    return hadFailed
+  }
+
   backOff(partition: AssignedPartition, nowMs: number): void {
+    this.resetBackoffForNewLeader(partition)
     partition.failureCount++
     const { config, ports } = this.#cluster
     partition.notBeforeMs = nowMs + backoffMs(config.backoff, partition.failureCount, ports.random)

@@ -84,6 +84,7 @@ export class Fetcher {
   #isClosed = false
   /** When to look again at the latest. */
   readonly #alarm: Alarm
+  readonly #unwatch: () => void
 
   /**
    * @param name - Tells the connections from those of other fetchers.
@@ -96,6 +97,7 @@ export class Fetcher {
     this.#responses = new FetchResponses(cluster, config)
     this.#purposes = Array.from({ length: LANE_COUNT }, (_, lane): Purpose => `fetches ${name}.${lane}`)
     this.#onProgress = onProgress
+    this.#unwatch = cluster.watch(() => this.#retryAtNewLeaders())
   }
 
   assign(partitions: readonly AssignedPartition[]): void {
@@ -116,7 +118,13 @@ export class Fetcher {
   close(): void {
     this.#isClosed = true
     this.#alarm.clear()
+    this.#unwatch()
     for (const purpose of this.#purposes) this.#cluster.closeLinks(purpose)
+  }
+
+  #retryAtNewLeaders(): void {
+    for (const partition of this.#partitions)
+      if (partition.failureCount > 0 && this.#responses.resetBackoffForNewLeader(partition)) this.schedule()
   }
 
   #fetchAll(): void {

@@ -19,6 +19,7 @@ import type {
   Network,
   Subprotocol,
 } from '../network.ts'
+import { ConnectionRefusedError } from '../connection-refused.ts'
 import { NetworkError } from '../network.ts'
 
 const SCHEME = 'in-process://'
@@ -72,10 +73,7 @@ export class InProcessNetwork implements Network {
     const name = url.slice(SCHEME.length).replace(/[/:].*$/, '')
     const listening = this.#listeners.get(name)
     if (listening === undefined) {
-      throw new NetworkError(
-        'NETWORK_UNREACHABLE',
-        `Cannot connect to ${url}: nothing listens under that name`,
-      )
+      throw new ConnectionRefusedError(`Cannot connect to ${url}: nothing listens under that name`)
     }
     const { limits } = listening.options
     const counts = listening.options.socketLimits?.(name) ?? limits

@@ -8,6 +8,7 @@ import { connect as connectTls } from 'node:tls'
 import { WebSocket } from 'ws'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Clock } from '../clock.ts'
+import { ConnectionRefusedError } from '../connection-refused.ts'
 import type { Connection, ConnectOptions, Subprotocol } from '../network.ts'
 import { NetworkError } from '../network.ts'
 import { CERTIFICATE_HINT, TLS_FAILURE, TLS_REQUIRED } from '../tls.ts'
@@ -26,6 +27,8 @@ const KEEP_ALIVE_MS = 60_000
 /** Of `ws:` without a port. */
 const HTTP_PORT = 80
 const HTTPS_PORT = 443
+/** This machine cannot dial the address at all, for example `::1` without IPv6. */
+const UNUSABLE_ADDRESS: ReadonlySet<string> = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'ENETUNREACH'])
 
 /** `reads` is null for a TLS socket, which is read as a stream. */
 type OpenSocket = () => { readonly socket: Socket; readonly reads: DirectReads | null }
@@ -259,15 +262,21 @@ function tlsFailed(target: URL, reason: string, cause?: Error): NetworkError {
   )
 }
 
+/** A name with several addresses is refused only if none of them stayed silent. */
+function isRefusal(error: Error): boolean {
+  const attempts: readonly unknown[] =
+    'errors' in error && Array.isArray(error.errors) ? error.errors : [error]
+  const codes = attempts.map(errnoOf).filter((code) => !UNUSABLE_ADDRESS.has(code))
+  return codes.length > 0 && codes.every((code) => code === 'ECONNREFUSED')
+}
+
 function unreachable(target: URL, error: Error, resetHint = ''): NetworkError {
   const cause = findTlsCause(error)
   if (cause !== null) return tlsFailed(target, TLS_FAILURE + cause, error)
   const at = `${target.protocol}//${target.host}`
+  if (isRefusal(error))
+    return new ConnectionRefusedError(`Cannot connect to ${at}: connection refused`, { cause: error })
   switch (errnoOf(error)) {
-    case 'ECONNREFUSED':
-      return new NetworkError('NETWORK_UNREACHABLE', `Cannot connect to ${at}: connection refused`, {
-        cause: error,
-      })
     case 'ECONNRESET':
       return new NetworkError(
         'NETWORK_UNREACHABLE',

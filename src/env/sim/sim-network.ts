@@ -8,6 +8,7 @@
 import { assert } from '../../base/assert.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Clock } from '../clock.ts'
+import { ConnectionRefusedError } from '../connection-refused.ts'
 import type {
   Connection,
   ConnectOptions,
@@ -55,6 +56,7 @@ export class SimNetwork {
   readonly #listening = new Map<string, Listening>()
   readonly #connections = new Set<SimConnection>()
   readonly #cut = new Set<string>()
+  readonly #refusing = new Set<string>()
   readonly #latencyByLink = new Map<string, readonly [number, number]>()
   /** When a clogged link lets through what was sent meanwhile, in virtual ms. */
   readonly #cloggedUntilMs = new Map<string, number>()
@@ -81,6 +83,11 @@ export class SimNetwork {
     }
   }
 
+  /** Refuses new connections from `from` to `to` as if nothing listened, like a firewall that rejects packets. */
+  refuse(from: string, to: string): void {
+    this.#refusing.add(linkName(from, to))
+  }
+
   /** Sets the bounds of the delay one way, in ms, in place of `latencyMs`. */
   delay(from: string, to: string, latencyMs: readonly [number, number]): void {
     this.#latencyByLink.set(linkName(from, to), latencyMs)
@@ -91,10 +98,10 @@ export class SimNetwork {
     this.#cloggedUntilMs.set(linkName(from, to), this.#simulation.nowMs + durationMs)
   }
 
-  /** Heals one link one way, or all of them: cuts, delays and clogs end. */
+  /** Heals one link one way, or all of them: cuts, refusals, delays and clogs end. */
   heal(from?: string, to?: string): void {
     const isHealed = (name: string) => from === undefined || to === undefined || name === linkName(from, to)
-    for (const faults of [this.#cut, this.#latencyByLink, this.#cloggedUntilMs])
+    for (const faults of [this.#cut, this.#refusing, this.#latencyByLink, this.#cloggedUntilMs])
       for (const name of [...faults.keys()]) if (isHealed(name)) faults.delete(name)
     for (const connection of this.#connections) {
       if (!this.isCut(connection.process.node.name, connection.peer.process.node.name))
@@ -293,7 +300,9 @@ export class SimNetwork {
             })
             return
           }
-          const listening = this.#listening.get(`${name}:${match[3]!}`)
+          const listening = this.#refusing.has(linkName(node.name, name))
+            ? undefined
+            : this.#listening.get(`${name}:${match[3]!}`)
           const isRefused = listening !== undefined && isPeer && listening.options.takesPeers !== true
           const server =
             listening === undefined || isRefused
@@ -301,6 +310,8 @@ export class SimNetwork {
               : this.#acceptAt(listening, process, clock, transport, options)
           process.schedule(this.#drawDelay(name, node.name), `net ${name}>${node.name} connected`, () => {
             if (isRefused) fail('NETWORK_REFUSED_BY_PEER', 'the listener does not accept peers')
+            else if (listening === undefined)
+              finish(() => reject(new ConnectionRefusedError(`Cannot connect to ${url}: connection refused`)))
             else if (server === null) fail('NETWORK_UNREACHABLE', 'connection refused')
             else if (isOver) server.peer.close('aborted by the caller')
             else finish(() => resolve(server.peer))

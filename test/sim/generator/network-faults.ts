@@ -88,9 +88,25 @@ export const NETWORK_FAULTS: Readonly<Record<string, Fault>> = {
     cluster.simulation.network.clog(anyHost(world).name, anyHost(world).name, random.between(10, 2000))
   },
   reset: (world) => {
-    const names = [...world.cluster.simulation.nodes].map(({ name }) => name)
-    world.cluster.simulation.network.reset(anyHost(world).name, anyOf(world.random, names))
+    const { cluster, random } = world
+    const names = [...cluster.simulation.nodes].map(({ name }) => name)
+    cluster.simulation.network.reset(anyHost(world).name, anyOf(random, names))
+    if (random.chance(0.5)) rejectLinks(world)
   },
+}
+
+/** A firewall resets the connections to a broker and refuses new ones, so the running broker seems to have exited. */
+function rejectLinks(world: World): void {
+  const { cluster, random } = world
+  const { network } = cluster.simulation
+  const [target, ...others] = shuffled(world).map(({ name }) => name)
+  const isMutual = random.chance(0.7)
+  for (const name of others.slice(0, 1 + random.below(others.length))) {
+    network.refuse(name, target!)
+    if (isMutual) network.refuse(target!, name)
+    network.reset(name, target!)
+  }
+  healLater(world, random.between(20, SESSION_MS))
 }
 
 function clientNames({ cluster }: World): string[] {

@@ -4,6 +4,7 @@ import { AUTHENTICATION_BUGS } from './authentication.ts'
 import { AUTHORIZATION_BUGS } from './authorization.ts'
 import { CLIENT_BUGS } from './clients.ts'
 import { CONTROLLER_BUGS } from './controller.ts'
+import { FAILOVER_BUGS } from './failover.ts'
 import { GROUP_BUGS } from './groups.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
@@ -26,6 +27,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...RAFT_BUGS,
   ...UPGRADE_BUGS,
   ...CONTROLLER_BUGS,
+  ...FAILOVER_BUGS,
   ...GROUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
   ...CLIENT_BUGS,
