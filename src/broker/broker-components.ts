@@ -15,6 +15,7 @@ import { Authorizer } from './authorization/authorizer.ts'
 import { ClientQuotas } from './quotas/client-quotas.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
 import { ControllerGateway } from './cluster/controller-gateway.ts'
+import { connectEarlyFailover } from './cluster/early-failover.ts'
 import type { FeatureSupport } from './cluster/feature-support.ts'
 import { GroupCoordination } from './coordinator/group-coordination.ts'
 import { handleAsBroker } from './handlers/share-peer-requests.ts'
@@ -114,6 +115,7 @@ export class BrokerComponents {
       hasHeirs: () => liveBrokers(this.follower.image).some(({ id }) => id !== config.nodeId),
       onReplaced: fail,
     })
+    if (peers !== null) connectEarlyFailover(peers.exits, quorum, this.controller, this.membership)
     this.replication = new ReplicationLinks(env, {
       config,
       image: () => this.follower.image,
@@ -205,7 +207,7 @@ export class BrokerComponents {
       quotas: new ClientQuotas(this.#env.clock, this.#config, () => this.follower.image),
       image: () => this.follower.image,
       partitions: this.partitions,
-      isHeard: () => this.membership.isHeard,
+      isHeard: () => this.membership.hasLease,
       controller: this.gateway,
       producerIds: this.#producerIds,
       validation: new ValidationScheduler(this.#env),
