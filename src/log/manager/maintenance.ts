@@ -11,6 +11,7 @@ import {
   TIMESTAMP_CHECKPOINT,
 } from '../fs/file-names.ts'
 import { LogCleaner } from '../cleanup/log-cleaner.ts'
+import { CheckpointRotation } from './checkpoint-rotation.ts'
 import type { CheckpointName } from './log-directory.ts'
 import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-manager-options.ts'
 import { forEachInParallel } from './parallel.ts'
@@ -23,6 +24,8 @@ const TIMESTAMP_AUDIT_MS = 60_000
 const PRODUCER_EXPIRY_MS = 600_000
 /** What is acknowledged after somebody removed the directory is gone with it, so that must show soon. */
 const DIRECTORY_CHECK_MS = 1_000
+/** Node's thread pool has four threads, and a sync that acknowledges records must not wait for one. */
+const BACKGROUND_CHECKPOINTS_MAX = 2
 
 /** The directory's side of the work. */
 export interface UpkeepHost {
@@ -45,6 +48,7 @@ export class LogUpkeep {
   readonly #periodic: PeriodicWork
   readonly #clock: RetentionClock
   readonly #cleaner: LogCleaner
+  readonly #rotation = new CheckpointRotation()
   /** One at a time, whoever asks. */
   #cleaning: Promise<number> | null = null
   #isTrustUnsaved = false
@@ -68,9 +72,7 @@ export class LogUpkeep {
   start(): void {
     const { retentionCheckMs, checkpointMs, cleanerIntervalMs } = this.#options
     this.#periodic.every(retentionCheckMs ?? DEFAULTS.retentionCheckMs, () => this.applyRetention())
-    this.#periodic.every(checkpointMs ?? DEFAULTS.checkpointMs, () =>
-      this.checkpoint((log) => !log.isInBurst),
-    )
+    this.#periodic.every(checkpointMs ?? DEFAULTS.checkpointMs, () => this.#checkpointDueLogs())
     this.#periodic.every(cleanerIntervalMs ?? DEFAULTS.cleanerIntervalMs, () => this.compact())
     this.#periodic.every(DIRECTORY_CHECK_MS, () => {
       this.#trustNewBatches()
@@ -162,11 +164,26 @@ export class LogUpkeep {
     }
   }
 
-  /** See `LogManager`. @param isDue - Of which logs; the others keep the recovery points that they have. */
-  async checkpoint(isDue: (log: PartitionLog) => boolean = () => true): Promise<void> {
-    // First, because it frees disk space and needs none.
+  /** See `LogManager`. */
+  async checkpoint(): Promise<void> {
+    await this.forEach(this.#host.logs(), (log) => log.checkpoint())
     await this.#host.drainJournal()
-    await this.forEach(this.#host.logs().filter(isDue), (log) => log.checkpoint())
+    await this.#saveMarks()
+    await this.saveTimestampTrust()
+  }
+
+  /** The other logs keep the recovery points that they have. */
+  async #checkpointDueLogs(): Promise<void> {
+    const logs = this.#host.logs().filter((log) => !log.isInBurst)
+    const due = this.#rotation.select(logs)
+    const isDurable = (log: PartitionLog): boolean => log.config.durability === 'disk'
+    await this.forEach(
+      due.filter((log) => !isDurable(log)),
+      (log) => log.checkpoint(),
+    )
+    await this.forEach(due.filter(isDurable), (log) => log.checkpoint(), BACKGROUND_CHECKPOINTS_MAX)
+    // Otherwise it would sync every deferred log.
+    if (due.length === logs.length) await this.#host.drainJournal()
     await this.#saveMarks()
     await this.saveTimestampTrust()
   }
@@ -177,8 +194,12 @@ export class LogUpkeep {
   }
 
   /** Failures are logged, and concern one log each. */
-  async forEach(logs: readonly PartitionLog[], work: (log: PartitionLog) => Promise<unknown>): Promise<void> {
-    await forEachInParallel(logs, async (log) => {
+  async forEach(
+    logs: readonly PartitionLog[],
+    work: (log: PartitionLog) => Promise<unknown>,
+    parallelMax?: number,
+  ): Promise<void> {
+    const attempt = async (log: PartitionLog): Promise<void> => {
       try {
         await work(log)
       } catch (error) {
@@ -188,6 +209,7 @@ export class LogUpkeep {
           error: error as Error,
         })
       }
-    })
+    }
+    await forEachInParallel(logs, attempt, parallelMax)
   }
 }
