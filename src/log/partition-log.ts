@@ -54,7 +54,7 @@ import type { AbortedTransactions } from './transactions/aborted-transactions.ts
 
 export type { AppendResult, LogError, LogSlice, PartitionLogOptions, RecoveryCut, TimestampedOffset }
 
-/** Bytes of written batches that a log keeps in memory while another broker leads. */
+/** Bytes of written batches that a log keeps in memory while another broker leads, once it has a reader. */
 const FOLLOWER_CACHE_BYTES_MAX = 2 ** 20
 /** Open handles and cached bytes of a log that shares with nobody. */
 const OWN_OPEN_FILES_MAX = 16
@@ -96,6 +96,8 @@ export class PartitionLog implements LogEvents {
 
   readonly #core: LogCore
   #isFollowing = false
+  /** The log was read since it last began to follow. */
+  #hasReader = false
   #damage: LogError | null = null
   readonly #truncation: LogTruncation
   readonly #reader: LogReader
@@ -286,7 +288,7 @@ export class PartitionLog implements LogEvents {
         'LOG_BAD_BATCH',
         `Cannot append to ${this.directory}: invalid batch from the leader: ${fault}`,
       )
-    const isCopied = isPoorTenant(batches.length, batches)
+    const isCopied = this.#keepsBatches() && isPoorTenant(batches.length, batches)
     for (let at = 0; at < batches.length;) {
       const size = batchSizeAt(batches, at)
       const header = readBatchHeader(batches, at)
@@ -327,6 +329,10 @@ export class PartitionLog implements LogEvents {
         'LOG_OFFSET_OUT_OF_RANGE',
         `Cannot read offset ${startOffset}: the offset range is ${this.#core.offsets.start} to ${this.#core.offsets.end}`,
       )
+    }
+    if (!this.#keepsBatches()) {
+      this.#hasReader = true
+      this.#shareCache()
     }
     const limit = Math.min(endOffset, readableEnd)
     if (startOffset >= limit) return emptySlice(startOffset)
@@ -421,6 +427,7 @@ export class PartitionLog implements LogEvents {
    * and from a page cache that has them.
    */
   set isFollowing(isFollowing: boolean) {
+    if (isFollowing && !this.#isFollowing) this.#hasReader = false
     this.#isFollowing = isFollowing
     this.#shareCache()
   }
@@ -431,8 +438,13 @@ export class PartitionLog implements LogEvents {
     this.onDamaged()
   }
 
+  /** Most followers have no reader. Caching would cost each of them a copy of every batch, and its memory. */
+  #keepsBatches(): boolean {
+    return !this.#isFollowing || this.#hasReader
+  }
+
   #shareCache(): void {
-    const { tailCacheBytes } = this.#core.config
+    const tailCacheBytes = this.#keepsBatches() ? this.#core.config.tailCacheBytes : 0
     this.#core.cache.bytesMax = this.#isFollowing
       ? Math.min(tailCacheBytes, FOLLOWER_CACHE_BYTES_MAX)
       : tailCacheBytes
