@@ -4,7 +4,7 @@
  * Invariants:
  * - Replay only appends batches that continue the valid end of a log. It never replaces a valid batch, so it can be interrupted
  *   and repeated, and it does nothing when the page cache has survived.
- * - The batches belong to the last segment, because a log syncs its journaled writes before it creates the next one.
+ * - The batches belong to the segment in which the valid part ends: the first write of a segment never goes to the journal.
  * - Journal files are removed only when each of their logs is synced or has its own copy of the entries.
  *
  * Control plane.

@@ -11,7 +11,7 @@
  * - A sync covers, in this order, segments that were closed since the last, the active one, and the directory if a
  *   file was created in it: all of an offset's bytes, and the names that lead to them (D1, ST-6).
  * - With `disk` durability the journal may commit a write in place of a sync. Such writes are synced before the next segment is
- *   created, so only the last segment ever needs a replay.
+ *   written, so a segment that retention or compaction may take never needs a replay.
  * - Where a sync is due, at most `UNSYNCED_BYTES_MAX` wait for it. When one is due that nobody asks for: `flush-policy.ts`.
  * - The first failed sync or failed write that is no lack of room ends the writer for good (D4). Lack of room stops
  *   it until `resume`, with whatever it left in the file still there for `PartitionLog` to cut.
