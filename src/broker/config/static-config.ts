@@ -302,7 +302,7 @@ export const staticConfigShape = {
     fallback: '5000',
     update: 'read-only',
     documentation:
-      'Interval at which logs are synced and recovery points written; crash recovery checks only later data. With durability=os the first 10 s of a burst are not synced.',
+      'Interval at which logs are synced and recovery points written; crash recovery checks only later data. With durability=os the first 10 s of a burst are not synced. More than 16 active partitions with durability=disk take turns.',
   }),
   replicaLagMsMax: longConfig({
     name: 'replica.lag.time.max.ms',
