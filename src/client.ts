@@ -32,6 +32,18 @@ export type { PartitionLag, RunOptions } from './client/group/group-consumer.ts'
 export type { GroupConsumerOptions, GroupListener, Subscription } from './client/group/group-options.ts'
 export type { CommittedOffset, GroupMetadata, OffsetOptions, OffsetToCommit } from './client/group/offsets.ts'
 export type { RecordHandler } from './client/group/workers.ts'
+export { Queue } from './client/queue/queue.ts'
+export type {
+  QueueHandler,
+  QueueOptions,
+  QueueOutcome,
+  QueueRecord,
+  QueueRunOptions,
+} from './client/queue/queue-options.ts'
+export { NOT_BEFORE_HEADER } from './client/queue/queue-settings.ts'
+export type { QueueSettings, QueueSettingsChange } from './client/queue/queue-settings.ts'
+export { RejectError } from './client/queue/reject-error.ts'
+export type * from './client/admin/admin-queue-types.ts'
 export { keyPartitioner, murmur2 } from './client/producer/partitioner.ts'
 export type { Partitioner } from './client/producer/partitioner.ts'
 export { Producer } from './client/producer/producer.ts'

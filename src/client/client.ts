@@ -18,10 +18,12 @@ import { GroupConsumer } from './group/group-consumer.ts'
 import type { GroupConsumerOptions } from './group/group-options.ts'
 import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
+import { Queue } from './queue/queue.ts'
+import type { QueueOptions } from './queue/queue-options.ts'
 import type { Payload } from './serde.ts'
 import type { ClientEvents, ClientStats } from './monitor-types.ts'
 
-/** Connects to a cluster on first use, and creates producers, consumers and an admin interface. */
+/** Connects to a cluster on first use, and creates producers, consumers, queues and an admin interface. */
 export class Client {
   readonly #cluster: Cluster
   readonly #open = new Set<{ close(): Promise<void> }>()
@@ -77,6 +79,15 @@ export class Client {
     )
   }
 
+  /**
+   * Creates a worker of a work queue, which is a share group.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+   */
+  queue<K = Uint8Array | null, V = Uint8Array | null>(options: QueueOptions<K, V>): Queue<K, V> {
+    return this.#opened(new Queue(this.#cluster, options, (closed) => this.#open.delete(closed)))
+  }
+
   /** Returns the admin interface, which needs no closing. */
   admin(): Admin {
     this.#admin ??= new Admin(this.#cluster)
@@ -104,8 +115,11 @@ export class Client {
     return this.#cluster.monitor.snapshot()
   }
 
-  /** Flushes and closes the client's producers, closes its consumers, then closes the connections. */
+  /** Drains the client's queues, flushes and closes its producers, closes its consumers, then closes the connections. */
   async close(): Promise<void> {
+    // Queues first: their handlers may still use the producers.
+    const queues = [...this.#open].filter((one) => one instanceof Queue)
+    if (queues.length > 0) await Promise.all(queues.map((queue) => queue.close()))
     await this.#closeAll()
     // Again for what was made meanwhile: it could do nothing without connections but try again. Only once: an application may make
     // a new consumer whenever one has ended.

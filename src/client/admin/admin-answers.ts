@@ -10,10 +10,20 @@ import { wholeNumber } from '../client-options.ts'
 import { EARLIEST, LATEST, MAX_TIMESTAMP } from '../offset-lookup.ts'
 
 /** Kinds of resources that have a configuration, on the wire. */
-export const RESOURCE_TYPES = { topic: 2, broker: 4 } as const
+export const RESOURCE_TYPES = { topic: 2, broker: 4, group: 32 } as const
 
 /** Where a value comes from, by its number on the wire. */
-const SOURCES: readonly ConfigSource[] = ['other', 'topic', 'broker', 'cluster-default', 'static', 'default']
+const SOURCES: readonly ConfigSource[] = [
+  'other',
+  'topic',
+  'broker',
+  'cluster-default',
+  'static',
+  'default',
+  'other',
+  'other',
+  'group',
+]
 
 interface ItemAnswer {
   readonly errorCode: number
@@ -85,7 +95,12 @@ export function describeResource({
   resourceType: number
   resourceName: string
 }): string {
-  return `${resourceType === RESOURCE_TYPES.topic ? 'topic' : 'broker'} '${resourceName}'`
+  return `${resourceTypeOf(resourceType)} '${resourceName}'`
+}
+
+export function resourceTypeOf(wireType: number): keyof typeof RESOURCE_TYPES {
+  if (wireType === RESOURCE_TYPES.group) return 'group'
+  return wireType === RESOURCE_TYPES.topic ? 'topic' : 'broker'
 }
 
 const ENDS = { earliest: EARLIEST, latest: LATEST, 'max-timestamp': MAX_TIMESTAMP } as const

@@ -1,6 +1,13 @@
-/** Administration of configurations: of topics by any broker, of a broker by itself. Control plane. */
+/** Administration of configurations: of topics and groups by any broker, of a broker by itself. Control plane. */
 import { checkList } from '../check-options.ts'
-import { configEntry, describeResource, failuresOf, groupBy, RESOURCE_TYPES } from './admin-answers.ts'
+import {
+  configEntry,
+  describeResource,
+  failuresOf,
+  groupBy,
+  RESOURCE_TYPES,
+  resourceTypeOf,
+} from './admin-answers.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type {
   AdminOptions,
@@ -46,7 +53,7 @@ export async function describeConfigs(
     )
     for (const { resourceType, resourceName, configs } of answer.results) {
       found.push({
-        type: resourceType === RESOURCE_TYPES.topic ? 'topic' : 'broker',
+        type: resourceTypeOf(resourceType),
         name: resourceName,
         configs: configs.map(configEntry),
       })
@@ -100,7 +107,7 @@ async function byOwner<R extends ConfigResource>(
   options: AdminOptions,
 ): Promise<Map<number | null, R[]>> {
   const owners = groupBy(resources, ({ type, name }) =>
-    type === 'topic' || name === '' ? null : Number(name),
+    type === 'topic' || type === 'group' || name === '' ? null : Number(name),
   )
   if ([...owners.keys()].some((id) => id !== null)) await requests.refresh(options)
   return owners

@@ -3,8 +3,8 @@ import type { AdminOptions } from './admin-types.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 import type { CommittedOffset } from '../group/offsets.ts'
 
-/** A group's protocol: classic, consumer (KIP-848), or one that this client does not know. */
-export type GroupKind = 'classic' | 'consumer' | 'other'
+/** A group's protocol: classic, consumer (KIP-848), share (KIP-932), or one that this client does not know. */
+export type GroupKind = 'classic' | 'consumer' | 'share' | 'other'
 
 export interface ListGroupsOptions extends AdminOptions {
   /** Only groups in one of these states, such as `Stable` or `Empty`, in upper or lower case. Default: all. */
@@ -55,7 +55,7 @@ export interface GroupMember {
   readonly epoch: number | null
   /** The current assignment, sorted. Null if the members are not consumers. */
   readonly assignment: readonly TopicPartition[] | null
-  /** The target assignment. Null in a classic group. */
+  /** The target assignment. Null in a classic or share group. */
   readonly target: readonly TopicPartition[] | null
 }
 

@@ -35,8 +35,8 @@ const TYPES_SINCE_VERSION = 5
 /** Type of groups of consumers. */
 const CONSUMER_TYPE = 'consumer'
 
-/** There is no group of the consumer protocol of that name, or the broker does not have that protocol. */
-const NOT_OF_CONSUMER_PROTOCOL: ReadonlySet<string> = new Set([
+/** No group of that name has the requested protocol, or the broker does not support it. */
+const NOT_OF_THIS_PROTOCOL: ReadonlySet<string> = new Set([
   'GROUP_ID_NOT_FOUND',
   'UNSUPPORTED_VERSION',
   'CLIENT_UNSUPPORTED_BY_BROKER',
@@ -106,7 +106,11 @@ async function groupsOf(
 /** Brokers that do not tell the type have but one. */
 function kindOf(type: string): GroupKind {
   const kind = type.toLowerCase()
-  return kind === '' || kind === 'classic' ? 'classic' : kind === 'consumer' ? 'consumer' : 'other'
+  return kind === '' || kind === 'classic'
+    ? 'classic'
+    : kind === 'consumer' || kind === 'share'
+      ? kind
+      : 'other'
 }
 
 export async function describeGroups(
@@ -124,12 +128,50 @@ async function describeGroup(
   coordinator: GroupCoordinator,
   options: AdminOptions,
 ): Promise<GroupDescription> {
-  try {
-    return await describeConsumerGroup(requests, coordinator, options)
-  } catch (error) {
-    if (!(error instanceof ClientError) || !NOT_OF_CONSUMER_PROTOCOL.has(error.code)) throw error
-    return describeClassicGroup(requests, coordinator, options)
+  for (const describe of [describeConsumerGroup, describeShareGroup]) {
+    try {
+      return await describe(requests, coordinator, options)
+    } catch (error) {
+      if (!(error instanceof ClientError) || !NOT_OF_THIS_PROTOCOL.has(error.code)) throw error
+    }
   }
+  return describeClassicGroup(requests, coordinator, options)
+}
+
+export async function describeShareGroup(
+  requests: AdminRequests,
+  coordinator: GroupCoordinator,
+  options: AdminOptions,
+): Promise<GroupDescription> {
+  const { groupId } = coordinator
+  const attempted = `Cannot describe share group '${groupId}'`
+  return repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
+    const body = { groupIds: [groupId], includeAuthorizedOperations: false }
+    const sent = { timeoutMs, signal: options.signal }
+    const response = await coordinator.request('ShareGroupDescribe', () => body, sent)
+    const group = only(response.groups, attempted)
+    if (coordinator.isPassing(group.errorCode)) return null
+    if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode, group.errorMessage)
+    return {
+      groupId,
+      kind: 'share',
+      state: group.groupState,
+      protocolType: 'share',
+      assignor: group.assignorName === '' ? null : group.assignorName,
+      epoch: group.groupEpoch,
+      coordinator: coordinator.nodeId!,
+      members: group.members.map((one) => ({
+        memberId: one.memberId,
+        instanceId: null,
+        clientId: one.clientId,
+        clientHost: one.clientHost,
+        rack: one.rackId,
+        epoch: one.memberEpoch,
+        assignment: partitionsOf(one.assignment),
+        target: null,
+      })),
+    }
+  })
 }
 
 async function describeConsumerGroup(
@@ -307,7 +349,7 @@ function asFailure(item: string, thrown: unknown): ItemFailure {
   return { item, error }
 }
 
-function byPlace(a: TopicPartition, b: TopicPartition): number {
+export function byPlace(a: TopicPartition, b: TopicPartition): number {
   return compare(a.topic, b.topic) || a.partition - b.partition
 }
 

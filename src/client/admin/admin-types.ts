@@ -90,8 +90,8 @@ export interface NewPartitions {
 
 /** The owner of a configuration. */
 export interface ConfigResource {
-  readonly type: 'topic' | 'broker'
-  /** Name of the topic or id of the broker; '' for the brokers' cluster-wide default. */
+  readonly type: 'topic' | 'broker' | 'group'
+  /** Name of the topic or group, or id of the broker; '' for the brokers' cluster-wide default. */
   readonly name: string
 }
 
@@ -103,7 +103,7 @@ export interface DescribeConfigsOptions extends AdminOptions {
 }
 
 /** The level at which a configuration value is set. */
-export type ConfigSource = 'topic' | 'broker' | 'cluster-default' | 'static' | 'default' | 'other'
+export type ConfigSource = 'topic' | 'group' | 'broker' | 'cluster-default' | 'static' | 'default' | 'other'
 
 export interface ConfigEntry {
   readonly name: string

@@ -27,6 +27,16 @@ import type { FeatureDescription, UpdateFeaturesOptions } from './admin-features
 import * as users from './admin-users.ts'
 import type { SetUserOptions, UserDescription, UserOptions } from './admin-users.ts'
 import * as groups from './admin-groups.ts'
+import * as deadLetters from './admin-dead-letters.ts'
+import * as queues from './admin-queues.ts'
+import type {
+  DeadLetter,
+  DeadLetterOptions,
+  QueueDescription,
+  QueueOffset,
+  RedriveOptions,
+} from './admin-queue-types.ts'
+import type { QueueSettingsChange } from '../queue/queue-settings.ts'
 import * as quorum from './admin-quorum.ts'
 import type { VoterOptions } from './admin-quorum.ts'
 import type {
@@ -281,7 +291,7 @@ export class Admin {
   }
 
   /**
-   * Describes groups of either protocol and their members, in the order given.
+   * Describes groups of any protocol and their members, in the order given.
    *
    * @throws {ClientError} `GROUP_ID_NOT_FOUND` and others.
    */
@@ -335,6 +345,89 @@ export class Admin {
   ): Promise<void> {
     const calls = validation.isRequested(options) ? validation : groupOffsets
     return calls.deleteGroupOffsets(this.#requests, groupId, partitions, options)
+  }
+
+  /**
+   * Describes queues (share groups) in the order given, with their depth, locked records and dead letters. Null describes all
+   * queues, sorted by ID. `listGroups` and `deleteGroups` also work on queues.
+   *
+   * @throws {ClientError} `GROUP_ID_NOT_FOUND`, also for a group of another type, and others.
+   */
+  describeQueues(
+    groupIds: readonly string[] | null,
+    options: AdminOptions = {},
+  ): Promise<QueueDescription[]> {
+    return queues.describeQueues(this.#requests, groupIds, options)
+  }
+
+  /**
+   * Changes settings of a queue, which need not exist yet. Null restores a default; other settings are unchanged.
+   *
+   * @throws {ClientError} `INVALID_CONFIG` and others.
+   */
+  async configureQueue(
+    groupId: string,
+    change: QueueSettingsChange,
+    options: ValidatingOptions = {},
+  ): Promise<void> {
+    const validateOnly = validation.isRequested(options)
+    return queues.configureQueue(this.#requests, groupId, change, { ...options, validateOnly })
+  }
+
+  /**
+   * Sets start offsets of a queue without workers, creating it if needed. Every record from there on is delivered again.
+   *
+   * @throws {ClientError} `NON_EMPTY_GROUP`, `UNKNOWN_TOPIC_OR_PARTITION` and others.
+   */
+  alterQueueOffsets(
+    groupId: string,
+    offsets: readonly QueueOffset[],
+    options: AdminOptions = {},
+  ): Promise<void> {
+    return queues.alterQueueOffsets(this.#requests, groupId, offsets, options)
+  }
+
+  /**
+   * Deletes the state that a queue without workers has for these topics.
+   *
+   * @throws {ClientError} `NON_EMPTY_GROUP`, `GROUP_ID_NOT_FOUND`, `UNKNOWN_TOPIC_OR_PARTITION` and others.
+   */
+  deleteQueueOffsets(
+    groupId: string,
+    topicNames: readonly string[],
+    options: AdminOptions = {},
+  ): Promise<void> {
+    return queues.deleteQueueOffsets(this.#requests, groupId, topicNames, options)
+  }
+
+  /**
+   * Lists a queue's dead letters that were neither redriven nor discarded, oldest first within a partition. The default limit
+   * is 100.
+   *
+   * @throws {ClientError} `INVALID_CONFIG` if the queue has no dead-letter topic, `UNKNOWN_TOPIC_OR_PARTITION` and others.
+   */
+  listDeadLetters(groupId: string, options: DeadLetterOptions = {}): Promise<DeadLetter[]> {
+    return deadLetters.listDeadLetters(this.#requests, groupId, options)
+  }
+
+  /**
+   * Appends a queue's dead letters to their original partitions, where every group that reads the topic sees them. A failure
+   * loses nothing, but the next call may repeat some records, as may two concurrent calls.
+   *
+   * @returns The number of records.
+   * @throws {ClientError} As `listDeadLetters` and `Producer.send`.
+   */
+  redriveDeadLetters(groupId: string, options: RedriveOptions = {}): Promise<number> {
+    return deadLetters.redriveDeadLetters(this.#requests, groupId, options)
+  }
+
+  /**
+   * Marks a queue's dead letters as handled. They stay in the dead-letter topic until its retention ends.
+   *
+   * @returns The number of records.
+   */
+  discardDeadLetters(groupId: string, options: DeadLetterOptions = {}): Promise<number> {
+    return deadLetters.discardDeadLetters(this.#requests, groupId, options)
   }
 
   /** Lists the users that have SCRAM credentials, sorted by name. */

@@ -1,0 +1,247 @@
+/** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
+import type { ResponseOf } from '../../protocol/apis.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import { checkList, checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
+import { brokerError, ClientError, throwFailures } from '../client-error.ts'
+import { wholeNumber } from '../client-options.ts'
+import type { GroupCoordinator } from '../group/group-coordinator.ts'
+import { groupConfigsOf, settingsOf } from '../queue/queue-settings.ts'
+import type { QueueSettings, QueueSettingsChange } from '../queue/queue-settings.ts'
+import { countOrNull, failuresOf, groupBy } from './admin-answers.ts'
+import { alterConfigs, describeConfigs } from './admin-configs.ts'
+import {
+  byPlace,
+  describeShareGroup,
+  forEachGroup,
+  listGroups,
+  nonEmptyError,
+  only,
+  repeated,
+} from './admin-groups.ts'
+import type { QueueCounts, QueueDescription, QueueOffset, QueuePartition } from './admin-queue-types.ts'
+import type { AdminRequests } from './admin-requests.ts'
+import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
+import { pendingRanges } from './dead-letter-ranges.ts'
+
+/** A call without a dry run must not ignore `validateOnly`. */
+export const ADMIN_OPTIONS = { timeoutMs: true, signal: true } as const satisfies Record<
+  keyof AdminOptions,
+  true
+>
+
+export async function describeQueues(
+  requests: AdminRequests,
+  groupIds: readonly string[] | null,
+  options: AdminOptions,
+): Promise<QueueDescription[]> {
+  const ids =
+    groupIds ?? (await listGroups(requests, { ...options, kinds: ['share'] })).map(({ groupId }) => groupId)
+  const queues = await forEachGroup(requests, 'Cannot describe queues', ids, options, (coordinator) =>
+    describeQueue(requests, coordinator, options).catch((error: unknown) => {
+      const wasDeleted =
+        groupIds === null && error instanceof ClientError && error.code === 'GROUP_ID_NOT_FOUND'
+      if (wasDeleted) return null
+      throw error
+    }),
+  )
+  return queues.filter((queue) => queue !== null)
+}
+
+async function describeQueue(
+  requests: AdminRequests,
+  coordinator: GroupCoordinator,
+  options: AdminOptions,
+): Promise<QueueDescription> {
+  const {
+    groupId,
+    state,
+    members,
+    coordinator: nodeId,
+  } = await describeShareGroup(requests, coordinator, options)
+  const [partitions, settings] = await Promise.all([
+    describePartitions(requests, coordinator, options),
+    describeSettings(requests, groupId, options).catch((error: unknown): Partial<QueueSettings> => {
+      if (error instanceof ClientError && error.code === 'GROUP_AUTHORIZATION_FAILED') return {}
+      throw error
+    }),
+  ])
+  const sum = (name: keyof QueueCounts): number | null => {
+    const known = partitions.flatMap((partition) => partition[name] ?? [])
+    return known.length === 0 ? null : known.reduce((a, b) => a + b)
+  }
+  return {
+    groupId,
+    state,
+    coordinator: nodeId,
+    depth: sum('depth'),
+    inFlight: sum('inFlight'),
+    delayed: sum('delayed'),
+    deadLetterPending: sum('deadLetterPending'),
+    deadLettered: sum('deadLettered'),
+    deadLetters: await countDeadLetters(requests, groupId, settings.deadLetterTopic ?? '', options),
+    settings,
+    partitions,
+    members,
+  }
+}
+
+export async function describeSettings(
+  requests: AdminRequests,
+  groupId: string,
+  options: AdminOptions,
+): Promise<Partial<QueueSettings>> {
+  const [described] = await describeConfigs(requests, [{ type: 'group', name: groupId }], options)
+  return settingsOf(described!.configs)
+}
+
+export function describePartitions(
+  requests: AdminRequests,
+  coordinator: GroupCoordinator,
+  options: AdminOptions,
+): Promise<QueuePartition[]> {
+  const { groupId } = coordinator
+  const attempted = `Cannot list the offsets of share group '${groupId}'`
+  return repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
+    const body = { groups: [{ groupId, topics: null }] }
+    const sent = { timeoutMs, signal: options.signal }
+    const response = await coordinator.request('DescribeShareGroupOffsets', () => body, sent)
+    const group = only(response.groups, attempted)
+    if (coordinator.isPassing(group.errorCode)) return null
+    if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode, group.errorMessage)
+    return group.topics
+      .flatMap(({ topicName, partitions }) => partitions.map((one) => partitionOf(topicName, one)))
+      .sort(byPlace)
+  })
+}
+
+type WirePartition =
+  ResponseOf<'DescribeShareGroupOffsets'>['groups'][number]['topics'][number]['partitions'][number]
+
+function partitionOf(topic: string, wire: WirePartition): QueuePartition {
+  const known = (count: number): number | null => (wire.errorCode === 0 ? countOrNull(count) : null)
+  return {
+    topic,
+    partition: wire.partitionIndex,
+    startOffset: known(wire.startOffset),
+    depth: known(wire.lag),
+    inFlight: known(wire.acquiredCount),
+    delayed: known(wire.delayedCount),
+    deadLetterPending: known(wire.deadLetterPendingCount),
+    deadLettered: known(wire.deadLetteredCount),
+    deadLetterError: wire.deadLetterError,
+  }
+}
+
+async function countDeadLetters(
+  requests: AdminRequests,
+  groupId: string,
+  topic: string,
+  options: AdminOptions,
+): Promise<number | null> {
+  if (topic === '') return null
+  try {
+    const ranges = await pendingRanges(requests, groupId, topic, options)
+    return ranges.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0)
+  } catch (error) {
+    // A missing, forbidden or unavailable dead-letter topic must not hide the rest of the description.
+    if (error instanceof ClientError && error.code !== 'CLIENT_ABORTED') return null
+    throw error
+  }
+}
+
+export async function configureQueue(
+  requests: AdminRequests,
+  groupId: string,
+  change: QueueSettingsChange,
+  options: ValidatingOptions,
+): Promise<void> {
+  checkList('Cannot configure a queue', [groupId], 'billing')
+  await alterConfigs(requests, [{ type: 'group', name: groupId, set: groupConfigsOf(change) }], options)
+}
+
+export async function alterQueueOffsets(
+  requests: AdminRequests,
+  groupId: string,
+  offsets: readonly QueueOffset[],
+  options: AdminOptions,
+): Promise<void> {
+  const attempted = `Cannot set offsets of share group '${groupId}'`
+  checkOptions('the options of alterQueueOffsets', options, ADMIN_OPTIONS)
+  checkPartitions(attempted, offsets)
+  const topics = Array.from(
+    groupBy(offsets, ({ topic }) => topic),
+    ([topicName, some]) => ({
+      topicName,
+      partitions: some.map(({ partition, offset }) => ({
+        partitionIndex: partition,
+        startOffset: wholeNumber('an offset', offset, 0, INT64_MAX),
+      })),
+    }),
+  )
+  const { responses } = await changeEmptyGroup(
+    requests,
+    groupId,
+    attempted,
+    options,
+    (coordinator, timeoutMs) =>
+      coordinator.request('AlterShareGroupOffsets', () => ({ groupId, topics }), {
+        timeoutMs,
+        signal: options.signal,
+      }),
+  )
+  const failures = responses.flatMap(({ topicName: topic, partitions }) =>
+    failuresOf(partitions, ({ partitionIndex: partition }) => [
+      `${topic}-${partition}`,
+      `${attempted} in ${topic}-${partition}`,
+      { topic, partition },
+    ]),
+  )
+  throwFailures(attempted, failures)
+}
+
+export async function deleteQueueOffsets(
+  requests: AdminRequests,
+  groupId: string,
+  names: readonly string[],
+  options: AdminOptions,
+): Promise<void> {
+  const attempted = `Cannot delete offsets of share group '${groupId}'`
+  checkOptions('the options of deleteQueueOffsets', options, ADMIN_OPTIONS)
+  checkTopics(names)
+  const topics = names.map((topicName) => ({ topicName }))
+  const { responses } = await changeEmptyGroup(
+    requests,
+    groupId,
+    attempted,
+    options,
+    (coordinator, timeoutMs) =>
+      coordinator.request('DeleteShareGroupOffsets', () => ({ groupId, topics }), {
+        timeoutMs,
+        signal: options.signal,
+      }),
+  )
+  throwFailures(
+    attempted,
+    failuresOf(responses, ({ topicName: topic }) => [topic, `${attempted} in topic '${topic}'`, { topic }]),
+  )
+}
+
+async function changeEmptyGroup<R extends { errorCode: number; errorMessage: string | null }>(
+  requests: AdminRequests,
+  groupId: string,
+  attempted: string,
+  options: AdminOptions,
+  send: (coordinator: GroupCoordinator, timeoutMs: number) => Promise<R>,
+): Promise<R> {
+  const [result] = await forEachGroup(requests, attempted, [groupId], options, (coordinator) =>
+    repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
+      const response = await send(coordinator, timeoutMs)
+      if (coordinator.isPassing(response.errorCode)) return null
+      if (errorByCode(response.errorCode).name === 'NON_EMPTY_GROUP')
+        throw await nonEmptyError(requests, coordinator, attempted, options)
+      if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode, response.errorMessage)
+      return response
+    }),
+  )
+  return result!
+}

@@ -1,0 +1,89 @@
+/**
+ * Turns one partition of a ShareFetch response into leases. The response holds whole batches, of which only the offsets in
+ * `acquiredRecords` belong to this worker. Data plane.
+ *
+ * Invariant: every acquired offset is in exactly one lease. An offset counts as a gap, which the broker never delivers again,
+ * only if all batches were readable.
+ */
+import type { ResponseOf } from '../../protocol/apis.ts'
+import type { CodecSet } from '../../records/compression/codec-set.ts'
+import { ClientError, codecError, toError } from '../client-error.ts'
+import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import { FetchedChunk } from '../consumer/fetched-chunk.ts'
+import { bytes } from '../serde.ts'
+import { Lease } from './lease.ts'
+import type { SharePartition, Verdict } from './lease.ts'
+
+export type FetchedPartition = ResponseOf<'ShareFetch'>['responses'][number]['partitions'][number]
+
+export interface Acquired {
+  /** In offset order. Those without a record have their verdict already. */
+  readonly leases: readonly Lease[]
+  /** Why some records are unreadable: `CLIENT_CORRUPT_BATCH` or `CLIENT_CODEC_UNAVAILABLE`. */
+  readonly error: ClientError | null
+}
+
+const RAW = { checksCrc: true, deserializeKey: bytes.deserialize, deserializeValue: bytes.deserialize }
+
+export async function readAcquired(
+  partition: SharePartition,
+  fetched: FetchedPartition,
+  codecs: CodecSet,
+): Promise<Acquired> {
+  const ranges = fetched.acquiredRecords.toSorted((a, b) => a.firstOffset - b.firstOffset)
+  const { records, error } = await decode(partition, fetched.records, ranges, codecs)
+  const leases: Lease[] = []
+  const addEmpty = (firstOffset: number, lastOffset: number, verdict: Verdict): void => {
+    if (firstOffset > lastOffset) return
+    const lease = new Lease(partition, firstOffset, lastOffset, null)
+    lease.verdict = verdict
+    leases.push(lease)
+  }
+  const missing = error === null ? 'gap' : 'release'
+  let index = 0
+  for (const { firstOffset, lastOffset, deliveryCount } of ranges) {
+    let nextOffset = firstOffset
+    for (; index < records.length && records[index]!.offset <= lastOffset; index++) {
+      const { topic, offset, timestamp, key, value, headers } = records[index]!
+      if (offset < firstOffset) continue
+      addEmpty(nextOffset, offset - 1, missing)
+      const record = {
+        topic,
+        partition: partition.partition,
+        offset,
+        timestamp,
+        key,
+        value,
+        headers,
+        deliveryCount,
+      }
+      leases.push(new Lease(partition, offset, offset, record))
+      nextOffset = offset + 1
+    }
+    addEmpty(nextOffset, lastOffset, missing)
+  }
+  return { leases, error }
+}
+
+async function decode(
+  { topic, partition }: SharePartition,
+  batches: Uint8Array,
+  ranges: FetchedPartition['acquiredRecords'],
+  codecs: CodecSet,
+): Promise<{ records: ConsumerRecord[]; error: ClientError | null }> {
+  const records: ConsumerRecord[] = []
+  const lastOffset = ranges.at(-1)!.lastOffset
+  try {
+    const chunk = new FetchedChunk(topic, partition, batches, ranges[0]!.firstOffset, -1, null)
+    while (!chunk.isRead && chunk.nextOffset <= lastOffset) {
+      const codec = chunk.findMissingCodec(codecs)
+      if (codec !== null) await codecs.load(codec)
+      for (const record of chunk.read(RAW, codecs)) records.push(record)
+    }
+    return { records, error: null }
+  } catch (thrown) {
+    if (thrown instanceof ClientError) return { records, error: thrown }
+    const attempted = `Cannot decompress records of ${topic}-${partition}`
+    return { records, error: codecError(attempted, toError(thrown), { topic, partition }) }
+  }
+}

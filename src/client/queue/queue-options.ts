@@ -1,0 +1,145 @@
+/** The options, records and callbacks of a work queue, and their defaults. */
+import { checkOptions, checkTopics, functionOf, oneOf, show } from '../check-options.ts'
+import { ClientError } from '../client-error.ts'
+import { wholeNumber } from '../client-options.ts'
+import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import { bytes } from '../serde.ts'
+import type { Deserializer } from '../serde.ts'
+
+/** A record that a worker has acquired. */
+export interface QueueRecord<K = Uint8Array | null, V = Uint8Array | null> extends ConsumerRecord<K, V> {
+  /** The number of this delivery, from 1. */
+  readonly deliveryCount: number
+}
+
+/**
+ * Processes one record. Returning accepts it, throwing releases it for a retry, and throwing a `RejectError` rejects it.
+ * The signal is aborted when the worker no longer holds the record's lock; it is not aborted when a drain begins.
+ */
+export type QueueHandler<K, V> = (
+  record: QueueRecord<K, V>,
+  context: { readonly signal: AbortSignal },
+) => unknown
+
+/**
+ * What the broker has confirmed for a delivery. `unconfirmed` means that the lock or the response was lost: the record may be
+ * delivered again.
+ */
+export type QueueOutcome = 'accepted' | 'released' | 'rejected' | 'unconfirmed'
+
+/** Options of `client.queue()`. */
+export interface QueueOptions<K = Uint8Array | null, V = Uint8Array | null> {
+  /** The ID of the share group. Its workers share the records. */
+  readonly group: string
+  readonly topics: readonly string[]
+  /**
+   * Where the group starts in partitions that it has not read before. It is stored in the group's `share.auto.offset.reset`,
+   * which needs the AlterConfigs permission on the group. Default: the stored value, initially 'end'.
+   */
+  readonly from?: 'beginning' | 'end' | undefined
+  /** The key deserializer, such as `text`. If it throws, the record is retried. Default `bytes`. */
+  readonly key?: { readonly deserialize: Deserializer<K> }
+  /** The value deserializer, such as `json()`. If it throws, the record is retried. Default `bytes`. */
+  readonly value?: { readonly deserialize: Deserializer<V> }
+}
+
+/** Options of `Queue.run`. */
+export interface QueueRunOptions<K = Uint8Array | null, V = Uint8Array | null> {
+  /** Handlers that run at the same time. Default 8. */
+  readonly concurrency?: number | undefined
+  /** Records to acquire beyond `concurrency`. It speeds up short handlers, but other workers cannot take them. Default 0. */
+  readonly prefetch?: number | undefined
+  /** Aborting it drains the worker: `run` resolves when the acquired records are handled and acknowledged. */
+  readonly signal?: AbortSignal | undefined
+  /** How long a drain waits for handlers, in ms. Their records are then released. Default 30,000. */
+  readonly drainTimeoutMs?: number | undefined
+  /** How long a handler may run, in ms. Its record is then released. Default: no limit. */
+  readonly handlerTimeoutMs?: number | undefined
+  /** Called when a handler throws or times out. Default: log a warning. */
+  readonly onError?: ((error: Error, record: QueueRecord<K, V>) => void) | undefined
+  /** Called once for each call of the handler, when the outcome is known. */
+  readonly onSettled?: ((outcome: QueueOutcome, record: QueueRecord<K, V>) => void) | undefined
+}
+
+export interface QueueConfig<K, V> {
+  readonly group: string
+  readonly topics: readonly string[]
+  readonly from: 'beginning' | 'end' | null
+  readonly deserializeKey: Deserializer<K>
+  readonly deserializeValue: Deserializer<V>
+}
+
+export interface RunConfig<K, V> extends Pick<QueueRunOptions<K, V>, 'onError' | 'onSettled'> {
+  readonly handler: QueueHandler<K, V>
+  readonly concurrency: number
+  readonly prefetch: number
+  readonly drainTimeoutMs: number
+  readonly handlerTimeoutMs: number | null
+}
+
+const QUEUE_OPTIONS = {
+  group: true,
+  topics: true,
+  from: true,
+  key: true,
+  value: true,
+} as const satisfies Record<keyof QueueOptions, true>
+
+const RUN_OPTIONS = {
+  concurrency: true,
+  prefetch: true,
+  signal: true,
+  drainTimeoutMs: true,
+  handlerTimeoutMs: true,
+  onError: true,
+  onSettled: true,
+} as const satisfies Record<keyof QueueRunOptions, true>
+
+/** The limit of `concurrency` and of `prefetch`, in records. Their sum must fit the int32 of a request. */
+const RECORDS_MAX = 1_000_000
+
+/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+export function queueConfig<K, V>(options: QueueOptions<K, V>): QueueConfig<K, V> {
+  checkOptions('the options of a queue', options, QUEUE_OPTIONS)
+  const { group, topics, from } = options
+  if (typeof group !== 'string' || group.trim() === '')
+    throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use group: ${show(group)}, expected a name`)
+  checkTopics(topics)
+  if (topics.length === 0)
+    throw new ClientError('CLIENT_BAD_ARGUMENT', 'Cannot use topics: the array is empty, expected a name')
+  return {
+    group,
+    topics: [...new Set(topics)],
+    from: from === undefined ? null : oneOf('from', from, ['beginning', 'end'] as const),
+    deserializeKey: functionOf('key', options.key, 'deserialize') ?? (bytes.deserialize as Deserializer<K>),
+    deserializeValue:
+      functionOf('value', options.value, 'deserialize') ?? (bytes.deserialize as Deserializer<V>),
+  }
+}
+
+/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+export function runConfig<K, V>(
+  handler: QueueHandler<K, V>,
+  options: QueueRunOptions<K, V>,
+): RunConfig<K, V> {
+  checkFunction('handler', handler)
+  checkOptions('the options of run', options, RUN_OPTIONS)
+  const { onError, onSettled, handlerTimeoutMs } = options
+  if (onError !== undefined) checkFunction('onError', onError)
+  if (onSettled !== undefined) checkFunction('onSettled', onSettled)
+  return {
+    handler,
+    onError,
+    onSettled,
+    concurrency: wholeNumber('concurrency', options.concurrency ?? 8, 1, RECORDS_MAX),
+    prefetch: wholeNumber('prefetch', options.prefetch ?? 0, 0, RECORDS_MAX),
+    drainTimeoutMs: wholeNumber('drainTimeoutMs', options.drainTimeoutMs ?? 30_000, 0),
+    handlerTimeoutMs:
+      handlerTimeoutMs === undefined ? null : wholeNumber('handlerTimeoutMs', handlerTimeoutMs, 1),
+  }
+}
+
+function checkFunction(name: string, value: unknown): void {
+  if (typeof value !== 'function')
+    throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${name}: ${show(value)}, expected a function`)
+}

@@ -1,0 +1,87 @@
+/** The settings of a queue, and the group configs that store them. */
+import { checkOptions, flag, oneOf, show } from '../check-options.ts'
+import { ClientError } from '../client-error.ts'
+import { wholeNumber } from '../client-options.ts'
+
+/** The header that delays a record's first delivery in a queue with `delays`: ms since the Unix epoch, as decimal text. */
+export const NOT_BEFORE_HEADER = 'millrace-not-before'
+
+/** The settings of a queue. They apply to all of its workers, whichever client they use. */
+export interface QueueSettings {
+  /** Where the group starts in a partition that it has not read before: `beginning`, `end` (default) or `by_duration:PT1H`. */
+  readonly from: 'beginning' | 'end' | `by_duration:${string}`
+  /** Default 'read_uncommitted'. */
+  readonly isolation: 'read_uncommitted' | 'read_committed'
+  /** How long an acquisition lock lasts without renewal, in ms. Default 30,000. */
+  readonly lockDurationMs: number
+  /** Deliveries of a record before it is dead-lettered. Default 5. */
+  readonly deliveryLimit: number
+  /** Locked records per partition. Default 2,000. */
+  readonly inFlightMax: number
+  /** The delay before the first retry, in ms. It doubles with each delivery. Default 0. */
+  readonly retryBackoffMs: number
+  /** The longest delay before a retry, in ms. Default 300,000. */
+  readonly retryBackoffMaxMs: number
+  /** Whether the broker honours `NOT_BEFORE_HEADER`. Default false. */
+  readonly delays: boolean
+  /** An existing topic for rejected records and those at the delivery limit. Default '': they are dropped. */
+  readonly deadLetterTopic: string
+}
+
+/** Null restores the default. */
+export type QueueSettingsChange = {
+  readonly [Name in keyof QueueSettings]?: QueueSettings[Name] | null | undefined
+}
+
+const CONFIGS: Readonly<
+  Record<keyof QueueSettings, readonly [key: string, type: 'number' | 'boolean' | 'string']>
+> = {
+  from: ['share.auto.offset.reset', 'string'],
+  isolation: ['share.isolation.level', 'string'],
+  lockDurationMs: ['share.record.lock.duration.ms', 'number'],
+  deliveryLimit: ['share.delivery.count.limit', 'number'],
+  inFlightMax: ['share.partition.max.record.locks', 'number'],
+  retryBackoffMs: ['share.retry.backoff.ms', 'number'],
+  retryBackoffMaxMs: ['share.retry.backoff.max.ms', 'number'],
+  delays: ['share.not.before.enable', 'boolean'],
+  deadLetterTopic: ['errors.deadletterqueue.topic.name', 'string'],
+}
+
+const NAMES = Object.keys(CONFIGS) as (keyof QueueSettings)[]
+const RESETS = { beginning: 'earliest', end: 'latest' } as const
+
+/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. The broker checks the ranges. */
+export function groupConfigsOf(change: QueueSettingsChange): Record<string, string | null> {
+  checkOptions('the settings of a queue', change, Object.fromEntries(NAMES.map((name) => [name, true])))
+  const configs: Record<string, string | null> = {}
+  for (const name of NAMES) {
+    const value = change[name]
+    if (value !== undefined) configs[CONFIGS[name][0]] = value === null ? null : configValue(name, value)
+  }
+  return configs
+}
+
+/** Omits the settings that the broker does not have. */
+export function settingsOf(
+  configs: readonly { name: string; value: string | null }[],
+): Partial<QueueSettings> {
+  const entries = NAMES.flatMap((name): [string, unknown][] => {
+    const [key, type] = CONFIGS[name]
+    const text = configs.find((config) => config.name === key)?.value ?? null
+    if (text === null) return []
+    if (name === 'from')
+      return [[name, Object.entries(RESETS).find(([, reset]) => reset === text)?.[0] ?? text]]
+    return [[name, type === 'number' ? Number(text) : type === 'boolean' ? text === 'true' : text]]
+  })
+  return Object.fromEntries(entries)
+}
+
+function configValue(name: keyof QueueSettings, value: string | number | boolean): string {
+  const [, type] = CONFIGS[name]
+  if (type === 'number') return String(wholeNumber(name, value as number, 0))
+  if (type === 'boolean') return String(flag(name, value as boolean))
+  if (typeof value !== 'string')
+    throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${name}: ${show(value)}, expected a string`)
+  if (name !== 'from' || value.startsWith('by_duration:')) return value
+  return RESETS[oneOf(name, value as keyof typeof RESETS, ['beginning', 'end'])]
+}

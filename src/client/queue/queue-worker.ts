@@ -1,0 +1,207 @@
+/**
+ * One call of `Queue.run`: a member of the share group, a session with each leader of its partitions, and the handlers.
+ *
+ * A drain handles the records that were acquired but not started instead of releasing them: a release counts as a delivery, so
+ * it could dead-letter a record that no handler has seen.
+ */
+import { Alarm } from '../../base/alarm.ts'
+import { backoffMs } from '../../base/backoff.ts'
+import { CodecSet } from '../../records/compression/codec-set.ts'
+import { groupBy } from '../admin/admin-answers.ts'
+import { ClientError, toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { TopicIdPartitions } from '../group/membership.ts'
+import { tellMissing } from '../group/topic-names.ts'
+import { HandlerPool } from './handler-pool.ts'
+import { LeaseTable } from './lease-table.ts'
+import type { LockTimes } from './lease-table.ts'
+import { partitionKey } from './lease.ts'
+import type { Lease, SharePartition } from './lease.ts'
+import type { QueueConfig, RunConfig } from './queue-options.ts'
+import { ShareMembership } from './share-membership.ts'
+import { ShareSession } from './share-session.ts'
+import type { SessionHost } from './share-session.ts'
+
+/** How long a drain that has timed out waits for the broker to confirm the last acknowledgements, in ms. */
+const LAST_ACKNOWLEDGEMENT_MS = 3_000
+const NO_LEADER = -1
+
+export class QueueWorker<K, V> {
+  readonly #cluster: Cluster
+  readonly #config: QueueConfig<K, V> & RunConfig<K, V>
+  readonly #membership: ShareMembership
+  readonly #pool: HandlerPool<K, V>
+  readonly #host: SessionHost
+  readonly #leases: LeaseTable
+  readonly #expiryAlarm: Alarm
+  /** By broker ID. */
+  readonly #sessions = new Map<number, ShareSession>()
+  readonly #stopping = new AbortController()
+  readonly #metadataAlarm: Alarm
+  /** Keys of the partitions fetched so far; null once the worker is ready. */
+  #fetched: Set<string> | null = new Set()
+  #assignment: readonly TopicIdPartitions[] = []
+  #metadataAttempt = 0
+  #onIdle: (() => void) | null = null
+  #failure: Error | null = null
+  /** The drain has closed the connections, so errors are its own doing. */
+  #isCutOff = false
+
+  /** @param onReady - Called once, when every assigned partition has been fetched. */
+  constructor(cluster: Cluster, config: QueueConfig<K, V> & RunConfig<K, V>, onReady: () => void) {
+    this.#cluster = cluster
+    this.#config = config
+    const { clock, logger } = cluster.ports
+    this.#leases = new LeaseTable((count, error) => {
+      logger.warn('Cannot keep or acknowledge acquired records; they may be delivered again', {
+        event: 'client.locks_lost',
+        group: config.group,
+        count,
+        error,
+      })
+      this.#wakeSessions()
+    })
+    this.#expiryAlarm = new Alarm(clock, () => {
+      this.#leases.expire(clock.monotonicMs())
+      this.#expiryAlarm.set(this.#leases.nextExpiryMs)
+    })
+    this.#metadataAlarm = new Alarm(clock, () => {
+      cluster.refreshSoon()
+      this.#route()
+    })
+    this.#membership = new ShareMembership(cluster, config, (assignment) => {
+      this.#assignment = assignment
+      this.#route()
+    })
+    this.#pool = new HandlerPool(cluster, config, () => {
+      this.#wakeSessions()
+      if (this.#pool.isIdle) this.#onIdle?.()
+    })
+    const { memberId } = this.#membership
+    this.#host = {
+      cluster,
+      group: config.group,
+      memberId,
+      purpose: `fetches ${memberId}`,
+      codecs: new CodecSet({ canWrite: false }),
+      leases: this.#leases,
+      demand: () => this.#pool.demand,
+      onFetched: (partition, leases, times) => {
+        if (leases.length > 0) this.#acquired(partition, leases, times)
+        if (this.#becameReady(partition)) onReady()
+      },
+      onAcknowledged: () => {
+        if (this.#leases.count === 0) this.#wakeSessions()
+      },
+      onFailed: (error) => this.#fail(error),
+    }
+  }
+
+  /** Works until `stop` is called or an error is final, then drains. */
+  async run(): Promise<void> {
+    const cluster = this.#cluster
+    const { group, topics } = this.#config
+    const { signal } = this.#stopping
+    const stopped = new Promise((resolve) => signal.addEventListener('abort', resolve))
+    const unwatch = cluster.watch(() => this.#route())
+    const leaving = new AbortController()
+    const member = this.#membership.run(leaving.signal).catch((error: unknown) => this.#fail(toError(error)))
+    // Only a warning: the heartbeat reports a cluster that cannot be reached.
+    tellMissing(cluster, group, topics, signal).catch(() => undefined)
+    await stopped
+    await this.#drain()
+    unwatch()
+    this.#metadataAlarm.clear()
+    this.#expiryAlarm.clear()
+    cluster.closeLinks(this.#host.purpose)
+    leaving.abort()
+    await member
+    if (this.#failure !== null) throw this.#failure
+  }
+
+  stop(): void {
+    this.#stopping.abort()
+    for (const session of this.#sessions.values()) session.close()
+  }
+
+  async #drain(): Promise<void> {
+    const { clock, logger } = this.#cluster.ports
+    const { group, drainTimeoutMs } = this.#config
+    let cancel = clock.after(drainTimeoutMs, () => {
+      const message = 'Cannot finish all records within drainTimeoutMs; releasing the rest'
+      if (!this.#pool.isIdle) logger.warn(message, { event: 'client.drain_timeout', group, drainTimeoutMs })
+      const error = new ClientError('CLIENT_CLOSED', message)
+      this.#pool.abandon(error)
+      cancel = clock.after(LAST_ACKNOWLEDGEMENT_MS, () => {
+        this.#isCutOff = true
+        this.#leases.loseAll(error)
+        this.#cluster.closeLinks(this.#host.purpose)
+      })
+    })
+    // The iteration includes sessions that a change of leader adds meanwhile.
+    for (const { closed } of this.#sessions.values()) await closed
+    // Handlers that have lost their locks may still be running.
+    if (!this.#pool.isIdle) await new Promise<void>((resolve) => (this.#onIdle = resolve))
+    cancel()
+  }
+
+  #acquired(partition: SharePartition, leases: readonly Lease[], times: LockTimes): void {
+    for (const lease of leases) lease.onFinished = this.#wakeSessions
+    this.#leases.add(partition, leases, times)
+    this.#expiryAlarm.set(times.expiresAtMs)
+    this.#pool.add(leases)
+    // The assignment changed while the fetch was in flight.
+    if (![...this.#sessions.values()].some((session) => session.leads(partition))) this.#route()
+  }
+
+  readonly #wakeSessions = (): void => {
+    for (const session of this.#sessions.values()) session.wake()
+  }
+
+  /** Gives each session the partitions that its broker leads. */
+  #route(): void {
+    const cluster = this.#cluster
+    const known = new Map(
+      this.#config.topics.flatMap((name) => cluster.findTopic(name) ?? []).map((one) => [one.topicId, one]),
+    )
+    const leaderOf = ({ topicId, partition }: SharePartition): number => {
+      const leaderId = known.get(topicId)?.partitions[partition]?.leaderId ?? NO_LEADER
+      return cluster.nodes.has(leaderId) ? leaderId : NO_LEADER
+    }
+    const isStopping = this.#stopping.signal.aborted
+    const partitions = (isStopping ? [] : this.#assignment).flatMap(({ topicId, partitions: indexes }) =>
+      indexes.map((partition) => ({ topic: known.get(topicId)?.name ?? '', topicId, partition })),
+    )
+    const assigned = groupBy(partitions, leaderOf)
+    const leased = groupBy(this.#leases.partitions, leaderOf)
+    const leaders = new Set([...assigned.keys(), ...leased.keys()])
+    const isComplete = !leaders.delete(NO_LEADER)
+    for (const nodeId of leaders)
+      if (!this.#sessions.has(nodeId)) this.#sessions.set(nodeId, new ShareSession(this.#host, nodeId))
+    for (const [nodeId, session] of this.#sessions) {
+      session.assign(assigned.get(nodeId) ?? [], leased.get(nodeId) ?? [])
+      if (isStopping) session.close()
+    }
+    this.#metadataAttempt = isComplete ? 0 : this.#metadataAttempt + 1
+    if (isComplete) return
+    const { clock, random } = cluster.ports
+    this.#metadataAlarm.set(
+      clock.monotonicMs() + backoffMs(cluster.config.backoff, this.#metadataAttempt, random),
+    )
+  }
+
+  #becameReady(partition: SharePartition): boolean {
+    const fetched = this.#fetched?.add(partitionKey(partition))
+    if (fetched === undefined) return false
+    const isReady = this.#assignment.every(({ topicId, partitions }) =>
+      partitions.every((index) => fetched.has(partitionKey({ topicId, partition: index }))),
+    )
+    if (isReady) this.#fetched = null
+    return isReady
+  }
+
+  #fail(error: Error): void {
+    if (!this.#isCutOff) this.#failure ??= error
+    this.stop()
+  }
+}

@@ -1,0 +1,126 @@
+/** A work queue on a share group (KIP-932): the public face of queue-worker.ts. */
+import { onAbort } from '../../base/on-abort.ts'
+import { alterConfigs } from '../admin/admin-configs.ts'
+import { AdminRequests } from '../admin/admin-requests.ts'
+import { abortable } from '../backoff.ts'
+import { ClientError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { tracedHandler } from '../group/process-tracing.ts'
+import type { RecordHandler } from '../group/workers.ts'
+import { queueConfig, runConfig } from './queue-options.ts'
+import type { QueueConfig, QueueHandler, QueueOptions, QueueRunOptions, RunConfig } from './queue-options.ts'
+import { groupConfigsOf } from './queue-settings.ts'
+import { QueueWorker } from './queue-worker.ts'
+
+/**
+ * A worker of a share group. Workers share the records of a partition, and each record is acknowledged on its own. Delivery is
+ * at least once and in no particular order. Create one with `client.queue()`.
+ */
+export class Queue<K = Uint8Array | null, V = Uint8Array | null> {
+  readonly #cluster: Cluster
+  readonly #config: QueueConfig<K, V>
+  readonly #onClosed: (queue: Queue<K, V>) => void
+  readonly #closing = new AbortController()
+  #running: Promise<void> | null = null
+  #isReady = false
+  readonly #readyWaiters: { resolve: () => void; reject: (error: unknown) => void }[] = []
+
+  /** @hidden */
+  constructor(cluster: Cluster, options: QueueOptions<K, V>, onClosed: (queue: Queue<K, V>) => void) {
+    this.#cluster = cluster
+    this.#config = queueConfig(options)
+    this.#onClosed = onClosed
+  }
+
+  get group(): string {
+    return this.#config.group
+  }
+
+  get isClosed(): boolean {
+    return this.#closing.signal.aborted
+  }
+
+  /**
+   * Joins the group and calls the handler for each record, renewing its lock meanwhile. When the signal is aborted or the queue
+   * is closed, it drains, leaves the group and resolves. Errors of the handler and broker failures do not end it.
+   *
+   * @throws {ClientError} After draining: `GROUP_AUTHORIZATION_FAILED`, `TOPIC_AUTHORIZATION_FAILED`, `GROUP_ID_NOT_FOUND` if the
+   *   group has another type, `CLIENT_CANNOT_CONNECT` if no broker was ever reached, and others that a retry cannot fix.
+   */
+  async run(handler: QueueHandler<K, V>, options: QueueRunOptions<K, V> = {}): Promise<void> {
+    const config = runConfig(handler, options)
+    if (this.isClosed) throw closedError()
+    if (this.#running !== null)
+      throw new ClientError(
+        'CLIENT_BAD_ARGUMENT',
+        'Cannot run the queue: it is running; raise concurrency instead',
+      )
+    const stopping = new AbortController()
+    const signals = [options.signal, this.#closing.signal]
+    if (signals.some((signal) => signal?.aborted)) stopping.abort()
+    const listeners = signals.map((signal) => onAbort(signal, () => stopping.abort()))
+    try {
+      await (this.#running = this.#work(config, stopping.signal))
+      this.#failWaiters(new ClientError('CLIENT_ABORTED', 'Cannot wait for the queue: it has stopped'))
+    } catch (error) {
+      this.#failWaiters(error)
+      throw error
+    } finally {
+      for (const forget of listeners) forget()
+      this.#running = null
+      this.#isReady = false
+    }
+  }
+
+  /**
+   * Resolves when `run` has joined the group and fetched from each assigned partition. A new group that starts at the end
+   * receives the records that are sent to them afterwards.
+   *
+   * @throws {ClientError} The error of `run`; `CLIENT_ABORTED`, `CLIENT_CLOSED`.
+   */
+  async ready(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+    if (this.isClosed) throw closedError()
+    if (this.#isReady) return
+    const ready = new Promise<void>((resolve, reject) => this.#readyWaiters.push({ resolve, reject }))
+    await abortable(ready, 'Cannot wait for the queue', options.signal)
+  }
+
+  /** Drains a running worker. Do not await it in a handler: the drain would wait for that handler. Never rejects. */
+  async close(): Promise<void> {
+    this.#closing.abort()
+    this.#failWaiters(closedError())
+    await this.#running?.catch(() => undefined) // `run` reports it
+    this.#onClosed(this)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #work(config: RunConfig<K, V>, signal: AbortSignal): Promise<void> {
+    const cluster = this.#cluster
+    const { group, from } = this.#config
+    if (from !== null) {
+      const change = { type: 'group', name: group, set: groupConfigsOf({ from }) } as const
+      await alterConfigs(new AdminRequests(cluster), [change], { signal }).catch((error: unknown) => {
+        if (!signal.aborted) throw error
+      })
+    }
+    if (signal.aborted) return
+    const handler = tracedHandler(cluster.config.clientId, group, config.handler as RecordHandler<K, V>)
+    const worker = new QueueWorker(cluster, { ...this.#config, ...config, handler }, () => {
+      this.#isReady = true
+      for (const { resolve } of this.#readyWaiters.splice(0)) resolve()
+    })
+    onAbort(signal, () => worker.stop())
+    await worker.run()
+  }
+
+  #failWaiters(error: unknown): void {
+    for (const { reject } of this.#readyWaiters.splice(0)) reject(error)
+  }
+}
+
+function closedError(): ClientError {
+  return new ClientError('CLIENT_CLOSED', 'Cannot use the queue: it is closed')
+}

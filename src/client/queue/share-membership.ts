@@ -1,0 +1,146 @@
+/**
+ * A worker's membership in a share group (KIP-932): joins, sends heartbeats, reports assignments and leaves. Control plane.
+ *
+ * A share group has no revocation: an assignment only says which partitions to fetch. Records that were acquired before a
+ * change, or before the member was fenced, can still be acknowledged.
+ */
+import { backoffMs } from '../../base/backoff.ts'
+import { pause } from '../backoff.ts'
+import { brokerError, ClientError, toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { GroupCoordinator } from '../group/group-coordinator.ts'
+import type { TopicIdPartitions } from '../group/membership.ts'
+
+const JOINING = 0
+const LEAVING = -1
+/** In ms. Several fit into any session timeout. */
+const HEARTBEAT_TIMEOUT_MS = 5_000
+/** In ms. After that, the coordinator removes the member when its session expires. */
+const LEAVE_TIMEOUT_MS = 3_000
+/** Consecutive failures that are not logged: a coordinator that moves or loads causes a few. */
+const QUIET_FAILURES = 5
+
+const FENCED: ReadonlySet<string> = new Set([
+  'FENCED_MEMBER_EPOCH',
+  'UNKNOWN_MEMBER_ID',
+  'GROUP_ID_NOT_FOUND',
+])
+
+export class ShareMembership {
+  readonly memberId: string
+  readonly #coordinator: GroupCoordinator
+  readonly #topics: readonly string[]
+  readonly #onAssignment: (assignment: readonly TopicIdPartitions[]) => void
+  #epoch = JOINING
+  #mayBeKnown = false
+  #hasPartitions = false
+  /** Consecutive heartbeats that left the member without partitions. */
+  #emptyCount = 0
+  #failureCount = 0
+
+  constructor(
+    cluster: Cluster,
+    { group, topics }: { readonly group: string; readonly topics: readonly string[] },
+    onAssignment: (assignment: readonly TopicIdPartitions[]) => void,
+  ) {
+    this.memberId = cluster.ports.random.uuid()
+    this.#coordinator = new GroupCoordinator(cluster, group)
+    this.#topics = topics
+    this.#onAssignment = onAssignment
+  }
+
+  /**
+   * Stays in the group until the signal is aborted, then leaves it.
+   *
+   * @throws {ClientError} If the worker cannot be a member.
+   */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#coordinator.cluster.ports
+    try {
+      for (;;) {
+        const delayMs = await this.#heartbeat(signal).catch((error: unknown) => this.#retryDelayMs(error))
+        await pause(clock, delayMs, 'Cannot send a heartbeat', signal)
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error
+    }
+    if (this.#mayBeKnown) await this.#leave()
+  }
+
+  /** @returns The delay until the next heartbeat, in ms. */
+  async #heartbeat(signal: AbortSignal): Promise<number> {
+    const { groupId, cluster } = this.#coordinator
+    const response = await this.#coordinator.request(
+      'ShareGroupHeartbeat',
+      () => {
+        this.#mayBeKnown = true
+        // With the subscription, the response repeats the assignment, which a lost response may have held.
+        const isFull = this.#epoch === JOINING || this.#failureCount > 0
+        const subscribedTopicNames = isFull ? this.#topics : null
+        return { groupId, memberId: this.memberId, memberEpoch: this.#epoch, subscribedTopicNames }
+      },
+      { timeoutMs: HEARTBEAT_TIMEOUT_MS, signal },
+    )
+    if (response.errorCode !== 0) {
+      this.#coordinator.isPassing(response.errorCode)
+      throw brokerError(
+        `Cannot join or stay in share group '${groupId}'`,
+        response.errorCode,
+        response.errorMessage,
+      )
+    }
+    this.#failureCount = 0
+    this.#epoch = response.memberEpoch
+    if (response.assignment !== null) {
+      this.#hasPartitions = response.assignment.topicPartitions.length > 0
+      this.#onAssignment(response.assignment.topicPartitions)
+    }
+    this.#emptyCount = this.#hasPartitions ? 0 : this.#emptyCount + 1
+    if (this.#hasPartitions) return response.heartbeatIntervalMs
+    // A new group has no assignment until its partitions are initialized, which takes far less than the interval.
+    const backoff = { initialMs: 50, maxMs: Math.max(50, response.heartbeatIntervalMs) }
+    return backoffMs(backoff, this.#emptyCount, cluster.ports.random)
+  }
+
+  /** @throws The error, if a retry cannot fix it. */
+  #retryDelayMs(error: unknown): number {
+    const { cluster, groupId } = this.#coordinator
+    if (!(error instanceof ClientError)) throw error
+    // For a member that is joining, GROUP_ID_NOT_FOUND means that the group has another type.
+    if (FENCED.has(error.code) && this.#epoch !== JOINING) this.#epoch = JOINING
+    else if (!error.retriable || cluster.nodes.size === 0) throw error
+    const attempt = ++this.#failureCount
+    cluster.monitor.retrying('heartbeat', attempt, error)
+    if (attempt === QUIET_FAILURES + 1)
+      cluster.ports.logger.warn('Cannot send a heartbeat to the share group; retrying', {
+        event: 'client.share_heartbeat_retry',
+        group: groupId,
+        error,
+      })
+    return backoffMs(cluster.config.backoff, attempt, cluster.ports.random)
+  }
+
+  async #leave(): Promise<void> {
+    const coordinator = this.#coordinator
+    const { clock, logger } = coordinator.cluster.ports
+    const body = { groupId: coordinator.groupId, memberId: this.memberId, memberEpoch: LEAVING }
+    const timeout = new AbortController()
+    const { signal } = timeout
+    const cancel = clock.after(LEAVE_TIMEOUT_MS, () => timeout.abort())
+    const deadlineMs = clock.monotonicMs() + LEAVE_TIMEOUT_MS
+    try {
+      await coordinator.retried('Cannot leave a share group', { deadlineMs, signal }, async (timeoutMs) => {
+        const response = await coordinator.request('ShareGroupHeartbeat', () => body, { timeoutMs, signal })
+        return coordinator.isPassing(response.errorCode) ? null : true
+      })
+    } catch (error) {
+      logger.warn('Cannot leave the group; the coordinator removes the member when its session expires', {
+        event: 'client.leave_failed',
+        group: coordinator.groupId,
+        error: toError(error),
+      })
+    } finally {
+      cancel()
+    }
+  }
+}

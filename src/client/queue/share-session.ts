@@ -1,0 +1,408 @@
+/**
+ * A worker's share session with one broker (KIP-932): fetches records, renews their locks (KIP-1222) and acknowledges them.
+ * Data plane.
+ *
+ * Invariants:
+ * - One request is in flight at a time, because each carries the next session epoch.
+ * - A session belongs to one connection. After any failure of a whole request, the next request opens a new session.
+ */
+import { Alarm } from '../../base/alarm.ts'
+import { backoffMs } from '../../base/backoff.ts'
+import type { ResponseOf } from '../../protocol/apis.ts'
+import { SHARE_ACQUIRE_MODES } from '../../protocol/messages/share-fetch.ts'
+import type { CodecSet } from '../../records/compression/codec-set.ts'
+import { groupBy } from '../admin/admin-answers.ts'
+import { brokerError, ClientError, toError } from '../client-error.ts'
+import type { ReadyLink } from '../cluster/broker-link.ts'
+import type { Cluster, Purpose } from '../cluster/cluster.ts'
+import { isDenial } from '../cluster/denial.ts'
+import { readAcquired } from './acquired-records.ts'
+import type { FetchedPartition } from './acquired-records.ts'
+import { acknowledgementBatches } from './lease-table.ts'
+import type { AcknowledgementBatch, Acknowledgements, LeaseTable, LockTimes } from './lease-table.ts'
+import { partitionKey } from './lease.ts'
+import type { Lease, SharePartition } from './lease.ts'
+
+export interface SessionHost {
+  readonly cluster: Cluster
+  readonly group: string
+  readonly memberId: string
+  readonly purpose: Purpose
+  readonly codecs: CodecSet
+  readonly leases: LeaseTable
+  /** How many records the worker can take now. */
+  demand(): number
+  /** A partition was fetched without an error; `leases` may be empty. */
+  onFetched(partition: SharePartition, leases: readonly Lease[], times: LockTimes): void
+  /** Leases may have been settled. */
+  onAcknowledged(): void
+  /** A retry cannot fix the error. */
+  onFailed(error: Error): void
+}
+
+type Due = ReadonlyMap<string, Acknowledgements>
+
+const OPENING = 0
+const CLOSING = -1
+/** The first version with lock renewal and an exact record limit. */
+const RENEWAL_SINCE_VERSION = 2
+/** How long a fetch waits for records, in ms. A drain waits for it, since its response may hold acquired records. */
+const IDLE_WAIT_MS = 500
+/** The same while records are held, in ms: their acknowledgements queue behind the fetch. */
+const BUSY_WAIT_MS = 50
+const FETCH_BYTES_MAX = 8 * 1024 * 1024
+/** A lock is renewed after this share of its duration, which leaves time for retries. */
+const RENEWAL_SHARE = 1 / 3
+/** Consecutive failures that are not logged: a leader election causes a few. */
+const QUIET_FAILURES = 3
+
+const FATAL: ReadonlySet<string> = new Set([
+  'GROUP_AUTHORIZATION_FAILED',
+  'TOPIC_AUTHORIZATION_FAILED',
+  'INVALID_REQUEST',
+  'UNSUPPORTED_VERSION',
+  'CLIENT_BAD_ARGUMENT',
+  'CLIENT_CLOSED',
+  'CLIENT_CODEC_UNAVAILABLE',
+  'CLIENT_UNSUPPORTED_BY_BROKER',
+])
+
+export class ShareSession {
+  /** Resolves after `close`, when every lease is settled. Never rejects. */
+  readonly closed: Promise<void>
+  readonly #host: SessionHost
+  readonly #nodeId: number
+  readonly #leases: LeaseTable
+  readonly #wakeAlarm: Alarm
+  /** The partitions to fetch, by key. */
+  #assigned: ReadonlyMap<string, SharePartition> = new Map()
+  /** Keys of the partitions whose leases this broker settles. They include `#assigned`. */
+  #led: ReadonlySet<string> = new Set()
+  /** The partitions in the broker's session. */
+  #registered: ReadonlyMap<string, SharePartition> = new Map()
+  /** The connection of the open session; null while there is none. */
+  #connection: ReadyLink | null = null
+  #epoch = OPENING
+  #failureCount = 0
+  #fetchNotBeforeMs = 0
+  #acknowledgeNotBeforeMs = 0
+  #isClosing = false
+  #resume: (() => void) | null = null
+
+  constructor(host: SessionHost, nodeId: number) {
+    this.#host = host
+    this.#nodeId = nodeId
+    this.#leases = host.leases
+    this.#wakeAlarm = new Alarm(host.cluster.ports.clock, this.wake)
+    this.closed = this.#run()
+  }
+
+  /**
+   * @param assigned - The partitions to fetch from this broker.
+   * @param leased - The partitions with leases that this broker leads, whether assigned or not.
+   */
+  assign(assigned: readonly SharePartition[], leased: readonly SharePartition[]): void {
+    this.#assigned = new Map(assigned.map((one) => [partitionKey(one), one]))
+    this.#led = new Set([...assigned, ...leased].map(partitionKey))
+    this.wake()
+  }
+
+  leads(partition: SharePartition): boolean {
+    return this.#led.has(partitionKey(partition))
+  }
+
+  /** Stops fetching. Locks are renewed until their leases are finished. */
+  close(): void {
+    this.#isClosing = true
+    this.wake()
+  }
+
+  /** Makes the session check whether it has something to send. */
+  readonly wake = (): void => {
+    this.#resume?.()
+    this.#resume = null
+  }
+
+  async #run(): Promise<void> {
+    const { clock } = this.#host.cluster.ports
+    for (;;) {
+      // Handlers that finish in this turn share one request.
+      await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+      if (this.#isClosing && this.#leases.count === 0 && this.#connection === null) break
+      try {
+        const sending = this.#send(clock.monotonicMs())
+        await (sending ?? new Promise<void>((resolve) => (this.#resume = resolve)))
+      } catch (thrown) {
+        const error = toError(thrown)
+        this.#connection = null
+        if (isFatal(error)) this.#leases.loseAll(error, this.#led)
+        this.#leases.doubt(this.#led)
+        this.#acknowledgeNotBeforeMs = this.#backOff(error)
+      }
+    }
+    this.#wakeAlarm.clear()
+  }
+
+  /** Sends the next request. Returns null, with the alarm set, if there is none. */
+  #send(nowMs: number): Promise<void> | null {
+    const connection = this.#connection
+    const isFetching = !this.#isClosing && this.#assigned.size > 0
+    const mayFetch = isFetching && nowMs >= this.#fetchNotBeforeMs && this.#host.demand() > 0
+    const mayAcknowledge = nowMs >= this.#acknowledgeNotBeforeMs
+    const due: Due = mayAcknowledge ? this.#leases.due(this.#led, nowMs) : new Map()
+    if (connection === null) {
+      if (mayFetch || due.size > 0) return this.#open()
+    } else if (mayFetch && this.#fitsFetch(due)) return this.#fetch(connection, this.#assigned, due)
+    else if (due.size > 0) return this.#acknowledge(connection, due)
+    else if (!isFetching && !this.#leases.hasAny(this.#led)) return this.#closeSession(connection)
+    if (this.#fetchNotBeforeMs > nowMs) this.#wakeAlarm.set(this.#fetchNotBeforeMs)
+    this.#wakeAlarm.set(mayAcknowledge ? this.#leases.nextRenewalMs(this.#led) : this.#acknowledgeNotBeforeMs)
+    return null
+  }
+
+  /** A fetch cannot carry renewals, and it would fetch every partition that it acknowledges. */
+  #fitsFetch(due: Due): boolean {
+    return !hasRenewal(due) && [...due.keys()].every((key) => this.#assigned.has(key))
+  }
+
+  async #open(): Promise<void> {
+    const { cluster, purpose } = this.#host
+    const link = cluster.findLink(this.#nodeId, purpose)
+    if (link === null) {
+      const message = `Cannot send ShareFetch: the metadata does not list broker ${this.#nodeId}`
+      throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true })
+    }
+    const connection = await link.unthrottled('Cannot send ShareFetch')
+    this.#connection = connection
+    this.#epoch = OPENING
+    this.#registered = new Map()
+    // Only a fetch opens a session. Without partitions, it acquires nothing and returns at once.
+    await this.#fetch(connection, new Map(), new Map())
+  }
+
+  async #fetch(
+    connection: ReadyLink,
+    assigned: ReadonlyMap<string, SharePartition>,
+    due: Due,
+  ): Promise<void> {
+    const { cluster, group, memberId } = this.#host
+    const forgotten = [...this.#registered].filter(([key]) => !assigned.has(key)).map(([, one]) => one)
+    const maxRecords = Math.max(1, this.#host.demand())
+    const maxWaitMs = assigned.size === 0 ? 0 : this.#leases.hasAny(this.#led) ? BUSY_WAIT_MS : IDLE_WAIT_MS
+    const sentMs = cluster.ports.clock.monotonicMs()
+    this.#registered = assigned
+    const response = await connection.request(
+      'ShareFetch',
+      {
+        groupId: group,
+        memberId,
+        shareSessionEpoch: this.#nextEpoch(),
+        brokerId: this.#nodeId,
+        maxWaitMs,
+        minBytes: 1,
+        maxBytes: FETCH_BYTES_MAX,
+        maxRecords,
+        batchSize: maxRecords,
+        shareAcquireMode: SHARE_ACQUIRE_MODES.recordLimit,
+        topics: wireTopics([...assigned.values()], due),
+        forgottenTopicsData: Array.from(
+          groupBy(forgotten, ({ topicId }) => topicId),
+          ([topicId, some]) => ({ topicId, partitions: some.map(({ partition }) => partition) }),
+        ),
+      },
+      { timeoutMs: cluster.config.requestTimeoutMs + maxWaitMs, expectedMs: maxWaitMs },
+    )
+    const attempted = `Cannot fetch records for group '${group}'`
+    if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode, response.errorMessage)
+    const times = this.#lockTimes(connection, sentMs, response.acquisitionLockTimeoutMs)
+    const results = byKey(response.responses)
+    let failure = this.#applyResults(due, times, (key) => {
+      const result = results.get(key)
+      return (
+        result && { errorCode: result.acknowledgeErrorCode, errorMessage: result.acknowledgeErrorMessage }
+      )
+    })
+    for (const [key, partition] of assigned) {
+      const result = results.get(key)
+      const error =
+        result === undefined || result.errorCode === 0
+          ? await this.#acquire(partition, result, times)
+          : this.#partitionFailed(partition, result, response.nodeEndpoints)
+      if (failure === null || (error !== null && isFatal(error))) failure = error
+    }
+    if (failure !== null) this.#backOff(failure)
+    else if (assigned.size > 0) this.#failureCount = 0
+  }
+
+  async #acquire(
+    partition: SharePartition,
+    result: FetchedPartition | undefined,
+    times: LockTimes,
+  ): Promise<ClientError | null> {
+    if (result === undefined || result.acquiredRecords.length === 0) {
+      this.#host.onFetched(partition, [], times)
+      return null
+    }
+    const { leases, error } = await readAcquired(partition, result, this.#host.codecs)
+    this.#host.cluster.monitor.counters.consumer.bytes += result.records.length
+    this.#host.onFetched(partition, leases, times)
+    return error
+  }
+
+  #partitionFailed(
+    partition: SharePartition,
+    result: FetchedPartition,
+    endpoints: ResponseOf<'ShareFetch'>['nodeEndpoints'],
+  ): ClientError {
+    const attempted = `Cannot fetch ${partition.topic}-${partition.partition} for group '${this.#host.group}'`
+    const error = brokerError(attempted, result.errorCode, result.errorMessage, partition)
+    this.#host.cluster.learnLeader(partition, result.currentLeader, endpoints)
+    return error
+  }
+
+  async #acknowledge(connection: ReadyLink, due: Due): Promise<void> {
+    const { cluster, group, memberId } = this.#host
+    const sentMs = cluster.ports.clock.monotonicMs()
+    const partitions = Array.from(due.values(), ({ partition }) => partition)
+    const response = await connection.request('ShareAcknowledge', {
+      groupId: group,
+      memberId,
+      shareSessionEpoch: this.#nextEpoch(),
+      brokerId: this.#nodeId,
+      isRenewAck: hasRenewal(due),
+      topics: wireTopics(partitions, due),
+    })
+    if (response.errorCode !== 0)
+      throw brokerError(
+        `Cannot acknowledge records of group '${group}'`,
+        response.errorCode,
+        response.errorMessage,
+      )
+    const results = byKey(response.responses)
+    const times = this.#lockTimes(connection, sentMs, response.acquisitionLockTimeoutMs)
+    const failure = this.#applyResults(due, times, (key) => results.get(key))
+    if (failure !== null) this.#backOff(failure)
+    else this.#failureCount = 0
+  }
+
+  /** @returns An error that calls for a backoff, or null. */
+  #applyResults(
+    due: Due,
+    times: LockTimes,
+    resultOf: (key: string) => { errorCode: number; errorMessage: string | null } | undefined,
+  ): ClientError | null {
+    const { cluster } = this.#host
+    let failure: ClientError | null = null
+    for (const [key, acknowledgements] of due) {
+      const result = resultOf(key)
+      if (result?.errorCode === 0) {
+        this.#leases.confirm(acknowledgements, times)
+        continue
+      }
+      const { partition } = acknowledgements
+      const attempted = `Cannot acknowledge records of ${partition.topic}-${partition.partition}`
+      const error =
+        result === undefined
+          ? new ClientError(
+              'CLIENT_PROTOCOL_VIOLATED',
+              `${attempted}: the partition is missing from the response`,
+            )
+          : brokerError(attempted, result.errorCode, result.errorMessage, partition)
+      this.#leases.fail(acknowledgements, error)
+      if (error.retriable)
+        this.#acknowledgeNotBeforeMs = cluster.ports.clock.monotonicMs() + cluster.config.backoff.initialMs
+      if (error.retriable || isFatal(error)) failure = error
+    }
+    if (due.size > 0) this.#host.onAcknowledged()
+    return failure
+  }
+
+  async #closeSession(connection: ReadyLink): Promise<void> {
+    const { group, memberId } = this.#host
+    this.#connection = null
+    // A failure is harmless: no record is held, and the broker drops the session with the connection.
+    await connection
+      .request('ShareAcknowledge', {
+        groupId: group,
+        memberId,
+        shareSessionEpoch: CLOSING,
+        topics: [],
+        brokerId: this.#nodeId,
+      })
+      .catch(() => undefined)
+  }
+
+  #nextEpoch(): number {
+    const epoch = this.#epoch
+    this.#epoch = epoch === 0x7fff_ffff ? 1 : epoch + 1
+    return epoch
+  }
+
+  /** The lock began between request and response. The renewal counts from the earlier, the expiry from the later. */
+  #lockTimes(connection: ReadyLink, sentMs: number, lockMs: number): LockTimes {
+    const canRenew = connection.version('ShareAcknowledge') >= RENEWAL_SINCE_VERSION
+    return {
+      renewAtMs: canRenew ? sentMs + lockMs * RENEWAL_SHARE : Infinity,
+      expiresAtMs: this.#host.cluster.ports.clock.monotonicMs() + lockMs,
+    }
+  }
+
+  /** @returns When the backoff ends, on the monotonic clock. */
+  #backOff(error: Error): number {
+    const { cluster, group } = this.#host
+    const { clock, random, logger } = cluster.ports
+    if (isFatal(error)) {
+      this.#isClosing = true
+      this.#host.onFailed(error)
+      return 0
+    }
+    const attempt = ++this.#failureCount
+    this.#fetchNotBeforeMs = clock.monotonicMs() + backoffMs(cluster.config.backoff, attempt, random)
+    cluster.monitor.retrying('fetch', attempt, error)
+    cluster.refreshSoon()
+    const isCorrupt = error instanceof ClientError && error.code === 'CLIENT_CORRUPT_BATCH'
+    if (attempt === QUIET_FAILURES + 1 || isCorrupt)
+      logger.warn('Cannot fetch records of a queue; retrying', {
+        event: 'client.share_fetch_retry',
+        group,
+        error,
+      })
+    return this.#fetchNotBeforeMs
+  }
+}
+
+function isFatal(error: Error): boolean {
+  return !(error instanceof ClientError) || FATAL.has(error.code) || isDenial(error)
+}
+
+function hasRenewal(due: Due): boolean {
+  return [...due.values()].some(({ entries }) => entries.some(({ type }) => type === 'renew'))
+}
+
+function wireTopics(
+  partitions: readonly SharePartition[],
+  due: Due,
+): {
+  topicId: string
+  partitions: { partitionIndex: number; acknowledgementBatches: AcknowledgementBatch[] }[]
+}[] {
+  return Array.from(
+    groupBy(partitions, ({ topicId }) => topicId),
+    ([topicId, some]) => ({
+      topicId,
+      partitions: some.map((one) => ({
+        partitionIndex: one.partition,
+        acknowledgementBatches: acknowledgementBatches(due.get(partitionKey(one))),
+      })),
+    }),
+  )
+}
+
+function byKey<P extends { readonly partitionIndex: number }>(
+  topics: readonly { readonly topicId: string; readonly partitions: readonly P[] }[],
+): Map<string, P> {
+  const results = new Map<string, P>()
+  for (const { topicId, partitions } of topics)
+    for (const one of partitions) results.set(partitionKey({ topicId, partition: one.partitionIndex }), one)
+  return results
+}
