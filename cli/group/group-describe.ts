@@ -105,6 +105,7 @@ export function describeCommand(context: Context): Command {
 
 async function describe(client: Client, groupId: string): Promise<Described> {
   const group = await getGroup(client, groupId)
+  if (group.kind === 'share') return describeQueue(client, group)
   const [listed] = await client.admin().listGroupOffsets([groupId])
   const committed = new Map(listed!.offsets.map((one) => [placeOf(one), one.offset]))
   const owners = new Map<string, GroupMember>()
@@ -129,6 +130,27 @@ async function describe(client: Client, groupId: string): Promise<Described> {
   })
   partitions.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
   return { group, partitions, totalLag: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0) }
+}
+
+/** A share group has start offsets instead of committed ones, and its partitions have no single owner. */
+async function describeQueue(client: Client, group: GroupDescription): Promise<Described> {
+  const [queue] = await client.admin().describeQueues([group.groupId])
+  const ranges = await findRanges(client, queue!.partitions, { timeoutMs: TELL_TIMEOUT_MS })
+  const partitions = queue!.partitions.map((one): PartitionRow => {
+    const { topic, partition, startOffset: committedOffset, depth: lag } = one
+    const { startOffset = null, endOffset = null } = ranges.get(placeOf(one)) ?? {}
+    return {
+      group: group.groupId,
+      topic,
+      partition,
+      committedOffset,
+      startOffset,
+      endOffset,
+      lag,
+      owner: null,
+    }
+  })
+  return { group, partitions, totalLag: queue!.depth ?? 0 }
 }
 
 async function showTable({ out }: Context, { group, partitions, totalLag }: Described): Promise<void> {

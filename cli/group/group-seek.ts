@@ -10,7 +10,15 @@ import { addConnectOptions, withClient, withTopic } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { findGroup, findRanges, getGroup, memberHost, memberName, placeOf } from './group-view.ts'
+import {
+  checkNotQueue,
+  findGroup,
+  findRanges,
+  getGroup,
+  memberHost,
+  memberName,
+  placeOf,
+} from './group-view.ts'
 import { counted, humanCount } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
@@ -129,6 +137,7 @@ async function seek(
   const isDry = options.dryRun === true
   const note = (text: string): Promise<void> => err.line(`${err.style('yellow', 'note:')} ${text}`)
   const group = options.create === true ? await findGroup(client, groupId) : await getGroup(client, groupId)
+  if (group !== null) checkNotQueue(group)
   const members = group?.members ?? []
   if (members.length > 0 && !isDry) throw inUse(groupId, members)
   const plan = (await findPartitions(client, groupId, target, options.topic ?? new Map())).map((one) =>

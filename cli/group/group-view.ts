@@ -45,6 +45,13 @@ export async function getGroup(client: Client, groupId: string): Promise<GroupDe
   return group!
 }
 
+/** @throws {CommandError} For a share group, which has no committed offsets. */
+export function checkNotQueue({ groupId, kind }: GroupDescription): void {
+  if (kind !== 'share') return
+  const message = `Cannot seek group ${JSON.stringify(groupId)}: it is a share group`
+  throw new CommandError(EXIT.usage, message, 'Use `millrace queue seek`')
+}
+
 /** Null if there is no such group. */
 export async function findGroup(client: Client, groupId: string): Promise<GroupDescription | null> {
   try {

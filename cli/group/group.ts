@@ -17,7 +17,7 @@ import type { Column } from '../terminal/output.ts'
 
 interface ListOptions extends OutputOptions {
   readonly state?: string
-  readonly kind?: 'classic' | 'consumer'
+  readonly kind?: 'classic' | 'consumer' | 'share'
 }
 
 interface DeleteOptions extends ConnectOptions {
@@ -58,7 +58,11 @@ function listCommand(context: Context): Command {
     .description('List the groups of the cluster with their state and protocol.')
     .addOption(new Option('--state <state>', 'only groups in this state').choices(STATES))
     .addOption(
-      new Option('--kind <protocol>', 'only groups of this protocol').choices(['classic', 'consumer']),
+      new Option('--kind <protocol>', 'only groups of this protocol').choices([
+        'classic',
+        'consumer',
+        'share',
+      ]),
     )
   addOutputOption(command)
   return addConnectOptions(command).action((options: ListOptions) =>
@@ -134,9 +138,11 @@ async function confirmDeletion(
 ): Promise<boolean> {
   const { err } = context
   if (!canAsk(context)) return true
-  const committed = await client.admin().listGroupOffsets(groups.map(({ groupId }) => groupId))
-  for (const [index, { groupId, members }] of groups.entries()) {
-    const count = counted(committed[index]!.offsets.length, 'committed offset')
+  const ids = groups.filter(({ kind }) => kind !== 'share').map(({ groupId }) => groupId)
+  const committed = await client.admin().listGroupOffsets(ids)
+  for (const { groupId, members } of groups) {
+    const offsets = committed.find((one) => one.groupId === groupId)?.offsets
+    const count = offsets === undefined ? 'a queue' : counted(offsets.length, 'committed offset')
     await err.line(`  ${err.style('bold', groupId)}  ${counted(members.length, 'member')}, ${count}`)
   }
   return confirm(context, `Delete ${counted(groups.length, 'group')} and all committed offsets?`)

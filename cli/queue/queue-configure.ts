@@ -1,0 +1,105 @@
+/** `millrace queue configure`: changes the settings of a queue. */
+import { Command, Option } from 'commander'
+import type { QueueSettings } from '../../src/index.ts'
+import { parseCount, parseDuration } from '../arguments.ts'
+import { addConnectOptions, findTopicMissing, withClient } from '../connect.ts'
+import type { ConnectOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import type { Column } from '../terminal/output.ts'
+import { printable } from '../terminal/terminal.ts'
+
+interface ConfigureOptions extends ConnectOptions {
+  readonly from?: 'beginning' | 'end'
+  readonly isolation?: QueueSettings['isolation']
+  readonly lockDuration?: number
+  readonly deliveryLimit?: number
+  readonly inFlightMax?: number
+  readonly retryBackoff?: number
+  readonly retryBackoffMax?: number
+  readonly delays?: boolean
+  /** False for `--no-dead-letter-topic`. */
+  readonly deadLetterTopic?: string | false
+}
+
+export const SETTING_COLUMNS: readonly Column<Partial<QueueSettings>>[] = (
+  [
+    ['from', 'Start of new partitions'],
+    ['isolation', 'Isolation'],
+    ['lockDurationMs', 'Lock duration'],
+    ['deliveryLimit', 'Delivery limit'],
+    ['inFlightMax', 'In flight per partition'],
+    ['retryBackoffMs', 'Retry backoff'],
+    ['retryBackoffMaxMs', 'Longest retry backoff'],
+    ['delays', 'Delays'],
+    ['deadLetterTopic', 'Dead-letter topic'],
+  ] as const
+).map(([name, title]) => ({
+  name,
+  title,
+  value: (settings) => (settings[name] === '' ? null : (settings[name] ?? null)),
+  ...(name.endsWith('Ms') ? { unit: 'ms' } : {}),
+}))
+
+export function configureCommand(context: Context): Command {
+  const command = new Command('configure')
+    .summary('set retries, delays and the dead-letter topic of a queue')
+    .description(
+      'Change settings of a queue, which need not exist yet. They apply to all of its workers, whichever client they use. ' +
+        'Other settings are unchanged.',
+    )
+    .argument('<group>', 'queue name')
+    .addOption(
+      new Option('--from <position>', 'where to start in partitions that it has not read').choices([
+        'beginning',
+        'end',
+      ]),
+    )
+    .addOption(
+      new Option('--isolation <level>', 'whether to deliver uncommitted records').choices([
+        'read_uncommitted',
+        'read_committed',
+      ]),
+    )
+    .option('--lock-duration <time>', 'how long a lock lasts without renewal, such as 30s', parseDuration)
+    .option('--delivery-limit <count>', 'deliveries of a record before it is dead-lettered', parseCount)
+    .option('--in-flight-max <count>', 'locked records per partition', parseCount)
+    .option('--retry-backoff <time>', 'delay before the first retry; it doubles each time', parseDuration)
+    .option('--retry-backoff-max <time>', 'longest delay before a retry', parseDuration)
+    .option('--delays', 'honour the header millrace-not-before')
+    .option('--no-delays', 'ignore that header')
+    .option('--dead-letter-topic <topic>', 'an existing topic for records that fail')
+    .option('--no-dead-letter-topic', 'drop records that fail')
+  return addConnectOptions(command).action((groupId: string, options: ConfigureOptions) => {
+    const { deadLetterTopic } = options
+    const change = {
+      from: options.from,
+      isolation: options.isolation,
+      lockDurationMs: options.lockDuration,
+      deliveryLimit: options.deliveryLimit,
+      inFlightMax: options.inFlightMax,
+      retryBackoffMs: options.retryBackoff,
+      retryBackoffMaxMs: options.retryBackoffMax,
+      delays: options.delays,
+      deadLetterTopic: deadLetterTopic === false ? null : deadLetterTopic,
+    }
+    if (Object.values(change).every((value) => value === undefined)) {
+      const advice =
+        'See `millrace queue configure --help`; `millrace queue describe` shows the current settings'
+      throw new CommandError(EXIT.usage, 'Cannot configure the queue: no setting was given', advice)
+    }
+    return withClient(context, options, async (client) => {
+      await client.admin().configureQueue(groupId, change)
+      await context.out.line(`Configured queue ${printable(groupId)}`)
+      if (
+        typeof deadLetterTopic === 'string' &&
+        deadLetterTopic !== '' &&
+        (await findTopicMissing(client, deadLetterTopic)) !== null
+      )
+        await context.err.note(
+          `Topic ${deadLetterTopic} does not exist; failed records stay in the queue until you create it`,
+        )
+    })
+  })
+}

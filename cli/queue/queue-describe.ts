@@ -1,0 +1,79 @@
+/** `millrace queue describe`: the partitions, workers and settings of queues. */
+import { Command } from 'commander'
+import type { GroupMember, QueueDescription, QueuePartition } from '../../src/index.ts'
+import type { OutputOptions } from '../cluster/broker.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { shortList } from '../group/group-describe.ts'
+import { memberHost } from '../group/group-view.ts'
+import { counted } from '../terminal/format.ts'
+import {
+  addOutputOption,
+  outputFormat,
+  printDescriptions,
+  printFields,
+  printRows,
+} from '../terminal/output.ts'
+import type { Column } from '../terminal/output.ts'
+import { printable } from '../terminal/terminal.ts'
+import { SETTING_COLUMNS } from './queue-configure.ts'
+import { COUNT_COLUMNS, getQueue, warnOfDeadLetterErrors } from './queue-view.ts'
+
+const PARTITION_COLUMNS: readonly Column<QueuePartition>[] = [
+  { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
+  { name: 'partition', title: 'PARTITION', value: ({ partition }) => partition, unit: 'id' },
+  { name: 'startOffset', title: 'START', value: ({ startOffset }) => startOffset },
+  ...COUNT_COLUMNS,
+  { name: 'deadLettered', title: 'DEAD-LETTERED', value: ({ deadLettered }) => deadLettered },
+]
+
+const COLUMNS: readonly Column<QueuePartition & { readonly groupId: string }>[] = [
+  { name: 'groupId', title: 'QUEUE', value: ({ groupId }) => groupId },
+  ...PARTITION_COLUMNS,
+]
+
+const WORKER_COLUMNS: readonly Column<GroupMember>[] = [
+  { name: 'clientId', title: 'WORKER', value: ({ clientId }) => clientId },
+  { name: 'host', title: 'HOST', value: memberHost },
+  { name: 'memberId', title: 'ID', value: ({ memberId }) => memberId },
+  { name: 'partitions', title: 'PARTITIONS', value: ({ assignment }) => shortList(assignment ?? []) },
+]
+
+export function describeCommand(context: Context): Command {
+  const command = new Command('describe')
+    .summary('show partitions, workers and settings of queues')
+    .description(
+      'Show the workers and settings of a queue. For each partition, show the START offset, before which every record is ' +
+        'finished, the counts of unfinished records, and how many were DEAD-LETTERED so far.',
+    )
+    .argument('<groups...>', 'queue names')
+  addOutputOption(command)
+  return addConnectOptions(command).action((groupIds: string[], options: OutputOptions) =>
+    withClient(context, options, async (client) => {
+      const queues: QueueDescription[] = []
+      for (const groupId of new Set(groupIds)) queues.push(await getQueue(client, groupId))
+      await printDescriptions(context.out, outputFormat(options.output, context.out), queues, {
+        toJson: (queue) => queue,
+        columns: COLUMNS,
+        rows: ({ groupId, partitions }) => partitions.map((partition) => ({ groupId, ...partition })),
+        showTable: (queue) => showTable(context, queue),
+      })
+      await warnOfDeadLetterErrors(context, queues)
+    }),
+  )
+}
+
+async function showTable({ out }: Context, queue: QueueDescription): Promise<void> {
+  const { groupId, state, members, deadLetters, partitions, settings } = queue
+  const facts = [state, counted(members.length, 'worker')]
+  if (deadLetters !== null) facts.push(counted(deadLetters, 'dead letter'))
+  await out.line(`${out.style('bold', printable(groupId))}  ${out.style('dim', facts.join(', '))}`)
+  await out.line()
+  await printRows(out, 'table', PARTITION_COLUMNS, partitions, 'The queue has not read a partition yet')
+  if (members.length > 0) {
+    await out.line()
+    await printRows(out, 'table', WORKER_COLUMNS, members)
+  }
+  await out.line()
+  await printFields(out, 'table', SETTING_COLUMNS, settings)
+}
