@@ -33,6 +33,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./group/group.ts')).groupCommand(context),
   },
   {
+    name: 'queue',
+    summary: 'inspect and configure work queues, and redrive dead letters',
+    load: async (context) => (await import('./queue/queue.ts')).queueCommand(context),
+  },
+  {
     name: 'transaction',
     summary: 'list, describe and abort transactions',
     load: async (context) => (await import('./transaction/transaction.ts')).transactionCommand(context),

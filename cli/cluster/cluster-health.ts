@@ -86,6 +86,10 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
         return undefined
       })
     : []
+  const queues = await admin.describeQueues(null, options).catch(async (error: unknown) => {
+    await context.err.note(`Cannot check the queues: ${describeError(error).message}`)
+    return undefined
+  })
   return {
     cluster,
     topics,
@@ -94,6 +98,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     reassignments,
     logDirs: logDirs.flat(),
     stuckTransactions,
+    queues,
   }
 }
 

@@ -9,11 +9,13 @@ import type {
   ClusterDescription,
   LogDirDescription,
   PartitionDescription,
+  QueueDescription,
   QuorumDescription,
   QuorumReplica,
   Reassignment,
   TopicDescription,
 } from '../../src/index.ts'
+import { findDeadLetterFailures } from '../queue/queue-health.ts'
 import { counted } from '../terminal/format.ts'
 import type { StuckTransaction } from '../transaction/stuck-transactions.ts'
 
@@ -30,6 +32,8 @@ export interface HealthFacts {
     Partial<Pick<LogDirDescription, 'partitions'>>)[]
   /** Absent if the brokers could not report them. */
   readonly stuckTransactions?: readonly StuckTransaction[] | undefined
+  /** Absent if the brokers could not report them. */
+  readonly queues?: readonly QueueDescription[] | undefined
 }
 
 export type HealthStatus = 'healthy' | 'degraded' | 'unavailable'
@@ -45,6 +49,7 @@ export type FindingName =
   | 'voter-silent'
   | 'stuck-transaction'
   | 'corrupt-segment'
+  | 'dead-letter-failure'
 
 export interface Finding {
   readonly status: Exclude<HealthStatus, 'healthy'>
@@ -101,6 +106,7 @@ export function judge(facts: HealthFacts): Health {
     ...down.map((broker) => brokerDown(broker, partitions)),
     ...(quorum === null ? [] : silentVoters(quorum)),
     ...stuckTransactions(facts, partitions),
+    ...findDeadLetterFailures(facts.queues ?? []),
     ...corruptSegments(facts, partitions),
   ]
   const status = findings.some((one) => one.status === 'unavailable')

@@ -16,6 +16,7 @@ import { Name } from '../ui/text.tsx'
 
 const SOURCES: Readonly<Record<ConfigSource, string>> = {
   topic: 'Topic',
+  group: 'Group',
   broker: 'Broker',
   'cluster-default': 'Cluster',
   static: 'Startup',
