@@ -58,7 +58,7 @@ program
       .choices(['disk', 'os', 'memory'])
       .default('disk'),
   )
-  .option('--only <text>', 'only cases whose names contain this', '')
+  .option('--only <text>', 'only cases whose names contain this; | separates alternatives', '')
   .option('--profile', 'record CPU profiles of broker and load generators; one repetition', false)
   .option(
     '--data-dir <path>',
@@ -89,7 +89,7 @@ program
     ).choices(['kafka', 'systems']),
   )
   .option('--baseline <path>', 'a built checkout of an earlier commit, for the kafka suite')
-  .option('--only <text>', 'only cases whose names contain this', '')
+  .option('--only <text>', 'only cases whose names contain this; | separates alternatives', '')
   .option(
     '--data-dir <path>',
     'where measured files go: this is the volume that is measured',

@@ -23,7 +23,7 @@ export interface RunOptions {
   readonly durability: Durability
   /** Where profiles go; null: none are recorded. */
   readonly profileDirectory: string | null
-  /** Only cases whose names contain this are run. */
+  /** Only cases whose names contain this are run; `|` separates alternatives. */
   readonly only: string
   /** Ends the run: what was opened is closed, and `runWorkload` throws the signal's reason. */
   readonly signal: AbortSignal
@@ -70,7 +70,7 @@ export async function runWorkload(workload: Workload, options: RunOptions): Prom
   try {
     const opening = workload.open({ isToy, durability, profileDirectory, directory, onClose })
     const cases = await Promise.race([opening, interrupted])
-    const chosen = cases.filter(({ name }) => name.includes(only))
+    const chosen = cases.filter(({ name }) => only.split('|').some((part) => name.includes(part)))
     return await runInTurn(workload, chosen, { ...options, directory }, interrupted)
   } finally {
     release()
