@@ -5,7 +5,7 @@ import { parseDuration } from '../arguments.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { CommandError } from '../errors.ts'
+import { CommandError, describeError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import type { PartitionRange } from '../offsets.ts'
 import { counted } from '../terminal/format.ts'
@@ -77,7 +77,9 @@ async function backUp(
   signal: AbortSignal,
 ): Promise<Manifest> {
   const selection = { ...options, timeoutMs: options.timeout ?? TIMEOUT_MS, signal }
-  const writer = await BackupWriter.create(directory)
+  const writer = await BackupWriter.create(directory).catch((error: unknown) => {
+    throw withDirectory(error, directory)
+  })
   try {
     const snapshot = await snapshotCluster(context, client, selection)
     const reader = new PartitionReader(client, selection.timeoutMs)
@@ -89,12 +91,21 @@ async function backUp(
   } catch (error) {
     // The first failure is the one to report. A restore rejects whatever is left.
     await writer.discard().catch(() => undefined)
-    if (!signal.aborted) throw error
+    if (!signal.aborted) throw withDirectory(error, directory)
     throw new CommandError(
       EXIT.interrupted,
       'Cannot finish the backup: it was interrupted, and its files were removed',
     )
   }
+}
+
+/** A system error, such as ENOSPC, does not say what was being written. */
+function withDirectory(error: unknown, directory: string): unknown {
+  if (!(error instanceof Error && 'syscall' in error)) return error
+  const { exitCode } = describeError(error)
+  return new CommandError(exitCode, `Cannot write a backup to ${directory}: ${error.message}`, null, {
+    cause: error,
+  })
 }
 
 async function saveTopics(

@@ -14,6 +14,7 @@ import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { PartitionReader } from '../../../cli/backup/partition-reader.ts'
+import { encodeRecords } from '../../../cli/backup/record-codec.ts'
 import { Consumer, Producer } from '../../../src/index.ts'
 import { startBroker } from '../../../src/testing.ts'
 import { runCommand } from '../../support/run-command.ts'
@@ -150,6 +151,19 @@ describe('A restore', () => {
     await fill('stamped', [{ value: 'x'.repeat(3_000_000) }], { configs }, { compression: 'gzip' })
     await roundTrip('stamped')
     expect(await overridesOf(target, 'stamped')).toEqual(configs)
+  })
+
+  it('reports a timestamp before 1970, which the producer cannot send', async () => {
+    await fill('ancient', numbered(1))
+    await backup('ancient')
+    const record = { offset: 0, timestamp: -5000, key: null, value: Buffer.from('x'), headers: [] }
+    const bytes = gzipSync(encodeRecords([record]))
+    writeFileSync(join(root, 'ancient/0-0.records.gz'), bytes)
+    forge(join(root, 'ancient'), ({ topics }) =>
+      Object.assign(topics[0].partitions[0], { fileBytes: bytes.length, sha256: sha256(bytes) }),
+    )
+    expect((await restore('ancient')).err).toContain('1 record without a timestamp')
+    expect(await committed(target, 'ancient')).toMatchObject([{ timestamp: -1, value: 'x' }])
   })
 
   it('suspends a retention limit that would delete restored records, unless told otherwise', async () => {
@@ -328,6 +342,7 @@ describe('A backup', () => {
     const files = readdirSync(join(root, 'all'))
     expect((await backup('all')).err).toContain('not empty')
     expect(readdirSync(join(root, 'all'))).toEqual(files)
+    expect((await backup('all/manifest.json', '')).err).toMatch(/Cannot write a backup to .*EEXIST/)
     expect(await backup('__consumer_offsets')).toMatchObject({ code: 2 })
     expect(await backup('missing')).toMatchObject({ code: 5 })
   })

@@ -2,16 +2,19 @@
 import { describe, expect, it } from 'vitest'
 import { judge } from '../../../cli/cluster/health.ts'
 import { LogError } from '../../../src/log/log-error.ts'
+import { MILLRACE_VERSION } from '../../../src/metadata/features.ts'
 import {
   bytesOf,
   LOG,
   logged,
   metric,
   nextPass,
+  SCRUB_SETTINGS,
   scrubWorld,
   segmentsOf,
   TOPIC,
 } from '../support/scrub-world.ts'
+import { SimCluster } from '../support/sim-cluster.ts'
 
 const RECORD_POSITION = 100
 const first = (host) => segmentsOf(host)[0]
@@ -138,6 +141,29 @@ describe('The scrub', () => {
     expect(await repair(copy)).toEqual({ kind: 'repaired', batchCount: 1 })
   })
 
+  it('D11 T6: aborted records stay hidden after a repair and a power cut', async () => {
+    const settings = { 'transaction.state.log.num.partitions': '1' }
+    const { cluster, send } = await scrubWorld({ count: 0, settings })
+    const client = cluster.client('transactions')
+    const producer = client.producer({ transactionalId: 'writer' })
+    for (const end of ['abort', 'commit']) {
+      const transaction = await cluster.run(producer.beginTransaction())
+      await cluster.run(transaction.send({ topic: TOPIC, value: end.padEnd(100) }))
+      await cluster.run(transaction[end]())
+    }
+    await cluster.pass(1000)
+    await send({ value: 'next segment'.padEnd(2000) })
+    const host = cluster.host(1)
+    const aborted = () => host.broker.view.partitions.lookupReplica(TOPIC, 0).log.aborted.overlapping(0, 5)
+    // The batch of the aborted record, and the abort marker.
+    host.node.disk.zero(first(host), 50, 150)
+    await repaired(cluster)
+    expect(aborted()).toMatchObject([{ firstOffset: 0, lastOffset: 1 }])
+    await cluster.restart(host, 'power cut')
+    expect(aborted()).toMatchObject([{ firstOffset: 0, lastOffset: 1 }])
+    expect(logged(cluster, 'partition.quarantined')).toEqual([])
+  })
+
   describe('of a compacted log', () => {
     /** Only broker 1 compacts, so the others keep the values that it has removed. */
     async function compactedWorld() {
@@ -187,6 +213,22 @@ describe('The scrub', () => {
       await cluster.pass(7000)
       expect(logged(cluster, 'scrub.replacing'), 'D11').not.toContain(host.name)
     })
+  })
+
+  it('sends no repair request to an older release', async () => {
+    const cluster = new SimCluster({ settings: SCRUB_SETTINGS })
+    cluster.host(2).features = new Map([[MILLRACE_VERSION, { min: 1, max: 1 }]])
+    await cluster.begun()
+    await cluster.createTopic(TOPIC)
+    await cluster.run(
+      cluster
+        .client('writer')
+        .producer()
+        .send({ topic: TOPIC, value: 'x'.repeat(100) }),
+    )
+    flip(cluster.host(1))
+    await cluster.run(() => logged(cluster, 'scrub.unrepaired').length > 0)
+    expect(cluster.said.filter(({ fields }) => fields['purpose'] === 'repair')).toEqual([])
   })
 
   it('keeps to its rate, and reads nothing when it is disabled', async () => {
