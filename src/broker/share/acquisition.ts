@@ -5,7 +5,8 @@
  * Invariant: every locked offset lies in a batch of `chunks`. A client acknowledges a locked offset that it cannot find as a
  * gap, which would drop the record.
  *
- * Data plane: batches are sent as they are stored. Records are decoded only to find not-before headers, once each.
+ * Data plane: batches are sent as they are stored, or trimmed if few of their records are locked. Records are decoded
+ * only to find not-before headers.
  */
 import { decodeUtf8 } from '../../bytes/utf8.ts'
 import type { DeliveryWindow } from '../../coordinator/share/delivery-window.ts'
@@ -24,6 +25,7 @@ import {
   producerIdAt,
   recordCountAt,
 } from '../../records/batch-header.ts'
+import { trimBatch } from '../../records/batch-trim.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { splitBatches } from '../../records/fetched-batches.ts'
 import { readRecords } from '../../records/record-reader.ts'
@@ -113,7 +115,7 @@ export class Acquisition {
 
   #lock(batch: Uint8Array, span: OffsetSpan): void {
     const { memberId, recordsMax, isLimitExact } = this.#request
-    const countBefore = this.#recordCount
+    const firstIndex = this.ranges.length
     for (const range of this.#window.ranges.within(span)) {
       if (range.state !== RecordState.AVAILABLE) continue
       const throttledCount = this.#throttledCount(range)
@@ -126,9 +128,11 @@ export class Acquisition {
       }
       if (this.#isThrottled) break
     }
-    if (this.#recordCount === countBefore) return
-    this.chunks.push(batch)
-    this.#bytes += batch.length
+    const first = this.ranges[firstIndex]
+    if (first === undefined) return
+    const chunk = trimBatch(batch, first.startOffset, this.ranges.at(-1)!.endOffset)
+    this.chunks.push(chunk)
+    this.#bytes += chunk.length
   }
 
   /**
