@@ -8,8 +8,12 @@ import { compare, notCompared } from '../../support/kafka-definitions.ts'
 import { withReason } from '../../support/programs.ts'
 
 describe.skipIf(notCompared !== null)(withReason('declared as in Kafka', notCompared), () => {
-  test.each(Object.entries(coordinatorRecordKinds))('%s', (_, { number, key, value }) => {
-    compare(key, number)
-    compare(value, number)
-  })
+  // Numbers from 1000 on are our own.
+  test.each(Object.entries(coordinatorRecordKinds).filter(([, { number }]) => number < 1000))(
+    '%s',
+    (_, { number, key, value }) => {
+      compare(key, number)
+      compare(value, number)
+    },
+  )
 })

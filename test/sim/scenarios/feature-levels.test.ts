@@ -60,6 +60,7 @@ describe('a new cluster', () => {
     const cluster = await startWithOld([])
     expect(await cluster.run(cluster.client('admin').admin().describeFeatures())).toEqual([
       { name: MILLRACE_VERSION, minLevel: 1, maxLevel: LATEST, finalizedLevel: LATEST },
+      { name: 'share.version', minLevel: 1, maxLevel: 1, finalizedLevel: 1 },
       { name: 'transaction.version', minLevel: 2, maxLevel: 2, finalizedLevel: 2 },
     ])
     expect(await votersLayouts(cluster)).toEqual(['kafka'])

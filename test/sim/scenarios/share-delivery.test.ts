@@ -43,7 +43,7 @@ describe('locks', () => {
     expect(await describeOffsets(cluster)).toMatchObject({ startOffset: 10, lag: 0, acquiredCount: 0 })
   })
 
-  it('keeps a renewed lock, unless the group forbids renewal', async () => {
+  it('Q2: keeps a renewed lock, unless the group forbids renewal', async () => {
     const { cluster, a, b } = await start(2)
     await a.fetch()
     await cluster.pass(LOCK_MS * 0.75)
@@ -176,7 +176,7 @@ describe('delays', () => {
     expect(delays).toEqual([1, 2, 3])
   })
 
-  it('holds a record until its not-before time, across a restart, and ignores a malformed time', async () => {
+  it('Q5: holds a record until its not-before time, across a restart, and ignores a malformed time', async () => {
     const { cluster, a } = await start(0, { configs: { 'share.not.before.enable': 'true' } })
     const dueMs = Math.floor(wallMs(cluster)) + 20_000
     const at = (time) => ({ value: 'compressible '.repeat(20), headers: { 'millrace-not-before': time } })

@@ -1,0 +1,60 @@
+/** Dead-lettering gives no client a way to write to a topic without the right, also through a forwarding broker. */
+import { expect, it } from 'vitest'
+import {
+  createTopics,
+  errorsOf,
+  EVERY_ACL,
+  fetchedBytes,
+  fetchFrom,
+  produce,
+  startSecured,
+} from './support.ts'
+
+const groupId = 'workers'
+const REJECT = 3
+
+function settingOf(name, value) {
+  return { resources: [{ resourceType: 32, resourceName: groupId, configs: [{ name, value }] }] }
+}
+
+it('needs WRITE on the dead-letter topic to name it, and to have records copied there', async () => {
+  const { cluster, admin, grant, connect, logged } = await startSecured()
+  const ids = await createTopics(admin, ['jobs', 'dead'])
+  await grant('alice', 'ALL GROUP workers', 'READ TOPIC jobs')
+  // Broker 2 forwards to broker 1, which leads both topics.
+  const alice = await connect('alice', 2, 'websocket')
+  const deadLetterSetting = settingOf('errors.deadletterqueue.topic.name', ' dead')
+  for (const api of ['IncrementalAlterConfigs', 'AlterConfigs'])
+    expect(errorsOf(await alice(api, deadLetterSetting))).toEqual(['TOPIC_AUTHORIZATION_FAILED'])
+  expect(errorsOf(await admin('IncrementalAlterConfigs', deadLetterSetting))).toEqual([])
+  expect(
+    errorsOf(await alice('IncrementalAlterConfigs', settingOf('share.auto.offset.reset', 'earliest'))),
+  ).toEqual([])
+  await produce(admin, ['jobs'])
+  await alice('FindCoordinator', { coordinatorKeys: [groupId] })
+  await cluster.pass(500)
+  const member = { groupId, memberId: 'a' }
+  expect(errorsOf(await alice('ShareGroupHeartbeat', { ...member, subscribedTopicNames: ['jobs'] }))).toEqual(
+    [],
+  )
+  const topics = (acknowledgementBatches) => [{ topicId: ids.jobs, partitions: [{ acknowledgementBatches }] }]
+  const limits = { maxRecords: 1, maxWaitMs: 1000, brokerId: 1 }
+  await alice('ShareFetch', { ...member, ...limits, shareSessionEpoch: 0, topics: topics([]) })
+  const rejection = topics([{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [REJECT] }])
+  expect(
+    errorsOf(await alice('ShareAcknowledge', { ...member, shareSessionEpoch: 1, topics: rejection })),
+  ).toEqual([])
+  await cluster.pass(1000)
+  expect(fetchedBytes(await fetchFrom(admin, ['dead']))).toBe(0)
+  expect(logged('share.dead_letter_failed')).toMatchObject([{ reason: expect.stringContaining('WRITE') }])
+
+  await grant('alice', 'WRITE TOPIC dead')
+  await cluster.pass(6000)
+  expect(fetchedBytes(await fetchFrom(admin, ['dead']))).toBeGreaterThan(0)
+
+  // The session has the partition although the request does not name it.
+  await admin('DeleteAcls', { filters: [{ ...EVERY_ACL, resourceNameFilter: 'jobs' }] })
+  await produce(admin, ['jobs'])
+  const revoked = await alice('ShareFetch', { ...member, ...limits, shareSessionEpoch: 2 })
+  expect([errorsOf(revoked), fetchedBytes(revoked)]).toEqual([['TOPIC_AUTHORIZATION_FAILED'], 0])
+})

@@ -1,0 +1,77 @@
+/** What the members of a share group saw, and the invariants Q1 to Q5 of docs/share-design.md over it. Times are the simulator's. */
+
+export interface Delivery {
+  readonly partition: number
+  readonly offset: number
+  readonly deliveryCount: number
+  readonly memberId: string
+  readonly requestedMs: number
+  readonly receivedMs: number
+  /** Until when the member could rely on its lock. */
+  lockedUntilMs: number
+  /** An acceptance was sent and not rejected. */
+  mayBeAccepted?: boolean
+  acceptanceConfirmedMs?: number
+  /** The confirmation came before the lock could expire, so it was this delivery that was accepted. */
+  wasAcceptedInTime?: boolean
+}
+
+export interface StoredRecord {
+  readonly partition: number
+  readonly offset: number
+  readonly value: string
+  readonly notBeforeMs: number
+}
+
+export interface ShareHistory {
+  readonly deliveries: readonly Delivery[]
+  readonly records: readonly StoredRecord[]
+  readonly deadLetters: readonly { readonly value: string; readonly headers: Record<string, string> }[]
+  /** A broker that shuts down closes its sessions, which ends their locks before the members know. */
+  readonly shutdowns: readonly (readonly [startMs: number, endMs: number])[]
+  readonly deliveryCountLimit: number
+}
+
+export function findViolations(history: ShareHistory): string[] {
+  const byRecord = new Map<string, Delivery[]>()
+  for (const delivery of history.deliveries) {
+    const name = `${delivery.partition}@${delivery.offset}`
+    byRecord.set(name, [...(byRecord.get(name) ?? []), delivery])
+  }
+  const copies = new Map(
+    history.deadLetters.map(({ value, headers }) => [
+      `${headers['__dlq.errors.partition']}@${headers['__dlq.errors.offset']}`,
+      value,
+    ]),
+  )
+  return history.records.flatMap((record) => {
+    const name = `${record.partition}@${record.offset}`
+    return [...check(history, record, byRecord.get(name) ?? [], copies.get(name))].map(
+      ([invariant, text]) => `${invariant}: record ${name} ${text}`,
+    )
+  })
+}
+
+function* check(history: ShareHistory, record: StoredRecord, deliveries: Delivery[], copy?: string) {
+  if (copy !== record.value && !deliveries.some((each) => each.mayBeAccepted))
+    yield ['Q1', 'was neither accepted nor dead-lettered']
+  for (const a of deliveries) {
+    if (a.deliveryCount > history.deliveryCountLimit) yield ['Q4', 'exceeded the delivery count limit']
+    if (a.receivedMs < record.notBeforeMs) yield ['Q5', 'was delivered before its time']
+    if (a.wasAcceptedInTime && copy !== undefined)
+      yield ['Q3', 'was dead-lettered after a confirmed acceptance']
+    const isExcused = history.shutdowns.some(([from, to]) => from < a.lockedUntilMs && a.requestedMs < to)
+    for (const b of deliveries) {
+      if (a === b) continue
+      const overlaps =
+        a.receivedMs <= b.receivedMs && b.receivedMs < Math.min(a.lockedUntilMs, b.lockedUntilMs)
+      if (overlaps && !isExcused)
+        yield ['Q2', `was locked by ${a.memberId} and ${b.memberId} at ${b.receivedMs}`]
+      const isLater =
+        b.requestedMs > a.acceptanceConfirmedMs || (a.wasAcceptedInTime && b.deliveryCount > a.deliveryCount)
+      if (isLater) yield ['Q3', `was delivered to ${b.memberId} after a confirmed acceptance`]
+      if (a.deliveryCount === b.deliveryCount)
+        yield ['Q4', `was delivered twice with count ${a.deliveryCount}`]
+    }
+  }
+}
