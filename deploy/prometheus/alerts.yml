@@ -131,6 +131,15 @@ groups:
           summary: 'Group {{ $labels.consumergroup }} has lag and has stopped committing'
           description: Check its consumers with millrace group describe, or delete the group if it is unused.
 
+      - alert: MillraceDeadLettersBlocked
+        expr: max by (job, consumergroup) (millrace_share_dead_letters_blocked{job=~"millrace.*"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Share group {{ $labels.consumergroup }} cannot write to its dead-letter topic'
+          description: The records are kept. Search the broker logs for share.dead_letter_failed.
+
       - alert: MillraceConsumerLagGrowing
         expr: |
           sum by (job, consumergroup) (kafka_consumergroup_lag{job=~"millrace.*"}) > 10000

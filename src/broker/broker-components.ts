@@ -180,7 +180,7 @@ export class BrokerComponents {
     this.scrapeSampler = new ScrapeSampler(env, {
       nodeId: config.nodeId,
       image: () => this.follower.image,
-      committedOffsets: () => this.groups.census().offsets,
+      committedOffsets: () => this.groups.positions(),
       channelTo: (nodeId) => peers!.offsets(nodeId),
       diskSpace: () => logs.space(),
     })

@@ -8,7 +8,7 @@ describe('apis', () => {
     expect(keys).toEqual([
       0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30,
       31, 32, 33, 35, 36, 37, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 55, 56, 57, 60, 61, 62, 63, 64, 65, 66,
-      67, 68, 69, 74, 75, 80, 81, 1000, 1001, 1002, 1003, 1005,
+      67, 68, 69, 74, 75, 76, 77, 78, 79, 80, 81, 90, 91, 92, 1000, 1001, 1002, 1003, 1004, 1005, 1006,
     ])
     for (const [name, api] of Object.entries(apis)) expect(api.name).toBe(name)
   })
@@ -38,7 +38,7 @@ describe('apis', () => {
   })
 
   test('X28: a number or version that nobody declared is found nowhere', () => {
-    for (const key of [-1, -32768, 4, 38, 76, 32767, 0.5, NaN]) expect(findApi(key) ?? null).toBeNull()
+    for (const key of [-1, -32768, 4, 38, 83, 32767, 0.5, NaN]) expect(findApi(key) ?? null).toBeNull()
     expect(isServed(0, 2)).toBe(false)
     expect(isServed(0, 3)).toBe(true)
     expect(isServed(1, 18)).toBe(true)

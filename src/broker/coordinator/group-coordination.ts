@@ -7,6 +7,7 @@ import { GroupShard } from '../../coordinator/groups/group-shard.ts'
 import type { CommittedPlace } from '../../coordinator/groups/offset-store.ts'
 import type { CoordinatorRecord } from '../../coordinator/records/coordinator-record.ts'
 import type { NoShard } from '../../coordinator/runtime.ts'
+import { NO_OFFSET } from '../../coordinator/share/stored-state.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
@@ -17,6 +18,7 @@ import { toGroupConfig } from '../config/group-settings.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import { Coordinators } from './coordinators.ts'
 import type { GroupCensus } from '../http/group-metrics.ts'
+import type { SharePlace } from '../http/share-metrics.ts'
 import { InternalTopic } from './internal-topic.ts'
 import { offsetsTopicSpec } from './offsets-topic.ts'
 
@@ -35,12 +37,14 @@ export interface GroupCoordinationParts {
 
 export class GroupCoordination {
   readonly #topic: InternalTopic
+  readonly #image: () => ClusterImage
   readonly #coordinators: Coordinators<CoordinatorRecord, GroupShard>
 
   constructor(
     ports: GroupCoordinationPorts,
     { config, image, partitions, controller }: GroupCoordinationParts,
   ) {
+    this.#image = image
     const groupConfig = toGroupConfig(config)
     const { clock, logger, random } = ports
     this.#topic = new InternalTopic({ logger, config, image, controller }, offsetsTopicSpec(config))
@@ -109,12 +113,37 @@ export class GroupCoordination {
       const [kind, state] = key.split(' ') as [string, string]
       return { kind, state, count }
     })
-    return { groups, loadingCount: this.#coordinators.loadingCount, offsets: this.#committed() }
+    return {
+      groups,
+      loadingCount: this.#coordinators.loadingCount,
+      offsets: this.#committed(),
+      shares: this.#shared(),
+    }
+  }
+
+  /** The partitions for which a group here has a lag, in the order in which metrics report them. */
+  *positions(): IterableIterator<CommittedPlace | SharePlace> {
+    yield* this.#committed()
+    yield* this.#shared()
   }
 
   /** Ends all shards: whoever waits is told to look for the coordinator again. */
   close(): void {
     this.#coordinators.close()
+  }
+
+  *#shared(): IterableIterator<SharePlace> {
+    const { topicsById } = this.#image()
+    for (const shard of this.#coordinators.shards()) {
+      for (const group of shard.shareGroups.all()) {
+        for (const state of group.states()) {
+          const { groupId, topicId, partition } = state.key
+          const topic = topicsById.get(topicId)?.name
+          if (topic !== undefined && state.head.nextOffset !== NO_OFFSET)
+            yield { groupId, topic, partition, state }
+        }
+      }
+    }
   }
 
   *#committed(): IterableIterator<CommittedPlace> {

@@ -12,6 +12,8 @@ import type { CommittedPlace } from '../../coordinator/groups/offset-store.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { labelsOf, NO_LABELS } from './metric-family.ts'
 import type { MetricFamily, MetricSample } from './metric-family.ts'
+import { shareFamilies } from './share-metrics.ts'
+import type { SharePlace } from './share-metrics.ts'
 
 /** The groups that this broker coordinates. */
 export interface GroupCensus {
@@ -20,6 +22,7 @@ export interface GroupCensus {
   readonly loadingCount: number
   /** Iterated once, at once. */
   readonly offsets: Iterable<CommittedPlace>
+  readonly shares?: Iterable<SharePlace>
 }
 
 /** Committed offsets that are told, each in up to two samples: an answer of some megabytes. */
@@ -33,7 +36,7 @@ export function isReported(groupId: string, reportedCount: number): boolean {
 }
 
 export function groupFamilies(
-  { groups, loadingCount, offsets }: GroupCensus,
+  { groups, loadingCount, offsets, shares = [] }: GroupCensus,
   findPartition: (topic: string, index: number) => Pick<Partition, 'highWatermark'> | null,
 ): MetricFamily[] {
   const committed: MetricSample[] = []
@@ -49,6 +52,11 @@ export function groupFamilies(
     const end = findPartition(topic, partition)?.highWatermark
     // A log that was cut ends before what was committed: nothing is left to read.
     if (end !== undefined) lags.push({ labels, value: Math.max(0, end - offset) })
+  }
+  const shared: SharePlace[] = []
+  for (const place of shares) {
+    if (isReported(place.groupId, committed.length + shared.length)) shared.push(place)
+    else hiddenCount++
   }
   const gauge = (name: string, help: string, samples: readonly MetricSample[]): MetricFamily => ({
     ...{ name, type: 'gauge', help, samples },
@@ -84,5 +92,6 @@ export function groupFamilies(
       'Committed offsets omitted because there are too many or the group id is too long.',
       [{ labels: NO_LABELS, value: hiddenCount }],
     ),
+    ...shareFamilies(shared, findPartition),
   ]
 }

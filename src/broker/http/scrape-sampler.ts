@@ -6,13 +6,13 @@
  * - A sample takes at most `SAMPLE_TIMEOUT_MS`. What has not arrived by then is missing, never stale.
  * - Concurrent scrapes share one sample, and a hung disk holds at most one thread.
  */
+import type { CommittedPlace } from '../../coordinator/groups/offset-store.ts'
 import type { Clock, Logger } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { MILLRACE_VERSION, VersionLevel } from '../../metadata/features.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { PeerChannel } from '../../rpc/peer-channel.ts'
 import { isReported } from './group-metrics.ts'
-import type { GroupCensus } from './group-metrics.ts'
 import type { DiskSpace } from './process-metrics.ts'
 
 /** Well below Prometheus' default scrape timeout of 10 s, so that one stalled broker does not hide the others. */
@@ -30,7 +30,7 @@ export interface ScrapeSample {
 export interface ScrapeSamplerOptions {
   readonly nodeId: number
   readonly image: () => ClusterImage
-  readonly committedOffsets: () => GroupCensus['offsets']
+  readonly committedOffsets: () => Iterable<Pick<CommittedPlace, 'groupId' | 'topic' | 'partition'>>
   readonly channelTo: (nodeId: number) => Pick<PeerChannel, 'call'>
   readonly diskSpace: () => Promise<DiskSpace>
 }

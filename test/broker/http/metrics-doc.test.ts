@@ -27,6 +27,10 @@ it('docs/metrics.md gives the type, labels and meaning of every metric', async (
     protocolType: 'test',
     protocols: [{ name: 'test', metadata: new Uint8Array(0) }],
   })
+  await cluster.call(cluster.host(1), 'AlterShareGroupOffsets', 0, {
+    groupId: 'workers',
+    topics: [{ topicName: 'orders', partitions: [{ partitionIndex: 0, startOffset: 0 }] }],
+  })
   const producer = cluster.client('writer').producer({ transactionalId: 'open' })
   const transaction = await cluster.run(producer.beginTransaction())
   await cluster.run(transaction.send({ topic: 'orders', value: 'a' }))

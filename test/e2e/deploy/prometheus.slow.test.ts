@@ -38,6 +38,7 @@ const CASES = {
     kafka_consumergroup_lag: ['5x40', '5x40'],
     kafka_consumergroup_current_offset: ['7x40', '7+1x40'],
   },
+  DeadLettersBlocked: { millrace_share_dead_letters_blocked: ['1x40', '0x40'] },
   ConsumerLagGrowing: { kafka_consumergroup_lag: ['20000+100x40', '20000-100x40'] },
   CertificateExpiring: { millrace_tls_certificate_expiry_timestamp_seconds: ['86400x40', '8640000x40'] },
   CertificateReloadFailed: { millrace_tls_reload_failed: ['1x40', '0x40'] },

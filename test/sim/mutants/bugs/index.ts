@@ -13,6 +13,7 @@ import { RAFT_BUGS } from './raft.ts'
 import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
 import { SCRUB_BUGS } from './scrub.ts'
+import { SHARE_GROUP_BUGS } from './share-groups.ts'
 import { TRANSACTION_CLIENT_BUGS } from './transaction-client.ts'
 import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
 
@@ -29,6 +30,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...CONTROLLER_BUGS,
   ...FAILOVER_BUGS,
   ...GROUP_BUGS,
+  ...SHARE_GROUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
   ...CLIENT_BUGS,
   ...TRANSACTION_CLIENT_BUGS,
