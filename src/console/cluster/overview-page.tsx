@@ -90,12 +90,7 @@ function Overview({ cluster, topics }: Props): ReactNode {
       )}
       <div className="columns">
         <TimeChart title="Records written per second" samples={usage?.recordRates ?? []} />
-        <TimeChart
-          title="Bytes written per second"
-          samples={usage?.byteRates ?? []}
-          format={formatBytes}
-          formatTick={formatBytes}
-        />
+        <TimeChart title="Bytes written per second" samples={usage?.byteRates ?? []} isBytes />
       </div>
       <ReplicaMap brokers={cluster.brokers} partitions={partitions} />
       <BrokersPanel cluster={cluster} partitions={partitions} />

@@ -17,8 +17,10 @@ export const REPLICA_LABELS: Readonly<Record<ReplicaState, string>> = {
   offline: 'Offline',
 }
 
+/** Internal topics come last. */
 export function partitionRows(topics: readonly TopicDescription[], usage: Usage | undefined): PartitionRow[] {
-  return topics.flatMap(({ name, partitions }) =>
+  const ordered = topics.toSorted((a, b) => Number(a.isInternal) - Number(b.isInternal))
+  return ordered.flatMap(({ name, partitions }) =>
     partitions.map((one) => ({ ...one, topic: name, usage: usage?.topics.get(name)?.[one.partition] })),
   )
 }

@@ -7,7 +7,8 @@ import type {
   QuorumDescription,
   TopicDescription,
 } from '../../browser.ts'
-import { READ, useSession } from '../session/session.ts'
+import { isDenied } from '../session/errors.ts'
+import { DENIED_POLL_MS, READ, useSession } from '../session/session.ts'
 import { sumOf } from '../ui/format.ts'
 import { nextUsage } from './usage.ts'
 import type { Usage } from './usage.ts'
@@ -50,6 +51,7 @@ export function useDisks(): ReadonlyMap<number, Disk> | undefined {
       .map(({ id }) => id) ?? []
   return useQuery({
     queryKey: ['disks', ids],
+    enabled: !useIsClusterHidden(),
     refetchInterval: DISK_POLL_MS,
     queryFn: async () => {
       const results = await Promise.allSettled(ids.map((id) => admin.describeLogDirs([id], READ)))
@@ -65,6 +67,7 @@ export function useUsage(
   topics: readonly TopicDescription[] | undefined,
 ): UseQueryResult<Usage> {
   const { admin, queries } = useSession()
+  const isHidden = useIsClusterHidden()
   const queryKey = ['usage', scope]
   return useQuery({
     queryKey,
@@ -76,13 +79,25 @@ export function useUsage(
           .filter(({ leader }) => leader !== null)
           .map(({ partition }) => ({ topic: name, partition })),
       )
-      const [[ranges, timeMs], replicas] = await Promise.all([
-        admin.listOffsetRanges(led, READ).then((found) => [found, Date.now()] as const),
-        admin.describeReplicas(topics!, READ),
-      ])
+      // In this order, a replica that reports no lag really had these offsets, even if its broker then dies.
+      const ranges = await admin.listOffsetRanges(led, READ)
+      const timeMs = Date.now()
+      const replicas = isHidden ? [] : await admin.describeReplicas(topics!, READ)
       return nextUsage(queries.getQueryData<Usage>(queryKey), { topics: topics!, ranges, replicas, timeMs })
     },
   })
+}
+
+/** Whether the user lacks DESCRIBE on the cluster, which sizes and lags need. Those calls report a denial as unknown values. */
+function useIsClusterHidden(): boolean {
+  const { admin } = useSession()
+  const { data } = useQuery({
+    queryKey: ['is-cluster-hidden'],
+    queryFn: () => admin.describeQuorum(READ).then(() => false, isDenied),
+    staleTime: DENIED_POLL_MS,
+    refetchInterval: DENIED_POLL_MS,
+  })
+  return data === true
 }
 
 function diskOf({ totalBytes, usableBytes, partitions }: LogDirDescription): Disk {

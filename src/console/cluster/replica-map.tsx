@@ -33,10 +33,6 @@ const MARKS: Readonly<Record<ReplicaState, string>> = {
 
 export function ReplicaMap({ brokers, partitions }: Props): ReactNode {
   const { ref, width } = useElementSize<HTMLDivElement>()
-  // Internal topics go last.
-  const ordered = partitions.toSorted(
-    (a, b) => Number(a.topic.startsWith('__')) - Number(b.topic.startsWith('__')),
-  )
   return (
     <Panel title="Replica map" aside={<Legend />}>
       <div ref={ref}>
@@ -44,7 +40,7 @@ export function ReplicaMap({ brokers, partitions }: Props): ReactNode {
           <Empty title="No partitions to show">Each replica appears here with its state and lag.</Empty>
         )}
         {partitions.length > 0 && width > 0 && (
-          <Bands key={brokers.length} brokers={brokers} bands={layOutBands(ordered, width - MARGIN_PX)} />
+          <Bands key={brokers.length} brokers={brokers} bands={layOutBands(partitions, width - MARGIN_PX)} />
         )}
       </div>
     </Panel>

@@ -3,6 +3,7 @@ import { QueryClient } from '@tanstack/react-query'
 import { createContext, useContext } from 'react'
 import { Client } from '../../browser.ts'
 import type { Admin, SaslOptions } from '../../browser.ts'
+import { isDenied } from './errors.ts'
 import type { Settings } from './settings.ts'
 
 export interface Session {
@@ -17,6 +18,8 @@ export interface Session {
 /** Reads give up early: the next poll repeats them, and a dead broker must not freeze the page. */
 export const READ = { timeoutMs: 4000 } as const
 const POLL_MS = 2000
+/** Brokers write each denial to their audit log. */
+export const DENIED_POLL_MS = 60_000
 const UNUSED_CACHE_MS = 60_000
 
 export const SessionContext = createContext<Session | null>(null)
@@ -35,7 +38,12 @@ export function openSession(settings: Settings, sasl?: SaslOptions): Session {
   const queries = new QueryClient({
     defaultOptions: {
       // The browser's offline flag says nothing about a broker on this machine.
-      queries: { networkMode: 'always', refetchInterval: POLL_MS, retry: false, gcTime: UNUSED_CACHE_MS },
+      queries: {
+        networkMode: 'always',
+        refetchInterval: ({ state }) => (isDenied(state.error) ? DENIED_POLL_MS : POLL_MS),
+        retry: false,
+        gcTime: UNUSED_CACHE_MS,
+      },
       mutations: { networkMode: 'always', gcTime: 0 },
     },
   })

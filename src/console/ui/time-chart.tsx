@@ -1,40 +1,36 @@
 /** A chart of one figure over time. Its heading shows the latest value, or the one under the pointer. */
 import { useComputedColorScheme } from '@mantine/core'
 import { useElementSize } from '@mantine/hooks'
-import { useEffect, useRef, useState } from 'react'
+import { useLayoutEffect, useRef, useState } from 'react'
 import type { ReactNode } from 'react'
 import uPlot from 'uplot'
-import { formatCompact, formatCount, formatTime } from './format.ts'
+import { formatBytes, formatCompact, formatCount, formatTime } from './format.ts'
 import type { Sample } from './history.ts'
 import { Panel } from './states.tsx'
 
 interface Props {
   readonly title: string
   readonly samples: readonly Sample[]
-  readonly format?: (value: number | null) => string
-  readonly formatTick?: (value: number) => string
+  readonly isBytes?: boolean
 }
 
 const HEIGHT = 150
 const SPAN_SECONDS_MIN = 30
+/** Steps that give round labels in KiB and MiB. */
+const BYTE_STEPS = Array.from({ length: 50 }, (_, exponent) => 2 ** exponent)
 const COLORS = {
   light: { line: '#1c6fd6', fill: '#1c6fd61f', grid: '#e9edf2', text: '#5f6b7c' },
   dark: { line: '#58a6ff', fill: '#58a6ff26', grid: '#232b38', text: '#929db0' },
 }
 
-export function TimeChart({
-  title,
-  samples,
-  format = formatCount,
-  formatTick = formatCompact,
-}: Props): ReactNode {
+export function TimeChart({ title, samples, isBytes = false }: Props): ReactNode {
   const { ref, width } = useElementSize<HTMLDivElement>()
   const target = useRef<HTMLDivElement>(null)
   const colors = COLORS[useComputedColorScheme()]
   const [plot, setPlot] = useState<uPlot | null>(null)
   const [pointedIndex, setPointedIndex] = useState<number | null>(null)
 
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (width === 0) return
     const axis: uPlot.Axis = {
       stroke: colors.text,
@@ -55,16 +51,22 @@ export function TimeChart({
       },
       axes: [
         { ...axis, size: 28, space: 90, values: (_plot, ticks) => ticks.map((tick) => clockOf(tick * 1000)) },
-        { ...axis, size: 62, values: (_plot, ticks) => ticks.map((tick) => formatTick(tick)) },
+        {
+          ...axis,
+          ...(isBytes && { incrs: BYTE_STEPS }),
+          size: 62,
+          space: 24,
+          values: (_plot, ticks) => ticks.map((tick) => (isBytes ? formatBytes : formatCompact)(tick)),
+        },
       ],
       series: [{}, { stroke: colors.line, fill: colors.fill, width: 2, points: { show: false } }],
     }
     const created = new uPlot(options, [[], []], target.current!)
     setPlot(created)
     return () => created.destroy()
-  }, [width, colors, formatTick])
+  }, [width, colors, isBytes])
 
-  useEffect(() => {
+  useLayoutEffect(() => {
     plot?.setData([samples.map(({ timeMs }) => timeMs / 1000), samples.map(({ value }) => value)])
   }, [plot, samples])
 
@@ -72,7 +74,7 @@ export function TimeChart({
   const aside = (
     <span className="chart-value">
       {pointed !== undefined && <span className="dimmed">{clockOf(pointed.timeMs)}</span>}
-      <strong>{format((pointed ?? samples.at(-1))?.value ?? null)}</strong>
+      <strong>{(isBytes ? formatBytes : formatCount)((pointed ?? samples.at(-1))?.value ?? null)}</strong>
     </span>
   )
   return (
