@@ -82,7 +82,12 @@ function Overview({ cluster, topics }: Props): ReactNode {
         </Stat>
       </div>
       {status !== 'Unknown' && findings.length > 0 && (
-        <Alert color={status === 'Degraded' ? 'yellow' : 'red'} icon={<TriangleAlert size={18} />} py="sm">
+        <Alert
+          color={status === 'Degraded' ? 'yellow' : 'red'}
+          icon={<TriangleAlert size={18} />}
+          py="sm"
+          className="wrapping"
+        >
           {findings.map(({ message }) => (
             <div key={message}>{visible(message)}</div>
           ))}

@@ -2,7 +2,7 @@
 import { useQuery } from '@tanstack/react-query'
 import { History, Trash2 } from 'lucide-react'
 import type { ReactNode } from 'react'
-import type { GroupDescription, GroupMember } from '../../browser.ts'
+import type { GroupDescription } from '../../browser.ts'
 import { READ, useSession } from '../session/session.ts'
 import { navigate } from '../shell/route.ts'
 import { Action, ConfirmForm } from '../ui/action.tsx'
@@ -16,6 +16,7 @@ import { Name, Stat, StateBadge } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
 import { partitionKey, readGroupPartitions } from './group-lag.ts'
 import type { GroupPartition } from './group-lag.ts'
+import { MembersTable } from './members-table.tsx'
 import { ResetForm } from './reset-form.tsx'
 
 interface GroupView {
@@ -23,16 +24,6 @@ interface GroupView {
   readonly partitions: readonly GroupPartition[]
   readonly lags: readonly Sample[]
 }
-
-const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
-  nameColumn('Client', ({ clientId }) => clientId),
-  nameColumn('Member', ({ instanceId, memberId }) => instanceId ?? memberId),
-  nameColumn('Host', ({ clientHost }) => clientHost.replace(/^\//, '')),
-  nameColumn('Assignment', ({ assignment }) =>
-    (assignment ?? []).map(({ topic, partition }) => `${topic}-${partition}`).join(', '),
-  ),
-  numberColumn('Partitions', ({ assignment }) => assignment?.length ?? null),
-]
 
 export function GroupPage({ groupId }: { readonly groupId: string }): ReactNode {
   const { admin, queries } = useSession()
@@ -108,12 +99,8 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
       </div>
       <TimeChart title="Lag over time" samples={lags} />
       <Panel title="Members">
-        <DataTable
-          label="Members"
-          rows={group.members}
-          columns={MEMBER_COLUMNS}
-          keyOf={({ memberId }) => memberId}
-          maxHeight="320px"
+        <MembersTable
+          members={group.members}
           empty={<Empty title="No members">Offsets can be reset while no consumer is running.</Empty>}
         />
       </Panel>

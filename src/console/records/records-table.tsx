@@ -1,7 +1,6 @@
 /** A list of records, of which one can be opened. */
-import { Button, Drawer, Group } from '@mantine/core'
+import { Button, Group } from '@mantine/core'
 import { Download } from 'lucide-react'
-import { useState } from 'react'
 import type { ReactNode } from 'react'
 import type { ConsumerRecord } from '../../browser.ts'
 import { DataTable } from '../ui/data-table.tsx'
@@ -9,7 +8,8 @@ import type { Column } from '../ui/data-table.tsx'
 import { formatBytes, formatTime } from '../ui/format.ts'
 import { download } from './download.ts'
 import { toJsonLine } from './payload.ts'
-import { Preview, RecordDetails } from './record-details.tsx'
+import { Preview } from './record-details.tsx'
+import { useRecordDrawer } from './record-drawer.tsx'
 
 interface Props {
   readonly records: readonly ConsumerRecord[]
@@ -19,12 +19,7 @@ interface Props {
 }
 
 export function RecordsTable({ records, summary, controls, empty }: Props): ReactNode {
-  const [opened, setOpened] = useState<ConsumerRecord | null>(null)
-  const [isOpen, setOpen] = useState(false)
-  const open = (record: ConsumerRecord): void => {
-    setOpened(record)
-    setOpen(true)
-  }
+  const [drawer, open] = useRecordDrawer()
   const save = (): void => {
     const ordered = records.toSorted((a, b) => a.partition - b.partition || a.offset - b.offset)
     download(`${records[0]!.topic}.ndjson`, ordered.map(toJsonLine))
@@ -55,14 +50,7 @@ export function RecordsTable({ records, summary, controls, empty }: Props): Reac
         empty={empty}
         onRowClick={open}
       />
-      <Drawer
-        opened={isOpen}
-        onClose={() => setOpen(false)}
-        size={720}
-        title={opened && `Partition ${opened.partition}, offset ${opened.offset}`}
-      >
-        {opened !== null && <RecordDetails record={opened} />}
-      </Drawer>
+      {drawer}
     </>
   )
 }

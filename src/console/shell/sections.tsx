@@ -1,5 +1,14 @@
 /** The console's sections: navigation, shortcut and pages of each. */
-import { ArrowLeftRight, Gauge, Grid3x3, KeyRound, Layers, ShieldCheck, Users } from 'lucide-react'
+import {
+  ArrowLeftRight,
+  Gauge,
+  Grid3x3,
+  KeyRound,
+  Layers,
+  ListChecks,
+  ShieldCheck,
+  Users,
+} from 'lucide-react'
 import type { LucideIcon } from 'lucide-react'
 import type { ReactNode } from 'react'
 import { BrokerPage } from '../cluster/broker-page.tsx'
@@ -7,6 +16,8 @@ import { OverviewPage } from '../cluster/overview-page.tsx'
 import { ReplicationPage } from '../cluster/replication-page.tsx'
 import { GroupPage } from '../groups/group-page.tsx'
 import { GroupsPage } from '../groups/groups-page.tsx'
+import { QueuePage } from '../queues/queue-page.tsx'
+import { QueuesPage } from '../queues/queues-page.tsx'
 import { AclsPage } from '../security/acls-page.tsx'
 import { UsersPage } from '../security/users-page.tsx'
 import { TopicPage } from '../topics/topic-page.tsx'
@@ -40,6 +51,13 @@ export const SECTIONS: readonly Section[] = [
     icon: Users,
     key: 'g',
     page: (name) => (name === '' ? <GroupsPage /> : <GroupPage groupId={name} />),
+  },
+  {
+    path: 'queues',
+    label: 'Queues',
+    icon: ListChecks,
+    key: 'q',
+    page: (name) => (name === '' ? <QueuesPage /> : <QueuePage groupId={name} />),
   },
   {
     path: 'transactions',

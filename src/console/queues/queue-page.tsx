@@ -1,0 +1,115 @@
+/** One queue: its depth over time, dead letters, partitions and workers. */
+import { useQuery } from '@tanstack/react-query'
+import { Redo2, Trash2 } from 'lucide-react'
+import type { ReactNode } from 'react'
+import type { QueueDescription, QueuePartition } from '../../browser.ts'
+import { partitionKey } from '../groups/group-lag.ts'
+import { MembersTable } from '../groups/members-table.tsx'
+import { READ, useSession } from '../session/session.ts'
+import { Action } from '../ui/action.tsx'
+import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
+import type { Column } from '../ui/data-table.tsx'
+import { formatCount } from '../ui/format.ts'
+import { withSample } from '../ui/history.ts'
+import type { Sample } from '../ui/history.ts'
+import { Empty, ErrorAlert, Loaded, Page, Panel } from '../ui/states.tsx'
+import { Stat, StateBadge } from '../ui/text.tsx'
+import { TimeChart } from '../ui/time-chart.tsx'
+import { DiscardForm, RedriveForm } from './dead-letter-forms.tsx'
+import { deadLetterProblem } from './dead-letter-problem.ts'
+import { DeadLettersPanel } from './dead-letters-panel.tsx'
+
+interface QueueView {
+  readonly queue: QueueDescription
+  readonly depths: readonly Sample[]
+}
+
+const COLUMNS: readonly Column<QueuePartition>[] = [
+  nameColumn('Topic', ({ topic }) => topic, 'topics'),
+  numberColumn('Partition', ({ partition }) => partition, String),
+  numberColumn('Start offset', ({ startOffset }) => startOffset),
+  numberColumn('Depth', ({ depth }) => depth),
+  numberColumn('In flight', ({ inFlight }) => inFlight),
+  numberColumn('Delayed', ({ delayed }) => delayed),
+  numberColumn('Dead-lettered', ({ deadLettered }) => deadLettered),
+]
+
+export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode {
+  const { admin, queries } = useSession()
+  const queryKey = ['queue', groupId]
+  const query = useQuery({
+    queryKey,
+    queryFn: async (): Promise<QueueView> => {
+      const queue = (await admin.describeQueues([groupId], READ))[0]!
+      return {
+        queue,
+        depths: withSample(queries.getQueryData<QueueView>(queryKey)?.depths, Date.now(), queue.depth),
+      }
+    },
+  })
+  const queue = query.data?.queue
+  const actions = (queue?.settings.deadLetterTopic ?? '') !== '' && (
+    <>
+      <Action label="Discard dead letters" icon={Trash2}>
+        <DiscardForm groupId={groupId} />
+      </Action>
+      <Action label="Redrive dead letters" icon={Redo2} look="primary">
+        <RedriveForm groupId={groupId} />
+      </Action>
+    </>
+  )
+  return (
+    <Page
+      title={groupId}
+      parent={{ path: 'queues', label: 'Queues' }}
+      badge={<StateBadge state={queue?.state ?? null} />}
+      actions={actions}
+    >
+      <Loaded query={query}>{(view) => <Details {...view} />}</Loaded>
+    </Page>
+  )
+}
+
+function Details({ queue, depths }: QueueView): ReactNode {
+  const problem = deadLetterProblem(queue)
+  return (
+    <>
+      <div className="stats">
+        <Stat label="Depth" detail="Unfinished records">
+          {formatCount(queue.depth)}
+        </Stat>
+        <Stat label="In flight" detail="Locked by workers">
+          {formatCount(queue.inFlight)}
+        </Stat>
+        <Stat label="Delayed" detail="Waiting for their time">
+          {formatCount(queue.delayed)}
+        </Stat>
+        <Stat label="Dead letters" detail="Not redriven or discarded">
+          {formatCount(queue.deadLetters)}
+        </Stat>
+        <Stat label="Workers" detail={`Coordinator: broker ${queue.coordinator}`}>
+          {queue.members.length}
+        </Stat>
+      </div>
+      {problem !== null && <ErrorAlert error={new Error(problem)} />}
+      <TimeChart title="Depth over time" samples={depths} />
+      <DeadLettersPanel queue={queue} />
+      <Panel title="Partitions">
+        <DataTable
+          label="Partitions"
+          rows={queue.partitions}
+          columns={COLUMNS}
+          keyOf={partitionKey}
+          maxHeight="400px"
+          empty={<Empty title="No partitions yet" />}
+        />
+      </Panel>
+      <Panel title="Workers">
+        <MembersTable
+          members={queue.members}
+          empty={<Empty title="No workers">Records wait in the queue until one joins.</Empty>}
+        />
+      </Panel>
+    </>
+  )
+}

@@ -1,0 +1,66 @@
+/** The list of queues (share groups). */
+import { useQuery } from '@tanstack/react-query'
+import type { ReactNode } from 'react'
+import type { QueueDescription } from '../../browser.ts'
+import { READ, useSession } from '../session/session.ts'
+import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
+import type { Column } from '../ui/data-table.tsx'
+import { FilterInput, useFilter } from '../ui/filter-input.tsx'
+import { Empty, Loaded, Page } from '../ui/states.tsx'
+import { StateBadge, Status } from '../ui/text.tsx'
+import { deadLetterProblem } from './dead-letter-problem.ts'
+
+const COLUMNS: readonly Column<QueueDescription>[] = [
+  nameColumn('Queue', ({ groupId }) => groupId, 'queues'),
+  {
+    title: 'State',
+    width: 'minmax(170px, 1fr)',
+    cell: (queue) =>
+      deadLetterProblem(queue) === null ? (
+        <StateBadge state={queue.state} />
+      ) : (
+        <Status tone="warn">Cannot dead-letter</Status>
+      ),
+  },
+  nameColumn('Topics', topicsOf),
+  numberColumn('Workers', ({ members }) => members.length),
+  numberColumn('Depth', ({ depth }) => depth),
+  numberColumn('In flight', ({ inFlight }) => inFlight),
+  numberColumn('Delayed', ({ delayed }) => delayed),
+  numberColumn('Dead letters', ({ deadLetters }) => deadLetters),
+]
+
+export function QueuesPage(): ReactNode {
+  const { admin } = useSession()
+  const query = useQuery({ queryKey: ['queues'], queryFn: () => admin.describeQueues(null, READ) })
+  const matches = useFilter()
+  return (
+    <Page title="Queues" actions={<FilterInput label="Filter queues or topics" />}>
+      <div className="panel">
+        <Loaded query={query}>
+          {(queues) => (
+            <DataTable
+              label="Queues"
+              rows={queues.filter((queue) => matches(queue.groupId, topicsOf(queue)))}
+              columns={COLUMNS}
+              keyOf={({ groupId }) => groupId}
+              empty={
+                queues.length > 0 ? (
+                  <Empty title="No queue matches the filter" />
+                ) : (
+                  <Empty title="No queues yet">
+                    A queue is a share group. It appears when its first worker joins.
+                  </Empty>
+                )
+              }
+            />
+          )}
+        </Loaded>
+      </div>
+    </Page>
+  )
+}
+
+function topicsOf({ partitions }: QueueDescription): string {
+  return [...new Set(partitions.map(({ topic }) => topic))].join(', ')
+}

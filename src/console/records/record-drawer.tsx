@@ -1,0 +1,18 @@
+/** The drawer in which a record opens. */
+import { Drawer } from '@mantine/core'
+import { useState } from 'react'
+import type { ReactNode } from 'react'
+import type { ConsumerRecord } from '../../browser.ts'
+import { RecordDetails } from './record-details.tsx'
+
+export function useRecordDrawer(): [drawer: ReactNode, open: (record: ConsumerRecord) => void] {
+  // The record stays while the drawer slides out.
+  const [{ record, isOpen }, setState] = useState({ record: null as ConsumerRecord | null, isOpen: false })
+  const title = record && `Partition ${record.partition}, offset ${record.offset}`
+  const drawer = (
+    <Drawer opened={isOpen} onClose={() => setState({ record, isOpen: false })} size={720} title={title}>
+      {record !== null && <RecordDetails key={title} record={record} />}
+    </Drawer>
+  )
+  return [drawer, (opened) => setState({ record: opened, isOpen: true })]
+}
