@@ -49,6 +49,8 @@ async function expectWorkingCommand(installed) {
   const bootstrap = await startInstalledBroker(installed)
   const { out } = await succeed(project, installed, '-b', `ws://${bootstrap}`, 'topic', 'create', 'events')
   expect(out).toMatch(/^events\t1\t1\t/)
+  for (const path of ['/', '/console/millrace-console.js'])
+    expect((await fetch(`http://${bootstrap}${path}`, { method: 'HEAD' })).status).toBe(200)
 }
 
 describe('a clone', () => {
@@ -63,12 +65,13 @@ describe('a clone', () => {
   it('rebuilds for npm start only if a source or an output changed', async () => {
     const start = () => succeed(clone, 'npm', 'start', '--', '--help')
     const library = join(clone, 'dist/lib/index.js')
-    const { mtimeMs } = statSync(library)
+    const outputs = [library, join(clone, 'dist/console/millrace-console.js')]
+    const times = outputs.map((path) => statSync(path).mtimeMs)
     await start()
-    expect(statSync(library).mtimeMs).toBe(mtimeMs)
-    rmSync(library)
+    expect(outputs.map((path) => statSync(path).mtimeMs)).toEqual(times)
+    for (const path of outputs) rmSync(path)
     await start()
-    expect(existsSync(library)).toBe(true)
+    expect(outputs.filter((path) => !existsSync(path))).toEqual([])
     appendFileSync(join(clone, 'cli/main.ts'), "console.log('edited source')\n")
     expect((await start()).out).toContain('edited source')
   })

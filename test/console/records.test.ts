@@ -1,0 +1,99 @@
+/** The console's record readers, against a broker. */
+import { expect, it, onTestFinished } from 'vitest'
+import { KEPT_BYTES_MAX } from '../../src/console/records/kept-records.ts'
+import { locate, PAGE_RECORDS_MAX, readPage } from '../../src/console/records/record-page.ts'
+import { Tail, TAIL_RECORDS_MAX } from '../../src/console/records/tail.ts'
+import { Prng } from '../../src/env/sim/prng.ts'
+import { Client } from '../../src/index.ts'
+import { startBroker } from '../../src/testing.ts'
+
+const SEED = process.env.SEED ?? 'console'
+const PATIENCE = { timeout: 60_000 }
+
+async function setUp(filter = '') {
+  const broker = await startBroker()
+  const client = new Client({ bootstrap: broker.url })
+  onTestFinished(async () => {
+    await client.close()
+    await broker.close()
+  })
+  await client.admin().createTopics([{ name: 't', partitions: 3, configs: { 'retention.ms': -1 } }])
+  return { client, selection: { topic: 't', partitions: [0, 1, 2], filter, isolation: 'read_uncommitted' } }
+}
+
+async function readAllPages(client, selection) {
+  const { signal } = new AbortController()
+  const pages = []
+  let { positions } = await locate(client, selection, { offset: 0 }, signal)
+  while (positions.length > 0) {
+    const page = await readPage(client, selection, positions, { signal, onRead: () => undefined })
+    pages.push(page.records)
+    positions = page.next
+  }
+  return pages
+}
+
+it.each(['', '7'])(
+  `pages show every record that matches %j once, whatever the timestamps (SEED=${SEED})`,
+  async (filter) => {
+    const { client, selection } = await setUp(filter)
+    const random = new Prng(SEED, 'pages')
+    const sent = Array.from({ length: 1500 }, (_, index) => ({
+      topic: 't',
+      partition: random.below(3),
+      value: String(index),
+      timestamp: index + random.below(300),
+    }))
+    await client.producer({ batchBytesMax: 1024 }).sendAll(sent)
+    const pages = await readAllPages(client, selection)
+    expect(pages.slice(0, -1).map((page) => page.length)).toEqual(pages.slice(1).map(() => PAGE_RECORDS_MAX))
+    for (const partition of selection.partitions) {
+      const shown = pages.flat().filter((record) => record.partition === partition)
+      const expected = sent.filter(
+        (record) => record.partition === partition && record.value.includes(filter),
+      )
+      expect(shown.map(({ value }) => String(Buffer.from(value)))).toEqual(expected.map(({ value }) => value))
+    }
+  },
+)
+
+it('pages merge partitions by time and end at the byte limit', async () => {
+  const { client, selection } = await setUp()
+  const value = new Uint8Array(KEPT_BYTES_MAX / 20)
+  const times = Array.from({ length: 24 }, (_, index) => index)
+  await client
+    .producer()
+    .sendAll(times.map((timestamp) => ({ topic: 't', partition: timestamp % 3, value, timestamp })))
+  const pages = await readAllPages(client, selection)
+  expect(pages.map((page) => page.map(({ timestamp }) => timestamp))).toEqual([
+    times.slice(0, 19),
+    times.slice(19),
+  ])
+})
+
+it('a tail keeps copies of the newest records, and misses none during a pause', async () => {
+  const { client, selection } = await setUp()
+  const tail = new Tail(client, selection)
+  const send = (count) =>
+    client
+      .producer()
+      .sendAll(
+        Array.from({ length: count }, () => ({ topic: 't', partition: 0, value: 'abc', timestamp: 1 })),
+      )
+  const runUntil = async (readCount) => {
+    const stop = new AbortController()
+    const running = tail.run(stop.signal)
+    await expect.poll(() => tail.take().readCount, PATIENCE).toBe(readCount)
+    stop.abort()
+    await expect(running).rejects.toMatchObject({ code: 'CLIENT_ABORTED' })
+  }
+  await send(10)
+  await runUntil(10)
+  await send(3000)
+  await runUntil(3010)
+  const { records } = tail.take()
+  expect(records.map(({ offset }) => offset)).toEqual(
+    Array.from({ length: TAIL_RECORDS_MAX }, (_, index) => 3009 - index),
+  )
+  expect(records[0].value.buffer.byteLength).toBe(3)
+})

@@ -1,0 +1,283 @@
+/** The console in Chromium, on an open cluster of three processes. */
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { parseJsonRecord } from '../../../cli/records/input-json.ts'
+import { Client, RejectError } from '../../../src/index.ts'
+import { ClusterProcesses } from '../../support/cluster-processes.ts'
+import { inSync } from '../../support/every-broker.ts'
+import { skipUnless } from '../../support/programs.ts'
+import { temporaryDirectory } from '../../support/temp-directory.ts'
+import {
+  button,
+  downloadFrom,
+  eventually,
+  go,
+  openAction,
+  program,
+  rows,
+  stat,
+  STEADY_SETTINGS,
+  submit,
+  useBrowser,
+} from './support.ts'
+
+const MARKUP = '<img src=x onerror=alert(1)></script><script>alert(2)</script>'
+
+skipUnless(program)('the console on an open cluster', () => {
+  const openPage = useBrowser()
+  let cluster, client, admin, producer
+  const open = (path, nodeId = 1) => openPage(`http://${cluster.bootstrap[nodeId - 1]}/#/${path}`)
+  const values = async (page) => (await rows(page, 'Records')).map((cells) => cells[4])
+  const createTopic = async (name, configs = {}) => {
+    await admin.createTopics([{ name, partitions: 1, configs }])
+    await inSync(cluster.bootstrap, name)
+  }
+
+  beforeAll(async () => {
+    // No origin is listed: the console's own must be enough, at every broker.
+    const settings = { ...STEADY_SETTINGS, 'broker.session.timeout.ms': '4000', 'websocket.origins': '' }
+    cluster = await ClusterProcesses.start({ directory: temporaryDirectory('console'), settings })
+    client = new Client({ bootstrap: cluster.bootstrap })
+    admin = client.admin()
+    producer = client.producer()
+  })
+
+  afterAll(async () => {
+    await client?.close()
+    await cluster?.kill()
+  })
+
+  it('creates, configures, extends and deletes a topic', async () => {
+    const page = await open('topics', 2)
+    await page.getByText('No topics yet').waitFor()
+    const create = await openAction(page, 'Create topic')
+    await create.getByLabel('Name').fill('not valid')
+    await button(create, 'Create').click()
+    await create.getByText('INVALID_TOPIC_EXCEPTION').waitFor()
+    await create.getByLabel('Name').fill('made')
+    await create.getByLabel('Partitions').fill('2')
+    await submit(create, 'Create')
+
+    await page.getByRole('link', { name: 'Settings' }).click()
+    await page.getByLabel('Filter settings').fill('retention.ms')
+    const edit = await openAction(page, 'Edit retention.ms')
+    await edit.getByLabel('Value').fill('7200000')
+    await submit(edit, 'Save')
+    const retention = async () =>
+      (await admin.describeConfigs([{ type: 'topic', name: 'made' }], { keys: ['retention.ms'] }))[0]
+        .configs[0].value
+    await eventually(retention).toBe('7200000')
+
+    const add = await openAction(page, 'Add partitions')
+    await add.getByLabel('New total').fill('5')
+    await submit(add, 'Add')
+    await eventually(() => stat(page, 'Partitions')).toBe('5')
+
+    const remove = await openAction(page, 'Delete topic')
+    await remove.getByRole('textbox').fill('mad')
+    expect(await button(remove, 'Delete').isDisabled()).toBe(true)
+    await remove.getByRole('textbox').fill('made')
+    await submit(remove, 'Delete')
+    await eventually(() => admin.listTopics()).toEqual([])
+    await go(page, 'topics/made')
+    await page.getByText('Not found', { exact: true }).waitFor()
+  })
+
+  it('tails, produces, seeks, filters and downloads records', async () => {
+    await createTopic('events')
+    const time = Date.UTC(2024, 0, 1)
+    for (const [index, compression] of ['none', 'gzip', 'snappy', 'lz4', 'zstd'].entries())
+      await client
+        .producer({ compression })
+        .send({ topic: 'events', value: compression.repeat(30), timestamp: time + index * 1000 })
+    const page = await open('topics/events')
+    const starts = async () => (await values(page)).map((value) => value.slice(0, 3))
+    await eventually(starts).toEqual(['zst', 'lz4', 'sna', 'gzi', 'non'])
+
+    const produce = await openAction(page, 'Produce record')
+    await produce.getByLabel('Key', { exact: true }).fill('ff 00')
+    await produce.getByLabel('Key format').selectOption('hex')
+    await produce.getByLabel('Value', { exact: true }).fill('{"id":12345678901234567890}')
+    await button(produce, 'Add header').click()
+    await produce.getByLabel('Header name').fill('source')
+    await produce.getByLabel('Header value').fill('form')
+    await submit(produce, 'Produce')
+    await button(page, 'Open offset 5 of partition 0').click()
+    const value = page.getByRole('region', { name: 'Value' })
+    expect(await value.locator('pre').textContent()).toBe('{\n  "id": 12345678901234567890\n}')
+    await value.getByText('Hex').click()
+    expect(await value.locator('pre').textContent()).toMatch(/^000000 {2}7b 22 69 64/)
+    await eventually(() => rows(page, 'Headers')).toEqual([['source', 'form']])
+    expect([...(await downloadFrom(page, button(page, 'Download the key')))]).toEqual([0xff, 0])
+    await page.keyboard.press('Escape')
+
+    await page.getByRole('radiogroup', { name: 'Start from' }).getByText('Offset').click()
+    await page.getByLabel('Start offset').fill('4')
+    await eventually(starts).toEqual(['zst', '{"i'])
+    await go(page, `topics/events/records?from=time&at=${new Date(time + 2500).toISOString()}`)
+    await eventually(starts).toEqual(['lz4', 'zst', '{"i'])
+    await page.getByLabel('Filter keys').fill('FORM')
+    await eventually(starts).toEqual(['{"i'])
+    await page.reload()
+    await eventually(starts).toEqual(['{"i'])
+    const saved = parseJsonRecord(await downloadFrom(page, button(page, 'Download')))
+    expect([[...saved.key], String(saved.value), String(saved.headers)]).toEqual([
+      [0xff, 0],
+      '{"id":12345678901234567890}',
+      'source,form',
+    ])
+    await go(page, 'topics/events/records?from=offset&at=-1')
+    await page.getByText('Cannot use "-1" as the offset').waitFor()
+  })
+
+  it('shows hostile records and names as text', async () => {
+    await createTopic('hostile', { 'message.timestamp.after.max.ms': '9223372036854775807' })
+    await producer.sendAll([
+      {
+        topic: 'hostile',
+        key: MARKUP,
+        value: JSON.stringify({ [MARKUP]: MARKUP }),
+        headers: { [MARKUP]: MARKUP },
+      },
+      { topic: 'hostile', value: 'a\u202eb\u001b[2J', timestamp: 9e15 },
+      { topic: 'hostile', value: null },
+    ])
+    await producer.send({ topic: 'hostile', value: '['.repeat(200_000) + ']'.repeat(200_000) })
+    const group = `${MARKUP}/../?#%`
+    await admin.alterGroupOffsets(group, [{ topic: 'hostile', partition: 0, offset: 1 }])
+    const page = await open('topics/hostile/records?from=oldest')
+    await eventually(async () => (await values(page)).slice(1, 3)).toEqual(['a\\u202eb\\u001b[2J', 'null'])
+    await button(page, 'Open offset 0 of partition 0').click()
+    expect(await page.getByRole('region', { name: 'Key' }).locator('pre').textContent()).toBe(MARKUP)
+    await eventually(() => rows(page, 'Headers')).toEqual([[MARKUP, MARKUP]])
+    expect(await page.locator('body img[src=x], body script').count()).toBe(0)
+    await page.keyboard.press('Escape')
+    await button(page, 'Open offset 3 of partition 0').click()
+    await page.getByText('Only the first 64 KiB are shown').waitFor()
+
+    await go(page, 'groups')
+    await page.getByRole('link', { name: group }).click()
+    await eventually(() => stat(page, 'Lag')).toBe('3')
+    expect(await page.getByRole('heading', { level: 1 }).textContent()).toBe(group)
+    const inject = () => page.evaluate((html) => (document.body.innerHTML = html), '<b></b>')
+    page.removeAllListeners('console') // The browser logs the violation that follows.
+    await expect(inject()).rejects.toThrow('TrustedHTML')
+  })
+
+  it('shows members, and resets offsets only as previewed and without members', async () => {
+    await createTopic('jobs')
+    await producer.sendAll(Array.from({ length: 10 }, () => ({ topic: 'jobs', value: 'job' })))
+    await admin.alterGroupOffsets('workers', [{ topic: 'jobs', partition: 0, offset: 10 }])
+    const member = client.consumer({ group: 'workers', topics: ['jobs'] })
+    const running = member.run(() => undefined)
+    const page = await open('groups/workers')
+    await eventually(async () => (await rows(page, 'Members'))[0]?.[3]).toBe('jobs-0')
+    const reset = await openAction(page, 'Reset offsets')
+    await reset.getByLabel('Reset to').selectOption('shift')
+    await reset.getByLabel('Shift by').fill('-4')
+    await eventually(() => rows(page, 'Preview')).toEqual([['jobs', '0', '10', '6', '-4', '4']])
+    expect(await button(reset, 'Reset').isDisabled()).toBe(true)
+    await member.close()
+    await running
+    await submit(reset, 'Reset')
+    expect((await admin.listGroupOffsets(['workers']))[0].offsets).toMatchObject([{ offset: 6 }])
+    await eventually(() =>
+      page.getByRole('region', { name: 'Lag over time' }).locator('strong').textContent(),
+    ).toBe('4')
+  })
+
+  it('aborts an open transaction', async () => {
+    await createTopic('ledger')
+    const transaction = await client
+      .producer({ transactionalId: MARKUP, transactionTimeoutMs: 600_000 })
+      .beginTransaction()
+    await transaction.send({ topic: 'ledger', value: 'entry' })
+    const page = await open('transactions')
+    await submit(await openAction(page, `Abort ${MARKUP}`), 'Abort')
+    await expect(transaction.commit()).rejects.toThrow(/fenced|epoch/i)
+  })
+
+  it('shows the depth, locked records and dead letters of a queue, and redrives them', async () => {
+    await createTopic('mail')
+    await createTopic('mail.dead')
+    await admin.alterQueueOffsets('mailer', [{ topic: 'mail', partition: 0, offset: 0 }])
+    await admin.configureQueue('mailer', { deadLetterTopic: 'mail.dead' })
+    await eventually(async () => (await admin.describeQueues(['mailer']))[0].deadLetters).toBe(0)
+    await producer.sendAll([MARKUP, 'slow'].map((value) => ({ topic: 'mail', value })))
+    const seen = []
+    let finish
+    const finished = new Promise((resolve) => (finish = resolve))
+    const worker = client.queue({ group: 'mailer', topics: ['mail'] })
+    const handle = async ({ value, offset }) => {
+      seen.push(String(value))
+      if (offset === 0) throw new RejectError('bounced')
+      if (offset === 1) await finished
+    }
+    const running = worker.run(handle, { concurrency: 2 })
+    onTestFinished(async () => {
+      finish()
+      await worker.close()
+      await running
+    })
+    const page = await open('queues')
+    await eventually(() => rows(page, 'Queues')).toEqual([
+      ['mailer', 'Stable', 'mail', '1', '1', '1', '0', '1'],
+    ])
+    await page.getByRole('link', { name: 'mailer' }).click()
+    await eventually(async () =>
+      (await rows(page, 'Dead letters')).map((cells) => [cells[1], cells[4]]),
+    ).toEqual([['mail-0 at 0', MARKUP]])
+    await submit(await openAction(page, 'Redrive dead letters'), 'Redrive')
+    await eventually(() => seen).toEqual([MARKUP, 'slow', MARKUP])
+    await page.getByText('No dead letters').waitFor()
+  })
+
+  it('works by keyboard, and remembers the theme', async () => {
+    await admin.createTopics([{ name: 'keys-1' }, { name: 'keys-2' }])
+    const page = await open('acls')
+    await page.getByText('Authorization is off').waitFor()
+    await page.keyboard.type('gt')
+    await page.getByRole('link', { name: 'keys-2' }).waitFor()
+    await page.keyboard.type('/keys-')
+    await eventually(async () => (await rows(page, 'Topics')).map(([name]) => name)).toEqual([
+      'keys-1',
+      'keys-2',
+    ])
+    await page.getByRole('link', { name: 'keys-1' }).press('ArrowDown')
+    await page.keyboard.press('Enter')
+    await page.getByRole('heading', { name: 'keys-2' }).waitFor()
+
+    const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor)
+    const light = await background()
+    await button(page, 'Use the dark theme').click()
+    await page.reload()
+    await button(page, 'Use the light theme').waitFor()
+    await eventually(background).not.toBe(light)
+  })
+
+  // Last, because it kills the brokers.
+  it('follows the death of the broker that served it, and reconnects after an outage', async () => {
+    await admin.createTopics([{ name: 'aaa', assignments: [[3, 1, 2]] }])
+    const page = await open('', 3)
+    const replica = (brokerId) =>
+      page.locator(`[title^="aaa-0 on broker ${brokerId}:"]`).getAttribute('title')
+    await eventually(() => replica(3)).toBe('aaa-0 on broker 3: leader, lag 0')
+    await eventually(() => stat(page, 'Health')).toBe('Healthy')
+    await eventually(async () =>
+      (await rows(page, 'Metadata quorum')).map((cells) => cells[2]).sort(),
+    ).toEqual(['Leader', 'Voter', 'Voter'])
+
+    await cluster.broker(3).kill()
+    await producer.sendAll(Array.from({ length: 25 }, () => ({ topic: 'aaa', value: 'x' })))
+    await eventually(() => replica(3)).toBe('aaa-0 on broker 3: offline, lag about 25')
+    await eventually(async () => [await replica(1), await replica(2)].join()).toContain('leader')
+    await eventually(() => stat(page, 'Health')).toBe('Degraded')
+    await eventually(() => stat(page, 'Brokers up')).toBe('2 of 3')
+
+    await Promise.all([1, 2].map((nodeId) => cluster.broker(nodeId).kill()))
+    await page.getByText('Cannot reach the cluster', { exact: true }).waitFor()
+    expect(await stat(page, 'Health')).toBe('Unknown')
+    await Promise.all(cluster.nodeIds.map((nodeId) => cluster.broker(nodeId).restart()))
+    await eventually(() => stat(page, 'Health')).toBe('Healthy')
+    await eventually(() => replica(3)).toMatch(/(in sync|leader), lag 0$/)
+  })
+})
