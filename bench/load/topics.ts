@@ -22,6 +22,8 @@ export interface TopicSpec {
 
 /** Replicas that are not in sync after this long, in ms, never will be. */
 const IN_SYNC_MS_MAX = 60_000
+/** Creating or deleting a thousand partitions can outlast the client's default timeout. */
+const CHANGE_MS_MAX = 120_000
 const POLL_MS = 20
 
 export async function createTopic(client: Client, spec: TopicSpec): Promise<void> {
@@ -31,12 +33,12 @@ export async function createTopic(client: Client, spec: TopicSpec): Promise<void
     spec.assignments === undefined
       ? { partitions, replicationFactor: replicas }
       : { assignments: spec.assignments }
-  await client.admin().createTopics([{ name: topic, ...layout, configs }])
+  await client.admin().createTopics([{ name: topic, ...layout, configs }], { timeoutMs: CHANGE_MS_MAX })
   if (replicas > 1) await awaitInSync(client, spec)
 }
 
 export async function deleteTopic(client: Client, topic: string): Promise<void> {
-  await client.admin().deleteTopics([topic])
+  await client.admin().deleteTopics([topic], { timeoutMs: CHANGE_MS_MAX })
 }
 
 /** Resolves when every replica of every partition is in sync. @throws {Error} If that takes too long. */

@@ -40,9 +40,9 @@ export function versusKafka({ packages, wanted, baseline, onAbsent }: VersusOpti
         ...throughputCases(arena),
         ...latencyCases(arena),
         ...(await readCases(arena, isWanted(rabbitmq, wanted), onAbsent)),
-        ...manyPartitionCases(arena),
         ...mixedCases(arena),
         ...burstCases(arena),
+        ...manyPartitionCases(arena),
       ]
     },
   }

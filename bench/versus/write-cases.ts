@@ -27,6 +27,8 @@ interface WritePlan {
   readonly isWebSocket?: true
   /** Touches and frees memory just before the measurement (`warm-memory.ts`). */
   readonly isPretouched?: true
+  /** All repetitions write to one topic. */
+  readonly keepsTopic?: true
   /** Another process reads a backlog of this many records of the same topic meanwhile. */
   readonly backlogRecords?: number
 }
@@ -109,7 +111,7 @@ export function latencyCases(arena: Arena): Case[] {
   ]
 }
 
-/** Creating and deleting these topics takes longer than the measurement, and disturbs what follows. */
+/** Creating and deleting these topics takes longer than the measurement. They stay until the end, so these cases must run last. */
 export function manyPartitionCases(arena: Arena): Case[] {
   return casesOf(arena, [
     {
@@ -117,7 +119,8 @@ export function manyPartitionCases(arena: Arena): Case[] {
       what: WHAT.produce(1280),
       systems: [disk, kafka],
       partitions: 1280,
-      order: bulk(192),
+      order: bulk(128),
+      keepsTopic: true,
     },
   ])
 }
@@ -172,18 +175,30 @@ export function burstCases(arena: Arena): Case[] {
 function casesOf(arena: Arena, plans: readonly WritePlan[]): Case[] {
   return plans.flatMap((full) => {
     const plan = arena.context.isToy ? toyOf(full) : full
-    return arena.select(...plan.systems).map((entrant) => ({
-      name: caseName(entrant.name, plan.what),
-      section: plan.section,
-      conditions: conditionsOf(entrant, plan),
-      run: () =>
-        arena.measure(entrant.contender, () =>
-          entrant.contender.withTopic(entrant.settings, plan.partitions, (spec) =>
-            measure(arena, entrant, plan, spec),
-          ),
-        ),
-    }))
+    return arena.select(...plan.systems).map((entrant) => caseOf(arena, entrant, plan))
   })
+}
+
+function caseOf(arena: Arena, entrant: Entrant, plan: WritePlan): Case {
+  const { name, contender, settings } = entrant
+  let kept: TopicSpec | null = null
+  const run = async (): Promise<Measurement> => {
+    if (plan.keepsTopic !== true)
+      return await contender.withTopic(settings, plan.partitions, (spec) =>
+        measure(arena, entrant, plan, spec),
+      )
+    if (kept === null) {
+      kept = await contender.createTopic(settings, plan.partitions)
+      await arena.settle()
+    }
+    return await measure(arena, entrant, plan, kept)
+  }
+  return {
+    name: caseName(name, plan.what),
+    section: plan.section,
+    conditions: conditionsOf(entrant, plan),
+    run: () => arena.measure(contender, run),
+  }
 }
 
 function toyOf(plan: WritePlan): WritePlan {

@@ -11,6 +11,8 @@ import type { BenchOptions } from './bench-options.ts'
 
 const PARTITIONS_DEFAULT = 6
 const REPLICAS_DEFAULT = 3
+/** Creating or deleting a thousand partitions can outlast the client's default timeout. */
+const CHANGE_MS_MAX = 120_000
 
 /** Part of the JSON report. */
 export interface BenchTopicDescription {
@@ -65,7 +67,7 @@ export class BenchTopic {
       configs: Object.fromEntries(options.config ?? []),
     }
     // Not interruptible: without the response, it would be unknown whether the topic is this run's.
-    const [created] = await client.admin().createTopics([wanted])
+    const [created] = await client.admin().createTopics([wanted], { timeoutMs: CHANGE_MS_MAX })
     return new BenchTopic(client, created!.topicId, { ...wanted, isCreated: true })
   }
 
@@ -81,7 +83,7 @@ export class BenchTopic {
       )
     await this.#client
       .admin()
-      .deleteTopics([name])
+      .deleteTopics([name], { timeoutMs: CHANGE_MS_MAX })
       .catch((error: unknown) => {
         if (codeOf(error) !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
       })
