@@ -86,10 +86,15 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
         return undefined
       })
     : []
-  const queues = await admin.describeQueues(null, options).catch(async (error: unknown) => {
-    await context.err.note(`Cannot check the queues: ${describeError(error).message}`)
-    return undefined
-  })
+  const queues =
+    quorum !== null && topics.some(({ name }) => name === '__consumer_offsets')
+      ? await admin.describeQueues(null, options).catch(async (error: unknown) => {
+          // Other findings report unavailable brokers.
+          if (codeOf(error).endsWith('AUTHORIZATION_FAILED'))
+            await context.err.note(`Cannot check the queues: ${describeError(error).message}`)
+          return undefined
+        })
+      : []
   return {
     cluster,
     topics,
