@@ -40,9 +40,10 @@ describe('Group commit', () => {
     await fixture.checkAfterPowerCut()
   })
 
-  it('D1 ST-6: is not used for the first write of a segment, whose name is not synced yet', async () => {
-    const fixture = await started()
-    await fixture.checkAfterPowerCut()
+  it('is not used for the first write of a segment', async () => {
+    const fixture = await started({ segmentBytes: 1 })
+    await fixture.run(fixture.round(3))
+    expect(fixture.journalFiles()).toEqual([])
   })
 
   it('is not used for os durability', async () => {

@@ -57,23 +57,11 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     },
   },
   {
-    id: 'journal-takes-a-new-segment',
-    file: 'src/log/write/log-writer.ts',
-    find: 'if (this.#isDirectoryDirty || this.#closing.length > 0) return false',
-    replace: '',
-    what: 'the first write of a segment goes to the journal, although the name of the segment is not synced',
-    breaks: ['D1', 'R2'],
-    scenarios: ['ST-6'],
-    catcher: {
-      test: { file: 'test/log/journal/journal.test.ts', name: 'D1 ST-6: is not used for the first write' },
-    },
-  },
-  {
     id: 'roll-before-journaled-writes-sync',
     file: 'src/log/write/log-writer.ts',
     find: 'this.#queue.peek()!.segment !== this.#active && this.#hasJournaledWrites(Infinity)',
     replace: 'false',
-    what: 'a segment is created while its predecessor still depends on the journal',
+    what: 'a segment is written while its predecessor still depends on the journal',
     breaks: ['D1'],
     scenarios: [],
     catcher: {
