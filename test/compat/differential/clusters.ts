@@ -25,6 +25,10 @@ const SETTINGS = {
   'replica.lag.time.max.ms': '60000',
   'group.consumer.session.timeout.ms': '600000',
   'group.consumer.max.session.timeout.ms': '600000',
+  'group.share.session.timeout.ms': '600000',
+  'group.share.max.session.timeout.ms': '600000',
+  'group.share.min.record.lock.duration.ms': '1000',
+  'group.share.max.record.lock.duration.ms': '600000',
 }
 
 /** These remove delays, some of which would make responses depend on timing. */
@@ -33,6 +37,8 @@ const KAFKA_SETTINGS = {
   'group.coordinator.append.linger.ms': '0',
   'group.consumer.assignment.interval.ms': '0',
   'group.consumer.assignor.offload.enable': 'false',
+  'group.share.assignor.offload.enable': 'false',
+  'share.coordinator.append.linger.ms': '0',
   'log.initial.task.delay.ms': '86400000',
   'replica.fetch.backoff.ms': '20',
   'replica.fetch.wait.max.ms': '100',

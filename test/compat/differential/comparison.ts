@@ -6,7 +6,7 @@ import { readBatches, showBytes, showTime } from './batches.ts'
 import { SESSION_PREFIX } from './session.ts'
 import { DISCONNECTED } from './wire.ts'
 
-const PROSE = new Set(['errorMessage', 'batchIndexErrorMessage', 'documentation'])
+const PROSE = new Set(['errorMessage', 'acknowledgeErrorMessage', 'batchIndexErrorMessage', 'documentation'])
 
 /** These differ between any two clusters, so only their presence is compared. */
 const PER_CLUSTER = new Set([

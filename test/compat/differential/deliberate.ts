@@ -4,7 +4,7 @@
  */
 export const DELIBERATE = {
   'missing-apis': [
-    /^ApiVersions \| valid \| apiKeys\/(3[489]|4[01]|7[6-9]|8[3-9]|9[0-2]) \| .* -> absent$/,
+    /^ApiVersions \| valid \| apiKeys\/(3[489]|4[01]|8[3-9]) \| .* -> absent$/,
     /^ApiVersions \| valid \| apiKeys\/80\/maxVersion \| 1 -> 0$/,
     /^FindCoordinator \| malformed share key \| .* \| INVALID_REQUEST -> UNSUPPORTED_VERSION$/,
   ],
@@ -18,7 +18,7 @@ export const DELIBERATE = {
   ],
   features: [
     /^ApiVersions \| valid \| \w+Features\/[\w.]+ \| (.* -> absent|absent -> .*millrace.*)$/,
-    /^ApiVersions \| valid \| supportedFeatures\/transaction.version(\/minVersion \| 0 -> 2| \| absent -> .*)$/,
+    /^ApiVersions \| valid \| supportedFeatures\/(transaction|share).version(\/minVersion \| 0 -> [12]| \| absent -> .*)$/,
   ],
   'internal-topics': [
     /^(CreateTopics \| internal name|CreatePartitions \| offsets topic) \| .* \| NONE -> INVALID_TOPIC_EXCEPTION$/,
@@ -50,6 +50,7 @@ export const DELIBERATE = {
     /^Produce \| (wrong offset deltas|garbage payload) .* \| UNKNOWN_SERVER_ERROR -> INVALID_RECORD$/,
     /^Produce \| unknown codec \| .* \| UNKNOWN_SERVER_ERROR -> UNSUPPORTED_COMPRESSION_TYPE$/,
     /^IncrementalAlterConfigs \| unknown operation \| .* \| UNKNOWN_SERVER_ERROR -> INVALID_REQUEST$/,
+    /^ShareFetch \| unknown topic \| errorCode \| UNKNOWN_SERVER_ERROR -> NONE$/,
   ],
   'strict-batches': [
     /^Produce \| (wrong offset deltas \(none\)|delete horizon flag \S+|bytes after the batch) \| .* \| NONE -> INVALID_RECORD$/,

@@ -31,6 +31,7 @@ const TOOLS: Readonly<Record<string, string>> = {
   'kafka-configs': 'kafka.admin.ConfigCommand',
   'kafka-console-consumer': 'org.apache.kafka.tools.consumer.ConsoleConsumer',
   'kafka-console-producer': 'org.apache.kafka.tools.ConsoleProducer',
+  'kafka-console-share-consumer': 'org.apache.kafka.tools.consumer.ConsoleShareConsumer',
   'kafka-consumer-groups': 'org.apache.kafka.tools.consumer.group.ConsumerGroupCommand',
   'kafka-delete-records': 'org.apache.kafka.tools.DeleteRecordsCommand',
   'kafka-dump-log': 'org.apache.kafka.tools.DumpLogSegments',
@@ -41,6 +42,7 @@ const TOOLS: Readonly<Record<string, string>> = {
   'kafka-log-dirs': 'org.apache.kafka.tools.LogDirsCommand',
   'kafka-metadata-quorum': 'org.apache.kafka.tools.MetadataQuorumCommand',
   'kafka-reassign-partitions': 'org.apache.kafka.tools.reassign.ReassignPartitionsCommand',
+  'kafka-share-groups': 'org.apache.kafka.tools.consumer.group.ShareGroupCommand',
   'kafka-topics': 'org.apache.kafka.tools.TopicCommand',
 }
 
@@ -116,6 +118,10 @@ export async function startKafka({ brokers = 1, settings = {} }: KafkaOptions = 
       'transaction.state.log.replication.factor': brokers,
       'transaction.state.log.num.partitions': 3,
       'transaction.state.log.min.isr': 1,
+      'share.coordinator.state.topic.replication.factor': brokers,
+      'share.coordinator.state.topic.num.partitions': 3,
+      'share.coordinator.state.topic.min.isr': 1,
+      'group.share.assignment.interval.ms': 0,
       'group.initial.rebalance.delay.ms': 0,
       'log.cleaner.dedupe.buffer.size': 4 * 1024 * 1024,
       // A busy machine must not cause a failover.

@@ -15,6 +15,13 @@ export const CAPABILITIES = [
 
 const TRANSACTIONS = ['commit and abort', 'fencing', 'offsets', 'coordinator failover'] as const
 
+const SHARE_GROUPS = [
+  'acknowledgements',
+  'lock renewal',
+  'delays and dead letters',
+  'leader failover',
+] as const
+
 const SECURITY = [
   'TLS',
   'mTLS',
@@ -27,6 +34,11 @@ const SECURITY = [
 ] as const
 
 /** By the name in the page's comment before the table. */
-export const TABLES = { results: CAPABILITIES, transactions: TRANSACTIONS, security: SECURITY }
+export const TABLES = {
+  results: CAPABILITIES,
+  transactions: TRANSACTIONS,
+  'share groups': SHARE_GROUPS,
+  security: SECURITY,
+}
 
 export type Capability = (typeof TABLES)[keyof typeof TABLES][number]

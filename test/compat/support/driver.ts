@@ -50,8 +50,19 @@ export interface Security {
   readonly token?: string
 }
 
-/** Implemented by the drivers of transactions.test.ts and security.test.ts. */
+/** Implemented by the drivers of transactions.test.ts, share-groups.test.ts and security.test.ts. */
 export interface OptionalCommands {
+  /** Joins a share group. With `implicit`, the client accepts records by itself. */
+  share_join: [
+    args: { readonly group: string; readonly topic: string; readonly implicit: boolean },
+    answer: null,
+  ]
+  /**
+   * Handles at least `count` deliveries, and returns `<value> <delivery count>` of each once its acknowledgement is confirmed. The
+   * value selects it: `release`, `reject`, `retry` (release once), `renew` (renew, then accept); any other is accepted.
+   */
+  share_work: [args: { readonly count: number }, answer: readonly string[]]
+  share_leave: [args: object, answer: null]
   /** Closes all connections; later commands use these settings. */
   secure: [args: { readonly security: Security }, answer: null]
   /** Replaces the transactional producer and initializes it, which fences earlier producers with this ID. */

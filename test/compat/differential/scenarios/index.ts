@@ -10,6 +10,7 @@ import { fetchScenarios } from './fetch.ts'
 import { offsetScenarios } from './offsets.ts'
 import { produceScenarios } from './produce.ts'
 import { randomScenarios } from './random.ts'
+import { shareGroupScenarios } from './share-groups.ts'
 import { topicScenarios } from './topics.ts'
 import { transactionScenarios } from './transactions.ts'
 
@@ -22,6 +23,7 @@ export const SCENARIOS = [
   ...offsetScenarios,
   ...classicGroupScenarios,
   ...consumerGroupScenarios,
+  ...shareGroupScenarios,
   ...transactionScenarios,
   ...randomScenarios,
 ]

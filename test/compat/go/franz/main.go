@@ -27,6 +27,7 @@ type driver struct {
 	producers     map[producerKind]*kgo.Client
 	member        *kgo.Client
 	transactional *kgo.Client
+	share         *shareWorker
 	security      []kgo.Opt
 	waiting       []*kgo.Record
 	taken         []*kgo.Record
@@ -108,6 +109,14 @@ func (d *driver) run(c *lines.Command) (any, error) {
 		return nil, d.sendInTransaction(ctx, c)
 	case "txn_end":
 		return nil, d.transactional.EndTransaction(ctx, kgo.TransactionEndTry(c.Commit))
+	case "share_join":
+		d.joinShareGroup(c)
+		return nil, nil
+	case "share_work":
+		return d.share.work(ctx, c.Count)
+	case "share_leave":
+		d.share.client.Close()
+		return nil, nil
 	case "txn_copy":
 		return nil, d.copy(ctx, c)
 	case "leave":

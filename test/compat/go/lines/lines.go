@@ -63,6 +63,7 @@ type Command struct {
 	ID       string
 	Target   string
 	Commit   bool
+	Implicit bool
 	Security Security
 }
 

@@ -44,6 +44,7 @@ public final class CompatDriver {
   private final Map<String, KafkaProducer<String, String>> producers = new HashMap<>();
   private KafkaProducer<String, String> transactional;
   private Admin admin;
+  private ShareWorker shareWorker;
   private KafkaConsumer<String, String> member;
   private final ArrayDeque<ConsumerRecord<String, String>> waiting = new ArrayDeque<>();
   private final Map<TopicPartition, OffsetAndMetadata> taken = new HashMap<>();
@@ -113,6 +114,14 @@ public final class CompatDriver {
       case "secure":
         close();
         connection = GSON.fromJson(command.get("security"), Security.class).toConfig();
+        return null;
+      case "share_join":
+        shareWorker = new ShareWorker(connection, command.get("group").getAsString(), topic, command.get("implicit").getAsBoolean());
+        return null;
+      case "share_work":
+        return shareWorker.work(command.get("count").getAsInt());
+      case "share_leave":
+        shareWorker.close();
         return null;
       case "txn_init":
         initTransactions(command);
