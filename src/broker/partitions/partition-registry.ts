@@ -30,6 +30,9 @@ import type { LogFaults } from './replica-logs.ts'
 import { hasOtherInSync, isCountedOn, isDamaged, isLedWithout } from './replica-status.ts'
 import { ReplicationThrottles } from './replication-throttles.ts'
 
+/** Logs of a deleted topic that are removed at once; well below the bound of the log manager's queue. */
+const REMOVALS_MAX = 1000
+
 /** What replication needs of the rest of the cluster. */
 export interface ClusterLinks {
   readonly isr: IsrPort
@@ -275,13 +278,17 @@ export class PartitionRegistry {
     if (served?.id !== topic.id) return
     this.#topics.delete(topic.name)
     this.#namesById.delete(topic.id)
+    const removals: Promise<void>[] = []
     for (const [index, partition] of served.partitions.entries()) {
       if (typeof partition !== 'string') {
         this.#cluster.fetchers.remove(partition)
         partition.stop('UNKNOWN_TOPIC_OR_PARTITION')
       }
-      await this.#logs.removeDeleted(topic, index, served)
+      removals.push(this.#logs.removeDeleted(topic, index, served))
+      // Concurrent removals share their checkpoint writes.
+      if (removals.length === REMOVALS_MAX) await Promise.all(removals.splice(0))
     }
+    await Promise.all(removals)
   }
 
   /** Opens the replicas that are new here; those that can be used already stay as they are. */

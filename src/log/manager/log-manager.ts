@@ -65,6 +65,8 @@ export class LogManager {
   readonly #quarantine = new Quarantine()
   /** Creations and deletions, so that a name is never both at once. */
   readonly #changes = new SerialQueue(QUEUE_WAITING_MAX)
+  /** One deleted log at a time, so that a large topic does not fill the thread pool. Startup removes those that remain. */
+  readonly #fileRemovals = new SerialQueue(Infinity)
   readonly #checkpoints: CheckpointSaver
   /** As found when the directory was opened, but for logs that were deleted since. */
   readonly #highWatermarks: Map<string, number>
@@ -252,17 +254,25 @@ export class LogManager {
    *
    * @throws {LogError} `LOG_DIRECTORY_FAILED`. @throws {FileError} For lack of room.
    */
-  remove(topic: string, partition: number): Promise<void> {
-    return this.#change(async () => {
-      const log = this.get(topic, partition)
+  async remove(topic: string, partition: number): Promise<void> {
+    const { directory, config } = await this.#change(async () => {
+      const config = this.get(topic, partition)?.config ?? DEFAULT_LOG_CONFIG
       const name = deletedDirectoryName(topic, partition, uniqueDigits(this.#ports.random))
-      const directory = await this.#moveAway(topic, partition, name)
-      if (directory === null) return
-      const files = log === undefined ? this.#ports.files : this.#filesFor(log.config)
-      const delayMs = (log?.config ?? DEFAULT_LOG_CONFIG).fileDeleteDelayMs
-      this.#upkeep.once(delayMs, () => this.#removeTree(files, directory))
-      await this.#dropMarks()
+      return { directory: await this.#moveAway(topic, partition, name), config }
     })
+    if (directory === null) return
+    try {
+      // A second step, so that concurrent removals share one write of the checkpoints. `close` writes them itself.
+      await this.#change(async () => {
+        if (this.#hasStaleMarks && !this.#isClosed) await this.#dropMarks()
+      })
+    } finally {
+      this.#upkeep.once(config.fileDeleteDelayMs, () =>
+        this.#fileRemovals.run(async () => {
+          if (!this.#isClosed) await this.#removeTree(this.#filesFor(config), directory)
+        }),
+      )
+    }
   }
 
   /** Takes a log out of service and keeps its files under another name, for an operator to look at. */
