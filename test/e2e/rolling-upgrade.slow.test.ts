@@ -2,11 +2,13 @@
  * A cluster of the previous release is rolled to this one under load, rolled back, rolled forward and finalized. Segments
  * roll, logs are compacted and metadata snapshots are written throughout, so each release opens the other's files.
  */
+import { readdirSync, readFileSync, statSync, truncateSync } from 'node:fs'
+import { join } from 'node:path'
 import { beforeAll, expect, it } from 'vitest'
 import { silentLogger } from '../../src/env/logger.ts'
 import { Client, verifyDataDirectory } from '../../src/index.ts'
 import { LATEST_VERSION_LEVEL } from '../../src/metadata/features.ts'
-import { MAIN } from '../support/broker-process.ts'
+import { BrokerProcess, MAIN } from '../support/broker-process.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'
 import { ClusterProcesses, until } from '../support/cluster-processes.ts'
 import { inSync } from '../support/every-broker.ts'
@@ -159,3 +161,63 @@ it('F-UPG: a rolling upgrade, rollback and finalization under load lose nothing'
   for (const each of cluster.directories)
     for await (const checked of verifyDataDirectory(each)) expect(checked.faults).toEqual([])
 }, 600_000)
+
+it('the previous release rejects a directory whose journal needs replay, and this one replays it', async () => {
+  const directory = temporaryDirectory('journal-upgrade')
+  const settings = { 'log.flush.offset.checkpoint.interval.ms': '3600000' }
+  const broker = await BrokerProcess.forTest({ directory, settings, main: previous })
+  await using client = new Client({ bootstrap: broker.bootstrap, ...CLIENT })
+  await client.admin().createTopics([{ name: TOPIC, partitions: 4 }])
+  const producer = client.producer()
+  const values = []
+  const send = async () => {
+    values.push(`record ${values.length}`)
+    await producer.sendAll(
+      [3, 2, 1, 0].map((partition) => ({
+        topic: TOPIC,
+        partition,
+        value: `${values.at(-1)} of ${partition}`,
+      })),
+    )
+  }
+  const journals = () => readdirSync(directory).filter((name) => name.endsWith('.journal'))
+  await send()
+  await broker.stop()
+  await broker.restart(MAIN)
+  for (let round = 0; round < 3; round++) await send()
+  expect(journals(), 'at level 1').toEqual([])
+  await client.admin().updateFeatures({ 'millrace.version': 2 })
+  const segment = join(directory, `${TOPIC}-0`, '00000000000000000000.log')
+  let size
+  do {
+    size = statSync(segment).size
+    await send()
+  } while (!journals().some((name) => readFileSync(join(directory, name)).includes(`${values.at(-1)} of 0`)))
+  await broker.kill()
+  // What a power cut can do: the last record was acknowledged, and is synced only in the journal.
+  truncateSync(segment, size + 10)
+
+  const contents = () =>
+    readdirSync(directory, { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile() && entry.name !== '.lock')
+      .map((entry) => [entry.name, readFileSync(join(entry.parentPath, entry.name), 'hex')])
+  const before = contents()
+  await expect(broker.restart(previous)).rejects.toThrow()
+  expect((await broker.exited).code).not.toBe(0)
+  expect(broker.log.join('\n')).toContain('meta.properties cannot be read')
+  expect(contents()).toEqual(before)
+  expect((await runCommand(['verify', directory])).err).toContain('only in the journal')
+  expect((await runCommand(['dump', segment])).err).toContain('the journal needs replay')
+
+  await broker.restart(MAIN)
+  const read = []
+  for await (const { partition, value } of client.consumer({
+    topics: [TOPIC],
+    from: 'beginning',
+    untilEnd: true,
+  }))
+    if (partition === 0) read.push(Buffer.from(value).toString())
+  expect(read).toEqual(values.map((value) => `${value} of 0`))
+  await broker.stop()
+  expect(journals()).toEqual([])
+})
