@@ -1,7 +1,14 @@
 /** The findings of `millrace cluster health` about queues. */
 import type { QueueDescription } from '../../src/index.ts'
-import type { Finding } from '../cluster/health.ts'
 import { printable } from '../terminal/terminal.ts'
+
+interface Finding {
+  readonly status: 'degraded'
+  readonly name: 'dead-letter-failure'
+  readonly message: string
+  readonly advice: string
+  readonly partitions: readonly string[]
+}
 
 export function findDeadLetterFailures(queues: readonly QueueDescription[]): Finding[] {
   return queues.flatMap(({ groupId, partitions }): Finding[] => {

@@ -62,7 +62,7 @@ describe('complete()', () => {
     expect(await offered('group', 'delete', 'board', 'b')).toEqual(['billing'])
     expect(await offered('tail', 'events', '--group', 'bi')).toEqual(['billing'])
     expect(await offered('group', 'seek', 'board', '--topic', 'o')).toEqual(['orders', 'other'])
-    expect(await offered('group', 'list', '--kind', '')).toEqual(['classic', 'consumer'])
+    expect(await offered('group', 'list', '--kind', '')).toEqual(['classic', 'consumer', 'share'])
   })
 
   it('asks no broker where no topic can stand', async () => {

@@ -53,7 +53,7 @@ describe('the browser bundle', () => {
     expect(files).toContain('millrace.js')
     for (const name of files) {
       const code = readFileSync(join(directory, name), 'utf8')
-      const specifiers = [...code.matchAll(/\b(?:from|import)\s*\(?\s*["'`]([^"'`\n]+)["'`]/g)].map(
+      const specifiers = [...code.matchAll(/(?<!["'`])\b(?:from|import)\s*\(?\s*["'`]([^"'`\n]+)["'`]/g)].map(
         ([, specifier]) => specifier!,
       )
       expect(specifiers.filter((specifier) => !specifier.startsWith('./'))).toEqual([])

@@ -1,14 +1,14 @@
 /** `client.queue()` and queue administration against a Millrace broker. */
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { Client, NOT_BEFORE_HEADER, RejectError, silentLogger } from '../../../src/index.ts'
-import { BrokerProcess } from '../../support/broker-process.ts'
-import { openPage } from '../../support/browser-page.ts'
-import { run } from '../../support/child-process.ts'
-import { until } from '../../support/cluster-processes.ts'
-import { chromium, skipUnless } from '../../support/programs.ts'
-import { temporaryDirectory } from '../../support/temp-directory.ts'
-import { createQueue, gate, numbered, QUEUE_SETTINGS, queueSuite } from './suite.ts'
+import { Client, NOT_BEFORE_HEADER, RejectError, silentLogger } from '../../src/index.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { openPage } from '../support/browser-page.ts'
+import { run } from '../support/child-process.ts'
+import { until } from '../support/cluster-processes.ts'
+import { chromium, skipUnless } from '../support/programs.ts'
+import { temporaryDirectory } from '../support/temp-directory.ts'
+import { createQueue, gate, numbered, QUEUE_SETTINGS, queueSuite } from '../client/queue/suite.ts'
 
 let broker
 const newClient = () => new Client({ bootstrap: broker.bootstrap, logger: silentLogger })
@@ -167,7 +167,7 @@ describe('dead letters', { timeout: 90_000 }, () => {
 
 it('examples/work-queue.mjs retries one job and dead-letters another', { timeout: 90_000 }, async () => {
   const { code, out, err } = await run(process.execPath, [
-    join(import.meta.dirname, '../../../examples/work-queue.mjs'),
+    join(import.meta.dirname, '../../examples/work-queue.mjs'),
     broker.bootstrap,
   ])
   expect(code, err).toBe(0)
