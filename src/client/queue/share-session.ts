@@ -86,6 +86,8 @@ export class ShareSession {
   #failureCount = 0
   #fetchNotBeforeMs = 0
   #acknowledgeNotBeforeMs = 0
+  /** The last fetch acquired records. The backoff for a failing partition must not slow down the others. */
+  #isProductive = false
   #isClosing = false
   #resume: (() => void) | null = null
 
@@ -135,6 +137,7 @@ export class ShareSession {
       } catch (thrown) {
         const error = toError(thrown)
         this.#connection = null
+        this.#isProductive = false
         if (isFatal(error)) this.#leases.loseAll(error, this.#led)
         this.#leases.doubt(this.#led)
         this.#acknowledgeNotBeforeMs = this.#backOff(error)
@@ -147,7 +150,8 @@ export class ShareSession {
   #send(nowMs: number): Promise<void> | null {
     const connection = this.#connection
     const isFetching = !this.#isClosing && this.#assigned.size > 0
-    const mayFetch = isFetching && nowMs >= this.#fetchNotBeforeMs && this.#host.demand() > 0
+    const isBackingOff = nowMs < this.#fetchNotBeforeMs && !this.#isProductive
+    const mayFetch = isFetching && !isBackingOff && this.#host.demand() > 0
     const mayAcknowledge = nowMs >= this.#acknowledgeNotBeforeMs
     const due: Due = mayAcknowledge ? this.#leases.due(this.#led, nowMs) : new Map()
     if (connection === null) {
@@ -155,7 +159,7 @@ export class ShareSession {
     } else if (mayFetch && this.#fitsFetch(due)) return this.#fetch(connection, this.#assigned, due)
     else if (due.size > 0) return this.#acknowledge(connection, due)
     else if (!isFetching && !this.#leases.hasAny(this.#led)) return this.#closeSession(connection)
-    if (this.#fetchNotBeforeMs > nowMs) this.#wakeAlarm.set(this.#fetchNotBeforeMs)
+    if (isBackingOff) this.#wakeAlarm.set(this.#fetchNotBeforeMs)
     this.#wakeAlarm.set(mayAcknowledge ? this.#leases.nextRenewalMs(this.#led) : this.#acknowledgeNotBeforeMs)
     return null
   }
@@ -230,8 +234,10 @@ export class ShareSession {
           : this.#partitionFailed(partition, result, response.nodeEndpoints)
       if (failure === null || (error !== null && isFatal(error))) failure = error
     }
-    if (failure !== null) this.#backOff(failure)
-    else if (assigned.size > 0) this.#failureCount = 0
+    this.#isProductive = [...results.values()].some(({ acquiredRecords }) => acquiredRecords.length > 0)
+    if (failure === null) {
+      if (assigned.size > 0) this.#failureCount = 0
+    } else if (sentMs >= this.#fetchNotBeforeMs || isFatal(failure)) this.#backOff(failure)
   }
 
   async #acquire(
