@@ -3,7 +3,7 @@
  * machine: bounded elements and memory. The pauses of the page's main thread are printed.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { Client } from '../../../src/index.ts'
 import { ClusterProcesses } from '../../support/cluster-processes.ts'
 import { skipUnless } from '../../support/programs.ts'
@@ -44,7 +44,7 @@ skipUnless(program)('the console at scale', () => {
   let cluster, client
 
   beforeAll(async () => {
-    const settings = { ...STEADY_SETTINGS, 'broker.session.timeout.ms': '30000', 'log.durability': 'memory' }
+    const settings = { ...STEADY_SETTINGS, 'broker.session.timeout.ms': '30000' }
     cluster = await ClusterProcesses.start({ directory: temporaryDirectory('console'), settings })
     client = new Client({ bootstrap: cluster.bootstrap, requestTimeoutMs: 120_000 })
   })
@@ -88,11 +88,21 @@ skipUnless(program)('the console at scale', () => {
   })
 
   it('shows 5,000 partitions with three replicas each', { timeout: 600_000 }, async () => {
+    const configs = { durability: 'memory' }
     await client.admin().deleteTopics(['fast'])
-    await client.admin().createTopics([{ name: 'wide', partitions: 3000 }])
-    await client
-      .admin()
-      .createTopics(Array.from({ length: 200 }, (_, index) => ({ name: `topic-${index}`, partitions: 10 })))
+    const topics = Array.from({ length: 200 }, (_, index) => ({
+      name: `topic-${index}`,
+      partitions: 10,
+      configs,
+    }))
+    // Brokers that are opening thousands of logs may let the request time out.
+    await vi.waitFor(
+      () =>
+        client
+          .admin()
+          .createTopics([...topics, { name: 'wide', partitions: 3000, configs }], { ifNotExists: true }),
+      { timeout: 180_000, interval: 1000 },
+    )
     await client.producer().send({ topic: 'wide', partition: 2999, value: 'far away' })
     const page = await openPage(`http://${cluster.bootstrap[0]}/`)
     const check = await watch(page)
