@@ -4,22 +4,16 @@
  * Group positions are read before end offsets. A restored job may therefore repeat input, but its position is not ahead of
  * output that was committed by then.
  */
-import type {
-  AdminOptions,
-  Client,
-  ConfigDescription,
-  ConfigSource,
-  TopicDescription,
-} from '../../src/index.ts'
+import type { AdminOptions, Client, TopicDescription } from '../../src/index.ts'
 import { withTopic } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { listRanges } from '../offsets.ts'
 import type { PartitionRange } from '../offsets.ts'
-import { counted } from '../terminal/format.ts'
-import { isInternalTopic } from './manifest.ts'
-import type { Configs, Manifest, SavedGroup, SavedTopic } from './manifest.ts'
+import { snapshotGroups } from './group-snapshot.ts'
+import { configsFrom, isInternalTopic } from './manifest.ts'
+import type { Configs, Manifest, SavedTopic } from './manifest.ts'
 
 export interface TopicSnapshot extends Omit<SavedTopic, 'partitions'> {
   readonly topicId: string | null
@@ -56,7 +50,7 @@ export async function snapshotCluster(
     await context.err.note(
       'Cannot save cluster-wide configs: this user lacks DESCRIBE_CONFIGS on the cluster',
     )
-  const groups = options.groups ? await readGroups(context, client, described, options) : []
+  const groups = options.groups ? await snapshotGroups(context.err, admin, described, call) : []
   const partitions = described.flatMap(({ name: topic, partitions: all }) =>
     all.map((_, partition) => ({ topic, partition })),
   )
@@ -121,40 +115,4 @@ export async function readClusterConfigs(client: Client, options: AdminOptions):
     if (codeOf(error) === 'CLUSTER_AUTHORIZATION_FAILED') return null
     throw error
   }
-}
-
-async function readGroups(
-  { err }: Context,
-  client: Client,
-  topics: readonly TopicDescription[],
-  { timeoutMs, signal }: SnapshotOptions,
-): Promise<SavedGroup[]> {
-  const admin = client.admin()
-  const listed = await admin.listGroups({ timeoutMs, signal })
-  const groupIds = listed
-    .filter(
-      ({ kind, protocolType }) => kind === 'classic' || kind === 'consumer' || protocolType === 'streams',
-    )
-    .map(({ groupId }) => groupId)
-  if (groupIds.length < listed.length) {
-    const others = counted(listed.length - groupIds.length, 'group')
-    await err.note(`Skipping ${others} without committed offsets, such as share groups`)
-  }
-  const partitionCounts = new Map(topics.map(({ name, partitions }) => [name, partitions.length]))
-  return (await admin.listGroupOffsets(groupIds, { timeoutMs, signal }))
-    .map(({ groupId, offsets }) => ({
-      groupId,
-      offsets: offsets.flatMap(({ topic, partition, offset, metadata }) =>
-        offset !== null && partition < (partitionCounts.get(topic) ?? 0)
-          ? { topic, partition, offset, metadata: metadata ?? '' }
-          : [],
-      ),
-    }))
-    .filter(({ offsets }) => offsets.length > 0)
-}
-
-function configsFrom({ configs }: ConfigDescription, level: ConfigSource): Configs {
-  return Object.fromEntries(
-    configs.flatMap(({ name, value, source }) => (source === level && value !== null ? [[name, value]] : [])),
-  )
 }

@@ -3,6 +3,7 @@
  *
  * Invariant: no text of a manifest becomes part of a path. File names are derived from array indexes.
  */
+import type { ConfigDescription, ConfigSource } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 
@@ -45,6 +46,9 @@ export interface SavedPartition {
 
 export interface SavedGroup {
   readonly groupId: string
+  /** The position of a share group is its start offset: the first unfinished record. */
+  readonly type: 'consumer' | 'share'
+  readonly configs: Configs
   readonly offsets: readonly SavedOffset[]
 }
 
@@ -69,6 +73,13 @@ const TEXT_BYTES_MAX = 32_767
 
 export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name)
+}
+
+/** The values that are set at one level. */
+export function configsFrom({ configs }: ConfigDescription, level: ConfigSource): Configs {
+  return Object.fromEntries(
+    configs.flatMap(({ name, value, source }) => (source === level && value !== null ? [[name, value]] : [])),
+  )
 }
 
 export function recordFileName(topicIndex: number, partition: number): string {
@@ -166,7 +177,14 @@ function parseGroup(value: unknown, at: string, partitionCounts: ReadonlyMap<str
       metadata: string(position['metadata'], `${path}.metadata`),
     }
   })
-  return { groupId: string(group['groupId'], `${at}.groupId`), offsets }
+  const type = group['type']
+  if (type !== 'consumer' && type !== 'share') throw new InvalidField(`${at}.type`, '"consumer" or "share"')
+  return {
+    groupId: string(group['groupId'], `${at}.groupId`),
+    type,
+    configs: configs(group['configs'], `${at}.configs`),
+    offsets,
+  }
 }
 
 function configs(value: unknown, at: string): Configs {

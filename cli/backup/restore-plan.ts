@@ -2,7 +2,7 @@
  * Checks a restore against the target cluster and changes nothing. An existing topic is accepted only by `--resume`, and only
  * if it holds a prefix of the backup.
  */
-import type { Client, ConsumerRecord, NewTopic, TopicListing } from '../../src/index.ts'
+import type { Client, ConfigChange, ConsumerRecord, NewTopic, TopicListing } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { listRanges } from '../offsets.ts'
@@ -84,14 +84,16 @@ export async function planRestore(
 
   const names = new Set(topics.map(({ name }) => name))
   const groups = (options.groups ? backup.groups : [])
-    .map(({ groupId, offsets }) => ({
-      groupId,
+    .map(({ offsets, ...group }) => ({
+      ...group,
+      // A restore beside the original topics must not reconfigure the groups that read them.
+      configs: prefix === '' ? group.configs : {},
       offsets: offsets
         .map((position) => ({ ...position, topic: prefix + position.topic }))
         .filter(({ topic }) => names.has(topic)),
     }))
     .filter(({ offsets }) => offsets.length > 0)
-  if (groups.length > 0) await checkGroupsAreEmpty(client, groups, signal)
+  if (groups.length > 0) await checkGroups(client, groups, signal)
   return { topics, groups }
 }
 
@@ -110,21 +112,31 @@ function checkTarget(name: string, replicationFactor: number, brokerCount: numbe
   )
 }
 
-async function checkGroupsAreEmpty(
+export function groupConfigChanges(groups: readonly SavedGroup[]): ConfigChange[] {
+  return groups
+    .filter(({ configs }) => Object.keys(configs).length > 0)
+    .map(({ groupId, configs }) => ({ type: 'group', name: groupId, set: configs }))
+}
+
+async function checkGroups(
   client: Client,
   groups: readonly SavedGroup[],
   signal: AbortSignal,
 ): Promise<void> {
-  const groupIds = new Set(groups.map(({ groupId }) => groupId))
-  const active = (await client.admin().listGroups({ signal })).find(
-    ({ groupId, state }) => groupIds.has(groupId) && state !== 'Empty' && state !== 'Dead',
-  )
-  if (active === undefined) return
-  throw new CommandError(
-    EXIT.failed,
-    `Cannot restore the positions of group ${JSON.stringify(active.groupId)}: it has members`,
-    'Nothing was written. Stop its consumers, or use --no-groups',
-  )
+  const admin = client.admin()
+  const types = new Map(groups.map(({ groupId, type }) => [groupId, type]))
+  for (const { groupId, kind, state } of await admin.listGroups({ signal })) {
+    if (!types.has(groupId)) continue
+    const hasMembers = state !== 'Empty' && state !== 'Dead'
+    if (!hasMembers && (kind === 'share') === (types.get(groupId) === 'share')) continue
+    throw new CommandError(
+      EXIT.failed,
+      `Cannot restore the positions of group ${JSON.stringify(groupId)}: ${hasMembers ? 'it has members' : `it is a ${kind} group here`}`,
+      `Nothing was written. ${hasMembers ? 'Stop its consumers' : 'Delete the group'}, or use --no-groups`,
+    )
+  }
+  const changes = groupConfigChanges(groups)
+  if (changes.length > 0) await admin.alterConfigs(changes, { validateOnly: true, signal })
 }
 
 /** @returns Null if the topic is complete and has its final configs. */

@@ -9,7 +9,7 @@ import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { encodedSize } from './record-codec.ts'
-import { newTopic } from './restore-plan.ts'
+import { groupConfigChanges, newTopic } from './restore-plan.ts'
 import type { RestorePlan, TopicPlan } from './restore-plan.ts'
 import { exceededLimits, loadingConfigs } from './restored-configs.ts'
 import { total } from './summary.ts'
@@ -52,8 +52,12 @@ export async function runRestore(
     // After a failure, closing would wait for records that no longer matter.
     await producer.abort()
   }
-  await inParallel(groups, signal, ({ groupId, offsets }) =>
-    admin.alterGroupOffsets(groupId, offsets, { signal }),
+  const groupConfigs = groupConfigChanges(groups)
+  if (groupConfigs.length > 0) await admin.alterConfigs(groupConfigs, { signal })
+  await inParallel(groups, signal, ({ groupId, type, offsets }) =>
+    type === 'share'
+      ? admin.alterQueueOffsets(groupId, offsets, { signal })
+      : admin.alterGroupOffsets(groupId, offsets, { signal }),
   )
   if (topics.length > 0) await applyConfigs(context, client, topics, options, signal)
 }

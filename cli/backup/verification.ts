@@ -43,8 +43,8 @@ export async function verifyBackup(
     selected.map(({ name, partitions }) => [name, partitions.map((): { offset: number }[] => [])]),
   )
   const groups = reader.manifest.groups
-    .map(({ groupId, offsets }) => ({
-      groupId,
+    .map(({ offsets, ...group }) => ({
+      ...group,
       offsets: offsets.filter(({ topic }) => positions.has(topic)).map((position) => ({ ...position })),
     }))
     .filter(({ offsets }) => offsets.length > 0)

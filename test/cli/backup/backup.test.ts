@@ -129,6 +129,24 @@ describe('A restore', () => {
     await producer.close()
   })
 
+  it('keeps the start offset and configs of a share group', async () => {
+    const topic = 'jobs'
+    await fill(topic, numbered(5))
+    await source.admin().deleteRecords([{ topic, partition: 0, before: 1 }])
+    await source.admin().alterQueueOffsets('workers', [{ topic, partition: 0, offset: 3 }])
+    const set = { 'errors.deadletterqueue.topic.name': 'dlq.jobs' }
+    await source.admin().alterConfigs([{ type: 'group', name: 'workers', set }])
+    await backup(topic)
+    await target.admin().createTopics([{ name: 'other' }])
+    await target.admin().alterGroupOffsets('workers', [{ topic: 'other', partition: 0, offset: 0 }])
+    expect((await restore(topic)).err).toContain('it is a classic group here')
+    await target.admin().deleteGroups(['workers'])
+    expect(await restore(topic)).toMatchObject({ code: 0 })
+    expect(await target.admin().describeQueues(['workers'])).toMatchObject([
+      { partitions: [{ topic, startOffset: 2 }], settings: { deadLetterTopic: 'dlq.jobs' } },
+    ])
+  })
+
   it('closes the gaps of a compacted topic, and keeps tombstones and older records without a key', async () => {
     const topic = 'compacted'
     await fill(topic, [{ value: 'no key' }], {
@@ -167,7 +185,7 @@ describe('A restore', () => {
   })
 
   it('suspends a retention limit that would delete restored records, unless told otherwise', async () => {
-    await fill('old', [{ value: 'x', timestamp: Date.now() - 72 * 3_600_000 }], {
+    await fill('old', [{ value: 'x', timestamp: Date.UTC(2020, 0, 1) }], {
       configs: { 'retention.bytes': '10' },
     })
     expect((await roundTrip('old')).err).toContain('millrace topic alter old --config retention.ms=172800000')
@@ -309,7 +327,7 @@ describe('A damaged backup is rejected before anything is written', () => {
     const { code, err } = await restore(name)
     expect(code).not.toBe(0)
     expect(err).toContain(message)
-    expect(err).not.toMatch(/\u001b|a bug/u) // eslint-disable-line no-control-regex
+    expect(err).not.toMatch(/\u001b|a bug/u)
     expect(await topicNames()).not.toContain('intact')
   })
 
