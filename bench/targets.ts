@@ -8,6 +8,7 @@ import { formatNumber } from './core/format.ts'
 import type { Report } from './report.ts'
 import { findSecurityTargets } from './security-targets.ts'
 import { atLeast, below, type Reader, type TargetResult } from './target.ts'
+import { findQueueTargets } from './queue-targets.ts'
 import { findTransactionTargets } from './transaction-targets.ts'
 import { findVersusTargets } from './versus/versus-targets.ts'
 
@@ -37,6 +38,7 @@ export function findTargets(report: Report): TargetResult[] {
     ...findClusterTargets(get),
     ...findComparisonTargets(report.cases),
     ...findTransactionTargets(get),
+    ...findQueueTargets(get),
   ]
 }
 

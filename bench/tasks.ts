@@ -9,6 +9,7 @@ import { groupLoad } from './load/group-load.ts'
 import { frameLoad } from './load/frame-load.ts'
 import { openLoopLoad } from './load/open-loop-load.ts'
 import { producerLoad } from './load/producer-load.ts'
+import { queueLoad } from './load/queue-load.ts'
 import { requestLoad } from './load/request-load.ts'
 import { topicLoad } from './load/topic-load.ts'
 import { transactionLoad } from './load/transaction-load.ts'
@@ -30,6 +31,7 @@ export const tasks = {
   'nats-load': natsLoad,
   'open-loop-load': openLoopLoad,
   'producer-load': producerLoad,
+  'queue-load': queueLoad,
   'rabbitmq-load': rabbitmqLoad,
   'redis-load': redisLoad,
   'request-load': requestLoad,

@@ -12,6 +12,7 @@ import { groups } from './workloads/groups.ts'
 import { memory } from './workloads/memory.ts'
 import { open } from './workloads/open.ts'
 import { produce } from './workloads/produce.ts'
+import { queues } from './workloads/queues.ts'
 import { requests } from './workloads/requests.ts'
 import { security } from './workloads/security.ts'
 import { startup } from './workloads/startup.ts'
@@ -37,5 +38,6 @@ export const workloads: readonly Workload[] = [
   clusterStartup,
   clusterIdle,
   transactions,
+  queues,
   groups,
 ]
