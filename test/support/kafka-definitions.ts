@@ -61,6 +61,8 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'FetchRequest.topics.partitions.isFull': 'Whether a follower finds no room; between our brokers only',
   'DescribeLogDirsRequest.brokerId':
     'Whose directories, where all brokers have one address; Kafka answers for the broker that is asked',
+  'DescribeLogDirsResponse.results.topics.partitions.corruptSegments':
+    'What the scrub could not repair; Kafka has no scrub',
   'ListGroupsRequest.brokerId':
     'Whose groups, where all brokers have one address; Kafka answers for the broker that is asked',
   'ShareFetchRequest.brokerId': 'The broker of the share session, where all brokers have one address',

@@ -223,7 +223,9 @@ describe.each(versionsOf('DescribeLogDirs'))('DescribeLogDirs v%i', (version) =>
       return body.results[0]!
     }
     const all = await list(null)
-    const wanted = [{ partitionIndex: 0, partitionSize: length, offsetLag: 0, isFutureKey: false }]
+    const wanted = [
+      { partitionIndex: 0, partitionSize: length, offsetLag: 0, isFutureKey: false, corruptSegments: 0 },
+    ]
     expect(all.topics.find(({ name }) => name === topic)!.partitions).toEqual(wanted)
     expect((await list([{ topic, partitions: [0, 5] }])).topics).toEqual([
       { name: topic, partitions: wanted },
