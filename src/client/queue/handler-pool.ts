@@ -140,15 +140,19 @@ export class HandlerPool<K, V> {
   #report(thrown: unknown, record: QueueRecord<K, V>): void {
     const { onError, group } = this.#config
     const { topic, partition, offset, deliveryCount } = record
-    this.#call(() => {
-      const error = toError(thrown)
-      if (onError !== undefined) return onError(error, record)
-      const fields = { group, topic, partition, offset, deliveryCount, error }
+    if (onError !== undefined) {
+      this.#call(() => onError(toError(thrown), record))
+      return
+    }
+    const fields = { group, topic, partition, offset, deliveryCount }
+    // Also deferred: converting what was thrown can itself throw.
+    this.#call(() =>
       this.#cluster.ports.logger.warn('Cannot process a record of a queue', {
         event: 'client.handler_failed',
         ...fields,
-      })
-    })
+        error: toError(thrown),
+      }),
+    )
   }
 
   /** Calls the application in a microtask, so that it cannot interrupt a state transition. */

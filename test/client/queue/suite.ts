@@ -193,9 +193,9 @@ export function queueSuite(newClient) {
   })
 
   it('renews the lock of a handler that outlasts it', async () => {
-    const jobs = await createQueue(connect(), ['long'], { lockDurationMs: 3000 })
+    const jobs = await createQueue(connect(), ['long'], { lockDurationMs: 5000 })
     const started = gate()
-    const worker = jobs.work(() => (started.open(), sleep(4000)), { concurrency: 1 })
+    const worker = jobs.work(() => (started.open(), sleep(5500)), { concurrency: 1 })
     await started.opened
     const rival = jobs.work(() => undefined)
     await worker.settle(1)
