@@ -34,6 +34,7 @@ export const GRANTS = {
 
 const groupId = 'app-group'
 const transactionalId = 'app-txn'
+const SHARE_GROUP = 'app-share'
 const GROUPS = [groupId, 'secret-group']
 const LISTED = new Set(['app-topic', 'secret', ...GROUPS, transactionalId])
 const ABSENT_ID = 'AQIDBAUGBwgJCgsMDQ4PEA'
@@ -41,7 +42,7 @@ const ABSENT_ID = 'AQIDBAUGBwgJCgsMDQ4PEA'
 /** Requests by title, which starts with the API. Few of them change anything, so the order of users does not matter. */
 export function casesFor(ids) {
   const topics = (fields, names = ['app-topic', 'secret', 'absent']) =>
-    names.map((name) => ({ name, topic: name, topicId: ids[name] ?? ABSENT_ID, ...fields }))
+    names.map((name) => ({ name, topic: name, topicName: name, topicId: ids[name] ?? ABSENT_ID, ...fields }))
   const names = topics().map(({ name }) => ({ name }))
   const partitions = (fields) => topics({ partitions: [{ ...fields }] })
   const indexes = topics({ partitionIndexes: [0] })
@@ -73,6 +74,12 @@ export function casesFor(ids) {
     includeTopicAuthorizedOperations: true,
     includeClusterAuthorizedOperations: true,
   }
+  const inShareSession = ({ user, version }, shareSessionEpoch) => ({
+    groupId,
+    memberId: `${user} ${version}`,
+    shareSessionEpoch,
+    topics: topics({ partitions: [{}] }, ['app-topic', 'secret']),
+  })
   const voter = { clusterId: 'other', voterId: 99, voterDirectoryId: ABSENT_ID, timeoutMs: 10_000 }
   return {
     ApiVersions: { clientSoftwareName: 'walk', clientSoftwareVersion: '1' },
@@ -163,6 +170,18 @@ export function casesFor(ids) {
     },
     DescribeUserScramCredentials: { users: [{ name: 'other' }] },
     AlterUserScramCredentials: { deletions: [{ name: 'other', mechanism: 1 }] },
+    ShareGroupHeartbeat: { ...member, memberEpoch: 5, subscribedTopicNames: ['app-topic'] },
+    ShareGroupDescribe: { groupIds: GROUPS },
+    ShareFetch: (caller) => inShareSession(caller, 0),
+    ShareAcknowledge: (caller) => inShareSession(caller, -1),
+    DescribeShareGroupOffsets: {
+      groups: GROUPS.map((id) => ({ groupId: id, topics: topics({ partitions: [0] }) })),
+    },
+    AlterShareGroupOffsets: { groupId, topics: [] },
+    'AlterShareGroupOffsets topics': { groupId: SHARE_GROUP, topics: partitions() },
+    DeleteShareGroupOffsets: { groupId, topics: [] },
+    'DeleteShareGroupOffsets topics': { groupId: SHARE_GROUP, topics: topics({}, ['secret', 'absent']) },
+    'DescribeShareGroupOffsets listing': { groups: [{ groupId: SHARE_GROUP, topics: null }] },
     'Metadata creating': ({ user, version }) =>
       [0, 12].includes(version) && { topics: [{ name: `app-${user}-${version}.new` }] },
     DeleteTopics: async ({ victim }) => {
@@ -241,7 +260,13 @@ function* decisions(value, ids, isListing, parent = '') {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return
   const byId = Object.keys(ids).find((name) => ids[name] === value.topicId)
   const name =
-    value.name || value.topic || value.groupId || value.key || value.resourceName || value.transactionalId
+    value.name ||
+    value.topic ||
+    value.topicName ||
+    value.groupId ||
+    value.key ||
+    value.resourceName ||
+    value.transactionalId
   const label = name?.replace(/.*\.new$/, 'new') || (byId ? `id of ${byId}` : parent)
   if (isListing && LISTED.has(name || byId)) yield `lists ${label}`
   for (const [field, each] of Object.entries(value)) {
