@@ -261,7 +261,7 @@ describe('dead letters', () => {
     ])
   })
 
-  it('copies the other records when the topic rejects one', async () => {
+  it('Q1: keeps a record that the topic rejects, and copies the others', async () => {
     const { cluster, a } = await start(0, { configs: DEAD_LETTERS })
     await cluster.createTopic(DEAD_TOPIC, { configs: { 'max.message.bytes': '1000' } })
     await produce(cluster, ['first', 'x'.repeat(2000), 'last'])

@@ -16,7 +16,12 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     what: 'a record is archived although its dead letter was not written',
     breaks: ['Q1'],
     scenarios: [],
-    catcher: randomRuns,
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/share-delivery.test.ts',
+        name: 'Q1: keeps a record that the topic rejects',
+      },
+    },
   },
   {
     id: 'share-dead-letter-not-stored',
