@@ -319,7 +319,8 @@ describe('When the leader does not answer', () => {
   it('a reader is told NOT_LEADER_OR_FOLLOWER, and a writer that wants no answer loses its connection', async () => {
     const { cluster, topicId, of, call } = await stage(OFF)
     const client = await of(2)
-    cluster.kill(cluster.host(1), 'crash')
+    // Without a quorum, the dead broker remains the leader.
+    for (const id of [1, 3]) cluster.kill(cluster.host(id), 'crash')
     const read = fetched(await call(client, 'Fetch', fetchRequest({ topicId })))
     expect(nameOf(read.errorCode)).toBe('NOT_LEADER_OR_FOLLOWER')
     client.tell('Produce', last('Produce'), produceRequest({ topicId }, makeBatch(), { acks: 0 }))
