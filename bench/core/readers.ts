@@ -107,7 +107,7 @@ export class Readers {
     }
     let lastBatchMs = performance.now()
     let finish = (): void => undefined
-    let fail = (_error: unknown): void => undefined
+    let fail: (error: unknown) => void = () => undefined
     const finished = new Promise<void>((resolve, reject) => ([finish, fail] = [resolve, reject]))
     // A controller each: one signal with a thousand listeners would cost more than the reading.
     const loops = this.#members.map((member) => {
