@@ -99,8 +99,14 @@ export function brokerError(
   location: ErrorLocation = {},
 ): ClientError {
   const { name, retriable, description } = errorByCode(errorCode)
-  const told = detail === null || detail === '' ? description : detail
+  const told = detail === null || detail === '' ? description : withoutAttempt(detail, attempted)
   return new ClientError(name, `${attempted}: ${told} (${name})`, { retriable, ...locationOf(location) })
+}
+
+/** A broker's message may name the same attempt, with double quotes. */
+function withoutAttempt(detail: string, attempted: string): string {
+  const prefix = `${attempted.replaceAll("'", '"')}: `
+  return detail.startsWith(prefix) ? detail.slice(prefix.length) : detail
 }
 
 /** A codec that is needed cannot be loaded; the cause says why. */
