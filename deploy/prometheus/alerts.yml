@@ -167,3 +167,20 @@ groups:
         annotations:
           summary: 'Broker {{ $labels.instance }} cannot load its new certificate'
           description: It would not start again. Search its log for tls.reload_failed.
+
+      - alert: MillraceSegmentsUnrepaired
+        expr: millrace_scrub_unrepaired_segments{job=~"millrace.*"} > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} corrupt segments on {{ $labels.instance }} are not repaired'
+          description: Run millrace cluster health. Repair needs another replica with an intact copy.
+
+      - alert: MillraceCorruptionFound
+        expr: increase(millrace_scrub_corrupt_segments_total{job=~"millrace.*"}[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The scrub found a corrupt segment on {{ $labels.instance }}'
+          description: Check the disk.
