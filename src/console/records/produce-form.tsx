@@ -6,8 +6,10 @@ import type { ReactNode } from 'react'
 import type { TopicDescription } from '../../browser.ts'
 import { useSession } from '../session/session.ts'
 import { ActionForm } from '../ui/action.tsx'
+import { parseInteger } from '../ui/input.ts'
 import { PairsInput } from '../ui/pairs-input.tsx'
 import type { Pair } from '../ui/pairs-input.tsx'
+import { PartitionInput } from './partition-input.tsx'
 import { encodePayload, ENCODINGS } from './payload.ts'
 import type { Encoding } from './payload.ts'
 
@@ -26,7 +28,7 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
   const run = async (): Promise<string> => {
     const record = {
       topic: topic.name,
-      partition: partition === '' ? undefined : Number(partition),
+      partition: partition === '' ? undefined : parseInteger('the partition', partition),
       key: key === '' ? null : encodePayload('key', key, keyEncoding),
       value: isTombstone ? null : encodePayload('value', value, valueEncoding),
       headers,
@@ -73,11 +75,12 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
           value={valueEncoding}
           onChange={setValueEncoding}
         />
-        <NativeSelect
+        <PartitionInput
           label="Partition"
+          count={topic.partitions.length}
+          placeholder="Automatic"
           value={partition}
           onChange={setPartition}
-          data={[{ value: '', label: 'Automatic' }, ...topic.partitions.map((one) => String(one.partition))]}
         />
       </Group>
       <Checkbox label="Send a tombstone (null value)" checked={isTombstone} onChange={setTombstone} />

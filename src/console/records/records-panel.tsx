@@ -1,5 +1,5 @@
 /** Browses a topic's records. Everything that selects them is in the page's address. */
-import { Checkbox, NativeSelect, SegmentedControl, TextInput } from '@mantine/core'
+import { Checkbox, SegmentedControl, TextInput } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
 import type { ReactNode } from 'react'
 import type { TopicDescription } from '../../browser.ts'
@@ -10,6 +10,7 @@ import { Empty } from '../ui/states.tsx'
 import type { RecordSelection } from './kept-records.ts'
 import { LiveRecords } from './live-records.tsx'
 import { PagedRecords } from './paged-records.tsx'
+import { PartitionInput } from './partition-input.tsx'
 import type { Start } from './record-page.ts'
 
 const MODES = [
@@ -48,10 +49,6 @@ function Toolbar({ topic }: Props): ReactNode {
     const time = new Date(Date.now() - DEFAULT_AGE_MS).toISOString()
     setParameters({ from, at: from === 'offset' ? '0' : from === 'time' ? time : '' })
   }
-  const partitions = topic.partitions.map((one) => ({
-    value: String(one.partition),
-    label: `Partition ${one.partition}`,
-  }))
   return (
     <div className="toolbar">
       <SegmentedControl
@@ -81,11 +78,11 @@ function Toolbar({ topic }: Props): ReactNode {
           }
         />
       )}
-      <NativeSelect
-        aria-label="Partition"
-        data={[{ value: '', label: 'All partitions' }, ...partitions]}
+      <PartitionInput
+        count={topic.partitions.length}
+        placeholder="All partitions"
         value={partition}
-        onChange={(event) => setPartition(event.target.value)}
+        onChange={setPartition}
       />
       <FilterInput label="Filter keys, values, headers" />
       <Checkbox

@@ -3,7 +3,7 @@
  * machine: bounded elements and memory. The pauses of the page's main thread are printed.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { Client } from '../../../src/index.ts'
 import { ClusterProcesses } from '../../support/cluster-processes.ts'
 import { skipUnless } from '../../support/programs.ts'
@@ -58,6 +58,7 @@ skipUnless(program)('the console at scale', () => {
     await client
       .admin()
       .createTopics([{ name: 'fast', partitions: 3, replicationFactor: 1, configs: { durability: 'os' } }])
+    onTestFinished(() => client.admin().deleteTopics(['fast']))
     const page = await openPage(`http://${cluster.bootstrap[0]}/#/topics/fast`)
     await page.getByText('Waiting for records').waitFor()
     const check = await watch(page)
@@ -89,7 +90,6 @@ skipUnless(program)('the console at scale', () => {
 
   it('shows 5,000 partitions with three replicas each', { timeout: 600_000 }, async () => {
     const configs = { durability: 'memory' }
-    await client.admin().deleteTopics(['fast'])
     const topics = Array.from({ length: 200 }, (_, index) => ({
       name: `topic-${index}`,
       partitions: 10,
