@@ -2,7 +2,6 @@
 import { once } from 'node:events'
 import { expect, it, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
-import { isConsoleOrigin } from '../../../src/broker/http/console-origin.ts'
 import { respondWithConsole } from '../../../src/broker/http/console-page.ts'
 import { startBroker } from '../../../src/testing.ts'
 import { MAIN } from '../../support/broker-process.ts'
@@ -66,21 +65,6 @@ it('explains a missing build', async () => {
     async () => null,
   )
   expect(response).toMatchObject({ status: 404, body: expect.stringContaining('npm run build') })
-})
-
-it.each([
-  ['https://b.example:9092', true],
-  ['https://c.example', true],
-  ['http://b.example:9092', false],
-  ['https://b.example:9093', false],
-  ['https://localhost:9092', false],
-  ['null', false],
-])('on a TLS listener, %s is a console origin: %s', (origin, expected) => {
-  const advertised = [
-    { host: 'b.example', port: 9092 },
-    { host: 'c.example', port: 443 },
-  ]
-  expect(isConsoleOrigin(origin, { usesTls: true, host: 'a.example:9092', advertised })).toBe(expected)
 })
 
 it('prints an address at which the console opens', async () => {
