@@ -156,9 +156,9 @@ export class SharePartition {
   /** Takes effect at once; the caller must `commit` before it reports success. */
   acknowledge(memberId: string, batches: readonly AcknowledgementBatch[]): ShareFailure | null {
     if (this.#window.expire()) this.#changed()
-    const wasFull = !this.mayHaveRecords
+    const hadRecords = this.mayHaveRecords
     const failure = this.#window.acknowledge(memberId, batches)
-    if (wasFull && this.mayHaveRecords) this.#wake()
+    if (this.mayHaveRecords !== hadRecords) this.#wake()
     this.#followUp()
     return failure
   }

@@ -25,7 +25,7 @@ export async function startShareCluster({
   partitions = 1,
   configs = {},
   settings = {},
-}: any = {}) {
+} = {}) {
   const cluster = await SimCluster.start({
     brokers,
     seed,
@@ -60,7 +60,7 @@ export async function configure(cluster, configs) {
 }
 
 export async function leaderOf(cluster, topic, index = 0) {
-  await cluster.run(() => cluster.leader(topic, index)?.broker != null)
+  await cluster.run(() => Boolean(cluster.leader(topic, index)?.broker))
   return cluster.leader(topic, index)
 }
 
@@ -190,7 +190,7 @@ export class RawMember {
   }
 
   /** Does not run the simulation. @returns The acquired ranges, as `first-last#deliveryCount`. */
-  async startFetch({ acks = [], ...fields }: any = {}) {
+  async startFetch({ acks = [], ...fields } = {}) {
     const defaults = { maxWaitMs: 0, minBytes: 1, maxRecords: 500, batchSize: 500, shareAcquireMode: 1 }
     this.response = await this.send('ShareFetch', { ...defaults, topics: this.topics(acks), ...fields })
     return (this.partition?.acquiredRecords ?? [])
