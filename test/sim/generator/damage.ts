@@ -29,6 +29,7 @@ const REFUSALS: ReadonlySet<string> = new Set([
   'QUORUM_STATE_CORRUPT',
   'QUORUM_SNAPSHOT_CORRUPT',
   'QUORUM_LOG_CORRUPT',
+  'QUORUM_FOREIGN_LOG', // The disk was restored to a time when this node was the only voter.
   'LOG_CORRUPT',
   'LOG_DIRECTORY_MISMATCH',
 ])

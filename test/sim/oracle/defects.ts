@@ -20,6 +20,7 @@ const DISK_REASONS: ReadonlySet<string> = new Set([
   'LOG_DIRECTORY_MISMATCH',
   'LOG_WRONG_TOPIC',
   'QUORUM_LOG_CORRUPT',
+  'QUORUM_FOREIGN_LOG', // The disk was restored to a time when this node was the only voter.
   'QUORUM_SNAPSHOT_CORRUPT',
   'QUORUM_STATE_CORRUPT',
 ])
