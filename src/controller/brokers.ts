@@ -145,7 +145,7 @@ export const fenceExitedBroker: Concern<FenceExitedBroker, boolean> = {
 function isUncleanElection(record: MetadataRecordInput, { image }: DecisionContext): boolean {
   if (record.kind !== 'partitionChange') return false
   const { topicId, partitionId, leader = NO_LEADER } = record
-  const { isr, eligibleLeaderReplicas } = image.topicsById.get(topicId)!.partitions[partitionId]!
+  const { isr, eligibleLeaderReplicas } = image.topicsById.get(topicId)!.partitions[partitionId!]!
   return leader !== NO_LEADER && !isr.includes(leader) && !eligibleLeaderReplicas.includes(leader)
 }
 

@@ -110,7 +110,8 @@ describe('A leader whose disk stays full', () => {
     const controller = cluster.controller!
     const other = cluster.hosts.find((host) => host !== controller)!
     controller.node.disk.freeBytes = 0
-    cluster.kill(other, 'crash')
+    // Silently, so that the registration is the first write to fail, and not an early fencing.
+    cluster.kill(other, 'power cut')
     await cluster.run(cluster.revive(other), GIVING_UP_MS)
     expect(cluster.ended).toEqual([])
     controller.node.disk.freeBytes = PLENTY_BYTES
