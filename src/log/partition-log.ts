@@ -450,6 +450,11 @@ export class PartitionLog implements LogEvents {
       : tailCacheBytes
   }
 
+  /** Prefers to keep the batches from `offset` on in the tail cache, beyond the log's share. Infinity: none. */
+  keepCachedFrom(offset: number): void {
+    this.#core.cache.keptFromOffset = offset
+  }
+
   /** Takes a new configuration. Its `durability` is `memory` if and only if that of the log is: its files stay where they are. */
   updateConfig(config: LogConfig): void {
     this.#core.config = config

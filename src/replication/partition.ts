@@ -494,6 +494,7 @@ export class Partition {
   #advance(): void {
     if (this.#role.kind !== 'leader') return
     const offset = this.#role.state.committableOffset(this.#minInsyncReplicas)
+    this.log.keepCachedFrom(Math.max(offset, this.#highWatermark))
     if (offset <= this.#highWatermark) return
     this.#highWatermark = offset
     this.log.producers().transactions.release(offset)
@@ -502,6 +503,7 @@ export class Partition {
 
   /** Moves the high watermark of a follower after its leader's. */
   #follow(state: FollowerState): void {
+    this.log.keepCachedFrom(Infinity)
     const offset = state.committedOffset
     const hasRisen = offset > this.#highWatermark
     if (hasRisen) this.#highWatermark = offset

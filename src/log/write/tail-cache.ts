@@ -5,6 +5,7 @@
  * Invariants:
  * - Batches are contiguous and end at the log end offset; every batch that is not written is here.
  * - Written batches stay until the log's share (`bytesMax`) or the budget of all logs is used up; the oldest go first.
+ *   Batches from `keptFromOffset` on may take `KEPT_SHARES_MAX` shares.
  * - A batch keeps the buffer alive that it is a part of. Those that would keep far more than themselves are copied
  *   into `buffer` when they are written (`log-writer.ts`), so the memory held is at most 16 times what is counted, and
  *   usually equal to it; a log that keeps next to nothing may keep the 64 KiB around that.
@@ -89,9 +90,14 @@ export class TailCacheBudget {
 /** Removed slots at the front that are tolerated before the array is cut: shifting each time would be quadratic. */
 const SLACK = 1024
 
+/** Shares that uncommitted batches may take: with the default, three producers with five full batches in flight each. */
+const KEPT_SHARES_MAX = 4
+
 export class TailCache {
   /** Holds small batches once they are written. */
   readonly buffer = new TailBuffer()
+  /** A leader's high watermark: its followers are about to read what follows. Infinity on a follower. */
+  keptFromOffset = Infinity
   readonly #budget: TailCacheBudget
   #bytesMax: number
   #batches: (CachedBatch | undefined)[] = []
@@ -128,16 +134,20 @@ export class TailCache {
   /** Notes that all below `endOffset` is written, and so may go. */
   written(endOffset: number): void {
     this.#writtenEndOffset = endOffset
-    if (this.#bytes > this.#bytesMax) this.evict(this.#bytes - this.#bytesMax)
+    if (this.#bytes > this.#bytesMax) {
+      this.evict(this.#bytes - this.#bytesMax, this.keptFromOffset)
+      this.evict(this.#bytes - KEPT_SHARES_MAX * this.#bytesMax)
+    }
     this.#budget.touch(this)
   }
 
-  /** Drops the oldest written batches, at least `bytes` of them if there are. */
-  evict(bytes: number): void {
+  /** Drops the oldest written batches below `endOffset`, at least `bytes` of them if there are. */
+  evict(bytes: number, endOffset = Infinity): void {
     let freed = 0
     while (freed < bytes && this.#first < this.#batches.length) {
       const batch = this.#batches[this.#first]!
       if (batch.endOffset > this.#writtenEndOffset) break
+      if (batch.endOffset > endOffset) break
       this.#batches[this.#first++] = undefined
       freed += batch.size
     }
