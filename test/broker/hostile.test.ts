@@ -239,8 +239,7 @@ describe('X18: who is slow', () => {
   const request = framed(frameOf(encodeRequest('Metadata', 4, 1, null, { topics: [] })))
 
   it('says nothing: is gone at the deadline', async () => {
-    const { closed } = await dial()
-    await closed
+    expect(await reasonAfter(await dial(), '')).toMatch(/after connecting/)
   })
 
   it.each([2, 4, 9, request.length - 1])('stops after %i bytes: is gone at the deadline', async (count) => {
@@ -255,9 +254,7 @@ describe('X18: who is slow', () => {
   })
 
   it('stops in the middle of an upgrade: is gone at the deadline', async () => {
-    const { socket, closed } = await dial()
-    socket.write('GET / HTTP/1.1\r\nHost: x\r\nUpgr')
-    await closed
+    expect(await reasonAfter(await dial(), 'GET / HTTP/1.1\r\nHost: x\r\nUpgr')).toMatch(/after connecting/)
   })
 
   it('connections above the limit are closed as they come, and there is room again when others go', async () => {
