@@ -60,13 +60,13 @@ const RATE_SHARE_MIN = 0.9
 export const RESULT_COLUMNS: readonly Column<TestResult>[] = [
   { name: 'test', title: 'TEST', value: (row) => row.test },
   { name: 'records', title: 'RECORDS', value: (row) => row.records },
-  { name: 'recordsPerSecond', title: 'RECORDS/S', value: (row) => row.recordsPerSecond },
-  { name: 'megabytesPerSecond', title: 'MB/S', value: (row) => row.megabytesPerSecond },
-  { name: 'p50Ms', title: 'P50 MS', value: (row) => row.p50Ms },
-  { name: 'p95Ms', title: 'P95 MS', value: (row) => row.p95Ms },
-  { name: 'p99Ms', title: 'P99 MS', value: (row) => row.p99Ms },
-  { name: 'p999Ms', title: 'P99.9 MS', value: (row) => row.p999Ms },
-  { name: 'maxMs', title: 'MAX MS', value: (row) => row.maxMs },
+  { name: 'recordsPerSecond', title: 'RECORDS/s', value: (row) => row.recordsPerSecond },
+  { name: 'megabytesPerSecond', title: 'MB/s', value: (row) => row.megabytesPerSecond },
+  { name: 'p50Ms', title: 'p50 ms', value: (row) => row.p50Ms },
+  { name: 'p95Ms', title: 'p95 ms', value: (row) => row.p95Ms },
+  { name: 'p99Ms', title: 'p99 ms', value: (row) => row.p99Ms },
+  { name: 'p999Ms', title: 'p99.9 ms', value: (row) => row.p999Ms },
+  { name: 'maxMs', title: 'MAX ms', value: (row) => row.maxMs },
 ]
 
 export function createReport({ results: readings, ...run }: BenchRun): BenchReport {
