@@ -239,7 +239,7 @@ describe('X18: who is slow', () => {
   const request = framed(frameOf(encodeRequest('Metadata', 4, 1, null, { topics: [] })))
 
   it('says nothing: is gone at the deadline', async () => {
-    expect(await reasonAfter(await dial(), '')).toMatch(/after connecting/)
+    expect(await reasonAfter(await dial(), '')).toBe('network.handshake_timeout')
   })
 
   it.each([2, 4, 9, request.length - 1])('stops after %i bytes: is gone at the deadline', async (count) => {
@@ -254,7 +254,9 @@ describe('X18: who is slow', () => {
   })
 
   it('stops in the middle of an upgrade: is gone at the deadline', async () => {
-    expect(await reasonAfter(await dial(), 'GET / HTTP/1.1\r\nHost: x\r\nUpgr')).toMatch(/after connecting/)
+    expect(await reasonAfter(await dial(), 'GET / HTTP/1.1\r\nHost: x\r\nUpgr')).toBe(
+      'network.handshake_timeout',
+    )
   })
 
   it('connections above the limit are closed as they come, and there is room again when others go', async () => {

@@ -192,7 +192,12 @@ export class NodeListener implements Listener {
       raw: socket,
       firstMessageByMs,
       checkDeadlines: (nowMs: number) => {
-        if (nowMs >= firstMessageByMs) socket.destroy()
+        if (nowMs < firstMessageByMs || socket.destroyed) return
+        this.#logger.debug('Closed a connection that sent no complete request in time after connecting', {
+          event: 'network.handshake_timeout',
+          remote: remoteOf(socket),
+        })
+        socket.destroy()
       },
     }
     this.#newcomers.set(socket, newcomer)
