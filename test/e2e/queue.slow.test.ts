@@ -154,9 +154,8 @@ describe('dead letters', { timeout: 90_000 }, () => {
     const client = connect()
     const jobs = await createQueue(client, ['kept'], { deadLetterTopic: 'created-late' })
     jobs.work(() => Promise.reject(new RejectError('no')))
-    await until(
-      'the cause is reported',
-      async () => (await jobs.describe().catch(() => null))?.partitions[0]?.deadLetterError != null,
+    await until('the cause is reported', async () =>
+      Boolean((await jobs.describe().catch(() => null))?.partitions[0]?.deadLetterError),
     )
     expect(await jobs.describe()).toMatchObject({ depth: 1, deadLetterPending: 1, deadLetters: null })
     await client.admin().createTopics([{ name: 'created-late' }])
