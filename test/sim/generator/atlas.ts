@@ -14,6 +14,7 @@
 import { configsOf, TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.ts'
 import type { Inode } from '../../../src/env/sim/disk-image.ts'
 import { baseOffsetAt, batchSizeAt, lastOffsetAt, leaderEpochAt } from '../../../src/records/batch-header.ts'
+import { findBatchFault } from '../../../src/records/batch-validator.ts'
 import { DIRECTORY } from '../support/sim-cluster.ts'
 import type { Host, SimCluster } from '../support/sim-cluster.ts'
 
@@ -204,10 +205,16 @@ function metadataEnd(host: Host, what: 'live' | 'durable'): MetadataEnd {
     if (snapshot !== null) reaches(Number(snapshot[2]), Number(snapshot[1]))
     if (inode.kind !== 'file' || !name.endsWith('.log')) continue
     const bytes = inode[what].read(0, inode[what].size)
+    // Only the corruption could have put an epoch or an offset there that the other voters will never reach.
+    const epochMax = inode.isRotten ? quorumEpoch(host, what) : Infinity
+    let nextOffset = Number.parseInt(name, 10)
     for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
       const size = batchSizeAt(bytes, at)
       if (size < HEADER_BYTES || at + size > bytes.length || baseOffsetAt(bytes, at) < 0) break
-      reaches(leaderEpochAt(bytes, at), lastOffsetAt(bytes, at) + 1)
+      const isChained = baseOffsetAt(bytes, at) === nextOffset && leaderEpochAt(bytes, at) <= epochMax
+      nextOffset = lastOffsetAt(bytes, at) + 1
+      if (!inode.isRotten || (isChained && findBatchFault(bytes, at, size) === null))
+        reaches(leaderEpochAt(bytes, at), nextOffset)
       at += size
     }
   }
