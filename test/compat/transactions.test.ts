@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished } from 'vitest'
 import { Client } from '../../src/index.ts'
 import { webSocketSocketFactory } from '../../src/kafkajs.ts'
-import { ClusterProcesses } from '../support/cluster-processes.ts'
+import { ClusterProcesses, until } from '../support/cluster-processes.ts'
 import { inSync } from '../support/every-broker.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 import { KafkajsDriver } from './drivers/kafkajs.ts'
@@ -18,10 +18,11 @@ const CLIENTS = [
   { name: 'librdkafka', ...librdkafkaClient() },
   { name: 'franz-go', ...goClient('franz') },
   { name: 'Sarama', ...goClient('sarama') },
-  { name: 'kafkajs', missing: null, open: (settings) => new KafkajsDriver(settings) },
+  { name: 'kafkajs', missing: null, sendsEndTxnOnce: true, open: (settings) => new KafkajsDriver(settings) },
   {
     name: 'kafkajs over WebSocket',
     missing: null,
+    sendsEndTxnOnce: true,
     open: (settings) => new KafkajsDriver(settings, webSocketSocketFactory()),
   },
 ]
@@ -64,6 +65,22 @@ const inEveryPartition = (...values) => PARTITIONS.flatMap(() => values)
 /** Polls, because markers are written after EndTxn has returned. */
 const expectCommitted = (topic, values) =>
   expect.poll(() => readValues(ours, topic), { timeout: 30_000, interval: 200 }).toEqual(values)
+
+/** Until every live broker names a new coordinator, and that one has loaded the transaction. */
+async function failedOver(id, deadNodeId) {
+  const live = cluster.bootstrap.filter((_, index) => cluster.nodeIds[index] !== deadNodeId)
+  await until('the new coordinator has loaded', async () => {
+    for (const address of live) {
+      const { errorCode, nodeId } = await request(address, 'FindCoordinator', 2, { key: id, keyType: 1 })
+      if (errorCode !== 0 || nodeId === deadNodeId) return false
+      const { transactionStates } = await request(cluster.bootstrap[nodeId - 1], 'DescribeTransactions', 0, {
+        transactionalIds: [id],
+      })
+      if (transactionStates[0].errorCode !== 0) return false
+    }
+    return true
+  })
+}
 
 for (const client of CLIENTS) {
   describe(client.name, { timeout: 120_000 }, () => {
@@ -143,6 +160,8 @@ for (const client of CLIENTS) {
         await cluster.broker(nodeId).restart()
         await inSync(cluster.bootstrap, topic)
       })
+      // kafkajs fails the commit even on a retriable error, such as COORDINATOR_LOAD_IN_PROGRESS.
+      if (client.sendsEndTxnOnce) await failedOver(topic, nodeId)
       await driver.do('txn_end', { commit: true })
       await send(driver, topic, 'after')
       await driver.do('txn_end', { commit: true })
