@@ -40,6 +40,8 @@ it('a node that cannot append metadata is not ready', async () => {
 
 it('S3: followers stay ready while a dead leader is replaced', async () => {
   const { cluster, controller, leader, follower } = await start()
+  // The controller then sees only silence and waits for the session, while the follower's fetches fail.
+  cluster.simulation.network.partition([controller.name], [leader.name])
   cluster.kill(leader, 'crash')
   for (let step = 0; step < 30; step++) {
     await cluster.pass(100)
