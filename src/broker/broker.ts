@@ -400,6 +400,7 @@ export class Broker {
     const hasDiskFailed = reason !== null && reason === logs.failure
     if ((handsOver || hasDiskFailed) && peers !== null)
       await faults.during(() => this.#components.membership.leave())
+    this.#components.shares.sessions.keepLocks()
     const cancel = this.#env.clock.after(DRAIN_MS, () => listeners.cut('The broker has stopped'))
     // After a defect nobody is answered any more. A failed disk leaves sound answers: that it has failed.
     if (reason !== null && !hasDiskFailed) listeners.cut('The broker has failed')

@@ -63,6 +63,7 @@ export class ShareSessions {
   readonly #ports: SessionPorts
   readonly #sessions = new Map<string, Entry>()
   readonly #idle: DeadlineQueue
+  #keepsLocks = false
 
   constructor(ports: SessionPorts) {
     this.#ports = ports
@@ -81,7 +82,9 @@ export class ShareSessions {
       const message = `Cannot open a share session: the broker has group.share.max.share.sessions (${this.#ports.sessionsMax})`
       return { error: 'SHARE_SESSION_LIMIT_REACHED', message }
     }
-    const onEnd = (): void => this.end(entry)
+    const onEnd = (): void => {
+      if (!this.#keepsLocks) this.end(entry)
+    }
     const entry: Entry = {
       groupId,
       memberId,
@@ -124,6 +127,11 @@ export class ShareSessions {
     if (!session.isOpen) return
     this.#remove(keyOf(session))
     this.#ports.releaseLocks(session.groupId, session.memberId)
+  }
+
+  /** The broker is about to close its connections. Their members are still working, and will acknowledge at the next leader. */
+  keepLocks(): void {
+    this.#keepsLocks = true
   }
 
   close(): void {

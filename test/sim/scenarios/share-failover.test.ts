@@ -56,6 +56,16 @@ it('Q2: a new leader honors the locks of the old one, and their holder can ackno
   expect(await b.fetch({ acks: [[3, 3, ACCEPT]], maxWaitMs: 2 * LONG_LOCK_MS })).toBe('2-2#2')
 })
 
+it('Q2: a leader that stops does not release the locks of the connections that it closes', async () => {
+  const { cluster, a, leader } = await start()
+  expect(await a.fetch({ maxRecords: 1 })).toBe('0-0#1')
+  await cluster.run(leader.broker.close({ handsOver: false }))
+  await untilReplaced(cluster, TOPIC, leader)
+  await cluster.pass(500)
+  await a.connect()
+  expect(await a.acknowledge([[0, 0, ACCEPT]])).toBe('NONE')
+})
+
 it('Q3: a leader that is cut off neither delivers nor confirms', async () => {
   const { cluster, a, b, leader } = await start()
   expect(await a.fetch({ maxRecords: 1 })).toBe('0-0#1')
