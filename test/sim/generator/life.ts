@@ -22,6 +22,7 @@ import { grow, votersSetting } from './growth.ts'
 import { marksOf } from './marks.ts'
 import { Scene } from './scene.ts'
 import { createTransactionTopics, SimTransactions, TRANSACTION_SETTINGS } from './transactions.ts'
+import { createJobTopics, TransformLoad } from './transform-load.ts'
 import { drawWeather, STORM_MS } from './weather.ts'
 import type { Act, Weather } from './weather.ts'
 import { VOLUME_BYTES } from './world.ts'
@@ -111,7 +112,7 @@ export async function runLife(seed: number, options: LifeOptions = {}): Promise<
     brokers,
     settings: {
       ...GROUP_SETTINGS,
-      ...(hasTransactions(seed) ? TRANSACTION_SETTINGS : {}),
+      ...(hasTransactions(seed) || hasJob(seed) ? TRANSACTION_SETTINGS : {}),
       ...settings,
       ...{ 'min.insync.replicas': String(minIsr), 'controller.quorum.voters': voters },
     },
@@ -163,6 +164,10 @@ export function formatFailure({ seed, weather, cluster, failure }: LifeReport): 
 /** Chosen by seed, so that no random stream of the other runs shifts. */
 function hasTransactions(seed: number): boolean {
   return seed % 3 === 0
+}
+
+function hasJob(seed: number): boolean {
+  return seed % 6 === 4
 }
 
 /** The weather without what is left out. */
@@ -224,7 +229,9 @@ class Life {
     const group = new GroupLoad(cluster, load.ledger, places)
     if (weather.hasGroup) group.start()
     if (hasTransactions(this.#seed)) this.#transactions = new SimTransactions(cluster)
+    const job = hasJob(this.#seed) ? new TransformLoad(cluster) : null
     const check = (): void => {
+      job?.check()
       this.#transactions?.load.check()
       load.check()
       group.history.check()
@@ -236,6 +243,7 @@ class Life {
       await this.#storm(scene, check)
       operator?.stop()
       group.stop()
+      job?.stop()
       this.#enter('healing')
       await this.#heal(scene)
       this.#enter('progress')
@@ -243,6 +251,7 @@ class Life {
       await scene.finish()
       this.#enter('verdict')
       await this.#transactions?.finish()
+      await job?.finish()
       await load.finish()
       if (weather.hasGroup) await group.finish(HEALING_MS)
       if (operator !== null) {
@@ -260,6 +269,7 @@ class Life {
       this.#mark('', load.invariants.marks)
       this.#mark('group: ', group.history.counts)
       if (this.#transactions !== null) this.#mark('transaction: ', this.#transactions.load.counts)
+      if (job !== null) this.#mark('job: ', job.counts)
       if (operator !== null) this.#mark('operator: ', new Map(Object.entries(operator.counts)))
     }
   }
@@ -278,6 +288,7 @@ class Life {
       for (let partition = 0; partition < partitions; partition++) places.push({ topic, partition })
     }
     if (hasTransactions(this.#seed)) await createTransactionTopics(this.#cluster, replicationFactor)
+    if (hasJob(this.#seed)) await createJobTopics(this.#cluster, replicationFactor)
     return places
   }
 
