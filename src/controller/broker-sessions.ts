@@ -12,14 +12,17 @@
  */
 import type { Clock } from '../env/index.ts'
 
+/** The time that a broker gets for each metadata record that it lacks, in ms. A record may make it create a log. */
+const RECORD_MS = 25
+
 interface Session {
   heardMs: number
   /** Offset after the last metadata record that the broker has put into effect. */
   knownEndOffset: number
   /** Where the metadata ended when it was last heard of. */
   presentEndOffset: number
-  /** Since when it has put nothing into effect, with some to put; null: it goes on, or there is nothing. */
-  stuckSinceMs: number | null
+  /** When it counts as stalled unless it applies more metadata; null while it makes progress or lacks nothing. */
+  stallsAtMs: number | null
   /** Since when it wants to stop: offset after the records that moved its leaderships; null if it does not. */
   leaveEndOffset: number | null
 }
@@ -66,15 +69,16 @@ export class BrokerSessions {
   knows(brokerId: number, endOffset: number, presentEndOffset: number): void {
     const session = this.#get(brokerId)
     const isStuck = endOffset <= session.knownEndOffset && endOffset < session.presentEndOffset
-    session.stuckSinceMs = isStuck ? (session.stuckSinceMs ?? this.#nowMs) : null
+    // A broker reports progress only after a whole change, and a topic with thousands of partitions is one change.
+    const patienceMs = Math.max(this.#sessionMs, (session.presentEndOffset - endOffset) * RECORD_MS)
+    session.stallsAtMs = isStuck ? (session.stallsAtMs ?? this.#nowMs + patienceMs) : null
     session.presentEndOffset = presentEndOffset
     session.knownEndOffset = Math.max(session.knownEndOffset, endOffset)
   }
 
-  /** Whether it has put nothing into effect for a session time of what it lacks. */
+  /** Whether it has applied none of the metadata that it lacks for a session timeout, or for longer if it lacks much. */
   isDeaf(brokerId: number): boolean {
-    const sinceMs = this.#sessions.get(brokerId)?.stuckSinceMs ?? null
-    return sinceMs !== null && this.#nowMs - sinceMs >= this.#sessionMs
+    return this.#nowMs >= (this.#sessions.get(brokerId)?.stallsAtMs ?? Infinity)
   }
 
   /** Offset before which the broker has put all into effect, as it said itself; 0 if it said nothing. */
@@ -114,7 +118,7 @@ export class BrokerSessions {
         heardMs: this.#nowMs,
         knownEndOffset: 0,
         presentEndOffset: 0,
-        stuckSinceMs: null,
+        stallsAtMs: null,
         leaveEndOffset: null,
       }
       this.#sessions.set(brokerId, session)

@@ -241,8 +241,8 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   {
     id: 'deaf-broker-leads-on',
     file: 'src/controller/broker-sessions.ts',
-    find: 'return sinceMs !== null && this.#nowMs - sinceMs >= this.#sessionMs',
-    replace: 'return sinceMs !== null && this.#nowMs - sinceMs >= Infinity',
+    find: '?.stallsAtMs ?? Infinity)',
+    replace: '?.stallsAtMs ?? Infinity) + Infinity',
     what: 'a broker that beats and cannot write metadata keeps its leaderships, of which it may not even know',
     breaks: ['S3'],
     scenarios: ['ST-8'],
