@@ -32,6 +32,8 @@ import { ReplicationThrottles } from './replication-throttles.ts'
 
 /** Logs of a deleted topic that are removed at once; well below the bound of the log manager's queue. */
 const REMOVALS_MAX = 1000
+/** Logs of a topic that are opened or created at once. More would delay the syncs of other logs. */
+const OPENINGS_MAX = 16
 
 /** What replication needs of the rest of the cluster. */
 export interface ClusterLinks {
@@ -301,11 +303,16 @@ export class PartitionRegistry {
     }
     this.#topics.set(topic.name, served)
     this.#namesById.set(topic.id, topic.name)
-    for (const index of indexes) {
-      if (topic.partitions[index]!.replicas.includes(this.#options.nodeId)) {
-        served.partitions[index] = await this.#openReplica(topic, index, served)
-        if (served.partitions[index] === 'KAFKA_STORAGE_ERROR') this.#options.onReplicaFailed?.()
-      } else served.partitions[index] ??= 'NOT_LEADER_OR_FOLLOWER'
+    const open = async (index: number): Promise<Partition | StopReason> =>
+      topic.partitions[index]!.replicas.includes(this.#options.nodeId)
+        ? this.#openReplica(topic, index, served)
+        : (served.partitions[index] ?? 'NOT_LEADER_OR_FOLLOWER')
+    for (let start = 0; start < indexes.length; start += OPENINGS_MAX) {
+      const some = indexes.slice(start, start + OPENINGS_MAX)
+      const opened = await Promise.all(some.map(open))
+      // In one turn, so that the array never has holes.
+      for (const [at, index] of some.entries()) served.partitions[index] = opened[at]!
+      if (opened.includes('KAFKA_STORAGE_ERROR')) this.#options.onReplicaFailed?.()
     }
   }
 

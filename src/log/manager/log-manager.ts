@@ -30,6 +30,7 @@ import {
   uniqueDigits,
 } from '../fs/file-names.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../log-config.ts'
+import { LogChanges } from './log-changes.ts'
 import { type CheckpointName, LogDirectory } from './log-directory.ts'
 import { type LogMarks, marksOf } from './checkpoint-offsets.ts'
 import { LogError } from '../log-error.ts'
@@ -49,9 +50,6 @@ import { BoundedFileSystem } from '../fs/bounded-files.ts'
 /** Handles of cold segments and indexes kept open. */
 const OPEN_FILES_MAX = 512
 
-/** Creations, deletions and checkpoint writes that may wait for one another. */
-const QUEUE_WAITING_MAX = 100_000
-
 const CHECKPOINTS = [RECOVERY_POINT_CHECKPOINT, LOG_START_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT] as const
 
 export class LogManager {
@@ -63,8 +61,7 @@ export class LogManager {
   readonly #memoryShared: LogShared
   readonly #logs = new Map<string, PartitionLog>()
   readonly #quarantine = new Quarantine()
-  /** Creations and deletions, so that a name is never both at once. */
-  readonly #changes = new SerialQueue(QUEUE_WAITING_MAX)
+  readonly #changes = new LogChanges()
   /** One deleted log at a time, so that a large topic does not fill the thread pool. Startup removes those that remain. */
   readonly #fileRemovals = new SerialQueue(Infinity)
   readonly #checkpoints: CheckpointSaver
@@ -204,7 +201,7 @@ export class LogManager {
    *   `LOG_DIRECTORY_FAILED`. @throws {FileError} For lack of room.
    */
   create(topic: string, partition: number, topicId: string, config: LogConfig): Promise<PartitionLog> {
-    return this.#change(async () => {
+    const create = async (): Promise<PartitionLog> => {
       if (this.#isClosed) throw new LogError('LOG_CLOSED', `Cannot use ${this.directory}: it is closed`)
       const key = partitionKey(topic, partition)
       const existing = this.#logs.get(key)
@@ -229,7 +226,8 @@ export class LogManager {
         trustedFromOffset: Infinity,
         isClean: false,
       })
-    })
+    }
+    return this.#changes.runCreation(topic, partition, () => this.#guarded(create))
   }
 
   /**
