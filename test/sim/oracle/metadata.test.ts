@@ -67,6 +67,18 @@ describe('MetadataRules', () => {
     expect(seeing(imageAt(10), ...images)).not.toThrow()
   })
 
+  it('accepts the election of a last known replica only if the leader has lost its disk', () => {
+    const sets = { eligibleLeaderReplicas: [], lastKnownEligibleLeaders: [2] }
+    const before = imageAt(10, { partition: { ...sets, leader: 3, isr: [3] }, broker: { logDirs: ['old'] } })
+    const partition = { leader: 2, leaderEpoch: 4, partitionEpoch: 8, isr: [2], isRecovering: true }
+    const after = (directory) => {
+      const image = imageAt(11, { partition, broker: { epoch: 6, logDirs: [directory] } })
+      return { ...image, brokers: new Map([...image.brokers, [2, { ...BROKER, id: 2 }]]) }
+    }
+    expect(seeing(before, after('new'))).not.toThrow()
+    expect(seeing(before, after('old'))).toThrow('R15: unclean election of 2')
+  })
+
   it('finds nothing in a leader that is about to stop and takes in who leads then', () => {
     const before = { leader: 3, leaderEpoch: 4, partitionEpoch: 8, isr: [3], eligibleLeaderReplicas: [] }
     const after = { ...before, leader: 1, leaderEpoch: 5, partitionEpoch: 9, isr: [3, 1] }

@@ -45,6 +45,8 @@ export class MetadataRules {
   /** Who leads, by leader epoch. */
   readonly #leaders = new WeakMap<PartitionTruth, Map<number, number | null>>()
   readonly #goneIds = new Set<string>()
+  /** Brokers that registered with another data directory in the latest change. */
+  readonly #withNewDisk = new Set<number>()
   #newest: ClusterImage | null = null
 
   constructor(truths: Truths, events: MetadataEvents) {
@@ -76,6 +78,7 @@ export class MetadataRules {
     const before = this.#newest
     this.#newest = image
     checkFeatureLevels(before, image)
+    this.#withNewDisk.clear()
     for (const [id, broker] of image.brokers) {
       const old = before?.brokers.get(id)
       if (old !== undefined) this.#compareBroker(old, broker)
@@ -91,6 +94,7 @@ export class MetadataRules {
     if (broker.epoch < old.epoch) fail('M9', `the broker epoch of ${old.id} goes back to ${broker.epoch}`)
     if (broker.epoch === old.epoch && broker.incarnationId !== old.incarnationId)
       fail('M9', `two incarnations of broker ${old.id} have the epoch ${old.epoch}`)
+    if (broker.logDirs.some((id) => !old.logDirs.includes(id))) this.#withNewDisk.add(broker.id)
     if (broker.epoch > old.epoch) this.#mark('registered again')
     if (broker.isFenced && !old.isFenced) this.#mark('fenced')
   }
@@ -182,7 +186,9 @@ export class MetadataRules {
         `${leader} is elected in ${name} as if it were clean: neither in ${old.isr.join()} nor in ${old.eligibleLeaderReplicas.join() || 'none'}`,
       )
     // One that was the last hope and cannot use its log makes way for the next.
-    const next = old.leader === null || old.isRecovering ? old.lastKnownEligibleLeaders : []
+    // So does a leader that returns with an empty disk.
+    const makesWay = old.leader === null || old.isRecovering || this.#withNewDisk.has(old.leader)
+    const next = makesWay ? old.lastKnownEligibleLeaders : []
     const known = old.leader === null ? next : [old.leader, ...next]
     const isLast = known.includes(leader)
     if (isLast && isPromisedOnDisk(image, topic)) return
