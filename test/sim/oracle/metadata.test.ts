@@ -136,7 +136,9 @@ describe('MetadataRules', () => {
     expect(seeing(imageAt(10), imageAt(11, { partition }))).not.toThrow()
     expect(seeing(imageAt(10), imageAt(11, { partition, broker: { isFenced: true } }))).toThrow(/^R14: /)
     const stopping = { isInControlledShutdown: true }
-    expect(seeing(imageAt(10), imageAt(11, { partition, broker: stopping }))).toThrow(/^R14: /)
+    const joined = imageAt(12, { partition, broker: stopping })
+    expect(seeing(imageAt(10, { broker: stopping }), joined)).toThrow(/^R14: /)
+    expect(seeing(imageAt(10), joined), 'the shutdown may have begun after it joined').not.toThrow()
     const stranger = { ...partition, isr: [1, 2, 4] }
     expect(seeing(imageAt(10), imageAt(11, { partition: stranger }))).toThrow(/^R14: /)
   })

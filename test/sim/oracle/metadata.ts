@@ -120,7 +120,7 @@ export class MetadataRules {
       }
       truth.follow(after)
       const joined = earlier === undefined ? [] : after.isr.filter((id) => !earlier.isr.includes(id))
-      this.#checkJoined(truth, image, joined)
+      this.#checkJoined(truth, before, image, joined)
       this.#events.changed(truth, joined, earlier?.leaderEpoch ?? after.leaderEpoch)
     }
   }
@@ -197,13 +197,19 @@ export class MetadataRules {
   }
 
   /** R14, as far as metadata show it. */
-  #checkJoined({ name }: PartitionTruth, image: ClusterImage, joined: readonly number[]): void {
+  #checkJoined(
+    { name }: PartitionTruth,
+    before: ClusterImage | null,
+    image: ClusterImage,
+    joined: readonly number[],
+  ): void {
     for (const id of joined) {
       const broker = image.brokers.get(id)
       if (broker === undefined)
         fail('R14', `${id} joins the in-sync replicas of ${name} and is not registered`)
       if (broker.isFenced) fail('R14', `${id} joins the in-sync replicas of ${name} and is fenced`)
-      if (broker.isInControlledShutdown)
+      // An image can span several changes, so a shutdown that is new in it may have begun after the broker joined.
+      if (broker.isInControlledShutdown && before?.brokers.get(id)?.isInControlledShutdown === true)
         fail('R14', `${id} joins the in-sync replicas of ${name} and is about to stop`)
     }
   }
