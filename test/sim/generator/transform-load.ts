@@ -37,6 +37,7 @@ export class TransformLoad {
   readonly #clients = new Map<string, Client>()
   readonly #feeding: Promise<void>
   #isStopped = false
+  #isClosed = false
   #failure: Error | null = null
 
   constructor(cluster: SimCluster) {
@@ -70,6 +71,7 @@ export class TransformLoad {
     if (output.length !== input.length)
       throw new Error(`T1: the job wrote ${output.length} records for ${input.length} inputs`)
     const clients = [this.#driver, ...this.#clients.values()]
+    this.#isClosed = true
     this.#clients.clear()
     await this.#cluster.run(Promise.all(clients.map((client) => client.close())), FINISH_MS_MAX)
   }
@@ -120,6 +122,7 @@ export class TransformLoad {
   }
 
   #start(name: string): void {
+    if (this.#isClosed) return
     const node = this.#cluster.simulation.node(name)
     if (!node.isUp) node.restart()
     const client = this.#cluster.client(name, { bootstrapTimeoutMs: PATIENCE_MS })
