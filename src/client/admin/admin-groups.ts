@@ -59,7 +59,7 @@ export async function listGroups(
     await Promise.all(
       Array.from(cluster.nodes.keys(), async (brokerId) => {
         try {
-          for (const listing of await groupsOf(requests, brokerId, options, leftMs))
+          for (const listing of await groupsOf(requests, brokerId, options, requests.attemptMs(leftMs)))
             found.set(listing.groupId, listing)
         } catch (error) {
           failures.push(asFailure(`broker ${brokerId}`, error))

@@ -97,7 +97,12 @@ export class AdminRequests {
     options: AdminOptions,
     read: (timeoutMs: number) => Promise<T>,
   ): Promise<T> {
-    return this.#repeat(attempted, options, null, read)
+    return this.#repeat(attempted, options, null, (leftMs) => read(this.attemptMs(leftMs)))
+  }
+
+  /** The timeout of one attempt at a read that is retried, so that a half-open connection cannot use up a long call. */
+  attemptMs(leftMs: number): number {
+    return Math.min(leftMs, this.cluster.config.requestTimeoutMs)
   }
 
   /** The way to one broker. @throws {ClientError} `CLIENT_BAD_ARGUMENT` if no live broker has that id. */

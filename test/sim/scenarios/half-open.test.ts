@@ -188,6 +188,27 @@ describe.each(TRANSPORTS)('A broker that falls silent, to clients over %s', (tra
   })
 })
 
+describe('An admin read over a connection that broke while it was idle', () => {
+  it.each([
+    ['listGroups', (admin, options) => admin.listGroups(options)],
+    ['listTransactions', (admin, options) => admin.listTransactions(options)],
+    [
+      'describeProducers',
+      (admin, options) =>
+        admin.describeProducers(
+          PARTITIONS.map((partition) => ({ topic: TOPIC, partition })),
+          options,
+        ),
+    ],
+  ])('NW-1: %s retries after the request timeout instead of waiting out its own', async (name, read) => {
+    const cluster = await start(name)
+    const admin = cluster.client(APP, { requestTimeoutMs: 2000 }).admin()
+    const expected = await cluster.run(read(admin, {}))
+    cluster.simulation.network.sever('b3', APP)
+    expect(await cluster.run(read(admin, { timeoutMs: 120_000 }), 10_000)).toEqual(expected)
+  })
+})
+
 describe('A WebSocket without a word', () => {
   it('NW-1: is found by ping and given up in bounded time, though nothing was asked', async () => {
     const cluster = await start('ping')
