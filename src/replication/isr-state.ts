@@ -13,7 +13,8 @@
  * Nor may a leader go on alone as soon as the controller has agreed that a member leaves. `min.insync.replicas` may have been
  * raised since the image that is in effect here: then the controller keeps that member eligible, and what the leader commits
  * by the old minimum, a clean election would lose (R2). The image that tells of the smaller set comes after the new minimum,
- * so who left counts until that image is in effect.
+ * so who left counts until that image is in effect. For the same reason, an ISR that was below the minimum suffices again only
+ * once an image shows it: under a raised minimum, replicas that left earlier are still eligible.
  *
  *             propose                       altered, or an image with a higher partition epoch
  *   settled ──────────► under way ─────────────────────────────────────────────► settled (nothing doubtful)
@@ -60,6 +61,7 @@ export interface Proposal {
 export class IsrState {
   #committed: readonly number[]
   #partitionEpoch: number
+  #appliedCount: number
   #proposal: Proposal | null = null
   /** Whether a copy of the proposal under way has an unknown outcome. */
   #isDoubtful = false
@@ -74,6 +76,7 @@ export class IsrState {
   constructor(isr: readonly number[], partitionEpoch: number) {
     this.#committed = isr
     this.#partitionEpoch = partitionEpoch
+    this.#appliedCount = isr.length
     this.#maximal = isr
   }
 
@@ -83,6 +86,11 @@ export class IsrState {
 
   get partitionEpoch(): number {
     return this.#partitionEpoch
+  }
+
+  /** The size of the ISR in the latest image that was not behind a response. */
+  get appliedCount(): number {
+    return this.#appliedCount
   }
 
   /** Everybody whom the controller may hold to be in sync: whom the high watermark waits for. */
@@ -144,11 +152,14 @@ export class IsrState {
    * @returns Whether it was news.
    */
   update(isr: readonly number[], partitionEpoch: number): boolean {
+    if (partitionEpoch < this.#partitionEpoch) return false
+    const isResized = isr.length !== this.#appliedCount
+    this.#appliedCount = isr.length
     if (partitionEpoch > this.#partitionEpoch) {
       this.#begin(isr, partitionEpoch, [])
       return true
     }
-    if (partitionEpoch < this.#partitionEpoch || this.#leaving.length === 0) return false
+    if (this.#leaving.length === 0 && !isResized) return false
     this.#leaving = []
     this.#count()
     return true

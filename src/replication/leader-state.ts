@@ -145,7 +145,7 @@ export class LeaderState {
 
   /** Offset up to which everything may be committed now; `NO_POSITION` while nothing may. */
   committableOffset(minInsyncReplicas: number): number {
-    if (this.isUnderMinIsr(minInsyncReplicas)) return NO_POSITION
+    if (this.#mayHaveEligible(minInsyncReplicas)) return NO_POSITION
     return commonDurableEnd(
       this.#isr.maximal,
       this.#options.nodeId,
@@ -159,7 +159,7 @@ export class LeaderState {
    * nothing is heard: then it is 0.
    */
   commonLogStart(minInsyncReplicas: number): number {
-    if (this.isUnderMinIsr(minInsyncReplicas)) return 0
+    if (this.#mayHaveEligible(minInsyncReplicas)) return 0
     let lowest = Infinity
     for (const id of this.#isr.maximal)
       if (id !== this.#options.nodeId)
@@ -238,6 +238,12 @@ export class LeaderState {
       highWatermark: this.#host.highWatermark(),
     })
     this.#send(proposal)
+  }
+
+  /** Whether the controller may elect a replica outside the maximal ISR. See `IsrState` for why an image must rule that out. */
+  #mayHaveEligible(minInsyncReplicas: number): boolean {
+    const count = Math.min(this.#isr.committed.length, this.#isr.appliedCount)
+    return count < effectiveMinIsr(minInsyncReplicas, this.#positions.size + 1)
   }
 
   #send(proposal: Proposal): void {

@@ -17,11 +17,13 @@ describe('IsrState', () => {
     expect(state.maximal).toEqual([1, 2, 3])
   })
 
-  it('takes an answer, and ignores the image that says the same or less', () => {
+  it('takes a response, and counts the larger ISR as applied only with its image', () => {
     const state = new IsrState([1], 5)
     const proposal = state.propose(members(1, 2))
     expect(state.settle(proposal, { kind: 'altered', partitionEpoch: 6, isr: [1, 2] })).toBe(false)
     expect([state.committed, state.maximal, state.partitionEpoch]).toEqual([[1, 2], [1, 2], 6])
+    expect([state.update([1], 5), state.appliedCount]).toEqual([false, 1])
+    expect([state.update([1, 2], 6), state.appliedCount]).toEqual([true, 2])
     expect([state.update([1, 2], 6), state.update([1], 5)]).toEqual([false, false])
     expect([state.committed, state.mayPropose]).toEqual([[1, 2], true])
   })

@@ -192,6 +192,33 @@ describe('Replicas', () => {
     ])
   })
 
+  it.each([
+    ['raised meanwhile', '3', 'NOT_ENOUGH_REPLICAS_AFTER_APPEND', 0],
+    ['unchanged', '2', { baseOffset: 0, lastOffset: 0 }, 1],
+  ])(
+    'R2: an ISR that regains its minimum commits only once the metadata shows it: %s',
+    async (_, minIsr, outcome, highWatermark) => {
+      const cluster = await start('regained minimum')
+      const leader = cluster.life(1)!
+      for (const id of [2, 3]) cluster.links.block(id, 1)
+      for (const id of [2, 3]) cluster.controller.fence(id)
+      await cluster.until(() => leader.partition(0)!.isr.length === 1)
+      cluster.controller.unfence(2, cluster.life(2)!.brokerEpoch)
+      await cluster.pass(500)
+      cluster.hold(1)
+      cluster.controller.setConfig('min.insync.replicas', minIsr)
+      cluster.links.heal()
+      cluster.links.block(3, 1)
+      await cluster.until(() => leader.partition(0)!.isr.length === 2)
+      const produced = produceAt(cluster, leader)
+      await cluster.pass(200)
+      expect([produced.outcome, leader.partition(0)!.highWatermark]).toEqual([null, 0])
+      cluster.release(1)
+      await cluster.until(() => produced.outcome !== null)
+      expect([produced.outcome, leader.partition(0)!.highWatermark]).toEqual([outcome, highWatermark])
+    },
+  )
+
   it('R2: a leader that hears at once of a higher minimum and a smaller in-sync set commits nothing', async () => {
     const cluster = await start('both at once', TWO)
     cluster.links.block(2, 1)

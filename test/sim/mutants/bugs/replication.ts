@@ -176,7 +176,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'commits-below-min-isr',
     file: 'src/replication/leader-state.ts',
-    find: 'if (this.isUnderMinIsr(minInsyncReplicas)) return NO_POSITION',
+    find: 'if (this.#mayHaveEligible(minInsyncReplicas)) return NO_POSITION',
     replace: '',
     what: 'the high watermark moves although fewer than min.insync.replicas are in sync',
     breaks: ['R7', 'R13'],
