@@ -133,7 +133,9 @@ export class Candidate extends IdleRole {
     this.#state = state
     this.#to = to
     this.#poll = new Poll(state, false)
-    this.deadlineMs = state.drawDeadline(state.settings.electionTimeoutMs)
+    // A sole voter waits only for its disk, and a new election would not be faster.
+    const isAlone = state.peers.length === 0
+    this.deadlineMs = isAlone ? Infinity : state.drawDeadline(state.settings.electionTimeoutMs)
   }
 
   onTick(): void {

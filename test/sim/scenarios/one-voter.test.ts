@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import { copyDurable } from '../../../src/env/sim/disk-image.ts'
 import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
+import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
 import { DIRECTORY, PORT, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
 
@@ -30,4 +31,15 @@ it('M11: the others keep the metadata when the only voter comes back without, an
   for (const host of cluster.hosts) void cluster.revive(host)
   await cluster.untilWhole(10 * SESSION_MS)
   expect(cluster.partition('orders').replicas).toHaveLength(3)
+})
+
+it('starts as the only voter on a disk whose syncs outlast the election timeout', async () => {
+  const settings = { 'default.replication.factor': '1', 'min.insync.replicas': '1' }
+  const cluster = await SimCluster.start({ seed: 'slow sole voter', brokers: 1, settings })
+  const [voter] = cluster.hosts
+  cluster.kill(voter, 'crash')
+  voter.node.disk.latency = { ...USUAL_LATENCY, sync: [400, 400] }
+  void cluster.revive(voter)
+  await cluster.run(() => voter.broker !== null || voter.failure !== null)
+  expect(voter.failure).toBeNull()
 })
