@@ -137,6 +137,17 @@ describe('ReplicaRules', () => {
     }
   })
 
+  it('R7: accepts a commit with an ISR that one image confirmed and the next shrank in the same turn', () => {
+    const { replica, state, told, look } = aWorld()
+    Object.assign(state, { isAheadOfImage: true, maximalIsr: [...state.isr] })
+    look()
+    told.set(2, 15)
+    state.partitionEpoch++
+    state.isr = state.maximalIsr = [1]
+    replica.highWatermark = 15
+    expect(look).not.toThrow()
+  })
+
   it('R7: a commit of what the leader itself has not on its disk', () => {
     const { replica, log, look } = aWorld()
     log.durableEndOffset = 14

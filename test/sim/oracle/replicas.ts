@@ -20,7 +20,7 @@ import { fail, Violation } from './violation.ts'
 /** What the rules read of a leader's knowledge. */
 export type LeaderLike = Pick<
   LeaderState,
-  'isr' | 'maximalIsr' | 'partitionEpoch' | 'leaderEpoch' | 'epochStartOffset'
+  'isr' | 'maximalIsr' | 'isAheadOfImage' | 'partitionEpoch' | 'leaderEpoch' | 'epochStartOffset'
 > & {
   position(id: number): { readonly durableEndOffset: number } | undefined
 }
@@ -59,6 +59,7 @@ interface Seen {
   partitionEpoch: number
   isr: readonly number[]
   maximalIsr: readonly number[] | null
+  isAheadOfImage: boolean
   highWatermark: number
   logEndOffset: number
   logStartOffset: number
@@ -103,6 +104,7 @@ export class ReplicaRules {
     seen.state = state
     seen.isr = state?.isr ?? []
     seen.maximalIsr = state?.maximalIsr ?? null
+    seen.isAheadOfImage = state?.isAheadOfImage === true
     seen.partitionEpoch = state?.partitionEpoch ?? -1
   }
 
@@ -113,6 +115,7 @@ export class ReplicaRules {
       ...{ truth, leaderEpoch, state: leaderState, maximalIsr: leaderState?.maximalIsr ?? null },
       partitionEpoch: leaderState?.partitionEpoch ?? -1,
       isr: leaderState?.isr ?? [],
+      isAheadOfImage: leaderState?.isAheadOfImage === true,
       ...{ highWatermark, logEndOffset: log.logEndOffset, logStartOffset: log.logStartOffset },
       isBeginning: false,
     }
@@ -209,9 +212,9 @@ export class ReplicaRules {
     // It may have committed in its former epoch, in the very turn in which that ended and it went on in the next; or by an in-sync
     // set of which it heard in that turn, and of the next one, too, be it before that epoch ended.
     const isMissed = former !== null && former.partitionEpoch > partitionEpoch + 1
-    // Or by the set that it had, once an image said that whoever had left need not be waited for; the next image came in that turn,
-    // too, and may have ended the epoch.
-    const wasHeldUp = seen.maximalIsr?.some((id) => !seen.isr.includes(id)) === true
+    // Or with the ISR that it had, once an image confirmed who had left or joined it. The next image came in the same turn, and may
+    // have ended the epoch.
+    const wasHeldUp = seen.isAheadOfImage || seen.maximalIsr?.some((id) => !seen.isr.includes(id)) === true
     const isOfBefore =
       former !== null &&
       wasHeldUp &&
