@@ -6,7 +6,7 @@
 import type { Connection } from '../../../src/env/index.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import type { ApiName, RequestInputOf, ResponseOf } from '../../../src/protocol/apis.ts'
-import { decodeResponse, encodeRequest } from '../../../src/protocol/frame.ts'
+import { decodeRequest, decodeResponse, encodeRequest } from '../../../src/protocol/frame.ts'
 import { batchSizeAt, producerIdAt } from '../../../src/records/batch-header.ts'
 import { PORT } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
@@ -22,6 +22,8 @@ const ANSWER_MS = 1500
 const FETCH = 12
 const PRODUCE = 9
 const FLOOD_COUNT = 300
+/** The oracle inspects every partition after every event, so a topic with thousands would take it minutes. */
+const PARTITIONS_MAX = 300
 /** Errors by which a copy of a batch that is in the log, or was, may be refused; or it is told where it is. */
 const REFUSALS_OF_COPIES: ReadonlySet<number> = new Set([
   3, // UNKNOWN_TOPIC_OR_PARTITION
@@ -47,7 +49,8 @@ export const HOSTILE_ACTS: Readonly<Record<string, Fault>> = {
   mutations: (world) =>
     attack(world, 'mutations', async (link, { random, scene }) => {
       for (let count = 5 + random.below(20); count > 0 && !link.isClosed; count--) {
-        link.send(mutate(random, anyOf(random, soundRequests(scene, random))))
+        const frame = mutate(random, anyOf(random, soundRequests(scene, random)))
+        if (!createsLargeTopic(frame)) link.send(frame)
         await scene.sleep(random.between(0, 30))
       }
       await link.over()
@@ -268,6 +271,17 @@ function mutate(random: Prng, pieces: readonly Uint8Array[]): Uint8Array {
         frame[2 + random.below(frame.length - 2)]! ^= 1 << random.below(8)
       return frame
   }
+}
+
+function createsLargeTopic(frame: Uint8Array): boolean {
+  let request
+  try {
+    request = decodeRequest(frame)
+  } catch {
+    return false // The broker rejects it too.
+  }
+  if (request.kind !== 'served' || request.name !== 'CreateTopics') return false
+  return request.body.topics.some(({ numPartitions }) => numPartitions > PARTITIONS_MAX)
 }
 
 function noise(random: Prng, length: number): Uint8Array {
