@@ -183,6 +183,11 @@ export class PartitionLog implements LogEvents {
     return Math.max(this.#core.epochs.cache.latestEpoch, this.#core.fencedEpoch + 1)
   }
 
+  /** Bytes in the files beyond this offset belong to a write that is in flight or has failed. */
+  get writtenEndOffset(): number {
+    return this.#core.writtenEndOffset
+  }
+
   get sizeBytes(): number {
     return this.#core.segments.all.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   }

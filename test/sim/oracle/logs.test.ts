@@ -64,7 +64,15 @@ const TRUTH = (): PartitionTruth => new PartitionTruth('t', 0)
 
 async function aLog(batches: readonly Written[], rest: Partial<LogUnderTest> = {}): Promise<LogUnderTest> {
   const { disk } = await aDisk(batches)
-  return { truth: TRUTH(), host: 'b1', disk, highWatermark: 100, isCompacted: false, ...rest }
+  return {
+    truth: TRUTH(),
+    host: 'b1',
+    disk,
+    highWatermark: 100,
+    writtenEndOffset: 100,
+    isCompacted: false,
+    ...rest,
+  }
 }
 
 async function checking(batches: readonly Written[]): Promise<() => void> {
@@ -110,6 +118,14 @@ describe('LogRules', () => {
     rules.check(await aLog([{ base: 0, epoch: 1 }], { truth }))
     const other = await aLog([{ base: 0, epoch: 1, value: 'other' }], { truth })
     expect(() => rules.check(other)).toThrow(/^R6: /)
+  })
+
+  it('R6: ignores a batch that a failed write left behind', async () => {
+    const truth = TRUTH()
+    const rules = new LogRules()
+    rules.check(await aLog([{ base: 0, epoch: 1 }], { truth, highWatermark: 0, writtenEndOffset: 0 }))
+    const other = await aLog([{ base: 0, epoch: 1, value: 'other' }], { truth })
+    expect(() => rules.check(other)).not.toThrow()
   })
 
   it('R10: a gap, and not in a compacted log', async () => {

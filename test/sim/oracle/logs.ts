@@ -33,6 +33,8 @@ export interface LogUnderTest {
   /** As its broker knows it; null while there is none. */
   readonly highWatermark: number | null
   readonly isCompacted: boolean
+  /** A failed write can leave whole batches beyond this. The log removes them, and may reuse their offsets if nobody read them. */
+  readonly writtenEndOffset: number
 }
 
 /** A producer's entry, as the broker remembers it. */
@@ -69,6 +71,7 @@ export class LogRules {
   check(log: LogUnderTest): void {
     const progress = this.#progressOf(log.disk.look())
     for (const batch of log.disk.batches(progress.count)) {
+      if (batch.base >= log.writtenEndOffset) break
       this.#checkOrder(log, progress, batch)
       this.#checkWriter(log, batch)
       if (!log.isCompacted) fold(log, progress.producers, batch)

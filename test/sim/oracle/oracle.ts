@@ -297,7 +297,8 @@ export class Oracle {
       if (stopped !== null || log.config.durability === 'memory') continue
       const truth = this.truths.of(topic, topicId, index)
       const disk = this.#logOf(host.id, truth.name, 'live')
-      yield { truth, host: host.name, disk, highWatermark, isCompacted: log.config.isCompacted }
+      const { writtenEndOffset, config } = log
+      yield { truth, host: host.name, disk, highWatermark, writtenEndOffset, isCompacted: config.isCompacted }
     }
   }
 
