@@ -111,11 +111,13 @@ async function kafkaCases(context: WorkloadContext): Promise<Case[]> {
   return throughputCases(context, 'Apache Kafka', await startLoad(context, 'queue-load', bootstrap), spec)
 }
 
-/** Each backlog has its own cluster, because a process rarely returns memory. */
+/** Each backlog has its own cluster, which restarts after the fill, because a process rarely returns memory. */
 async function backlogCase(context: WorkloadContext, backlog: number): Promise<Case> {
   const { cluster, load } = await startCluster(context, `backlog-${backlog}`)
   const workers = Math.max(...WORKER_COUNTS)
   await load.call('fill', { spec: specOf(context), records: backlog } satisfies FillWork)
+  await cluster.stop()
+  await cluster.startAgain()
   return {
     name: `backlog of ${backlog} records`,
     conditions: conditionsOf(context, workers),
