@@ -33,7 +33,7 @@ export interface LogUnderTest {
   /** As its broker knows it; null while there is none. */
   readonly highWatermark: number | null
   readonly isCompacted: boolean
-  /** A failed write can leave whole batches beyond this. The log removes them, and may reuse their offsets if nobody read them. */
+  /** A failed write can store complete batches after this offset. They are truncated, and offsets that were never read are reused. */
   readonly writtenEndOffset: number
 }
 
