@@ -27,6 +27,14 @@ export const VersionLevel = {
   SEGMENT_REPAIR: 2,
   /** Share group records in `__consumer_offsets`, and the peer connections that carry share state. */
   SHARE_GROUPS: 2,
+  /** Elections that compare the logs of the last eligible replicas, and the requests that report them. */
+  LOG_COMPARISON: 3,
+  /** Journal frames that record how much of the journal was synced before them. */
+  JOURNAL_SYNC_PROOF: 3,
+  /** Share state for delayed records and failure reasons. */
+  QUEUE_STATE: 3,
+  /** Records that revoke tokens. */
+  TOKEN_REVOCATION: 3,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 
