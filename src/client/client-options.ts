@@ -26,6 +26,11 @@ export interface ClientOptions {
   readonly connectTimeoutMs?: number
   /** Request timeout, in ms. A timeout closes the connection. Default 30,000. */
   readonly requestTimeoutMs?: number
+  /**
+   * How long a shutdown waits for brokers that do not respond, in ms: for the final commit of `run`, and in `close`. What was not
+   * committed is logged. Default: `requestTimeoutMs`.
+   */
+  readonly closeTimeoutMs?: number
   /** How long a client that has never connected retries its bootstrap list, in ms; 0 tries once. Default 5,000. */
   readonly bootstrapTimeoutMs?: number
   /** Age at which metadata is refreshed, in ms. Default 300,000. */
@@ -42,6 +47,8 @@ export interface ClientConfig {
   readonly sasl: SaslOptions | null
   readonly connectTimeoutMs: number
   readonly requestTimeoutMs: number
+  /** Null if it was not given. */
+  readonly closeTimeoutMs: number | null
   readonly bootstrapTimeoutMs: number
   readonly metadataMaxAgeMs: number
   readonly backoff: BackoffOptions
@@ -79,6 +86,7 @@ const OPTIONS = {
   clientId: true,
   connectTimeoutMs: true,
   requestTimeoutMs: true,
+  closeTimeoutMs: true,
   bootstrapTimeoutMs: true,
   metadataMaxAgeMs: true,
   retryBackoffMs: true,
@@ -97,6 +105,8 @@ export function clientConfig(options: ClientOptions): ClientConfig {
     sasl: checkSasl(options.sasl),
     connectTimeoutMs: wholeNumber('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1),
     requestTimeoutMs: wholeNumber('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1),
+    closeTimeoutMs:
+      options.closeTimeoutMs === undefined ? null : wholeNumber('closeTimeoutMs', options.closeTimeoutMs, 0),
     bootstrapTimeoutMs: wholeNumber('bootstrapTimeoutMs', options.bootstrapTimeoutMs ?? 5_000, 0),
     metadataMaxAgeMs: wholeNumber('metadataMaxAgeMs', options.metadataMaxAgeMs ?? 300_000, 1),
     backoff: {

@@ -27,6 +27,8 @@ export class Monitor {
       partitions: [],
     },
   }
+  /** Responses received from any broker. */
+  responseCount = 0
   /** By open producer or consumer: adds its current values to a snapshot. */
   readonly gauges = new Map<object, (stats: ClientStats) => void>()
   readonly #listeners: { readonly [E in EventName]: Set<Listener<E>> } = {

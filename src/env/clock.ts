@@ -29,6 +29,12 @@ export interface Clock {
    * sleeps. This is the place to gather what one turn produced: one write, one cork, one sync.
    */
   endOfTurn(task: () => void): void
+
+  /**
+   * Runs `task` after the event loop has had a chance to run timers and read input, without a timer's delay. A long loop yields
+   * with it. An adapter whose `endOfTurn` already does that may omit it.
+   */
+  nextTurn?(task: () => void): void
 }
 
 /** Undoes what returned it. Calling it twice is harmless. */

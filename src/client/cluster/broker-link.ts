@@ -244,6 +244,11 @@ export class BrokerLink {
     }
   }
 
+  /** Counts a response for `CloseTimer`. */
+  responded(): void {
+    this.#monitor.responseCount++
+  }
+
   /** The failure of a request, in the client's words. */
   requestError(error: Error): Error {
     const { message } = error
@@ -392,8 +397,9 @@ export class ReadyLink {
     await this.request('ApiVersions', SOFTWARE, { signal })
   }
 
-  /** Notes what an answer says of silence; for those who use `channel` itself. */
+  /** Notes a response and its throttle time; for callers that use `channel` directly. */
   honourThrottle(answer: object): void {
+    this.#link.responded()
     const throttleMs = 'throttleTimeMs' in answer ? Number(answer.throttleTimeMs) : 0
     if (throttleMs > 0) this.#throttledUntilMs = this.#ports.clock.monotonicMs() + throttleMs
   }

@@ -26,6 +26,7 @@ import { FailoverPoll } from './failover-poll.ts'
 import { hedged } from './hedge.ts'
 import type { PartitionInfo, TopicInfo } from './topic-info.ts'
 import { presentInfo, TOPIC_NAME_LENGTH_MAX, TopicsInUse, UNKNOWN_TOPIC_WAIT_MS } from './topics-in-use.ts'
+import { CloseTimer } from '../close-timer.ts'
 import { Monitor } from '../monitor.ts'
 
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
@@ -61,6 +62,7 @@ export class Cluster {
   readonly ports: ClientPorts
   readonly config: ClientConfig
   readonly monitor: Monitor
+  readonly closeTimer: CloseTimer
   readonly #bootstrap: readonly Address[]
   readonly #links = new Map<string, { readonly link: BrokerLink; readonly way: string }>()
   #nodes: ReadonlyMap<number, NodeInfo> = new Map()
@@ -89,6 +91,8 @@ export class Cluster {
     this.ports = ports
     this.config = config
     this.monitor = new Monitor(config.clientId, ports.logger)
+    const closeTimeoutMs = config.closeTimeoutMs ?? config.requestTimeoutMs
+    this.closeTimer = new CloseTimer(ports.clock, closeTimeoutMs, () => this.monitor.responseCount)
     this.#bootstrap = bootstrap
     this.#via = bootstrap[0]!
     this.#failoverPoll = new FailoverPoll(ports, config, {

@@ -12,6 +12,7 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 interface Port {
   onmessage: ((event: unknown) => void) | null
   postMessage(message: unknown): void
+  close?(): void
   /** Node's, for tests: an open port keeps its process alive. */
   unref?(): void
   ref?(): void
@@ -65,6 +66,16 @@ export class BrowserClock implements Clock {
     this.#ports ??= this.#openPorts()
     this.#ports.port1.ref?.()
     this.#ports.port2.postMessage(null)
+  }
+
+  /** A new channel each time: Node delivers up to 1,000 messages of one port before it runs anything else. */
+  nextTurn(task: () => void): void {
+    const { port1, port2 } = new this.#timers.MessageChannel()
+    port1.onmessage = () => {
+      port1.close?.()
+      task()
+    }
+    port2.postMessage(null)
   }
 
   #openPorts(): { readonly port1: Port; readonly port2: Port } {

@@ -92,6 +92,10 @@ export class NodeClock implements Clock {
     if (this.#turnTasks.length === 1 && this.#round === 0) setImmediate(this.#runRound)
   }
 
+  nextTurn(task: () => void): void {
+    setImmediate(task)
+  }
+
   readonly #runRound = (): void => {
     if (this.#turnTasks.length === 0) {
       this.#round = 0

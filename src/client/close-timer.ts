@@ -1,0 +1,53 @@
+/**
+ * Bounds how long a shutdown waits for brokers. A shutdown has several steps in a row: the final commit of `run`, the consumer's
+ * `close`, leaving the group, the producers' flush. Once one of them has used up `closeTimeoutMs`, the others only get a moment,
+ * until a broker responds again. All of them together therefore end within one timeout.
+ */
+import type { Cancel, Clock } from '../env/index.ts'
+
+/** The part of the timeout that the first step leaves to the later ones: a tenth, and at most this many ms. */
+const RESERVE_MS_MAX = 1_000
+/** Later steps that fit into the reserve. */
+const LATER_STEPS = 8
+
+export class CloseTimer {
+  readonly #clock: Clock
+  readonly #timeoutMs: number
+  readonly #responseCount: () => number
+  /** The response count when a step last timed out. */
+  #expiredAtCount = -1
+
+  /** @param responseCount - Responses that the client has received from any broker. */
+  constructor(clock: Clock, timeoutMs: number, responseCount: () => number) {
+    this.#clock = clock
+    this.#timeoutMs = timeoutMs
+    this.#responseCount = responseCount
+  }
+
+  /** Whether a step has timed out and no broker has responded since. */
+  get isSpent(): boolean {
+    return this.#expiredAtCount === this.#responseCount()
+  }
+
+  /** The time that a step gets after an earlier one has timed out, in ms. */
+  get graceMs(): number {
+    return this.#reserveMs / LATER_STEPS
+  }
+
+  /**
+   * Starts one step's wait for brokers. Cancel it when the step has ended.
+   *
+   * @param limitMs - The step's own limit, if it has a shorter one.
+   */
+  start(onExpired: () => void, limitMs = Infinity): Cancel {
+    const allowedMs = this.isSpent ? this.graceMs : this.#timeoutMs - this.#reserveMs
+    return this.#clock.after(Math.min(allowedMs, limitMs), () => {
+      if (allowedMs <= limitMs) this.#expiredAtCount = this.#responseCount()
+      onExpired()
+    })
+  }
+
+  get #reserveMs(): number {
+    return Math.min(RESERVE_MS_MAX, this.#timeoutMs / 10)
+  }
+}
