@@ -4,6 +4,7 @@ import { FilePool, type PooledDirectory } from './fs/file-pool.ts'
 import type { Journal } from './journal/journal.ts'
 import type { JournaledWrites } from './journal/journal-reader.ts'
 import type { LogConfig, LogPorts } from './log-config.ts'
+import { SetAsideStore } from './set-aside/set-aside-store.ts'
 import { SyncDebtBudget } from './write/flush-policy.ts'
 import type { TailCacheBudget } from './write/tail-cache.ts'
 
@@ -32,6 +33,7 @@ export interface LogShared {
   readonly pool: FilePool
   readonly cacheBudget: TailCacheBudget
   readonly debtBudget: SyncDebtBudget
+  readonly setAside: SetAsideStore
   /** Absent: every log syncs its own segments. */
   readonly journal?: Journal
 }
@@ -39,7 +41,7 @@ export interface LogShared {
 /** @param openFilesMax - Handles of cold segments and indexes kept open. */
 export function shareOn(files: FileSystem, openFilesMax: number, cacheBudget: TailCacheBudget): LogShared {
   const debtBudget = new SyncDebtBudget(files.unsyncedBytesMax)
-  return { pool: new FilePool(files, openFilesMax), cacheBudget, debtBudget }
+  return { pool: new FilePool(files, openFilesMax), cacheBudget, debtBudget, setAside: new SetAsideStore() }
 }
 
 /** Everything a log stands on. */
@@ -47,6 +49,7 @@ export interface LogSurroundings extends LogPorts {
   readonly pool: PooledDirectory
   readonly cacheBudget: TailCacheBudget
   readonly debtBudget: SyncDebtBudget
+  readonly setAside: SetAsideStore
   readonly journal?: Journal
   readonly directory: string
   readonly topicId: string
@@ -70,6 +73,10 @@ export interface PartitionLogOptions {
   readonly wasClosedCleanly: boolean
   /** What the data directory's journal holds of this log. */
   readonly journaled?: JournaledWrites | undefined
+  /** A file of that journal is corrupt or unreadable. */
+  readonly isJournalDamaged?: boolean | undefined
+  /** The log is known to be corrupt: keep its valid prefix, even if the rest cannot be set aside. */
+  readonly isSalvaged?: boolean | undefined
   readonly checkpoints?: LogCheckpoints
   readonly shared?: LogShared
 }

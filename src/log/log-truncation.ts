@@ -12,9 +12,10 @@
 import type { FileError } from '../env/index.ts'
 import { isLackOfRoom } from './fs/atomic-file.ts'
 import { CUTTING, type LogCore, OPEN } from './log-core.ts'
-import { LogError } from './log-error.ts'
+import { isLost, LogError } from './log-error.ts'
 import { createSegmentFile, removeLogFiles } from './fs/log-files.ts'
-import { findBoundary } from './recovery/log-replay.ts'
+import { findBoundary, segmentIndexOf } from './recovery/log-replay.ts'
+import { rangesFrom } from './set-aside/segment-ranges.ts'
 import { Segment } from './segment/segment.ts'
 
 /** Ms for which appends are refused after the disk was full: each try costs a truncation and a sync. */
@@ -22,6 +23,14 @@ export const NO_SPACE_PAUSE_MS = 250
 
 /** How often a log says that it finds no room, in ms: whoever looks at the last lines is to find it. */
 const NO_SPACE_TOLD_MS = 60_000
+
+export interface TruncationOptions {
+  /**
+   * Sets the removed bytes aside first. There is one attempt: what exceeds the bound or the free space, or cannot be read, is
+   * logged as `log.set_aside_failed` and removed all the same.
+   */
+  readonly preserve?: boolean
+}
 
 export class LogTruncation {
   readonly #core: LogCore
@@ -187,16 +196,17 @@ export class LogTruncation {
    * @param isLast - No room is final now.
    * @returns False if there was no room.
    */
-  async truncate(offset: number, tries: number, isLast: boolean): Promise<boolean> {
+  async truncate(offset: number, tries: number, isLast: boolean, preserves: boolean): Promise<boolean> {
     this.#core.assertUsable()
     const isFirst = tries === 1
     if (isFirst && offset >= this.#core.offsets.end) return true
     const logStartOffset = this.#core.offsets.start
     // Nothing that can be read is left: the log begins anew, so that it does not end below its start.
     if (this.#isRestarting || offset < logStartOffset)
-      return this.restart(Math.min(offset, logStartOffset), isLast)
+      return this.restart(Math.min(offset, logStartOffset), isLast, preserves && isFirst)
     return this.#tried(isLast, async () => {
       if (isFirst) await this.#core.writer.drain()
+      if (isFirst && preserves) await this.#preserve(offset)
       await this.cutAt(offset, false)
     })
   }
@@ -207,9 +217,32 @@ export class LogTruncation {
    *
    * @param isLast - No room is final now. @returns False if there was none; then with the same offset again, until it is done.
    */
-  restart(offset: number, isLast: boolean): Promise<boolean> {
+  restart(offset: number, isLast: boolean, preserves: boolean): Promise<boolean> {
     this.#core.assertUsable()
-    return this.#tried(isLast, () => this.#restartAt(offset))
+    return this.#tried(isLast, async () => {
+      if (preserves) await this.#preserve(this.#core.offsets.start)
+      await this.#restartAt(offset)
+    })
+  }
+
+  /** Copies the batches from the one that holds `offset` on. Appends are rejected meanwhile. */
+  async #preserve(offset: number): Promise<void> {
+    const { config, epochs, ports, writer } = this.#core
+    if (config.durability === 'memory') return
+    await writer.drain()
+    const segments = this.#core.segments.all
+    const endOffset = this.#core.writtenEndOffset
+    if (offset >= endOffset) return
+    const start = await findBoundary(segments, offset, endOffset).catch((error: unknown) => {
+      if (!isLost(error) && !isLackOfRoom(error)) throw error
+      // The copy starts with the whole segment instead.
+      const index = segmentIndexOf(segments, offset)
+      return { index, position: 0, offset: segments[index]!.baseOffset }
+    })
+    const leaderEpoch = epochs.cache.epochAt(endOffset - 1)
+    const request = { startOffset: start.offset, endOffset, leaderEpoch, cause: 'truncated' } as const
+    const ranges = rangesFrom(segments, start.index, start.position)
+    await ports.setAside.save(ports, ports.directory, request, ranges, true)
   }
 
   /** @returns False if the cut found no room, and may be tried again. */

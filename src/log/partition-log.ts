@@ -37,7 +37,7 @@ import type { LogConfig, LogPorts } from './log-config.ts'
 import { closedError, LogError } from './log-error.ts'
 import { type LogSurroundings, type PartitionLogOptions, shareOn } from './log-options.ts'
 import { CUTTING, LogCore, type LogEvents } from './log-core.ts'
-import { LogTruncation, NO_SPACE_PAUSE_MS } from './log-truncation.ts'
+import { LogTruncation, NO_SPACE_PAUSE_MS, type TruncationOptions } from './log-truncation.ts'
 import { LogLookup } from './read/log-lookup.ts'
 import { LogReader } from './read/log-reader.ts'
 import { recoverLog, type RecoveredLog, type RecoveryCut } from './recovery/log-recovery.ts'
@@ -49,6 +49,7 @@ import { type CachedBatch, TailCacheBudget } from './write/tail-cache.ts'
 import type { TimestampedOffset } from './read/timestamp-lookup.ts'
 import { applyRetention, deleteSegmentsBelowStart, raiseLogStart } from './cleanup/segment-deletion.ts'
 import { checkpointLog, closeLog, releaseLog } from './log-checkpoint.ts'
+import { removeIncompleteMarker } from './state/incomplete-marker.ts'
 import type { TimestampTrust } from './state/timestamp-trust.ts'
 import type { AbortedTransactions } from './transactions/aborted-transactions.ts'
 
@@ -99,6 +100,7 @@ export class PartitionLog implements LogEvents {
   /** The log was read since it last began to follow. */
   #hasReader = false
   #damage: LogError | null = null
+  #isIncomplete: boolean
   readonly #truncation: LogTruncation
   readonly #reader: LogReader
   readonly #lookup: LogLookup
@@ -108,6 +110,7 @@ export class PartitionLog implements LogEvents {
     this.partition = options.partition
     this.topicId = options.topicId
     this.recoveryCut = recovered.cut
+    this.#isIncomplete = recovered.isIncomplete
     this.#core = new LogCore(ports, options, recovered, this, (error) => this.#truncation.undo(error))
     this.#truncation = new LogTruncation(this.#core)
     const damaged = (error: LogError): void => this.#damaged(error)
@@ -221,6 +224,35 @@ export class PartitionLog implements LogEvents {
   /** `LOG_CORRUPT` once a read has met rotten bytes, which are never served (D3). Appends go on, and others should lead. */
   get damage(): LogError | null {
     return this.#damage
+  }
+
+  /**
+   * Recovery has lost, or may have lost, records that were synced. The log is a valid prefix of what it held. This lasts, across
+   * restarts, until `markComplete`. A torn tail does not make a log incomplete.
+   */
+  get isIncomplete(): boolean {
+    return this.#isIncomplete
+  }
+
+  /**
+   * Syncs what was appended before the call, then durably clears `isIncomplete`. Needs no disk space.
+   *
+   * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`; `LOG_BUSY` if those records were rolled back or a truncation is unfinished.
+   * @throws {FileError} If no descriptor is available.
+   */
+  async markComplete(): Promise<void> {
+    const core = this.#core
+    const endOffset = core.offsets.end
+    await core.maintain('Cannot update', async () => {
+      if (!this.#isIncomplete) return
+      core.assertUsable()
+      await core.writer.flushTo(Math.min(endOffset, core.offsets.end))
+      core.assertUsable()
+      if (!core.isOpen() || core.writer.syncedEndOffset < endOffset)
+        throw new LogError('LOG_BUSY', `Cannot mark ${this.directory} complete: it is being truncated`)
+      await removeIncompleteMarker(core.ports.files, this.directory)
+      this.#isIncomplete = false
+    })
   }
 
   /** Producers remembered, for DescribeProducers and for tests that compare two logs. */
@@ -380,13 +412,15 @@ export class PartitionLog implements LogEvents {
    *
    * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`.
    */
-  truncateTo(offset: number): Promise<void> {
-    return this.#cutInTime((tries, isLast) => this.#truncation.truncate(offset, tries, isLast))
+  truncateTo(offset: number, { preserve = false }: TruncationOptions = {}): Promise<void> {
+    return this.#cutInTime((tries, isLast) => this.#truncation.truncate(offset, tries, isLast, preserve))
   }
 
   /** As `truncateTo`: drops everything and goes on at `offset`, as a follower whose leader's log begins past its own. Epochs stay. */
-  truncateFullyAndStartAt(offset: number): Promise<void> {
-    return this.#cutInTime((_tries, isLast) => this.#truncation.restart(offset, isLast))
+  truncateFullyAndStartAt(offset: number, { preserve = false }: TruncationOptions = {}): Promise<void> {
+    return this.#cutInTime((tries, isLast) =>
+      this.#truncation.restart(offset, isLast, preserve && tries === 1),
+    )
   }
 
   async #cutInTime(cut: (tries: number, isLast: boolean) => Promise<boolean>): Promise<void> {

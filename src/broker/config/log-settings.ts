@@ -59,13 +59,15 @@ export function toUpkeep(broker: BrokerConfig): Pick<LogManagerOptions, Upkeep> 
 
 /** @param image - Null until the broker has started. */
 export function toJournalOptions(broker: BrokerConfig, image: () => ClusterImage | null): JournalOptions {
+  const isFinalized = (level: VersionLevel): boolean => {
+    const current = image()
+    return current !== null && isVersionFinalized(current, level)
+  }
   return {
     bytesMax: broker.journalBytes,
     activeLogsMin: broker.journalMinPartitions,
-    isAllowed: () => {
-      const current = image()
-      return current !== null && isVersionFinalized(current, VersionLevel.JOURNAL)
-    },
+    isAllowed: () => isFinalized(VersionLevel.JOURNAL),
+    allowsSyncProof: () => isFinalized(VersionLevel.JOURNAL_SYNC_PROOF),
   }
 }
 

@@ -24,14 +24,15 @@ export async function writeAtomically(
   files: FileSystem,
   directory: string,
   name: string,
-  content: Uint8Array | Iterable<Uint8Array>,
+  content: Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
 ): Promise<void> {
   const path = `${directory}/${name}`
   const temporaryPath = path + TEMPORARY_SUFFIX
   const file = await createAnew(files, temporaryPath)
   try {
     try {
-      for (const piece of content instanceof Uint8Array ? [content] : content) await file.append([piece])
+      if (content instanceof Uint8Array) await file.append([content])
+      else for await (const piece of content) await file.append([piece])
       await file.sync()
     } finally {
       await file.close()
@@ -39,7 +40,7 @@ export async function writeAtomically(
     await files.rename(temporaryPath, path)
   } catch (error) {
     // A full disk has no room for what is of no use. One that has failed is left alone.
-    if (isLackOfRoom(error)) await files.remove(temporaryPath)
+    if (isLackOfRoom(error) || isUnreadable(error)) await files.remove(temporaryPath)
     throw error
   }
   await files.syncDirectory(directory)

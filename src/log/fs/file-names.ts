@@ -10,6 +10,8 @@
  *     <20 digits>.snapshot                    producer state of all below that offset
  *     <20 digits>.log.cleaned                 a segment that compaction is writing, or never ended
  *     <20 digits>.log.swap                    a segment that takes the place of others: `segment-swap.ts`
+ *     *.set-aside                             bytes that recovery or a truncation removed: `set-aside-name.ts`
+ *     .millrace_incomplete                    the log may have lost synced records
  *     *.tmp                                   an atomic write that never ended; `.deleted`: Kafka's leftovers
  *
  * A topic's name never becomes a path unless `isSafeTopicName` holds, whatever layer above has checked (faults.md X21).
@@ -22,6 +24,7 @@ export const TIME_INDEX_SUFFIX = '.timeindex'
 export const TRANSACTION_INDEX_SUFFIX = '.txnindex'
 export const SNAPSHOT_SUFFIX = '.snapshot'
 export const JOURNAL_SUFFIX = '.journal'
+export const SET_ASIDE_SUFFIX = '.set-aside'
 export const TEMPORARY_SUFFIX = '.tmp'
 /** Behind `.log`: see `segment-swap.ts`. */
 export const CLEANED_SUFFIX = '.cleaned'
@@ -39,6 +42,7 @@ export const TIMESTAMP_CHECKPOINT = 'timestamp-offset-checkpoint'
 export const META_PROPERTIES = 'meta.properties'
 export const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 export const NO_FAILURE = '.millrace_no_failure'
+export const INCOMPLETE_MARKER = '.millrace_incomplete'
 
 /** Kafka's name of the metadata log's topic. Its directory lies beside the others; the quorum opens it. */
 export const METADATA_TOPIC = '__cluster_metadata'
@@ -61,7 +65,8 @@ const OFFSET_FILE_NAME = /^(\d{20})(\.log|\.index|\.timeindex|\.txnindex|\.snaps
 const JOURNAL_NAME = /^(\d{20})\.journal$/
 
 /** Files named after an offset, with the metadata log's snapshots. */
-const OWN_OFFSET_FILE_NAME = /^\d{20}(\.(log|index|timeindex|txnindex|snapshot|journal)|-\d{10}\.checkpoint)$/
+const OWN_OFFSET_FILE_NAME =
+  /^\d{20}(\.(log|index|timeindex|txnindex|snapshot|journal)|-\d{10}\.checkpoint|-\d{20}\.[\w.-]+\.set-aside)$/
 const OWN_FILE_NAMES: ReadonlySet<string> = new Set([
   EPOCH_CHECKPOINT,
   PARTITION_METADATA,
@@ -73,6 +78,7 @@ const OWN_FILE_NAMES: ReadonlySet<string> = new Set([
   META_PROPERTIES,
   CLEAN_SHUTDOWN,
   NO_FAILURE,
+  INCOMPLETE_MARKER,
   'quorum-state',
 ])
 

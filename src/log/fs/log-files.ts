@@ -6,6 +6,7 @@
  */
 import type { FileSystem } from '../../env/index.ts'
 import {
+  INCOMPLETE_MARKER,
   isLeftoverName,
   LOG_SUFFIX,
   OFFSET_INDEX_SUFFIX,
@@ -30,6 +31,9 @@ export interface LogFiles {
   readonly leftovers: readonly string[]
   /** Journal entries were saved here while the log could not be opened. */
   readonly hasSavedJournal: boolean
+  readonly hasIncompleteMarker: boolean
+  /** Of all entries. */
+  readonly names: readonly string[]
 }
 
 /** Lists what is in a log's directory. Files of other names are left alone: they are not ours. */
@@ -52,6 +56,8 @@ export async function listLogFiles(files: FileSystem, directory: string): Promis
     transactionIndexes: offsetsOf(TRANSACTION_INDEX_SUFFIX),
     leftovers,
     hasSavedJournal: names.some((name) => parseJournalName(name) === 0),
+    hasIncompleteMarker: names.includes(INCOMPLETE_MARKER),
+    names,
   }
 }
 

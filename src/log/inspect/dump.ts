@@ -3,7 +3,9 @@
  */
 import type { FileSystem } from '../../env/index.ts'
 import { batchSizeAt, readBatchHeader, type BatchHeader } from '../../records/batch-header.ts'
+import { SET_ASIDE_SUFFIX } from '../fs/file-names.ts'
 import { scanBatches } from '../segment/batch-scan.ts'
+import { findNextBatch } from '../segment/batch-search.ts'
 import { type MarkerOutcome, readMarkerAt } from '../../records/control-batch.ts'
 
 export type DumpedBatch =
@@ -15,14 +17,15 @@ export type DumpedBatch =
       /** Present if the batch ends a transaction. */
       readonly marker?: MarkerOutcome
     }
-  /** The last item of a file that is not sound to its end: what is wrong there. */
+  /** Invalid bytes. In a segment this is the last item. */
   | { readonly kind: 'fault'; readonly position: number; readonly fault: string }
 
 /** Batches decoded per step, so that a long file is never held in memory. */
 const STEP_BATCHES = 64
 
 /**
- * Yields each batch of `path` in order, CRC checked, and then the fault that ended the walk, if any.
+ * Yields each batch of `path` in order, CRC checked, and then the fault that ended the walk, if any. In a set-aside file the
+ * walk continues at the next valid batch after each fault.
  *
  * @throws {FileError} As the port does.
  */
@@ -51,11 +54,11 @@ export async function* dumpSegment(files: FileSystem, path: string): AsyncGenera
         },
       )
       yield* found
-      if (fault !== null) {
-        yield { kind: 'fault', position, fault }
-        return
-      }
       startPosition = position
+      if (fault === null) continue
+      yield { kind: 'fault', position, fault }
+      if (!path.endsWith(SET_ASIDE_SUFFIX)) return
+      startPosition = (await findNextBatch(file, position + 1, endPosition, 0)) ?? endPosition
     }
   } finally {
     await file.close()

@@ -5,7 +5,7 @@ import { entriesAfter, SAVED_JOURNAL } from '../journal/journal-replay.ts'
 import { isDamage } from '../log-error.ts'
 import type { VerifiedLog, VerifyFault } from './verify.ts'
 
-const NO_JOURNAL: JournalContents = { paths: [], logs: new Map(), tornEnds: [] }
+const NO_JOURNAL: JournalContents = { paths: [], logs: new Map(), tornEnds: [], damage: [] }
 
 /** @param faults - Gets one for each journal file in the directory. */
 export async function verifyJournal(
@@ -19,6 +19,7 @@ export async function verifyJournal(
     const fault =
       'The journal needs replay. Start the broker and stop it cleanly before you use the segment files alone'
     for (const path of journal.paths) faults.push({ severity: 'unfinished', path, position: null, fault })
+    for (const damage of journal.damage) faults.push({ severity: 'damage', ...damage })
     return journal
   } catch (error) {
     if (!isDamage(error)) throw error

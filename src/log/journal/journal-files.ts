@@ -28,6 +28,8 @@ export interface JournalFile {
   readonly members: Map<JournalMember, number>
   /** What its entries count against the journal's bound. */
   weight: number
+  /** Bytes that were appended to it. */
+  size: number
 }
 
 export interface JournalFilesHost {
@@ -83,7 +85,7 @@ export class JournalFiles {
     this.#sequence = sequence
     const path = `${this.#host.directory}/${offsetFileName(sequence, JOURNAL_SUFFIX)}`
     const handle = await this.#files.open(path, 'create')
-    const file: JournalFile = { sequence, path, handle, members: new Map(), weight: 0 }
+    const file: JournalFile = { sequence, path, handle, members: new Map(), weight: 0, size: 0 }
     this.#all.push(file)
     this.#current = file
     await this.#files.syncDirectory(this.#host.directory)

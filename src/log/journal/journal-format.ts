@@ -2,7 +2,7 @@
  * The bytes of a journal file. Integers are big-endian.
  *
  *   file  := frame*
- *   frame := crc: uint32 | size: uint32 | version: int16 = 1 | sequence: int64 | entry*
+ *   frame := crc: uint32 | size: uint32 | version: int16 | sequence: int64 | entry* | syncedBytes: uint32 (version 2)
  *   entry := ownerSize: int16 | owner | baseOffset: int64 | endOffset: int64 | size: uint32 | batches
  *   owner := "<topic>-<partition> <topic id>" in ASCII
  *
@@ -10,13 +10,16 @@
  * file's name, so that blocks of an older file are never valid in a newer one. `batches` are the bytes that were written to the
  * segment. An entry without batches revokes all earlier entries of its log.
  *
+ * `syncedBytes` is how much of the file was synced before the frame was written: an invalid frame below it is corrupt, not torn.
  * A torn write leaves a frame that extends past the end of the file or has a wrong CRC. A format change needs a new version.
  * Data plane.
  */
 import { crc32c } from '../../bytes/crc32c.ts'
 import { int16At, int64At, setInt16At, setInt32At, setInt64At, uint32At } from '../../records/integers.ts'
 
-export const JOURNAL_VERSION = 1
+const VERSION = 1
+const VERSION_WITH_PROOF = 2
+const PROOF_BYTES = 4
 export const FRAME_HEADER_BYTES = 18
 /** A frame is one write, which may hold up the event loop. No entry is larger. */
 export const FRAME_BYTES_MAX = 2 ** 20
@@ -65,7 +68,7 @@ export class FrameBuilder {
   #end = FRAME_HEADER_BYTES
 
   hasSpaceFor(entry: JournalEntry): boolean {
-    return this.#end + encodedSize(entry) <= FRAME_BYTES_MAX
+    return this.#end + encodedSize(entry) + PROOF_BYTES <= FRAME_BYTES_MAX
   }
 
   add({ owner, baseOffset, endOffset, chunks, size }: JournalEntry): void {
@@ -84,12 +87,17 @@ export class FrameBuilder {
     this.#end = position
   }
 
-  /** @returns The frame, borrowed until the next `add`. */
-  seal(sequence: number): Uint8Array {
-    const frame = this.#bytes.subarray(0, this.#end)
+  /**
+   * @param syncedBytes - Null writes version 1, which older releases read.
+   * @returns The frame, borrowed until the next `add`.
+   */
+  seal(sequence: number, syncedBytes: number | null = null): Uint8Array {
+    const frame = this.#bytes.subarray(0, this.#end + (syncedBytes === null ? 0 : PROOF_BYTES))
+    // A lower value proves less, and is still true.
+    if (syncedBytes !== null) setInt32At(frame, this.#end, Math.min(syncedBytes, 2 ** 31 - 1))
     this.#end = FRAME_HEADER_BYTES
     setInt32At(frame, SIZE_POSITION, frame.length)
-    setInt16At(frame, VERSION_POSITION, JOURNAL_VERSION)
+    setInt16At(frame, VERSION_POSITION, syncedBytes === null ? VERSION : VERSION_WITH_PROOF)
     setInt64At(frame, SEQUENCE_POSITION, sequence)
     setInt32At(frame, 0, crc32c(frame, SIZE_POSITION))
     return frame
@@ -97,9 +105,10 @@ export class FrameBuilder {
 }
 
 /** The length of the frame that begins with `header`; null if this is not a frame of the file with that sequence number. */
-export function findFrameSize(header: Uint8Array, sequence: number): number | null {
-  if (header.length < FRAME_HEADER_BYTES || int64At(header, SEQUENCE_POSITION) !== sequence) return null
-  const size = uint32At(header, SIZE_POSITION)
+export function findFrameSize(header: Uint8Array, sequence: number, at = 0): number | null {
+  if (header.length - at < FRAME_HEADER_BYTES || int64At(header, at + SEQUENCE_POSITION) !== sequence)
+    return null
+  const size = uint32At(header, at + SIZE_POSITION)
   return size >= FRAME_HEADER_BYTES && size <= FRAME_BYTES_MAX ? size : null
 }
 
@@ -107,21 +116,30 @@ export function findFrameSize(header: Uint8Array, sequence: number): number | nu
 export function decodeFrame(frame: Uint8Array): DecodedEntry[] | 'torn' | 'unsupported' {
   const isWhole = uint32At(frame, SIZE_POSITION) === frame.length
   if (!isWhole || uint32At(frame, 0) !== crc32c(frame, SIZE_POSITION) >>> 0) return 'torn'
-  if (int16At(frame, VERSION_POSITION) !== JOURNAL_VERSION) return 'unsupported'
+  const version = int16At(frame, VERSION_POSITION)
+  const end = frame.length - (version === VERSION_WITH_PROOF ? PROOF_BYTES : 0)
+  if ((version !== VERSION && version !== VERSION_WITH_PROOF) || end < FRAME_HEADER_BYTES)
+    return 'unsupported'
   const decoder = new TextDecoder()
   const entries: DecodedEntry[] = []
-  for (let start = FRAME_HEADER_BYTES; start < frame.length;) {
-    if (start + OWNER_SIZE_BYTES > frame.length) return 'unsupported'
+  for (let start = FRAME_HEADER_BYTES; start < end;) {
+    if (start + OWNER_SIZE_BYTES > end) return 'unsupported'
     const ownerStart = start + OWNER_SIZE_BYTES
     const ownerEnd = ownerStart + int16At(frame, start)
     const position = ownerEnd + RANGE_BYTES
-    if (ownerEnd <= ownerStart || position > frame.length) return 'unsupported'
+    if (ownerEnd <= ownerStart || position > end) return 'unsupported'
     const [log, topicId] = decoder.decode(frame.subarray(ownerStart, ownerEnd)).split(' ')
     const size = uint32At(frame, ownerEnd + 16)
     start = position + size
-    if (log === undefined || topicId === undefined || start > frame.length) return 'unsupported'
+    if (log === undefined || topicId === undefined || start > end) return 'unsupported'
     const baseOffset = int64At(frame, ownerEnd)
     entries.push({ log, topicId, baseOffset, endOffset: int64At(frame, ownerEnd + 8), position, size })
   }
   return entries
+}
+
+/** How much of the file was synced before a valid frame was written; null if its version does not record that. */
+export function syncedBytesOf(frame: Uint8Array): number | null {
+  const hasProof = int16At(frame, VERSION_POSITION) === VERSION_WITH_PROOF
+  return hasProof ? uint32At(frame, frame.length - PROOF_BYTES) : null
 }

@@ -1,13 +1,22 @@
 /**
  * Reads the journal files of a directory and indexes their entries by log. It changes nothing.
  *
- * A file ends at its first invalid frame. After a crash that frame is a torn write, and nothing from there on was acknowledged.
- * A block that cannot be read is an error and never counts as torn. Control plane.
+ * An invalid frame is damage if a later frame records that it was synced, or if later data exists and no interrupted write
+ * explains it (`torn-write.ts`); reading continues after it. Otherwise it is torn, and ends its file. A block that cannot be read
+ * is damage, and never counts as torn. Control plane.
  */
 import type { File, FileSystem } from '../../env/index.ts'
+import { isUnreadable } from '../fs/atomic-file.ts'
 import { parseJournalName } from '../fs/file-names.ts'
+import { findNextValid, hasZeroSector } from '../fs/torn-write.ts'
 import { corruptAt } from '../log-error.ts'
-import { type DecodedEntry, decodeFrame, findFrameSize, FRAME_HEADER_BYTES } from './journal-format.ts'
+import {
+  type DecodedEntry,
+  decodeFrame,
+  findFrameSize,
+  FRAME_HEADER_BYTES,
+  syncedBytesOf,
+} from './journal-format.ts'
 
 /** An entry whose batches lie at `position` of the file at `path`. */
 export interface StoredEntry {
@@ -16,6 +25,8 @@ export interface StoredEntry {
   readonly size: number
   readonly baseOffset: number
   readonly endOffset: number
+  /** How many damaged places precede it in the journal. Each may have held a revocation. */
+  readonly stretch: number
 }
 
 /** What the journal holds of one log. */
@@ -23,6 +34,8 @@ export interface JournaledWrites {
   readonly topicId: string
   /** By ascending offset, without revoked ones. There are gaps where the log synced its segment instead. */
   readonly entries: StoredEntry[]
+  /** The last entry follows all damage, so no lost entry of this log is newer. */
+  readonly isAfterDamage: boolean
 }
 
 export interface JournalContents {
@@ -32,6 +45,33 @@ export interface JournalContents {
   readonly logs: ReadonlyMap<string, JournaledWrites>
   /** Where files stop being valid before their end. */
   readonly tornEnds: readonly { readonly path: string; readonly position: number; readonly bytes: number }[]
+  /** Where synced entries of unknown logs are lost. `position` is null if the file could not be read. */
+  readonly damage: readonly {
+    readonly path: string
+    readonly position: number | null
+    readonly fault: string
+  }[]
+}
+
+interface Index {
+  readonly logs: Map<string, Omit<JournaledWrites, 'isAfterDamage'>>
+  readonly tornEnds: JournalContents['tornEnds'][number][]
+  readonly damage: JournalContents['damage'][number][]
+}
+
+interface OpenJournal {
+  readonly file: File
+  readonly path: string
+  readonly sequence: number
+  readonly size: number
+  /** No later journal file exists. */
+  readonly isLast: boolean
+}
+
+interface Frame {
+  readonly entries: readonly DecodedEntry[]
+  readonly size: number
+  readonly syncedBytes: number | null
 }
 
 /**
@@ -43,24 +83,34 @@ export async function readJournal(
   directory: string,
   names: readonly string[],
 ): Promise<JournalContents> {
+  const index: Index = { logs: new Map(), tornEnds: [], damage: [] }
   const paths: string[] = []
-  const logs = new Map<string, JournaledWrites>()
-  const tornEnds: JournalContents['tornEnds'][number][] = []
-  for (const name of names) {
-    const sequence = parseJournalName(name)
-    if (sequence === null) continue
+  const journalNames = names.filter((name) => parseJournalName(name) !== null)
+  for (const name of journalNames) {
     const path = `${directory}/${name}`
     paths.push(path)
-    const file = await files.open(path, 'read')
     try {
-      const position = await indexFile(file, path, sequence, logs)
-      const bytes = (await file.size()) - position
-      if (bytes > 0) tornEnds.push({ path, position, bytes })
-    } finally {
-      await file.close()
+      const file = await files.open(path, 'read')
+      try {
+        const isLast = name === journalNames.at(-1)
+        await indexFile(
+          { file, path, sequence: parseJournalName(name)!, size: await file.size(), isLast },
+          index,
+        )
+      } finally {
+        await file.close()
+      }
+    } catch (error) {
+      if (!isUnreadable(error)) throw error
+      index.damage.push({ path, position: null, fault: error.message })
     }
   }
-  return { paths, logs, tornEnds }
+  const logs = new Map<string, JournaledWrites>()
+  for (const [log, writes] of index.logs) {
+    const isAfterDamage = writes.entries.at(-1)!.stretch === index.damage.length
+    logs.set(log, { ...writes, isAfterDamage })
+  }
+  return { paths, logs, tornEnds: index.tornEnds, damage: index.damage }
 }
 
 /** Yields the batches of each entry. @throws {LogError} `LOG_CORRUPT` if a file has shrunk. @throws {FileError} */
@@ -84,27 +134,71 @@ export async function* readEntries(
   }
 }
 
-/** @returns The position after the last valid frame. */
-async function indexFile(
-  file: File,
-  path: string,
-  sequence: number,
-  logs: Map<string, JournaledWrites>,
-): Promise<number> {
-  for (let position = 0; ;) {
-    const size = findFrameSize(await file.read(position, FRAME_HEADER_BYTES), sequence)
-    if (size === null) return position
-    const entries = decodeFrame(await file.read(position, size))
-    if (entries === 'torn') return position
-    if (entries === 'unsupported')
-      throw corruptAt(path, position, 'the journal format is unknown. Start the release that wrote it')
-    for (const entry of entries) indexEntry(logs, entry, path, position)
-    position += size
+async function indexFile(journal: OpenJournal, index: Index): Promise<void> {
+  const { path, size } = journal
+  for (let position = 0; position < size;) {
+    const frame = await readFrame(journal, position)
+    if (frame !== null) {
+      for (const entry of frame.entries) indexEntry(index, entry, path, position)
+      position += frame.size
+      continue
+    }
+    const next = await findNextFrame(journal, position + 1)
+    if (!(await isCorrupt(journal, position, next))) {
+      index.tornEnds.push({ path, position, bytes: size - position })
+      return
+    }
+    index.damage.push({
+      path,
+      position,
+      fault: 'A frame is invalid, and later data shows that it was synced',
+    })
+    position = next ?? size
   }
 }
 
+/** @param next - The position of the next valid frame in the file. */
+async function isCorrupt(journal: OpenJournal, position: number, next: number | null): Promise<boolean> {
+  const { file, sequence, size } = journal
+  for (let later = next; later !== null;) {
+    const frame = await readFrame(journal, later)
+    if ((frame?.syncedBytes ?? 0) > position) return true
+    later = await findNextFrame(journal, later + (frame?.size ?? 1))
+  }
+  if (next === null && journal.isLast) return false
+  const frameSize = findFrameSize(await file.read(position, FRAME_HEADER_BYTES), sequence)
+  // A write to a full disk ends the file within a frame.
+  if (next === null && position + (frameSize ?? FRAME_HEADER_BYTES) > size) return false
+  if (await hasZeroSector(file, position, position + FRAME_HEADER_BYTES)) return false
+  if (frameSize !== null && (await hasZeroSector(file, position, Math.min(position + frameSize, size))))
+    return false
+  return !(await hasZeroSector(file, position, next ?? size))
+}
+
+/** @returns Null if no valid frame begins there. */
+async function readFrame({ file, path, sequence }: OpenJournal, position: number): Promise<Frame | null> {
+  const size = findFrameSize(await file.read(position, FRAME_HEADER_BYTES), sequence)
+  if (size === null) return null
+  const bytes = await file.read(position, size)
+  const entries = decodeFrame(bytes)
+  if (entries === 'torn') return null
+  if (entries === 'unsupported')
+    throw corruptAt(path, position, 'the journal format is unknown. Start the release that wrote it')
+  return { entries, size, syncedBytes: syncedBytesOf(bytes) }
+}
+
+async function findNextFrame(journal: OpenJournal, startPosition: number): Promise<number | null> {
+  const isValid = async (position: number): Promise<boolean> => (await readFrame(journal, position)) !== null
+  if (await isValid(startPosition)) return startPosition
+  return findNextValid(journal.file, startPosition, journal.size, {
+    headerBytes: FRAME_HEADER_BYTES,
+    mayBegin: (bytes, at) => findFrameSize(bytes, journal.sequence, at) !== null,
+    isValid,
+  })
+}
+
 function indexEntry(
-  logs: Map<string, JournaledWrites>,
+  { logs, damage }: Index,
   { log, topicId, baseOffset, endOffset, position, size }: DecodedEntry,
   path: string,
   framePosition: number,
@@ -119,5 +213,12 @@ function indexEntry(
     writes = { topicId, entries: [] }
     logs.set(log, writes)
   }
-  writes.entries.push({ path, position: framePosition + position, size, baseOffset, endOffset })
+  writes.entries.push({
+    path,
+    position: framePosition + position,
+    size,
+    baseOffset,
+    endOffset,
+    stretch: damage.length,
+  })
 }

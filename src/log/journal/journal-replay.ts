@@ -12,8 +12,17 @@
 import type { FileSystem, Logger } from '../../env/index.ts'
 import { baseOffsetAt, batchSizeAt } from '../../records/batch-header.ts'
 import { JOURNAL_SUFFIX, offsetFileName, TEMPORARY_SUFFIX } from '../fs/file-names.ts'
+import type { LogPorts } from '../log-config.ts'
+import { NO_OFFSETS } from '../set-aside/set-aside-name.ts'
+import type { SetAsideStore } from '../set-aside/set-aside-store.ts'
 import { encodeOwner, FrameBuilder } from './journal-format.ts'
-import { type JournaledWrites, readEntries, readJournal, type StoredEntry } from './journal-reader.ts'
+import {
+  type JournalContents,
+  type JournaledWrites,
+  readEntries,
+  readJournal,
+  type StoredEntry,
+} from './journal-reader.ts'
 
 /** The sequence number of the copy in a log's directory. */
 const SAVED_SEQUENCE = 0
@@ -33,6 +42,8 @@ export function entriesAfter({ entries }: JournaledWrites, endOffset: number): S
   for (const entry of entries) {
     if (entry.endOffset <= nextOffset) continue
     if (entry.baseOffset > nextOffset) break
+    // The damage between them may have revoked the earlier entries.
+    if (found.length > 0 && entry.stretch !== found[0]!.stretch) break
     found.push(entry)
     nextOffset = entry.endOffset
   }
@@ -99,22 +110,40 @@ export async function saveWrites(
   await files.syncDirectory(`${home}/${log}`)
 }
 
-/** What `saveWrites` left in a log's directory. */
+/** What `saveWrites` left in a log's directory. The file was synced before it got its name, so no end of it is torn. */
 export async function readSavedWrites({
   files,
   directory,
-}: ReplayPorts): Promise<JournaledWrites | undefined> {
-  const [writes] = (await readJournal(files, directory, [SAVED_JOURNAL])).logs.values()
-  return writes
+}: ReplayPorts): Promise<{ readonly writes: JournaledWrites | undefined; readonly isDamaged: boolean }> {
+  const { logs, tornEnds, damage } = await readJournal(files, directory, [SAVED_JOURNAL])
+  const [writes] = logs.values()
+  return { writes, isDamaged: tornEnds.length + damage.length > 0 }
 }
 
-/** Removes journal files oldest first, each durably, so that no entry outlives its revocation. */
+/**
+ * Removes journal files oldest first, each durably, so that no entry outlives its revocation. Damaged files and torn ends are set
+ * aside.
+ *
+ * @param damagedPaths - The files to keep whole.
+ */
 export async function removeJournalFiles(
-  files: FileSystem,
+  ports: LogPorts,
+  store: SetAsideStore,
   directory: string,
-  paths: readonly string[],
+  { paths, tornEnds }: JournalContents,
+  damagedPaths: ReadonlySet<string>,
 ): Promise<void> {
+  const { files } = ports
   for (const path of paths) {
+    if (damagedPaths.has(path)) {
+      await store.keepJournal(ports, directory, path)
+      continue
+    }
+    const torn = tornEnds.find((end) => end.path === path)
+    if (torn !== undefined) {
+      const range = { path, startPosition: torn.position, endPosition: torn.position + torn.bytes }
+      await store.save(ports, directory, { ...NO_OFFSETS, cause: 'torn' }, [range], true)
+    }
     await files.remove(path)
     await files.syncDirectory(directory)
   }

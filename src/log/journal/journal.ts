@@ -37,6 +37,8 @@ const NO_SPACE_PAUSE_MS = 5000
 export interface JournalOptions {
   /** Whether the feature level allows the journal. Once true, it stays true. */
   readonly isAllowed: () => boolean
+  /** Whether the feature level allows frames that record how much was synced before them. Default: no. */
+  readonly allowsSyncProof?: () => boolean
   /** The bound on its files; 0 disables it. */
   readonly bytesMax: number
   /** The journal is used while at least this many logs are being written to. */
@@ -229,11 +231,15 @@ export class Journal {
       if (entry.size > 0) file.members.set(entry.member, entry.endOffset)
     }
     const builder = (this.#builder ??= new FrameBuilder())
+    // Every earlier commit ended with a sync.
+    const syncedBytes = this.#options.allowsSyncProof?.() === true ? file.size : null
     for (let index = 0; index < entries.length;) {
       if (this.isStopped) return
       do builder.add(entries[index++]!)
       while (index < entries.length && builder.hasSpaceFor(entries[index]!))
-      const appending = file.handle.append([builder.seal(file.sequence)])
+      const frame = builder.seal(file.sequence, syncedBytes)
+      file.size += frame.length
+      const appending = file.handle.append([frame])
       if (appending !== undefined) await appending
     }
     await file.handle.sync()

@@ -21,6 +21,8 @@ export interface LogMarks {
   readonly trustedFromOffset: number
   readonly isClean: boolean
   readonly journaled?: JournaledWrites | undefined
+  readonly isJournalDamaged?: boolean
+  readonly isSalvaged?: boolean
 }
 
 export interface LogMark {

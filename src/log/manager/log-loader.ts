@@ -21,6 +21,8 @@ import { classifyEntry } from '../fs/directory-entries.ts'
 import { isUnreadable } from '../fs/atomic-file.ts'
 import { type JournalContents, type JournaledWrites, readJournal } from '../journal/journal-reader.ts'
 import { removeJournalFiles, saveWrites } from '../journal/journal-replay.ts'
+import type { SetAsideStore } from '../set-aside/set-aside-store.ts'
+import { writeIncompleteMarker } from '../state/incomplete-marker.ts'
 
 /** Backoff for a log that could not be read. It grows long, because each attempt delays metadata changes on this broker. */
 const RETRY_MS = 4000
@@ -30,6 +32,7 @@ const RETRY_MS_MAX = 600_000
 export interface LoaderHost {
   readonly home: LogDirectory
   readonly quarantine: Quarantine
+  readonly setAside: SetAsideStore
   /** Filled by `open`. */
   readonly logs: ReadonlyMap<string, unknown>
   readonly highWatermarks: OffsetCheckpoint
@@ -75,7 +78,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
     topic: string,
     partition: number,
     retries: number,
-    journaled?: JournaledWrites,
+    extra: Partial<LogMarks> = {},
   ): Promise<void> => {
     const key = partitionKey(topic, partition)
     try {
@@ -94,7 +97,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         cleanedEndOffset: found.get(CLEANER_CHECKPOINT)!.get(key) ?? 0,
         trustedFromOffset: found.get(TIMESTAMP_CHECKPOINT)!.get(key) ?? Infinity,
         isClean: retries === 0 && host.home.wasClosedCleanly && host.highWatermarks.has(key), // see `quarantine.ts`
-        journaled,
+        ...extra,
       })
     } catch (error) {
       const fault = host.quarantine.add(topic, partition, error, found)
@@ -103,6 +106,8 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         log: key,
         error: fault,
       })
+      const salvage = { recoveryPoint: 0, isSalvaged: true }
+      host.quarantine.salvages.set(key, () => load(topic, partition, retries + 1, salvage))
       if (!isUnreadable(error)) return
       host.quarantine.retries.set(key, {
         dueMs: clock.monotonicMs() + Math.min(RETRY_MS * 2 ** retries, RETRY_MS_MAX),
@@ -110,9 +115,21 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
       })
     }
   }
+  await host.setAside.adopt(files, path, names)
   const journal = await readJournal(files, path, names)
+  for (const damage of journal.damage)
+    logger.error(
+      'Cannot read all of a journal file; keeping it, and treating the logs that it may cover as incomplete',
+      {
+        event: 'log.journal_corrupt',
+        ...damage,
+      },
+    )
   await forEachInParallel(own, ({ topic, partition }) =>
-    load(topic, partition, 0, journal.logs.get(partitionKey(topic, partition))),
+    load(topic, partition, 0, {
+      journaled: journal.logs.get(partitionKey(topic, partition)),
+      isJournalDamaged: journal.damage.length > 0,
+    }),
   )
   await emptyJournal(ports, host, journal)
   host.home.noteLostLogs([...host.logs.keys(), ...host.quarantine.errors.keys()], recoveryPoints)
@@ -125,22 +142,35 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
 
 /** Every log that opened has replayed and synced its entries. The others get a copy of theirs. */
 async function emptyJournal(
-  { files, logger }: LogManagerPorts,
-  { home, logs, quarantine }: LoaderHost,
+  ports: LogManagerPorts,
+  { home, logs, quarantine, setAside }: LoaderHost,
   journal: JournalContents,
 ): Promise<void> {
+  const { files, logger } = ports
+  const damagedPaths = new Set(journal.damage.map(({ path }) => path))
+  if (damagedPaths.size > 0)
+    for (const log of quarantine.errors.keys()) await writeIncompleteMarker(files, `${home.path}/${log}`)
+  const save = async (log: string, writes: JournaledWrites): Promise<void> => {
+    try {
+      await saveWrites(files, home.path, log, writes)
+    } catch (error) {
+      if (!isUnreadable(error)) throw error
+      await writeIncompleteMarker(files, `${home.path}/${log}`)
+      for (const { path } of writes.entries) damagedPaths.add(path)
+    }
+  }
   for (const end of journal.tornEnds)
     logger.warn('Ignored the invalid end of a journal file after an unclean shutdown', {
       event: 'log.journal_torn',
       ...end,
     })
   for (const [log, writes] of journal.logs) {
-    if (quarantine.errors.has(log)) await saveWrites(files, home.path, log, writes)
+    if (quarantine.errors.has(log)) await save(log, writes)
     else if (!logs.has(log))
       logger.warn('Cannot replay journal entries: the directory of their log is missing; discarding them', {
         event: 'log.journal_orphaned',
         log,
       })
   }
-  await removeJournalFiles(files, home.path, journal.paths)
+  await removeJournalFiles(ports, setAside, home.path, journal, damagedPaths)
 }

@@ -24,6 +24,7 @@ import {
   HIGH_WATERMARK_CHECKPOINT,
   LOG_START_CHECKPOINT,
   logDirectoryName,
+  parseLogDirectoryName,
   RECOVERY_POINT_CHECKPOINT,
   strayDirectoryName,
   TIMESTAMP_CHECKPOINT,
@@ -46,11 +47,20 @@ import { findNameConflict } from '../fs/directory-entries.ts'
 import { loadLogs } from './log-loader.ts'
 import { Journal } from '../journal/journal.ts'
 import { BoundedFileSystem } from '../fs/bounded-files.ts'
+import type { SetAsideFile } from '../set-aside/set-aside-store.ts'
 
 /** Handles of cold segments and indexes kept open. */
 const OPEN_FILES_MAX = 512
 
 const CHECKPOINTS = [RECOVERY_POINT_CHECKPOINT, LOG_START_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT] as const
+
+export interface SetAsideRecords extends SetAsideFile {
+  /** Null, like `partition`, for a part of the journal. */
+  readonly topic: string | null
+  readonly partition: number | null
+  /** The log holds these records again, or its start offset has passed them. */
+  readonly isRestored: boolean
+}
 
 export class LogManager {
   readonly #ports: LogManagerPorts
@@ -184,6 +194,17 @@ export class LogManager {
     return [...this.#logs.values()]
   }
 
+  /** The bytes that recovery and truncations have set aside, oldest first. @throws {FileError} */
+  async listSetAside(): Promise<SetAsideRecords[]> {
+    const found = await this.#shared.setAside.list(this.#ports.files)
+    return found.map((file) => {
+      const key = file.path.slice(this.directory.length + 1, file.path.lastIndexOf('/'))
+      const { topic = null, partition = null } = parseLogDirectoryName(key) ?? {}
+      const log = this.#logs.get(key)
+      return { ...file, topic, partition, isRestored: log !== undefined && isRestored(file, log) }
+    })
+  }
+
   /** The high watermark that the log had when it was last written down, or 0: a lower bound (D6). */
   checkpointedHighWatermark(topic: string, partition: number): number {
     return this.#highWatermarks.get(partitionKey(topic, partition)) ?? 0
@@ -243,6 +264,25 @@ export class LogManager {
       if (this.#isClosed || retry === undefined || this.#ports.clock.monotonicMs() < retry.dueMs) return false
       await retry.run()
       return this.#logs.has(key)
+    })
+  }
+
+  /**
+   * Opens the valid prefix of a quarantined log as an incomplete log, and sets the rest aside as far as the bound allows.
+   *
+   * @returns Whether this call opened it. A log that is missing or unreadable, or has lost its topic id, stays quarantined.
+   * @throws {LogError} `LOG_DIRECTORY_FAILED`. @throws {FileError} If the disk is full or no descriptor is available.
+   */
+  salvage(topic: string, partition: number): Promise<boolean> {
+    return this.#change(async () => {
+      const key = partitionKey(topic, partition)
+      const salvage = this.#quarantine.salvages.get(key)
+      if (this.#isClosed || salvage === undefined) return false
+      await salvage()
+      if (!this.#logs.has(key)) return false
+      // Until the old recovery point is gone, a restart quarantines the log again.
+      await this.#dropMarks()
+      return true
     })
   }
 
@@ -369,6 +409,7 @@ export class LogManager {
     return loadLogs(this.#ports, {
       home: this.#home,
       quarantine: this.#quarantine,
+      setAside: this.#shared.setAside,
       logs: this.#logs,
       highWatermarks: this.#highWatermarks,
       open: (topic, partition, topicId, marks) =>
@@ -398,6 +439,8 @@ export class LogManager {
       trustedFromOffset: marks.trustedFromOffset,
       wasClosedCleanly: marks.isClean,
       journaled: marks.journaled,
+      isJournalDamaged: marks.isJournalDamaged,
+      isSalvaged: marks.isSalvaged,
       shared: config.durability === 'memory' ? this.#memoryShared : this.#shared,
       checkpoints: {
         saveRecoveryPoint: async () => {
@@ -430,6 +473,7 @@ export class LogManager {
     if ((await files.stat(from)) === null) return null
     if (log === undefined && (await findNameConflict(files, this.#home.path, key)) !== null) return null
     await files.rename(from, to)
+    this.#shared.setAside.forget(from)
     this.#hasStaleMarks = true
     await files.syncDirectory(this.#home.path)
     return to
@@ -507,6 +551,14 @@ export class LogManager {
       })
     }
   }
+}
+
+/** Two logs that have a batch with the same offset and leader epoch are equal up to it. */
+function isRestored({ startOffset, endOffset, leaderEpoch }: SetAsideFile, log: PartitionLog): boolean {
+  if (endOffset === startOffset) return false
+  if (endOffset <= log.logStartOffset) return true
+  const found = log.endOffsetForEpoch(leaderEpoch)
+  return found?.epoch === leaderEpoch && found.endOffset >= endOffset
 }
 
 function asFileError(cause: unknown, path: string): FileError {

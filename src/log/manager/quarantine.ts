@@ -25,6 +25,8 @@ export class Quarantine {
   readonly errors = new Map<string, LogError>()
   /** The next attempt for each log that failed with a read error, which may be transient. */
   readonly retries = new Map<string, OpenRetry>()
+  /** For each log that has a directory: opens its valid prefix. */
+  readonly salvages = new Map<string, () => Promise<void>>()
   readonly #marks = new Map<string, ReadonlyMap<CheckpointName, LogMark>>()
 
   /**
@@ -82,6 +84,7 @@ export class Quarantine {
   delete(key: string): void {
     this.errors.delete(key)
     this.retries.delete(key)
+    this.salvages.delete(key)
     this.#marks.delete(key)
   }
 

@@ -13,6 +13,7 @@
  * - What is kept is a prefix of what was appended: CRC, offsets that join up, leader epochs that never fall and that the
  *   epoch checkpoint agrees with, which is durable before the first batch of an epoch is written (ST-3).
  * - Nothing below the recovery point is ever cut. If it is missing or wrong: `LOG_CORRUPT`, with every segment as it was.
+ * - What is cut is set aside first. If it is corrupt rather than torn, or the journal is damaged, the log is marked incomplete first.
  * - Batches that the journal holds beyond the valid end are appended first, and then checked like the rest.
  * - Indexes, snapshots and the epoch checkpoint are rebuilt when they are missing or disagree.
  * - What is kept is synced before it counts as durable: it may have lived only in the page cache until now.
@@ -35,6 +36,7 @@ import { Segment } from '../segment/segment.ts'
 import { finishSwaps } from './unfinished-swaps.ts'
 import { activeSegmentAgeMs } from '../segment/segment-age.ts'
 import { ChainCheck, isForgotten, type SoundEnd } from './chain-check.ts'
+import { settleLoss } from './synced-loss.ts'
 import { type RecoveredTransactions, recoverTransactions } from './transaction-recovery.ts'
 
 export interface RecoveryOptions {
@@ -44,6 +46,8 @@ export interface RecoveryOptions {
   readonly logStartOffset: number
   readonly wasClosedCleanly: boolean
   readonly journaled?: JournaledWrites | undefined
+  readonly isJournalDamaged?: boolean | undefined
+  readonly isSalvaged?: boolean | undefined
 }
 
 /** What recovery took away, and why. */
@@ -69,6 +73,8 @@ export interface RecoveredLog {
   readonly snapshots: number[]
   /** Null when nothing was cut. */
   readonly cut: RecoveryCut | null
+  /** See `PartitionLog.isIncomplete`. */
+  readonly isIncomplete: boolean
 }
 
 /** @throws {LogError} `LOG_CORRUPT`. @throws {FileError} */
@@ -85,13 +91,15 @@ async function recover(
   const { config, recoveryPoint } = options
   await finishSwaps(ports.files, ports.directory)
   const found = await listLogFiles(ports.files, ports.directory)
+  await ports.setAside.adopt(ports.files, ports.directory, found.names)
   const segments = await openSegments(ports, found.baseOffsets, config, ports.clock.monotonicMs())
   const logStartOffset = Math.max(options.logStartOffset, segments[0]?.baseOffset ?? 0)
   if (segments.length === 0 && recoveryPoint > logStartOffset) {
     throw corrupt(ports, `it has no segment, and offsets ${logStartOffset} to ${recoveryPoint} were flushed`)
   }
   const savedEpochs = await readEpochCheckpoint(ports)
-  const journaled = options.journaled ?? (found.hasSavedJournal ? await readSavedWrites(ports) : undefined)
+  const saved = found.hasSavedJournal ? await readSavedWrites(ports) : null
+  const journaled = options.journaled ?? saved?.writes
   const isClean =
     options.wasClosedCleanly &&
     journaled === undefined &&
@@ -109,13 +117,19 @@ async function recover(
     }
   }
   // Everything above only read, but for swaps that had begun. From here on files change.
-  if (!isReplayed && end !== null && journaled?.topicId === ports.topicId) {
-    const entries = entriesAfter(journaled, end.offset)
-    if (entries.length > 0) {
-      await cutAt(ports, segments, end)
-      await replayEntries(ports, segments.at(-1)!.path, end.offset, entries)
-      return recover(ports, options, true)
-    }
+  const own = journaled?.topicId === ports.topicId ? journaled : undefined
+  const entries = isReplayed || end === null || own === undefined ? [] : entriesAfter(own, end.offset)
+  const hasLoss = await settleLoss(ports, segments, end, {
+    journaled: own,
+    replayed: entries,
+    isJournalDamaged: !isReplayed && options.isJournalDamaged === true,
+    isSavedJournalDamaged: !isReplayed && saved?.isDamaged === true,
+    isSalvaged: options.isSalvaged === true,
+  })
+  if (end !== null && entries.length > 0) {
+    await cutAt(ports, segments, end)
+    await replayEntries(ports, segments.at(-1)!.path, end.offset, entries)
+    return recover(ports, options, true)
   }
   // A snapshot is trusted if the batches it stands for were synced, or committed and deleted since.
   const keptOffset = segments[countBelow(segments, logStartOffset)]?.baseOffset ?? 0
@@ -131,7 +145,9 @@ async function recover(
     segments.push(segment)
   }
   if (!isClean) await makeDurable(ports, segments, recoveryPoint)
-  if (found.hasSavedJournal) await removeLogFiles(ports, [], [], [SAVED_JOURNAL])
+  if (saved?.isDamaged === true)
+    await ports.setAside.keepJournal(ports, ports.directory, `${ports.directory}/${SAVED_JOURNAL}`)
+  else if (saved !== null) await removeLogFiles(ports, [], [], [SAVED_JOURNAL])
   const logEndOffset = segments.at(-1)!.endOffset
   const transactions = await recoverTransactions(
     ports,
@@ -148,7 +164,18 @@ async function recover(
   const ageMs = await activeSegmentAgeMs(ports, segments, ports.clock.wallTimeMs())
   segments.at(-1)!.openedMs = ports.clock.monotonicMs() - ageMs
   const areEpochsStale = savedEpochs === null || !haveSameEpochs(savedEpochs, epochs.entries)
-  return { segments, logStartOffset, logEndOffset, epochs, areEpochsStale, transactions, snapshots, cut }
+  const isIncomplete = found.hasIncompleteMarker || hasLoss
+  return {
+    segments,
+    logStartOffset,
+    logEndOffset,
+    epochs,
+    areEpochsStale,
+    transactions,
+    snapshots,
+    cut,
+    isIncomplete,
+  }
 }
 
 async function readEpochCheckpoint(ports: LogSurroundings): Promise<EpochEntry[] | null> {
@@ -237,7 +264,7 @@ async function cutAt(
   const later = segments.splice(end.segmentIndex + 1)
   const bytes = later.reduce((sum, { sizeBytes }) => sum + sizeBytes, segment.sizeBytes - end.position)
   const cut = { path: segment.path, position: end.position, bytes, offset: end.offset, found: end.fault }
-  ports.logger.warn('Truncated the invalid, unflushed end of a log after an unclean shutdown', {
+  ports.logger.warn('Truncated the invalid end of a log after an unclean shutdown', {
     event: 'log.tail_truncated',
     ...cut,
   })

@@ -178,11 +178,12 @@ export class JournalFixture {
   }
 
   /** Starts the machine if it is down, opens the directory and compares every log with its model. */
-  async check(): Promise<void> {
+  async check({ mayBeIncomplete = false } = {}): Promise<void> {
     if (!this.node.isUp) this.node.restart()
     const manager = await this.run(this.open())
     expect([...manager.quarantined.values()]).toEqual([])
     expect(this.journalFiles()).toEqual([])
+    if (!mayBeIncomplete) expect(manager.logs().filter((log) => log.isIncomplete)).toHaveLength(0)
     for (const [partition, model] of this.models.entries())
       await this.run(model.check(manager.get('orders', partition)))
   }

@@ -238,16 +238,6 @@ describe('Replay', () => {
     expect(fixture.node.disk.find(`${HOME}/orders-0/${SAVED_JOURNAL}`)).toBeNull()
   })
 
-  it('D1: fails the startup if the journal cannot be read, and leaves it for the next one', async () => {
-    const fixture = await started()
-    await fixture.run(fixture.round(3))
-    fixture.node.powerCut(LOSE_ALL)
-    fixture.node.disk.fail({ kind: 'read', path: isJournal, after: 2 })
-    fixture.node.restart()
-    await expect(fixture.run(fixture.open())).rejects.toMatchObject({ code: 'FILE_UNREADABLE' })
-    await fixture.checkAfterPowerCut()
-  })
-
   it('D2: a flipped bit anywhere in the journal never harms what the segments hold', async () => {
     for (let position = 0; ; position += 67) {
       const fixture = await started()
@@ -259,7 +249,7 @@ describe('Replay', () => {
       if (position >= fixture.node.disk.contents(path)!.length) break
       fixture.node.crash()
       fixture.node.disk.flipBit(path, position, position % 8)
-      await fixture.check()
+      await fixture.check({ mayBeIncomplete: true })
     }
   })
 

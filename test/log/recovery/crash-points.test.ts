@@ -230,11 +230,12 @@ async function checkRecovery(world: World): Promise<void> {
         return
       }
       await model.check(log)
+      expect(log.isIncomplete).toBe(false)
       const names = await env.files.list(`${HOME}/orders-0`)
       expect(
         names.filter(
           (name) =>
-            !/^(\d{20}\.(log|index|timeindex|snapshot)|leader-epoch-checkpoint|partition\.metadata)$/.test(
+            !/^(\d{20}\.(log|index|timeindex|snapshot)|.*\.torn\.set-aside|leader-epoch-checkpoint|partition\.metadata)$/.test(
               name,
             ),
         ),

@@ -384,8 +384,8 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   {
     id: 'begun-anew-in-vain',
     file: 'src/log/log-truncation.ts',
-    find: 'return this.#tried(isLast, () => this.#restartAt(offset))',
-    replace: 'return this.#tried(true || isLast, () => this.#restartAt(offset))',
+    find: 'return this.#tried(isLast, async () => { if (preserves)',
+    replace: 'return this.#tried(true || isLast, async () => { if (preserves)',
     what: 'a follower that has to begin its log anew fails for good when it finds no room or no handle for that',
     breaks: ['S3'],
     scenarios: ['ST-8', 'ST-9'],

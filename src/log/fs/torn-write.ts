@@ -1,0 +1,70 @@
+/**
+ * What an interrupted write can leave in a file, for the readers of segments and of the journal. In the disk model
+ * (docs/recovery.md) an unsynced sector holds its new bytes or zeros, and the file may end early. Invalid bytes that are neither
+ * zeros nor missing, with valid data after them, were therefore changed after they were written. Control plane.
+ */
+import type { File } from '../../env/index.ts'
+
+/** The smallest unit in which a disk writes. */
+const SECTOR_BYTES = 512
+const READ_BYTES = 2 ** 20
+
+export function nextSectorStart(position: number): number {
+  return (Math.floor(position / SECTOR_BYTES) + 1) * SECTOR_BYTES
+}
+
+/** Whether some sector's share of the range is all zeros. */
+export async function hasZeroSector(
+  file: File,
+  startPosition: number,
+  endPosition: number,
+): Promise<boolean> {
+  for (let position = startPosition; position < endPosition;) {
+    const readEnd = Math.min(endPosition, nextSectorStart(position + READ_BYTES))
+    const bytes = await file.read(position, readEnd - position)
+    for (let at = 0; at < bytes.length;) {
+      const next = nextSectorStart(position + at) - position
+      if (isZero(bytes.subarray(at, next))) return true
+      at = next
+    }
+    position = readEnd
+  }
+  return false
+}
+
+export function isZero(bytes: Uint8Array): boolean {
+  return bytes.every((byte) => byte === 0)
+}
+
+export interface Search {
+  readonly headerBytes: number
+  /** A cheap test of the header at `at`, which lies at `position` of the file. */
+  mayBegin(bytes: Uint8Array, at: number, position: number): boolean
+  /** The full check of a candidate. */
+  isValid(position: number): Promise<boolean>
+}
+
+/** Record values can imitate headers, and each candidate costs a checksum. */
+const CANDIDATES_MAX = 256
+
+/** The first position in the range at which a valid batch or frame begins, or null. */
+export async function findNextValid(
+  file: File,
+  startPosition: number,
+  endPosition: number,
+  search: Search,
+): Promise<number | null> {
+  let candidates = 0
+  for (let position = startPosition; position < endPosition; position += READ_BYTES) {
+    const bytes = await file.read(
+      position,
+      Math.min(READ_BYTES + search.headerBytes - 1, endPosition - position),
+    )
+    for (let at = 0; at + search.headerBytes <= bytes.length; at++) {
+      if (!search.mayBegin(bytes, at, position + at)) continue
+      if (await search.isValid(position + at)) return position + at
+      if (++candidates === CANDIDATES_MAX) return null
+    }
+  }
+  return null
+}

@@ -1,0 +1,19 @@
+/**
+ * The empty file that says that a log may have lost synced records. It has no content that could be damaged and needs no data block.
+ *
+ * Invariant: it is durable before the evidence of the loss is truncated or renamed. Control plane.
+ */
+import type { FileSystem } from '../../env/index.ts'
+import { INCOMPLETE_MARKER } from '../fs/file-names.ts'
+
+/** @param directory - The log's directory. */
+export async function writeIncompleteMarker(files: FileSystem, directory: string): Promise<void> {
+  const file = await files.open(`${directory}/${INCOMPLETE_MARKER}`, 'append')
+  await file.close()
+  await files.syncDirectory(directory)
+}
+
+export async function removeIncompleteMarker(files: FileSystem, directory: string): Promise<void> {
+  await files.remove(`${directory}/${INCOMPLETE_MARKER}`)
+  await files.syncDirectory(directory)
+}
