@@ -16,6 +16,7 @@ export class CloseTimer {
   readonly #responseCount: () => number
   /** The response count when a step last timed out. */
   #expiredAtCount = -1
+  #expiredAtMs = -Infinity
 
   /** @param responseCount - Responses that the client has received from any broker. */
   constructor(clock: Clock, timeoutMs: number, responseCount: () => number) {
@@ -24,9 +25,10 @@ export class CloseTimer {
     this.#responseCount = responseCount
   }
 
-  /** Whether a step has timed out and no broker has responded since. */
+  /** Whether a step has timed out within the last timeout, and no broker has responded since. */
   get isSpent(): boolean {
-    return this.#expiredAtCount === this.#responseCount()
+    const isRecent = this.#clock.monotonicMs() - this.#expiredAtMs < this.#timeoutMs
+    return isRecent && this.#expiredAtCount === this.#responseCount()
   }
 
   /** The time that a step gets after an earlier one has timed out, in ms. */
@@ -41,8 +43,14 @@ export class CloseTimer {
    */
   start(onExpired: () => void, limitMs = Infinity): Cancel {
     const allowedMs = this.isSpent ? this.graceMs : this.#timeoutMs - this.#reserveMs
-    return this.#clock.after(Math.min(allowedMs, limitMs), () => {
-      if (allowedMs <= limitMs) this.#expiredAtCount = this.#responseCount()
+    return allowedMs > limitMs ? this.#clock.after(limitMs, onExpired) : this.startWith(allowedMs, onExpired)
+  }
+
+  /** As `start`, for a step that has a timeout of its own in place of the client's. */
+  startWith(timeoutMs: number, onExpired: () => void): Cancel {
+    return this.#clock.after(timeoutMs, () => {
+      this.#expiredAtCount = this.#responseCount()
+      this.#expiredAtMs = this.#clock.monotonicMs()
       onExpired()
     })
   }

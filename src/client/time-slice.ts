@@ -16,11 +16,12 @@ const SAMPLE_STRIDE = 16
 const QUICK_MS = 0.2
 
 export class TimeSlice {
+  /** The monotonic time of the last check or restart. A caller that has just checked can save a clock reading. */
+  checkedAtMs = 0
   readonly #clock: Clock
   readonly #waiters = new Deque<() => void>()
   #startMs: number
   #frozenCount = 0
-  #sampledAtMs = 0
   #callsUntilSample = 0
 
   constructor(clock: Clock) {
@@ -30,6 +31,7 @@ export class TimeSlice {
 
   /** Whether the caller must `pause` before its next record. @param nowMs - The monotonic time, if the caller has just read it. */
   isOver(nowMs = this.#clock.monotonicMs()): boolean {
+    this.checkedAtMs = nowMs
     const elapsedMs = nowMs - this.#startMs
     return elapsedMs >= SLICE_MS || (elapsedMs === 0 && ++this.#frozenCount > FROZEN_CHECKS_MAX)
   }
@@ -38,9 +40,8 @@ export class TimeSlice {
   isOverSampled(): boolean {
     if (--this.#callsUntilSample > 0) return false
     const nowMs = this.#clock.monotonicMs()
-    const isQuick = nowMs > this.#startMs && nowMs - this.#sampledAtMs < QUICK_MS
+    const isQuick = nowMs > this.#startMs && nowMs - this.checkedAtMs < QUICK_MS
     const isOver = this.isOver(nowMs)
-    this.#sampledAtMs = nowMs
     this.#callsUntilSample = isQuick && !isOver ? SAMPLE_STRIDE : 1
     return isOver
   }
@@ -53,9 +54,10 @@ export class TimeSlice {
     })
   }
 
-  /** Starts a new slice. Call it after a wait for I/O, to save a needless pause. */
+  /** Starts a new slice. Call it only after the event loop has turned. */
   restart(): void {
     this.#startMs = this.#clock.monotonicMs()
+    this.checkedAtMs = this.#startMs
     this.#frozenCount = 0
   }
 

@@ -55,17 +55,18 @@ install_java() {
     missing 'the Java client' "mvn could not build its driver: $cache/java.log"
 }
 
+# install_kafka <directory> <pom>
 install_kafka() {
   command -v mvn >/dev/null && command -v javac >/dev/null || { missing 'Apache Kafka' 'no mvn or javac'; return; }
-  local home="$cache/kafka"
+  local home="$cache/$1"
   # Jars of an earlier version must not stay on the class path.
   rm -rf "$home"
   mkdir -p "$home"
-  cp kafka/pom.xml "$home/"
+  cp "$2" "$home/pom.xml"
   quietly 200 kafka mvn -q -B -f "$home/pom.xml" dependency:copy-dependencies -DoutputDirectory=libs &&
     quietly 60 kafka javac -proc:none -cp "$home/libs/*" -d "$home/classes" kafka/KafkaNodes.java &&
     quietly 60 kafka jar cf "$home/libs/kafka-nodes.jar" -C "$home/classes" . ||
-    missing 'Apache Kafka' "see $cache/kafka.log"
+    missing "Apache Kafka ($1)" "see $cache/kafka.log"
 }
 
 install_go() {
@@ -105,7 +106,7 @@ install_node &
 install_debian &
 install_python &
 # One after the other: both write to Maven's local repository.
-{ install_java; install_kafka; } &
+{ install_java; install_kafka kafka kafka/pom.xml; install_kafka kafka-3.9 kafka/pom-3.9.xml; } &
 install_go &
 wait
 
@@ -114,5 +115,6 @@ export COMPAT_DEBIAN_PYTHON=/usr/bin/python3
 export COMPAT_PYTHON=$cache/python/bin/python
 export COMPAT_JAVA_TARGET=$cache/java/target
 export COMPAT_KAFKA_LIBS=$cache/kafka/libs
+export COMPAT_KAFKA_3_LIBS=$cache/kafka-3.9/libs
 export COMPAT_GO=$cache/go
 ENVIRONMENT

@@ -3,6 +3,7 @@
  *
  * Topics are named, not told by id: who sets offsets means the topics that have the names now.
  */
+import { applicationMetadata } from '../offset-metadata.ts'
 import { checkPartitions, INT64_MAX } from '../check-options.ts'
 import type { RequestInputOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
@@ -53,7 +54,7 @@ export async function listGroupOffsets(
           if (errorCode !== 0)
             throw brokerError(`${attempted} in ${topic}-${partition}`, errorCode, null, { topic, partition })
           const isNone = committedOffset < 0
-          const [offset, words] = isNone ? [null, null] : [committedOffset, metadata]
+          const [offset, words] = isNone ? [null, null] : [committedOffset, applicationMetadata(metadata)]
           offsets.push({ topic, partition, offset, metadata: words })
         }
       }

@@ -5,6 +5,7 @@
  * Invariant: each record goes to one call of `next`, in the order of the calls, whoever else waits or leaves meanwhile.
  */
 import type { AssignedPartition } from './assigned-partition.ts'
+import type { BatchLimit } from './batch-limit.ts'
 import type { ConsumerBatch, ConsumerRecord } from './consumer-options.ts'
 
 /** Records that were decoded and not yet all handed out. */
@@ -37,6 +38,8 @@ export interface LoopSource<K, V> {
   ): Promise<T | null>
   /** Whether the rest of them may be handed out now. */
   isServable(current: Current<K, V>): boolean
+  /** Whether the loop has run for so long that it must call `next`, which yields to the event loop. */
+  mustYield(): boolean
   /** Takes the rest of them back. */
   keep(current: Current<K, V>): void
 }
@@ -89,7 +92,8 @@ export function recordLoop<K, V>(
     current = isLast ? null : from
     return { done: false, value: record }
   }
-  const isServable = (): boolean => current !== null && source.isServable(current) && signal?.aborted !== true
+  const isServable = (): boolean =>
+    current !== null && source.isServable(current) && signal?.aborted !== true && !source.mustYield()
   const fetchNext = async (): Promise<Result> => {
     const turn = turns.take()
     if (turn !== null) await turn
@@ -118,6 +122,7 @@ export function recordLoop<K, V>(
 
 export function batchLoop<K, V>(
   source: LoopSource<K, V>,
+  limit: BatchLimit,
   signal: AbortSignal | undefined,
 ): AsyncIterableIterator<ConsumerBatch<K, V>> {
   type Result = IteratorResult<ConsumerBatch<K, V>, undefined>
@@ -125,19 +130,30 @@ export function batchLoop<K, V>(
   let isDone = false
   source.claim()
   const leave = (): Result => {
-    if (!isDone) source.release()
+    if (!isDone) {
+      limit.end()
+      source.release()
+    }
     isDone = true
     return { done: true, value: undefined }
   }
-  const take = ({ batch, index, partition }: Current<K, V>): Result => {
-    partition.position = batch.nextOffset
-    return { done: false, value: index === 0 ? batch : { ...batch, records: batch.records.slice(index) } }
+  const take = (current: Current<K, V>): Result => {
+    const { batch, index, partition } = current
+    const end = Math.min(batch.records.length, index + limit.recordsMax)
+    const nextOffset = batch.records[end]?.offset ?? batch.nextOffset
+    partition.position = nextOffset
+    limit.begin(end - index)
+    if (end - index === batch.records.length) return { done: false, value: batch }
+    current.index = end
+    if (end < batch.records.length) source.keep(current)
+    return { done: false, value: { ...batch, records: batch.records.slice(index, end), nextOffset } }
   }
   return {
     next: async () => {
       const turn = turns.take()
       if (turn !== null) await turn
       try {
+        if (!isDone) limit.end()
         return isDone ? leave() : ((await source.next(signal, () => isDone, take)) ?? leave())
       } catch (error) {
         leave()

@@ -36,6 +36,8 @@ import { TopicMatcher } from './topic-matcher.ts'
 import { selectTopics } from './topic-selection.ts'
 import { runtime } from '../runtime.ts'
 import type { ClientStats } from '../monitor-types.ts'
+import { TimeSlice } from '../time-slice.ts'
+import { BatchLimit } from './batch-limit.ts'
 import { BadRecords } from './bad-records.ts'
 
 /** Options of a consumer's loops and lookups. */
@@ -62,6 +64,8 @@ let nextConsumerId = 0
 /** The group member that uses a consumer to read its partitions. */
 interface Member {
   readonly group: string
+  /** Shared with the member's handlers. It is checked before every record or batch. */
+  readonly slice: TimeSlice
   /** The offsets `[from, to)` hold no record for the application. */
   onSkipped(partition: TopicPartition, from: number, to: number): void
 }
@@ -77,6 +81,8 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #onClosed: (consumer: Consumer<K, V>) => void
   readonly #member: Member | null
   readonly #badRecords: BadRecords
+  readonly #slice: TimeSlice
+  readonly #batchLimit: BatchLimit
   readonly #unwatch: () => void
   readonly #closing = new AbortController()
   #partitions: AssignedPartition[] = []
@@ -99,6 +105,8 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     next: (signal, isLeft, take) => this.#next(signal, isLeft, take),
     isServable: (current) => this.#isServable(current),
     keep: (current) => this.#keep(current),
+    // A member must not be 15 slow records late with its heartbeat.
+    mustYield: () => (this.#member === null ? this.#slice.isOverSampled() : this.#slice.isOver()),
   }
 
   /** @hidden */
@@ -110,6 +118,8 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
   ) {
     this.#member = member
     this.#cluster = cluster
+    this.#slice = member?.slice ?? new TimeSlice(cluster.ports.clock)
+    this.#batchLimit = new BatchLimit(cluster.ports.clock)
     this.#config = consumerConfig(options)
     const { topics = [] } = options
     this.#topics = new TopicMatcher(cluster, selectTopics(topics), this.#closing.signal, () =>
@@ -259,7 +269,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
    * delivered.
    */
   batches(options: ReadOptions = {}): AsyncIterableIterator<ConsumerBatch<K, V>> {
-    return batchLoop(this.#source, options.signal)
+    return batchLoop(this.#source, this.#batchLimit, options.signal)
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord<K, V>> {
@@ -274,6 +284,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#unwatch()
     this.#fetcher.close()
     this.#badRecords.close()
+    this.#batchLimit.close()
     this.#wakeUp()
     this.#onClosed(this)
   }
@@ -289,6 +300,7 @@ export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
     take: (found: Current<K, V>) => T,
   ): Promise<T | null> {
     for (;;) {
+      if (this.#slice.isOver()) await this.#slice.pause()
       if (signal?.aborted === true) throw abortedError('Cannot read records', signal)
       if (this.isClosed || isLeft()) return null
       if (!this.#isAssigned) throw new ClientError('CLIENT_BAD_ARGUMENT', NOTHING_TO_READ)

@@ -1,6 +1,5 @@
 /** Commits the offsets that a group member has processed: periodically, before a revocation and on close. */
 import type { Cancel } from '../../env/index.ts'
-import { abortable } from '../backoff.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { GroupConfig } from './group-options.ts'
@@ -24,7 +23,6 @@ interface AutoCommitPorts {
 
 export class AutoCommit {
   readonly #ports: AutoCommitPorts
-  readonly #commitsEnd = new AbortController()
   #cancelCommit: Cancel = () => undefined
 
   constructor(ports: AutoCommitPorts) {
@@ -34,11 +32,6 @@ export class AutoCommit {
   /** Stops the periodic commits. */
   stop(): void {
     this.#cancelCommit()
-  }
-
-  /** Abandons the commits in progress and all later ones. */
-  abort(): void {
-    this.#commitsEnd.abort()
   }
 
   /** What is to be committed of these partitions. */
@@ -53,19 +46,18 @@ export class AutoCommit {
 
   /** Commits the processed offsets. In manual mode, only waits for pending commits. Never rejects. */
   async commitDone(partitions: readonly Owned[]): Promise<void> {
-    const { signal } = this.#commitsEnd
+    let offsets: OwnedOffset[] = []
     try {
       if (!this.#ports.config.isAuto) {
-        await abortable(this.#ports.offsets.settled(), 'Cannot commit', signal)
+        await this.#ports.offsets.settled()
         return
       }
-      const offsets = this.doneOf(partitions)
-      const options = { timeoutMs: this.#ports.config.handlerTimeoutMs, signal }
-      await abortable(this.#ports.offsets.commit(offsets, options), 'Cannot commit', signal)
+      offsets = this.doneOf(partitions)
+      await this.#ports.offsets.commit(offsets, { timeoutMs: this.#ports.config.handlerTimeoutMs })
       this.#ports.progress.noteCommitted(offsets)
     } catch (thrown) {
       const error = toError(thrown)
-      const fields = { group: this.#ports.config.group, error }
+      const fields = { group: this.#ports.config.group, uncommitted: describeUncommitted(offsets), error }
       this.#ports.cluster.ports.logger.warn(
         'Cannot commit offsets; processed records may be delivered again',
         {
@@ -88,4 +80,19 @@ export class AutoCommit {
       })
     })
   }
+}
+
+/** Partitions that a log line names. */
+const DESCRIBED_MAX = 100
+
+/** For example `orders-0: 17 to 20`: the committed offset, if there is one, and the offset that was to replace it. */
+export function describeUncommitted(offsets: readonly OwnedOffset[]): string {
+  const ranges = offsets
+    .slice(0, DESCRIBED_MAX)
+    .map(
+      ({ topic, partition, offset, owned }) =>
+        `${topic}-${partition}: ${owned.committed ?? 'none'} to ${offset}`,
+    )
+  if (offsets.length > DESCRIBED_MAX) ranges.push(`and ${offsets.length - DESCRIBED_MAX} more`)
+  return ranges.join(', ')
 }

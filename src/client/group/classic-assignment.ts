@@ -1,45 +1,129 @@
 /**
- * Reads what a member of a classic group of consumers was assigned. The members agree on these bytes among themselves, the
- * broker only keeps them; so they may be anything.
+ * The subscriptions and assignments that the members of a classic consumer group exchange. The broker only passes these bytes on,
+ * so they may be anything.
  *
- *   assignment := version: int16 | topics: [topic] | userData: bytes | what later versions added      big-endian
- *   topic      := name: [int16 length | UTF-8] | partitions: [int32]
- *   [x]        := count: int32 | that many x
+ *   subscription := version: int16 | topics: [name] | userData: bytes | v1 owned: [topic] | v2 generation: int32 | v3 rack: name
+ *   assignment   := version: int16 | topics: [topic] | userData: bytes                                             big-endian
+ *   topic        := name | partitions: [int32]
+ *   name         := length: int16 | UTF-8          bytes := length: int32 | that many          length -1: null
+ *   [x]          := count: int32 | that many x
  *
- * Later versions only append, so that the topics are found in any of them. Counts are checked against the bytes that are left
- * before anything is made of them.
+ * Later versions only append. Counts are checked against the remaining bytes before anything is allocated for them.
  */
 import { ByteReader } from '../../bytes/byte-reader.ts'
+import { ByteWriter } from '../../bytes/byte-writer.ts'
 import { DecodeError } from '../../bytes/decode-error.ts'
+import { utf8Size } from '../../bytes/utf8.ts'
+import { groupBy } from '../admin/admin-answers.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
 
-/** Bytes that the shortest topic takes: the length of its name and the count of its partitions. */
-const TOPIC_BYTES_MIN = 6
-const PARTITION_BYTES = 4
+export interface ClassicSubscription {
+  readonly topics: ReadonlySet<string>
+  /** The partitions that the member keeps during the rebalance. */
+  readonly owned: readonly TopicPartition[]
+  /** In which it owned them; -1 for none. */
+  readonly generation: number
+}
 
-/** @returns Null when the bytes are no assignment of consumers. No bytes are an assignment of nothing. */
+const VERSION = 3
+const NULL_LENGTH = -1
+const NAME_BYTES_MIN = 2
+/** The length of the name and the count of the partitions. */
+const TOPIC_BYTES_MIN = 6
+const INT32_BYTES = 4
+
+/** @returns Null when the bytes are not a consumer assignment. No bytes are an empty assignment. */
 export function readClassicAssignment(assignment: Uint8Array): TopicPartition[] | null {
-  if (assignment.length === 0) return []
-  const reader = new ByteReader(assignment)
+  return assignment.length === 0 ? [] : read(assignment, readPartitions)
+}
+
+export function writeClassicAssignment(partitions: readonly TopicPartition[]): Uint8Array {
+  return write((writer) => {
+    writePartitions(writer, partitions)
+    writer.int32(NULL_LENGTH)
+  })
+}
+
+/** @returns Null when the bytes are not a consumer subscription. */
+export function readClassicSubscription(metadata: Uint8Array): ClassicSubscription | null {
+  return read(metadata, (reader, version) => {
+    const topics = new Set(readList(reader, NAME_BYTES_MIN, () => reader.string(reader.int16())))
+    const userData = new ByteReader(reader.slice(Math.max(0, reader.int32())))
+    // Some kafkajs assigners declare version 1 and write version 0.
+    const owned = version >= 1 && reader.remaining > 0 ? readPartitions(reader) : []
+    const source = version >= 2 ? reader : userData
+    const hasGeneration = version >= 2 || userData.remaining === INT32_BYTES
+    return { topics, owned, generation: hasGeneration ? source.int32() : -1 }
+  })
+}
+
+/** @param isSticky - Java's `cooperative-sticky` before version 2 reads the generation from the user data. */
+export function writeClassicSubscription(
+  { topics, owned, generation }: ClassicSubscription,
+  rack: string | null,
+  isSticky: boolean,
+): Uint8Array {
+  return write((writer) => {
+    writer.int32(topics.size)
+    for (const topic of topics) writeName(writer, topic)
+    writer.int32(isSticky ? INT32_BYTES : NULL_LENGTH)
+    if (isSticky) writer.int32(generation)
+    writePartitions(writer, owned)
+    writer.int32(generation)
+    if (rack === null) writer.int16(NULL_LENGTH)
+    else writeName(writer, rack)
+  })
+}
+
+function read<T>(bytes: Uint8Array, readFields: (reader: ByteReader, version: number) => T): T | null {
+  const reader = new ByteReader(bytes)
   try {
-    if (reader.int16() < 0) return null
-    const found: TopicPartition[] = []
-    const topicCount = readCount(reader, TOPIC_BYTES_MIN)
-    for (let index = 0; index < topicCount; index++) {
-      const topic = reader.string(reader.int16())
-      const partitionCount = readCount(reader, PARTITION_BYTES)
-      for (let each = 0; each < partitionCount; each++) found.push({ topic, partition: reader.int32() })
-    }
-    return found
+    const version = reader.int16()
+    return version < 0 ? null : readFields(reader, version)
   } catch (error) {
-    if (error instanceof DecodeError) return null // A protocol of the members' own, which is their affair.
+    if (error instanceof DecodeError) return null // The members use a format of their own.
     throw error
   }
 }
 
-function readCount(reader: ByteReader, itemBytesMin: number): number {
+function readPartitions(reader: ByteReader): TopicPartition[] {
+  return readList(reader, TOPIC_BYTES_MIN, () => {
+    const topic = reader.string(reader.int16())
+    return readList(reader, INT32_BYTES, () => ({ topic, partition: reader.int32() }))
+  }).flat()
+}
+
+function readList<T>(reader: ByteReader, itemBytesMin: number, readItem: () => T): T[] {
   const count = reader.int32()
   if (count < 0 || count * itemBytesMin > reader.remaining)
     reader.fail('an array', `${count} items announced`)
-  return count
+  return Array.from({ length: count }, readItem)
+}
+
+function write(writeFields: (writer: ByteWriter) => void): Uint8Array {
+  const writer = new ByteWriter()
+  writer.int16(VERSION)
+  writeFields(writer)
+  const bytes = new Uint8Array(writer.size)
+  let position = 0
+  for (const chunk of writer.finish()) {
+    bytes.set(chunk, position)
+    position += chunk.length
+  }
+  return bytes
+}
+
+function writePartitions(writer: ByteWriter, partitions: readonly TopicPartition[]): void {
+  const topics = groupBy(partitions, ({ topic }) => topic)
+  writer.int32(topics.size)
+  for (const [topic, items] of topics) {
+    writeName(writer, topic)
+    writer.int32(items.length)
+    for (const { partition } of items) writer.int32(partition)
+  }
+}
+
+function writeName(writer: ByteWriter, name: string): void {
+  writer.int16(utf8Size(name))
+  writer.string(name)
 }

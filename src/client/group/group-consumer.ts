@@ -1,5 +1,5 @@
 /**
- * A consumer that shares partitions with the other members of its group (KIP-848): it reads what the group assigns to it, and
+ * A consumer that shares partitions with the other members of its group: it reads what the group assigns to it, and
  * commits what the application has handled.
  *
  * At least once: a record counts as handled when the loop asks for the next one, or its handler has resolved; what was handled
@@ -27,9 +27,12 @@ import { GroupCoordinator } from './group-coordinator.ts'
 import { groupLoop } from './group-loop.ts'
 import { groupConfig, subscriptionFields } from './group-options.ts'
 import type { GroupConfig, GroupConsumerOptions, GroupListener, Subscription } from './group-options.ts'
+import { IdleTimer } from './idle-timer.ts'
 import { Membership } from './membership.ts'
 import { GroupOffsets, notAMember } from './offsets.ts'
 import type { CommittedOffset, GroupMetadata, OffsetOptions, OffsetToCommit } from './offsets.ts'
+import { applicationMetadata } from '../offset-metadata.ts'
+import { PartitionBaseline } from './partition-baseline.ts'
 import { Progress } from './progress.ts'
 import type { Hand, Owned } from './progress.ts'
 import { Rebalance } from './rebalance.ts'
@@ -40,6 +43,7 @@ import { AutoCommit } from './auto-commit.ts'
 import { tracedHandler } from './process-tracing.ts'
 import { pipeRecords } from './pipe.ts'
 import type { PipeDestination, PipeOptions } from './pipe.ts'
+import { TimeSlice } from '../time-slice.ts'
 import { runtime } from '../runtime.ts'
 import type { Producer } from '../producer/producer.ts'
 import { TransformLoop } from './transform.ts'
@@ -63,7 +67,7 @@ export interface PartitionLag extends TopicPartition {
 
 const DEFAULT_CONCURRENCY = 8
 
-/** A member of a consumer group (KIP-848), with at-least-once delivery. Create one with `client.consumer({ group })`. */
+/** A member of a consumer group, with at-least-once delivery. Create one with `client.consumer({ group })`. */
 export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #cluster: Cluster
   readonly #config: GroupConfig
@@ -75,6 +79,9 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   readonly #onClosed: (consumer: GroupConsumer<K, V>) => void
   readonly #closing = new AbortController()
   readonly #autoCommit: AutoCommit
+  readonly #baseline: PartitionBaseline
+  readonly #slice: TimeSlice
+  readonly #idle: IdleTimer
   #isSubscribed = false
   /** What it has subscribed to by name. */
   #topics: readonly string[] = []
@@ -100,14 +107,16 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#onClosed = onClosed
     const { topics, ...engineOptions } = options
     if (topics !== undefined) subscriptionFields(topics) // throws before anything has started
+    this.#slice = new TimeSlice(cluster.ports.clock)
     this.#engine = new Consumer<K, V>(cluster, engineOptions, () => undefined, {
       group: config.group,
+      slice: this.#slice,
       onSkipped: (partition, from, to) => this.#skipped(partition, from, to),
     })
     this.#engine.assign([]) // the group will
     const coordinator = new GroupCoordinator(cluster, config.group)
     this.#membership = new Membership(coordinator, config, {
-      onTarget: (target) => this.#rebalance.aim(target),
+      onTarget: (target, isInterim) => this.#rebalance.aim(target, isInterim),
       onFenced: () => this.#rebalance.lose(),
       onFailed: (error) => this.#failed(error),
     })
@@ -126,9 +135,17 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
       onFailed: (error: unknown) => this.#failed(error),
     }
     this.#autoCommit = new AutoCommit(ports)
+    this.#baseline = new PartitionBaseline(cluster, this.#offsets, options.from ?? 'end')
+    this.#idle = new IdleTimer(cluster.ports.clock, config.handlerTimeoutMs, {
+      prepare: () => this.#autoCommit.commitDone(this.#progress.all()),
+      leave: () => this.#leaveIdle(),
+      rejoin: () => {
+        if (this.#overdue === null) this.#membership.resume()
+      },
+    })
     this.#rebalance = new Rebalance({
       ...ports,
-      from: options.from ?? 'end',
+      baseline: this.#baseline,
       commitDone: (partitions) => this.#autoCommit.commitDone(partitions),
       tell: (what, partitions) => this.#tell(what, partitions),
       onSettled: () => this.#settled(),
@@ -166,7 +183,9 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     this.#isSubscribed = true
     this.#isSettled = false
     this.#topics = fields.subscribedTopicNames
+    this.#baseline.subscribe(fields)
     this.#membership.subscribe(fields)
+    this.#idle.reset()
   }
 
   /**
@@ -176,6 +195,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
    */
   async ready(options: ReadOptions = {}): Promise<void> {
     this.#checkOpen()
+    this.#idle.reset()
     if (!this.#isSettled) {
       const settled = new Promise<void>((resolve) => this.#readyWaiters.push(resolve))
       await abortable(settled, 'Cannot join the group', options.signal)
@@ -207,7 +227,8 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
 
   /**
    * Calls a handler for each record, in order within a partition and concurrently across partitions, until the signal is
-   * aborted or the consumer closes. Resolves after the last handler and, in `auto` mode, a final commit.
+   * aborted or the consumer closes. Resolves after the last handler and, in `auto` mode, a final commit. If that takes
+   * longer than the client's `closeTimeoutMs`, the uncommitted offsets are logged.
    *
    * @throws The handler's error, after the other handlers have finished; its record is delivered again. Also the errors of
    *   a loop.
@@ -221,13 +242,15 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     const concurrency = wholeNumber('concurrency', options.concurrency ?? DEFAULT_CONCURRENCY, 1)
     this.#checkSubscribed()
     this.#checkNotTransforming()
+    const stopped = this.#idle.loopStarted()
     try {
       await runWorkers<K, V>(
         {
+          slice: this.#slice,
           batches: (signal) => this.#engine.batches({ signal }),
           hold: (partition) => this.#hold(partition),
           unhold: (owned) => this.#unhold(owned),
-          begin: (owned, offset) => this.#progress.begin(owned, offset),
+          begin: (owned, offset, nowMs) => this.#progress.begin(owned, offset, nowMs),
           finish: (hand, nextOffset) => {
             this.#progress.finish(hand, nextOffset)
             this.#handled(hand.number)
@@ -245,7 +268,9 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
         options.signal,
       )
     } finally {
-      if (!this.isClosed) await this.#autoCommit.commitDone(this.#progress.all())
+      stopped()
+      if (!this.isClosed)
+        await this.#offsets.whileStopping(() => this.#autoCommit.commitDone(this.#progress.all()))
     }
     if (this.#failure !== null) throw this.#failure
   }
@@ -295,10 +320,12 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
       onFailed: (error: unknown) => this.#failed(error),
     }
     this.#isTransforming = true
+    const stopped = this.#idle.loopStarted()
     try {
       await new TransformLoop(ports, producer, handler, options).run()
     } finally {
       this.#isTransforming = false
+      stopped()
     }
     if (this.#failure !== null) throw this.#failure
   }
@@ -331,7 +358,8 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   /** Fetches the group's committed offsets for the assigned partitions. */
   async committed(options: OffsetOptions = {}): Promise<CommittedOffset[]> {
     this.#checkOpen()
-    return this.#offsets.committed(this.#progress.all(), options)
+    const committed = await this.#offsets.committed(this.#progress.all(), options)
+    return committed.map((one) => ({ ...one, metadata: applicationMetadata(one.metadata) }))
   }
 
   /**
@@ -403,14 +431,18 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
 
   async #close(): Promise<void> {
     this.#autoCommit.stop()
+    this.#idle.close()
     this.#closing.abort()
     this.#progress.releaseAll() // whoever holds something now has not finished it
-    const { ports, config } = this.#cluster
-    const cancelEnd = ports.clock.after(config.requestTimeoutMs, () => this.#autoCommit.abort())
+    const { ports } = this.#cluster
     const endMs = ports.clock.monotonicMs() + this.#config.handlerTimeoutMs
     try {
       // A listener that never ends must not keep the member in its group, nor one that waits for this very call.
-      await settledBy(ports.clock, endMs, this.#giveAllBack())
+      await settledBy(
+        ports.clock,
+        endMs,
+        this.#offsets.whileStopping(() => this.#giveAllBack()),
+      )
     } catch (thrown) {
       const fields = { group: this.group, error: toError(thrown) }
       ports.logger.warn('Cannot complete a rebalance listener while leaving the group', {
@@ -418,7 +450,6 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
         ...fields,
       })
     }
-    cancelEnd()
     this.#hasLeft = true
     await this.#engine.close()
     await this.#membership.close()
@@ -438,6 +469,8 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
   ): AsyncIterableIterator<T> {
     this.#warnOfStream()
     return groupLoop(inner, this.#progress, offsetsOf, {
+      slice: this.#slice,
+      started: () => this.#idle.loopStarted(),
       iterated: () => this.#warnOfStream(),
       asked: () => {
         if (this.#overdue?.isListener === false) this.#handled(this.#overdue.number)
@@ -525,6 +558,20 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
     void this.#membership.suspend()
   }
 
+  /** Returns false if the member has already left because of an overdue record or listener. */
+  #leaveIdle(): boolean {
+    if (this.#overdue !== null) return false
+    const { handlerTimeoutMs, group } = this.#config
+    this.#cluster.ports.logger.warn(
+      'Cannot keep partitions: no loop has run for handlerTimeoutMs; leaving the group until a loop starts',
+      { event: 'client.member_idle', group, handlerTimeoutMs },
+    )
+    this.#isSettled = false
+    this.#rebalance.lose()
+    void this.#membership.suspend()
+    return true
+  }
+
   /** The application is done with something: if that was overdue, it may be a member again. */
   #handled(number: number): void {
     if (number !== this.#overdue?.number) return
@@ -537,6 +584,7 @@ export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
       // Nobody waits for it: the next failure is told where it matters.
       tellMissing(this.#cluster, this.group, this.#topics, this.#closing.signal).catch(() => undefined)
     this.#isSettled = true
+    this.#idle.joined()
     this.#wakeReady()
   }
 

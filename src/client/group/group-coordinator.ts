@@ -11,7 +11,7 @@ import { askAnyBroker } from '../cluster/any-broker.ts'
 import { abortable, pause } from '../backoff.ts'
 import type { ReadyLink, RequestOptions } from '../cluster/broker-link.ts'
 import { brokerError, ClientError } from '../client-error.ts'
-import type { Cluster } from '../cluster/cluster.ts'
+import type { Cluster, Purpose } from '../cluster/cluster.ts'
 
 /** Key types of FindCoordinator. */
 const KEY_TYPES = { group: 0, 'transactional ID': 1 } as const
@@ -51,16 +51,18 @@ export class GroupCoordinator {
    * Sends a request to the coordinator, which is looked for first if need be.
    *
    * @param bodyFor - The request, given the connection it goes to.
+   * @param purpose - Selects the connection. A request that the coordinator holds for long needs one of its own.
    * @throws {ClientError} As `BrokerLink.request`, and the protocol's errors of the search; the coordinator is forgotten then.
    */
   async request<A extends ApiName>(
     api: A,
     bodyFor: (ready: ReadyLink) => RequestInputOf<A>,
     options: RequestOptions,
+    purpose: Purpose = 'requests',
   ): Promise<ResponseOf<A>> {
     const nodeId = this.#nodeId ?? (await this.#find(api, options.signal))
     try {
-      const link = this.#cluster.findLink(nodeId, 'requests')
+      const link = this.#cluster.findLink(nodeId, purpose)
       if (link === null) {
         const message = `Cannot send ${api}: the metadata does not list broker ${nodeId}, which coordinates ${this.#kind} '${this.groupId}'`
         throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true })

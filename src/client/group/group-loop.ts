@@ -6,9 +6,14 @@
  */
 import { Turns } from '../consumer/consumer-loops.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TimeSlice } from '../time-slice.ts'
 import type { Hand, Owned, Progress } from './progress.ts'
 
 export interface GroupLoopPorts {
+  /** The inner loop checks it before it returns an item. */
+  readonly slice: TimeSlice
+  /** The first item is requested. Returns the function to call when the loop has ended. */
+  started(): () => void
   /** A loop or a stream has taken the iterator. */
   iterated(): void
   /** Something more is asked for. @throws {ClientError} There will be nothing. */
@@ -39,6 +44,7 @@ export function groupLoop<T extends TopicPartition>(
   const turns = new Turns()
   let given: Given | null = null
   let isLeft = false
+  let stopped: (() => void) | null = null
 
   /** Not what the application has committed itself comes again, nor a place from which it has sought another. */
   const takeBack = (): void => {
@@ -56,7 +62,7 @@ export function groupLoop<T extends TopicPartition>(
   const give = (item: T): Given | null => {
     const [offset, nextOffset] = offsetsOf(item)
     const owned = progress.get(item)
-    const hand = owned === null ? null : progress.begin(owned, offset)
+    const hand = owned === null ? null : progress.begin(owned, offset, ports.slice.checkedAtMs)
     return hand === null ? null : { hand, offset, nextOffset, committed: hand.owned.committed }
   }
 
@@ -69,8 +75,10 @@ export function groupLoop<T extends TopicPartition>(
         given = null
         for (;;) {
           ports.asked()
+          if (!isLeft) stopped ??= ports.started()
           const result = await inner.next()
           if (result.done === true) {
+            stopped?.()
             ports.ended()
             return { done: true, value: undefined }
           }
@@ -78,12 +86,16 @@ export function groupLoop<T extends TopicPartition>(
           if (given !== null && !isLeft) return result
           takeBack()
         }
+      } catch (error) {
+        stopped?.()
+        throw error
       } finally {
         turns.pass()
       }
     },
     return: async () => {
       isLeft = true
+      stopped?.()
       takeBack()
       await inner.return?.()
       return { done: true, value: undefined }

@@ -6,6 +6,7 @@ import { rackOf, SHARED_OPTIONS } from '../consumer/consumer-options.ts'
 import type { ConsumerOptions, TopicPartition } from '../consumer/consumer-options.ts'
 import { selectTopics, toRe2 } from '../consumer/topic-selection.ts'
 import type { Topics } from '../consumer/topic-selection.ts'
+import { offeredAssignors } from './classic-assignors.ts'
 
 /**
  * The topics that a member reads. A string `pattern` has RE2 syntax and must match the whole name. The broker also
@@ -49,18 +50,31 @@ export interface GroupConsumerOptions<K = Uint8Array | null, V = Uint8Array | nu
   /** Time between automatic commits, in ms. A crash redelivers the records processed since the last one. Default 1,000. */
   readonly commitIntervalMs?: number
   /**
-   * How long one record (or batch, in `batches`) may take to process, in ms, before the member leaves the group. It is
-   * also the rebalance timeout. Default 300,000.
+   * How long one record (or batch, in `batches`) may take to process, in ms, before the member leaves the group. A member
+   * without a running loop leaves after the same time. It is also the rebalance timeout. Default 300,000.
    */
   readonly handlerTimeoutMs?: number
-  /** The server-side assignor: `uniform` or `range`. Default: the broker's. */
+  /**
+   * With the consumer protocol, a server-side assignor: `uniform` or `range`; default: the broker's. With the classic protocol,
+   * `range`, `cooperative-sticky` (or `uniform`), `roundrobin` or kafkajs's `RoundRobinAssigner`; default: whichever the other
+   * members support, preferably `range`.
+   */
   readonly assignor?: string
+  /**
+   * The group protocol. `auto` (default) uses the consumer protocol (KIP-848), and the classic one if the broker or the
+   * `assignor` requires it.
+   */
+  readonly protocol?: 'auto' | 'consumer' | 'classic'
+  /** Classic protocol only: the member is removed after this time without a heartbeat, in ms. Default 45,000. */
+  readonly sessionTimeoutMs?: number
 }
 
 /** A subscription as a heartbeat carries it. */
 export interface SubscriptionFields {
   readonly subscribedTopicNames: readonly string[]
   readonly subscribedTopicRegex: string
+  /** The patterns as given, for the classic protocol, where the client evaluates them. A string has RE2 syntax. */
+  readonly patterns: readonly (RegExp | string)[]
 }
 
 export interface GroupConfig {
@@ -71,6 +85,8 @@ export interface GroupConfig {
   readonly commitIntervalMs: number
   readonly handlerTimeoutMs: number
   readonly assignor: string | null
+  readonly protocol: 'auto' | 'consumer' | 'classic'
+  readonly sessionTimeoutMs: number
   readonly rack: string | null
   readonly listener: GroupListener
 }
@@ -78,7 +94,14 @@ export interface GroupConfig {
 const GROUP_OPTIONS = {
   ...SHARED_OPTIONS,
   ...{ group: true, instanceId: true, commit: true, commitIntervalMs: true, handlerTimeoutMs: true },
-  ...{ assignor: true, onAssigned: true, onRevoked: true, onLost: true },
+  ...{
+    assignor: true,
+    protocol: true,
+    sessionTimeoutMs: true,
+    onAssigned: true,
+    onRevoked: true,
+    onLost: true,
+  },
 } as const satisfies Record<keyof GroupConsumerOptions, true>
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
@@ -87,6 +110,8 @@ export function groupConfig<K, V>(options: GroupConsumerOptions<K, V>): GroupCon
   if (typeof options.group !== 'string' || options.group === '')
     throw new ClientError('CLIENT_BAD_ARGUMENT', 'Cannot join a group: its name is empty')
   const { onAssigned, onRevoked, onLost } = options
+  const protocol = oneOf('protocol', options.protocol ?? 'auto', ['auto', 'consumer', 'classic'])
+  if (protocol === 'classic') offeredAssignors(options.assignor ?? null)
   return {
     group: options.group,
     instanceId: options.instanceId ?? null,
@@ -95,6 +120,8 @@ export function groupConfig<K, V>(options: GroupConsumerOptions<K, V>): GroupCon
     commitIntervalMs: wholeNumber('commitIntervalMs', options.commitIntervalMs ?? 1_000, 1),
     handlerTimeoutMs: wholeNumber('handlerTimeoutMs', options.handlerTimeoutMs ?? 300_000, 1),
     assignor: options.assignor ?? null,
+    protocol,
+    sessionTimeoutMs: wholeNumber('sessionTimeoutMs', options.sessionTimeoutMs ?? 45_000, 1),
     rack: rackOf(options.rack),
     listener: {
       ...(onAssigned === undefined ? {} : { onAssigned }),
@@ -110,7 +137,8 @@ export function subscriptionFields(to: Subscription): SubscriptionFields {
   const isRe2 = hasPattern(to) && typeof given === 'string'
   const { names, patterns } = selectTopics(isRe2 ? [] : (given as Topics))
   const regex = isRe2 ? given : toRe2(patterns)
-  if (names.length > 0 || regex !== '') return { subscribedTopicNames: names, subscribedTopicRegex: regex }
+  if (names.length > 0 || regex !== '')
+    return { subscribedTopicNames: names, subscribedTopicRegex: regex, patterns: isRe2 ? [given] : patterns }
   throw new ClientError(
     'CLIENT_BAD_ARGUMENT',
     'Cannot subscribe to nothing: expected at least one topic or a pattern',

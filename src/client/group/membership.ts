@@ -1,6 +1,7 @@
 /**
  * One member of a group, as its coordinator knows it (KIP-848): joins, sends heartbeats, says what it owns, is told what it
- * shall own, and leaves. What owning means is its host's business.
+ * shall own, and leaves. What owning means is its host's business. Where the broker lacks that protocol, a `ClassicMember`
+ * takes the place of the heartbeats, and the generation that of the epoch.
  *
  *   subscribe ─► joining (epoch 0) ─► member (epoch 1, 2, …) ─► left
  *                   ▲                     │ fenced, or suspended until resumed: nothing is owned any more
@@ -18,17 +19,24 @@ import type { Cancel } from '../../env/index.ts'
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
+import { isClassicOnly } from './classic-assignors.ts'
+import { ClassicMember } from './classic-member.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { GroupConfig, SubscriptionFields } from './group-options.ts'
 
 export interface TopicIdPartitions {
   readonly topicId: string
+  /** Absent in assignments of the consumer protocol. */
+  readonly topic?: string
   readonly partitions: readonly number[]
 }
 
 export interface MembershipHost {
-  /** What the member shall own. The host gives back what it must, takes what it may, and says by `own` how far it is. */
-  onTarget(target: readonly TopicIdPartitions[]): void
+  /**
+   * What the member shall own. The host gives back what it must, takes what it may, and says by `own` how far it is.
+   * @param isInterim - Another target follows once this one is reached.
+   */
+  onTarget(target: readonly TopicIdPartitions[], isInterim: boolean): void
   /** The coordinator has given the member up; it joins anew, owning nothing. */
   onFenced(reason: ClientError): void
   /** It cannot be a member. Nothing is sent any more. */
@@ -57,12 +65,16 @@ const FENCED: ReadonlySet<string> = new Set([
   'GROUP_ID_NOT_FOUND',
 ])
 
+const CLASSIC_FENCED: ReadonlySet<string> = new Set(['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION'])
+
 export class Membership {
   readonly #coordinator: GroupCoordinator
   readonly #config: GroupConfig
   readonly #host: MembershipHost
   readonly #closing = new AbortController()
   #memberId: string
+  /** Null under the consumer protocol. Replaced whenever `life` changes. */
+  #classic: ClassicMember | null = null
   #epoch = JOINING
   #life = 0
   #subscription: SubscriptionFields | null = null
@@ -89,15 +101,21 @@ export class Membership {
     this.#config = config
     this.#host = host
     this.#memberId = coordinator.cluster.ports.random.uuid()
+    const { protocol, assignor } = config
+    if (protocol === 'classic' || (protocol === 'auto' && isClassicOnly(assignor))) this.#startClassic('')
   }
 
   get memberId(): string {
-    return this.#memberId
+    return this.#classic?.memberId ?? this.#memberId
+  }
+
+  get isClassic(): boolean {
+    return this.#classic !== null
   }
 
   /** Of the member at its coordinator; 0 while it is none. */
   get epoch(): number {
-    return this.#epoch
+    return this.#classic?.generation ?? this.#epoch
   }
 
   /** Changes when the group has given the member up: what it read before cannot be committed after. */
@@ -111,6 +129,7 @@ export class Membership {
    * may have what was given to it before.
    */
   get isCertain(): boolean {
+    if (this.#classic !== null) return this.#classic.isCertain
     return !this.#mustTellAll && this.#coordinator.cluster.ports.clock.monotonicMs() < this.#certainUntilMs
   }
 
@@ -138,11 +157,10 @@ export class Membership {
 
   /** Leaves the group until `resume`: the application is too slow, and others shall have its partitions. Never rejects. */
   async suspend(): Promise<void> {
-    const mayBeKnown = this.#mayBeKnown
+    const leaving = this.#leave()
     this.#isSuspended = true
     this.#forget()
     this.#settleWaiters()
-    const leaving = mayBeKnown ? this.#leave() : null
     this.#memberId = this.#coordinator.cluster.ports.random.uuid()
     await leaving
   }
@@ -157,9 +175,10 @@ export class Membership {
   async close(): Promise<void> {
     if (this.#closing.signal.aborted) return
     this.#closing.abort()
+    this.#classic?.close()
     this.#wake?.()
     await this.#running
-    if (this.#mayBeKnown) await this.#leave()
+    await this.#leave()
     this.#epoch = JOINING
   }
 
@@ -179,7 +198,7 @@ export class Membership {
         continue
       }
       this.#isUrgent = false
-      const pauseMs = await this.#beat()
+      const pauseMs = await (this.#classic === null ? this.#beat() : this.#stepClassic(this.#classic))
       this.#settleWaiters()
       if (pauseMs === null) break
       await this.#rest(pauseMs)
@@ -228,9 +247,7 @@ export class Membership {
     } catch (error) {
       if (signal.aborted) return null
       if (!(error instanceof ClientError)) throw error
-      // A cluster that was there is waited for; one that never was is told at once.
-      const isThere = this.#coordinator.cluster.nodes.size > 0
-      return error.retriable && isThere ? this.#again(error) : this.#failed(error)
+      return error.code === 'CLIENT_UNSUPPORTED_BY_BROKER' ? this.#fallBack(error) : this.#retryOrFail(error)
     }
     // While the answer came, the member may have given up its membership by itself.
     if (life !== this.#life) return 0
@@ -243,18 +260,66 @@ export class Membership {
     this.#unreleasedSinceMs = null
     this.#memberId = answer.memberId ?? this.#memberId
     this.#epoch = answer.memberEpoch
-    if (answer.assignment !== null) this.#host.onTarget(answer.assignment.topicPartitions)
+    if (answer.assignment !== null) this.#host.onTarget(answer.assignment.topicPartitions, false)
     return answer.heartbeatIntervalMs
   }
 
+  /** As `#beat`. */
+  async #stepClassic(classic: ClassicMember): Promise<number | null> {
+    try {
+      const pauseMs = await classic.step(this.#subscription!)
+      this.#failureCount = 0
+      return pauseMs
+    } catch (error) {
+      if (this.#closing.signal.aborted) return null
+      if (classic !== this.#classic) return 0
+      if (!(error instanceof ClientError)) throw error
+      if (!CLASSIC_FENCED.has(error.code)) return this.#retryOrFail(error)
+      // After ILLEGAL_GENERATION the ID is still valid, and the next rebalance would wait for it.
+      this.#forget(error.code === 'ILLEGAL_GENERATION' ? classic.memberId : '')
+      this.#host.onFenced(error)
+      return this.#again(error, 'warn')
+    }
+  }
+
+  #retryOrFail(error: ClientError): number | null {
+    // A cluster that was reached before is waited for; one that never was is reported at once.
+    const isThere = this.#coordinator.cluster.nodes.size > 0
+    return error.retriable && isThere ? this.#again(error) : this.#failed(error)
+  }
+
+  /** The broker or the group does not accept the consumer protocol. */
+  #fallBack(error: ClientError): number | null {
+    if (this.#config.protocol !== 'auto') return this.#failed(error)
+    this.#coordinator.cluster.ports.logger.info('Joining the group with the classic protocol', {
+      event: 'client.classic_protocol',
+      group: this.#config.group,
+      error,
+    })
+    this.#forget()
+    this.#startClassic('')
+    this.#host.onFenced(error)
+    return 0
+  }
+
+  #startClassic(memberId: string): void {
+    this.#classic = new ClassicMember(this.#coordinator, this.#config, memberId, {
+      owned: () => this.#owned,
+      onTarget: (target, isInterim) => this.#host.onTarget(target, isInterim),
+    })
+  }
+
   #heartbeat(): Heartbeat {
+    const { subscribedTopicNames, subscribedTopicRegex } = this.#subscription!
     const { group, instanceId, rack, handlerTimeoutMs, assignor } = this.#config
     const identity = { groupId: group, memberId: this.#memberId, memberEpoch: this.#epoch, instanceId }
     const tellsAll = this.#mustTellAll
     return {
       ...identity,
       ...(tellsAll ? { rackId: rack, rebalanceTimeoutMs: handlerTimeoutMs, serverAssignor: assignor } : {}),
-      ...(tellsAll || this.#subscription !== this.#toldSubscription ? this.#subscription : {}),
+      ...(tellsAll || this.#subscription !== this.#toldSubscription
+        ? { subscribedTopicNames, subscribedTopicRegex }
+        : {}),
       ...(tellsAll || this.#owned !== this.#toldOwned ? { topicPartitions: this.#owned } : {}),
     }
   }
@@ -264,6 +329,9 @@ export class Membership {
     const attempted = `Cannot join or stay in group '${this.#config.group}'`
     const error = brokerError(attempted, answer.errorCode, answer.errorMessage)
     if (this.#coordinator.isPassing(answer.errorCode) || error.retriable) return this.#again(error)
+    // In response to a join, GROUP_ID_NOT_FOUND means that the broker cannot convert a classic group.
+    const isClassicGroup = name === 'GROUP_ID_NOT_FOUND' && this.#epoch === JOINING
+    if (name === 'UNSUPPORTED_VERSION' || isClassicGroup) return this.#fallBack(error)
     if (FENCED.has(name)) {
       this.#forget()
       this.#host.onFenced(error)
@@ -299,7 +367,11 @@ export class Membership {
   }
 
   /** What the coordinator knew of this member counts no more. */
-  #forget(): void {
+  #forget(classicMemberId = ''): void {
+    if (this.#classic !== null) {
+      this.#classic.close()
+      this.#startClassic(classicMemberId)
+    }
     this.#epoch = JOINING
     this.#life++
     this.#owned = []
@@ -308,19 +380,28 @@ export class Membership {
     this.#mayBeKnown = false
   }
 
+  /** Reads the member's identity before its first `await`. */
   async #leave(): Promise<void> {
     const { group, instanceId } = this.#config
-    const isForAWhile = instanceId !== null && this.#closing.signal.aborted
+    const classic = this.#classic
+    const isClosing = this.#closing.signal.aborted
+    const isForAWhile = instanceId !== null && isClosing
+    if (classic === null ? !this.#mayBeKnown : classic.memberId === '' || isForAWhile) return
     const memberEpoch = isForAWhile ? LEAVING_FOR_A_WHILE : LEAVING
     const body = { groupId: group, memberId: this.#memberId, memberEpoch, instanceId }
-    const { clock, logger } = this.#coordinator.cluster.ports
+    const { closeTimer, ports } = this.#coordinator.cluster
+    const { clock, logger } = ports
     const end = new AbortController()
-    const cancel = clock.after(LEAVE_TIMEOUT_MS, () => end.abort())
+    const abort = (): void => end.abort()
+    const cancel = isClosing
+      ? closeTimer.start(abort, LEAVE_TIMEOUT_MS)
+      : clock.after(LEAVE_TIMEOUT_MS, abort)
     const limits = { deadlineMs: clock.monotonicMs() + LEAVE_TIMEOUT_MS, signal: end.signal }
     try {
       await this.#coordinator.retried('Cannot leave a group', limits, async (timeoutMs) => {
         const options = { timeoutMs, signal: end.signal }
-        const answer = await this.#coordinator.request('ConsumerGroupHeartbeat', () => body, options)
+        const answer = await (classic?.leave(options) ??
+          this.#coordinator.request('ConsumerGroupHeartbeat', () => body, options))
         return this.#coordinator.isPassing(answer.errorCode) ? null : true
       })
     } catch (error) {

@@ -9,7 +9,9 @@
  * - A partition that was given back meanwhile is left out: its next owner may have committed more (CG-8).
  * - Topics go by the ids that they were assigned with: an offset of a topic that was deleted since is not one of its successor (CG-9).
  */
+import { onAbort } from '../../base/on-abort.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import type { Cancel } from '../../env/index.ts'
 import { errorByCode, errorCode as codeOf } from '../../protocol/errors.ts'
 import { abortable, settledBy } from '../backoff.ts'
 import { brokerError, ClientError } from '../client-error.ts'
@@ -71,6 +73,12 @@ const NOT_A_MEMBER: ReadonlySet<string> = new Set([
   'ILLEGAL_GENERATION',
   'GROUP_ID_NOT_FOUND',
 ])
+/** A classic group rejects commits with these while it forms a generation, of which the member may well be a part. */
+const NEXT_GENERATION: ReadonlySet<string> = new Set(['REBALANCE_IN_PROGRESS', 'ILLEGAL_GENERATION'])
+/** The first version of OffsetFetch that takes several groups, and only that form. */
+const GROUPS_SINCE_VERSION = 8
+/** The first version of OffsetFetch that can wait for open transactions. */
+const STABLE_SINCE_VERSION = 7
 /** Commits that may wait for others. */
 const COMMITS_WAITING_MAX = 1000
 
@@ -79,6 +87,13 @@ export class GroupOffsets {
   readonly #membership: Membership
   readonly #instanceId: string | null
   readonly #commits = new SerialQueue(COMMITS_WAITING_MAX)
+  /** One for each commit that a caller is waiting for. */
+  readonly #pending = new Set<AbortController>()
+  /** Calls of `whileStopping` in progress. */
+  #stoppingCount = 0
+  #cancelCloseTimer: Cancel | null = null
+  /** Until this monotonic time, a shutdown has already waited in vain for this coordinator. A successful commit resets it. */
+  #isSpentUntilMs = -Infinity
 
   constructor(coordinator: GroupCoordinator, membership: Membership, instanceId: string | null) {
     this.#coordinator = coordinator
@@ -94,6 +109,55 @@ export class GroupOffsets {
    *   others are committed.
    */
   async commit(offsets: readonly OwnedOffset[], options: OffsetOptions = {}): Promise<void> {
+    const pending = new AbortController()
+    const { signal } = options
+    if (signal?.aborted === true) pending.abort(signal.reason)
+    const forget = onAbort(signal, () => pending.abort(signal?.reason))
+    this.#pending.add(pending)
+    this.#updateCloseTimer()
+    try {
+      await this.#enqueue(offsets, { ...options, signal: pending.signal })
+    } catch (error) {
+      throw pending.signal.aborted && signal?.aborted !== true ? pending.signal.reason : error
+    } finally {
+      forget()
+      this.#pending.delete(pending)
+      this.#updateCloseTimer()
+    }
+  }
+
+  /** Runs a step of a shutdown. Meanwhile, all commits fail with `CLIENT_TIMED_OUT` when the client's close timeout is over. */
+  async whileStopping(step: () => Promise<void>): Promise<void> {
+    this.#stoppingCount++
+    this.#updateCloseTimer()
+    try {
+      await step()
+    } finally {
+      this.#stoppingCount--
+      this.#updateCloseTimer()
+    }
+  }
+
+  #updateCloseTimer(): void {
+    if (this.#stoppingCount === 0 || this.#pending.size === 0) {
+      this.#cancelCloseTimer?.()
+      this.#cancelCloseTimer = null
+      return
+    }
+    const { closeTimer, ports, config } = this.#coordinator.cluster
+    const onExpired = (): void => {
+      this.#cancelCloseTimer = null
+      this.#isSpentUntilMs = ports.clock.monotonicMs() + config.requestTimeoutMs
+      const message = `Cannot commit offsets of group '${this.#groupId}': the coordinator did not confirm them within closeTimeoutMs`
+      const error = new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
+      for (const pending of this.#pending) pending.abort(error)
+      this.#pending.clear()
+    }
+    const limitMs = ports.clock.monotonicMs() < this.#isSpentUntilMs ? closeTimer.graceMs : Infinity
+    this.#cancelCloseTimer ??= closeTimer.start(onExpired, limitMs)
+  }
+
+  async #enqueue(offsets: readonly OwnedOffset[], options: OffsetOptions): Promise<void> {
     const { life } = this.#membership
     if (this.#commits.depth >= COMMITS_WAITING_MAX) {
       const message = `Cannot commit: ${COMMITS_WAITING_MAX} commits are already pending; await them`
@@ -120,44 +184,55 @@ export class GroupOffsets {
   }
 
   /**
-   * What the group has committed.
+   * What the group has committed, with the metadata as it is stored.
    *
+   * @param waitsForTransactions - Whether to wait for offsets that open transactions hold.
    * @throws {ClientError} As `commit`.
    */
   async committed(
     partitions: readonly OwnedPartition[],
     options: OffsetOptions = {},
+    waitsForTransactions = true,
   ): Promise<CommittedOffset[]> {
     if (partitions.length === 0) return []
     const attempted = `Cannot fetch the committed offsets of group '${this.#groupId}'`
-    return this.#coordinator.retried(attempted, this.#limits(options), async (timeoutMs) => {
-      const { memberId, epoch } = this.#membership
+    const limits = this.#limits(options)
+    return this.#coordinator.retried(attempted, limits, async (timeoutMs) => {
+      const { memberId, epoch, isClassic } = this.#membership
       const topics = byTopic(
         partitions,
         ({ topicId }) => topicId,
         ({ partition }) => partition,
       )
-      const groups = [
-        {
-          groupId: this.#groupId,
-          ...(epoch > 0 ? { memberId, memberEpoch: epoch } : {}),
-          topics: topics.map(({ name, topicId, items }) => ({ name, topicId, partitionIndexes: items })),
+      const request = {
+        groupId: this.#groupId,
+        topics: topics.map(({ name, topicId, items }) => ({ name, topicId, partitionIndexes: items })),
+      }
+      const member = epoch > 0 && !isClassic ? { memberId, memberEpoch: epoch } : {}
+      let version = GROUPS_SINCE_VERSION
+      const answer = await this.#coordinator.request(
+        'OffsetFetch',
+        (ready) => {
+          version = ready.version('OffsetFetch')
+          return {
+            ...(version >= GROUPS_SINCE_VERSION ? { groups: [{ ...request, ...member }] } : request),
+            ...(waitsForTransactions && version >= STABLE_SINCE_VERSION ? { requireStable: true } : {}),
+          }
         },
-      ]
-      const body = { groups, requireStable: true }
-      const answer = await this.#coordinator.request('OffsetFetch', () => body, {
-        timeoutMs,
-        signal: options.signal,
-      })
-      const group = answer.groups[0]
+        { timeoutMs, signal: options.signal },
+      )
+      const group =
+        version >= GROUPS_SINCE_VERSION
+          ? answer.groups[0]
+          : { ...answer, topics: answer.topics.map((topic) => ({ ...topic, topicId: '' })) }
       if (group === undefined)
         throw new ClientError('CLIENT_PROTOCOL_VIOLATED', `${attempted}: the response has no group`)
-      if (!(await this.#mayGoOn(attempted, group.errorCode))) return null
+      if (!(await this.#mayGoOn(attempted, group.errorCode, limits))) return null
       const found: CommittedOffset[] = []
       for (const { name, topicId, partitions: answers } of group.topics) {
         const topic = topics.find((one) => (name === '' ? one.topicId === topicId : one.name === name))
         for (const { partitionIndex, committedOffset, metadata, errorCode } of answers) {
-          if (!(await this.#mayGoOn(attempted, errorCode))) return null
+          if (!(await this.#mayGoOn(attempted, errorCode, limits))) return null
           const isNone = committedOffset < 0
           if (topic !== undefined) found.push({ topic: topic.name, partition: partitionIndex, offset: isNone ? null : committedOffset, metadata: isNone ? null : metadata }) // prettier-ignore
         }
@@ -185,10 +260,10 @@ export class GroupOffsets {
       const topics = byTopic(
         present,
         ({ owned }) => owned.topicId,
-        ({ partition, offset, metadata }) => ({
+        ({ partition, offset, metadata, owned }) => ({
           partitionIndex: partition,
           committedOffset: offset,
-          committedMetadata: metadata ?? '',
+          committedMetadata: metadata ?? owned.defaultMetadata,
         }),
       )
       const body = {
@@ -208,26 +283,33 @@ export class GroupOffsets {
           if (errorCode === 0) continue
           const failed = present.find(
             ({ topic, partition, owned }) =>
-              partition === partitionIndex && (topic === name || owned.topicId === topicId),
+              partition === partitionIndex && (name === '' ? owned.topicId === topicId : topic === name),
           )
           // Its coordinator has known every topic that it assigned: one that it does not know is no more, and will not be again.
           if (errorCode === UNKNOWN_TOPIC_ID) hasVanished = true
-          else if (!(await this.#mayGoOn(attempted, errorCode, failed))) return null
+          else if (!(await this.#mayGoOn(attempted, errorCode, limits, failed))) return null
         }
       }
       return hasVanished ? 'but for topics that are no more' : 'all'
     })
+    this.#isSpentUntilMs = -Infinity
     if (outcome !== 'all') throw brokerError(attempted, UNKNOWN_TOPIC_ID)
   }
 
   /** False: the same may be asked again. @throws {ClientError} If that is of no use. */
-  async #mayGoOn(attempted: string, code: number, location?: ErrorLocation): Promise<boolean> {
+  async #mayGoOn(
+    attempted: string,
+    code: number,
+    limits: Limits,
+    location?: ErrorLocation,
+  ): Promise<boolean> {
     if (code === 0) return true
     const { name } = errorByCode(code)
     if (this.#coordinator.isPassing(code)) return false
-    if (name === 'STALE_MEMBER_EPOCH') {
+    if (name === 'STALE_MEMBER_EPOCH' || (this.#membership.isClassic && NEXT_GENERATION.has(name))) {
       // The coordinator has moved on to an epoch that the answer to a heartbeat will tell.
-      await this.#membership.heardAgain()
+      const heard = abortable(this.#membership.heardAgain(), attempted, limits.signal)
+      await settledBy(this.#coordinator.cluster.ports.clock, limits.deadlineMs, heard)
       return false
     }
     if (NOT_A_MEMBER.has(name)) {
@@ -258,8 +340,10 @@ function byTopic<T extends TopicPartition, U>(
   for (const item of items) {
     const { topic: name } = item
     const topicId = idOf(item)
-    const known = topics.get(topicId)
-    if (known === undefined) topics.set(topicId, { name, topicId, items: [map(item)] })
+    // Brokers without topic IDs give all topics the same one.
+    const key = `${topicId} ${name}`
+    const known = topics.get(key)
+    if (known === undefined) topics.set(key, { name, topicId, items: [map(item)] })
     else known.items.push(map(item))
   }
   return [...topics.values()]

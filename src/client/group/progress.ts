@@ -20,6 +20,8 @@ export interface Owned extends OwnedPartition {
   /** Offset after the last record that the application is done with; null while that is not known. */
   done: number | null
   committed: number | null
+  /** Stored with a commit for which the application gives no metadata; see partition-baseline.ts. */
+  readonly defaultMetadata: string
   /** What the application has committed itself: `done` does not go back behind it, unless reading does. */
   floor: number
   /** Where its reading began last, as far as that was noted. */
@@ -83,9 +85,9 @@ export class Progress {
     return this.#partitions.get(topic)?.get(partition) ?? null
   }
 
-  add({ topic, partition, topicId }: OwnedPartition, committed: number | null): void {
+  add({ topic, partition, topicId }: OwnedPartition, committed: number | null, defaultMetadata = ''): void {
     const owned = {
-      ...{ topic, partition, topicId, committed, done: committed },
+      ...{ topic, partition, topicId, committed, done: committed, defaultMetadata },
       ...{ floor: 0, origin: null, seekCount: 0, hand: 0, staleHand: 0, handSinceMs: 0 },
       ...{ isLeaving: false, isGone: false, isHeld: false, isPaused: false },
     }
@@ -107,11 +109,11 @@ export class Progress {
   }
 
   /** Something that begins at `offset` goes to the application. Null: it must not, the partition is not owned any more. */
-  begin(owned: Owned, offset: number): Hand | null {
+  begin(owned: Owned, offset: number, nowMs = this.#clock.monotonicMs()): Hand | null {
     if (owned.isLeaving || this.#isEnded) return null
     owned.done ??= offset
     owned.hand = ++this.#handNumber
-    owned.handSinceMs = this.#clock.monotonicMs()
+    owned.handSinceMs = nowMs
     this.#cancelTimer ??= this.#clock.after(this.#limitMs, this.#check)
     return { owned, number: owned.hand }
   }

@@ -13,14 +13,16 @@
  * - Each step looks, after every wait, whether the member is still the one it was (`Membership.life`).
  */
 import { backoffMs } from '../../base/backoff.ts'
+import { groupBy } from '../admin/admin-answers.ts'
 import type { Origin } from '../consumer/assigned-partition.ts'
 import { pause } from '../backoff.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import type { StartPosition, TopicIdAssignment, TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicIdAssignment, TopicPartition } from '../consumer/consumer-options.ts'
 import type { GroupConfig, GroupListener } from './group-options.ts'
 import type { Membership, TopicIdPartitions } from './membership.ts'
-import type { GroupOffsets, OwnedPartition } from './offsets.ts'
+import type { CommittedOffset, GroupOffsets, OwnedPartition } from './offsets.ts'
+import type { PartitionBaseline } from './partition-baseline.ts'
 import type { Owned, Progress } from './progress.ts'
 import { TopicNames } from './topic-names.ts'
 import type { RebalanceEvent } from '../monitor-types.ts'
@@ -38,7 +40,7 @@ export interface AssignmentEngine {
 export interface RebalancePorts {
   readonly cluster: Cluster
   readonly config: GroupConfig
-  readonly from: StartPosition
+  readonly baseline: PartitionBaseline
   readonly engine: AssignmentEngine
   readonly membership: Membership
   readonly offsets: GroupOffsets
@@ -60,8 +62,8 @@ export class Rebalance {
   #target: readonly TopicIdPartitions[] | null = null
   /** Lost, and the application has not been told yet. */
   #lost: TopicPartition[] = []
-  /** Partitions that topics had when this member first got one of them: later ones were added. */
-  readonly #firstCounts = new Map<string, number>()
+  /** The target is a step on the way: an eager classic member revokes everything before it rejoins. */
+  #isInterim = false
   #running: Promise<void> | null = null
   /** Something came that the step under way has not looked at. */
   #hasNews = false
@@ -72,10 +74,11 @@ export class Rebalance {
   }
 
   /** What the member shall own. */
-  aim(target: readonly TopicIdPartitions[]): void {
+  aim(target: readonly TopicIdPartitions[], isInterim: boolean): void {
     const { membership, progress } = this.#ports
     const granted = this.#target ?? []
     this.#target = target
+    this.#isInterim = isInterim
     // A partition that is revoked before it was taken changes nothing here, but the coordinator waits for its release.
     const owned = byTopicId(progress.all())
     if (hasPartitionOutside(granted, [...target, ...owned])) membership.own(owned)
@@ -143,7 +146,7 @@ export class Rebalance {
     if (leaving.length > 0) await this.#giveBack(leaving)
     else if (coming.length > 0) await this.#take(coming)
     else {
-      onSettled()
+      if (!this.#isInterim) onSettled()
       return false
     }
     return true
@@ -172,10 +175,10 @@ export class Rebalance {
   }
 
   async #take(coming: readonly OwnedPartition[]): Promise<void> {
-    const { engine, progress, config, membership, offsets, signal, tell } = this.#ports
+    const { engine, progress, config, membership, baseline, signal, tell } = this.#ports
     const { life } = membership
     const target = this.#target
-    const committed = await offsets.committed(coming, { signal }).catch(async (error: unknown) => {
+    const committed = await this.#fetchCommitted(coming, signal).catch(async (error: unknown) => {
       // It is no member any more, or nobody answers: heartbeats will tell. What is wrong for good ends it.
       const isPassing =
         error instanceof ClientError && (error.retriable || error.code === 'CLIENT_NOT_A_MEMBER')
@@ -193,8 +196,8 @@ export class Rebalance {
       const { topic, topicId, partition } = one
       const offset =
         committed.find((each) => each.topic === topic && each.partition === partition)?.offset ?? null
-      progress.add(one, offset)
-      return { topic, topicId, partition, from: offset ?? this.#startOf(one) }
+      progress.add(one, offset, baseline.metadataFor(one))
+      return { topic, topicId, partition, from: offset ?? baseline.startOf(one) }
     })
     engine.assignMore(assignments)
     // At once, not when the listener is done: a heartbeat may be due, and one that does not name them would give them back.
@@ -230,20 +233,17 @@ export class Rebalance {
     return life !== membership.life || signal.aborted
   }
 
-  /** Partitions that were added to a topic while this member was there are read from their beginning: nothing is missed. */
-  #startOf({ topic, topicId, partition }: OwnedPartition): StartPosition {
-    const { cluster, from } = this.#ports
-    const count = cluster.findTopic(topic)?.partitions.length ?? 0
-    if (!this.#firstCounts.has(topicId)) this.#firstCounts.set(topicId, count)
-    const firstCount = this.#firstCounts.get(topicId)!
-    return firstCount > 0 && partition >= firstCount ? 'beginning' : from
+  async #fetchCommitted(coming: readonly OwnedPartition[], signal: AbortSignal): Promise<CommittedOffset[]> {
+    const committed = await this.#ports.offsets.committed(coming, { signal })
+    await this.#ports.baseline.learnFromCommits(coming, committed, signal)
+    return committed
   }
 
   /** The coordinator may know of a topic before the brokers that are asked do: those are asked again. */
   async #learnNames(target: readonly TopicIdPartitions[]): Promise<void> {
     const { cluster, signal, membership } = this.#ports
     const { life } = membership
-    const ids = target.map(({ topicId }) => topicId)
+    const ids = target.flatMap(({ topicId, topic }) => (topic === undefined ? [topicId] : []))
     for (let attempt = 1; ; attempt++) {
       try {
         await this.#names.learn(ids, signal)
@@ -251,7 +251,10 @@ export class Rebalance {
           const deadlineMs = cluster.ports.clock.monotonicMs() + cluster.config.requestTimeoutMs
           await cluster.topic(topic, { mayCreate: false, deadlineMs, signal })
         }
-        if (ids.every((id) => this.#names.get(id) !== undefined)) return
+        if (ids.every((id) => this.#names.get(id) !== undefined)) {
+          await this.#ports.baseline.learnFromCluster(this.#named(target), signal)
+          return
+        }
       } catch (error) {
         // A topic that was deleted meanwhile is in no later target.
         const isGone = error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION'
@@ -269,8 +272,7 @@ export class Rebalance {
   }
 
   #named(target: readonly TopicIdPartitions[]): OwnedPartition[] {
-    return target.flatMap(({ topicId, partitions }) => {
-      const topic = this.#names.get(topicId)
+    return target.flatMap(({ topicId, partitions, topic = this.#names.get(topicId) }) => {
       return topic === undefined ? [] : partitions.map((partition) => ({ topic, topicId, partition }))
     })
   }
@@ -296,8 +298,11 @@ function hasPartitionOutside(
 }
 
 function byTopicId(partitions: readonly OwnedPartition[]): TopicIdPartitions[] {
-  const topics = new Map<string, number[]>()
-  for (const { topicId, partition } of partitions)
-    topics.set(topicId, [...(topics.get(topicId) ?? []), partition])
-  return Array.from(topics, ([topicId, numbers]) => ({ topicId, partitions: numbers }))
+  // Brokers without topic IDs give all topics the same one.
+  const topics = groupBy(partitions, ({ topic, topicId }) => `${topicId} ${topic}`)
+  return Array.from(topics.values(), (items) => ({
+    topicId: items[0]!.topicId,
+    topic: items[0]!.topic,
+    partitions: items.map(({ partition }) => partition),
+  }))
 }

@@ -6,9 +6,13 @@
  * - A partition is not revoked while a transaction holds its records. If it is lost instead, the transaction aborts.
  * - After an abort, each partition is read again from its first record in that transaction.
  * - After a commit with an unknown outcome, nothing is read until the outcome is known.
+ *
+ * A broker's transaction timeout runs from the first write. Output is normally written at once, so a slow record can outlast the
+ * transaction that the records before it have opened. After such a round, output is held back until each round ends.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { onAbort } from '../../base/on-abort.ts'
+import type { Cancel } from '../../env/index.ts'
 import { abortable, pause } from '../backoff.ts'
 import { checkOptions, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
@@ -20,6 +24,7 @@ import type { ProducerRecord } from '../producer/producer-options.ts'
 import { Producer } from '../producer/producer.ts'
 import { TransactionError } from '../transaction/transaction-error.ts'
 import type { Transaction } from '../transaction/transaction.ts'
+import { describeUncommitted } from './auto-commit.ts'
 import { notAMember } from './offsets.ts'
 import type { GroupMetadata, OwnedOffset } from './offsets.ts'
 import { tracedHandler } from './process-tracing.ts'
@@ -38,7 +43,10 @@ export type TransformHandler<K, V, OutK, OutV> = (
 export interface TransformOptions {
   /** How long each transaction collects records, in ms. Keep it well below `transactionTimeoutMs`. Default 100. */
   readonly commitIntervalMs?: number | undefined
-  /** Commits the records processed so far and stops. `transform` then resolves. */
+  /**
+   * Commits the records processed so far and stops. `transform` then resolves. If the commit takes longer than the client's
+   * `closeTimeoutMs`, the producer is aborted.
+   */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -62,6 +70,13 @@ interface InputRange {
 }
 
 const ATTEMPTED = 'Cannot transform records'
+/** How long output is held back after a slow round, in ms. Another slow round extends it. */
+const HOLD_BACK_MS = 600_000
+/** Output that is held back ends its round at this estimated size. */
+const HELD_BYTES_MAX = 16 * 1024 * 1024
+/** The estimates for a record apart from its value, and for a value that is not serialized yet. */
+const RECORD_BYTES = 1024
+const OBJECT_BYTES = 16 * 1024
 
 export class TransformLoop<K, V, OutK, OutV> {
   readonly #ports: TransformPorts<K, V>
@@ -71,6 +86,11 @@ export class TransformLoop<K, V, OutK, OutV> {
   readonly #signal: AbortSignal | undefined
   readonly #stopping = new AbortController()
   readonly #inputs = new Map<Owned, InputRange>()
+  /** On the monotonic clock. */
+  #holdBackUntilMs = -Infinity
+  #isInHandler = false
+  #cancelCloseTimer: Cancel | null = null
+  #hasGivenUp = false
 
   constructor(
     ports: TransformPorts<K, V>,
@@ -94,7 +114,10 @@ export class TransformLoop<K, V, OutK, OutV> {
     if (this.#signal?.aborted === true) return
     const { closeSignal } = this.#ports
     const listeners = [this.#signal, closeSignal].map((signal) =>
-      onAbort(signal, () => this.#stopping.abort()),
+      onAbort(signal, () => {
+        this.#stopping.abort()
+        this.#limitShutdown()
+      }),
     )
     try {
       for (let failureCount = 0; !this.#stopping.signal.aborted;) {
@@ -104,13 +127,31 @@ export class TransformLoop<K, V, OutK, OutV> {
         } catch (error) {
           if (closeSignal.aborted && error instanceof ClientError) return
           if (isAbortOf(this.#stopping.signal, error)) return
+          if (this.#hasGivenUp && error instanceof TransactionError && error.kind !== 'unknown') return
           if (!isRetriable(error, 'abortable')) throw error
           await this.#backOff(++failureCount, error)
         }
       }
     } finally {
       for (const remove of listeners) remove()
+      this.#cancelCloseTimer?.()
     }
+  }
+
+  /** Starts the close timeout once the loop is stopping and waits for brokers alone. */
+  #limitShutdown(): void {
+    if (this.#isInHandler || !this.#stopping.signal.aborted) return
+    const { closeTimer, ports } = this.#ports.cluster
+    this.#cancelCloseTimer ??= closeTimer.start(() => {
+      this.#hasGivenUp = true
+      const message = 'Cannot complete the last transaction within closeTimeoutMs; aborting the producer'
+      ports.logger.warn(message, {
+        event: 'client.commit_failed',
+        group: this.#ports.groupMetadata().group,
+        uncommitted: describeUncommitted(this.#inputOffsets()),
+      })
+      void this.#producer.abort(new ClientError('CLIENT_TIMED_OUT', message))
+    })
   }
 
   async #round(): Promise<void> {
@@ -145,13 +186,22 @@ export class TransformLoop<K, V, OutK, OutV> {
     const { cluster, engine, progress } = this.#ports
     const context = { signal: this.#stopping.signal }
     if (context.signal.aborted) return
+    const startMs = cluster.ports.clock.monotonicMs()
+    const held: ProducerRecord<OutK, OutV>[] | null = startMs < this.#holdBackUntilMs ? [] : null
+    let heldBytes = 0
+    let lastSend: Promise<unknown> = Promise.resolve()
     const handle = tracedHandler<K, V>(
       cluster.config.clientId,
       this.#ports.groupMetadata().group,
       async (record) => {
         const output = await this.#handler(record, context)
         if (output === null || output === undefined) return
-        void (isList(output) ? transaction.sendAll(output) : transaction.send(output))
+        if (held === null) lastSend = isList(output) ? transaction.sendAll(output) : transaction.send(output)
+        else
+          for (const one of isList(output) ? output : [output]) {
+            held.push(one)
+            heldBytes += estimateBytes(one)
+          }
       },
     )
     const interval = new AbortController()
@@ -162,8 +212,17 @@ export class TransformLoop<K, V, OutK, OutV> {
         const owned = progress.get(record)
         const range = owned === null ? null : this.#hold(owned, record.offset)
         if (range === null) continue
-        await handle(record, context)
+        this.#isInHandler = true
+        try {
+          await handle(record, context)
+        } finally {
+          this.#isInHandler = false
+          this.#limitShutdown()
+        }
         range.nextOffset = record.offset + 1
+        if (heldBytes >= HELD_BYTES_MAX) break
+        // The commit reports a failed send.
+        if (held === null && this.#producer.isBackedUp) await lastSend.catch(() => interval.abort())
       }
     } catch (error) {
       if (!isAbortOf(interval.signal, error)) throw error
@@ -171,6 +230,21 @@ export class TransformLoop<K, V, OutK, OutV> {
       cancelTimer()
       removeListener()
     }
+    if (held !== null && held.length > 0) void transaction.sendAll(held)
+    this.#noteDuration(startMs, held !== null)
+  }
+
+  #noteDuration(startMs: number, isHoldingBack: boolean): void {
+    const { clock, logger } = this.#ports.cluster.ports
+    const nowMs = clock.monotonicMs()
+    const transactionTimeoutMs = this.#producer.transactionTimeoutMs!
+    if (nowMs - startMs < transactionTimeoutMs / 2 || this.#inputs.size === 0) return
+    this.#holdBackUntilMs = nowMs + HOLD_BACK_MS
+    if (isHoldingBack) return
+    logger.warn(
+      'Cannot process records well within transactionTimeoutMs; sending output only at the end of each round',
+      { event: 'client.transform_slow', durationMs: Math.round(nowMs - startMs), transactionTimeoutMs },
+    )
   }
 
   /** Delays the partition's revocation until the transaction ends. Null if the revocation has already begun. */
@@ -196,10 +270,15 @@ export class TransformLoop<K, V, OutK, OutV> {
       const range = this.#hold(owned, position)
       if (range !== null) range.nextOffset = position
     }
+    return this.#inputOffsets()
+  }
+
+  #inputOffsets(): OwnedOffset[] {
     return Array.from(this.#inputs, ([owned, { nextOffset }]) => ({
       topic: owned.topic,
       partition: owned.partition,
       offset: nextOffset,
+      metadata: owned.defaultMetadata,
       owned,
     }))
   }
@@ -240,6 +319,13 @@ function isAbortOf(signal: AbortSignal, error: unknown): boolean {
   return (
     signal.aborted && error instanceof Error && (error === signal.reason || error.cause === signal.reason)
   )
+}
+
+/** The producer validates the record later, so it may be anything here. */
+function estimateBytes(record: { readonly value?: unknown } | null): number {
+  const value = record?.value
+  if (typeof value === 'string') return RECORD_BYTES + value.length
+  return RECORD_BYTES + (ArrayBuffer.isView(value) ? value.byteLength : OBJECT_BYTES)
 }
 
 function isList<T>(output: T | readonly T[]): output is readonly T[] {

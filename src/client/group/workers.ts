@@ -16,6 +16,7 @@ import type {
   StartPosition,
   TopicPartition,
 } from '../consumer/consumer-options.ts'
+import type { TimeSlice } from '../time-slice.ts'
 import type { Hand, Owned } from './progress.ts'
 
 /** Processes one record for `run`. The signal is aborted when `run` is stopping. */
@@ -26,12 +27,13 @@ export type RecordHandler<K, V> = (
 
 /** What the workers need of the consumer. */
 export interface WorkerPorts<K, V> {
+  readonly slice: TimeSlice
   batches(signal: AbortSignal): AsyncIterableIterator<ConsumerBatch<K, V>>
   /** Hands out nothing more of a partition until `unhold`. Null: it is not the member's any more. */
   hold(partition: TopicPartition): Owned | null
   unhold(owned: Owned): void
   /** Null: the member has it no more, or has got it anew since. */
-  begin(owned: Owned, offset: number): Hand | null
+  begin(owned: Owned, offset: number, nowMs?: number): Hand | null
   finish(hand: Hand, nextOffset: number): void
   release(hand: Hand): void
   seek(owned: Owned, to: StartPosition): void
@@ -49,6 +51,7 @@ export async function runWorkers<K, V>(
   concurrency: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
+  const { slice } = ports
   const stop = new AbortController()
   if (signal?.aborted === true) return
   const forget = onAbort(signal, () => stop.abort(signal?.reason))
@@ -74,12 +77,13 @@ export async function runWorkers<K, V>(
       ports.release(waiting)
     }
     for (const [index, record] of records.entries()) {
+      if (slice.isOver()) await slice.pause()
       if (isSought()) return
       if (stop.signal.aborted) {
         ports.seek(owned, record.offset)
         return
       }
-      const hand = ports.begin(owned, record.offset)
+      const hand = ports.begin(owned, record.offset, slice.checkedAtMs)
       if (hand === null) return // it is another member's now
       try {
         const handled = handler(record, { signal: stop.signal })

@@ -18,7 +18,7 @@ export interface ProducerRecord<K = Payload, V = Payload> {
   /** Default: chosen by the partitioner. */
   readonly partition?: number | undefined
   readonly key?: K | undefined
-  /** Null or absent is a tombstone. */
+  /** Null or absent is a tombstone. So is `undefined`, with a warning. */
   readonly value?: V | undefined
   readonly headers?: HeadersInput | undefined
   /** A `Date`, or ms since the Unix epoch. Default: now. */
@@ -86,7 +86,7 @@ export interface ProducerOptions<K = Payload, V = Payload> {
    * after the client learned of the deletion, which takes a few seconds unless this client deleted it. Default true.
    */
   readonly mayCreateTopics?: boolean
-  /** How long `close` waits for pending records, in ms. Default 30,000. */
+  /** How long `close` waits for pending records, in ms. Default: the client's `closeTimeoutMs` if given, else 30,000. */
   readonly closeTimeoutMs?: number
   /**
    * Makes the producer transactional: it then writes only through `transaction` and `beginTransaction`. A newer producer with
@@ -126,7 +126,8 @@ export interface ProducerConfig<K, V> {
   readonly deliveryTimeoutMs: number
   readonly partitioner: Partitioner
   readonly mayCreateTopics: boolean
-  readonly closeTimeoutMs: number
+  /** Null if it was not given. */
+  readonly closeTimeoutMs: number | null
   readonly transactions: TransactionConfig | null
   readonly serializeKey: Serializer<K>
   readonly serializeValue: Serializer<V>
@@ -177,6 +178,7 @@ export function producerConfig<K, V>(options: ProducerOptions<K, V>): ProducerCo
     const message = `Cannot use partitioner: ${show(partitioner)}, expected a function`
     throw new ClientError('CLIENT_BAD_ARGUMENT', message)
   }
+  const closeTimeoutMs = options.closeTimeoutMs ?? null
   return {
     idempotent,
     acks,
@@ -189,7 +191,7 @@ export function producerConfig<K, V>(options: ProducerOptions<K, V>): ProducerCo
     deliveryTimeoutMs: wholeNumber('deliveryTimeoutMs', options.deliveryTimeoutMs ?? 120_000, 1),
     partitioner: partitioner as Partitioner,
     mayCreateTopics: flag('mayCreateTopics', options.mayCreateTopics ?? true),
-    closeTimeoutMs: wholeNumber('closeTimeoutMs', options.closeTimeoutMs ?? 30_000, 0),
+    closeTimeoutMs: closeTimeoutMs === null ? null : wholeNumber('closeTimeoutMs', closeTimeoutMs, 0),
     transactions: transactionConfig(options, idempotent),
     serializeKey,
     serializeValue,

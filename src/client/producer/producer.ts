@@ -1,5 +1,5 @@
 /** The producer's public interface and lifecycle. Batching is in record-accumulator.ts, sending in produce-sender.ts. */
-import { pause } from '../backoff.ts'
+import type { Cancel } from '../../env/index.ts'
 import { recordFault, recordsFault, FieldChecker } from './record-checks.ts'
 import { abortedError, ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -24,6 +24,9 @@ export interface SendOptions {
   /** Stops waiting. A record that is already in a batch may still be written. */
   readonly signal?: AbortSignal | undefined
 }
+
+/** Unless the producer or the client has a `closeTimeoutMs`. */
+const CLOSE_TIMEOUT_MS = 30_000
 
 /** Writes records to topics, in call order within each partition. Create one with `client.producer()`. */
 export class Producer<K = Payload, V = Payload> {
@@ -56,6 +59,16 @@ export class Producer<K = Payload, V = Payload> {
   /** Bytes in batches that are neither acknowledged nor failed. */
   get bufferedBytes(): number {
     return this.#accumulator.bufferedBytes
+  }
+
+  /** @hidden Whether a record is waiting for buffer space or metadata. */
+  get isBackedUp(): boolean {
+    return this.#accumulator.isBackedUp
+  }
+
+  /** @hidden Null without a `transactionalId`. */
+  get transactionTimeoutMs(): number | null {
+    return this.#config.transactions?.timeoutMs ?? null
   }
 
   /**
@@ -159,21 +172,26 @@ export class Producer<K = Payload, V = Payload> {
   }
 
   async #close(): Promise<void> {
-    const { clock } = this.#cluster.ports
-    const timer = new AbortController()
-    const late = pause(clock, this.#config.closeTimeoutMs, 'Cannot close', timer.signal).catch(
-      () => undefined,
-    )
+    let cancel: Cancel = () => undefined
+    const late = new Promise<void>((resolve) => (cancel = this.#startCloseTimer(resolve)))
     // If the abort fails, the broker aborts the transaction after its timeout.
     const finished = this.#transactions?.finish().catch(() => undefined) ?? this.flush()
     await Promise.race([finished, late])
-    timer.abort()
+    cancel()
     this.#shut(
       new ClientError(
         'CLIENT_CLOSED',
         'Cannot send: the producer was closed before the record was acknowledged',
       ),
     )
+  }
+
+  #startCloseTimer(onExpired: () => void): Cancel {
+    const { closeTimer, config } = this.#cluster
+    const { closeTimeoutMs } = this.#config
+    if (closeTimeoutMs !== null) return this.#cluster.ports.clock.after(closeTimeoutMs, onExpired)
+    if (config.closeTimeoutMs !== null || closeTimer.isSpent) return closeTimer.start(onExpired)
+    return closeTimer.startWith(CLOSE_TIMEOUT_MS, onExpired)
   }
 
   #shut(error: ClientError): void {

@@ -82,6 +82,12 @@ export class RecordAccumulator<K, V> {
     return this.#codecError
   }
 
+  /** Whether a record is waiting for buffer space or metadata. */
+  get isBackedUp(): boolean {
+    for (const slot of this.#slots.values()) if (slot.line.count > 0) return true
+    return false
+  }
+
   /** Later batches belong to this transaction. */
   attach(transaction: SenderTransaction): void {
     this.#sender.transaction = transaction

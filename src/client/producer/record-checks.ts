@@ -43,19 +43,21 @@ export function recordsFault(records: unknown): ClientError | null {
   return null
 }
 
-/** Distinct unknown fields that one producer warns about. */
+/** Distinct unknown fields, and topics with an undefined value, that one producer warns about. */
 const WARNINGS_MAX = 20
 
-/** Warns once about each field that the producer ignores, such as `Key` or `header`. */
+/** Warns once about each field that the producer ignores, such as `Key` or `header`, and once per topic about `value: undefined`. */
 export class FieldChecker {
   readonly #logger: Logger
   readonly #reported = new Set<string>()
+  readonly #undefinedTopics = new Set<string>()
 
   constructor(logger: Logger) {
     this.#logger = logger
   }
 
-  check(record: object): void {
+  check(record: ProducerRecord<unknown, unknown>): void {
+    if (record.value === undefined && 'value' in record) this.#reportUndefined(record.topic)
     // `for … in` and comparisons of constants allocate nothing.
     for (const field in record) {
       switch (field) {
@@ -71,6 +73,15 @@ export class FieldChecker {
           this.#report(field)
       }
     }
+  }
+
+  #reportUndefined(topic: string): void {
+    if (this.#undefinedTopics.has(topic) || this.#undefinedTopics.size >= WARNINGS_MAX) return
+    this.#undefinedTopics.add(topic)
+    this.#logger.warn(
+      'Cannot use value: undefined as data; sending a tombstone, which deletes the key in a compacted topic. Pass value: null if that is intended',
+      { event: 'client.undefined_value', topic },
+    )
   }
 
   #report(field: string): void {

@@ -11,7 +11,7 @@ import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts
 import { errorCode } from '../../protocol/errors.ts'
 import { groupBy } from '../admin/admin-answers.ts'
 import { pause } from '../backoff.ts'
-import { brokerError } from '../client-error.ts'
+import { brokerError, ClientError, locationOf } from '../client-error.ts'
 import { SOFTWARE } from '../cluster/broker-link.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
@@ -43,6 +43,14 @@ const REJECTIONS: ReadonlySet<string> = new Set([
   'TRANSACTION_ABORTABLE',
 ])
 
+/** How brokers reject a transaction that they have aborted after its timeout. */
+const AFTER_TIMEOUT: ReadonlySet<string> = new Set([
+  'INVALID_PRODUCER_EPOCH',
+  'INVALID_TXN_STATE',
+  'PRODUCER_FENCED',
+  'TRANSACTION_ABORTABLE',
+])
+
 interface Call<A extends ApiName> {
   /** Completes "Cannot …". */
   readonly action: string
@@ -70,6 +78,8 @@ export class TransactionSession {
   /** The APIs of which an attempt under the current epoch has no known outcome. */
   readonly #inDoubt = new Set<ApiName>()
   #fatal: TransactionError | null = null
+  /** When the current transaction first wrote, on the monotonic clock. */
+  #startedAtMs: number | null = null
 
   constructor(cluster: Cluster, config: TransactionConfig, retryTimeoutMs: number) {
     this.#cluster = cluster
@@ -100,9 +110,14 @@ export class TransactionSession {
     if (this.#fatal !== null) throw this.#fatal
   }
 
+  /** The transaction's first write is about to be sent. */
+  noteStart(): void {
+    this.#startedAtMs = this.#cluster.ports.clock.monotonicMs()
+  }
+
   /** Classifies the failure of an uncommitted transaction, and remembers a fatal one. */
   failed(thrown: unknown): TransactionError {
-    const error = uncommittedError(thrown)
+    const error = uncommittedError(thrown instanceof TransactionError ? thrown : this.#withTimeout(thrown))
     if (error.kind === 'fatal') this.#fatal ??= error
     return this.#fatal ?? error
   }
@@ -242,13 +257,24 @@ export class TransactionSession {
   #adopt({ producerId, producerEpoch }: ProducerIdentity): void {
     this.#identity = { producerId, producerEpoch }
     this.#needsEpoch = false
+    this.#startedAtMs = null
     this.#inDoubt.clear()
   }
 
   /** A failure of InitProducerId or EndTxn is fatal unless the request can be repeated. */
   #sessionError(thrown: unknown): TransactionError {
-    const cause = asClientError(thrown)
+    const cause = this.#withTimeout(thrown)
     return this.failed(new TransactionError(cause.retriable ? 'abortable' : 'fatal', cause))
+  }
+
+  /** Names the timeout where it explains a rejection: the broker's error code does not. */
+  #withTimeout(thrown: unknown): ClientError {
+    const cause = asClientError(thrown)
+    const { timeoutMs } = this.#config
+    const openMs = Math.round(this.#cluster.ports.clock.monotonicMs() - (this.#startedAtMs ?? Infinity))
+    if (openMs < timeoutMs || !AFTER_TIMEOUT.has(cause.code)) return cause
+    const message = `${cause.message}; it was open for ${openMs} ms, and transactionTimeoutMs is ${timeoutMs}`
+    return new ClientError(cause.code, message, { cause, retriable: cause.retriable, ...locationOf(cause) })
   }
 
   #call<A extends ApiName>(api: A, call: Call<A>): Promise<ResponseOf<A>> {

@@ -60,7 +60,7 @@ export class TransactionWrites implements SenderTransaction {
 
   admit(queue: PartitionQueue): boolean {
     if (this.#failure !== null) return false
-    this.#hasStarted = true
+    this.#start()
     const { identity, isOldProtocol } = this.#session
     if (queue.identity !== identity) queue.startOver(identity)
     if (!isOldProtocol) return true
@@ -102,7 +102,7 @@ export class TransactionWrites implements SenderTransaction {
   }
 
   sendOffsets(member: GroupMetadata, offsets: readonly OffsetToCommit[]): Promise<void> {
-    this.#hasStarted = true
+    this.#start()
     return this.#request(() => this.#session.sendOffsets(member, offsets, this.#failing.signal))
   }
 
@@ -115,6 +115,11 @@ export class TransactionWrites implements SenderTransaction {
   readonly #settled = <T>(result: T): T => {
     if (--this.#pendingCount === 0) for (const resolve of this.#idleWaiters.splice(0)) resolve()
     return result
+  }
+
+  #start(): void {
+    if (!this.#hasStarted) this.#session.noteStart()
+    this.#hasStarted = true
   }
 
   #request(send: () => Promise<void>): Promise<void> {

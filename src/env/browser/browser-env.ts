@@ -30,9 +30,22 @@ interface Platform extends BrowserTimers {
   readonly WebSocket?: WebSocketConstructor
 }
 
+/** Captured when the module loads, so that a test's fake timers cannot stall a client. `Date` follows the fake, as on Node. */
+const TIMERS = captureTimers(globalThis as unknown as Platform)
+
+function captureTimers(platform: BrowserTimers): BrowserTimers {
+  return {
+    setTimeout: platform.setTimeout.bind(platform),
+    clearTimeout: platform.clearTimeout.bind(platform),
+    performance: { now: platform.performance.now.bind(platform.performance) },
+    MessageChannel: platform.MessageChannel,
+    Date: { now: () => platform.Date.now() },
+  }
+}
+
 export function browserEnv(options: BrowserEnvOptions = {}): Env {
   const platform = globalThis as unknown as Platform
-  const clock = new BrowserClock(platform)
+  const clock = new BrowserClock(TIMERS)
   return {
     clock,
     random: new BrowserRandom(platform.crypto),

@@ -103,6 +103,11 @@ export class SimClock implements Clock {
     else node.simulation.putOff(this.#process, 'end of turn', this.#endTurn)
   }
 
+  /** Code takes no virtual time, so nothing has become due. Buffered records stay readable without advancing the simulation. */
+  nextTurn(task: () => void): void {
+    void Promise.resolve().then(task)
+  }
+
   readonly #endTurn = (): void => {
     const tasks = this.#turnTasks
     this.#turnTasks = []

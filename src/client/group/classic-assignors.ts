@@ -1,0 +1,142 @@
+/**
+ * The assignors of the classic group protocol, which the group's leader runs. Each has the name and the result that other
+ * clients expect of it, so any member may be the leader.
+ *
+ * Invariant of `cooperative-sticky` (KIP-429): a partition that another member still claims is left out. Its owner revokes it and
+ * rejoins, and the next generation assigns it.
+ */
+import { oneOf } from '../check-options.ts'
+import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { ClassicSubscription } from './classic-assignment.ts'
+
+export interface GroupMember extends ClassicSubscription {
+  readonly memberId: string
+  readonly instanceId: string | null
+}
+
+/** A member and the partitions assigned to it so far. */
+interface Share {
+  readonly member: GroupMember
+  readonly partitions: Set<TopicPartition>
+}
+
+/** A topic's partitions, and its subscribers in a stable order. */
+interface SubscribedTopic {
+  readonly partitions: readonly TopicPartition[]
+  readonly subscribers: readonly Share[]
+}
+
+type Assignor = (topics: readonly SubscribedTopic[], shares: readonly Share[]) => void
+
+export const COOPERATIVE = 'cooperative-sticky'
+
+/** In order of preference. `RoundRobinAssigner` is the only one that kafkajs has by default. */
+const ASSIGNORS: Readonly<Record<string, Assignor>> = {
+  range: assignRanges,
+  [COOPERATIVE]: assignSticky,
+  roundrobin: assignRoundRobin,
+  RoundRobinAssigner: assignRoundRobin,
+}
+
+/** The names that a member offers when it joins. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+export function offeredAssignors(option: string | null): string[] {
+  const names = Object.keys(ASSIGNORS)
+  if (option === null) return names
+  return [option === 'uniform' ? COOPERATIVE : oneOf('assignor', option, names)]
+}
+
+/** Whether brokers have no server-side assignor of this name. */
+export function isClassicOnly(option: string | null): boolean {
+  return option !== null && option !== 'range' && Object.hasOwn(ASSIGNORS, option)
+}
+
+/**
+ * @param name - One of `offeredAssignors`.
+ * @param partitionCounts - Of the topics that exist.
+ * @returns The partitions of every member, by member ID.
+ */
+export function assignPartitions(
+  name: string,
+  members: readonly GroupMember[],
+  partitionCounts: ReadonlyMap<string, number>,
+): Map<string, TopicPartition[]> {
+  // A static member keeps its place across restarts, which change its member ID.
+  const orderOf = ({ instanceId, memberId }: GroupMember): string =>
+    instanceId === null ? `1${memberId}` : `0${instanceId}`
+  const shares = [...members]
+    .sort((one, other) => (orderOf(one) < orderOf(other) ? -1 : 1))
+    .map((member): Share => ({ member, partitions: new Set() }))
+  const topics = [...partitionCounts.keys()].sort().map((topic) => ({
+    partitions: Array.from({ length: partitionCounts.get(topic)! }, (_, partition) => ({ topic, partition })),
+    subscribers: shares.filter(({ member }) => member.topics.has(topic)),
+  }))
+  ASSIGNORS[name]!(
+    topics.filter(({ subscribers }) => subscribers.length > 0),
+    shares,
+  )
+  return new Map(shares.map(({ member, partitions }) => [member.memberId, [...partitions]]))
+}
+
+function assignRanges(topics: readonly SubscribedTopic[]): void {
+  for (const { partitions, subscribers } of topics) {
+    let start = 0
+    for (const [index, share] of subscribers.entries()) {
+      const count = Math.ceil((partitions.length - start) / (subscribers.length - index))
+      for (const partition of partitions.slice(start, start + count)) share.partitions.add(partition)
+      start += count
+    }
+  }
+}
+
+function assignRoundRobin(topics: readonly SubscribedTopic[]): void {
+  for (const { partitions, subscribers } of topics)
+    for (const partition of partitions) leastLoaded(subscribers).partitions.add(partition)
+}
+
+function assignSticky(topics: readonly SubscribedTopic[], shares: readonly Share[]): void {
+  const claimants = latestClaimants(shares)
+  const slots = topics.flatMap(({ partitions, subscribers }) =>
+    partitions.map((partition) => {
+      const claimant = claimants.get(keyOf(partition))
+      const owner = claimant?.member.topics.has(partition.topic) === true ? claimant : undefined
+      owner?.partitions.add(partition)
+      return { partition, subscribers, claimant, owner }
+    }),
+  )
+  // Unowned partitions come first, so that balancing moves an owned one only if it has to.
+  slots.sort((one, other) => Number(one.owner !== undefined) - Number(other.owner !== undefined))
+  // Every move lowers the sum of the squared loads, so this ends.
+  for (let hasMoved = true; hasMoved;) {
+    hasMoved = false
+    for (const slot of slots) {
+      const least = leastLoaded(slot.subscribers)
+      if (slot.owner !== undefined && slot.owner.partitions.size <= least.partitions.size + 1) continue
+      slot.owner?.partitions.delete(slot.partition)
+      slot.owner = least
+      least.partitions.add(slot.partition)
+      hasMoved = true
+    }
+  }
+  for (const { partition, claimant, owner } of slots)
+    if (claimant !== undefined && claimant !== owner) owner?.partitions.delete(partition)
+}
+
+/** Of two members that claim a partition, the one from the earlier generation has lost it. */
+function latestClaimants(shares: readonly Share[]): Map<string, Share> {
+  const claimants = new Map<string, Share>()
+  for (const share of shares) {
+    for (const key of share.member.owned.map(keyOf)) {
+      const rival = claimants.get(key)
+      if (rival === undefined || rival.member.generation < share.member.generation) claimants.set(key, share)
+    }
+  }
+  return claimants
+}
+
+function leastLoaded(shares: readonly Share[]): Share {
+  return shares.reduce((least, share) => (share.partitions.size < least.partitions.size ? share : least))
+}
+
+export function keyOf({ topic, partition }: TopicPartition): string {
+  return `${topic}-${partition}`
+}

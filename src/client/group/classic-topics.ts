@@ -1,0 +1,93 @@
+/** The topics of a classic group as one member sees them. The coordinator of such a group does not watch metadata or patterns. */
+import { askAnyBroker } from '../cluster/any-broker.ts'
+import { ClientError, toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { SubscriptionFields } from './group-options.ts'
+
+/** Time between lookups, in ms, unless `metadataMaxAgeMs` is shorter. With a pattern, each lists every topic. */
+const NAMES_INTERVAL_MS = 10_000
+const PATTERN_INTERVAL_MS = 30_000
+/** A lookup delays the next heartbeat by at most this many ms per broker. */
+const LOOKUP_TIMEOUT_MS = 5_000
+
+interface Topic {
+  readonly topicId: string
+  readonly partitionCount: number
+  readonly isInternal: boolean
+}
+
+export class ClassicTopics {
+  readonly #cluster: Cluster
+  #known = new Map<string, Topic>()
+  #subscription: SubscriptionFields | null = null
+  #subscribed: ReadonlySet<string> = new Set()
+  #dueAtMs = -Infinity
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster
+  }
+
+  /** The subscribed names and the matching topics, as of the last lookup. */
+  get subscribed(): ReadonlySet<string> {
+    return this.#subscribed
+  }
+
+  find(name: string): Topic | undefined {
+    return this.#known.get(name)
+  }
+
+  /** The partition counts of those of the topics that exist. */
+  countsOf(names: Iterable<string>): Map<string, number> {
+    return new Map(
+      [...names].flatMap((name) => {
+        const topic = this.#known.get(name)
+        return topic === undefined ? [] : [[name, topic.partitionCount]]
+      }),
+    )
+  }
+
+  isDue(subscription: SubscriptionFields): boolean {
+    return subscription !== this.#subscription || this.#cluster.ports.clock.monotonicMs() >= this.#dueAtMs
+  }
+
+  /** @param others - Topics to look up besides the subscription. @throws {ClientError} As `askAnyBroker`; `CLIENT_BAD_ARGUMENT`. */
+  async lookUp(
+    subscription: SubscriptionFields,
+    others: Iterable<string>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { ports, config } = this.#cluster
+    const patterns = subscription.patterns.map((one) => (typeof one === 'string' ? fromRe2(one) : one))
+    const names = [...new Set([...subscription.subscribedTopicNames, ...others])]
+    const topics = patterns.length > 0 ? null : names.map((name) => ({ name }))
+    const body = { topics, allowAutoTopicCreation: false }
+    const options = { signal, timeoutMs: LOOKUP_TIMEOUT_MS }
+    const response = await askAnyBroker(this.#cluster, 'Metadata', () => body, options)
+    this.#known = new Map()
+    for (const { name, topicId, isInternal, partitions } of response.topics)
+      if (name !== null && partitions.length > 0)
+        this.#known.set(name, { topicId, isInternal, partitionCount: partitions.length })
+    const matching = [...this.#known]
+      .filter(
+        ([name, { isInternal }]) => !isInternal && patterns.some((pattern) => name.search(pattern) >= 0),
+      )
+      .map(([name]) => name)
+    this.#subscribed = new Set([...subscription.subscribedTopicNames, ...matching].sort())
+    this.#subscription = subscription
+    const intervalMs = patterns.length > 0 ? PATTERN_INTERVAL_MS : NAMES_INTERVAL_MS
+    this.#dueAtMs = ports.clock.monotonicMs() + Math.min(intervalMs, config.metadataMaxAgeMs)
+  }
+}
+
+/** Compiles the syntax that RE2 and JavaScript share, and a leading `(?i)`. */
+function fromRe2(pattern: string): RegExp {
+  const source = pattern.replace(/^\(\?i\)/, '')
+  try {
+    // JavaScript would accept these, and match something else.
+    if (/\[\[:|\\[AzQpP]/.test(source)) throw new Error('it has syntax that only RE2 supports')
+    return new RegExp(`^(?:${new RegExp(source).source})$`, source === pattern ? '' : 'i')
+  } catch (cause) {
+    const message = `Cannot use the pattern '${pattern}' in a classic group: ${toError(cause).message}; pass a RegExp`
+    throw new ClientError('CLIENT_BAD_ARGUMENT', message, { cause })
+  }
+}
