@@ -22,6 +22,7 @@ import { handleAsBroker } from './handlers/share-peer-requests.ts'
 import { ShareCoordination } from './share/share-coordination.ts'
 import { TransactionCoordination } from './transactions/transaction-coordination.ts'
 import type { Faults } from './faults.ts'
+import { ClientLimits } from './limits/client-limits.ts'
 import type { Listeners } from './network/listeners.ts'
 import { localController } from './cluster/local-controller.ts'
 import { toLogConfig } from './config/log-settings.ts'
@@ -198,7 +199,7 @@ export class BrokerComponents {
   /** Creates the dispatcher for client and peer requests. */
   createDispatcher(): RequestDispatcher {
     const { logs, listeners, counters, peers } = this.#resources
-    const services: BrokerServices = {
+    const sources: Omit<BrokerServices, 'limits'> = {
       clusterId: logs.clusterId,
       config: this.#config,
       clock: this.#env.clock,
@@ -221,6 +222,7 @@ export class BrokerComponents {
       fetchSessions: this.replication.fetchSessions,
       replicaSessions: this.replication.replicaSessions,
     }
+    const services: BrokerServices = { ...sources, limits: new ClientLimits(this.#env, sources) }
     this.shares.links.callLocally = (api, request) => handleAsBroker(services, api, request)
     return new RequestDispatcher({
       counters,

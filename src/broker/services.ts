@@ -15,6 +15,7 @@ import type { BrokerConfig } from './config/broker-config.ts'
 import type { ControllerGateway } from './cluster/controller-gateway.ts'
 import type { GroupCoordination } from './coordinator/group-coordination.ts'
 import type { BrokerCounters } from './http/metrics.ts'
+import type { ClientLimits } from './limits/client-limits.ts'
 import type { PartitionRegistry } from './partitions/partition-registry.ts'
 import type { ProducerIdSource } from './cluster/producer-id-source.ts'
 import type { ShareCoordination } from './share/share-coordination.ts'
@@ -30,6 +31,7 @@ export interface BrokerServices {
   readonly logger: Logger
   readonly authorizer: Authorizer
   readonly quotas: ClientQuotas
+  readonly limits: ClientLimits
   /** The cluster as of the last metadata record this broker has put into effect. Read it once a request. */
   readonly image: () => ClusterImage
   readonly partitions: PartitionRegistry

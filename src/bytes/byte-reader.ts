@@ -21,6 +21,10 @@ export class ByteReader {
   position: number
   /** Items of arrays that may still be announced: bounds what becomes of bytes that cost their sender little. */
   itemsLeft = Infinity
+  /** Bytes of text that may still be read. Unlike byte strings, text is copied to the heap. */
+  textBytesLeft = Infinity
+  /** The size of the longest text so far. */
+  longestTextBytes = 0
   /**
    * Whether `int64` rounds values beyond ±(2^53 - 1) to the nearest number instead of failing. Clients send such values as
    * "infinity"; in stored data they indicate corruption. A rounded value compares correctly with every safe integer.
@@ -135,6 +139,8 @@ export class ByteReader {
 
   /** UTF-8 text of `size` bytes. */
   string(size: number): string {
+    if ((this.textBytesLeft -= size) < 0) this.fail('a string', 'the message has too much text')
+    if (size > this.longestTextBytes) this.longestTextBytes = size
     const start = this.#take(size)
     return decodeUtf8(this.#bytes, start, this.position)
   }

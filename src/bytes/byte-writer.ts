@@ -16,6 +16,7 @@ import { EncodeError } from './encode-error.ts'
 import { utf8Size, writeUtf8 } from './utf8.ts'
 import { UUID_BYTES, writeUuid } from './uuid.ts'
 import { uvarintSize, VARINT_BYTES_MAX, VARLONG_BYTES_MAX, writeUvarint, writeVarlong } from './varint.ts'
+import { SizeLimitError } from './size-limit-error.ts'
 
 /** Bytes of a slab: about a hundred small responses. More saves little and keeps more alive behind a slow reader. */
 const SLAB_BYTES = 16 * 1024
@@ -38,6 +39,8 @@ let slabStart = 0
 export class ByteWriter {
   /** Whether `int64` takes every integer from -2^63 to 2^63. The latter stands for 2^63 - 1, which rounds to it. */
   allowsUnsafeIntegers = false
+  /** Writing beyond this size throws `SizeLimitError`, at the latest in `finish`. */
+  sizeMax = Infinity
   #bytes: Uint8Array
   /** Where the open piece begins in `#bytes`. Invariant: start <= position <= bytes.length. */
   #start: number
@@ -202,6 +205,7 @@ export class ByteWriter {
    * The pieces are the caller's for good: no later writer touches them.
    */
   finish(): Uint8Array[] {
+    if (this.size > this.sizeMax) throw new SizeLimitError(this.sizeMax)
     this.#closePiece()
     if (slab === null && this.#bytes.length - this.#position >= SLAB_ROOM_MIN) {
       slab = this.#bytes
@@ -220,6 +224,7 @@ export class ByteWriter {
 
   /** Moves the open piece to a place at least twice as large, so that growing costs a constant per byte. */
   #grow(size: number): void {
+    if (this.size > this.sizeMax) throw new SizeLimitError(this.sizeMax)
     const used = this.#position - this.#start
     const grown = new Uint8Array(Math.max(SLAB_BYTES, 2 * (used + size)))
     grown.set(this.#bytes.subarray(this.#start, this.#position))

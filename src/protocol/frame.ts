@@ -33,12 +33,15 @@ import type {
 import { errorCode } from './errors.ts'
 import { decodeMessage, encodeMessage } from './schema/codec.ts'
 import { readNullableString, skipTags, writeNullableString } from './schema/wire.ts'
+import { LONG_NAME_COST_MAX, longNameCost, PLAIN_NAME_LENGTH_MAX } from './schema/request-cost.ts'
 
 /**
  * Array items in one request: over twice the partitions that a cluster may have. An item of two bytes becomes an object of a
  * hundred; without this bound one request of the largest size would take all memory (docs/faults.md X2).
  */
 const ITEMS_PER_REQUEST_MAX = 250_000
+/** Text in one request of a client: twice what a change of the metadata may have. */
+const TEXT_BYTES_PER_REQUEST_MAX = 32 * 1024 * 1024
 
 const API_VERSIONS = apis.ApiVersions.key
 const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
@@ -106,6 +109,7 @@ function decodeFor(audience: Audience, frame: Uint8Array): RequestFrame<ApiName>
   const reader = new ByteReader(frame)
   reader.itemsLeft = ITEMS_PER_REQUEST_MAX
   reader.allowsUnsafeIntegers = audience === 'client'
+  if (audience === 'client') reader.textBytesLeft = TEXT_BYTES_PER_REQUEST_MAX
   const header = decodeRequestHeader(reader)
   const api = findApi(header.apiKey)
   if (api === null) return { kind: 'unserved', name: null, header }
@@ -113,7 +117,11 @@ function decodeFor(audience: Audience, frame: Uint8Array): RequestFrame<ApiName>
   const version = header.apiVersion
   if (api.audience === 'peer' && audience === 'client') return { kind: 'unserved', name, header }
   if (version < versions.first || version > versions.last) return { kind: 'unserved', name, header }
-  const body = decodeMessage((api as Api).request, version, reader)
+  const { request } = api as Api
+  const body = decodeMessage(request, version, reader)
+  const hasLongNames = audience === 'client' && reader.longestTextBytes > PLAIN_NAME_LENGTH_MAX
+  if (hasLongNames && longNameCost(request.shape, body) > LONG_NAME_COST_MAX)
+    reader.fail(name, `names of over ${PLAIN_NAME_LENGTH_MAX} characters apply to too many items`)
   return { kind: 'served', name, header, body } as RequestFrame<ApiName>
 }
 
@@ -184,9 +192,21 @@ export function encodeResponse<A extends ApiName | ApiKey>(
   correlationId: number,
   body: ResponseInputOf<A>,
 ): Uint8Array[] {
+  return encodeBoundedResponse(api, version, correlationId, body, Infinity)
+}
+
+/** As `encodeResponse`. @throws {SizeLimitError} before the frame grows far beyond `sizeMax`. */
+export function encodeBoundedResponse<A extends ApiName | ApiKey>(
+  api: A,
+  version: number,
+  correlationId: number,
+  body: ResponseInputOf<A>,
+  sizeMax: number,
+): Uint8Array[] {
   const { key, response } = apiOf(api)
   const writer = new ByteWriter()
   writer.allowsUnsafeIntegers = true
+  writer.sizeMax = sizeMax
   writer.int32(correlationId)
   if (key === API_VERSIONS) {
     if (version < 0 || version > response.versions.last) version = 0

@@ -80,6 +80,7 @@ export class ServerChannel {
   #writeBytes = 0
   /** What of `responseBudget` this connection holds; 0 unless it is congested. */
   #congestedBytes = 0
+  #usesResponseBudget = true
   #isPaused = false
   #isClosed = false
   #isStarting = false
@@ -137,6 +138,11 @@ export class ServerChannel {
   /** Lowers `inFlightMax`; Infinity restores it. Takes effect with the next request or response. */
   limitInFlight(count: number): void {
     this.#inFlightMax = Math.min(count, this.#options.inFlightMax)
+  }
+
+  /** Its unsent responses are charged elsewhere from now on, so that they cannot delay the fetches of other clients. */
+  leaveResponseBudget(): void {
+    this.#usesResponseBudget = false
   }
 
   /** Calls `watcher` once when `isEnding` becomes true. */
@@ -221,7 +227,7 @@ export class ServerChannel {
   }
 
   #accountCongestion(): void {
-    const bytes = this.#isCongested() ? this.connection.bufferedBytes : 0
+    const bytes = this.#usesResponseBudget && this.#isCongested() ? this.connection.bufferedBytes : 0
     if (bytes > this.#congestedBytes) this.#options.responseBudget.take(bytes - this.#congestedBytes)
     else this.#options.responseBudget.give(this.#congestedBytes - bytes)
     this.#congestedBytes = bytes

@@ -48,6 +48,8 @@ export interface SaslGateOptions {
   readonly host: string
   /** The request size limit after authentication. */
   readonly messageBytesMax: number
+  /** Called at each login. False if the user may not have another connection. */
+  readonly admit: (principal: Principal) => boolean
   readonly dispatch: (exchange: Exchange, principal: Principal) => void
 }
 
@@ -178,6 +180,8 @@ export class SaslGate {
     const mechanism = this.#mechanism!
     if (this.#principal !== null && this.#principal.name !== principal.name)
       throw new SaslError('the user cannot change during re-authentication', principal.name)
+    if (!this.#options.admit(principal))
+      throw new SaslError('the user has reached max.connections.per.user', principal.name)
     const { saslSessionMsMax } = this.#authenticator.mechanisms.get(mechanism)!
     const limitMs = Math.min(saslSessionMsMax || Infinity, expiresAtMs - clock.wallTimeMs())
     const lifetimeMs = limitMs === Infinity ? 0 : Math.min(Math.max(1, Math.floor(limitMs)), LIFETIME_MS_MAX)

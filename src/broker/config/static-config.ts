@@ -23,6 +23,7 @@ import type { QuorumVoter } from './quorum-voters.ts'
 import { tlsSettingsShape } from './tls-settings.ts'
 import { saslSettingsShape } from './sasl-settings.ts'
 import { authorizationSettingsShape } from './authorization-settings.ts'
+import { limitSettingsShape } from './limit-settings.ts'
 
 const MIB = 1_048_576
 const MINUTE_MS = 60_000
@@ -358,6 +359,7 @@ export const staticConfigShape = {
   ...scrubSettingsShape,
   ...saslSettingsShape,
   ...authorizationSettingsShape,
+  ...limitSettingsShape,
   ...groupSettingsShape,
   ...consoleSettingsShape,
 } as const

@@ -13,6 +13,7 @@ import { FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION } from '../../replication/fetch-
 import type { FetchSession, FetchSessions } from '../../replication/fetch-sessions.ts'
 import { isSamePrincipal } from '../../security/principal.ts'
 import type { Principal } from '../../security/principal.ts'
+import { TOPIC_NAME_LENGTH_MAX } from '../../metadata/topic-name.ts'
 
 type Request = RequestOf<'Fetch'>
 type PartitionRequest = Request['topics'][number]['partitions'][number]
@@ -94,33 +95,46 @@ export class ConsumerSession implements FetchSession {
   }
 }
 
-/** Finds, begins or ends the session that a request names. */
+/**
+ * Finds, begins or ends the session that a request names.
+ *
+ * @param mayKeep - Called with the updated session. If it returns false, it has ended the session.
+ */
 export function openFetch(
   sessions: FetchSessions<FetchSession>,
   request: Request,
   { apiVersion, isForwarded, principal }: Pick<RequestContext, 'apiVersion' | 'isForwarded' | 'principal'>,
+  mayKeep: (sessionId: number, session: FetchSession) => boolean,
 ): OpenedFetch | ErrorName {
   const { sessionId, sessionEpoch } = request
   // What was passed on has no connection that a session could go on with: it is served as if there were no room for one.
   if (apiVersion < SESSIONS_SINCE_VERSION || isForwarded) return withoutSession(request)
   const known = sessions.peek(sessionId)
   const isOwn = known instanceof ConsumerSession && known.belongsTo(principal)
+  // A session would retain names that no topic can have.
+  const hasBadName = request.topics.some(({ topic }) => topic.length > TOPIC_NAME_LENGTH_MAX)
   if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
     if (isOwn) sessions.end(sessionId)
-    if (sessionEpoch === FINAL_EPOCH) return withoutSession(request)
+    if (sessionEpoch === FINAL_EPOCH || hasBadName) return withoutSession(request)
     const session = new ConsumerSession(principal)
     session.update(request)
-    return { wanted: session.wanted, sessionId: sessions.begin(session), session, isIncremental: false }
+    const id = sessions.begin(session)
+    const isKept = id !== NO_SESSION && mayKeep(id, session)
+    return { wanted: session.wanted, sessionId: isKept ? id : NO_SESSION, session, isIncremental: false }
   }
   if (!isOwn) return 'FETCH_SESSION_ID_NOT_FOUND'
   const found = sessions.next(sessionId, sessionEpoch)
   if (typeof found === 'string') return found
-  if (!sessions.mayGrow(request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0))) {
+  if (
+    hasBadName ||
+    !sessions.mayGrow(request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0))
+  ) {
     // The consumer sends a full fetch, and is served without a session if there is still no room.
     sessions.end(sessionId)
     return 'FETCH_SESSION_ID_NOT_FOUND'
   }
   known.update(request)
+  if (!mayKeep(sessionId, known)) return 'FETCH_SESSION_ID_NOT_FOUND'
   return { wanted: known.wanted, sessionId, session: known, isIncremental: true }
 }
 

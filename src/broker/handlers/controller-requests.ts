@@ -12,6 +12,7 @@
 import type { ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
 import type { ControllerApi } from '../cluster/controller-gateway.ts'
 import type { Handler } from '../services.ts'
+import type { GrowingApi } from '../limits/metadata-growth.ts'
 
 /** Time for a request that names none, in ms. */
 const TIMEOUT_MS = 30_000
@@ -25,6 +26,18 @@ export function askController<A extends ControllerApi & ClientApiName>(api: A): 
   // What was decoded can be encoded: both forms hold the same fields.
   return ({ controller }, request, { apiVersion }) =>
     controller.call(api, request, timeoutOf(request), apiVersion) as unknown as Promise<ResponseInputOf<A>>
+}
+
+/** As `askController`, for a request that adds partitions or configs to the metadata. */
+export function askControllerToGrow<A extends GrowingApi>(api: A): Handler<A> {
+  const ask = askController(api)
+  return (services, request, context) =>
+    services.limits.growMetadata(
+      api,
+      request,
+      context,
+      () => ask(services, request, context) as Promise<ResponseInputOf<A>>,
+    )
 }
 
 function timeoutOf(request: object): number {

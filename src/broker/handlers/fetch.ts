@@ -32,6 +32,7 @@ import { storageErrorOf } from './storage-error.ts'
 import { HANDLE_LOCALLY } from './api-declaration.ts'
 import type { ApiDeclaration } from './api-declaration.ts'
 import { toLeader, toReplica } from './routes.ts'
+import { UNSENT_RETRY_MS } from '../limits/unsent-responses.ts'
 
 type Request = RequestOf<'Fetch'>
 type Response = ResponseInputOf<'Fetch'>
@@ -41,6 +42,8 @@ type PartitionResponse = Response['responses'][number]['partitions'][number]
 
 const NONE = -1
 const READ_COMMITTED = 1
+/** As a size limit: not even one batch. */
+const NO_RECORDS = -1
 /** Version from which topics are named by id (KIP-516). */
 const TOPIC_IDS_SINCE_VERSION = 13
 /** Version from which a consumer names its rack (KIP-392). */
@@ -96,24 +99,46 @@ async function handleFetch(
   request: Request,
   context: RequestContext,
 ): Promise<Response> {
-  const opened = openFetch(services.fetchSessions, request, context)
+  const { clock, config, limits } = services
+  const user = limits.userOf(context)
+  const opened = openFetch(
+    services.fetchSessions,
+    request,
+    context,
+    (id, session) => user === null || limits.fetchSessions.keep(user, id, session),
+  )
   if (typeof opened === 'string') return refusal(opened)
-  const deadlineMs = deadlineOf(request, services.clock.monotonicMs())
-  const { config } = services
+  const deadlineMs = deadlineOf(request, clock.monotonicMs())
   const bytesMax = Math.min(Math.max(0, request.maxBytes), config.fetchBytesMax, context.answerBytesMax)
   const minBytes = Math.min(request.minBytes, bytesMax)
   if (services.responseBudget.isExhausted) await responseBudgetAvailable(services, deadlineMs)
+  const mayWait = (): boolean => clock.monotonicMs() < deadlineMs && !context.connection.isEnding
+  const conclude = (targets: readonly Target[], results: ReadResults): Response | null => {
+    if (results.bytes < minBytes && !results.hasError && mayWait()) return null
+    services.counters.fetchedBytes += results.bytes
+    return answer(services, opened, targets, results.slices, request.isolationLevel, context)
+  }
+  // A function of its own, so that a waiting request keeps none of the records that were too few.
+  const attempt = (
+    targets: readonly Target[],
+    readBytesMax: number,
+  ): Response | null | Promise<Response | null> => {
+    const reading = readAll(services, targets, readBytesMax, request.isolationLevel, context.apiVersion)
+    if (!(reading instanceof Promise)) return conclude(targets, reading)
+    const counted = user === null ? reading : limits.unsent.whileReading(user, readBytesMax, reading)
+    return counted.then((results) => conclude(targets, results))
+  }
   for (;;) {
+    const hasUnread = user !== null && limits.unsent.isFull(user)
+    if (hasUnread && mayWait()) {
+      await new Promise<void>((resolve) => clock.after(UNSENT_RETRY_MS, resolve))
+      continue
+    }
     // Targets are resolved anew each round: a partition may have been deleted or have moved while we waited.
     const targets = resolve(services, opened.wanted, request.rackId, context)
-    const reading = readAll(services, targets, bytesMax, request.isolationLevel, context.apiVersion)
-    const results = reading instanceof Promise ? await reading : reading
-    const isFinal =
-      results.bytes >= minBytes || results.hasError || services.clock.monotonicMs() >= deadlineMs
-    if (isFinal || context.connection.isEnding) {
-      services.counters.fetchedBytes += results.bytes
-      return answer(services, opened, targets, results.slices, request.isolationLevel, context)
-    }
+    const attempted = attempt(targets, hasUnread ? NO_RECORDS : bytesMax)
+    const response = attempted instanceof Promise ? await attempted : attempted
+    if (response !== null) return response
     await progress(services, targets, deadlineMs, context)
   }
 }

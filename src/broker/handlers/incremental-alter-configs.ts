@@ -4,10 +4,10 @@ import { errorCode } from '../../protocol/errors.ts'
 import { alterLoggers, BROKER_LOGGER_RESOURCE, findLogLevels } from '../config/broker-loggers.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import type { ApiDeclaration } from './api-declaration.ts'
-import { askController } from './controller-requests.ts'
+import { askControllerToGrow } from './controller-requests.ts'
 import { toConfiguredBroker } from './routes.ts'
 
-const alterOnController = askController('IncrementalAlterConfigs')
+const alterOnController = askControllerToGrow('IncrementalAlterConfigs')
 
 export const incrementalAlterConfigsApi: ApiDeclaration<'IncrementalAlterConfigs'> = {
   handle: handleIncrementalAlterConfigs,

@@ -10,7 +10,7 @@ import { anyBroker } from './api-declaration.ts'
 import type { ApiDeclaration } from './api-declaration.ts'
 import { handleApiVersions } from './api-versions.ts'
 import { authenticationApis } from './authentication-apis.ts'
-import { askController } from './controller-requests.ts'
+import { askController, askControllerToGrow } from './controller-requests.ts'
 import { deleteRecordsApi } from './delete-records.ts'
 import { handleDescribeClientQuotas } from './describe-client-quotas.ts'
 import { handleDescribeCluster } from './describe-cluster.ts'
@@ -41,7 +41,7 @@ const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
   FindCoordinator: anyBroker(handleFindCoordinator),
   ApiVersions: anyBroker(handleApiVersions),
   ...authenticationApis,
-  CreateTopics: anyBroker(askController('CreateTopics')),
+  CreateTopics: anyBroker(askControllerToGrow('CreateTopics')),
   DeleteTopics: anyBroker(askController('DeleteTopics')),
   DeleteRecords: deleteRecordsApi,
   ...transactionApis,
@@ -65,9 +65,9 @@ const declarations: { readonly [K in ClientApiName]: ApiDeclaration<K> } = {
       fanOut: null,
     },
   },
-  AlterConfigs: anyBroker(askController('AlterConfigs')),
+  AlterConfigs: anyBroker(askControllerToGrow('AlterConfigs')),
   DescribeLogDirs: describeLogDirsApi,
-  CreatePartitions: anyBroker(askController('CreatePartitions')),
+  CreatePartitions: anyBroker(askControllerToGrow('CreatePartitions')),
   IncrementalAlterConfigs: incrementalAlterConfigsApi,
   DescribeAcls: anyBroker(handleDescribeAcls),
   CreateAcls: anyBroker(changeAcls('CreateAcls')),

@@ -110,7 +110,9 @@ async function createMissing(
     timeoutMs: CREATION_TIMEOUT_MS,
     validateOnly: false,
   }
-  const response = await services.controller.call('CreateTopics', creation, CREATION_TIMEOUT_MS)
+  const response = await services.limits.growMetadata('CreateTopics', creation, context, () =>
+    services.controller.call('CreateTopics', creation, CREATION_TIMEOUT_MS),
+  )
   if (isAudited(services, context))
     await auditChanges(services.logger, 'CreateTopics', creation, context, response)
   return new Map(response.topics.map((topic) => [topic.name, topic.errorCode]))

@@ -277,7 +277,13 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
   const denied = call.transaction?.admit(partition, job.header) ?? null
   if (denied !== null)
     return { endOffset: NONE, response: failed(partition.index, denied.error, denied.message) }
-  const { clock, counters } = call.services
+  const { clock, counters, limits } = call.services
+  const isInMemory = partition.log.config.durability === 'memory'
+  const limit = isInMemory ? limits.findMemoryTopicLimit(call.context, partition) : null
+  if (limit !== null) {
+    const message = `Cannot append to the memory topic: ${limit}. Delete records, or set retention.bytes`
+    return { endOffset: NONE, response: failed(partition.index, 'POLICY_VIOLATION', message) }
+  }
   const { usesAppendTime } = job.rules
   const { batch, header } = finishBatch(
     job.batch,
@@ -288,6 +294,7 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
   const result = partition.appendAsLeader(batch, header)
   if (result.kind === 'rejected') return { endOffset: NONE, response: rejected(call, partition, result) }
   counters.producedBytes += job.batch.length
+  if (isInMemory) limits.chargeMemoryTopic(call.context, partition)
   return {
     endOffset: result.lastOffset + 1,
     response: {

@@ -1,10 +1,11 @@
 /**
- * The only caller of handlers, for direct and forwarded requests: quotas, then authorization, then the handler and the audit
+ * The only caller of handlers, for direct and forwarded requests: quotas, then authorization, then limits on state, the handler and the audit
  * log. Each step calls the next synchronously, so pipelined requests keep their order.
  */
 import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
 import { auditChanges, isAudited } from '../authorization/change-audit.ts'
 import type { Served } from '../authorization/rule.ts'
+import { admitState } from '../limits/admit-request.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { declarationOf } from './index.ts'
 
@@ -26,8 +27,10 @@ function authorizeAndHandle(
 ): Served<ClientApiName> {
   const { handle, authorize } = declarationOf(api)
   const access = services.authorizer.accessOf(context, api)
-  if (access === null && !isAudited(services, context)) return handle(services, request, context)
+  const admit = (allowed: RequestOf<ClientApiName>): Served<ClientApiName> =>
+    admitState(services, api, allowed, context, handle)
+  if (access === null && !isAudited(services, context)) return admit(request)
   const next = (allowed: RequestOf<ClientApiName>): Served<ClientApiName> =>
-    auditChanges(services.logger, api, allowed, context, handle(services, allowed, context))
+    auditChanges(services.logger, api, allowed, context, admit(allowed))
   return access === null ? next(request) : authorize({ access, services, context }, request, next)
 }

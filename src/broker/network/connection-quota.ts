@@ -7,6 +7,8 @@
  */
 import type { Clock, SocketLimits } from '../../env/index.ts'
 import type { ConnectionLimits } from '../../metadata/config-limits.ts'
+import { DERIVED } from '../config/limit-settings.ts'
+import { slotsPerUser } from '../limits/restricted-user.ts'
 
 /** For peers in their handshake: once authenticated, they no longer count. */
 const PEER_RESERVE = 64
@@ -17,6 +19,7 @@ export class ConnectionQuota {
   readonly #limits: () => ConnectionLimits
   readonly #reserve: number
   readonly #countByAddress = new Map<string, number>()
+  readonly #countByUser = new Map<string, number>()
   #count = 0
   #admittedThisSecond = 0
   #secondEndMs = -Infinity
@@ -55,12 +58,26 @@ export class ConnectionQuota {
     return null
   }
 
-  release(address: string): void {
-    this.#count--
-    const left = (this.#countByAddress.get(address) ?? 1) - 1
-    if (left === 0) this.#countByAddress.delete(address)
-    else this.#countByAddress.set(address, left)
+  /** Also counts an admitted connection for its user, if that is below `countMax`, the value of `max.connections.per.user`. */
+  admitUser(user: string, countMax: number): boolean {
+    const count = this.#countByUser.get(user) ?? 0
+    if (count >= (countMax === DERIVED ? slotsPerUser(this.#limits().connectionsMax) : countMax)) return false
+    this.#countByUser.set(user, count + 1)
+    return true
   }
+
+  /** @param user - If `admitUser` has counted the connection. */
+  release(address: string, user: string | null = null): void {
+    this.#count--
+    decrement(this.#countByAddress, address)
+    if (user !== null) decrement(this.#countByUser, user)
+  }
+}
+
+function decrement(counts: Map<string, number>, key: string): void {
+  const left = (counts.get(key) ?? 1) - 1
+  if (left === 0) counts.delete(key)
+  else counts.set(key, left)
 }
 
 function addressLimit(limits: ConnectionLimits, address: string): number {

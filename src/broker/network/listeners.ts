@@ -30,6 +30,7 @@ import { authenticateHttp } from '../authentication/http-authentication.ts'
 import { SaslGate } from '../authentication/sasl-gate.ts'
 import { isConsoleOrigin } from '../http/console-origin.ts'
 import { respondWithConsole } from '../http/console-page.ts'
+import { restrictedUser } from '../limits/restricted-user.ts'
 import { overlapOf } from './pipelining.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { lacksClusterSecret } from '../config/security-checks.ts'
@@ -323,6 +324,15 @@ export class Listeners {
       })
     const dispatch = (exchange: Exchange, principal: Principal): void =>
       this.#sink?.(exchange, spec.name, clientHost, principal)
+    let countedUser: string | null = null
+    const admit = (principal: Principal): boolean => {
+      const user = restrictedUser(config, principal)
+      if (user === null || countedUser !== null) return true
+      if (!quota.admitUser(user, config.userConnectionsMax)) return false
+      countedUser = user
+      channel.leaveResponseBudget()
+      return true
+    }
     const channel: ServerChannel = new ServerChannel(connection, {
       inFlightMax: config.inFlightMax,
       sendHighWaterBytes: config.sendHighWaterBytes,
@@ -335,7 +345,7 @@ export class Listeners {
       onClose: (reason) => {
         gate?.closed()
         this.#channels.delete(channel)
-        quota.release(address)
+        quota.release(address, countedUser)
         this.#logger.debug('Connection closed', {
           event: 'network.connection_closed',
           remote: connection.remote,
@@ -350,9 +360,23 @@ export class Listeners {
       new SaslGate(authenticator, channel, {
         host: address,
         messageBytesMax: config.messageBytesMax,
+        admit,
         dispatch,
       })
     this.#channels.add(channel)
+    if (gate !== undefined) return
+    // Anonymous clients are not one user.
+    if (tlsUser === null && restrictedUser(config, ANONYMOUS) !== null) channel.leaveResponseBudget()
+    if (tlsUser !== null && !admit(tlsPrincipal)) {
+      const reason = 'max.connections.per.user reached'
+      audit(this.#logger, 'login_failed', {
+        principal: principalText(tlsPrincipal),
+        host: address,
+        mechanism: 'SSL',
+        reason,
+      })
+      channel.close(reason)
+    }
   }
 }
 

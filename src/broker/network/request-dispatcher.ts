@@ -5,16 +5,23 @@
  *   of ApiVersions itself, so that the client can step down (KIP-511).
  * - Any other unknown API or version, and a frame that does not decode, closes the connection, as in Kafka: nothing
  *   can be said in a form the client is sure to understand.
+ * - So does a request whose response would exceed the bound of its API.
  * - An unexpected throw of a handler is a defect: it is logged once with the request and closes the connection, so
  *   that the client tries again elsewhere or later. A broken invariant stops the broker.
  */
 import { AssertionError } from '../../base/assert.ts'
 import type { DurationHistogram } from '../../base/duration-histogram.ts'
 import { DecodeError } from '../../bytes/decode-error.ts'
+import { SizeLimitError } from '../../bytes/size-limit-error.ts'
 import { apis } from '../../protocol/apis.ts'
 import type { ApiName, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { decodePeerRequest, decodeRequest, encodeResponse } from '../../protocol/frame.ts'
+import {
+  decodePeerRequest,
+  decodeRequest,
+  encodeBoundedResponse,
+  encodeResponse,
+} from '../../protocol/frame.ts'
 import type { RequestFrame, RequestHeader } from '../../protocol/frame.ts'
 import type { RequestPurpose } from '../../rpc/peers.ts'
 import type { Exchange } from '../../rpc/server-channel.ts'
@@ -22,6 +29,8 @@ import { PassedAnswer } from '../forwarding/forwarding-client.ts'
 import type { Answer } from '../forwarding/forwarding-client.ts'
 import { serveRequest } from '../handlers/serve-request.ts'
 import type { BrokerCounters } from '../http/metrics.ts'
+import { admitRequest } from '../limits/admit-request.ts'
+import { responseSizeMax, responseTooLarge } from '../limits/api-limits.ts'
 import { answerPeer } from './peer-requests.ts'
 import type { RequestForwarding } from '../forwarding/request-forwarding.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
@@ -40,6 +49,17 @@ export interface DispatcherOptions {
 }
 
 type Body = ResponseInputOf<ApiName> | null
+
+/** A decoded request. */
+interface Call {
+  readonly exchange: Exchange
+  readonly name: ApiName
+  readonly header: RequestHeader
+  /** Of the response. */
+  readonly sizeMax: number
+  /** The restricted user who is charged for the response, if any. */
+  readonly user: string | null
+}
 
 export class RequestDispatcher {
   readonly #services: BrokerServices
@@ -91,8 +111,12 @@ export class RequestDispatcher {
       serveRequest(this.#services, name, part, context)
     const forwarding = this.#forwarding
     const durations = this.#counters.requestDurations.histogramOf('client', name)
-    this.#run(exchange, name, header, durations, startMs, () =>
-      forwarding === null ? here() : forwarding.handle(request, exchange, context, here),
+    const serve = forwarding === null ? here : () => forwarding.handle(request, exchange, context, here)
+    const { config, limits } = this.#services
+    const sizeMax = responseSizeMax(name, exchange.frame.length, config)
+    const call = { exchange, name, header, sizeMax, user: limits.userOf(context) }
+    this.#run(call, durations, startMs, () =>
+      admitRequest<Answer>(this.#services, name, body, context, serve),
     )
   }
 
@@ -109,7 +133,7 @@ export class RequestDispatcher {
     const { name, body } = request
     const from = { nodeId: fromNodeId, purpose, apiVersion: header.apiVersion, connection: exchange.channel }
     const durations = this.#counters.requestDurations.histogramOf('peer', name)
-    this.#run(exchange, name, header, durations, startMs, () => {
+    this.#run({ exchange, name, header, sizeMax: Infinity, user: null }, durations, startMs, () => {
       const answer = answerPeer(this.#services, this.#forwarded, name, body, from)
       if (answer === null)
         this.#violation(
@@ -121,9 +145,7 @@ export class RequestDispatcher {
   }
 
   #run(
-    exchange: Exchange,
-    name: ApiName,
-    header: RequestHeader,
+    call: Call,
     durations: DurationHistogram,
     startMs: number,
     handle: () => Answer | Promise<Answer>,
@@ -132,19 +154,19 @@ export class RequestDispatcher {
     try {
       const result = handle()
       if (!(result instanceof Promise)) {
-        this.#answer(exchange, name, header, result)
+        this.#answer(call, result)
         durations.record(clock.monotonicMs() - startMs)
         return
       }
       result.then(
         (body) => {
-          this.#answer(exchange, name, header, body)
+          this.#answer(call, body)
           durations.record(clock.monotonicMs() - startMs)
         },
-        (error: unknown) => this.#failed(exchange, name, header, error),
+        (error: unknown) => this.#failed(call, error),
       )
     } catch (error) {
-      this.#failed(exchange, name, header, error)
+      this.#failed(call, error)
     }
   }
 
@@ -175,19 +197,18 @@ export class RequestDispatcher {
     exchange.respond(encodeResponse('ApiVersions', header.apiVersion, header.correlationId, body))
   }
 
-  #answer(exchange: Exchange, name: ApiName, header: RequestHeader, body: Answer): void {
-    if (body === null) {
-      exchange.respond(null)
-      return
-    }
-    if (body instanceof PassedAnswer) {
-      exchange.respond(body.frame === null ? null : [body.frame])
-      return
-    }
+  #answer(call: Call, body: Answer): void {
+    const { exchange, name, header, sizeMax, user } = call
     try {
-      exchange.respond(encodeResponse(name, header.apiVersion, header.correlationId, body))
+      const frame =
+        body instanceof PassedAnswer
+          ? body.frame && [body.frame]
+          : body && encodeBoundedResponse(name, header.apiVersion, header.correlationId, body, sizeMax)
+      if (user !== null && frame !== null) this.#services.limits.unsent.sent(user, exchange.channel, frame)
+      exchange.respond(frame)
     } catch (error) {
-      this.#failed(exchange, name, header, error)
+      if (error instanceof SizeLimitError) this.#violation(exchange, responseTooLarge(name, sizeMax))
+      else this.#failed(call, error)
     }
   }
 
@@ -201,7 +222,7 @@ export class RequestDispatcher {
     exchange.channel.close(reason)
   }
 
-  #failed(exchange: Exchange, name: ApiName, header: RequestHeader, error: unknown): void {
+  #failed({ exchange, name, header }: Call, error: unknown): void {
     this.#counters.failureCount++
     const cause = error instanceof Error ? error : new Error(String(error))
     this.#services.logger.error('Cannot handle a request: unexpected error', {

@@ -23,6 +23,8 @@ type Response = ResponseInputOf<ClientApiName> | null
 const MS_PER_PERCENT = 10
 /** A flat charge for the work outside the handler: reading, decoding, encoding and sending. */
 const REQUEST_OVERHEAD_MS = 0.05
+/** A client ID can have 32,767 bytes. A user's IDs that would exceed this length share one account. */
+const ACCOUNT_LENGTH_MAX = 512
 /** As `answerBytesMax`: not even one batch. */
 const NO_RECORDS = -1
 
@@ -118,9 +120,10 @@ export class ClientQuotas {
     const rateOf = (key: QuotaKey, scale = 1): Rate | null => {
       const quota = findQuota(quotas, key, user, clientId ?? '')
       if (quota === null) return null
+      const overflowAccount = `${key} ${quota.limit} ${user}`
       return {
-        account: quota.account,
-        overflowAccount: `${key} ${quota.limit} ${user}`,
+        account: quota.account.length > ACCOUNT_LENGTH_MAX ? overflowAccount : quota.account,
+        overflowAccount,
         perSecond: quota.limit * scale,
       }
     }

@@ -100,6 +100,11 @@ export class ShareCoordination {
     return loading
   }
 
+  /** The group's share partitions that are loaded or loading. */
+  loadedCount(groupId: string): number {
+    return this.#loaded.get(groupId)?.size ?? 0
+  }
+
   close(): void {
     this.#isClosed = true
     this.sessions.close()

@@ -18,6 +18,9 @@ export const SESSION_PARTITIONS_MAX = 20_000
 /** How long a forwarded session outlives the locks of its last request, in ms. */
 const FORWARDED_IDLE_MS = 30_000
 
+const SESSION_BYTES = 1024
+const PARTITION_BYTES = 320
+
 export type SessionConnection = Pick<ServerChannel, 'watchEnd' | 'unwatchEnd'>
 
 export interface SessionPartition {
@@ -74,9 +77,15 @@ export class ShareSessions {
     return this.#sessions.size
   }
 
+  /** The estimated memory of a session, by `shareSessionKey`; 0 if there is none. */
+  sizeOf(key: string): number {
+    const entry = this.#sessions.get(key)
+    return entry === undefined ? 0 : SESSION_BYTES + 4 * key.length + entry.partitions.size * PARTITION_BYTES
+  }
+
   /** Replaces the member's session, if it has one; its locks remain. */
   open(groupId: string, memberId: string, connection: SessionConnection | null): ShareSession | ShareFailure {
-    const key = keyOf({ groupId, memberId })
+    const key = shareSessionKey({ groupId, memberId })
     this.#remove(key)
     if (this.#sessions.size >= this.#ports.sessionsMax) {
       const message = `Cannot open a share session: the broker has group.share.max.share.sessions (${this.#ports.sessionsMax})`
@@ -102,7 +111,7 @@ export class ShareSessions {
 
   /** Checks and advances the epoch of a request in an existing session. */
   resume(groupId: string, memberId: string, epoch: number): ShareSession | ShareFailure {
-    const entry = this.#sessions.get(keyOf({ groupId, memberId }))
+    const entry = this.#sessions.get(shareSessionKey({ groupId, memberId }))
     if (entry === undefined && epoch !== OPEN_EPOCH) {
       const message = 'Cannot find the share session. Open one with a ShareFetch of epoch 0'
       return { error: 'SHARE_SESSION_NOT_FOUND', message }
@@ -118,14 +127,14 @@ export class ShareSessions {
 
   /** @param waitMs - How long the present request may take. */
   keepAlive(session: ShareSession, waitMs: number): void {
-    const key = keyOf(session)
+    const key = shareSessionKey(session)
     if (!session.isOpen || this.#sessions.get(key)?.connection !== null) return
     this.#idle.set(key, waitMs + this.#ports.lockDurationMs(session.groupId) + FORWARDED_IDLE_MS)
   }
 
   end(session: ShareSession): void {
     if (!session.isOpen) return
-    this.#remove(keyOf(session))
+    this.#remove(shareSessionKey(session))
     this.#ports.releaseLocks(session.groupId, session.memberId)
   }
 
@@ -149,6 +158,6 @@ export class ShareSessions {
   }
 }
 
-function keyOf({ groupId, memberId }: Pick<ShareSession, 'groupId' | 'memberId'>): string {
+export function shareSessionKey({ groupId, memberId }: Pick<ShareSession, 'groupId' | 'memberId'>): string {
   return `${memberId.length} ${memberId}${groupId}`
 }

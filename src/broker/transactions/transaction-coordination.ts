@@ -114,7 +114,7 @@ export class TransactionCoordination {
 
   /** @throws {CoordinatorFailure} (as a rejection) if the id is invalid or is not coordinated here. */
   async withShard<T>(transactionalId: string, use: (shard: TransactionShard) => Promise<T>): Promise<T> {
-    const shard = this.#findShard(transactionalId)
+    const shard = this.findShard(transactionalId)
     if (typeof shard === 'string')
       throw new CoordinatorFailure(shard, `Cannot coordinate the transaction: ${shard}`)
     return use(shard)
@@ -157,7 +157,7 @@ export class TransactionCoordination {
     this.#coordinators.close()
   }
 
-  #findShard(transactionalId: string): TransactionShard | ErrorName {
+  findShard(transactionalId: string): TransactionShard | ErrorName {
     if (!isValidId(transactionalId)) return 'INVALID_REQUEST'
     return this.isEnabled ? this.#coordinators.findShard(transactionalId) : 'UNSUPPORTED_VERSION'
   }

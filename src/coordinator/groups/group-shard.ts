@@ -35,10 +35,11 @@ import type { ConsumerGroup } from './consumer/consumer-group.ts'
 import type { CommittedPartition, CommittingMember, Group } from './group.ts'
 import { GroupRegistry } from './group-registry.ts'
 import { Housekeeping, writeInPieces } from './housekeeping.ts'
-import { existingPartitions, OffsetStore, rejectCommit } from './offset-store.ts'
+import { existingPartitions, OFFSETS_BYTES_MAX, OffsetStore, rejectCommit } from './offset-store.ts'
 import type { CommittedPlace, FetchedTopic, FetchTopic } from './offset-store.ts'
 import { RetentionClock } from './retention-clock.ts'
 import type { VisibleTopics } from './consumer/pattern-visibility.ts'
+import { GROUP_BYTES, GroupSizes } from './group-sizes.ts'
 
 /** Who sent a request. */
 export interface GroupClient {
@@ -94,7 +95,8 @@ export class GroupShard {
   readonly shareStates: ShareStates
   readonly #context: GroupContext
   readonly #groups: GroupRegistry
-  readonly #offsets = new OffsetStore()
+  readonly #sizes = new GroupSizes()
+  readonly #offsets = new OffsetStore(OFFSETS_BYTES_MAX, (groupId, bytes) => this.#sizes.add(groupId, bytes))
   readonly #time: RetentionClock
   readonly #housekeeping: Housekeeping
 
@@ -112,6 +114,26 @@ export class GroupShard {
     if (record.kind === 'OffsetCommit') this.#offsets.replay(record)
     else if (isShareRecord(record)) this.shareGroups.replay(record)
     else this.#groups.replay(record)
+    if (record.kind !== 'OffsetCommit') this.#sizes.replay(record)
+  }
+
+  /** The estimated memory of a group with its offsets; 0 if there is no such group. */
+  sizeOf(groupId: string): number {
+    const storedBytes = this.#sizes.sizeOf(groupId)
+    // The members of a classic group are in memory before they are in its record.
+    const classic = this.#groups.findClassic(groupId)
+    if (storedBytes === 0 && classic === null) return 0
+    return GROUP_BYTES + 2 * groupId.length + storedBytes + (classic?.memoryBytes ?? 0)
+  }
+
+  /** The groups that have records. */
+  ids(): IterableIterator<string> {
+    return this.#sizes.groupIds()
+  }
+
+  /** Whether the offsets take over three quarters of what a shard may hold. */
+  get isCrowded(): boolean {
+    return this.#offsets.bytes > OFFSETS_BYTES_MAX * 0.75
   }
 
   loaded(): void {

@@ -64,11 +64,18 @@ export interface CommitOptions {
 export class OffsetStore {
   /** By group, topic name and partition. Invariant: no map in it is empty. */
   readonly #groups = new Map<string, Map<string, Map<number, CommittedOffset>>>()
-  readonly #pending = new PendingOffsets()
+  readonly #pending: PendingOffsets
+  readonly #onResize: (groupId: string, bytes: number) => void
   #bytes = 0
   readonly #bytesMax: number
 
-  constructor(bytesMax: number = OFFSETS_BYTES_MAX) {
+  /** @param onResize - Gets each change of `bytes`, with the group that it belongs to. */
+  constructor(
+    bytesMax: number = OFFSETS_BYTES_MAX,
+    onResize: (groupId: string, bytes: number) => void = () => undefined,
+  ) {
+    this.#pending = new PendingOffsets(onResize)
+    this.#onResize = onResize
     this.#bytesMax = bytesMax
   }
 
@@ -120,7 +127,13 @@ export class OffsetStore {
     }
   }
 
-  #apply({ key, value }: OffsetRecord): void {
+  #apply(record: OffsetRecord): void {
+    const formerBytes = this.#bytes
+    this.#store(record)
+    if (this.#bytes !== formerBytes) this.#onResize(record.key.group, this.#bytes - formerBytes)
+  }
+
+  #store({ key, value }: OffsetRecord): void {
     const topics = this.#groups.get(key.group)
     const partitions = topics?.get(key.topic)
     const former = partitions?.get(key.partition)
@@ -165,11 +178,17 @@ export class OffsetStore {
     byId: boolean,
   ): FetchedTopic[] {
     if (topics === null) return this.#fetchAll(groupId, image)
+    // An offset can have 4 KiB of metadata, so a repeated partition that has one is reported once.
+    const reported = new Set<CommittedOffset>()
     return topics.map(({ name, topicId, partitionIndexes }) => {
       const topic = findTopic(image, { name, topicId }, byId)
       const committed = topic && this.#groups.get(groupId)?.get(topic.name)
       const error = topic === undefined && byId ? 'UNKNOWN_TOPIC_ID' : 'NONE'
-      const partitions = partitionIndexes.map((index) => {
+      const isFirst = (index: number): boolean => {
+        const offset = committed?.get(index)
+        return offset === undefined || (!reported.has(offset) && reported.add(offset).size > 0)
+      }
+      const partitions = partitionIndexes.filter(isFirst).map((index) => {
         const offset = committed?.get(index)
         return fetched(index, offset !== undefined && isOf(topic, offset) ? offset : null, error)
       })

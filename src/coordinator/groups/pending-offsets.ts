@@ -23,7 +23,12 @@ export class PendingOffsets {
   /** By group and partition, in log order. No collection here is empty. */
   readonly #byGroup = new Map<string, Map<string, Pending[]>>()
   readonly #byProducer = new Map<number, Set<Pending>>()
+  readonly #onResize: (groupId: string, bytes: number) => void
   #bytes = 0
+
+  constructor(onResize: (groupId: string, bytes: number) => void) {
+    this.#onResize = onResize
+  }
 
   get bytes(): number {
     return this.#bytes
@@ -51,6 +56,7 @@ export class PendingOffsets {
     this.#byGroup.set(key.group, partitions)
     this.#byProducer.set(producerId, (this.#byProducer.get(producerId) ?? new Set<Pending>()).add(pending))
     this.#bytes += bytesOf(record)
+    this.#onResize(key.group, bytesOf(record))
   }
 
   /** Takes note of a record that is outside any transaction. */
@@ -90,6 +96,7 @@ export class PendingOffsets {
     ofProducer.delete(pending)
     if (ofProducer.size === 0) this.#byProducer.delete(pending.producerId)
     this.#bytes -= bytesOf(pending.record)
+    this.#onResize(key.group, -bytesOf(pending.record))
   }
 }
 

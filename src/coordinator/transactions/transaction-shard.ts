@@ -120,6 +120,21 @@ export class TransactionShard {
     return this.#table.count(state)
   }
 
+  /** The estimated memory of an ID with its open transaction; 0 if it is unknown. */
+  sizeOf(id: string): number {
+    const transaction = this.#table.find(id)
+    // In memory, a partition takes twice its stored size.
+    return transaction === undefined ? 0 : 2 * storedBytesMax(id, transaction)
+  }
+
+  ids(): IterableIterator<string> {
+    return this.#table.ids()
+  }
+
+  get isCrowded(): boolean {
+    return this.#table.isCrowded
+  }
+
   async initProducerId(id: string, claimed: ProducerIdentity, timeoutMs: number): Promise<ProducerIdentity> {
     const next = await this.#decide(id, (current, inputs) =>
       current === undefined && this.#table.isFull

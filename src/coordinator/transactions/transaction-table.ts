@@ -17,6 +17,15 @@ export class TransactionTable {
     return this.#bytes >= TABLE_BYTES_MAX
   }
 
+  /** Whether the IDs take over three quarters of what a shard may hold. */
+  get isCrowded(): boolean {
+    return this.#bytes > TABLE_BYTES_MAX * 0.75
+  }
+
+  ids(): IterableIterator<string> {
+    return this.#byId.keys()
+  }
+
   find(transactionalId: string): Transaction | undefined {
     return this.#byId.get(transactionalId)
   }

@@ -3,6 +3,7 @@
  *
  * `monitorEventLoopDelay` reports only percentiles, which cannot be aggregated over time or over brokers.
  */
+import { getHeapStatistics } from 'node:v8'
 import { DurationHistogram } from '../../base/duration-histogram.ts'
 import type { Cancel } from '../clock.ts'
 import type { ProcessMonitor, ProcessUsage } from '../process-monitor.ts'
@@ -11,6 +12,7 @@ import type { ProcessMonitor, ProcessUsage } from '../process-monitor.ts'
 const SAMPLE_INTERVAL_MS = 50
 
 export class NodeProcessMonitor implements ProcessMonitor {
+  readonly heapLimitBytes = getHeapStatistics().heap_size_limit
   readonly syncDurations: DurationHistogram
   readonly eventLoopDelays = new DurationHistogram()
 

@@ -81,7 +81,7 @@ export class ClassicGroup implements Group {
     return this.#life.state === 'Empty' ? this.#life.stateSinceMs : null
   }
 
-  /** About what it holds of its members, in bytes, without the overhead of objects. */
+  /** The estimated memory of its members. */
   get memoryBytes(): number {
     return this.#life.memoryBytes
   }

@@ -68,6 +68,9 @@ const GENERATION_MAX = 2 ** 31 - 1
  */
 export const PENDING_MEMBERS_MAX = 10_000
 
+/** The objects of a member, with its session. */
+const MEMBER_BYTES = 1024
+
 export class GroupLifecycle {
   readonly groupId: string
   readonly #members = new MemberTable()
@@ -336,9 +339,10 @@ export class GroupLifecycle {
     if (member.id === this.#members.leaderId && !this.#isAssigning) this.#assign(said)
   }
 
-  /** About what the group takes, in bytes, without the overhead of objects. */
+  /** The estimated memory of the members, and of the IDs that were given out. */
   get memoryBytes(): number {
-    return this.#members.claimBytes + this.#assignedBytes
+    const { claimBytes, recordBytes, size } = this.#members
+    return claimBytes + 2 * recordBytes + this.#assignedBytes + (size + this.pendingIds.size) * MEMBER_BYTES
   }
 
   // Joining

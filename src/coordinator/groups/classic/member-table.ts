@@ -29,6 +29,9 @@ export interface ReadonlyMemberTable extends Iterable<ReadonlyMember> {
   selectProtocol(): string
 }
 
+/** A member's protocol without its name and metadata. */
+const PROTOCOL_BYTES = 256
+
 export class MemberTable implements ReadonlyMemberTable {
   readonly #members = new Map<string, ClassicMember>()
   readonly #idByInstance = new Map<string, string>()
@@ -47,7 +50,7 @@ export class MemberTable implements ReadonlyMemberTable {
     return this.#awaitingJoinCount
   }
 
-  /** Bytes of metadata of all members. */
+  /** The estimated memory of the protocols of all members. */
   get claimBytes(): number {
     return this.#claimBytes
   }
@@ -200,7 +203,7 @@ export class MemberTable implements ReadonlyMemberTable {
 
   #count(claim: MemberClaim, by: 1 | -1): void {
     for (const [name, metadata] of claim.protocols) {
-      this.#claimBytes += by * metadata.length
+      this.#claimBytes += by * (PROTOCOL_BYTES + 2 * name.length + metadata.length)
       const count = (this.#supporters.get(name) ?? 0) + by
       if (count === 0) this.#supporters.delete(name)
       else this.#supporters.set(name, count)

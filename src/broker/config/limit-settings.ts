@@ -1,0 +1,64 @@
+/** Settings that bound what clients can make a broker hold (docs/limits.md). */
+import { intConfig, longConfig } from '../../metadata/config-table.ts'
+import type { ConfigDefinition } from '../../metadata/config-table.ts'
+
+/** As a value: the broker derives the limit. */
+export const DERIVED = -1
+
+function memoryConfig(name: string, subject: string): ConfigDefinition<number> {
+  const documentation = `${subject} -1: a quarter of the heap limit.`
+  return longConfig({ name, min: DERIVED, fallback: String(DERIVED), update: 'read-only', documentation })
+}
+
+export const limitSettingsShape = {
+  stateBytesMax: memoryConfig(
+    'memory.state.max.bytes',
+    'Memory for groups, committed offsets, transactional IDs and share sessions.',
+  ),
+  inFlightBytesMax: memoryConfig(
+    'memory.in.flight.max.bytes',
+    'Memory for the requests in progress of restricted users, and as much again for their unsent responses.',
+  ),
+  memoryTopicBytesMax: memoryConfig(
+    'memory.topics.max.bytes',
+    'Size of the topics with durability=memory above which restricted users cannot write to them.',
+  ),
+  userMemoryPercent: intConfig({
+    name: 'memory.per.user.percent',
+    min: 1,
+    max: 100,
+    fallback: '50',
+    update: 'read-only',
+    documentation: 'How much a restricted user can take of what other users leave of each memory budget.',
+  }),
+  userConnectionsMax: intConfig({
+    name: 'max.connections.per.user',
+    min: DERIVED,
+    fallback: String(DERIVED),
+    update: 'read-only',
+    documentation: 'Maximum connections of a restricted user per listener. -1: 90 % of max.connections.',
+  }),
+  userGroupsMax: intConfig({
+    name: 'max.groups.per.user',
+    min: 0,
+    fallback: '10000',
+    update: 'read-only',
+    documentation: 'Maximum groups of a restricted user that one broker coordinates.',
+  }),
+  userPartitionsMax: intConfig({
+    name: 'max.partitions.per.user',
+    min: DERIVED,
+    fallback: String(DERIVED),
+    update: 'read-only',
+    documentation:
+      'Maximum partitions of all topics that a restricted user may create or alter. -1: its share of memory.state.max.bytes, at 16 KiB each.',
+  }),
+  responseSizeMax: intConfig({
+    name: 'socket.response.max.bytes',
+    min: 1_048_576,
+    fallback: '67108864',
+    update: 'read-only',
+    documentation:
+      'Maximum response size, apart from fetched records. A larger response closes the connection.',
+  }),
+} as const

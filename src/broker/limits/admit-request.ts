@@ -1,0 +1,128 @@
+/** The two steps that apply `ClientLimits` to a request: before anything else uses it, and after its authorization. */
+import { apis } from '../../protocol/apis.ts'
+import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
+import { countItems } from '../../protocol/schema/request-cost.ts'
+import type { Served } from '../authorization/rule.ts'
+import { declarationOf } from '../handlers/index.ts'
+import type { BrokerServices, Handler, RequestContext } from '../services.ts'
+import { limitsOf } from './api-limits.ts'
+import { UNSENT_RETRY_MS } from './unsent-responses.ts'
+
+/** An array item: as decoded, as its result, and what lies between. */
+const ITEM_BYTES = 512
+/** A request without its items. */
+const REQUEST_BYTES = 1024
+/** The frame, its text as UTF-16, and a copy of that. */
+const BYTES_PER_FRAME_BYTE = 4
+/** A lighter request is served even beyond the share, one at a time, so that heartbeats and commits continue. */
+const LIGHT_REQUEST_BYTES = 16 * 1024
+/** The pause of a connection whose user is close to a limit, or that would retry a rejected request at once. */
+const BACKOFF_MS = 20
+
+/**
+ * Charges a restricted user's request while it is in progress, and delays it while the user has unread responses or has had
+ * its time in this turn.
+ *
+ * @returns Null if the connection is closed instead.
+ */
+export function admitRequest<Result>(
+  services: BrokerServices,
+  api: ClientApiName,
+  request: RequestOf<ClientApiName>,
+  context: RequestContext,
+  serve: () => Result | Promise<Result>,
+): Result | null | Promise<Result | null> {
+  const { clock, limits } = services
+  const user = limits.userOf(context)
+  if (user === null) return serve()
+  const bytes = weigh(services, api, request, context)
+  const usedBytes = limits.requests.usedBy(user) + bytes
+  const shareBytes = limits.requests.shareOf(user)
+  if (usedBytes > shareBytes && bytes > LIGHT_REQUEST_BYTES) {
+    const limit = `the user's requests would take ${usedBytes} bytes, and its share of memory.in.flight.max.bytes is ${shareBytes}`
+    limits.report(api, context, limit)
+    context.connection.close(`Cannot handle ${api}: ${limit}`)
+    return null
+  }
+  // Pipelined requests must start in order, so only the ones after this one can be delayed.
+  const isPipelined = declarationOf(api).pipelining !== 'none'
+  if (isPipelined && usedBytes > shareBytes / 2) context.connection.mute(clock, BACKOFF_MS)
+  else if (isPipelined && !limits.turns.take(user)) context.connection.mute(clock, 0)
+  const result = isPipelined ? serve() : whenDue(services, api, user, context, serve)
+  if (result instanceof Promise) {
+    const release = (): void => limits.requests.add(user, -bytes)
+    limits.requests.add(user, bytes)
+    result.then(release, release)
+  }
+  return result
+}
+
+/** Calls `handle` unless the client may keep no more state, and charges it for the state that the request leaves. */
+export function admitState(
+  services: BrokerServices,
+  api: ClientApiName,
+  request: RequestOf<ClientApiName>,
+  context: RequestContext,
+  handle: Handler<ClientApiName>,
+): Served<ClientApiName> {
+  const { retains } = limitsOf(api)
+  if (retains === undefined) return handle(services, request, context)
+  const { clock, limits } = services
+  const user = limits.userOf(context)
+  const items = retains.items(request)
+  for (const { kind, key, addsPart } of items) {
+    const limit = limits.state.findLimit(user, limits.kinds[kind], key, addsPart)
+    if (limit === null) continue
+    limits.report(api, context, limit)
+    context.connection.mute(clock, BACKOFF_MS)
+    return retains.reject(request, limit, context.apiVersion)
+  }
+  const charge = (): void => {
+    for (const { kind, key } of items) limits.state.charge(user, limits.kinds[kind], key)
+  }
+  const served = handle(services, request, context)
+  // Most handlers change the state at once and then wait, perhaps for minutes.
+  charge()
+  if (served instanceof Promise) served.then(charge, charge)
+  return served
+}
+
+function weigh(
+  services: BrokerServices,
+  api: ClientApiName,
+  request: RequestOf<ClientApiName>,
+  { requestBytes }: RequestContext,
+): number {
+  // Records count against queued.max.request.bytes.
+  const frameBytes = api === 'Produce' ? 0 : requestBytes * BYTES_PER_FRAME_BYTE
+  const itemBytes = countItems(apis[api].request.shape, request) * ITEM_BYTES
+  return REQUEST_BYTES + frameBytes + itemBytes + (limitsOf(api).workBytes?.(request, services) ?? 0)
+}
+
+function whenDue<Result>(
+  { clock, config, limits }: BrokerServices,
+  api: ClientApiName,
+  user: string,
+  context: RequestContext,
+  serve: () => Result | Promise<Result>,
+): Result | Promise<Result | null> {
+  const mustWait = (): boolean => limitsOf(api).response !== 'fixed' && limits.unsent.isFull(user)
+  if (!mustWait() && limits.turns.take(user)) return serve()
+  const deadlineMs = clock.monotonicMs() + config.sendStallMs
+  const wait = async (): Promise<Result | null> => {
+    for (;;) {
+      await new Promise<void>((resolve) =>
+        mustWait() ? clock.after(UNSENT_RETRY_MS, resolve) : limits.turns.inNextTurn(resolve),
+      )
+      if (context.connection.isEnding && !context.isForwarded) return null
+      if (!mustWait() && limits.turns.take(user)) return serve()
+      if (clock.monotonicMs() < deadlineMs) continue
+      const limit =
+        "the user's unread responses exceed its share of memory.in.flight.max.bytes, or it has too many requests waiting"
+      limits.report(api, context, limit)
+      context.connection.close(`Cannot handle ${api}: ${limit}`)
+      return null
+    }
+  }
+  return wait()
+}

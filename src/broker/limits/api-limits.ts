@@ -1,0 +1,280 @@
+/**
+ * What each client API may cost. An API without an entry does not compile.
+ *
+ * @see docs/limits.md
+ */
+import { outcomeOf } from '../../controller/concern.ts'
+import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import { refuseGroupRequest } from '../handlers/group-refusals.ts'
+import type { GroupApi } from '../handlers/group-refusals.ts'
+import { rejectInitProducerId } from '../handlers/init-producer-id.ts'
+import { shareFailureResponse } from '../handlers/share-acknowledge.ts'
+import { shareGroupFailures } from '../handlers/share-group-requests.ts'
+import { rejectTxnOffsetCommit } from '../handlers/transaction-requests.ts'
+import type { BrokerServices } from '../services.ts'
+import { CLOSE_EPOCH, OPEN_EPOCH, shareSessionKey } from '../share/share-sessions.ts'
+import type { StateKindName } from './state-kinds.ts'
+
+export interface ApiLimits<K extends ClientApiName> {
+  /** What the size of the response depends on: nothing, the request's items, the broker's state, or also fetched records. */
+  readonly response: 'fixed' | 'request' | 'state' | 'records'
+  /** The memory that handling takes beyond that of any request of this size. */
+  readonly workBytes?: (request: RequestOf<K>, services: BrokerServices) => number
+  /** The state that a request leaves behind. Produce, Fetch and the controller's APIs charge theirs in the handler. */
+  readonly retains?: {
+    readonly items: (request: RequestOf<K>) => readonly RetainedItem[]
+    /** @param limit - The cause, for APIs that have an error message. */
+    readonly reject: (request: RequestOf<K>, limit: string, apiVersion: number) => ResponseInputOf<K>
+  }
+}
+
+export interface RetainedItem {
+  readonly kind: StateKindName
+  readonly key: string
+  /** See `Ledger.findLimit`. */
+  readonly addsPart: boolean
+}
+
+/** Fits a few strings of the maximum length. */
+const FIXED_RESPONSE_BYTES = 256 * 1024
+/** An item of one or two bytes can get an error message. */
+const RESPONSE_BYTES_PER_REQUEST_BYTE = 256
+/** All configs of a resource, as objects. */
+const CONFIG_LIST_BYTES = 8192
+/** The promises of one call to a coordinator. */
+const CALL_BYTES = 1536
+/** A partition that a fetch reads because its session has it. */
+const TARGET_BYTES = 256
+
+const FIXED = { response: 'fixed' } as const
+const BY_REQUEST = { response: 'request' } as const
+const BY_STATE = { response: 'state' } as const
+
+const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
+  ApiVersions: FIXED,
+  SaslHandshake: FIXED,
+  SaslAuthenticate: FIXED,
+
+  // Up to 1,000 record errors do not depend on the size of the request.
+  Produce: BY_STATE,
+  Fetch: {
+    response: 'records',
+    workBytes: ({ sessionId }, { fetchSessions }) =>
+      (fetchSessions.peek(sessionId)?.size ?? 0) * TARGET_BYTES,
+  },
+  ListOffsets: BY_REQUEST,
+  OffsetForLeaderEpoch: BY_REQUEST,
+  DeleteRecords: BY_REQUEST,
+
+  Metadata: BY_STATE,
+  DescribeTopicPartitions: BY_STATE,
+  CreateTopics: { ...BY_STATE, workBytes: ({ topics }) => topics.length * CONFIG_LIST_BYTES },
+  CreatePartitions: BY_REQUEST,
+  DeleteTopics: BY_REQUEST,
+  DescribeConfigs: { ...BY_STATE, workBytes: ({ resources }) => resources.length * CONFIG_LIST_BYTES },
+  AlterConfigs: BY_REQUEST,
+  IncrementalAlterConfigs: BY_REQUEST,
+  ListConfigResources: BY_STATE,
+
+  FindCoordinator: BY_REQUEST,
+  JoinGroup: {
+    ...BY_STATE,
+    retains: {
+      items: ({ groupId, memberId }) => group(groupId, memberId === ''),
+      reject: groupError('JoinGroup', 'GROUP_MAX_SIZE_REACHED'),
+    },
+  },
+  SyncGroup: {
+    ...BY_STATE,
+    retains: {
+      items: ({ groupId, assignments }) => (assignments.length > 0 ? group(groupId) : []),
+      reject: groupError('SyncGroup', 'GROUP_MAX_SIZE_REACHED'),
+    },
+  },
+  Heartbeat: FIXED,
+  LeaveGroup: BY_REQUEST,
+  ConsumerGroupHeartbeat: {
+    ...BY_STATE,
+    retains: {
+      items: heartbeatItems,
+      reject: (_, limit) => ({ ...heartbeatFailure(limit), memberId: null }),
+    },
+  },
+  OffsetCommit: {
+    ...BY_REQUEST,
+    retains: {
+      items: ({ groupId }) => group(groupId),
+      reject: groupError('OffsetCommit', 'INVALID_COMMIT_OFFSET_SIZE'),
+    },
+  },
+  OffsetFetch: { ...BY_STATE, workBytes: ({ groups }) => groups.length * CALL_BYTES },
+  OffsetDelete: BY_REQUEST,
+  DescribeGroups: { ...BY_STATE, workBytes: ({ groups }) => groups.length * CALL_BYTES },
+  ConsumerGroupDescribe: { ...BY_STATE, workBytes: ({ groupIds }) => groupIds.length * CALL_BYTES },
+  ListGroups: BY_STATE,
+  DeleteGroups: { ...BY_REQUEST, workBytes: ({ groupsNames }) => groupsNames.length * CALL_BYTES },
+
+  ShareGroupHeartbeat: {
+    ...BY_STATE,
+    retains: { items: heartbeatItems, reject: (_, limit) => heartbeatFailure(limit) },
+  },
+  ShareGroupDescribe: { ...BY_STATE, workBytes: ({ groupIds }) => groupIds.length * CALL_BYTES },
+  ShareFetch: {
+    response: 'records',
+    workBytes: ({ groupId, memberId }, { shares }) =>
+      shares.sessions.sizeOf(shareSessionKey({ groupId: groupId ?? '', memberId: memberId ?? '' })),
+    retains: { items: shareSessionItems, reject: (_, limit) => shareSessionFailure(limit) },
+  },
+  ShareAcknowledge: {
+    ...BY_REQUEST,
+    retains: { items: shareSessionItems, reject: (_, limit) => shareSessionFailure(limit) },
+  },
+  DescribeShareGroupOffsets: { ...BY_STATE, workBytes: ({ groups }) => groups.length * CALL_BYTES },
+  AlterShareGroupOffsets: {
+    ...BY_REQUEST,
+    retains: {
+      items: ({ groupId }) => group(groupId),
+      reject: (_, limit) =>
+        shareGroupFailures.changeOffsets(
+          outcomeOf('POLICY_VIOLATION', `Cannot change the offsets: ${limit}`),
+        ),
+    },
+  },
+  DeleteShareGroupOffsets: BY_REQUEST,
+
+  InitProducerId: {
+    ...FIXED,
+    retains: {
+      items: ({ transactionalId }) => transaction(transactionalId),
+      reject: () => rejectInitProducerId('POLICY_VIOLATION'),
+    },
+  },
+  AddPartitionsToTxn: {
+    ...BY_REQUEST,
+    retains: {
+      items: ({ v3AndBelowTransactionalId }) => transaction(v3AndBelowTransactionalId),
+      reject: ({ v3AndBelowTopics }) => ({
+        resultsByTopicV3AndBelow: v3AndBelowTopics.map(({ name, partitions }) => ({
+          name,
+          resultsByPartition: partitions.map((partitionIndex) => ({
+            partitionIndex,
+            partitionErrorCode: errorCode('POLICY_VIOLATION'),
+          })),
+        })),
+      }),
+    },
+  },
+  AddOffsetsToTxn: FIXED,
+  TxnOffsetCommit: {
+    ...BY_REQUEST,
+    retains: {
+      items: ({ groupId }) => group(groupId),
+      reject: (request) => rejectTxnOffsetCommit(request, 'INVALID_COMMIT_OFFSET_SIZE'),
+    },
+  },
+  EndTxn: FIXED,
+  WriteTxnMarkers: BY_REQUEST,
+  DescribeProducers: BY_STATE,
+  DescribeTransactions: {
+    ...BY_STATE,
+    workBytes: ({ transactionalIds }) => transactionalIds.length * CALL_BYTES,
+  },
+  ListTransactions: BY_STATE,
+
+  DescribeAcls: BY_STATE,
+  CreateAcls: BY_REQUEST,
+  DeleteAcls: BY_STATE,
+  DescribeClientQuotas: BY_STATE,
+  AlterClientQuotas: BY_REQUEST,
+  DescribeUserScramCredentials: BY_STATE,
+  AlterUserScramCredentials: BY_REQUEST,
+
+  DescribeCluster: BY_STATE,
+  DescribeLogDirs: BY_STATE,
+  DescribeQuorum: BY_STATE,
+  ElectLeaders: BY_STATE,
+  AlterPartitionReassignments: BY_REQUEST,
+  ListPartitionReassignments: BY_STATE,
+  UpdateFeatures: BY_REQUEST,
+  AddRaftVoter: FIXED,
+  RemoveRaftVoter: FIXED,
+  UnregisterBroker: FIXED,
+  DrainBroker: FIXED,
+}
+
+export function limitsOf(api: ClientApiName): ApiLimits<ClientApiName> {
+  // The compiler cannot pair a name with its messages through a union.
+  return limits[api] as ApiLimits<ClientApiName>
+}
+
+/** The size above which a response is not built. */
+export function responseSizeMax(api: ClientApiName, requestBytes: number, config: BrokerConfig): number {
+  switch (limits[api].response) {
+    case 'fixed':
+      return FIXED_RESPONSE_BYTES
+    case 'request':
+      return Math.min(
+        FIXED_RESPONSE_BYTES + requestBytes * RESPONSE_BYTES_PER_REQUEST_BYTE,
+        config.responseSizeMax,
+      )
+    case 'state':
+      return config.responseSizeMax
+    case 'records':
+      // The first batch is returned whatever its size.
+      return config.responseSizeMax + config.fetchBytesMax + config.messageBytesMax
+  }
+}
+
+export function responseTooLarge(api: string, sizeMax: number): string {
+  return `Cannot respond to ${api}: the response exceeds ${sizeMax} bytes (socket.response.max.bytes). Request fewer items`
+}
+
+function group(key: string, addsPart = false): RetainedItem[] {
+  return [{ kind: 'group', key, addsPart }]
+}
+
+function transaction(key: string | null): RetainedItem[] {
+  return key === null || key === '' ? [] : [{ kind: 'transaction', key, addsPart: false }]
+}
+
+/** A member can always leave. */
+function heartbeatItems({ groupId, memberEpoch }: { groupId: string; memberEpoch: number }): RetainedItem[] {
+  return memberEpoch < 0 ? [] : group(groupId, memberEpoch === 0)
+}
+
+function heartbeatFailure(limit: string): ResponseInputOf<'ShareGroupHeartbeat'> & { assignment: null } {
+  const failure = outcomeOf('GROUP_MAX_SIZE_REACHED', `Cannot accept the heartbeat: ${limit}`)
+  return { ...shareGroupFailures.heartbeat(failure), assignment: null }
+}
+
+function shareSessionItems(request: RequestOf<'ShareFetch' | 'ShareAcknowledge'>): RetainedItem[] {
+  const { groupId, memberId, shareSessionEpoch } = request
+  if (groupId === null || memberId === null || shareSessionEpoch === CLOSE_EPOCH) return []
+  return [
+    {
+      kind: 'shareSession',
+      key: shareSessionKey({ groupId, memberId }),
+      addsPart: shareSessionEpoch === OPEN_EPOCH,
+    },
+    { kind: 'sharePartitions', key: groupId, addsPart: false },
+  ]
+}
+
+function shareSessionFailure(limit: string): ReturnType<typeof shareFailureResponse> {
+  return shareFailureResponse({
+    error: 'SHARE_SESSION_LIMIT_REACHED',
+    message: `Cannot use the share session: ${limit}`,
+  })
+}
+
+function groupError<K extends GroupApi>(
+  api: K,
+  error: ErrorName,
+): (request: RequestOf<K>, limit: string, apiVersion: number) => ResponseInputOf<K> {
+  // The decoded and the encodable form of a message have the same fields.
+  return (request, _limit, apiVersion) =>
+    refuseGroupRequest(api, request, error, apiVersion) as unknown as ResponseInputOf<K>
+}

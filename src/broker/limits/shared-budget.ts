@@ -1,0 +1,39 @@
+/**
+ * A number of bytes that users share. A user may take a fraction of what the others leave (dynamic thresholds, Choudhury and
+ * Hahne 1998): at one half, the first greedy user gets 50 %, the second 25 %, and a modest one always finds some left. Fixed
+ * shares would let two or three users lock out the rest.
+ */
+
+/** A restricted user's name. Null stands for all other clients, which may take all that is left. */
+export type Owner = string | null
+
+export class SharedBudget {
+  readonly limitBytes: number
+  readonly #fraction: number
+  /** Has no entry of 0. */
+  readonly #usedBy = new Map<Owner, number>()
+  #usedBytes = 0
+
+  constructor(limitBytes: number, userPercent: number) {
+    this.limitBytes = limitBytes
+    this.#fraction = userPercent / 100
+  }
+
+  usedBy(owner: Owner): number {
+    return this.#usedBy.get(owner) ?? 0
+  }
+
+  /** The most that the owner may hold at present. */
+  shareOf(owner: Owner): number {
+    const leftBytes = Math.max(0, this.limitBytes - this.#usedBytes + this.usedBy(owner))
+    return owner === null ? leftBytes : Math.floor(leftBytes * this.#fraction)
+  }
+
+  /** @param bytes - A whole number; negative to release. */
+  add(owner: Owner, bytes: number): void {
+    const used = this.usedBy(owner) + bytes
+    if (used === 0) this.#usedBy.delete(owner)
+    else this.#usedBy.set(owner, used)
+    this.#usedBytes += bytes
+  }
+}

@@ -1,0 +1,81 @@
+/** The kinds of state that requests create on a broker, and how each is measured. */
+import type { Partition } from '../../replication/partition.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import type { GroupCoordination } from '../coordinator/group-coordination.ts'
+import type { PartitionRegistry } from '../partitions/partition-registry.ts'
+import type { ShareCoordination } from '../share/share-coordination.ts'
+import type { TransactionCoordination } from '../transactions/transaction-coordination.ts'
+import type { StateKind } from './ledger.ts'
+import { slotsPerUser } from './restricted-user.ts'
+
+export interface StateSources {
+  readonly config: BrokerConfig
+  readonly groups: GroupCoordination
+  readonly transactions: TransactionCoordination
+  readonly shares: ShareCoordination
+  readonly partitions: PartitionRegistry
+}
+
+/** A share partition that its leader has loaded, with a typical number of record ranges. */
+const SHARE_PARTITION_BYTES = 4096
+
+export type StateKindName = 'group' | 'transaction' | 'shareSession' | 'sharePartitions'
+
+/** Share sessions are keyed by `shareSessionKey`, the rest by group or transactional ID. */
+export function stateKinds({
+  config,
+  groups,
+  transactions,
+  shares,
+}: StateSources): Readonly<Record<StateKindName, StateKind<string>>> {
+  return {
+    group: {
+      ...coordinatedBy(groups),
+      countLimit: { count: config.userGroupsMax, setting: 'max.groups.per.user' },
+    },
+    transaction: coordinatedBy(transactions),
+    shareSession: {
+      sizeOf: (key) => shares.sessions.sizeOf(key),
+      keys: () => [],
+      countLimit: {
+        count: slotsPerUser(config.shareSessionsMax),
+        setting: '90 % of group.share.max.share.sessions',
+      },
+    },
+    sharePartitions: {
+      sizeOf: (groupId) => shares.loadedCount(groupId) * SHARE_PARTITION_BYTES,
+      keys: () => [],
+    },
+  }
+}
+
+/** The replicas of topics with `durability=memory`. */
+export function memoryPartitions({ partitions }: StateSources): StateKind<Partition> {
+  return {
+    sizeOf: ({ stopped, log }) => (stopped === null ? log.sizeBytes : 0),
+    keys: () => [...partitions.partitions()].filter(({ log }) => log.config.durability === 'memory'),
+  }
+}
+
+interface MeasuredShard {
+  readonly isCrowded: boolean
+  sizeOf(id: string): number
+  ids(): Iterable<string>
+}
+
+function coordinatedBy(coordination: {
+  findShard(id: string): MeasuredShard | string
+  shards(): Iterable<MeasuredShard>
+}): StateKind<string> {
+  const shardOf = (id: string): MeasuredShard | null => {
+    const shard = coordination.findShard(id)
+    return typeof shard === 'string' ? null : shard
+  }
+  return {
+    sizeOf: (id) => shardOf(id)?.sizeOf(id) ?? 0,
+    isCrowded: (id) => shardOf(id)?.isCrowded ?? false,
+    *keys() {
+      for (const shard of coordination.shards()) yield* shard.ids()
+    },
+  }
+}
