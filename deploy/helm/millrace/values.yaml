@@ -30,6 +30,15 @@ tls:
 auth:
   # SASL and ACLs, with the super user admin.
   enabled: false
+  # Fails the installation unless TLS is on, because PLAIN and HTTP logins would send passwords unencrypted.
+  requireTls: false
+
+networkPolicy:
+  enabled: true
+  # NetworkPolicy peers that may reach the broker port, such as clients and Prometheus. Empty: every source.
+  from: []
+  # Further ingress rules, such as one for the port of a sidecar.
+  extraIngress: []
 
 # Broker settings by name, such as log.retention.hours: 72. They appear in the pod spec: pass secrets in extraEnv.
 settings: {}
@@ -46,6 +55,11 @@ resources:
   requests:
     cpu: 1
     memory: 1Gi
+  limits:
+    memory: 4Gi
+
+# The JavaScript heap, from which the memory budgets derive. The memory limit must be 1.75 times this, plus 2 GiB.
+heapMiB: 1024
 
 # Time for log recovery and catching up, after which the container restarts. A rollout waits meanwhile.
 startupTimeoutSeconds: 86400

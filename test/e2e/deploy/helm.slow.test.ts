@@ -91,6 +91,26 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect((await render({ replicas: 5 }))('StatefulSet').spec.template).toEqual(spec.template)
   })
 
+  it('limits memory as docs/limits.md computes it', async () => {
+    const [{ env, resources }] = (await render())('StatefulSet').spec.template.spec.containers
+    const heapMiB = Number(env.find(({ name }) => name === 'NODE_OPTIONS').value.split('=')[1])
+    expect(Number.parseInt(resources.limits.memory) * 1024).toBeGreaterThanOrEqual(1.75 * heapMiB + 2048)
+  })
+
+  it('admits only the broker port, and brokers besides the listed peers', async () => {
+    const ports = [{ port: 'broker' }]
+    expect((await render())('NetworkPolicy').spec.ingress).toEqual([{ ports }])
+    const peer = { namespaceSelector: { matchLabels: { team: 'a' } } }
+    const { spec } = (await render({ networkPolicy: { from: [peer] } }))('NetworkPolicy')
+    expect(spec.ingress).toEqual([{ ports, from: [{ podSelector: spec.podSelector }, peer] }])
+  })
+
+  it('forbids passwords without TLS on request', async () => {
+    const auth = { enabled: true, requireTls: true }
+    await expect(render({ auth })).rejects.toThrow('auth.requireTls')
+    await render({ auth, tls: { secretName: 'tls' } })
+  })
+
   it('passes settings on unchanged', async () => {
     const settings = {
       'log.retention.bytes': 10_000_000_000,

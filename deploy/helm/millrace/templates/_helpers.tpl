@@ -99,6 +99,9 @@ httpGet:
 {{- if and (ne .Values.tls.clientAuth "none") (not .Values.tls.secretName) -}}
 {{- fail "Cannot use tls.clientAuth: TLS is off. Set tls.secretName" -}}
 {{- end -}}
+{{- if and .Values.auth.enabled .Values.auth.requireTls (not .Values.tls.secretName) -}}
+{{- fail "Cannot enable auth without TLS: auth.requireTls forbids it. Set tls.secretName" -}}
+{{- end -}}
 {{- $derived := include "millrace.settings" . | fromYaml -}}
 {{- range $key, $_ := .Values.settings -}}
 {{- if or (hasKey $derived $key) (has $key (list "broker.id" "log.dirs" "cluster.secret" "ssl.client.auth")) -}}

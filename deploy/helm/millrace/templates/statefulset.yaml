@@ -74,6 +74,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            - name: NODE_OPTIONS
+              value: --max-old-space-size={{ int .Values.heapMiB }}
             - name: MILLRACE_CLUSTER_SECRET
               valueFrom:
                 secretKeyRef:
