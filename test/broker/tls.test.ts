@@ -244,3 +244,28 @@ it('X33: shows no secret in config explain, warnings or errors', () => {
   const text = 'ssl.keystore.key=-----BEGIN PRIVATE KEY-----\nhunter2\nhunter2=='
   expect(() => loadBrokerConfig({ file: { path: 'f', text } })).toThrow(/^(?!.*hunter2).*backslash$/s)
 })
+
+it("trusts a certificate that is itself in the truststore, on both ends, but not its CA's others", async () => {
+  const [listed, unlisted] = [
+    await issueCertificate(authority, 'CN=a'),
+    await issueCertificate(authority, 'CN=b'),
+  ]
+  const { connect } = await start({
+    'ssl.truststore.location': file(listed.cert),
+    'ssl.client.auth': 'required',
+  })
+  await connect({ tls: { ca: own.cert, ...listed } })
+  await expect(connect({ tls: { ca: own.cert, ...unlisted } })).rejects.toThrow()
+  await expect(connect({ tls: { ca: unlisted.cert, ...listed } })).rejects.toThrow('trusted CA')
+})
+
+skipUnless(openssl())('A key with a legacy encryption', () => {
+  it('is reported with its algorithm and the conversion', async () => {
+    const convert = 'pkcs8 -topk8 -v1 PBE-MD5-DES -provider legacy -provider default -passout pass:right'
+    const key = execFileSync('openssl', convert.split(' '), { input: own.key }).toString()
+    const settings = { 'ssl.keystore.location': file(key + own.cert), 'ssl.key.password': 'right' }
+    await expect(start(settings)).rejects.toThrow(/PBE-MD5-DES.*openssl pkcs8 -topk8 -v2/)
+    const { connect } = await start()
+    await expect(connect({ tls: { ca, cert: own.cert, key, passphrase: 'right' } })).rejects.toThrow('legacy')
+  })
+})

@@ -38,6 +38,7 @@ export class TlsAcceptor {
       requestCert: tls.clientAuth !== 'none',
       rejectUnauthorized: tls.clientAuth === 'required',
     })
+    this.#allowPartialChains()
     this.#server.on('secureConnection', (socket) => this.#onSecure(socket))
     this.#server.on('tlsClientError', (error, socket) => this.#reject(socket, findTlsCause(error)))
   }
@@ -48,8 +49,16 @@ export class TlsAcceptor {
     if (credentials !== this.#credentials) {
       this.#server.setSecureContext(contextOptions(credentials))
       this.#credentials = credentials
+      this.#allowPartialChains()
     }
     this.#server.emit('connection', raw)
+  }
+
+  /** A server does not pass `allowPartialTrustChain` on to its context. */
+  #allowPartialChains(): void {
+    const server: Server & { _sharedCreds?: { context: { setAllowPartialTrustChain?: () => void } } } =
+      this.#server
+    if (this.#credentials.ca !== undefined) server._sharedCreds?.context.setAllowPartialTrustChain?.()
   }
 
   #onSecure(socket: TLSSocket): void {

@@ -11,6 +11,8 @@ export function contextOptions(tls: TlsOptions): SecureContextOptions {
   const { ca, cert, key, pfx, passphrase, ciphers, versions = ['TLSv1.2', 'TLSv1.3'] } = tls
   return {
     ca: ca === undefined ? undefined : [ca].flat().map((each) => Buffer.from(each)),
+    // As in Java, every certificate of a truststore is an anchor: also an issuing CA, or the other end's own.
+    allowPartialTrustChain: ca !== undefined,
     cert: toBuffer(cert),
     key: toBuffer(key),
     pfx: toBuffer(pfx),

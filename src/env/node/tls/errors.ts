@@ -1,5 +1,8 @@
 /** Explains the OpenSSL errors that only a change of settings or certificates can fix. */
 
+export const LEGACY_KEY_HINT =
+  'which is unsupported; convert it with openssl pkcs8 -topk8 -v2 aes-256-cbc -provider legacy -provider default -in OLD -out NEW'
+
 const CAUSES: readonly (readonly [RegExp, string])[] = [
   [/CERT_HAS_EXPIRED/, 'the certificate has expired'],
   [/CERT_NOT_YET_VALID/, 'the certificate is not valid yet'],
@@ -21,6 +24,10 @@ const CAUSES: readonly (readonly [RegExp, string])[] = [
     'there is no common cipher suite, or a required client certificate is missing',
   ],
   [/key values mismatch|different key types/, 'the private key does not match the certificate'],
+  [
+    /ERR_OSSL_EVP_UNSUPPORTED/,
+    `the private key is encrypted with a legacy algorithm such as PBE-MD5-DES, ${LEGACY_KEY_HINT}`,
+  ],
   [/bad decrypt|mac verify failure/, 'the password of the private key is wrong or missing'],
   [/no start line|DECODER routines/, 'the certificate or key is not valid PEM'],
 ]

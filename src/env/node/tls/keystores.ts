@@ -6,12 +6,27 @@ import { createSecureContext } from 'node:tls'
 import type { Keystore, KeystoreSources, LoadedKeystores } from '../../tls.ts'
 import { errnoOf } from '../file-errors.ts'
 import { checkValidity, contextOptions } from './context.ts'
-import { tlsCause } from './errors.ts'
+import { LEGACY_KEY_HINT, tlsCause } from './errors.ts'
 
 const STORE_BYTES_MAX = 4 * 1024 * 1024
 const JKS_MAGIC = /^(feedfeed|cececece)/
 const DER_SEQUENCE = 0x30
 const PEM_BLOCK = /-----BEGIN ([A-Z\d ]+)-----(.*?)-----END \1-----/gs
+
+/** The DER object identifiers of the PKCS#8 encryptions that need OpenSSL's legacy provider. */
+const LEGACY_ALGORITHMS = {
+  'PBE-MD2-DES': '2a864886f70d010501',
+  'PBE-MD5-DES': '2a864886f70d010503',
+  'PBE-MD5-RC2-64': '2a864886f70d010506',
+  'PBE-SHA1-DES': '2a864886f70d01050a',
+  'PBE-SHA1-RC2-64': '2a864886f70d01050b',
+  'PBE-SHA1-RC4-128': '2a864886f70d010c0101',
+  'PBE-SHA1-RC4-40': '2a864886f70d010c0102',
+  'PBE-SHA1-RC2-128': '2a864886f70d010c0105',
+  'PBE-SHA1-RC2-40': '2a864886f70d010c0106',
+}
+/** The identifier is within this many bytes from the start of a key. */
+const ALGORITHM_END = 24
 
 interface Identity {
   readonly cert: string
@@ -100,11 +115,20 @@ function readKey(key: string, passphrase: string): KeyObject {
   try {
     return createPrivateKey({ key, passphrase })
   } catch (error) {
+    const algorithm = findLegacyEncryption(key)
+    if (algorithm !== null)
+      throw new Error(`the private key is encrypted with ${algorithm}, ${LEGACY_KEY_HINT}`, { cause: error })
     // OpenSSL's error for a wrong password depends on the bytes that it decrypts to.
     throw key.includes('ENCRYPTED')
       ? new Error('ssl.key.password is wrong or missing', { cause: error })
       : error
   }
+}
+
+function findLegacyEncryption(key: string): string | null {
+  const header = /DEK-Info: (DES-CBC|RC2-[\w-]+|RC4[\w-]*),/.exec(key)?.[1]
+  const start = Buffer.from(key.replace(/-----.*-----/g, ''), 'base64').toString('hex', 0, ALGORITHM_END)
+  return header ?? Object.entries(LEGACY_ALGORITHMS).find(([, id]) => start.includes(id))?.[0] ?? null
 }
 
 function identityOf(blocks: readonly string[], passphrase: string): Identity {
