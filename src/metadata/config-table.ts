@@ -290,8 +290,12 @@ export function isValidConfig(definition: ConfigDefinition<unknown>, text: strin
 /** Longest quotation of client text in a message, in characters. */
 const QUOTED_LENGTH_MAX = 100
 
-/** Client text for a message: escaped, and cut when it is long. */
-export function quote(text: string): string {
+/** Client text for a message: escaped, without the credentials of a URL, and truncated if it is long. */
+export function quote(given: string): string {
+  const start = given.indexOf('://') + '://'.length
+  const end = given.lastIndexOf('@')
+  const hasCredentials = given.includes('://') && end > start
+  const text = hasCredentials ? `${given.slice(0, start)}(hidden)${given.slice(end)}` : given
   const isLong = text.length > QUOTED_LENGTH_MAX
   return JSON.stringify(isLong ? `${text.slice(0, QUOTED_LENGTH_MAX)}…` : text)
 }
@@ -302,6 +306,7 @@ function nearestName(name: string, known: Iterable<string>): string | null {
   let best: string | null = null
   let bestDistance = Math.max(2, Math.floor(wanted.length / 3)) + 1
   for (const candidate of known) {
+    if (Math.abs(wanted.length - candidate.length) >= bestDistance) continue
     const distance = editDistance(wanted, candidate)
     if (distance < bestDistance) [best, bestDistance] = [candidate, distance]
   }

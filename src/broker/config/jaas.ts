@@ -1,34 +1,77 @@
 /** Reads users from Java's JAAS syntax. The login module is only a name: nothing is loaded (docs/faults.md X9). */
 
 const USER_PREFIX = 'user_'
-const WORD = String.raw`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[^\s"'=;,]+`
+const QUOTED = String.raw`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`
+const CONTROL_FLAG = /^(required|requisite|sufficient|optional)$/i
+const JAVA_ESCAPES: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+}
+
+interface Syntax {
+  /** Matches blanks or a comment, or captures a token. */
+  readonly token: string
+  readonly unescape: (text: string) => string
+}
+
+/** As Java's StreamTokenizer, for which even a single slash starts a line comment. */
+const JAAS: Syntax = {
+  token: String.raw`\s+|/\*[^]*?\*/|/(?!\*)[^\r\n]*|(${QUOTED}|[=;]|(?:[^\s"'=;,/]|/(?![/*]))+)`,
+  unescape: (text) =>
+    text.replace(/\\(?:([0-3][0-7]{2}|[0-7]{1,2})|(.))/g, (_, octal?: string, other: string = '') =>
+      octal === undefined ? (JAVA_ESCAPES[other] ?? other) : String.fromCharCode(Number.parseInt(octal, 8)),
+    ),
+}
+
+/** A password without quotes may contain slashes, and a backslash only protects the next character. */
+const USER_LIST: Syntax = {
+  token: String.raw`\s+|(?<!=\s{0,16})(?:/\*[^]*?\*/|//[^\r\n]*)|(${QUOTED}|=|[^\s"'=;,]+)`,
+  unescape: (text) => text.replace(/\\(.)/g, '$1'),
+}
 
 /** Parses `key="value" key=value …`. Returns undefined if the text is invalid. */
-export function parseJaasOptions(text: string): ReadonlyMap<string, string> | undefined {
-  const option = new RegExp(String.raw`(${WORD})\s*=\s*(${WORD})\s*`, 'y')
-  const options = new Map<string, string>()
-  while (option.lastIndex < text.length) {
-    const match = option.exec(text)
-    if (match === null) return undefined
-    options.set(unquote(match[1]!), unquote(match[2]!))
-  }
-  return options
+export function parseUserList(text: string): ReadonlyMap<string, string> | undefined {
+  const tokens = tokenize(text, USER_LIST)
+  return tokens && toOptions(tokens, USER_LIST)
 }
 
 /** Returns passwords by user name, or undefined if the entry is invalid. As in Kafka, only PlainLoginModule defines users. */
 export function parseJaasUsers(text: string): ReadonlyMap<string, string> | undefined {
   const users = new Map<string, string>()
   if (text === '') return users
-  const entry = /^([\w.$]+)\s+(?:required|requisite|sufficient|optional)\b(.*);$/is.exec(text)
-  if (entry === null) return undefined
-  const options = parseJaasOptions(entry[2]!.trim())
+  const [module = '', flag = '', ...rest] = tokenize(text, JAAS) ?? []
+  if (!/^[\w.$]+$/.test(module) || !CONTROL_FLAG.test(flag) || rest.pop() !== ';') return undefined
+  const options = toOptions(rest, JAAS)
   if (options === undefined) return undefined
-  if (!entry[1]!.endsWith('PlainLoginModule')) return users
+  if (!module.endsWith('PlainLoginModule')) return users
   for (const [key, password] of options)
     if (key.startsWith(USER_PREFIX)) users.set(key.slice(USER_PREFIX.length), password)
   return users
 }
 
-function unquote(word: string): string {
-  return /^["']/.test(word) ? word.slice(1, -1).replace(/\\(.)/g, '$1') : word
+function tokenize(text: string, syntax: Syntax): string[] | undefined {
+  const pattern = new RegExp(syntax.token, 'y')
+  const tokens: string[] = []
+  while (pattern.lastIndex < text.length) {
+    const match = pattern.exec(text)
+    if (match === null) return undefined
+    if (match[1] !== undefined) tokens.push(match[1])
+  }
+  return tokens
+}
+
+function toOptions(tokens: readonly string[], { unescape }: Syntax): Map<string, string> | undefined {
+  const unquote = (word: string): string => (/^["']/.test(word) ? unescape(word.slice(1, -1)) : word)
+  const options = new Map<string, string>()
+  for (let index = 0; index < tokens.length; index += 3) {
+    const [key = '=', separator, value = '='] = tokens.slice(index, index + 3)
+    if (separator !== '=' || /^[=;]/.test(key) || /^[=;]/.test(value)) return undefined
+    options.set(unquote(key), unquote(value))
+  }
+  return options
 }

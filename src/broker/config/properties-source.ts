@@ -13,6 +13,11 @@ const FREE_TEXT_LINE = /^(log\.dirs?|broker\.rack|cluster\.secret(\.accepted)?|w
 /** Keys whose secret values usually span several lines. */
 const MULTILINE_SECRET = /(jaas\.config|\.key)$/
 
+const SECRET = /(secrets?|secret\.accepted|password|bootstrap\.users)$/
+const LIKE_A_KEY = /^[a-z]+(\.[\w-]+)+$/
+/** No part of a key is this long. */
+const LIKE_A_SECRET = /[^\s.]{24}/
+
 export function readProperties(
   { path, text }: { readonly path: string; readonly text: string },
   isKnownKey: (name: string) => boolean,
@@ -30,14 +35,17 @@ export function readProperties(
     const name = unmask(node.key)
     const source = `${path}:${node.startingLineNumber}`
     const previous = settings.at(-1)?.name ?? ''
-    if (MULTILINE_SECRET.test(previous) && !isKnownKey(name)) {
+    const isLone = node.separatorChar === undefined && node.escapedValue === ''
+    const followsSecret =
+      MULTILINE_SECRET.test(previous) || (SECRET.test(previous) && (isLone || !LIKE_A_KEY.test(name)))
+    if (!isKnownKey(name) && (followsSecret || LIKE_A_SECRET.test(name))) {
       // The line may be part of the secret, so the message must not quote it.
-      const cause = `it is not a known setting. If it continues ${previous}, end the line before it with a backslash`
+      const cause = `it is not a known setting. If it continues ${previous || 'a value'}, end the line before it with a backslash`
       report.add(new ConfigError('CONFIG_INVALID', previous, `Cannot read ${source}: ${cause}`))
       continue
     }
     // Java reads a lone key as an empty value, but that would silently disable settings such as log.cleanup.policy.
-    if (name === '' || (node.separatorChar === undefined && node.escapedValue === '')) {
+    if (name === '' || isLone) {
       const found = quote(unmask(node.rawLines[0]!))
       report.add(
         new ConfigError('CONFIG_INVALID', name, `Cannot read ${source}: expected key=value, found ${found}`),

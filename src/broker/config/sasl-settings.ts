@@ -3,7 +3,7 @@ import { defineConfig, intConfig, listConfig, longConfig, splitList } from '../.
 import type { ConfigDefinition, ConfigOf } from '../../metadata/config-table.ts'
 import { SASL_MECHANISMS } from '../../security/sasl/mechanism.ts'
 import { TOKEN_SECRET_LENGTH_MIN } from '../../security/token-format.ts'
-import { parseJaasOptions, parseJaasUsers } from './jaas.ts'
+import { parseJaasUsers, parseUserList } from './jaas.ts'
 
 const SECRET = { fallback: '', update: 'read-only', isSensitive: true, lengthMax: 65_536 } as const
 
@@ -35,7 +35,7 @@ export const saslSettingsShape = {
     'string',
     'pairs of name="password", separated by spaces',
     (text) => {
-      const users = parseJaasOptions(text)
+      const users = parseUserList(text)
       return [...(users?.values() ?? [])].includes('') ? undefined : users
     },
   ),
@@ -89,7 +89,7 @@ export const saslSettingsShape = {
       documentation: "Location of the OAuth provider's public keys.",
     },
     'string',
-    'an https: or file: URL, or an http: URL on loopback',
+    'an https: or file: URL, or an http: URL on loopback, without credentials',
     (text) => (text === '' || isTrustedUrl(text) ? text : undefined),
   ),
   oauthJwksRefreshMs: longConfig({
