@@ -61,7 +61,7 @@ export function userCommand(context: Context): Command {
   const remove = user
     .command('delete')
     .summary('delete a user')
-    .description("Delete a user's credentials. Its ACLs and open connections remain.")
+    .description("Delete a user's credentials and revoke its tokens. Its ACLs and password sessions remain.")
     .argument('<user>', 'user name')
     .addOption(mechanismOption())
   addConnectOptions(remove).action((name: string, flags: UserFlags) =>
@@ -70,6 +70,18 @@ export function userCommand(context: Context): Command {
       await client.admin().deleteUser(name, { mechanism })
       const what = mechanism === undefined ? 'user' : `the ${mechanism} credential of user`
       await context.out.line(`Deleted ${what} ${printable(name)}`)
+    }),
+  )
+
+  const revoke = user
+    .command('revoke-tokens')
+    .summary("revoke a user's tokens")
+    .description('Revoke all tokens that were issued for a user until now, and end their sessions.')
+    .argument('<user>', 'user name')
+  addConnectOptions(revoke).action((name: string, flags: UserFlags) =>
+    withClient(context, flags, async (client) => {
+      await client.admin().revokeTokens(name)
+      await context.out.line(`Revoked the tokens of user ${printable(name)}`)
     }),
   )
   return user

@@ -163,6 +163,7 @@ export class BrokerComponents {
       apply: (delta) => this.partitions.apply(delta),
       applied: (delta) => {
         resources.listeners.connectionLimits = connectionLimitsOf(delta.after, config.nodeId, config.given)
+        resources.listeners.revokeTokens(delta.after.tokenRevocations)
         resources.counters.isr.record(delta, config.nodeId)
         this.groups.apply(delta)
         this.transactions.apply(delta)
@@ -234,6 +235,7 @@ export class BrokerComponents {
 
   /** Stops background work and every partition. */
   async stop(faults: Faults): Promise<void> {
+    this.authorizer.audit.flush()
     this.membership.stop()
     this.gateway.close()
     this.upkeep.stop()

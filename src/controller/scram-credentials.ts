@@ -1,6 +1,6 @@
 /**
  * AlterUserScramCredentials (KIP-554). The metadata log stores the salt and two derived keys. It never stores the salted
- * password, which would be sufficient to log in.
+ * password, which would be sufficient to log in. Deleting a user's last credential also revokes its tokens.
  */
 import { HASH_BYTES } from '../env/crypto.ts'
 import type { Cryptography } from '../env/crypto.ts'
@@ -11,6 +11,7 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { deriveKeys, findScramVariant, ITERATIONS_MAX, ITERATIONS_MIN } from '../security/sasl/scram.ts'
 import type { ScramKeys } from '../security/sasl/scram.ts'
+import { TOKENS_MECHANISM } from '../security/token-format.ts'
 import { outcomeOf, Refusal, repeated, SUCCESS } from './concern.ts'
 import type { Concern } from './concern.ts'
 
@@ -25,12 +26,15 @@ const SALT_BYTES_MAX = 128
 export interface CredentialChanges extends Request {
   /** Has no entry for an upsertion whose mechanism or salted password is invalid. */
   readonly keys: ReadonlyMap<Change, ScramKeys>
+  /** On the wall clock. */
+  readonly nowMs: number
 }
 
 /** Derives the keys in advance, because a decision is synchronous. */
 export async function withDerivedKeys(
   cryptography: Cryptography,
   request: Request,
+  nowMs: number,
 ): Promise<CredentialChanges> {
   const keys = new Map<Change, ScramKeys>()
   for (const upsertion of request.upsertions.slice(0, CHANGES_PER_REQUEST_MAX)) {
@@ -38,7 +42,7 @@ export async function withDerivedKeys(
     if (hash !== undefined && upsertion.saltedPassword.length === HASH_BYTES[hash])
       keys.set(upsertion, await deriveKeys(cryptography, hash, upsertion.saltedPassword))
   }
-  return { ...request, keys }
+  return { ...request, keys, nowMs }
 }
 
 export function rejectCredentialChanges(
@@ -66,9 +70,13 @@ export const alterScramCredentials: Concern<CredentialChanges, Response> = {
     const results = Array.from(new Map(changes.map((change) => [change.name, change])), ([user, change]) => {
       const record = duplicates.has(user)
         ? new Refusal('DUPLICATE_RESOURCE', 'The request names the user twice')
-        : recordFor(change, request.keys.get(change), image)
+        : recordFor(change, request.keys.get(change), image, request.nowMs)
       if (record instanceof Refusal) return { user, ...outcomeOf(record.error, record.message) }
       records.push(record)
+      const isDeleted =
+        record.kind === 'removeUserScramCredential' && image.scramCredentials.get(user)?.size === 1
+      if (isDeleted && isVersionFinalized(image, VersionLevel.TOKEN_REVOCATION))
+        records.push({ kind: 'tokenRevocation', name: user, revokedAtMs: request.nowMs })
       return { user, ...SUCCESS }
     })
     return { records, response: { throttleTimeMs: 0, results } }
@@ -81,11 +89,20 @@ function recordFor(
   change: Change,
   keys: ScramKeys | undefined,
   image: ClusterImage,
+  nowMs: number,
 ): MetadataRecordInput | Refusal {
   const { name, mechanism } = change
   const unacceptable = (message: string): Refusal => new Refusal('UNACCEPTABLE_CREDENTIAL', message)
   if (name === '' || name.length > NAME_LENGTH_MAX)
     return unacceptable(`A user name must have 1 to ${NAME_LENGTH_MAX} characters`)
+  if (mechanism === TOKENS_MECHANISM && !('salt' in change)) {
+    return isVersionFinalized(image, VersionLevel.TOKEN_REVOCATION)
+      ? { kind: 'tokenRevocation', name, revokedAtMs: nowMs }
+      : new Refusal(
+          'UNSUPPORTED_VERSION',
+          `Cannot revoke tokens: ${upgradeRequired(image, VersionLevel.TOKEN_REVOCATION)}`,
+        )
+  }
   if (findScramVariant(mechanism) === undefined)
     return new Refusal('UNSUPPORTED_SASL_MECHANISM', `Unknown SCRAM mechanism ${mechanism}`)
   if (!('salt' in change)) {

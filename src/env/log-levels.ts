@@ -26,10 +26,12 @@ export const LOGGER_NAMES: readonly string[] = [
 ]
 
 export class LogLevels {
+  readonly #initial: LevelName
   #root: LevelName
   readonly #overrides = new Map<string, LevelName>()
 
   constructor(root: LevelName) {
+    this.#initial = root
     this.#root = root
   }
 
@@ -47,7 +49,10 @@ export class LogLevels {
   isEnabled(level: LevelName, event: unknown): boolean {
     const threshold =
       this.#overrides.size > 0 && typeof event === 'string' ? this.get(event.split('.', 1)[0]!) : this.#root
-    return LEVEL_NAMES.indexOf(level) >= LEVEL_NAMES.indexOf(threshold)
+    if (LEVEL_NAMES.indexOf(level) >= LEVEL_NAMES.indexOf(threshold)) return true
+    // No request can turn the audit log down.
+    const isAudit = typeof event === 'string' && event.startsWith('audit.')
+    return isAudit && LEVEL_NAMES.indexOf(level) >= LEVEL_NAMES.indexOf(this.#initial)
   }
 }
 

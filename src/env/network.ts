@@ -203,6 +203,8 @@ export interface HttpRequest {
   /** As on `Connection`. */
   readonly remote?: string
   readonly tls?: TlsPeer | undefined
+  /** A browser sent it to a host name that is not this listener's, as after DNS rebinding. */
+  readonly isFromForeignPage?: boolean
 }
 
 export interface HttpResponse {

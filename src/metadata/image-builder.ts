@@ -112,6 +112,9 @@ export class ImageBuilder {
       case 'removeUserScramCredential':
         this.#security.changeCredential(record)
         break
+      case 'tokenRevocation':
+        this.#security.revokeTokens(record)
+        break
       case 'noOp':
         break
       default:

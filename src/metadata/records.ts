@@ -34,6 +34,7 @@ import {
   ClientQuotaRecord,
   RemoveAccessControlEntryRecord,
   RemoveUserScramCredentialRecord,
+  TokenRevocationRecord,
   UserScramCredentialRecord,
 } from './security-records.ts'
 
@@ -181,6 +182,8 @@ const recordTypes = {
   removeAccessControlEntry: { type: 19, schema: RemoveAccessControlEntryRecord, version: 0 },
   noOp: { type: 20, schema: NoOpRecord, version: 0 },
   removeUserScramCredential: { type: 22, schema: RemoveUserScramCredentialRecord, version: 0 },
+  // Numbers from 1000 on are Millrace's own.
+  tokenRevocation: { type: 1000, schema: TokenRevocationRecord, version: 0 },
 } as const
 
 type RecordTypes = typeof recordTypes

@@ -29,12 +29,15 @@ export interface SecurityImage {
   readonly quotas: ShardedMap<EntityQuotas>
   /** By user name, then by mechanism code. */
   readonly scramCredentials: ShardedMap<ReadonlyMap<number, ScramCredentialImage>>
+  /** By user name: tokens issued up to this time, on the wall clock, are invalid. */
+  readonly tokenRevocations: ShardedMap<number>
 }
 
 export const EMPTY_SECURITY: SecurityImage = {
   acls: { byId: ShardedMap.empty(), byPattern: ShardedMap.empty(), prefixLengths: new Map() },
   quotas: ShardedMap.empty(),
   scramCredentials: ShardedMap.empty(),
+  tokenRevocations: ShardedMap.empty(),
 }
 
 type ScramRecord = RecordOfKind<'userScramCredential' | 'removeUserScramCredential'>
@@ -44,6 +47,7 @@ export class SecurityBuilder {
   #acls: AclBuilder | undefined
   #quotas: ShardedMapDraft<EntityQuotas> | undefined
   #credentials: ShardedMapDraft<ReadonlyMap<number, ScramCredentialImage>> | undefined
+  #revocations: ShardedMapDraft<number> | undefined
 
   constructor(base: SecurityImage) {
     this.#base = base
@@ -84,11 +88,18 @@ export class SecurityBuilder {
     else this.#credentials.set(record.name, byMechanism)
   }
 
+  /** A controller whose clock is behind cannot make a revoked token valid again. */
+  revokeTokens({ name, revokedAtMs }: RecordOfKind<'tokenRevocation'>): void {
+    this.#revocations ??= this.#base.tokenRevocations.edit()
+    this.#revocations.set(name, Math.max(revokedAtMs, this.#revocations.get(name) ?? -Infinity))
+  }
+
   finish(): SecurityImage {
     return {
       acls: this.#acls?.finish() ?? this.#base.acls,
       quotas: this.#quotas?.freeze() ?? this.#base.quotas,
       scramCredentials: this.#credentials?.freeze() ?? this.#base.scramCredentials,
+      tokenRevocations: this.#revocations?.freeze() ?? this.#base.tokenRevocations,
     }
   }
 }

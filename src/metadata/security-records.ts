@@ -5,6 +5,7 @@ import {
   bytes,
   float64,
   int32,
+  int64,
   int8,
   message,
   string,
@@ -43,6 +44,12 @@ export const UserScramCredentialRecord = message('UserScramCredentialRecord', VE
   storedKey: bytes(),
   serverKey: bytes(),
   iterations: int32(),
+})
+
+/** Millrace's own; requires `VersionLevel.TOKEN_REVOCATION`. Revokes the user's tokens that were issued up to that time. */
+export const TokenRevocationRecord = message('TokenRevocationRecord', VERSIONS, {
+  name: string(),
+  revokedAtMs: int64(),
 })
 
 export const RemoveUserScramCredentialRecord = message('RemoveUserScramCredentialRecord', VERSIONS, {

@@ -1,7 +1,7 @@
 /**
  * An image as records, and back. A snapshot is the shortest log that folds into the image: features first (they say
  * whether the rest can be understood), then brokers, topics with their partitions, settings, the producer ids,
- * ACLs, quotas and SCRAM credentials.
+ * ACLs, quotas, SCRAM credentials and token revocations.
  *
  * The order is one for equal images, whatever their history, so equal images have equal snapshots, and a hash of the
  * snapshot is a hash of the image (faults.md M6). The file the records go into is raft/snapshot-file.ts's affair.
@@ -45,6 +45,8 @@ function* securityRecords(image: ClusterImage): IterableIterator<MetadataRecordI
     for (const [mechanism, credential] of [...byMechanism].sort(([a], [b]) => a - b))
       yield { kind: 'userScramCredential', name, mechanism, ...credential }
   }
+  for (const [name, revokedAtMs] of sorted(image.tokenRevocations))
+    yield { kind: 'tokenRevocation', name, revokedAtMs }
 }
 
 /** The encoded records of `image`. */

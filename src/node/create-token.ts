@@ -53,7 +53,8 @@ export async function createToken(options: TokenOptions): Promise<string> {
   const problem = findScopeProblem(scope)
   if (problem !== null) throw invalid(problem)
   const { signScopedToken } = await import('../security/jwt.ts')
-  return signScopedToken(secret, user, scope, new NodeClock().wallTimeMs() + lifetimeMs)
+  const nowMs = new NodeClock().wallTimeMs()
+  return signScopedToken(secret, user, scope, nowMs, nowMs + lifetimeMs)
 }
 
 function invalid(cause: string): ClientError {

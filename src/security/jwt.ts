@@ -1,6 +1,6 @@
 /** Signs and verifies JSON Web Tokens with `jose`. Import this module dynamically, so that `jose` loads only if needed. */
 import { createLocalJWKSet, decodeProtectedHeader, errors, jwtVerify, SignJWT } from 'jose'
-import type { JSONWebKeySet, JWTPayload } from 'jose'
+import type { JSONWebKeySet, JWTPayload, JWTVerifyOptions, JWTVerifyResult } from 'jose'
 import type { Principal, PrincipalScope } from './principal.ts'
 import { SaslError, toBytes } from './sasl/mechanism.ts'
 import {
@@ -18,6 +18,8 @@ export interface VerifiedToken {
   readonly principal: Principal
   /** On the wall clock. */
   readonly expiresAtMs: number
+  /** Without an `iat` claim: 24 hours before the token expires. */
+  readonly issuedAtMs: number
 }
 
 /** Public keys only: a key set never verifies `none` or a symmetric algorithm. */
@@ -31,23 +33,30 @@ export interface OAuthRules {
 }
 
 export function parseKeySet(text: string): KeySet {
+  let keys: KeySet
   try {
-    return createLocalJWKSet(JSON.parse(text) as JSONWebKeySet)
+    keys = createLocalJWKSet(JSON.parse(text) as JSONWebKeySet)
   } catch {
     throw new Error('the document is not a JSON Web Key Set')
   }
+  // A provider that is starting or misconfigured serves an empty set.
+  if (!keys.jwks().keys.some(({ kty, use = 'sig' }) => kty !== undefined && use === 'sig'))
+    throw new Error('the key set has no signing key')
+  return keys
 }
 
 export function signScopedToken(
   secret: string,
   user: string,
   scope: PrincipalScope,
+  issuedAtMs: number,
   expiresAtMs: number,
 ): Promise<string> {
   return new SignJWT({ [SCOPE_CLAIM]: scope })
     .setProtectedHeader({ alg: TOKEN_ALGORITHM, typ: 'JWT' })
     .setSubject(user)
     .setAudience(TOKEN_AUDIENCE)
+    .setIssuedAt(issuedAtMs / 1000)
     .setExpirationTime(Math.ceil(expiresAtMs / 1000))
     .sign(toBytes(secret))
 }
@@ -83,7 +92,11 @@ export async function verifyScopedToken(
     const expiresAtMs = payload.exp! * 1000
     if (expiresAtMs - nowMs > TOKEN_LIFETIME_MS_MAX + LIFETIME_TOLERANCE_MS)
       throw new SaslError('the token is valid for more than 24 hours', name)
-    return { principal: { name, scope: payload[SCOPE_CLAIM] as PrincipalScope }, expiresAtMs }
+    return {
+      principal: { name, scope: payload[SCOPE_CLAIM] as PrincipalScope },
+      expiresAtMs,
+      issuedAtMs: issueTimeOf(payload),
+    }
   }
   return null
 }
@@ -95,13 +108,13 @@ export async function verifyOAuthToken(
   rules: OAuthRules,
   nowMs: number,
 ): Promise<VerifiedToken | null> {
-  const verified = await jwtVerify(token, keys, {
+  const verified = await verifyWithAnyKey(token, keys, {
     issuer: rules.oauthIssuer,
     audience: rules.oauthAudiences,
     clockTolerance: rules.oauthClockSkewSeconds,
     requiredClaims: ['exp'],
     currentDate: new Date(nowMs),
-  }).catch(nullForWrongKey)
+  })
   if (verified === null) return null
   const { payload } = verified
   // A token that is accepted only because of the tolerance gets a session until the tolerance ends.
@@ -109,7 +122,30 @@ export async function verifyOAuthToken(
   return {
     principal: { name: userOf(payload, rules.oauthSubjectClaim) },
     expiresAtMs: (payload.exp! + toleranceSeconds) * 1000,
+    issuedAtMs: issueTimeOf(payload),
   }
+}
+
+/** A token without `kid` matches every key of its algorithm, as during a rotation. */
+async function verifyWithAnyKey(
+  token: string,
+  keys: KeySet,
+  options: JWTVerifyOptions,
+): Promise<JWTVerifyResult | null> {
+  try {
+    return await jwtVerify(token, keys, options)
+  } catch (error) {
+    if (!(error instanceof errors.JWKSMultipleMatchingKeys)) return nullForWrongKey(error)
+    for await (const key of error) {
+      const verified = await jwtVerify(token, key, options).catch(nullForWrongKey)
+      if (verified !== null) return verified
+    }
+    return null
+  }
+}
+
+function issueTimeOf({ iat, exp }: JWTPayload): number {
+  return iat === undefined ? exp! * 1000 - TOKEN_LIFETIME_MS_MAX : Math.round(iat * 1000)
 }
 
 function userOf(payload: JWTPayload, claim: string): string {
@@ -128,7 +164,5 @@ function rejection(error: unknown): SaslError {
   if (error instanceof errors.JWTExpired) return new SaslError('the token has expired')
   if (error instanceof errors.JWTClaimValidationFailed)
     return new SaslError(`the token's ${error.claim} claim is missing or invalid`)
-  if (error instanceof errors.JWKSMultipleMatchingKeys)
-    return new SaslError('the token needs a kid header that identifies one key')
   return new SaslError('the token is not a JWT with a supported signature')
 }

@@ -11,6 +11,9 @@ export const TOKEN_SECRET_LENGTH_MIN = 32
 /** A token cannot be revoked on its own, so its lifetime is limited. */
 export const TOKEN_LIFETIME_MS_MAX = 24 * 3_600_000
 
+/** As the mechanism of a deletion in AlterUserScramCredentials: revokes the user's tokens. Kafka has no such code. */
+export const TOKENS_MECHANISM = 120
+
 /** An operation that a scoped token can allow. */
 export type TokenOperation =
   'READ' | 'WRITE' | 'CREATE' | 'DELETE' | 'ALTER' | 'DESCRIBE' | 'DESCRIBE_CONFIGS' | 'ALTER_CONFIGS'

@@ -3,7 +3,7 @@ import { cryptographyOf } from '../../env/crypto.ts'
 import type { Env } from '../../env/index.ts'
 import { ConfigError } from '../../metadata/config-table.ts'
 import type { VerifiedToken } from '../../security/jwt.ts'
-import { audit } from '../../security/audit.ts'
+import type { AuditLog } from '../../security/audit.ts'
 import { principalText } from '../../security/principal.ts'
 import type { Principal } from '../../security/principal.ts'
 import {
@@ -20,7 +20,7 @@ import { listenerSettings } from '../config/listener-settings.ts'
 import { saslSettingsShape } from '../config/sasl-settings.ts'
 import type { SaslSettings } from '../config/sasl-settings.ts'
 import { CredentialStore } from './credential-store.ts'
-import type { CredentialStoreOptions } from './credential-store.ts'
+import type { CredentialStoreOptions, LoginClient } from './credential-store.ts'
 import { scramServer } from './scram-server.ts'
 import { EMPTY_REPLY } from './server-mechanism.ts'
 import type { SaslStep } from './server-mechanism.ts'
@@ -28,20 +28,29 @@ import { TokenVerifier } from './token-verifier.ts'
 
 export type AuthenticatorPorts = Pick<Env, 'clock' | 'random' | 'logger' | 'cryptography' | 'readUrl'>
 
+/** What all listeners of a broker share. */
+export interface SharedAuthentication extends Pick<CredentialStoreOptions, 'queue' | 'findStored'> {
+  readonly audit: AuditLog
+  /** The time up to which a user's tokens are revoked, on the wall clock. */
+  readonly findRevocation: (user: string) => number | undefined
+}
+
 export class Authenticator {
+  readonly audit: AuditLog
   readonly ports: AuthenticatorPorts
   readonly settings: SaslSettings
   /** The enabled mechanisms, each with its own overrides applied. */
   readonly mechanisms: ReadonlyMap<SaslMechanism, SaslSettings>
   readonly #credentials: CredentialStore
   readonly #tokens: TokenVerifier | null
+  readonly #findRevocation: SharedAuthentication['findRevocation']
 
   /** @throws {ConfigError} If the listener's settings are incomplete. */
   static async create(
     ports: AuthenticatorPorts,
     config: BrokerConfig,
     listenerName: string,
-    shared: Pick<CredentialStoreOptions, 'hashing' | 'findStored'>,
+    shared: SharedAuthentication,
   ): Promise<Authenticator> {
     const settings = listenerSettings(config, listenerName, saslSettingsShape)
     const mechanisms = new Map<SaslMechanism, SaslSettings>()
@@ -66,7 +75,7 @@ export class Authenticator {
       bootstrapUsers: settings.saslBootstrapUsers,
       saltSecret: config.clusterSecret ?? ports.random.uuid(),
     })
-    return new Authenticator(ports, settings, mechanisms, credentials)
+    return new Authenticator(ports, settings, mechanisms, credentials, shared)
   }
 
   private constructor(
@@ -74,7 +83,10 @@ export class Authenticator {
     settings: SaslSettings,
     mechanisms: ReadonlyMap<SaslMechanism, SaslSettings>,
     credentials: CredentialStore,
+    shared: SharedAuthentication,
   ) {
+    this.audit = shared.audit
+    this.#findRevocation = shared.findRevocation
     this.ports = ports
     this.settings = settings
     this.mechanisms = mechanisms
@@ -84,12 +96,12 @@ export class Authenticator {
   }
 
   /** Returns the first step of a login. */
-  begin(mechanism: SaslMechanism, isAbandoned: () => boolean): SaslStep {
+  begin(mechanism: SaslMechanism, client: LoginClient): SaslStep {
     switch (mechanism) {
       case 'PLAIN':
         return async (message) => {
           const { user, password } = parsePlain(message)
-          return { reply: EMPTY_REPLY, principal: await this.verifyPassword(user, password, isAbandoned) }
+          return { reply: EMPTY_REPLY, principal: await this.verifyPassword(user, password, client) }
         }
       case 'OAUTHBEARER':
         return async (message) => {
@@ -110,7 +122,7 @@ export class Authenticator {
   }
 
   /** @throws {SaslError | SaslUnavailableError} */
-  async verifyPassword(user: string, password: string, isAbandoned: () => boolean): Promise<Principal> {
+  async verifyPassword(user: string, password: string, client: LoginClient): Promise<Principal> {
     const plainUsers = this.mechanisms.get('PLAIN')?.saslPlainUsers
     const isListed = await cryptographyOf(this.ports).isEqual(
       toBytes(password),
@@ -119,20 +131,28 @@ export class Authenticator {
     if (isListed && password.length > 0) return { name: user }
     // A listener with a JAAS user list admits stored users only if SCRAM would admit them too.
     const variants = SCRAM_VARIANTS.filter(({ name }) => plainUsers?.size === 0 || this.mechanisms.has(name))
-    if (await this.#credentials.isPasswordValid(user, password, variants, isAbandoned)) return { name: user }
+    if (await this.#credentials.isPasswordValid(user, password, variants, client)) return { name: user }
     throw invalidCredentials(user)
   }
 
   /** @throws {SaslError | SaslUnavailableError} */
   async verifyToken(token: string): Promise<VerifiedToken> {
     if (this.#tokens === null) throw new SaslError('OAUTHBEARER is not enabled')
-    return this.#tokens.verify(token)
+    const verified = await this.#tokens.verify(token)
+    const { principal, issuedAtMs } = verified
+    if (this.isRevoked(principal, issuedAtMs))
+      throw new SaslError('the token has been revoked', principal.name)
+    return verified
+  }
+
+  isRevoked({ name }: Principal, issuedAtMs: number): boolean {
+    return issuedAtMs <= (this.#findRevocation(name) ?? -Infinity)
   }
 
   /** @param user - The name that the client claimed, if known. */
   auditFailure(user: string | null, host: string, mechanism: string | null, reason: string): void {
     const principal = user === null ? null : principalText({ name: user })
-    audit(this.ports.logger, 'login_failed', { principal, host, mechanism, reason })
+    this.audit.write('login_failed', { principal, host, mechanism, reason })
   }
 
   /** How long to withhold a failure. The delay includes the time of the check, which hides how long that took. */

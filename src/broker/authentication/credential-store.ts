@@ -4,24 +4,30 @@
  * An unknown user gets a decoy credential that no password matches. Its login therefore takes the same steps and the same
  * work as a wrong password (docs/faults.md X7).
  */
-import type { SerialQueue } from '../../base/serial-queue.ts'
 import { HASH_BYTES } from '../../env/crypto.ts'
 import type { Cryptography } from '../../env/crypto.ts'
 import type { ScramCredentialImage } from '../../metadata/security-image.ts'
-import { SaslUnavailableError, toBytes } from '../../security/sasl/mechanism.ts'
+import { toBytes } from '../../security/sasl/mechanism.ts'
 import { deriveKeys, formatSalt, ITERATIONS_MIN, SCRAM, SCRAM_VARIANTS } from '../../security/sasl/scram.ts'
 import type { ScramVariant } from '../../security/sasl/scram.ts'
+import type { PasswordQueue } from './password-queue.ts'
 
-/** Password checks that may be queued on a broker. */
-export const HASHING_QUEUE_MAX = 1024
+/** Remembered logins. When it is full, the table starts again. */
+const VERIFIED_MAX = 10_000
 
 /** By mechanism code. */
 export type UserCredentials = ReadonlyMap<number, ScramCredentialImage>
 
+export interface LoginClient {
+  readonly host: string
+  /** True if the client has gone, so that the hash can be skipped. */
+  readonly isAbandoned: () => boolean
+}
+
 export interface CredentialStoreOptions {
   readonly cryptography: Cryptography
-  /** Shared by all listeners. One hash at a time leaves the rest of the thread pool to the disk. */
-  readonly hashing: SerialQueue
+  /** Shared by all listeners. */
+  readonly queue: PasswordQueue
   readonly findStored: (user: string) => UserCredentials | undefined
   readonly bootstrapUsers: ReadonlyMap<string, string>
   /** Determines the salts of decoys and bootstrap users. */
@@ -32,6 +38,11 @@ export class CredentialStore {
   readonly #options: CredentialStoreOptions
   readonly #saltKey: Uint8Array
   readonly #bootstrap = new Map<string, UserCredentials>()
+  /** By address and user: an HMAC of the password that last matched. Scrapes and re-authentications then need no hash. */
+  readonly #verified = new Map<
+    string,
+    { readonly credential: ScramCredentialImage; readonly proof: Uint8Array }
+  >()
 
   /** Hashes the bootstrap passwords in advance, so that a first login takes no longer than any other. */
   static async create(options: CredentialStoreOptions): Promise<CredentialStore> {
@@ -68,25 +79,46 @@ export class CredentialStore {
   /**
    * Checks a password against the first of `variants` for which the user has a credential.
    *
-   * @param isAbandoned - True if the client has gone, so that the hash can be skipped.
+   * Each user has a lane for each client address, so guesses at other names cannot delay a valid login. Every failure then
+   * passes through the address's own lane, so that under load, too, an unknown user takes as long as a wrong password.
+   *
    * @throws {SaslUnavailableError}
    */
   async isPasswordValid(
     user: string,
     password: string,
     variants: readonly ScramVariant[],
-    isAbandoned: () => boolean,
+    { host, isAbandoned }: LoginClient,
   ): Promise<boolean> {
-    const { cryptography, hashing } = this.#options
-    if (hashing.depth >= HASHING_QUEUE_MAX) throw new SaslUnavailableError('too many logins are in progress')
-    return hashing.run(async () => {
-      if (isAbandoned()) return false
-      const found = variants.find(({ code }) => this.#credentialsOf(user)?.has(code))
+    const { cryptography, queue } = this.#options
+    const findVariant = (): ScramVariant | undefined =>
+      variants.find(({ code }) => this.#credentialsOf(user)?.has(code))
+    const lane = `${host} ${user}`
+    const proof = await cryptography.hmac('SHA-256', this.#saltKey, toBytes(`password ${password}`))
+    const wasVerified = async (): Promise<boolean> => {
+      const known = this.#verified.get(lane)
+      const isSame = await cryptography.isEqual(proof, known?.proof ?? this.#saltKey)
+      return (
+        isSame &&
+        known !== undefined &&
+        known.credential === this.#credentialsOf(user)?.get(findVariant()?.code ?? -1)
+      )
+    }
+    const verify = async (): Promise<boolean> => {
+      if (await wasVerified()) return true
+      const found = findVariant()
       const variant = found ?? variants[0] ?? SCRAM['SCRAM-SHA-256']
       const credential = await (found === undefined ? this.#decoy(user, variant) : this.find(user, variant))
       const { storedKey } = await this.#derive(variant, password, credential)
-      return cryptography.isEqual(storedKey, credential.storedKey)
-    })
+      if (!(await cryptography.isEqual(storedKey, credential.storedKey))) return false
+      if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear()
+      this.#verified.set(lane, { credential, proof })
+      return true
+    }
+    if (await wasVerified()) return true
+    if (findVariant() === undefined) return queue.run(host, isAbandoned, verify)
+    if (await queue.run(lane, isAbandoned, verify)) return true
+    return queue.run(host, isAbandoned, () => Promise.resolve(false))
   }
 
   #credentialsOf(user: string): UserCredentials | undefined {

@@ -16,7 +16,7 @@ export async function authenticateHttp(
   const { clock } = authenticator.ports
   const startedAtMs = clock.monotonicMs()
   try {
-    return await verify(authenticator, authorization)
+    return await verify(authenticator, authorization, host)
   } catch (error) {
     if (error instanceof SaslUnavailableError) return 'unavailable'
     if (!(error instanceof SaslError)) throw error
@@ -26,11 +26,11 @@ export async function authenticateHttp(
   }
 }
 
-async function verify(authenticator: Authenticator, authorization: string): Promise<Principal> {
+async function verify(authenticator: Authenticator, authorization: string, host: string): Promise<Principal> {
   const [, scheme, value] = /^(basic|bearer) +(\S+)$/i.exec(authorization) ?? []
   if (scheme === undefined || value === undefined) throw new SaslError('expected Basic or Bearer credentials')
   if (scheme.toLowerCase() === 'bearer') return (await authenticator.verifyToken(value)).principal
   const [, user, password] = /^([^:]+):([^\0]+)$/.exec(toText(fromBase64(value))) ?? []
   if (user === undefined || password === undefined) throw new SaslError('malformed Basic credentials')
-  return authenticator.verifyPassword(user, password, () => false)
+  return authenticator.verifyPassword(user, password, { host, isAbandoned: () => false })
 }

@@ -16,7 +16,6 @@ import type { ErrorName } from '../../protocol/errors.ts'
 import { decodeRequest, encodeResponse } from '../../protocol/frame.ts'
 import type { RequestFrame, RequestHeader } from '../../protocol/frame.ts'
 import type { Exchange, ServerChannel } from '../../rpc/server-channel.ts'
-import { audit } from '../../security/audit.ts'
 import { ANONYMOUS, principalText } from '../../security/principal.ts'
 import type { Principal } from '../../security/principal.ts'
 import { SaslError, SaslUnavailableError } from '../../security/sasl/mechanism.ts'
@@ -30,6 +29,9 @@ const API_VERSIONS_REQUESTS_MAX = 4
 
 /** One more than a login needs, so that the socket is still read and a disconnect is noticed. */
 const IN_FLIGHT_MAX = 2
+
+/** A connection that re-authenticates sooner than this is delayed. */
+const RENEWAL_INTERVAL_MS_MIN = 50
 
 /** 24 days. Clients convert the lifetime to nanoseconds or pass it to a 32-bit timer. */
 const LIFETIME_MS_MAX = 2 ** 31 - 1
@@ -62,6 +64,9 @@ export class SaslGate {
   #principal: Principal | null = null
   /** On the monotonic clock. */
   #expiresAtMs = Infinity
+  #loggedInAtMs = -Infinity
+  /** Of the session's token, on the wall clock. */
+  #issuedAtMs = Infinity
   #apiVersionsCount = 0
   #cancelTimer: Cancel = () => undefined
 
@@ -86,6 +91,12 @@ export class SaslGate {
       if (this.#apiVersionsCount > API_VERSIONS_REQUESTS_MAX) this.#abort('too many ApiVersions requests')
       else this.#options.dispatch(exchange, ANONYMOUS)
     } else if (state.kind !== 'closed') this.#negotiate(exchange, apiKey)
+  }
+
+  /** Closes the connection if the token of its session has been revoked. */
+  endIfRevoked(): void {
+    if (this.#principal !== null && this.#authenticator.isRevoked(this.#principal, this.#issuedAtMs))
+      this.#abort('the token has been revoked')
   }
 
   /** Call it when the connection has closed. */
@@ -129,9 +140,12 @@ export class SaslGate {
         0,
       )
     } else {
-      if (isRenewal) this.#startDeadline()
+      if (isRenewal) this.#startRenewal()
       this.#mechanism = mechanism
-      const step = this.#authenticator.begin(mechanism, () => this.#isClosed())
+      const step = this.#authenticator.begin(mechanism, {
+        host: this.#options.host,
+        isAbandoned: () => this.#isClosed(),
+      })
       this.#state = { kind: 'challenged', step, isBare }
       exchange.respond(response('NONE'))
     }
@@ -175,8 +189,8 @@ export class SaslGate {
   }
 
   /** Returns the session's lifetime in ms, or 0 if it is unlimited. */
-  #startSession({ principal, expiresAtMs = Infinity }: SaslSuccess): number {
-    const { clock, logger } = this.#authenticator.ports
+  #startSession({ principal, expiresAtMs = Infinity, issuedAtMs = Infinity }: SaslSuccess): number {
+    const { clock } = this.#authenticator.ports
     const mechanism = this.#mechanism!
     if (this.#principal !== null && this.#principal.name !== principal.name)
       throw new SaslError('the user cannot change during re-authentication', principal.name)
@@ -185,7 +199,7 @@ export class SaslGate {
     const { saslSessionMsMax } = this.#authenticator.mechanisms.get(mechanism)!
     const limitMs = Math.min(saslSessionMsMax || Infinity, expiresAtMs - clock.wallTimeMs())
     const lifetimeMs = limitMs === Infinity ? 0 : Math.min(Math.max(1, Math.floor(limitMs)), LIFETIME_MS_MAX)
-    audit(logger, 'login', {
+    this.#authenticator.audit.write('login', {
       principal: principalText(principal),
       host: this.#options.host,
       mechanism,
@@ -193,6 +207,8 @@ export class SaslGate {
     })
     this.#state = { kind: 'authenticated' }
     this.#principal = principal
+    this.#issuedAtMs = issuedAtMs
+    this.#loggedInAtMs = clock.monotonicMs()
     this.#expiresAtMs = lifetimeMs === 0 ? Infinity : clock.monotonicMs() + lifetimeMs
     this.#cancelTimer()
     // Kafka checks only when a request arrives. A long poll must not outlive a scoped token.
@@ -247,6 +263,13 @@ export class SaslGate {
   #fail(reason: string, user: string | null): void {
     this.closed()
     this.#authenticator.auditFailure(user, this.#options.host, this.#mechanism, reason)
+  }
+
+  #startRenewal(): void {
+    const { clock } = this.#authenticator.ports
+    const delayMs = this.#loggedInAtMs + RENEWAL_INTERVAL_MS_MIN - clock.monotonicMs()
+    if (delayMs > 0) this.#channel.mute(clock, delayMs)
+    this.#startDeadline()
   }
 
   #startDeadline(): void {

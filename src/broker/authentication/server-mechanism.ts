@@ -14,6 +14,8 @@ export interface SaslSuccess {
   readonly principal: Principal
   /** When the credential expires, on the wall clock. */
   readonly expiresAtMs?: number
+  /** Of a token, on the wall clock. */
+  readonly issuedAtMs?: number
 }
 
 export const EMPTY_REPLY = new Uint8Array(0)

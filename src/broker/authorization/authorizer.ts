@@ -3,7 +3,7 @@ import type { Clock, LogFields, Logger } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { CLUSTER_NAME } from '../../security/acl.ts'
 import type { AclIndex, OperationName, ResourceTypeName } from '../../security/acl.ts'
-import { audit } from '../../security/audit.ts'
+import { AuditLog } from '../../security/audit.ts'
 import {
   aclOperations,
   EVERY_OPERATION,
@@ -16,9 +16,6 @@ import type { Subject } from '../../security/permissions.ts'
 import { principalText } from '../../security/principal.ts'
 import type { Principal, PrincipalScope } from '../../security/principal.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
-
-/** Any client can cause denials, so their log lines are limited. The rest are counted. */
-const DENIALS_LOGGED_PER_SECOND = 100
 
 export interface Requester {
   readonly principal: Principal
@@ -35,16 +32,14 @@ interface AuthorizerPorts {
 export class Authorizer {
   /** Whether ACLs are enforced. Token scopes always are. */
   readonly isEnabled: boolean
-  readonly #ports: AuthorizerPorts
+  /** For denials and changes. */
+  readonly audit: AuditLog
   readonly #config: BrokerConfig
   readonly #image: () => ClusterImage
-  #windowStartMs = -Infinity
-  #loggedCount = 0
-  #suppressedCount = 0
 
   constructor(ports: AuthorizerPorts, config: BrokerConfig, image: () => ClusterImage) {
     this.isEnabled = config.authorizerClassName !== ''
-    this.#ports = ports
+    this.audit = new AuditLog(ports)
     this.#config = config
     this.#image = image
   }
@@ -67,25 +62,8 @@ export class Authorizer {
       withoutAcl: this.#config.allowEveryoneIfNoAclFound ? EVERY_OPERATION : 0,
       subject: { principal: name, hosts: hostSpellings(host) },
       scope,
-      onDenied: (fields) => this.#logDenial({ principal: name, host, clientId, api, ...fields }),
+      onDenied: (fields) => this.audit.write('denied', { principal: name, host, clientId, api, ...fields }),
     })
-  }
-
-  #logDenial(fields: LogFields): void {
-    const { clock, logger } = this.#ports
-    const nowMs = clock.monotonicMs()
-    if (nowMs - this.#windowStartMs >= 1000) {
-      this.#windowStartMs = nowMs
-      this.#loggedCount = 0
-    }
-    if (this.#loggedCount++ < DENIALS_LOGGED_PER_SECOND) {
-      audit(logger, 'denied', fields)
-    } else if (this.#suppressedCount++ === 0) {
-      clock.after(1000, () => {
-        audit(logger, 'suppressed', { count: this.#suppressedCount })
-        this.#suppressedCount = 0
-      })
-    }
   }
 }
 

@@ -2,12 +2,12 @@
  * Writes one audit line for each item of an authorized administrative request. Fields are picked by name, so that config
  * values and credentials never reach the log.
  */
-import type { LogFields, Logger } from '../../env/index.ts'
+import type { LogFields } from '../../env/index.ts'
 import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { nameOfCode, Operation, PatternType, Permission, ResourceType } from '../../security/acl.ts'
 import type { Acl } from '../../security/acl.ts'
-import { audit } from '../../security/audit.ts'
+import type { AuditLog } from '../../security/audit.ts'
 import { ANONYMOUS, principalText } from '../../security/principal.ts'
 import { entityKey } from '../../security/quota.ts'
 import type { Authorizer, Requester } from './authorizer.ts'
@@ -103,7 +103,7 @@ export function isAudited(
 
 /** Returns `served`, and logs its changes once it has completed. */
 export function auditChanges(
-  logger: Logger,
+  audit: AuditLog,
   api: ClientApiName,
   request: RequestOf<ClientApiName>,
   { principal, clientHost, clientId }: Requester,
@@ -115,7 +115,7 @@ export function auditChanges(
   const requester = { principal: principalText(principal), host: clientHost.slice(1), clientId, api }
   return Promise.resolve(served).then((response) => {
     for (const { errorCode = 0, ...fields } of response === null ? [] : listChanges(request, response))
-      audit(logger, 'change', { ...requester, ...fields, result: errorByCode(errorCode).name })
+      audit.write('change', { ...requester, ...fields, result: errorByCode(errorCode).name })
     return response
   })
 }

@@ -99,8 +99,11 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
     ...refusal(alterPartitionReassignments),
   },
   AlterUserScramCredentials: {
-    decide: async ({ controller, cryptography }, request) =>
-      controller.decide(alterScramCredentials, await withDerivedKeys(cryptography, request)),
+    decide: async ({ clock, controller, cryptography }, request) =>
+      controller.decide(
+        alterScramCredentials,
+        await withDerivedKeys(cryptography, request, Math.floor(clock.wallTimeMs())),
+      ),
     refuse: rejectCredentialChanges,
   },
   BrokerHeartbeat: {

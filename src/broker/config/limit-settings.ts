@@ -53,6 +53,13 @@ export const limitSettingsShape = {
     documentation:
       'Maximum partitions of all topics that a restricted user may create or alter. -1: its share of memory.state.max.bytes, at 16 KiB each.',
   }),
+  failedLoginsPerSecondMax: intConfig({
+    name: 'sasl.failed.logins.per.second',
+    min: 1,
+    fallback: '50',
+    update: 'read-only',
+    documentation: 'Maximum rate at which wrong PLAIN and HTTP passwords from one address are rejected.',
+  }),
   responseSizeMax: intConfig({
     name: 'socket.response.max.bytes',
     min: 1_048_576,

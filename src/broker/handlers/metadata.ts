@@ -114,7 +114,7 @@ async function createMissing(
     services.controller.call('CreateTopics', creation, CREATION_TIMEOUT_MS),
   )
   if (isAudited(services, context))
-    await auditChanges(services.logger, 'CreateTopics', creation, context, response)
+    await auditChanges(services.authorizer.audit, 'CreateTopics', creation, context, response)
   return new Map(response.topics.map((topic) => [topic.name, topic.errorCode]))
 }
 

@@ -31,6 +31,6 @@ function authorizeAndHandle(
     admitState(services, api, allowed, context, handle)
   if (access === null && !isAudited(services, context)) return admit(request)
   const next = (allowed: RequestOf<ClientApiName>): Served<ClientApiName> =>
-    auditChanges(services.logger, api, allowed, context, admit(allowed))
+    auditChanges(services.authorizer.audit, api, allowed, context, admit(allowed))
   return access === null ? next(request) : authorize({ access, services, context }, request, next)
 }

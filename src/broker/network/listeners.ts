@@ -5,7 +5,6 @@
  * come before `serve` is called wait unread.
  */
 import { assert } from '../../base/assert.ts'
-import { SerialQueue } from '../../base/serial-queue.ts'
 import type { ReadConsoleFile } from '../../env/console-files.ts'
 import { NetworkError } from '../../env/index.ts'
 import type {
@@ -19,14 +18,17 @@ import type {
 } from '../../env/index.ts'
 import type { BrokerImage } from '../../metadata/cluster-image.ts'
 import type { ConnectionLimits } from '../../metadata/config-limits.ts'
+import { EMPTY_SECURITY } from '../../metadata/security-image.ts'
+import type { SecurityImage } from '../../metadata/security-image.ts'
 import { ByteBudget } from '../../rpc/byte-budget.ts'
 import { ServerChannel } from '../../rpc/server-channel.ts'
 import type { Exchange } from '../../rpc/server-channel.ts'
-import { audit } from '../../security/audit.ts'
+import { AuditLog } from '../../security/audit.ts'
 import { ANONYMOUS, principalText, type Principal } from '../../security/principal.ts'
 import { Authenticator, type AuthenticatorPorts } from '../authentication/authenticator.ts'
-import { HASHING_QUEUE_MAX, type UserCredentials } from '../authentication/credential-store.ts'
+import type { UserCredentials } from '../authentication/credential-store.ts'
 import { authenticateHttp } from '../authentication/http-authentication.ts'
+import { PasswordQueue } from '../authentication/password-queue.ts'
 import { SaslGate } from '../authentication/sasl-gate.ts'
 import { isConsoleOrigin } from '../http/console-origin.ts'
 import { respondWithConsole } from '../http/console-page.ts'
@@ -74,11 +76,20 @@ export type RequestSink = (
   principal: Principal,
 ) => void
 
+const MISDIRECTED: HttpResponse = {
+  status: 421,
+  headers: { 'content-type': 'text/plain; charset=utf-8' },
+  body: 'Cannot serve a browser under this host name: add it to websocket.hosts\n',
+}
+
 export class Listeners {
   readonly #logger: Logger
   readonly #options: ListenersOptions
   readonly #listeners: { readonly bound: BoundListener; readonly listener: Listener }[] = []
   readonly #channels = new Set<ServerChannel>()
+  readonly #gates = new Set<SaslGate>()
+  readonly #audit: AuditLog
+  #revocations = EMPTY_SECURITY.tokenRevocations
   /** Of SASL listeners, by name. */
   readonly #authenticators = new Map<string, Authenticator>()
   readonly requestBudget: ByteBudget
@@ -101,10 +112,15 @@ export class Listeners {
     ports: AuthenticatorPorts & { readonly network: Network },
     options: ListenersOptions,
   ): Promise<Listeners> {
-    const listeners = new Listeners(ports.logger, options)
+    const listeners = new Listeners(ports, options)
     try {
       await options.certificates?.open()
-      const shared = { hashing: new SerialQueue(HASHING_QUEUE_MAX), findStored: options.findCredentials }
+      const shared = {
+        audit: listeners.#audit,
+        queue: new PasswordQueue(ports.clock, options.config.failedLoginsPerSecondMax),
+        findStored: options.findCredentials,
+        findRevocation: (user: string) => listeners.#revocations.get(user),
+      }
       for (const { name } of options.config.listeners.filter(usesSasl))
         listeners.#authenticators.set(name, await Authenticator.create(ports, options.config, name, shared))
       for (const spec of options.config.listeners) await listeners.#listen(ports.network, ports.clock, spec)
@@ -115,8 +131,9 @@ export class Listeners {
     return listeners
   }
 
-  private constructor(logger: Logger, options: ListenersOptions) {
-    this.#logger = logger
+  private constructor(ports: AuthenticatorPorts, options: ListenersOptions) {
+    this.#logger = ports.logger
+    this.#audit = new AuditLog(ports)
     this.#options = options
     this.requestBudget = new ByteBudget(options.config.requestBytesMax)
     this.writeBudget = new ByteBudget(options.config.requestBytesMax)
@@ -135,6 +152,13 @@ export class Listeners {
 
   get connectionCount(): number {
     return this.#channels.size
+  }
+
+  /** Rejects the revoked tokens from now on, and ends the sessions that they have opened. */
+  revokeTokens(revocations: SecurityImage['tokenRevocations']): void {
+    if (revocations === this.#revocations) return
+    this.#revocations = revocations
+    for (const gate of [...this.#gates]) gate.endIfRevoked()
   }
 
   /** Begins to hand requests to `sink`, those of early connections too. */
@@ -157,6 +181,7 @@ export class Listeners {
     const gone = new Promise<void>((resolve) => (this.#allGone = resolve))
     for (const channel of [...this.#channels]) channel.closeWhenIdle()
     if (this.#channels.size > 0) await gone
+    this.#audit.flush()
   }
 
   /** Cuts every connection that is still open. */
@@ -223,12 +248,15 @@ export class Listeners {
     const { http } = this.#options
     const tlsUser = this.#tlsUserOf(spec, request)
     if (tlsUser === undefined) return { status: 403, headers: {}, body: '' }
+    const authenticator = this.#authenticators.get(spec.name)
+    if (authenticator === undefined && request.isFromForeignPage === true) return MISDIRECTED
     const page = await this.#respondWithConsole(spec, request)
     if (page !== null) return page
-    const authenticator = this.#authenticators.get(spec.name)
     if (authenticator === undefined) return http(request, principalOf(tlsUser))
+    // A password is hashed only if it can change the response: to the metrics, or to the reasons of a failed probe.
+    const anonymous = await http(request, null)
     // Until the metadata is current, a password that was replaced would still be accepted.
-    if (this.#sink === null) return http(request, null)
+    if (this.#sink === null || (anonymous.status !== 401 && anonymous.status !== 503)) return anonymous
     const host = clientHostOf(request.remote ?? '').slice(1)
     const principal = await authenticateHttp(authenticator, request.headers.get('authorization'), host)
     if (principal === 'unavailable')
@@ -317,7 +345,7 @@ export class Listeners {
     }
     const tlsPrincipal = principalOf(tlsUser)
     if (tlsUser !== null)
-      audit(this.#logger, 'login', {
+      this.#audit.write('login', {
         principal: principalText(tlsPrincipal),
         host: address,
         mechanism: 'SSL',
@@ -344,6 +372,7 @@ export class Listeners {
         gate === undefined ? dispatch(exchange, tlsPrincipal) : gate.receive(exchange),
       onClose: (reason) => {
         gate?.closed()
+        if (gate !== undefined) this.#gates.delete(gate)
         this.#channels.delete(channel)
         quota.release(address, countedUser)
         this.#logger.debug('Connection closed', {
@@ -364,12 +393,15 @@ export class Listeners {
         dispatch,
       })
     this.#channels.add(channel)
-    if (gate !== undefined) return
+    if (gate !== undefined) {
+      this.#gates.add(gate)
+      return
+    }
     // Anonymous clients are not one user.
     if (tlsUser === null && restrictedUser(config, ANONYMOUS) !== null) channel.leaveResponseBudget()
     if (tlsUser !== null && !admit(tlsPrincipal)) {
       const reason = 'max.connections.per.user reached'
-      audit(this.#logger, 'login_failed', {
+      this.#audit.write('login_failed', {
         principal: principalText(tlsPrincipal),
         host: address,
         mechanism: 'SSL',

@@ -18,6 +18,7 @@ import { wholeNumber } from '../client-options.ts'
 import { checkCredential } from '../security-options.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
+import { TOKENS_MECHANISM } from '../../security/token-format.ts'
 
 /** A user that has SCRAM credentials in the cluster. */
 export interface UserDescription {
@@ -104,6 +105,19 @@ export async function deleteUser(requests: AdminRequests, name: string, options:
       if (missingCount === variants.length) throw error
     }
   }
+}
+
+export async function revokeTokens(
+  requests: AdminRequests,
+  name: string,
+  options: AdminOptions,
+): Promise<void> {
+  checkCredential('the user name', name)
+  checkOptions('the options of revokeTokens', options, { timeoutMs: true, signal: true })
+  await alter(requests, `Cannot revoke the tokens of user '${name}'`, options, {
+    deletions: [{ name, mechanism: TOKENS_MECHANISM }],
+    upsertions: [],
+  })
 }
 
 function variantsOf({ mechanism }: UserOptions): readonly ScramVariant[] {

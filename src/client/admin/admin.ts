@@ -441,12 +441,21 @@ export class Admin {
   }
 
   /**
-   * Deletes a user's SCRAM credentials. Its ACLs and open sessions remain.
+   * Deletes a user's SCRAM credentials. With the last one, its tokens are revoked. Its ACLs and password sessions remain.
    *
    * @throws {ClientError} `RESOURCE_NOT_FOUND`.
    */
   deleteUser(name: string, options: UserOptions = {}): Promise<void> {
     return users.deleteUser(this.#requests, name, options)
+  }
+
+  /**
+   * Revokes all tokens that were issued for a user until now, and ends their sessions. The user need not have a password.
+   *
+   * @throws {ClientError} `UNSUPPORTED_VERSION` below `millrace.version` 3.
+   */
+  revokeTokens(name: string, options: AdminOptions = {}): Promise<void> {
+    return users.revokeTokens(this.#requests, name, options)
   }
 
   /**

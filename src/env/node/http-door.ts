@@ -128,6 +128,20 @@ function isOurHost(header: string, { host, hosts = [] }: ListenOptions): boolean
   return isIP(name) === 4 || ['localhost', host, ...hosts].some((ours) => ours.toLowerCase() === name)
 }
 
+/**
+ * Scrapers and probes use any name that resolves, and send none of these headers. A page can replace its User-Agent and omit
+ * Referer, but cannot remove Accept-Language. Node's `fetch` sends that too, but with Sec-Fetch-Mode, which a page cannot set
+ * and a browser sends only over HTTPS, where a rebound name fails the certificate check.
+ */
+function isFromBrowser({ headers }: IncomingMessage): boolean {
+  return (
+    headers.origin !== undefined ||
+    headers.referer !== undefined ||
+    headers['user-agent']?.startsWith('Mozilla/') === true ||
+    (headers['accept-language'] !== undefined && headers['sec-fetch-mode'] === undefined)
+  )
+}
+
 function hasTooManyHeaders(request: IncomingMessage): boolean {
   return request.rawHeaders.length / 2 > HEADERS_MAX
 }
@@ -143,7 +157,7 @@ async function answer(
   try {
     if (hasTooManyHeaders(request)) answered = { status: 431, headers: {}, body: '' }
     else if (options.protocols.includes('http') && options.http !== undefined)
-      answered = await options.http(toRequest(request))
+      answered = await options.http(toRequest(request, options))
   } catch (error) {
     logger.error('Cannot respond to an HTTP request: its handler failed', {
       event: 'http.handler_failed',
@@ -159,7 +173,7 @@ async function answer(
   response.end(request.method === 'HEAD' ? undefined : answered.body)
 }
 
-function toRequest(request: IncomingMessage): HttpRequest {
+function toRequest(request: IncomingMessage, options: ListenOptions): HttpRequest {
   const headers = new Map<string, string>()
   for (const [name, value] of Object.entries(request.headers)) {
     if (value !== undefined) headers.set(name, Array.isArray(value) ? value.join(', ') : value)
@@ -171,5 +185,7 @@ function toRequest(request: IncomingMessage): HttpRequest {
     headers,
     remote: remoteOf(request.socket),
     tls: tlsPeerOf(request.socket),
+    ...(isFromBrowser(request) &&
+      !isOurHost(request.headers.host ?? '', options) && { isFromForeignPage: true }),
   }
 }

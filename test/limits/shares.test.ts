@@ -1,0 +1,301 @@
+/** A restricted user's share of each budget, on simulated brokers (docs/limits.md). */
+import { describe, expect, it } from 'vitest'
+import { namedOnce } from '../../src/broker/handlers/named-once.ts'
+import { SharedBudget } from '../../src/broker/limits/shared-budget.ts'
+import { TurnSlices } from '../../src/broker/limits/turn-slices.ts'
+import { encodeRequest } from '../../src/protocol/frame.ts'
+import {
+  createTopics,
+  errorsOf,
+  fetchedBytes,
+  fetchFrom,
+  produce,
+  recordsOf,
+  startSecured,
+} from '../authorization/support.ts'
+import { forVersion } from '../compat/differential/wire.ts'
+import { apis } from '../../src/protocol/apis.ts'
+
+const times = (length, make) => Array.from({ length }, (_, index) => make(index))
+
+async function start(settings, brokers = 1) {
+  const world = await startSecured({ brokers, settings })
+  for (const user of ['alice', 'bob'])
+    await world.grant(user, ...['TOPIC', 'GROUP', 'TRANSACTIONAL_ID'].map((type) => `ALL ${type} ${user}*`))
+  const ids = await createTopics(world.admin, ['alice', 'bob'])
+  await world.admin('FindCoordinator', { coordinatorKeys: ['any'] })
+  await world.cluster.pass(1000)
+  const commit = async (call, topic, groupId, committedMetadata = '') =>
+    errorsOf(
+      await call('OffsetCommit', {
+        groupId,
+        topics: [{ topicId: ids[topic], partitions: [{ committedMetadata }] }],
+      }),
+    )
+  const limits = () =>
+    world
+      .logged('broker.limit_reached')
+      .map(({ limit }) => limit)
+      .join('\n')
+  return {
+    ...world,
+    ids,
+    commit,
+    limits,
+    alice: await world.connect('alice'),
+    bob: await world.connect('bob'),
+  }
+}
+
+describe('State', () => {
+  it('is limited to max.groups.per.user groups, until one is deleted', async () => {
+    const { cluster, admin, alice, bob, commit, limits } = await start({ 'max.groups.per.user': '2' })
+    for (const id of ['alice-1', 'alice-2', 'alice-1']) expect(await commit(alice, 'alice', id)).toEqual([])
+    expect(await commit(alice, 'alice', 'alice-3')).toEqual(['INVALID_COMMIT_OFFSET_SIZE'])
+    expect(limits()).toContain('max.groups.per.user')
+    expect(
+      await alice('ShareGroupHeartbeat', {
+        groupId: 'alice-3',
+        memberId: 'm',
+        subscribedTopicNames: ['alice'],
+      }),
+    ).toMatchObject({
+      errorMessage: expect.stringContaining('max.groups.per.user'),
+    })
+    expect(await commit(bob, 'bob', 'bob-1')).toEqual([])
+    for (const id of ['a', 'b', 'c']) expect(await commit(admin, 'bob', id)).toEqual([])
+    await alice('DeleteGroups', { groupsNames: ['alice-2'] })
+    await cluster.pass(1000)
+    expect(await commit(alice, 'alice', 'alice-3')).toEqual([])
+  })
+
+  it('keeps existing groups working at the limit, and counts what a restart has loaded', async () => {
+    const { cluster, connect, alice, bob, commit } = await start({ 'memory.state.max.bytes': '200000' })
+    const fill = async (call, first) => {
+      let index = first
+      while ((await commit(call, 'alice', `alice-${index}`)).length === 0) expect(++index).toBeLessThan(100)
+      return index - first
+    }
+    const count = await fill(alice, 0)
+    expect(count).toBeGreaterThan(10)
+    expect(await commit(alice, 'alice', 'alice-0')).toEqual([])
+    expect(await commit(bob, 'bob', 'bob-1')).toEqual([])
+    await cluster.restart(cluster.host(1), 'close')
+    await cluster.untilWhole()
+    await cluster.pass(2000)
+    const more = await fill(await connect('alice'), count)
+    expect(more).toBeGreaterThan(0)
+    expect(more).toBeLessThan(count * 0.7)
+  })
+
+  it('counts offsets that grow in place', async () => {
+    const { alice, commit } = await start({ 'memory.state.max.bytes': '200000' })
+    for (let index = 0; index < 15; index++)
+      expect(await commit(alice, 'alice', `alice-${index}`)).toEqual([])
+    const errors = []
+    for (let index = 0; index < 15; index++)
+      errors.push(...(await commit(alice, 'alice', `alice-${index}`, 'm'.repeat(4096))))
+    expect(errors.length).toBeGreaterThan(5)
+  })
+
+  it('leaves share session and fetch session slots to other users', async () => {
+    const { alice, bob } = await start({
+      'group.share.max.share.sessions': '10',
+      'max.incremental.fetch.session.cache.slots': '10',
+    })
+    const open = async (call, user, index) => [
+      errorsOf(await call('ShareFetch', { groupId: user, memberId: `m${index}` })).length === 0,
+      (await fetchFrom(call, [user], { sessionEpoch: 0 })).sessionId !== 0,
+    ]
+    for (let index = 0; index < 12; index++)
+      expect(await open(alice, 'alice', index)).toEqual([index < 9, index < 9])
+    expect(await open(bob, 'bob', 0)).toEqual([true, true])
+  })
+
+  it('rejects writes to memory topics beyond the share, until records are deleted', async () => {
+    const { cluster, admin, alice, bob } = await start({ 'memory.topics.max.bytes': '1000000' })
+    const configs = [{ name: 'durability', value: 'memory' }]
+    const create = () =>
+      admin('CreateTopics', {
+        topics: ['alice-m', 'bob-m'].map((name) => ({
+          name,
+          numPartitions: 1,
+          replicationFactor: 1,
+          configs,
+        })),
+      })
+    await create()
+    const write = (call, topic) => produce(call, [topic], recordsOf(100_000))
+    for (let index = 0; index < 5; index++) expect(errorsOf(await write(alice, 'alice-m'))).toEqual([])
+    expect(JSON.stringify(await write(alice, 'alice-m'))).toContain('memory.topics.max.bytes')
+    for (const [call, topic] of [
+      [alice, 'alice'],
+      [bob, 'bob-m'],
+    ])
+      expect(errorsOf(await write(call, topic))).toEqual([])
+    await alice('DeleteTopics', { topics: [{ name: 'alice-m' }] })
+    await create()
+    await cluster.pass(1000)
+    expect(errorsOf(await write(alice, 'alice-m'))).toEqual([])
+  })
+})
+
+it('applies max.partitions.per.user on every broker, to every way of adding partitions', async () => {
+  const { cluster, connect, alice, bob } = await start({ 'max.partitions.per.user': '10' }, 3)
+  const topic = (name, numPartitions) => ({
+    topics: [{ name, numPartitions, replicationFactor: 1 }],
+    timeoutMs: 30_000,
+  })
+  const [first, second] = [await connect('alice'), await connect('alice')]
+  const concurrent = await cluster.run(
+    Promise.all(
+      [first, second].map(({ raw }, index) =>
+        raw.call(
+          'CreateTopics',
+          7,
+          forVersion(apis.CreateTopics.request.shape, 7, topic(`alice-${index}`, 9)),
+        ),
+      ),
+    ),
+  )
+  expect(errorsOf(concurrent)).toEqual(['POLICY_VIOLATION'])
+  expect(JSON.stringify(concurrent)).toContain('max.partitions.per.user allows 10')
+  const elsewhere = await connect('alice', 2)
+  for (const [api, body] of [
+    ['CreateTopics', topic('alice-more', 1)],
+    ['CreatePartitions', { topics: [{ name: 'alice', count: 2, assignments: null }] }],
+    ['Metadata', { topics: [{ name: 'alice-auto' }], allowAutoTopicCreation: true }],
+  ])
+    expect(errorsOf(await elsewhere(api, body)), api).toEqual(['POLICY_VIOLATION'])
+  expect(errorsOf(await bob('CreateTopics', topic('bob-more', 9)))).toEqual([])
+  await alice('DeleteTopics', { topics: [{ name: 'alice' }], timeoutMs: 30_000 })
+  await cluster.pass(1000)
+  expect(errorsOf(await elsewhere('CreateTopics', topic('alice-more', 1)))).toEqual([])
+})
+
+it('applies max.connections.per.user to restricted users', async () => {
+  const { cluster, connect, alice, logged } = await start({ 'max.connections.per.user': '2' })
+  await connect('alice')
+  await expect(connect('alice')).rejects.toThrow()
+  expect(logged('audit.login_failed')).toMatchObject([
+    { reason: expect.stringContaining('max.connections.per.user') },
+  ])
+  for (const user of ['bob', 'admin', 'admin']) await connect(user)
+  alice.raw.close()
+  await cluster.pass(100)
+  await connect('alice')
+})
+
+describe('Requests and responses', () => {
+  const frameOf = (api, version, body) =>
+    encodeRequest(api, version, 1, 'raw', forVersion(apis[api].request.shape, version, body))
+  const fetchOf = (partitionCount, more) => ({
+    topics: [{ topic: 'alice', partitions: times(partitionCount, () => ({ partitionMaxBytes: 1e7 })) }],
+    ...more,
+  })
+
+  it.each([
+    ['tcp', 1],
+    ['websocket', 2],
+  ])('count while they wait, over %s', async (transport, brokerId) => {
+    const { cluster, connect, alice, bob, limits } = await start(
+      { 'memory.in.flight.max.bytes': '4000000' },
+      3,
+    )
+    const calls = []
+    for (let index = 0; index < 4; index++) {
+      calls.push(await connect('alice', brokerId, transport))
+      calls[index].raw.send(frameOf('Fetch', 12, fetchOf(1000, { minBytes: 1, maxWaitMs: 5000 })))
+      await cluster.pass(100)
+    }
+    expect(calls.map(({ raw }) => raw.isClosed)).toEqual([false, false, false, true])
+    expect(limits()).toContain('memory.in.flight.max.bytes')
+    for (const call of [alice, bob]) expect(errorsOf(await call('Metadata', { topics: [] }))).toEqual([])
+    await cluster.pass(6000)
+    expect(errorsOf(await alice('Fetch', fetchOf(1000), 12))).toEqual([])
+  })
+
+  it('delay only the user who does not read its responses', async () => {
+    const { cluster, connect, admin, alice, bob } = await start({
+      'memory.in.flight.max.bytes': '8000000',
+      'queued.max.response.bytes': '1000000',
+    })
+    for (let index = 0; index < 8; index++) await produce(admin, ['alice', 'bob'], recordsOf(900_000))
+    const stalled = await connect('alice')
+    stalled.raw.connection.pause()
+    stalled.raw.send(frameOf('Fetch', 12, fetchOf(1)))
+    await cluster.pass(1000)
+    alice.raw.send(frameOf('Fetch', 12, fetchOf(1)))
+    const startMs = cluster.simulation.nowMs
+    expect(fetchedBytes(await fetchFrom(bob, ['bob'], { maxWaitMs: 5000 }))).toBeGreaterThan(0)
+    expect(cluster.simulation.nowMs - startMs).toBeLessThan(1000)
+    await cluster.pass(2000)
+    expect(alice.raw.unreadCount).toBe(0)
+    stalled.raw.connection.resume()
+    await cluster.pass(2000)
+    expect(alice.raw.unreadCount).toBe(1)
+  })
+
+  it('are not built beyond socket.response.max.bytes', async () => {
+    const { admin, connect, logged } = await start({ 'socket.response.max.bytes': '1048576' })
+    const describe = (count) => ({
+      resources: times(count, (index) => ({ resourceType: 32, resourceName: `g${index}` })),
+      includeDocumentation: true,
+    })
+    expect(errorsOf(await admin('DescribeConfigs', describe(10)))).toEqual([])
+    await expect(admin('DescribeConfigs', describe(2000))).rejects.toThrow('closed')
+    expect(logged('network.invalid_request')).toMatchObject([
+      { reason: expect.stringContaining('socket.response.max.bytes') },
+    ])
+    await connect('admin')
+  })
+
+  it('may have a long name, but not for many items', async () => {
+    const { alice } = await start({})
+    const fetch = (count) =>
+      alice(
+        'Fetch',
+        {
+          topics: [{ topic: 'x'.repeat(32_000), partitions: times(count, (partition) => ({ partition })) }],
+          sessionEpoch: 0,
+        },
+        12,
+      )
+    const response = await fetch(2)
+    expect([response.sessionId, ...errorsOf(response)]).toEqual([
+      0,
+      'TOPIC_AUTHORIZATION_FAILED',
+      'TOPIC_AUTHORIZATION_FAILED',
+    ])
+    await expect(fetch(100)).rejects.toThrow('closed')
+  })
+})
+
+it('SharedBudget leaves some for the next user after any number of greedy ones', () => {
+  const budget = new SharedBudget(1024, 50)
+  const shares = times(4, (index) => {
+    budget.add(`user${index}`, budget.shareOf(`user${index}`))
+    return budget.usedBy(`user${index}`)
+  })
+  expect([...shares, budget.shareOf(null)]).toEqual([512, 256, 128, 64, 64])
+})
+
+it('TurnSlices ends the turn of one user, not that of the next', () => {
+  const clock = {
+    nowMs: 0,
+    tasks: [],
+    monotonicMs: () => clock.nowMs,
+    nextTurn: (task) => clock.tasks.push(task),
+  }
+  const turns = new TurnSlices(clock)
+  expect([turns.take('a'), turns.take('a')]).toEqual([true, true])
+  clock.nowMs = 100
+  expect([turns.take('a'), turns.take('b')]).toEqual([false, true])
+  clock.tasks.pop()()
+  expect(turns.take('a')).toBe(true)
+})
+
+it('namedOnce tells long keys apart', () => {
+  const keys = ['a', 'b', 'a'].flatMap((last) => [4096, 20_000].map((length) => 'x'.repeat(length) + last))
+  expect(namedOnce(keys, (key) => key)).toEqual(keys.slice(0, 4))
+})
