@@ -16,6 +16,7 @@ import type {
   TopicDescription,
 } from '../../src/index.ts'
 import { findDeadLetterFailures } from '../queue/queue-health.ts'
+import { findDiskProblems } from './disk-health.ts'
 import { counted } from '../terminal/format.ts'
 import type { StuckTransaction } from '../transaction/stuck-transactions.ts'
 
@@ -29,7 +30,7 @@ export interface HealthFacts {
   readonly reassignments: readonly Reassignment[]
   /** Of the brokers that have answered. */
   readonly logDirs: readonly (Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'> &
-    Partial<Pick<LogDirDescription, 'partitions'>>)[]
+    Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside'>>)[]
   /** Absent if the brokers could not report them. */
   readonly stuckTransactions?: readonly StuckTransaction[] | undefined
   /** Absent if the brokers could not report them. */
@@ -50,6 +51,8 @@ export type FindingName =
   | 'stuck-transaction'
   | 'corrupt-segment'
   | 'dead-letter-failure'
+  | 'disk-low'
+  | 'set-aside-records'
 
 export interface Finding {
   readonly status: Exclude<HealthStatus, 'healthy'>
@@ -108,6 +111,7 @@ export function judge(facts: HealthFacts): Health {
     ...stuckTransactions(facts, partitions),
     ...findDeadLetterFailures(facts.queues ?? []),
     ...corruptSegments(facts, partitions),
+    ...findDiskProblems(facts.logDirs, topics),
   ]
   const status = findings.some((one) => one.status === 'unavailable')
     ? 'unavailable'
@@ -195,7 +199,9 @@ function underReplicated(partitions: readonly Placed[]): readonly Finding[] {
 
 /** Only where nobody else who is in sync has room does that keep a partition from being written. */
 function fullDisks({ logDirs }: HealthFacts, partitions: readonly Placed[]): readonly Finding[] {
-  const full = logDirs.filter(({ usableBytes }) => (usableBytes ?? Infinity) < ROOM_BYTES_MIN)
+  const full = logDirs.filter(
+    ({ usableBytes, spaceState }) => spaceState === 'full' || (usableBytes ?? Infinity) < ROOM_BYTES_MIN,
+  )
   if (full.length === 0) return []
   const ids = idsOf(full.map(({ brokerId }) => brokerId))
   const stuck = partitions.filter(({ leader, isr }) => leader !== null && isr.every((id) => ids.includes(id)))

@@ -42,7 +42,7 @@ import { BrokerCounters, renderMetrics } from './http/metrics.ts'
 import type { ScrapeSample } from './http/scrape-sampler.ts'
 import { describeReplicasBehind } from './partitions/replicas-behind.ts'
 import { quorumOptions } from './cluster/quorum-options.ts'
-import { setStraysAside } from './partitions/stray-logs.ts'
+import { removeDeletedLogs, setStraysAside } from './partitions/stray-logs.ts'
 
 export interface BrokerOptions {
   readonly config: BrokerConfig
@@ -174,7 +174,7 @@ export class Broker {
       })
       options.onListening?.(listeners.bound)
       quorum = await RaftQuorum.open(
-        { clock, files, logger, random },
+        { clock, files: logs.withReserve(files), logger, random },
         {
           directory,
           nodeId: config.nodeId,
@@ -340,6 +340,9 @@ export class Broker {
     const missing = notVotingProblem(this.#config, quorum.describe().voters)
     if (missing !== null)
       this.#env.logger.warn(missing.message, { event: 'broker.not_a_voter', ...missing.fields })
+    follower
+      .between(() => removeDeletedLogs(this.#env.logger, logs, controller.deletedTopicIds))
+      .catch((error: unknown) => this.#fail(error as Error))
     // The first delta holds everything, the registration included: partitions open in no epoch of an earlier incarnation.
     controller.follow((delta) => {
       follower.follow(delta).then(

@@ -164,6 +164,11 @@ export class Controller {
     this.#decider.loader.follow(follower)
   }
 
+  /** See `MetadataLoader`. */
+  get deletedTopicIds(): ReadonlySet<string> {
+    return this.#decider.loader.deletedTopicIds
+  }
+
   createTopics(request: RequestOf<'CreateTopics'>): Promise<ResponseOf<'CreateTopics'>> {
     return this.#decider.run(createTopics, request, request.timeoutMs)
   }

@@ -12,11 +12,17 @@ import { ImageBuilder } from '../metadata/image-builder.ts'
 import { compareImages } from '../metadata/image-delta.ts'
 import type { ImageDelta } from '../metadata/image-delta.ts'
 import { decodeMetadataRecord } from '../metadata/records.ts'
+import type { MetadataRecord } from '../metadata/records.ts'
 import { decodeSnapshot, encodeSnapshot } from '../metadata/snapshot.ts'
 import type { CommittedBatch, QuorumError, QuorumListener, QuorumSnapshot } from '../raft/metadata-quorum.ts'
 
+/** Each takes about 60 bytes in a snapshot. The logs of a topic that was deleted earlier are only set aside. */
+const DELETED_TOPICS_MAX = 10_000
+
 export class MetadataLoader implements QuorumListener {
   #image: ClusterImage = EMPTY_IMAGE
+  /** Oldest first. */
+  readonly #deletedTopicIds = new Set<string>()
   readonly #followers: ((delta: ImageDelta) => void)[] = []
   /** Called after the image moved; set by the controller. */
   onImage: (image: ClusterImage) => void = () => undefined
@@ -26,6 +32,14 @@ export class MetadataLoader implements QuorumListener {
   /** The newest committed image. */
   get image(): ClusterImage {
     return this.#image
+  }
+
+  /**
+   * The latest topics that a committed record has deleted. They are no part of the image, because a snapshot of an earlier release
+   * lacks them.
+   */
+  get deletedTopicIds(): ReadonlySet<string> {
+    return this.#deletedTopicIds
   }
 
   /** Calls `follower` with all there is now, as one delta from the empty image, and then with every change. */
@@ -40,7 +54,9 @@ export class MetadataLoader implements QuorumListener {
       snapshot.endOffset >= before.endOffset,
       'Cannot load a snapshot that is older than the current image',
     )
-    const image = decodeSnapshot(snapshot.records, snapshot.endOffset, snapshot.epoch)
+    const image = decodeSnapshot(snapshot.records, snapshot.endOffset, snapshot.epoch, (record) =>
+      this.#noteDeletion(record),
+    )
     this.#publish(image, () => compareImages(before, image))
   }
 
@@ -50,14 +66,28 @@ export class MetadataLoader implements QuorumListener {
       `The next metadata batch must start at offset ${this.#image.endOffset}, not ${batch.baseOffset}`,
     )
     const builder = new ImageBuilder(this.#image)
-    for (const bytes of batch.records) builder.replay(decodeMetadataRecord(bytes))
+    for (const bytes of batch.records) {
+      const record = decodeMetadataRecord(bytes)
+      builder.replay(record)
+      this.#noteDeletion(record)
+    }
     const { image, delta } = builder.finish(batch.endOffset, batch.epoch)
     this.#publish(image, () => delta)
   }
 
   takeSnapshot(): QuorumSnapshot {
     const image = this.#image
-    return { endOffset: image.endOffset, epoch: image.epoch, records: encodeSnapshot(image) }
+    return {
+      endOffset: image.endOffset,
+      epoch: image.epoch,
+      records: encodeSnapshot(image, [...this.#deletedTopicIds]),
+    }
+  }
+
+  #noteDeletion(record: MetadataRecord): void {
+    if (record.kind !== 'removeTopic') return
+    const ids = this.#deletedTopicIds.add(record.topicId)
+    if (ids.size > DELETED_TOPICS_MAX) ids.delete(ids.values().next().value!)
   }
 
   #publish(image: ClusterImage, delta: () => ImageDelta): void {

@@ -81,8 +81,8 @@ export const DEFAULT_LOG_CONFIG: LogConfig = {
   fileDeleteDelayMs: 60_000,
   tailCacheBytes: 4 * MIB,
   producerIdExpirationMs: DAY_MS,
-  // About 300 bytes each, so 3 MB for a log under attack; real logs have tens.
-  producerCountMax: 10_000,
+  // Above the count at which a leader rejects new producers: see `producer-budget.ts`.
+  producerCountMax: 250_000,
 }
 
 /** Positions in a segment are int32 in its index. */

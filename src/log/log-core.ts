@@ -121,6 +121,7 @@ export class LogCore {
       tailBuffer: this.cache.buffer,
       config: options.config,
       endOffset: recovered.logEndOffset,
+      space: options.space,
     })
   }
 

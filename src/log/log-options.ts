@@ -5,6 +5,8 @@ import type { Journal } from './journal/journal.ts'
 import type { JournaledWrites } from './journal/journal-reader.ts'
 import type { LogConfig, LogPorts } from './log-config.ts'
 import { SetAsideStore } from './set-aside/set-aside-store.ts'
+import type { LogSpace } from './space/log-space.ts'
+import type { ProducerBudget } from './state/producer-budget.ts'
 import { SyncDebtBudget } from './write/flush-policy.ts'
 import type { TailCacheBudget } from './write/tail-cache.ts'
 
@@ -79,4 +81,8 @@ export interface PartitionLogOptions {
   readonly isSalvaged?: boolean | undefined
   readonly checkpoints?: LogCheckpoints
   readonly shared?: LogShared
+  /** Absent: the log writes until the disk is full. */
+  readonly space?: LogSpace | undefined
+  /** Absent: only `producerCountMax` applies. */
+  readonly producerBudget?: ProducerBudget
 }

@@ -25,6 +25,7 @@ import {
   assignOffsets,
   BATCH_HEADER_BYTES,
   batchSizeAt,
+  isControl,
   isLogAppendTime,
   leaderEpochAt,
   readBatchHeader,
@@ -44,6 +45,8 @@ import { recoverLog, type RecoveredLog, type RecoveryCut } from './recovery/log-
 import { emptySlice, type LogSlice } from './read/log-slice.ts'
 import { claimDirectory } from './partition-metadata.ts'
 import { LogScrub } from './scrub/log-scrub.ts'
+import type { LogSpace } from './space/log-space.ts'
+import type { ProducerBudget } from './state/producer-budget.ts'
 import type { ProducerState } from './state/producer-state.ts'
 import { type CachedBatch, TailCacheBudget } from './write/tail-cache.ts'
 import type { TimestampedOffset } from './read/timestamp-lookup.ts'
@@ -104,6 +107,8 @@ export class PartitionLog implements LogEvents {
   readonly #truncation: LogTruncation
   readonly #reader: LogReader
   readonly #lookup: LogLookup
+  readonly #space: LogSpace | undefined
+  readonly #producerBudget: ProducerBudget | undefined
 
   private constructor(ports: LogSurroundings, options: PartitionLogOptions, recovered: RecoveredLog) {
     this.topic = options.topic
@@ -111,6 +116,8 @@ export class PartitionLog implements LogEvents {
     this.topicId = options.topicId
     this.recoveryCut = recovered.cut
     this.#isIncomplete = recovered.isIncomplete
+    this.#space = options.space
+    this.#producerBudget = options.producerBudget
     this.#core = new LogCore(ports, options, recovered, this, (error) => this.#truncation.undo(error))
     this.#truncation = new LogTruncation(this.#core)
     const damaged = (error: LogError): void => this.#damaged(error)
@@ -255,6 +262,11 @@ export class PartitionLog implements LogEvents {
     })
   }
 
+  /** Its last batch found no disk space, and the disk is still full up to its reserve. */
+  get isOutOfSpace(): boolean {
+    return this.#space?.isExhausted === true
+  }
+
   /** Producers remembered, for DescribeProducers and for tests that compare two logs. */
   producers(): ProducerState {
     return this.#core.producers
@@ -295,6 +307,8 @@ export class PartitionLog implements LogEvents {
       const { baseOffset, lastOffset, timestampMs } = check
       return { kind: 'duplicate', baseOffset, lastOffset, appendTimeMs: timestampMs }
     }
+    const limit = isControl(header.attributes) ? null : this.#findLimit(header, batch.length)
+    if (limit !== null) return storageError(limit)
     const baseOffset = this.#core.offsets.end
     const lastOffset = baseOffset + header.lastOffsetDelta
     if (lastOffset >= Number.MAX_SAFE_INTEGER) return storageError('the log has no offsets left')
@@ -303,6 +317,18 @@ export class PartitionLog implements LogEvents {
     this.#core.append(batch, 0, batch.length, baseOffset, lastOffset, header, leaderEpoch, isCopied)
     const appendTimeMs = isLogAppendTime(header.attributes) ? header.maxTimestamp : -1
     return { kind: 'appended', baseOffset, lastOffset, appendTimeMs }
+  }
+
+  /**
+   * Call after a rejected append if another replica could lead. If the disk reserve rejected it, this ends the leader epoch, with a
+   * backoff: the controller then prefers another in-sync replica.
+   *
+   * @returns Whether `leaderEpochMin` has risen.
+   */
+  yieldForSpace(leaderEpoch: number): boolean {
+    if (this.#space?.takeHandover() !== true) return false
+    this.#core.fencedEpoch = Math.max(this.#core.fencedEpoch, leaderEpoch)
+    return true
   }
 
   /**
@@ -535,6 +561,15 @@ export class PartitionLog implements LogEvents {
     this.#core.writer.stop()
     await this.compaction.abort()
     await this.#core.maintenance.run(() => releaseLog(this.#core))
+  }
+
+  /** Why the broker has no disk space or memory for a batch, or null. */
+  #findLimit({ producerId, baseSequence }: BatchHeader, size: number): string | null {
+    if (this.#space?.admits(size) === false) return 'the disk is full'
+    const { producers } = this.#core
+    if (producerId < 0 || baseSequence < 0 || producers.find(producerId) !== undefined) return null
+    const isAdmitted = this.#producerBudget?.admit(producers, this.directory) ?? true
+    return isAdmitted ? null : 'too many idempotent producers have written recently'
   }
 
   #findRefusal(leaderEpoch: number): AppendResult | null {

@@ -12,14 +12,25 @@ import { EMPTY_IMAGE, resourceOfKey } from './cluster-image.ts'
 import { ImageBuilder } from './image-builder.ts'
 import { NO_LEADER } from './partition-fold.ts'
 import { decodeMetadataRecord, encodeMetadataRecord } from './records.ts'
-import type { MetadataRecordInput } from './records.ts'
+import type { MetadataRecord, MetadataRecordInput } from './records.ts'
 
-/** The records of `image`, made one by one as they are taken. */
-export function* snapshotRecords(image: ClusterImage): IterableIterator<MetadataRecordInput> {
+/**
+ * The records of `image`, made one by one as they are taken.
+ *
+ * @param deletedTopicIds - Each is written as a topic that is created and removed, which every release can read.
+ */
+export function* snapshotRecords(
+  image: ClusterImage,
+  deletedTopicIds: readonly string[] = [],
+): IterableIterator<MetadataRecordInput> {
   for (const [name, featureLevel] of sorted(image.features))
     yield { kind: 'featureLevel', name, featureLevel }
   const brokers = [...image.brokers.values()].sort((a, b) => a.id - b.id)
   for (const broker of brokers) yield registration(broker)
+  for (const topicId of deletedTopicIds) {
+    yield { kind: 'topic', name: 'deleted', topicId }
+    yield { kind: 'removeTopic', topicId }
+  }
   for (const [name, topic] of sorted(image.topicsByName)) {
     yield { kind: 'topic', name, topicId: topic.id }
     for (const [index, partition] of topic.partitions.entries())
@@ -50,8 +61,11 @@ function* securityRecords(image: ClusterImage): IterableIterator<MetadataRecordI
 }
 
 /** The encoded records of `image`. */
-export function* encodeSnapshot(image: ClusterImage): IterableIterator<Uint8Array> {
-  for (const record of snapshotRecords(image)) yield encodeMetadataRecord(record)
+export function* encodeSnapshot(
+  image: ClusterImage,
+  deletedTopicIds: readonly string[] = [],
+): IterableIterator<Uint8Array> {
+  for (const record of snapshotRecords(image, deletedTopicIds)) yield encodeMetadataRecord(record)
 }
 
 /**
@@ -65,9 +79,14 @@ export function decodeSnapshot(
   records: Iterable<Uint8Array>,
   endOffset: number,
   epoch: number,
+  onRecord?: (record: MetadataRecord) => void,
 ): ClusterImage {
   const builder = new ImageBuilder(EMPTY_IMAGE)
-  for (const bytes of records) builder.replay(decodeMetadataRecord(bytes))
+  for (const bytes of records) {
+    const record = decodeMetadataRecord(bytes)
+    builder.replay(record)
+    onRecord?.(record)
+  }
   return builder.finish(endOffset, epoch).image
 }
 

@@ -228,6 +228,8 @@ export class Cluster {
       'default.replication.factor': String(replicas),
       'min.insync.replicas': String(Math.max(1, replicas - 1)),
       'group.initial.rebalance.delay.ms': '0',
+      // So that `fullDisk(freeBytes)` leaves exactly that much for records.
+      'log.disk.reserve.bytes': '0',
       'broker.rack': racks[nodeId - 1] ?? '',
       ...settings,
     }

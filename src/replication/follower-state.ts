@@ -100,7 +100,7 @@ export class FollowerState {
       leaderEpoch: this.leaderEpoch,
       fetchOffset: this.#log.logEndOffset,
       durableOffset: this.#log.durableEndOffset,
-      isFull: this.#log.durableEndOffset <= this.#undoneAtOffset,
+      isFull: this.#log.durableEndOffset <= this.#undoneAtOffset || this.#log.isOutOfSpace,
       lastFetchedEpoch: lastRecordEpoch(this.#log),
       logStartOffset: this.#log.logStartOffset,
     }

@@ -241,6 +241,7 @@ export class Partition {
     this.#role.state.appending()
     const result = this.log.appendAsLeader(batch, header, this.#leaderEpoch)
     if (result.kind === 'appended') this.#waiters.appended()
+    else if (this.isr.length > 1 && this.log.yieldForSpace(this.#leaderEpoch)) this.#options.onEpochSpent?.()
     return result
   }
 

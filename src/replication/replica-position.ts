@@ -29,6 +29,7 @@ export class ReplicaPosition {
   fullSinceMs = Infinity
   /** Monotonic ms at which it said so last. */
   fullAtMs = -Infinity
+  #hasToldRoom = false
   #lastFetchMs = -Infinity
   /** Where the leader's log ended at the last fetch. */
   #leaderEndOffset = Infinity
@@ -65,7 +66,9 @@ export class ReplicaPosition {
 
   /** Takes what the same fetch tells of the room there. */
   toldRoom(isFull: boolean, nowMs: number): void {
-    this.fullSinceMs = isFull ? Math.min(this.fullSinceMs, nowMs) : Infinity
+    // One that is full at its first fetch was so before this epoch, typically as the leader, and must not be elected again.
+    this.fullSinceMs = isFull ? Math.min(this.fullSinceMs, this.#hasToldRoom ? nowMs : -Infinity) : Infinity
+    this.#hasToldRoom = true
     if (isFull) this.fullAtMs = nowMs
   }
 

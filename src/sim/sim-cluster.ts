@@ -83,6 +83,8 @@ export class SimCluster {
       'default.replication.factor': String(replicas),
       'min.insync.replicas': String(Math.max(1, replicas - 1)),
       'controller.quorum.voters': voters.join(','),
+      // The default makes each broker write a reserve file of 4 MiB.
+      'log.disk.reserve.bytes': '65536',
       ...options.settings,
     }
     for (let count = 0; count < brokers; count++) this.addHost()

@@ -68,8 +68,12 @@ const BROKERS = 3
 const BROKERS_MAX = 9
 const STALL_MS = 1000
 
-/** Fifty logs of groups on each of three brokers are most of what a short test would spend its time with. */
-const SETTINGS: Settings = { 'offsets.topic.num.partitions': '4' }
+const SETTINGS: Settings = {
+  // Fifty logs of groups on each of three brokers are most of what a short test would spend its time with.
+  'offsets.topic.num.partitions': '4',
+  // So that `fullDisk(freeBytes)` leaves exactly that much for records.
+  'log.disk.reserve.bytes': '0',
+}
 
 export class World {
   readonly seed: number | string

@@ -63,6 +63,12 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'Whose directories, where all brokers have one address; Kafka answers for the broker that is asked',
   'DescribeLogDirsResponse.results.topics.partitions.corruptSegments':
     'What the scrub could not repair; Kafka has no scrub',
+  'DescribeLogDirsResponse.results.topics.partitions.isIncomplete':
+    'Whether recovery may have lost synced records',
+  'DescribeLogDirsResponse.results.spaceState':
+    'The free space, measured against the reserve; Kafka has none',
+  'DescribeLogDirsResponse.results.setAside':
+    'Bytes that recovery or a truncation removed; Kafka deletes them',
   'ListGroupsRequest.brokerId':
     'Whose groups, where all brokers have one address; Kafka answers for the broker that is asked',
   'ShareFetchRequest.brokerId': 'The broker of the share session, where all brokers have one address',

@@ -6,12 +6,15 @@ import type { LogConfig } from '../../log/log-config.ts'
 import type { JournalOptions } from '../../log/journal/journal.ts'
 import type { LogManagerOptions } from '../../log/manager/log-manager-options.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
+import { isInternalTopic } from '../../metadata/topic-name.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 
 type Upkeep =
+  | 'reserveBytes'
+  | 'isInternalTopic'
   | 'tailCacheBytes'
   | 'retentionCheckMs'
   | 'checkpointMs'
@@ -48,6 +51,8 @@ export function toUpkeep(broker: BrokerConfig): Pick<LogManagerOptions, Upkeep> 
   const { tailCacheBytes, retentionCheckMs, checkpointMs } = broker
   const { cleanerIntervalMs, cleanerMapBytes, cleanerBytesPerSecond } = broker
   return {
+    reserveBytes: broker.diskReserveBytes,
+    isInternalTopic,
     tailCacheBytes,
     retentionCheckMs,
     checkpointMs,

@@ -251,6 +251,14 @@ export const staticConfigShape = {
     update: 'read-only',
     documentation: 'Memory that caches the newest batches of all partitions.',
   }),
+  diskReserveBytes: longConfig({
+    name: 'log.disk.reserve.bytes',
+    min: 0,
+    fallback: String(128 * MIB),
+    update: 'read-only',
+    documentation:
+      'Free space kept for metadata, coordinators and recovery; at most an eighth of the volume. Below it, records are rejected. 0 disables it.',
+  }),
   journalBytes: longConfig({
     name: 'log.journal.bytes',
     min: 0,

@@ -53,9 +53,15 @@ async function handleDescribeLogDirs(
       offsetLag,
       isFutureKey: false,
       corruptSegments: log.scrub.faults.length,
+      isIncomplete: log.isIncomplete,
     })
   }
-  const space = await services.logs.space()
+  const { state: spaceState, ...space } = await services.logs.space()
+  const setAside = (await services.logs.listSetAside())
+    .filter(
+      ({ topic, partition }) => wanted === null || wanted.get(topic ?? '')?.has(partition ?? -1) === true,
+    )
+    .map((file) => ({ ...file, partitionIndex: file.partition ?? -1 }))
   return {
     results: [
       {
@@ -63,6 +69,8 @@ async function handleDescribeLogDirs(
         logDir: services.logs.directory,
         topics: [...topics].map(([name, partitions]) => ({ name, partitions })),
         ...space,
+        spaceState,
+        setAside,
       },
     ],
   }

@@ -1,12 +1,8 @@
 /** Metrics of the process and its disk. Those that begin with `process_` have Prometheus' standard names. */
 import type { ProcessMonitor } from '../../env/process-monitor.ts'
+import type { DiskSpace } from '../../log/space/disk-reserve.ts'
 import { histogramSamples, singleFamily } from './metric-family.ts'
 import type { MetricFamily } from './metric-family.ts'
-
-export interface DiskSpace {
-  readonly totalBytes: number
-  readonly usableBytes: number
-}
 
 export function processFamilies(monitor: ProcessMonitor): MetricFamily[] {
   const { residentBytes, cpuMs, startedAtMs } = monitor.usage()
@@ -34,9 +30,21 @@ export function processFamilies(monitor: ProcessMonitor): MetricFamily[] {
   ]
 }
 
-export function diskFamilies({ totalBytes, usableBytes }: DiskSpace): MetricFamily[] {
+export function diskFamilies({ totalBytes, usableBytes, state }: DiskSpace): MetricFamily[] {
   return [
     singleFamily('millrace_disk_size_bytes', 'gauge', 'Size of the data volume.', totalBytes),
     singleFamily('millrace_disk_usable_bytes', 'gauge', 'Usable space on the data volume.', usableBytes),
+    singleFamily(
+      'millrace_disk_space_low',
+      'gauge',
+      '1 if the usable space is near or within the reserve.',
+      Number(state !== 'ok'),
+    ),
+    singleFamily(
+      'millrace_disk_full',
+      'gauge',
+      '1 if records are rejected because only the reserve is left.',
+      Number(state === 'full'),
+    ),
   ]
 }

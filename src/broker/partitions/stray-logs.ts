@@ -1,15 +1,40 @@
 /**
- * Logs in the data directory that belong to no partition that this broker has: of a topic that was deleted or a replica that was
- * moved while it was away, or of another cluster. A log dies only because a committed record took it away, so these are set
- * aside and reported, never removed (docs/faults.md ST-5).
+ * Logs in the data directory that belong to no partition of this broker. They are removed only if a committed record has deleted
+ * their topic. The others are set aside and reported: a replica that was moved while the broker was down, or a topic that the
+ * metadata does not know (docs/faults.md ST-5).
  */
 import type { Logger } from '../../env/index.ts'
+import { isLackOfRoom } from '../../log/fs/atomic-file.ts'
 import { parseLogDirectoryName } from '../../log/fs/file-names.ts'
 import type { LogConfig } from '../../log/log-config.ts'
 import { LogError } from '../../log/log-error.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
+
+/** Concurrent removals share their checkpoint writes. Well below the bound of the log manager's queue. */
+const REMOVALS_MAX = 1000
+
+/** Removes the logs of topics that were deleted while the broker was down. Called once, before any replica is served. */
+export async function removeDeletedLogs(
+  logger: Logger,
+  logs: LogManager,
+  deletedTopicIds: ReadonlySet<string>,
+): Promise<void> {
+  const deleted = logs.owners().filter(({ topicId }) => deletedTopicIds.has(topicId))
+  const remove = async ({ topic, partition, topicId }: (typeof deleted)[number]): Promise<void> => {
+    const fields = { topic, partition, topicId }
+    logger.info('Removing the log of a topic that was deleted while the broker was down', {
+      event: 'partition.deleted_log_removed',
+      ...fields,
+    })
+    // On a full disk only the checkpoints stay behind, and the files are removed all the same.
+    await logs.remove(topic, partition, 0).catch((error: unknown) => {
+      if (!isLackOfRoom(error)) throw error
+    })
+  }
+  while (deleted.length > 0) await Promise.all(deleted.splice(0, REMOVALS_MAX).map(remove))
+}
 
 /**
  * Called once, when the image is first complete, and between two changes of it: one that gives a replica back would go on with a

@@ -32,7 +32,26 @@ export interface LogDirDescription {
     readonly isFuture: boolean
     /** Segments that the broker's scrub found corrupt and has not repaired. Absent if there are none. */
     readonly corruptSegments?: number
+    /** Present if recovery may have lost synced records of this replica, until it has caught up or the loss is accepted. */
+    readonly isIncomplete?: true
   })[]
+  /** `low`: the broker's disk reserve is near. `full`: it is reached, and records are rejected. Absent otherwise. */
+  readonly spaceState?: 'low' | 'full'
+  /** Files with bytes that recovery or a truncation removed from a log or the journal, oldest first. Absent if there are none. */
+  readonly setAside?: readonly {
+    /** Null, like `partition`, for a part of the journal. */
+    readonly topic: string | null
+    readonly partition: number | null
+    readonly startOffset: number
+    /** Exclusive. Invalid bytes at the end of the file may hold later offsets. */
+    readonly endOffset: number
+    readonly bytes: number
+    readonly path: string
+    /** `torn` (an interrupted write), `corrupt`, or `truncated` (to match a leader). */
+    readonly cause: string
+    /** This broker's replica holds the records again, or its log start offset has passed them. */
+    readonly isRestored: boolean
+  }[]
 }
 
 /** One replica, as reported by its broker. */

@@ -59,26 +59,37 @@ export async function logDirsOf(
     },
   )
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode)
-  return answer.results.map(({ errorCode, logDir, topics, totalBytes, usableBytes }) => {
-    if (errorCode !== 0) throw brokerError(`${attempted}, ${logDir}`, errorCode)
-    const partitions = topics.flatMap(({ name, partitions: parts }) =>
-      parts.map(({ partitionIndex, partitionSize, offsetLag, isFutureKey, corruptSegments }) => ({
-        topic: name,
-        partition: partitionIndex,
-        sizeBytes: partitionSize,
-        offsetLag: countOrNull(offsetLag),
-        isFuture: isFutureKey,
-        ...(corruptSegments === 0 ? {} : { corruptSegments }),
-      })),
-    )
-    return {
-      brokerId,
-      path: logDir,
-      totalBytes: countOrNull(totalBytes),
-      usableBytes: countOrNull(usableBytes),
-      partitions,
-    }
-  })
+  return answer.results.map(
+    ({ errorCode, logDir, topics, totalBytes, usableBytes, spaceState, setAside }) => {
+      if (errorCode !== 0) throw brokerError(`${attempted}, ${logDir}`, errorCode)
+      const partitions = topics.flatMap(({ name, partitions: parts }) =>
+        parts.map(
+          ({ partitionIndex, partitionSize, offsetLag, isFutureKey, corruptSegments, isIncomplete }) => ({
+            topic: name,
+            partition: partitionIndex,
+            sizeBytes: partitionSize,
+            offsetLag: countOrNull(offsetLag),
+            isFuture: isFutureKey,
+            ...(corruptSegments === 0 ? {} : { corruptSegments }),
+            ...(isIncomplete ? { isIncomplete } : {}),
+          }),
+        ),
+      )
+      const files = setAside.map(({ partitionIndex, ...file }) => ({
+        ...file,
+        partition: countOrNull(partitionIndex),
+      }))
+      return {
+        brokerId,
+        path: logDir,
+        totalBytes: countOrNull(totalBytes),
+        usableBytes: countOrNull(usableBytes),
+        partitions,
+        ...(spaceState === 'low' || spaceState === 'full' ? { spaceState } : {}),
+        ...(files.length === 0 ? {} : { setAside: files }),
+      }
+    },
+  )
 }
 
 export async function describeQuorum(

@@ -55,9 +55,11 @@ export function findProblems({
       `${counted(belowMinimum, 'partition')} below min.insync.replicas: writes with acks=all are rejected.`,
     )
   for (const { id, host, port, isFenced } of cluster.brokers) {
+    const disk = disks?.get(id)
     if (isFenced) add('Degraded', `Broker ${id} (${host}:${port}) is down.`)
-    else if ((disks?.get(id)?.usableBytes ?? Infinity) < USABLE_BYTES_MIN)
+    else if (disk?.spaceState === 'full' || (disk?.usableBytes ?? Infinity) < USABLE_BYTES_MIN)
       add('Degraded', `The disk of broker ${id} is full.`)
+    else if (disk?.spaceState === 'low') add('Degraded', `The disk of broker ${id} is nearly full.`)
   }
   if (short.length > belowMinimum)
     add('Degraded', `${counted(short.length - belowMinimum, 'partition')} with replicas out of sync.`)

@@ -17,6 +17,7 @@ export interface Disk {
   readonly totalBytes: number | null
   readonly usableBytes: number | null
   readonly logBytes: number | null
+  readonly spaceState?: LogDirDescription['spaceState']
 }
 
 const DISK_POLL_MS = 10_000
@@ -100,6 +101,11 @@ function useIsClusterHidden(): boolean {
   return data === true
 }
 
-function diskOf({ totalBytes, usableBytes, partitions }: LogDirDescription): Disk {
-  return { totalBytes, usableBytes, logBytes: sumOf(partitions.map(({ sizeBytes }) => sizeBytes)) ?? 0 }
+function diskOf({ totalBytes, usableBytes, partitions, spaceState }: LogDirDescription): Disk {
+  return {
+    totalBytes,
+    usableBytes,
+    spaceState,
+    logBytes: sumOf(partitions.map(({ sizeBytes }) => sizeBytes)) ?? 0,
+  }
 }

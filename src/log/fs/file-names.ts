@@ -42,6 +42,7 @@ export const TIMESTAMP_CHECKPOINT = 'timestamp-offset-checkpoint'
 export const META_PROPERTIES = 'meta.properties'
 export const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 export const NO_FAILURE = '.millrace_no_failure'
+export const RESERVE_FILE = '.millrace_reserve'
 export const INCOMPLETE_MARKER = '.millrace_incomplete'
 
 /** Kafka's name of the metadata log's topic. Its directory lies beside the others; the quorum opens it. */
@@ -78,6 +79,7 @@ const OWN_FILE_NAMES: ReadonlySet<string> = new Set([
   META_PROPERTIES,
   CLEAN_SHUTDOWN,
   NO_FAILURE,
+  RESERVE_FILE,
   INCOMPLETE_MARKER,
   'quorum-state',
 ])

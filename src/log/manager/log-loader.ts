@@ -81,11 +81,12 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
     extra: Partial<LogMarks> = {},
   ): Promise<void> => {
     const key = partitionKey(topic, partition)
+    let topicId: string | null = null
     try {
       let doubt = doubts.find((each) => each.key === key)
       if (doubt !== undefined && retries > 0) [doubt] = await rewriteTails(ports, path, [key], recoveryPoints)
       if (doubt !== undefined) throw doubt.error
-      const topicId = await readTopicId(files, `${path}/${key}`)
+      topicId = await readTopicId(files, `${path}/${key}`)
       if (topicId === null)
         throw new LogError(
           'LOG_CORRUPT',
@@ -106,6 +107,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         log: key,
         error: fault,
       })
+      if (topicId !== null) host.quarantine.topicIds.set(key, topicId)
       const salvage = { recoveryPoint: 0, isSalvaged: true }
       host.quarantine.salvages.set(key, () => load(topic, partition, retries + 1, salvage))
       if (!isUnreadable(error)) return

@@ -3,6 +3,7 @@ import type { FileSystem, Random } from '../../env/index.ts'
 import type { JournalOptions } from '../journal/journal.ts'
 import type { LogConfig, LogPorts } from '../log-config.ts'
 import type { PartitionLog } from '../partition-log.ts'
+import type { ProducerLimits } from '../state/producer-budget.ts'
 
 export interface LogManagerPorts extends LogPorts {
   readonly random: Random
@@ -32,6 +33,11 @@ export interface LogManagerOptions {
   readonly receivesValidatedBatches?: (log: PartitionLog) => boolean
   /** Default: no journal is written. One that exists is always replayed. */
   readonly journal?: JournalOptions
+  /** Free space that client records may not take: see `disk-reserve.ts`. Default: 0. */
+  readonly reserveBytes?: number
+  /** Whether a topic holds the broker's own state, and may use that space. Default: none does. */
+  readonly isInternalTopic?: (topic: string) => boolean
+  readonly producerLimits?: ProducerLimits
   /** Bytes of written batches that all logs together keep in memory. */
   readonly tailCacheBytes?: number
   readonly retentionCheckMs?: number

@@ -47,6 +47,10 @@ import { findNameConflict } from '../fs/directory-entries.ts'
 import { loadLogs } from './log-loader.ts'
 import { Journal } from '../journal/journal.ts'
 import { BoundedFileSystem } from '../fs/bounded-files.ts'
+import { DiskReserve, type DiskSpace } from '../space/disk-reserve.ts'
+import { LogSpace } from '../space/log-space.ts'
+import { withReserve } from '../space/reserved-files.ts'
+import { ProducerBudget } from '../state/producer-budget.ts'
 import type { SetAsideFile } from '../set-aside/set-aside-store.ts'
 
 /** Handles of cold segments and indexes kept open. */
@@ -66,6 +70,8 @@ export class LogManager {
   readonly #ports: LogManagerPorts
   readonly #options: LogManagerOptions
   readonly #home: LogDirectory
+  readonly #reserve: DiskReserve
+  readonly #producerBudget: ProducerBudget
   readonly #journal: Journal
   readonly #shared: LogShared
   readonly #memoryShared: LogShared
@@ -74,6 +80,8 @@ export class LogManager {
   readonly #changes = new LogChanges()
   /** One deleted log at a time, so that a large topic does not fill the thread pool. Startup removes those that remain. */
   readonly #fileRemovals = new SerialQueue(Infinity)
+  /** Removals that wait for `fileDeleteDelayMs`, or for the disk to fill. */
+  readonly #delayedRemovals = new Set<() => Promise<void>>()
   readonly #checkpoints: CheckpointSaver
   /** As found when the directory was opened, but for logs that were deleted since. */
   readonly #highWatermarks: Map<string, number>
@@ -96,11 +104,18 @@ export class LogManager {
     ports: LogManagerPorts,
     options: LogManagerOptions,
     home: LogDirectory,
+    reserve: DiskReserve,
     highWatermarks: OffsetCheckpoint,
   ) {
     this.#ports = { ...ports, files: new BoundedFileSystem(ports.files, (cause) => void this.fail(cause)) }
     this.#options = options
     this.#home = home
+    this.#reserve = reserve
+    reserve.onFull = () => {
+      this.#journal.releaseSpace()
+      for (const removal of this.#delayedRemovals) this.#upkeep.once(0, removal)
+    }
+    this.#producerBudget = new ProducerBudget(ports, options.producerLimits)
     this.#checkpoints = new CheckpointSaver(home, (name) => [
       ...marksOf(name, this.#logs.values(), (log) => this.#highWatermarkOf(log)),
       ...this.#quarantine.marksOf(name),
@@ -116,6 +131,8 @@ export class LogManager {
     this.#memoryShared = shareOn(options.memoryFiles, OPEN_FILES_MAX, cacheBudget)
     this.#upkeep = new LogUpkeep(ports, options, {
       lastLivedMs: home.lastLivedMs,
+      reserve,
+      producerBudget: this.#producerBudget,
       logs: () => this.logs(),
       highWatermarkOf: (log) => this.#highWatermarkOf(log),
       save: (name) => this.#save(name),
@@ -129,16 +146,30 @@ export class LogManager {
    *
    * @throws {LogError} `LOG_DIRECTORY_MISMATCH`. @throws {FileError} `FILE_LOCKED`, and what the port throws.
    */
-  static async open(ports: LogManagerPorts, options: LogManagerOptions): Promise<LogManager> {
+  static async open(given: LogManagerPorts, options: LogManagerOptions): Promise<LogManager> {
     const { directory: path, nodeId } = options
     const { clusterId = null, isUnused } = options
+    const reserve = new DiskReserve(given, path, options.reserveBytes ?? 0)
+    let isRecovering = true
+    const files = hasReserve(options)
+      ? withReserve(given.files, reserve.file, path, () => isRecovering)
+      : given.files
+    const ports = { ...given, files }
     const home = await LogDirectory.open(ports, { path, nodeId, clusterId, isUnused })
     let manager: LogManager | null = null
     try {
-      manager = new LogManager(ports, options, home, await home.readCheckpoint(HIGH_WATERMARK_CHECKPOINT))
+      manager = new LogManager(
+        ports,
+        options,
+        home,
+        reserve,
+        await home.readCheckpoint(HIGH_WATERMARK_CHECKPOINT),
+      )
       await manager.#openAll()
+      if (hasReserve(options)) await manager.#upkeep.maintainReserve()
       if (manager.#failure !== null) throw manager.#failure
       await home.trust()
+      isRecovering = false
       return manager
     } catch (error) {
       if (isDeviceFailure(error)) home.distrust()
@@ -211,8 +242,15 @@ export class LogManager {
   }
 
   /** Size and free space of the volume, in bytes. */
-  space(): Promise<{ readonly totalBytes: number; readonly usableBytes: number }> {
-    return this.#ports.files.space(this.#home.path)
+  space(): Promise<DiskSpace> {
+    return this.#reserve.measure()
+  }
+
+  /** The file system for the metadata log, whose writes may use the reserve file. */
+  withReserve(files: FileSystem): FileSystem {
+    return hasReserve(this.#options)
+      ? withReserve(files, this.#reserve.file, this.directory, () => false)
+      : files
   }
 
   /**
@@ -287,12 +325,12 @@ export class LogManager {
   }
 
   /**
-   * Deletes a log: its name is free when this resolves, its files go after `fileDeleteDelayMs`. A missing one is no
-   * error.
+   * Deletes a log: its name is free when this resolves, its files go after `fileDeleteDelayMs`, or at once when disk space
+   * is short. A missing one is no error.
    *
    * @throws {LogError} `LOG_DIRECTORY_FAILED`. @throws {FileError} For lack of room.
    */
-  async remove(topic: string, partition: number): Promise<void> {
+  async remove(topic: string, partition: number, delayMs?: number): Promise<void> {
     const { directory, config } = await this.#change(async () => {
       const config = this.get(topic, partition)?.config ?? DEFAULT_LOG_CONFIG
       const name = deletedDirectoryName(topic, partition, uniqueDigits(this.#ports.random))
@@ -305,12 +343,24 @@ export class LogManager {
         if (this.#hasStaleMarks && !this.#isClosed) await this.#dropMarks()
       })
     } finally {
-      this.#upkeep.once(config.fileDeleteDelayMs, () =>
+      const removal = (): Promise<void> =>
         this.#fileRemovals.run(async () => {
-          if (!this.#isClosed) await this.#removeTree(this.#filesFor(config), directory)
-        }),
-      )
+          if (!this.#delayedRemovals.delete(removal) || this.#isClosed) return
+          await this.#removeTree(this.#filesFor(config), directory)
+          this.#reserve.measureSoon()
+        })
+      this.#delayedRemovals.add(removal)
+      this.#upkeep.once(this.#reserve.state === 'ok' ? (delayMs ?? config.fileDeleteDelayMs) : 0, removal)
     }
+  }
+
+  /** The logs whose topic id is known, quarantined ones included. */
+  owners(): { readonly topic: string; readonly partition: number; readonly topicId: string }[] {
+    const quarantined = [...this.#quarantine.topicIds]
+    return [
+      ...this.logs(),
+      ...quarantined.map(([key, topicId]) => ({ ...parseLogDirectoryName(key)!, topicId })),
+    ]
   }
 
   /** Takes a log out of service and keeps its files under another name, for an operator to look at. */
@@ -374,6 +424,7 @@ export class LogManager {
         await attempt(() => this.#home.markJournal(false))
       if (faults.length === 0) await attempt(() => this.#home.markClean(brokerEpoch))
     } finally {
+      await this.#reserve.file.stop()
       await this.#home.release()
     }
     if (faults.length === 0) return
@@ -391,6 +442,7 @@ export class LogManager {
     if (this.#isClosed) return
     await this.#endWork()
     try {
+      await this.#reserve.file.stop()
       await this.#journal.stop()
       await this.#upkeep.forEach(this.logs(), (log) => log.abandon())
       await this.#upkeep.idle()
@@ -427,6 +479,7 @@ export class LogManager {
   ): Promise<PartitionLog> {
     const { clock, logger } = this.#ports
     const ports = { clock, logger, files: this.#filesFor(config) }
+    const isInternal = this.#options.isInternalTopic?.(topic) === true
     const log = await PartitionLog.open(ports, {
       directory: `${this.#home.path}/${logDirectoryName(topic, partition)}`,
       topic,
@@ -442,6 +495,8 @@ export class LogManager {
       isJournalDamaged: marks.isJournalDamaged,
       isSalvaged: marks.isSalvaged,
       shared: config.durability === 'memory' ? this.#memoryShared : this.#shared,
+      space: config.durability === 'memory' ? undefined : new LogSpace(clock, this.#reserve, isInternal),
+      producerBudget: this.#producerBudget,
       checkpoints: {
         saveRecoveryPoint: async () => {
           await this.#save(RECOVERY_POINT_CHECKPOINT)
@@ -520,6 +575,7 @@ export class LogManager {
     const error = new LogError('LOG_DIRECTORY_FAILED', message, { cause })
     this.#failure = error
     void this.#journal.stop()
+    void this.#reserve.file.stop()
     this.#ports.logger.error('Cannot use the data directory; it is offline until the next startup', {
       event: 'log.directory_offline',
       error,
@@ -559,6 +615,10 @@ function isRestored({ startOffset, endOffset, leaderEpoch }: SetAsideFile, log: 
   if (endOffset <= log.logStartOffset) return true
   const found = log.endOffsetForEpoch(leaderEpoch)
   return found?.epoch === leaderEpoch && found.endOffset >= endOffset
+}
+
+function hasReserve({ reserveBytes = 0 }: LogManagerOptions): boolean {
+  return reserveBytes > 0
 }
 
 function asFileError(cause: unknown, path: string): FileError {

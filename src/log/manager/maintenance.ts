@@ -19,11 +19,15 @@ import type { PartitionLog } from '../partition-log.ts'
 import { PeriodicWork } from './periodic-work.ts'
 import { RetentionClock } from '../cleanup/retention-clock.ts'
 import { LogError } from '../log-error.ts'
+import type { DiskReserve } from '../space/disk-reserve.ts'
+import type { ProducerBudget } from '../state/producer-budget.ts'
 
 const TIMESTAMP_AUDIT_MS = 60_000
 const PRODUCER_EXPIRY_MS = 600_000
 /** What is acknowledged after somebody removed the directory is gone with it, so that must show soon. */
 const DIRECTORY_CHECK_MS = 1_000
+const SPACE_CHECK_MS = 1_000
+const PRODUCER_TRIM_MS = 5_000
 /** Node's thread pool has four threads, and a sync that acknowledges records must not wait for one. */
 const BACKGROUND_CHECKPOINTS_MAX = 2
 
@@ -31,6 +35,8 @@ const BACKGROUND_CHECKPOINTS_MAX = 2
 export interface UpkeepHost {
   /** When the last life on the directory is known to have been, in ms since the epoch; null: nobody knows of one. */
   readonly lastLivedMs: number | null
+  readonly reserve: DiskReserve
+  readonly producerBudget: ProducerBudget
   readonly logs: () => readonly PartitionLog[]
   readonly highWatermarkOf: (log: PartitionLog) => number
   /** Writes a checkpoint for good. */
@@ -78,10 +84,19 @@ export class LogUpkeep {
       this.#trustNewBatches()
       return this.#checkDirectory()
     })
+    this.#periodic.every(SPACE_CHECK_MS, () => this.maintainReserve())
+    this.#periodic.every(PRODUCER_TRIM_MS, async () => {
+      this.#host.producerBudget.trim(this.#host.logs().map((log) => log.producers()))
+    })
     this.#periodic.every(TIMESTAMP_AUDIT_MS, () => this.#auditTimestamps())
     this.#periodic.every(PRODUCER_EXPIRY_MS, async () => {
       for (const log of this.#host.logs()) log.expireProducers()
     })
+  }
+
+  async maintainReserve(): Promise<void> {
+    const failure = await this.#host.reserve.maintain()
+    if (failure !== null) this.#host.fail(failure)
   }
 
   /** Runs `task`, which must not reject, after `delayMs`. */

@@ -27,6 +27,8 @@ export class Quarantine {
   readonly retries = new Map<string, OpenRetry>()
   /** For each log that has a directory: opens its valid prefix. */
   readonly salvages = new Map<string, () => Promise<void>>()
+  /** Of the logs whose `partition.metadata` could be read. */
+  readonly topicIds = new Map<string, string>()
   readonly #marks = new Map<string, ReadonlyMap<CheckpointName, LogMark>>()
 
   /**
@@ -85,6 +87,7 @@ export class Quarantine {
     this.errors.delete(key)
     this.retries.delete(key)
     this.salvages.delete(key)
+    this.topicIds.delete(key)
     this.#marks.delete(key)
   }
 

@@ -64,7 +64,7 @@ export interface RememberedBatch {
 
 const NEW: ProducerCheck = { kind: 'new' }
 
-/** One producer. Batches are kept as flat numbers, oldest first, so that a new one allocates nothing. */
+/** One producer. Batches are kept as flat numbers, oldest first, so that from the sixth on a new one allocates nothing. */
 export class ProducerEntry {
   readonly producerId: number
   epoch: number
@@ -78,7 +78,8 @@ export class ProducerEntry {
   /** Monotonic ms of its last append or of the start of this process; not part of the fold. */
   lastSeenMs: number
   count = 0
-  readonly #fields = new Float64Array(BATCHES_KEPT * 4)
+  /** Grows with `count`: most producers of a log that has very many wrote once. */
+  #fields = [NaN, NaN, NaN, NaN]
 
   constructor(producerId: number, epoch: number, nowMs: number) {
     this.producerId = producerId
@@ -105,9 +106,11 @@ export class ProducerEntry {
   }
 
   push(lastSequence: number, lastOffset: number, offsetDelta: number, timestampMs: number): void {
-    if (this.count === BATCHES_KEPT) this.#fields.copyWithin(0, 4)
-    else this.count++
+    if (this.count < BATCHES_KEPT) this.count++
+    // `copyWithin` of a plain array is many times slower than this loop.
+    else for (let index = 4; index < BATCHES_KEPT * 4; index++) this.#fields[index - 4] = this.#fields[index]!
     const at = (this.count - 1) * 4
+    if (at === this.#fields.length) this.#fields = this.#fields.concat(NaN, NaN, NaN, NaN)
     this.#fields[at] = lastSequence
     this.#fields[at + 1] = lastOffset
     this.#fields[at + 2] = offsetDelta

@@ -27,6 +27,7 @@ import { JournalMember } from '../journal/journal-member.ts'
 import { LogError } from '../log-error.ts'
 import { gather } from './gather-write.ts'
 import type { Segment } from '../segment/segment.ts'
+import type { LogSpace } from '../space/log-space.ts'
 import { FlushLimits, SyncDebt, type SyncDebtBudget } from './flush-policy.ts'
 import type { TailBuffer } from './tail-buffer.ts'
 import type { CachedBatch } from './tail-cache.ts'
@@ -59,6 +60,7 @@ export interface LogWriterOptions {
   readonly tailBuffer: TailBuffer
   readonly config: LogConfig
   readonly endOffset: number
+  readonly space?: LogSpace | undefined
 }
 
 type State = 'open' | 'stopped' | 'failed'
@@ -102,6 +104,7 @@ export class LogWriter {
   #finishedSyncCount = 0
   readonly #journal: Journal | null
   readonly #member: JournalMember
+  readonly #space: LogSpace | undefined
 
   constructor(
     ports: {
@@ -125,6 +128,7 @@ export class LogWriter {
       if (this.#isOpen() && this.#unsynced.length > 0) this.#requestSync()
     })
     this.#journal = ports.journal ?? null
+    this.#space = options.space
     const name = options.directory.slice(options.directory.lastIndexOf('/') + 1)
     this.#member = new JournalMember(name, options.topicId, {
       committed: () => host.synced(),
@@ -370,6 +374,7 @@ export class LogWriter {
     const segment = this.#queue.peek()!.segment
     const batches = this.#take(segment)
     const { chunks, bytes } = gather(batches, this.#tailBuffer)
+    this.#space?.claim(segment.path, bytes)
     const file = segment.appendFile ?? (await this.#openSegment(segment))
     // Not before: of a file that could not be opened nothing is torn, and to undo that must not need to open it.
     segment.mayBeTorn = true
@@ -537,6 +542,8 @@ export class LogWriter {
     if (isLackOfRoom(error)) {
       this.stop()
       this.#journal?.releaseSpace()
+      if (error.code === 'FILE_NO_SPACE')
+        this.#space?.writeFailed(this.unwrittenBytes, (cause) => this.#fail(cause))
       this.#host.noSpace(error)
     } else {
       this.#fail(error)

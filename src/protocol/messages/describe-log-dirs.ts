@@ -47,6 +47,13 @@ export const DescribeLogDirsResponse = message(
                 isFutureKey: bool(),
                 // Ours: segments that the scrub found corrupt and has not repaired.
                 corruptSegments: int32({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: 0 }),
+                // Ours: recovery may have lost synced records of this replica.
+                isIncomplete: bool({
+                  versions: '2+',
+                  tag: OWN_TAG_FIRST + 1,
+                  ignorable: true,
+                  fallback: false,
+                }),
               }),
             ),
           }),
@@ -54,6 +61,22 @@ export const DescribeLogDirsResponse = message(
         totalBytes: int64({ versions: '4+', ignorable: true, fallback: -1 }), // -1: unknown
         usableBytes: int64({ versions: '4+', ignorable: true, fallback: -1 }),
         isCordoned: bool({ versions: '5+', ignorable: true, fallback: false }),
+        // Ours: `low` or `full`, measured against the broker's reserve.
+        spaceState: string({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: 'ok' }),
+        // Ours: the files in which recovery and truncations have kept the bytes that they removed.
+        setAside: array(
+          struct({
+            topic: string({ nullable: '0+' }), // null: a part of the journal
+            partitionIndex: int32(),
+            startOffset: int64(),
+            endOffset: int64(),
+            bytes: int64(),
+            path: string(),
+            cause: string(),
+            isRestored: bool(),
+          }),
+          { versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true },
+        ),
       }),
     ),
   },

@@ -224,7 +224,14 @@ describe.each(versionsOf('DescribeLogDirs'))('DescribeLogDirs v%i', (version) =>
     }
     const all = await list(null)
     const wanted = [
-      { partitionIndex: 0, partitionSize: length, offsetLag: 0, isFutureKey: false, corruptSegments: 0 },
+      {
+        partitionIndex: 0,
+        partitionSize: length,
+        offsetLag: 0,
+        isFutureKey: false,
+        corruptSegments: 0,
+        isIncomplete: false,
+      },
     ]
     expect(all.topics.find(({ name }) => name === topic)!.partitions).toEqual(wanted)
     expect((await list([{ topic, partitions: [0, 5] }])).topics).toEqual([

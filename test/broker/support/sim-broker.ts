@@ -117,10 +117,9 @@ export class SimBroker {
 
 export function startOn(env: Env, settings: Settings): Promise<Broker> {
   const flags = new Map(
-    Object.entries({ listeners: `any://broker:${PORT}`, ...settings }).map(([key, value]) => [
-      key,
-      { value, flag: `--${key}` },
-    ]),
+    Object.entries({ listeners: `any://broker:${PORT}`, 'log.disk.reserve.bytes': '65536', ...settings }).map(
+      ([key, value]) => [key, { value, flag: `--${key}` }],
+    ),
   )
   const memoryFiles = new MemoryFileSystem(env)
   return Broker.start(env, { config: loadBrokerConfig({ flags }), directory: HOME, memoryFiles })

@@ -70,6 +70,45 @@ describe('judge()', () => {
     expect(found(facts({ isr: [1], offlineReplicas: [2, 3] }))).toEqual(['unavailable', 'below-min-isr'])
   })
 
+  it('warns of low disk space, and calls a disk full that has reached its reserve', () => {
+    const dir = { brokerId: 2, path: '/d', usableBytes: 9e9 }
+    expect(found(facts({}, { logDirs: [{ ...dir, spaceState: 'low' }] }))).toEqual(['degraded', 'disk-low'])
+    expect(found(facts({}, { logDirs: [{ ...dir, spaceState: 'full' }] }))).toEqual(['degraded', 'disk-full'])
+  })
+
+  it('reports set-aside records only if no replica has them', () => {
+    const file = {
+      topic: 't',
+      partition: 0,
+      startOffset: 5,
+      endOffset: 9,
+      bytes: 1,
+      path: '/d/f',
+      cause: 'truncated',
+      isRestored: false,
+    }
+    const partitions = [{ topic: 't', partition: 0, sizeBytes: 1, offsetLag: 0, isFuture: false }]
+    const given = (change: object, state: Partial<typeof partition> = {}) =>
+      facts(state, {
+        logDirs: [
+          { brokerId: 3, path: '/d', usableBytes: 9e9, partitions, setAside: [{ ...file, ...change }] },
+        ],
+      })
+    expect(judge(given({})).findings).toMatchObject([
+      {
+        name: 'set-aside-records',
+        message: expect.stringContaining('t-0 from offset 5'),
+        partitions: ['t-0'],
+      },
+    ])
+    expect(found(given({ isRestored: true }))).toEqual(['healthy'])
+    expect(found(given({ cause: 'torn' }))).toEqual(['healthy'])
+    expect(found(given({}, { isr: [1, 2] }))).toEqual(['degraded', 'under-replicated'])
+    const journal = { topic: null, partition: null, cause: 'corrupt' }
+    expect(found(given(journal))).toEqual(['healthy'])
+    expect(found(given(journal, { replicas: [3], isr: [3] }))).toEqual(['degraded', 'set-aside-records'])
+  })
+
   it('tells a full disk, which keeps a partition from being written where nobody in sync has room', () => {
     const dir = (brokerId: number, usableBytes: number) => ({ brokerId, path: `/d${brokerId}`, usableBytes })
     const one = { logDirs: [dir(1, 9e9), dir(2, 0)] }

@@ -115,7 +115,7 @@ describe('A segment past the recovery point', () => {
     }
   })
 
-  it('stays incomplete across restarts until it is marked complete', async () => {
+  it('D1 D3: stays incomplete across restarts until it is marked complete', async () => {
     const fixture = await crashed(6)
     fixture.node.disk.flipBit(SEGMENT, 2 * BATCH_BYTES + 70, 0)
     await reopen(fixture)
@@ -238,6 +238,24 @@ describe('A damaged journal', () => {
     fixture.node.powerCut(LOSE_ALL)
     fixture.node.disk.zero(journalOf(fixture), start, end - start)
     expect(await reopen(fixture)).toMatchObject({ logEndOffset: 6, isIncomplete: true })
+  })
+
+  it('D2: is not damaged by a lost sector in a commit of several frames', async () => {
+    const fixture = new JournalFixture('two frames', {}, PROOF)
+    await fixture.run(fixture.start())
+    const { disk } = fixture.node
+    disk.latency = { ...disk.latency, sync: [500, 500] }
+    // These queue up behind the first commit, and the second takes them all.
+    for (let step = 0; step < 16; step++) {
+      fixture.append(step % 3, 50_000)
+      await fixture.run(fixture.sleep(10))
+    }
+    await fixture.run(fixture.settle())
+    fixture.node.powerCut(LOSE_ALL)
+    expect(contents(fixture, journalOf(fixture)).length).toBeGreaterThan(1.5e6)
+    disk.zero(journalOf(fixture), 512_000, 512)
+    await reopen(fixture)
+    expect(incompleteOf(fixture)).toEqual([false, false, false])
   })
 
   it('keeps its torn end, which makes no log incomplete', async () => {

@@ -80,11 +80,17 @@ describe('ST-7: a sync that fails once', () => {
   })
 })
 
+const NO_RESERVE = { 'log.disk.reserve.bytes': '0' }
+
 describe('ST-8: a full disk', () => {
   it.each([0, 1, 40, 70, 100, 150, 200, 300, 400, 500, 700, 900, 1200])(
     'that had room for %i bytes more refuses for certain, serves reads, and takes writes again when there is room',
     async (freeBytes) => {
-      const settings = { 'log.flush.offset.checkpoint.interval.ms': '100', 'log.segment.bytes': '1024' }
+      const settings = {
+        ...NO_RESERVE,
+        'log.flush.offset.checkpoint.interval.ms': '100',
+        'log.segment.bytes': '1024',
+      }
       const host = await SimBroker.start({ seed: `${SEED} full ${freeBytes}`, settings })
       const model = new BrokerModel(['KAFKA_STORAGE_ERROR'])
       const call: Call = (api, version, body) => host.call(api, version, body)
@@ -157,7 +163,7 @@ describe('ST-8: a full disk', () => {
   })
 
   it('gives a partition that undid what a follower had read a new leader epoch, and producers go on', async () => {
-    const host = await SimBroker.start({ seed: `${SEED} epoch` })
+    const host = await SimBroker.start({ seed: `${SEED} epoch`, settings: NO_RESERVE })
     await host.createTopic('t')
     expect(await produce(host, 't', 0, 'kept')).toBe('NONE')
     // A follower that reads every batch in the turn of its append.
@@ -193,7 +199,7 @@ describe('ST-8: a full disk', () => {
   })
 
   it('does not keep a broker from closing: it tells what was not saved, and starts again when there is room', async () => {
-    const host = await SimBroker.start({ seed: `${SEED} close` })
+    const host = await SimBroker.start({ seed: `${SEED} close`, settings: NO_RESERVE })
     await host.createTopic('t')
     expect(await produce(host, 't', 0, 'safe')).toBe('NONE')
     const volume = host.node.disk.freeBytes
@@ -206,6 +212,24 @@ describe('ST-8: a full disk', () => {
     host.node.disk.freeBytes = volume
     await host.start()
     expect((await read(host, 't')).values).toEqual(['safe'])
+  })
+
+  it('that another program has filled lets the broker restart and delete a topic, and writes resume', async () => {
+    const host = await SimBroker.start({ seed: `${SEED} filled` })
+    await host.createTopic('big')
+    await host.createTopic('small')
+    await produce(host, 'big', 0, 'x'.repeat(200_000))
+    host.node.disk.freeBytes = 0
+    await host.restart('power cut')
+    expect(await produce(host, 'small')).toBe('KAFKA_STORAGE_ERROR')
+    expect(await host.run(host.broker.scrapeMetrics())).toContain('millrace_disk_full 1\n')
+    const described = await host.call('DescribeLogDirs', 4, { topics: null })
+    expect(described.results[0]!.spaceState).toBe('full')
+    host.node.disk.freeBytes = 0
+    const { responses } = await host.call('DeleteTopics', 1, { topicNames: ['big'], timeoutMs: 1000 })
+    expect(nameOf(responses[0]!.errorCode)).toBe('NONE')
+    await host.pass(REFUSAL_MS)
+    expect(await produce(host, 'small')).toBe('NONE')
   })
 
   it('gets its space back by the deletion of a topic', async () => {

@@ -12,6 +12,7 @@ const PLACES = [{ topic: TOPIC, partition: 0 }]
 /** A broker is deaf after a session, which is 1.5 s here, and asks for new epochs every 5 s at least; and some for the work. */
 const GIVING_UP_MS = 8000
 const PLENTY_BYTES = 2 ** 40
+const NO_RESERVE = { 'log.disk.reserve.bytes': '0' }
 
 async function underLoad(
   brokers = 3,
@@ -87,8 +88,19 @@ describe('A leader whose disk stays full', () => {
     await load.finish()
   })
 
+  it('ST-8: lets another lead when it reaches its reserve, before any write fails', async () => {
+    const { cluster, load, leader } = await underLoad(3, 3, { 'log.disk.reserve.bytes': String(2 ** 22) })
+    leader.node.disk.freeBytes = 2 ** 22 - 1
+    await cluster.run(() => ![null, leader].includes(cluster.leader(TOPIC)), GIVING_UP_MS)
+    await load.progress(50)
+    expect(cluster.said.filter(({ fields }) => fields.event === 'log.disk_full')).toEqual([])
+    leader.node.disk.freeBytes = PLENTY_BYTES
+    await cluster.untilWhole()
+    await load.finish()
+  })
+
   it('ST-8 S3: takes records again soon after there is room, also if the controller had none to write down its new epoch', async () => {
-    const { cluster, load, leader } = await underLoad()
+    const { cluster, load, leader } = await underLoad(3, 3, NO_RESERVE)
     const wasRefused = (): boolean =>
       cluster.said.some(
         ({ fields }) =>
@@ -106,7 +118,7 @@ describe('A leader whose disk stays full', () => {
   })
 
   it('ST-8 S4: a broker that begins while the controller’s disk is full does not give up', async () => {
-    const { cluster, load } = await underLoad()
+    const { cluster, load } = await underLoad(3, 3, NO_RESERVE)
     const controller = cluster.controller!
     const other = cluster.hosts.find((host) => host !== controller)!
     controller.node.disk.freeBytes = 0

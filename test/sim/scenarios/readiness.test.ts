@@ -3,8 +3,8 @@ import { expect, it } from 'vitest'
 import { ClusterLoad } from '../support/cluster-load.ts'
 import { SimCluster } from '../support/sim-cluster.ts'
 
-async function start() {
-  const cluster = await SimCluster.start()
+async function start(settings = {}) {
+  const cluster = await SimCluster.start({ settings })
   const { controller } = cluster
   const [leader, follower] = cluster.hosts.filter((host) => host !== controller)
   await cluster.createTopic('orders', { assignments: [[leader.id, follower.id, controller.id]] })
@@ -30,7 +30,7 @@ it('S3: a follower that reaches the controller but not its leader is not ready',
 })
 
 it('a node that cannot append metadata is not ready', async () => {
-  const { cluster, follower } = await start()
+  const { cluster, follower } = await start({ 'log.disk.reserve.bytes': '0' })
   follower.node.disk.freeBytes = 0
   await cluster.pass(5000)
   expect(reasons(follower)).toContain('Cannot replicate the metadata log')

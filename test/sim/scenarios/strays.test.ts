@@ -1,5 +1,5 @@
 /**
- * Logs that a broker finds at its start and that no topic of the cluster claims: they are set aside, while the cluster goes on.
+ * Logs that a broker finds at its start and that no topic of the cluster claims: they are removed or set aside, while the cluster goes on.
  */
 import { expect, it } from 'vitest'
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
@@ -7,6 +7,25 @@ import { DIRECTORY, SimCluster } from '../support/sim-cluster.ts'
 
 /** Of names on the disk that sets logs aside: longer than a change of metadata takes. */
 const SLOW_MS = [100, 120] as const
+
+it('ST-5: a broker removes the topics that were deleted while it was down, even if a name is in use again', async () => {
+  const cluster = await SimCluster.start({ seed: 'deleted while down' })
+  const client = cluster.client('operator')
+  const host = cluster.hosts.find((each) => each !== cluster.controller)!
+  for (const topic of ['gone', 'again', 'corrupt']) {
+    await cluster.createTopic(topic)
+    await cluster.run(client.producer().send({ topic, value: 'must be erased', partition: 0 }))
+  }
+  await cluster.run(cluster.end(host, 'close'))
+  host.node.disk.cutOff(`${DIRECTORY}/corrupt-0/${'0'.repeat(20)}.log`, 10)
+  await cluster.run(client.admin().deleteTopics(['gone', 'again', 'corrupt']))
+  await cluster.createTopic('again', { assignments: [[1, 2, 3]] })
+  await cluster.run(cluster.revive(host))
+  await cluster.pass(1000)
+  const names = await cluster.run(host.node.env.files.list(DIRECTORY))
+  expect(names.filter((name) => /^(gone|again|corrupt)/.test(name))).toEqual(['again-0'])
+  await cluster.run(client.close())
+})
 
 it('R2: a replica that comes back while strays are set aside has a log of its own, which the next start finds', async () => {
   const cluster = await SimCluster.start({ seed: 'a stray that is wanted again', brokers: 4 })

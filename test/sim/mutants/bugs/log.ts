@@ -1,9 +1,11 @@
 /** Mistakes in the log: what is durable, what recovery believes, what is cut. */
 import type { PlantedBug } from '../planted-bug.ts'
+import { DISK_BUGS } from './disk.ts'
 import { JOURNAL_BUGS } from './journal.ts'
 
 export const LOG_BUGS: readonly PlantedBug[] = [
   ...JOURNAL_BUGS,
+  ...DISK_BUGS,
   {
     id: 'durable-when-written',
     file: 'src/log/log-core.ts',

@@ -1,0 +1,89 @@
+/** The findings of `millrace cluster health` about low disk space and set-aside records. */
+import type { LogDirDescription, TopicDescription } from '../../src/index.ts'
+import { printable } from '../terminal/terminal.ts'
+
+type LogDir = Pick<LogDirDescription, 'brokerId' | 'path'> &
+  Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside'>>
+type SetAsideFile = NonNullable<LogDir['setAside']>[number]
+
+interface Finding {
+  readonly status: 'degraded'
+  readonly name: 'disk-low' | 'set-aside-records'
+  readonly message: string
+  readonly advice: string
+  readonly partitions: readonly string[]
+}
+
+export function findDiskProblems(logDirs: readonly LogDir[], topics: readonly TopicDescription[]): Finding[] {
+  return [...findLowDisks(logDirs), ...logDirs.flatMap((logDir) => findLostRecords(logDir, topics))]
+}
+
+function findLowDisks(logDirs: readonly LogDir[]): Finding[] {
+  const low = logDirs.filter(({ spaceState }) => spaceState === 'low')
+  if (low.length === 0) return []
+  const where = low.map(({ brokerId, path }) => `${path} of broker ${brokerId}`).join(', ')
+  return [
+    {
+      status: 'degraded',
+      name: 'disk-low',
+      message: printable(`Disk space is low in ${where}: records are rejected when only the reserve is left`),
+      advice:
+        'Add disk space, delete topics, or reduce retention; `millrace broker list` shows the free space',
+      partitions: [],
+    },
+  ]
+}
+
+function findLostRecords(logDir: LogDir, topics: readonly TopicDescription[]): Finding[] {
+  const { brokerId, setAside = [] } = logDir
+  const lost = setAside.filter((file) => file.cause !== 'torn' && isLost(file, logDir, topics))
+  const [first] = lost
+  if (first === undefined) return []
+  const what =
+    first.topic === null
+      ? 'a corrupt journal file, which may hold records that no replica has'
+      : `records of ${first.topic}-${first.partition!} from offset ${first.startOffset} that no replica has`
+  const more = lost.length > 1 ? `, and ${lost.length - 1} more (*.set-aside in ${logDir.path})` : ''
+  const read = first.topic === null ? 'Check the disk' : 'Read them with `millrace dump --records FILE`'
+  return [
+    {
+      status: 'degraded',
+      name: 'set-aside-records',
+      message: printable(`Broker ${brokerId} has set aside ${what}: ${first.path}${more}`),
+      advice: `${read}, then move or delete the file to clear this finding`,
+      partitions: [
+        ...new Set(
+          lost.flatMap(({ topic, partition }) => (topic === null ? [] : [`${topic}-${partition!}`])),
+        ),
+      ],
+    },
+  ]
+}
+
+/** A replica that is still catching up may get the records back, so only one that is in sync, or has no leader, can tell. */
+function isLost(
+  file: SetAsideFile,
+  { brokerId, partitions = [] }: LogDir,
+  topics: readonly TopicDescription[],
+): boolean {
+  const stateOf = ({ topic, partition }: Pick<SetAsideFile, 'topic' | 'partition'>) =>
+    topics.find(({ name }) => name === topic)?.partitions.find((each) => each.partition === partition)
+  if (file.topic === null) {
+    // The journal does not say which records it lost. They are safe where another replica has taken over.
+    return partitions.some((replica) => {
+      const state = stateOf(replica)
+      return (
+        state !== undefined &&
+        (state.replicas.length === 1 || (replica.isIncomplete === true && state.leader === null))
+      )
+    })
+  }
+  const state = stateOf(file)
+  const hasRecords = file.endOffset > file.startOffset
+  return (
+    hasRecords &&
+    !file.isRestored &&
+    state !== undefined &&
+    (state.leader === null || state.isr.includes(brokerId))
+  )
+}

@@ -1,0 +1,62 @@
+/** One log's use of the disk reserve. Data plane. */
+import { type Clock, FileError } from '../../env/index.ts'
+import type { DiskReserve } from './disk-reserve.ts'
+
+/** The pause between two handovers grows with the time that the disk has been full: all replicas may be, and each handover writes metadata. */
+const HANDOVER_PAUSE_SHARE = 1 / 4
+const HANDOVER_PAUSE_MS_MIN = 2000
+const HANDOVER_PAUSE_MS_MAX = 60_000
+
+export class LogSpace {
+  readonly #clock: Clock
+  readonly #reserve: DiskReserve
+  /** A coordinator's log, which may use the reserve. */
+  readonly #isInternal: boolean
+  #isRejecting = false
+  #handoverAtMs = -Infinity
+  /** A batch was rejected or rolled back, and none was written since. */
+  #hasFailed = false
+
+  constructor(clock: Clock, reserve: DiskReserve, isInternal: boolean) {
+    this.#clock = clock
+    this.#reserve = reserve
+    this.#isInternal = isInternal
+  }
+
+  get isExhausted(): boolean {
+    return this.#hasFailed && this.#reserve.state === 'full'
+  }
+
+  /** Whether the leader may append a client's batch. */
+  admits(bytes: number): boolean {
+    this.#isRejecting = !this.#isInternal && !this.#reserve.admits(bytes)
+    this.#hasFailed ||= this.#isRejecting
+    return !this.#isRejecting
+  }
+
+  /** Whether the last batch was rejected and another replica should be tried as leader now. Starts the next pause if so. */
+  takeHandover(): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    const pauseMs = (nowMs - this.#reserve.fullSinceMs) * HANDOVER_PAUSE_SHARE
+    const dueMs =
+      this.#handoverAtMs + Math.min(HANDOVER_PAUSE_MS_MAX, Math.max(HANDOVER_PAUSE_MS_MIN, pauseMs))
+    const isDue = this.#isRejecting && nowMs >= dueMs
+    this.#isRejecting = false
+    if (isDue) this.#handoverAtMs = nowMs
+    return isDue
+  }
+
+  /** Call before each write to a segment. @throws {FileError} `FILE_NO_SPACE` if the write would take the reserve. */
+  claim(path: string, bytes: number): void {
+    this.#hasFailed = !this.#reserve.claim(bytes, this.#isInternal)
+    if (!this.#hasFailed) return
+    throw new FileError('FILE_NO_SPACE', `Cannot append to ${path}: the disk is full up to its reserve`, path)
+  }
+
+  /** A write has found the disk full. A coordinator's next attempt gets space from the reserve file. */
+  writeFailed(bytes: number, onFailed: (error: unknown) => void): void {
+    this.#hasFailed = true
+    this.#reserve.measureSoon()
+    if (this.#isInternal) this.#reserve.file.release(bytes, false).catch(onFailed)
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * A file that only occupies space, and is shrunk when an essential write finds the disk full. It is released in steps and on demand,
+ * because the program that filled the disk would take whatever is released early. Its content is never read. Control plane.
+ */
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { isLackOfRoom, isUnreadable } from '../fs/atomic-file.ts'
+import { RESERVE_FILE } from '../fs/file-names.ts'
+import type { LogPorts } from '../log-config.ts'
+
+/** Beyond the size of the failed write: the file system also allocates blocks of its own. */
+const SLACK_BYTES = 16 * 2 ** 10
+/** After a release or a failed attempt to grow. A quota is full although the volume reports free space. */
+const GROWTH_PAUSE_MS = 10_000
+
+export class ReserveFile {
+  readonly #ports: LogPorts
+  readonly #path: string
+  /** Each writer has at most one request waiting. */
+  readonly #queue = new SerialQueue(Infinity)
+  /** Null until the file has been looked at. */
+  #size: number | null = null
+  /** Its size when it is whole. */
+  #fullSize = 0
+  #growsFromMs = -Infinity
+  #isStopped = false
+
+  constructor(ports: LogPorts, directory: string) {
+    this.#ports = ports
+    this.#path = `${directory}/${RESERVE_FILE}`
+  }
+
+  /** Gives the file this size, if it need not grow by more than `spareBytes`. @returns Whether it changed. @throws {FileError} If the device fails. */
+  resize(size: number, spareBytes: number): Promise<boolean> {
+    const { clock, files } = this.#ports
+    return this.#run(async (current) => {
+      this.#fullSize = size
+      if (size === current) return false
+      if (size > current && (size - current > spareBytes || clock.monotonicMs() < this.#growsFromMs))
+        return false
+      if (size > 0) await this.#setSize(current, size)
+      else await files.remove(this.#path)
+      this.#size = size
+      return true
+    })
+  }
+
+  /**
+   * Frees space for a write of `bytes`.
+   *
+   * @param isEssential - The write may take all of the file. Others leave half of it.
+   * @returns Whether anything was freed. @throws {FileError} If the device fails.
+   */
+  release(bytes: number, isEssential: boolean): Promise<boolean> {
+    const { clock, logger } = this.#ports
+    return this.#run(async (current) => {
+      const size = Math.max(isEssential ? 0 : Math.ceil(this.#fullSize / 2), current - bytes - SLACK_BYTES)
+      this.#growsFromMs = clock.monotonicMs() + GROWTH_PAUSE_MS
+      if (size >= current) return false
+      await this.#setSize(current, size)
+      this.#size = size
+      logger.warn('The disk is full; released part of the reserve file for metadata and recovery', {
+        event: 'log.reserve_released',
+        path: this.#path,
+        remainingBytes: size,
+      })
+      return true
+    })
+  }
+
+  /** The directory has failed or is about to be unlocked. Resolves when the file is no longer in use. */
+  stop(): Promise<void> {
+    this.#isStopped = true
+    return this.#queue.idle()
+  }
+
+  #run(task: (size: number) => Promise<boolean>): Promise<boolean> {
+    return this.#queue.run(async () => {
+      if (this.#isStopped) return false
+      try {
+        this.#size ??= (await this.#ports.files.stat(this.#path))?.size ?? 0
+        this.#fullSize ||= this.#size
+        return await task(this.#size)
+      } catch (error) {
+        if (!isLackOfRoom(error) && !isUnreadable(error)) throw error
+        this.#size = null
+        this.#growsFromMs = this.#ports.clock.monotonicMs() + GROWTH_PAUSE_MS
+        return false
+      }
+    })
+  }
+
+  async #setSize(current: number, size: number): Promise<void> {
+    const file = await this.#ports.files.open(this.#path, 'append')
+    try {
+      if (size < current) await file.truncate(size)
+      else await file.append([incompressibleBytes(size - current)])
+      await file.sync()
+    } finally {
+      await file.close()
+    }
+  }
+}
+
+/** A file system that compresses would store zeros in no space. */
+function incompressibleBytes(size: number): Uint8Array {
+  const words = new Int32Array(Math.ceil(size / 4))
+  for (let index = 0, word = size | 1; index < words.length; index++) {
+    word ^= word << 13
+    word ^= word >>> 17
+    word ^= word << 5
+    words[index] = word
+  }
+  return new Uint8Array(words.buffer, 0, size)
+}

@@ -1,0 +1,136 @@
+/**
+ * A file system on which the writes that a broker cannot do without survive a full disk: each is retried after the reserve file has
+ * released space for it. Segments, indexes and the journal pass through untouched, except during recovery. Control plane.
+ */
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { type File, FileError, type FileSystem } from '../../env/index.ts'
+import {
+  EPOCH_CHECKPOINT,
+  METADATA_TOPIC,
+  SET_ASIDE_SUFFIX,
+  SNAPSHOT_SUFFIX,
+  TEMPORARY_SUFFIX,
+} from '../fs/file-names.ts'
+import type { ReserveFile } from './reserve-file.ts'
+
+/** `essential` may use all of the reserve file, `useful` half of it. */
+type Priority = 'essential' | 'useful' | null
+
+/** Retention needs a snapshot before it can free space, and a new leader needs its epoch checkpoint. */
+const USEFUL_SUFFIXES = [SNAPSHOT_SUFFIX, EPOCH_CHECKPOINT].map((suffix) => suffix + TEMPORARY_SUFFIX)
+
+/** @param home - The data directory. @param isRecovering - Whether its logs are being opened. */
+export function withReserve(
+  files: FileSystem,
+  reserve: ReserveFile,
+  home: string,
+  isRecovering: () => boolean,
+): FileSystem {
+  const priorityOf = (path: string): Priority => {
+    if (path.includes(SET_ASIDE_SUFFIX + TEMPORARY_SUFFIX)) return null
+    const name = path.slice(home.length + 1)
+    if (isRecovering() || name.startsWith(`${METADATA_TOPIC}-0`)) return 'essential'
+    if (!name.includes('/') && name.endsWith(TEMPORARY_SUFFIX)) return 'essential'
+    return USEFUL_SUFFIXES.some((suffix) => name.endsWith(suffix)) ? 'useful' : null
+  }
+  const retrying = (priority: Priority): Retry =>
+    async function retry(bytes, attempt, undo) {
+      for (;;) {
+        try {
+          return await attempt()
+        } catch (error) {
+          const isFull = error instanceof FileError && error.code === 'FILE_NO_SPACE'
+          if (!isFull || priority === null || !(await reserve.release(bytes, priority === 'essential')))
+            throw error
+          await undo?.()
+        }
+      }
+    }
+  return {
+    unsyncedBytesMax: files.unsyncedBytesMax,
+    get openFilesMax() {
+      return files.openFilesMax
+    },
+    open: (path, mode) => {
+      const priority = mode === 'read' ? null : priorityOf(path)
+      if (priority === null) return files.open(path, mode)
+      const retry = retrying(priority)
+      return retry(0, () => files.open(path, mode)).then((file) =>
+        RetryingFile.wrap(file, mode === 'create', retry),
+      )
+    },
+    // A rename deletes a log or completes an atomic write. It needs space if its directory must grow.
+    rename: (from, to) => retrying('essential')(0, () => files.rename(from, to)),
+    stat: (path) => files.stat(path),
+    list: (directory) => files.list(directory),
+    remove: (path) => files.remove(path),
+    makeDirectory: (path) => files.makeDirectory(path),
+    syncDirectory: (directory) => files.syncDirectory(directory),
+    space: (path) => files.space(path),
+    lock: (directory) => files.lock(directory),
+  }
+}
+
+type Retry = <T>(bytes: number, attempt: () => Promise<T>, undo?: () => Promise<void>) => Promise<T>
+
+/** Changes run one at a time, because a failed append is truncated before it is repeated. */
+class RetryingFile implements File {
+  readonly #file: File
+  readonly #retry: Retry
+  /** Bounded by the callers, which await their writes. */
+  readonly #changes = new SerialQueue(Infinity)
+  #size: number
+  /** An append has failed for good, and the file may be longer than `#size` until it is truncated. */
+  #isTorn = false
+
+  private constructor(file: File, size: number, retry: Retry) {
+    this.#file = file
+    this.#size = size
+    this.#retry = retry
+  }
+
+  static async wrap(file: File, isNew: boolean, retry: Retry): Promise<File> {
+    try {
+      return new RetryingFile(file, isNew ? 0 : await file.size(), retry)
+    } catch (error) {
+      await file.close()
+      throw error
+    }
+  }
+
+  append(chunks: readonly Uint8Array[]): Promise<void> {
+    const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
+    const append = async (): Promise<void> => this.#file.append(chunks)
+    return this.#changes.run(async () => {
+      if (this.#isTorn) return append()
+      this.#isTorn = true
+      await this.#retry(bytes, append, () => this.#file.truncate(this.#size))
+      this.#isTorn = false
+      this.#size += bytes
+    })
+  }
+
+  truncate(size: number): Promise<void> {
+    return this.#changes.run(async () => {
+      await this.#file.truncate(size)
+      this.#isTorn = false
+      this.#size = size
+    })
+  }
+
+  sync(): Promise<void> {
+    return this.#changes.run(() => this.#file.sync())
+  }
+
+  close(): Promise<void> {
+    return this.#changes.run(() => this.#file.close())
+  }
+
+  read(position: number, length: number, memory?: Uint8Array): Promise<Uint8Array> {
+    return this.#file.read(position, length, memory)
+  }
+
+  size(): Promise<number> {
+    return this.#file.size()
+  }
+}
