@@ -2,6 +2,7 @@
 // docs/decisions/0008-few-files-for-node.md explains each.
 import { chmodSync } from 'node:fs'
 import { builtinModules } from 'node:module'
+import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { defineConfig, esmExternalRequirePlugin, mergeConfig } from 'vite'
 import type { UserConfig } from 'vite'
@@ -44,13 +45,44 @@ const common: UserConfig = {
   },
 }
 
+interface ModuleGraph {
+  getModuleInfo(id: string): { readonly importedIds: readonly string[] } | null
+}
+
+/** The modules that each entry point loads at once. */
+const staticImports = new Map<string, Set<string>>()
+
+function isLoadedBy(entry: string, id: string, graph: ModuleGraph): boolean {
+  let ids = staticImports.get(entry)
+  if (ids === undefined) {
+    ids = new Set([resolve(entry)])
+    for (const one of ids) for (const next of graph.getModuleInfo(one)?.importedIds ?? []) ids.add(next)
+    staticImports.set(entry, ids)
+  }
+  return ids.has(id)
+}
+
+/** Keeps what `import 'millrace'` loads in a few files; by default, every dynamic import splits it further. */
+function chunkOf(id: string, graph: ModuleGraph): string | null {
+  if (id === resolve('src/index.ts') || !isLoadedBy('src/index.ts', id, graph)) return null
+  const isPortable = isLoadedBy('src/client.ts', id, graph)
+  if (isLoadedBy(RECORDS_WORKER, id, graph)) return isPortable ? 'core' : 'core-node'
+  if (isLoadedBy('src/protocol.ts', id, graph)) return 'protocol'
+  return isPortable ? 'client' : 'node'
+}
+
 const modules: UserConfig = {
   // npx sets the executable bit only the first time it sees a checkout.
   plugins: [{ name: 'executable', writeBundle: () => chmodSync('dist/cli/main.js', 0o755) }],
+  // Resolving these small packages at every start takes longer than running them.
+  ssr: { noExternal: ['crc-32', 'fastq', 'reusify', 'properties-file'] },
   build: {
+    license: { fileName: 'lib/LICENSES.md' },
     outDir: 'dist',
     emptyOutDir: false,
     rolldownOptions: {
+      // The message declarations are constants, and every test that runs from source checks them.
+      treeshake: { manualPureFunctions: ['checkMessage'] },
       input: {
         'cli/main': 'cli/main.ts',
         'lib/records-worker': RECORDS_WORKER,
@@ -61,6 +93,10 @@ const modules: UserConfig = {
         entryFileNames: '[name].js',
         // No hashes: each build overwrites the previous files, and a running broker may still load some of them.
         chunkFileNames: 'lib/shared-[name].js',
+        codeSplitting: {
+          includeDependenciesRecursively: false,
+          groups: [{ name: chunkOf, debugName: 'startup' }],
+        },
         // package.json maps this name to the ws package for Node, and to dist/ws for bundlers.
         paths: { ws: '#ws' },
       },

@@ -5,19 +5,25 @@ import './native.ts'
 import './client-runtime.ts'
 import { checkObject } from '../client/check-options.ts'
 import { Client as PortableClient } from '../client/client.ts'
-import type { ClientOptions } from '../client/client-options.ts'
-import type { Env, Logger } from '../env/index.ts'
-import { nodeEnv } from '../env/node/index.ts'
+import type { ClientOptions, ClientPorts } from '../client/client-options.ts'
+import type { Logger } from '../env/index.ts'
+import { NodeClock } from '../env/node/node-clock.ts'
+import { lineLogger, writeToStandardError } from '../env/node/node-logger.ts'
+import { NodeNetwork } from '../env/node/node-network.ts'
+import { NodeRandom } from '../env/node/node-random.ts'
 import { inProcessNetwork, joinNetworks } from './in-process.ts'
 
 /** One environment of either kind is enough for a process: clients share nothing else through it. */
-const shared = new Map<boolean, Env>()
+const shared = new Map<boolean, ClientPorts>()
 
-function environment(isGuest: boolean): Env {
+/** Not `nodeEnv`, whose file system a client would only pay for loading. */
+function environment(isGuest: boolean): ClientPorts {
   let env = shared.get(isGuest)
   if (env === undefined) {
-    const machine = nodeEnv({ logLevel: 'warn', isGuest })
-    env = { ...machine, network: joinNetworks(inProcessNetwork(machine.clock), machine.network) }
+    const clock = new NodeClock({ isGuest })
+    const logger = lineLogger('warn', writeToStandardError)
+    const network = joinNetworks(inProcessNetwork(clock), new NodeNetwork(clock, logger, isGuest))
+    env = { clock, random: new NodeRandom(), network, logger }
     shared.set(isGuest, env)
   }
   return env

@@ -4,10 +4,8 @@
  */
 import './native.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
-import { nodeEnv } from '../env/node/index.ts'
-import { dumpSegment } from '../log/inspect/dump.ts'
+import type { FileSystem } from '../env/index.ts'
 import type { DumpedBatch } from '../log/inspect/dump.ts'
-import { verifyDirectory } from '../log/inspect/verify.ts'
 import type { VerifiedDirectory, VerifiedLog } from '../log/inspect/verify.ts'
 import {
   attributesAt,
@@ -26,8 +24,9 @@ import type { RecordView } from '../records/record-reader.ts'
  *
  * @throws {FileError} `FILE_NOT_FOUND` and others.
  */
-export function dumpSegmentFile(path: string): AsyncGenerator<DumpedBatch> {
-  return dumpSegment(nodeEnv().files, absolutePath(path))
+export async function* dumpSegmentFile(path: string): AsyncGenerator<DumpedBatch> {
+  const { dumpSegment } = await import('../log/inspect/dump.ts')
+  yield* dumpSegment(await loadFiles(), absolutePath(path))
 }
 
 /**
@@ -35,8 +34,15 @@ export function dumpSegmentFile(path: string): AsyncGenerator<DumpedBatch> {
  *
  * @throws {FileError} `FILE_LOCKED` while a broker uses it; `FILE_NOT_FOUND` and others.
  */
-export function verifyDataDirectory(path: string): AsyncGenerator<VerifiedDirectory | VerifiedLog> {
-  return verifyDirectory(nodeEnv().files, absolutePath(path))
+export async function* verifyDataDirectory(path: string): AsyncGenerator<VerifiedDirectory | VerifiedLog> {
+  const { verifyDirectory } = await import('../log/inspect/verify.ts')
+  yield* verifyDirectory(await loadFiles(), absolutePath(path))
+}
+
+/** On first use, so that a program that only needs the client does not load it. */
+async function loadFiles(): Promise<FileSystem> {
+  const { nodeEnv } = await import('../env/node/index.ts')
+  return nodeEnv().files
 }
 
 /** What the attributes of a batch say. */

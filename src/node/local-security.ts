@@ -3,7 +3,6 @@
  * every start, so that it follows the host names.
  */
 import { absolutePath } from '../env/node/absolute-path.ts'
-import { nodeEnv } from '../env/node/index.ts'
 import { readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
 import { ADMIN_USER, LOCAL_HOSTS, secureSettings } from './secure-settings.ts'
 
@@ -30,6 +29,7 @@ export async function prepareLocalSecurity(
   hosts: readonly string[] = [],
 ): Promise<LocalSecurity> {
   const { createAuthority, issueCertificate } = await import('../env/node/tls/local-ca.ts')
+  const { nodeEnv } = await import('../env/node/index.ts')
   const { files, random } = nodeEnv()
   const root = absolutePath(directory)
   const write = (name: string, text: string): Promise<void> =>

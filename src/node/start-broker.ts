@@ -2,7 +2,6 @@
  * Starts a broker in this process, on the real clock, disk and network: what `millrace start` and the tests of other
  * projects call.
  */
-import './native.ts'
 import { Broker } from '../broker/broker.ts'
 import { loadBrokerConfig } from '../broker/config/broker-config.ts'
 import type { ConfigSources } from '../broker/config/broker-config.ts'
@@ -17,6 +16,8 @@ import { loadKeystores } from '../env/node/tls/keystores.ts'
 import { checkOptions } from '../client/check-options.ts'
 import { ClientError } from '../client/client-error.ts'
 import { inProcessNetwork, joinNetworks } from './in-process.ts'
+import { adoptBrokerClass } from './lazy-broker.ts'
+import { useNativeCrc32c } from './native.ts'
 import { recordsWorker } from './start-records-worker.ts'
 
 export interface StartBrokerOptions extends ConfigSources {
@@ -55,20 +56,15 @@ const OPTIONS: Readonly<Record<keyof StartBrokerOptions, true>> = {
   logTo: true,
 }
 
+adoptBrokerClass(Broker)
+useNativeCrc32c()
+
 const LOG_FORMATS: readonly LogFormat[] = ['text', 'json']
 
 /** Where an ephemeral broker's data would be. */
 const EPHEMERAL_DIRECTORY = '/millrace'
 
-/**
- * Starts a broker; resolves when it accepts requests.
- *
- * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, for an unknown option.
- * @throws {BrokerError} if the cluster rejects the broker, or the cluster settings are incomplete.
- * @throws {ConfigError} if a setting is unknown or not allowed; the message says which, and where it came from.
- * @throws {LogError | FileError} if the data directory is in use, of another cluster or node, damaged, or not readable.
- * @throws {NetworkError} if a listener cannot be opened.
- */
+/** The implementation of the public `startBroker`, which is in lazy-broker.ts. */
 export async function startBroker(options: StartBrokerOptions = {}): Promise<Broker> {
   checkOptions('the options of startBroker', options, OPTIONS)
   if (options.ownsProcess === true) tuneBrokerHeap()

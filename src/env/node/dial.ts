@@ -5,7 +5,7 @@
 import { isIP } from 'node:net'
 import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { WebSocket } from 'ws'
+import type * as Ws from 'ws'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Clock } from '../clock.ts'
 import { ConnectionRefusedError } from '../connection-refused.ts'
@@ -20,7 +20,7 @@ import type { ConnectionLimits } from './socket-connection.ts'
 import { TcpConnection } from './tcp-connection.ts'
 import { clientOptions } from './tls/context.ts'
 import { findTlsCause, tlsCause } from './tls/errors.ts'
-import { receiverOptions, WebSocketConnection } from './websocket-connection.ts'
+import type * as WebSocketConnections from './websocket-connection.ts'
 import { fillMaskKey, needsRandomMask } from './websocket-mask.ts'
 
 const KEEP_ALIVE_MS = 60_000
@@ -38,6 +38,11 @@ type Attempt = (
   resolve: (connection: Connection) => void,
   reject: (error: NetworkError) => void,
 ) => /* gives up */ () => void
+
+type WebSocketModules = readonly [typeof Ws, typeof WebSocketConnections]
+
+/** Loaded on first use: `ws` takes as long to load as the whole client. */
+let webSocketModules: WebSocketModules | null = null
 
 export function dial(
   url: string,
@@ -64,6 +69,12 @@ export function dial(
     )
   }
   const open = socketOpener(target, options.tls)
+  if (target.protocol !== 'tcp:' && webSocketModules === null) {
+    return Promise.all([import('ws'), import('./websocket-connection.ts')]).then((modules) => {
+      webSocketModules = modules
+      return dial(url, options, clock, deadlines)
+    })
+  }
   const attempt =
     target.protocol === 'tcp:'
       ? dialTcp(target, open, limits, clock, deadlines)
@@ -183,6 +194,7 @@ function dialWebSocket(
   clock: Clock,
   deadlines: Deadlines,
 ): Attempt {
+  const [{ WebSocket }, { receiverOptions, WebSocketConnection }] = webSocketModules!
   return (resolve, reject) => {
     let socket: Socket | null = null
     let reads: DirectReads | null = null

@@ -5,7 +5,7 @@ import type { Env } from '../index.ts'
 import { NodeClock } from './node-clock.ts'
 import { NodeFileSystem } from './node-file-system.ts'
 import type { LogFormat, LogLevel } from './node-logger.ts'
-import { lineLogger } from './node-logger.ts'
+import { lineLogger, writeToStandardError } from './node-logger.ts'
 import { NodeNetwork } from './node-network.ts'
 import { NodeProcessMonitor } from './node-process-monitor.ts'
 import { NodeRandom } from './node-random.ts'
@@ -28,7 +28,7 @@ export interface NodeEnvOptions {
 export function nodeEnv(options: NodeEnvOptions = {}): Env {
   const { isGuest = false } = options
   const clock = new NodeClock({ isGuest })
-  const write = options.logTo ?? ((line: string) => process.stderr.write(`${line}\n`))
+  const write = options.logTo ?? writeToStandardError
   const logger = lineLogger(options.logLevel ?? 'info', write, options.logFormat)
   const files = new NodeFileSystem()
   return {

@@ -92,3 +92,7 @@ function escape(text: string): string {
     return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
   })
 }
+
+export function writeToStandardError(line: string): void {
+  process.stderr.write(`${line}\n`)
+}

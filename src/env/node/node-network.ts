@@ -4,7 +4,6 @@ import type { Logger } from '../logger.ts'
 import type { Connection, ConnectOptions, Listener, ListenOptions, Network } from '../network.ts'
 import { Deadlines } from './deadlines.ts'
 import { dial } from './dial.ts'
-import { NodeListener } from './node-listener.ts'
 
 /** Dialled connections only have the deadline of their goodbye, some seconds. */
 const DIALLED_SWEEP_FOR_MS = 2_000
@@ -24,6 +23,7 @@ export class NodeNetwork implements Network {
   }
 
   async listen(options: ListenOptions, accept: (connection: Connection) => void): Promise<Listener> {
+    const { NodeListener } = await import('./node-listener.ts') // A client never loads it.
     const listener = await NodeListener.open(options, this.#clock, this.#logger, accept)
     if (this.#isGuest) listener.unref()
     return listener

@@ -1,0 +1,45 @@
+/**
+ * The broker's public entry points. They load it on first use: it is three times the size of the client, and most programs that
+ * import `millrace` start none.
+ */
+import type { Broker as RealBroker, BrokerOptions } from '../broker/broker.ts'
+import type { Env } from '../env/index.ts'
+import type { StartBrokerOptions } from './start-broker.ts'
+
+/**
+ * Starts a broker; resolves when it accepts requests.
+ *
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, for an unknown option.
+ * @throws {BrokerError} if the cluster rejects the broker, or the cluster settings are incomplete.
+ * @throws {ConfigError} if a setting is unknown or not allowed; the message says which, and where it came from.
+ * @throws {LogError | FileError} if the data directory is in use, of another cluster or node, damaged, or not readable.
+ * @throws {NetworkError} if a listener cannot be opened.
+ */
+export async function startBroker(options: StartBrokerOptions = {}): Promise<Broker> {
+  const loaded = await import('./start-broker.ts')
+  return loaded.startBroker(options)
+}
+
+/** A running broker. Get one from `startBroker`. */
+export type Broker = RealBroker
+
+let realClass: typeof RealBroker | null = null
+
+const unloaded = {
+  name: 'Broker',
+  prototype: {},
+  async start(env: Env, options: BrokerOptions): Promise<Broker> {
+    await import('./start-broker.ts')
+    return realClass!.start(env, options)
+  },
+}
+
+/** The class of running brokers. It forwards every property to the real class once that is loaded, so `instanceof` works. */
+export const Broker = new Proxy(() => undefined, {
+  get: (target, key): unknown => Reflect.get(realClass ?? (key in unloaded ? unloaded : target), key),
+}) as unknown as typeof RealBroker
+
+/** Called when the real class has been loaded. */
+export function adoptBrokerClass(loaded: typeof RealBroker): void {
+  realClass = loaded
+}
