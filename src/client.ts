@@ -15,10 +15,12 @@ export type {
   ItemFailure,
 } from './client/client-error.ts'
 export type { ClientOptions, ClientPorts } from './client/client-options.ts'
+export type { ConsumedBytes, RecordBytes } from './client/consumed-bytes.ts'
 export { Consumer } from './client/consumer/consumer.ts'
 export type { ReadOptions } from './client/consumer/consumer.ts'
 export type {
   Assignment,
+  ConsumedHeader,
   ConsumerBatch,
   ConsumerOptions,
   ConsumerRecord,

@@ -5,6 +5,7 @@
  * Connections are made on first use, one per broker, plus one per broker for each consumer. Whatever the client made is
  * closed with it.
  */
+import type { ConsumedBytes } from './consumed-bytes.ts'
 import { Admin } from './admin/admin.ts'
 import { parseBootstrap } from './cluster/address.ts'
 import type { ClientOptions, ClientPorts } from './client-options.ts'
@@ -62,11 +63,13 @@ export class Client {
    *
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
    */
-  consumer<K = Uint8Array | null, V = Uint8Array | null>(
+  consumer<K = ConsumedBytes | null, V = ConsumedBytes | null>(
     options: GroupConsumerOptions<K, V>,
   ): GroupConsumer<K, V>
   /** Creates a consumer without a group. It commits no offsets. */
-  consumer<K = Uint8Array | null, V = Uint8Array | null>(options?: ConsumerOptions<K, V>): Consumer<K, V>
+  consumer<K = ConsumedBytes | null, V = ConsumedBytes | null>(
+    options?: ConsumerOptions<K, V>,
+  ): Consumer<K, V>
   consumer<K, V>(
     options: ConsumerOptions<K, V> | GroupConsumerOptions<K, V> = {},
   ): Consumer<K, V> | GroupConsumer<K, V> {
@@ -84,7 +87,7 @@ export class Client {
    *
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
    */
-  queue<K = Uint8Array | null, V = Uint8Array | null>(options: QueueOptions<K, V>): Queue<K, V> {
+  queue<K = ConsumedBytes | null, V = ConsumedBytes | null>(options: QueueOptions<K, V>): Queue<K, V> {
     return this.#opened(new Queue(this.#cluster, options, (closed) => this.#open.delete(closed)))
   }
 

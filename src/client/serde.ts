@@ -2,6 +2,7 @@
  * From application values to bytes and back. A serializer may return text, which the producer writes as UTF-8 straight
  * into the batch; a deserializer gets a view of the fetched bytes, which it must copy if it keeps it.
  */
+import type { RecordBytes } from './consumed-bytes.ts'
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
 
 /**
@@ -13,7 +14,7 @@ export type Payload = Uint8Array | string | null | undefined
 /** Converts a key or value for sending. It is not called for null or undefined. */
 export type Serializer<T> = (value: T) => Payload
 /** Converts a consumed key or value. `bytes` is a view of the fetch response: copy it to keep it for long. */
-export type Deserializer<T> = (bytes: Uint8Array | null) => T
+export type Deserializer<T> = (bytes: RecordBytes | null) => T
 
 /** A serializer and a deserializer for one type. */
 export interface Serde<T> {
@@ -22,7 +23,7 @@ export interface Serde<T> {
 }
 
 /** The default: sends bytes or text, and returns bytes. */
-export const bytes: { serialize: Serializer<Payload>; deserialize: Deserializer<Uint8Array | null> } = {
+export const bytes: { serialize: Serializer<Payload>; deserialize: Deserializer<RecordBytes | null> } = {
   serialize: (value) => value,
   deserialize: (value) => value,
 }

@@ -1,8 +1,15 @@
 /** Gives the portable client Node's facilities. Loading this module does it, once per process. */
 import { runtime } from '../client/runtime.ts'
 import { RecordBuffer } from '../env/node/record-buffer.ts'
+import type { NodeBytes } from '../env/node/record-buffer.ts'
 import { nodeDiagnostics } from '../env/node/diagnostics.ts'
 import { nodeStreams } from '../env/node/node-streams.ts'
+
+declare module '../client/consumed-bytes.ts' {
+  interface PlatformTypes {
+    readonly bytes: NodeBytes
+  }
+}
 
 runtime.Bytes = RecordBuffer
 runtime.diagnostics = nodeDiagnostics

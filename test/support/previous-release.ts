@@ -18,12 +18,18 @@ const run = promisify(execFile)
 export async function buildPreviousRelease(): Promise<string> {
   let directory = process.env['UPGRADE_FROM']
   if (directory === undefined) {
-    directory = temporaryDirectory('previous-release')
-    const archive = join(directory, 'source.tar')
-    await run('git', ['archive', '--output', archive, PREVIOUS_RELEASE], { cwd: REPOSITORY })
-    await run('tar', ['-xf', archive], { cwd: directory })
-    symlinkSync(join(REPOSITORY, 'node_modules'), join(directory, 'node_modules'))
+    directory = await extractRelease(PREVIOUS_RELEASE)
     await run('npm', ['run', '--silent', 'compile'], { cwd: directory })
   }
   return join(directory, 'dist/cli/main.js')
+}
+
+/** Returns a temporary directory with the files of a commit and this checkout's dependencies. Needs a full clone. */
+export async function extractRelease(commit: string): Promise<string> {
+  const directory = temporaryDirectory('previous-release')
+  const archive = join(directory, 'source.tar')
+  await run('git', ['archive', '--output', archive, commit], { cwd: REPOSITORY })
+  await run('tar', ['-xf', archive], { cwd: directory })
+  symlinkSync(join(REPOSITORY, 'node_modules'), join(directory, 'node_modules'))
+  return directory
 }

@@ -1,4 +1,5 @@
 /** What a consumer is given and gives back, and its options with their defaults. */
+import type { RecordBytes } from '../consumed-bytes.ts'
 import type { RecordHeader } from '../../records/batch-builder.ts'
 import { flag, functionOf, oneOf, show, INT64_MAX, millisecondsOf } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
@@ -34,7 +35,7 @@ export interface TopicIdAssignment extends Assignment {
  * A consumed record. Raw keys, values and header values are views of the fetch response, and `Buffer`s on Node. They
  * stay valid but can retain several megabytes: copy them with `slice()` to keep them for long.
  */
-export interface ConsumerRecord<K = Uint8Array | null, V = Uint8Array | null> {
+export interface ConsumerRecord<K = RecordBytes | null, V = RecordBytes | null> {
   readonly topic: string
   readonly partition: number
   readonly offset: number
@@ -43,11 +44,16 @@ export interface ConsumerRecord<K = Uint8Array | null, V = Uint8Array | null> {
   readonly key: K
   readonly value: V
   /** In the order sent. A key may repeat. */
-  readonly headers: readonly RecordHeader[]
+  readonly headers: readonly ConsumedHeader[]
+}
+
+/** A header of a consumed record. */
+export interface ConsumedHeader extends RecordHeader {
+  readonly value: RecordBytes | null
 }
 
 /** One or more records of one partition, in offset order. */
-export interface ConsumerBatch<K = Uint8Array | null, V = Uint8Array | null> {
+export interface ConsumerBatch<K = RecordBytes | null, V = RecordBytes | null> {
   readonly topic: string
   readonly partition: number
   readonly records: readonly ConsumerRecord<K, V>[]
@@ -70,7 +76,7 @@ export interface ConsumerBatch<K = Uint8Array | null, V = Uint8Array | null> {
 export type DeserializePolicy = 'throw' | 'skip' | { readonly deadLetterTopic: string }
 
 /** Options of `client.consumer()` without a group. */
-export interface ConsumerOptions<K = Uint8Array | null, V = Uint8Array | null> {
+export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null> {
   /**
    * Reads all partitions of these topics. Partitions and matching topics that appear later are read from their beginning.
    * Omit it to use `assign`.

@@ -7,6 +7,7 @@
  * - A position moves when a record (or a batch) is handed to the loop; what the loop has not taken is handed out again.
  * - Records of a partition come in ascending order of offset, none below the position asked for.
  */
+import type { RecordBytes } from '../consumed-bytes.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
@@ -71,7 +72,7 @@ interface Member {
 }
 
 /** Reads partitions without a group, in one loop at a time. Create one with `client.consumer()`. */
-export class Consumer<K = Uint8Array | null, V = Uint8Array | null> {
+export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #cluster: Cluster
   readonly #config: ConsumerConfig<K, V>
   readonly #topics: TopicMatcher

@@ -9,6 +9,7 @@
  * - Nothing of a partition is handed out before it is owned, or after it began to be given back.
  * - A member that was given up has lost everything before it joins again, and cannot commit what it read before (G3).
  */
+import type { RecordBytes } from '../consumed-bytes.ts'
 import { abortable, settledBy } from '../backoff.ts'
 import { show, INT64_MAX } from '../check-options.ts'
 import { ClientError, toError, errorAt, locationOf } from '../client-error.ts'
@@ -68,7 +69,7 @@ export interface PartitionLag extends TopicPartition {
 const DEFAULT_CONCURRENCY = 8
 
 /** A member of a consumer group, with at-least-once delivery. Create one with `client.consumer({ group })`. */
-export class GroupConsumer<K = Uint8Array | null, V = Uint8Array | null> {
+export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #cluster: Cluster
   readonly #config: GroupConfig
   readonly #engine: Consumer<K, V>

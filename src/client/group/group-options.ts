@@ -1,4 +1,5 @@
 /** Options of a consumer that is a member of a group, with their defaults. */
+import type { RecordBytes } from '../consumed-bytes.ts'
 import { checkOptions, oneOf } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -31,7 +32,7 @@ export interface GroupListener {
 }
 
 /** Options of `client.consumer()` with a group. */
-export interface GroupConsumerOptions<K = Uint8Array | null, V = Uint8Array | null>
+export interface GroupConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
   extends Omit<ConsumerOptions<K, V>, 'topics' | 'untilEnd'>, GroupListener {
   /** The group ID. Members of a group share the partitions. */
   readonly group: string

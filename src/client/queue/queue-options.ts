@@ -1,4 +1,5 @@
 /** The options, records and callbacks of a work queue, and their defaults. */
+import type { RecordBytes } from '../consumed-bytes.ts'
 import { checkOptions, checkTopics, functionOf, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -7,7 +8,7 @@ import { bytes } from '../serde.ts'
 import type { Deserializer } from '../serde.ts'
 
 /** A record that a worker has acquired. */
-export interface QueueRecord<K = Uint8Array | null, V = Uint8Array | null> extends ConsumerRecord<K, V> {
+export interface QueueRecord<K = RecordBytes | null, V = RecordBytes | null> extends ConsumerRecord<K, V> {
   /** The number of this delivery, from 1. */
   readonly deliveryCount: number
 }
@@ -28,7 +29,7 @@ export type QueueHandler<K, V> = (
 export type QueueOutcome = 'accepted' | 'released' | 'rejected' | 'unconfirmed'
 
 /** Options of `client.queue()`. */
-export interface QueueOptions<K = Uint8Array | null, V = Uint8Array | null> {
+export interface QueueOptions<K = RecordBytes | null, V = RecordBytes | null> {
   /** The ID of the share group. Its workers share the records. */
   readonly group: string
   readonly topics: readonly string[]
@@ -44,7 +45,7 @@ export interface QueueOptions<K = Uint8Array | null, V = Uint8Array | null> {
 }
 
 /** Options of `Queue.run`. */
-export interface QueueRunOptions<K = Uint8Array | null, V = Uint8Array | null> {
+export interface QueueRunOptions<K = RecordBytes | null, V = RecordBytes | null> {
   /** Handlers that run at the same time. Default 8. */
   readonly concurrency?: number | undefined
   /** Records to acquire beyond `concurrency`. It speeds up short handlers, but other workers cannot take them. Default 0. */

@@ -1,4 +1,5 @@
 /** A work queue on a share group (KIP-932): the public face of queue-worker.ts. */
+import type { RecordBytes } from '../consumed-bytes.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import { alterConfigs } from '../admin/admin-configs.ts'
 import { AdminRequests } from '../admin/admin-requests.ts'
@@ -16,7 +17,7 @@ import { QueueWorker } from './queue-worker.ts'
  * A worker of a share group. Workers share the records of a partition, and each record is acknowledged on its own. Delivery is
  * at least once and in no particular order. Create one with `client.queue()`.
  */
-export class Queue<K = Uint8Array | null, V = Uint8Array | null> {
+export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #cluster: Cluster
   readonly #config: QueueConfig<K, V>
   readonly #onClosed: (queue: Queue<K, V>) => void

@@ -1,10 +1,17 @@
 /**
  * The bytes of a consumed key, value or header on Node: a `Buffer`, so that `toString()` returns the text.
  *
- * `Buffer.prototype.slice` returns a view, but the client declares these bytes as `Uint8Array` and documents `slice()` as the way
+ * `Buffer.prototype.slice` returns a view, but the client documents `slice()` as the way
  * to copy them out of the fetch response. This class keeps that behaviour.
  */
 import { Buffer } from 'node:buffer'
+
+/** `Buffer`, or `Uint8Array` in a project without Node's type declarations. */
+export type NodeBytes = typeof globalThis extends {
+  Buffer: { isBuffer(value: unknown): value is infer Bytes }
+}
+  ? Bytes
+  : Uint8Array
 
 export class RecordBuffer extends Uint8Array<ArrayBufferLike> {
   // eslint-disable-next-line @typescript-eslint/no-useless-constructor -- the implicit one spreads its arguments, on a hot path
