@@ -12,7 +12,7 @@ export interface ProcessUsage {
 
 export interface ProcessMonitor {
   /** The size of the JavaScript heap at which the process dies. */
-  readonly heapLimitBytes: number
+  readonly heapLimitBytes?: number
   /** Every file and directory sync of this environment, including its wait for a thread. */
   readonly syncDurations: DurationHistogram
   /** How late a periodic timer fired, while `watchEventLoop` is in effect. */

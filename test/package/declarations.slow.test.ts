@@ -12,7 +12,10 @@ const RELEASE = '1c2432e'
 const ENTRY_POINTS = ['index', 'client', 'browser', 'testing', 'kafkajs', 'protocol']
 
 /** Reported changes that are not breaks, each with its reason. */
-const ACCEPTED: readonly RegExp[] = []
+const ACCEPTED: readonly RegExp[] = [
+  // Programs get one from loadBrokerConfig. It has a field for every setting, so each new setting adds one.
+  /^BrokerConfig\.\w+: now required$/,
+]
 
 function compile(files: readonly string[], overrides: ts.CompilerOptions = {}): ts.Program {
   const { config } = ts.readConfigFile(join(REPOSITORY, 'tsconfig.json'), (path) => ts.sys.readFile(path))

@@ -126,8 +126,7 @@ export interface ProducerConfig<K, V> {
   readonly deliveryTimeoutMs: number
   readonly partitioner: Partitioner
   readonly mayCreateTopics: boolean
-  /** Null if it was not given. */
-  readonly closeTimeoutMs: number | null
+  readonly closeTimeoutMs: number
   readonly transactions: TransactionConfig | null
   readonly serializeKey: Serializer<K>
   readonly serializeValue: Serializer<V>
@@ -178,7 +177,6 @@ export function producerConfig<K, V>(options: ProducerOptions<K, V>): ProducerCo
     const message = `Cannot use partitioner: ${show(partitioner)}, expected a function`
     throw new ClientError('CLIENT_BAD_ARGUMENT', message)
   }
-  const closeTimeoutMs = options.closeTimeoutMs ?? null
   return {
     idempotent,
     acks,
@@ -191,7 +189,7 @@ export function producerConfig<K, V>(options: ProducerOptions<K, V>): ProducerCo
     deliveryTimeoutMs: wholeNumber('deliveryTimeoutMs', options.deliveryTimeoutMs ?? 120_000, 1),
     partitioner: partitioner as Partitioner,
     mayCreateTopics: flag('mayCreateTopics', options.mayCreateTopics ?? true),
-    closeTimeoutMs: closeTimeoutMs === null ? null : wholeNumber('closeTimeoutMs', closeTimeoutMs, 0),
+    closeTimeoutMs: wholeNumber('closeTimeoutMs', options.closeTimeoutMs ?? 30_000, 0),
     transactions: transactionConfig(options, idempotent),
     serializeKey,
     serializeValue,

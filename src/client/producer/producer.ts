@@ -25,9 +25,6 @@ export interface SendOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Unless the producer or the client has a `closeTimeoutMs`. */
-const CLOSE_TIMEOUT_MS = 30_000
-
 /** Writes records to topics, in call order within each partition. Create one with `client.producer()`. */
 export class Producer<K = Payload, V = Payload> {
   readonly #cluster: Cluster
@@ -36,6 +33,7 @@ export class Producer<K = Payload, V = Payload> {
   #accumulator: RecordAccumulator<K, V>
   readonly #transactions: TransactionManager<K, V> | null
   readonly #fields: FieldChecker
+  readonly #hasOwnCloseTimeout: boolean
   readonly #onClosed: (producer: Producer<K, V>) => void
   #closing: Promise<void> | null = null
   #isClosed = false
@@ -48,6 +46,7 @@ export class Producer<K = Payload, V = Payload> {
   ) {
     this.#cluster = cluster
     this.#config = producerConfig(options)
+    this.#hasOwnCloseTimeout = options.closeTimeoutMs !== undefined
     this.#accumulator = new RecordAccumulator(cluster, this.#config)
     const { transactions } = this.#config
     this.#transactions = transactions === null ? null : this.#createManager(transactions)
@@ -189,9 +188,9 @@ export class Producer<K = Payload, V = Payload> {
   #startCloseTimer(onExpired: () => void): Cancel {
     const { closeTimer, config } = this.#cluster
     const { closeTimeoutMs } = this.#config
-    if (closeTimeoutMs !== null) return this.#cluster.ports.clock.after(closeTimeoutMs, onExpired)
+    if (this.#hasOwnCloseTimeout) return this.#cluster.ports.clock.after(closeTimeoutMs, onExpired)
     if (config.closeTimeoutMs !== null || closeTimer.isSpent) return closeTimer.start(onExpired)
-    return closeTimer.startWith(CLOSE_TIMEOUT_MS, onExpired)
+    return closeTimer.startWith(closeTimeoutMs, onExpired)
   }
 
   #shut(error: ClientError): void {

@@ -31,6 +31,8 @@ export class GroupLoad {
   readonly history: GroupHistory
   /** All that ever were. */
   readonly members: GroupMember[] = []
+  /** For every member that joins from now on. */
+  sharedOptions: MemberOptions = {}
   readonly #cluster: SimCluster
   readonly #ledger: Ledger
   readonly #places: readonly Place[]
@@ -53,7 +55,11 @@ export class GroupLoad {
 
   join(name: string, options: MemberOptions = {}): GroupMember {
     const topics = [...new Set(this.#places.map(({ topic }) => topic))]
-    const member = new GroupMember(this.#cluster, this.history, name, { topics, ...options })
+    const member = new GroupMember(this.#cluster, this.history, name, {
+      topics,
+      ...this.sharedOptions,
+      ...options,
+    })
     this.members.push(member)
     return member
   }
