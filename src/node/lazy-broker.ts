@@ -4,6 +4,7 @@
  */
 import type { Broker as RealBroker, BrokerOptions } from '../broker/broker.ts'
 import type { Env } from '../env/index.ts'
+import { brokerClass } from './broker-class.ts'
 import type { StartBrokerOptions } from './start-broker.ts'
 
 /**
@@ -23,23 +24,17 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Bro
 /** A running broker. Get one from `startBroker`. */
 export type Broker = RealBroker
 
-let realClass: typeof RealBroker | null = null
-
 const unloaded = {
   name: 'Broker',
   prototype: {},
   async start(env: Env, options: BrokerOptions): Promise<Broker> {
     await import('./start-broker.ts')
-    return realClass!.start(env, options)
+    return brokerClass.loaded!.start(env, options)
   },
 }
 
 /** The class of running brokers. It forwards every property to the real class once that is loaded, so `instanceof` works. */
 export const Broker = new Proxy(() => undefined, {
-  get: (target, key): unknown => Reflect.get(realClass ?? (key in unloaded ? unloaded : target), key),
+  get: (target, key): unknown =>
+    Reflect.get(brokerClass.loaded ?? (key in unloaded ? unloaded : target), key),
 }) as unknown as typeof RealBroker
-
-/** Called when the real class has been loaded. */
-export function adoptBrokerClass(loaded: typeof RealBroker): void {
-  realClass = loaded
-}

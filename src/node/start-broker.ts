@@ -15,8 +15,8 @@ import type { LogFormat, LogLevel } from '../env/node/index.ts'
 import { loadKeystores } from '../env/node/tls/keystores.ts'
 import { checkOptions } from '../client/check-options.ts'
 import { ClientError } from '../client/client-error.ts'
+import { brokerClass } from './broker-class.ts'
 import { inProcessNetwork, joinNetworks } from './in-process.ts'
-import { adoptBrokerClass } from './lazy-broker.ts'
 import { useNativeCrc32c } from './native.ts'
 import { recordsWorker } from './start-records-worker.ts'
 
@@ -56,7 +56,7 @@ const OPTIONS: Readonly<Record<keyof StartBrokerOptions, true>> = {
   logTo: true,
 }
 
-adoptBrokerClass(Broker)
+brokerClass.loaded = Broker
 useNativeCrc32c()
 
 const LOG_FORMATS: readonly LogFormat[] = ['text', 'json']

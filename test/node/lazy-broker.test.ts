@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
+import { flagsOf } from '../../src/broker/config/broker-config.ts'
 import { Broker, startBroker } from '../../src/index.ts'
 import { REPOSITORY } from '../support/repository.ts'
 
@@ -25,7 +26,7 @@ it('a started broker is an instance of the exported class', async () => {
   const broker = await startBroker({
     ephemeral: true,
     logLevel: 'silent',
-    flags: ['listeners=any://127.0.0.1:0'],
+    flags: flagsOf({ listeners: 'any://127.0.0.1:0' }),
   })
   await broker.close()
   expect(broker).toBeInstanceOf(Broker)

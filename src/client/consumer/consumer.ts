@@ -79,7 +79,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #fetcher: Fetcher
   readonly #resolver: PositionResolver
   readonly #codecs = new CodecSet({ canWrite: false })
-  readonly #onClosed: (consumer: Consumer<K, V>) => void
+  readonly #onClosed: () => void
   readonly #member: Member | null
   readonly #badRecords: BadRecords
   readonly #slice: TimeSlice
@@ -127,7 +127,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       this.#resolver.start(),
     )
     this.#isAssigned = !this.#topics.isEmpty
-    this.#onClosed = onClosed
+    this.#onClosed = () => onClosed(this)
     this.#fetcher = new Fetcher(cluster, this.#config, String(nextConsumerId++), () => this.#progressed())
     this.#resolver = new PositionResolver(cluster, this.#config, this.#topics, {
       fetcher: this.#fetcher,
@@ -287,7 +287,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#badRecords.close()
     this.#batchLimit.close()
     this.#wakeUp()
-    this.#onClosed(this)
+    this.#onClosed()
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -77,7 +77,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #offsets: GroupOffsets
   readonly #progress: Progress
   readonly #rebalance: Rebalance
-  readonly #onClosed: (consumer: GroupConsumer<K, V>) => void
+  readonly #onClosed: () => void
   readonly #closing = new AbortController()
   readonly #autoCommit: AutoCommit
   readonly #baseline: PartitionBaseline
@@ -105,7 +105,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const config = groupConfig(options)
     this.#cluster = cluster
     this.#config = config
-    this.#onClosed = onClosed
+    this.#onClosed = () => onClosed(this)
     const { topics, ...engineOptions } = options
     if (topics !== undefined) subscriptionFields(topics) // throws before anything has started
     this.#slice = new TimeSlice(cluster.ports.clock)
@@ -456,7 +456,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     await this.#membership.close()
     this.#progress.close()
     this.#wakeReady()
-    this.#onClosed(this)
+    this.#onClosed()
   }
 
   async #giveAllBack(): Promise<void> {

@@ -13,15 +13,21 @@ export const kafkaMissing: string | null = existsSync(join(LIBS, 'kafka-nodes.ja
   ? null
   : 'COMPAT_KAFKA_LIBS has no Kafka jars; npm run compat installs them'
 
-const JVM_FLAGS = [
+const LIBS_3 = process.env['COMPAT_KAFKA_3_LIBS'] ?? ''
+
+/** The same for Kafka 3.9. */
+export const kafka3Missing: string | null = existsSync(join(LIBS_3, 'kafka-nodes.jar'))
+  ? null
+  : 'COMPAT_KAFKA_3_LIBS has no Kafka jars; npm run compat installs them'
+
+const JVM_OPTIONS = [
   '-XX:TieredStopAtLevel=1',
   '-XX:+UseSerialGC',
   '-Xmx1g',
   '-Xlog:disable',
   '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
-  '-cp',
-  join(LIBS, '*'),
 ]
+const JVM_FLAGS = [...JVM_OPTIONS, '-cp', join(LIBS, '*')]
 
 /** Main classes by the name of the script in Kafka's bin directory. */
 const TOOLS: Readonly<Record<string, string>> = {
@@ -84,6 +90,8 @@ export function startKafkaTool(tool: string, args: readonly string[]): LineProce
 export interface KafkaOptions {
   /** Default 1. Node IDs start at 1, and every node is both broker and controller. */
   readonly brokers?: number
+  /** Default 4.3. */
+  readonly version?: '3.9' | '4.3'
   readonly settings?: Readonly<Record<string, string>>
 }
 
@@ -98,7 +106,11 @@ export interface KafkaCluster {
 }
 
 /** Starts a new cluster. It is killed and deleted at the latest when the test file ends. */
-export async function startKafka({ brokers = 1, settings = {} }: KafkaOptions = {}): Promise<KafkaCluster> {
+export async function startKafka({
+  brokers = 1,
+  version = '4.3',
+  settings = {},
+}: KafkaOptions = {}): Promise<KafkaCluster> {
   const root = temporaryDirectory('kafka')
   const addresses = (await reservePorts(2 * brokers)).map((port) => `127.0.0.1:${port}`)
   const bootstrap = addresses.slice(0, brokers)
@@ -132,7 +144,8 @@ export async function startKafka({ brokers = 1, settings = {} }: KafkaOptions = 
     })
     return file
   })
-  const jvm = new LineProcess('java', [...JVM_FLAGS, 'KafkaNodes', ...files])
+  const classPath = join(version === '3.9' ? LIBS_3 : LIBS, '*')
+  const jvm = new LineProcess('java', [...JVM_OPTIONS, '-cp', classPath, 'KafkaNodes', ...files])
   await jvm.line((line) => line === 'ready')
   return {
     bootstrap,

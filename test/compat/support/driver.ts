@@ -20,6 +20,8 @@ export interface Settings {
   readonly protocol: 'classic' | 'consumer'
   /** Selects `read_committed` for `read`. Otherwise the client's default applies. */
   readonly readCommitted?: boolean
+  /** Java only: the class of the classic protocol's assignor. */
+  readonly assignor?: string
 }
 
 export interface SentRecord {

@@ -41,6 +41,8 @@ public final class CompatDriver {
   private Map<String, Object> connection;
   private final boolean isReadCommitted;
   private final String protocol;
+  /** A class name for partition.assignment.strategy; null for the default. */
+  private final String assignor;
   private final Map<String, KafkaProducer<String, String>> producers = new HashMap<>();
   private KafkaProducer<String, String> transactional;
   private Admin admin;
@@ -55,6 +57,7 @@ public final class CompatDriver {
     connection = Map.of("bootstrap.servers", String.join(",", brokers));
     isReadCommitted = settings.has("readCommitted") && settings.get("readCommitted").getAsBoolean();
     protocol = settings.get("protocol").getAsString();
+    assignor = settings.has("assignor") ? settings.get("assignor").getAsString() : null;
   }
 
   public static void main(String[] args) throws Exception {
@@ -255,6 +258,7 @@ public final class CompatDriver {
       if (protocol.equals("classic")) {
         config.put("heartbeat.interval.ms", 500);
         config.put("session.timeout.ms", 10_000);
+        if (assignor != null) config.put("partition.assignment.strategy", assignor);
       }
     }
     return new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer());
