@@ -272,7 +272,7 @@ export class PartitionLog implements LogEvents {
     return this.#core.producers
   }
 
-  get aborted(): Pick<AbortedTransactions, 'generation' | 'overlapping'> {
+  get aborted(): Pick<AbortedTransactions, 'count' | 'generation' | 'overlapping'> {
     return this.#core.aborted
   }
 

@@ -30,6 +30,8 @@ export class Exchange {
   readonly overlap: OverlapKind | null
   /** Invariant: set once, by `respond`. */
   answer: readonly Uint8Array[] | null | undefined = undefined
+  /** What its frame counts against: the shared budgets, the channel's `WaitingAccount`, or an account of the channel's owner. */
+  chargedTo: 'budgets' | 'account' | 'owner' | null = null
 
   constructor(channel: ServerChannel, frame: Uint8Array, overlap: OverlapKind | null) {
     this.channel = channel
@@ -48,6 +50,13 @@ export class Exchange {
     this.answer = answer
     this.channel.answered()
   }
+}
+
+/** The memory of one user's requests that were received but cannot start yet. */
+export interface WaitingAccount {
+  /** @returns Why the connection must close instead, or null. */
+  readonly take: (bytes: number) => string | null
+  readonly give: (bytes: number) => void
 }
 
 export interface ServerChannelOptions {
@@ -80,7 +89,8 @@ export class ServerChannel {
   #writeBytes = 0
   /** What of `responseBudget` this connection holds; 0 unless it is congested. */
   #congestedBytes = 0
-  #usesResponseBudget = true
+  #account: WaitingAccount | null = null
+  #accountBytes = 0
   #isPaused = false
   #isClosed = false
   #isStarting = false
@@ -125,7 +135,7 @@ export class ServerChannel {
     const startedCount = this.#started.count
     for (let next = this.#started.peek(); next?.answer !== undefined; next = this.#started.peek()) {
       this.#started.shift()
-      this.#give(next.frame.length, next.writeBytes)
+      if (next.chargedTo === 'budgets') this.#give(next.frame.length, next.writeBytes)
       if (next.answer !== null) this.connection.send(next.answer)
     }
     if (this.#started.count === startedCount) return
@@ -140,9 +150,16 @@ export class ServerChannel {
     this.#inFlightMax = Math.min(count, this.#options.inFlightMax)
   }
 
-  /** Its unsent responses are charged elsewhere from now on, so that they cannot delay the fetches of other clients. */
-  leaveResponseBudget(): void {
-    this.#usesResponseBudget = false
+  get isRestricted(): boolean {
+    return this.#account !== null
+  }
+
+  /**
+   * Takes what the client could hold indefinitely out of the shared budgets, where it would stall all other clients: long
+   * polls, the requests behind them, and unread responses. The owner must account for the first and the last.
+   */
+  restrict(account: WaitingAccount): void {
+    this.#account = account
   }
 
   /** Calls `watcher` once when `isEnding` becomes true. */
@@ -183,13 +200,40 @@ export class ServerChannel {
 
   #receive(frame: Uint8Array): void {
     if (this.#isDraining) return
-    this.#requestBytes += frame.length
-    this.#options.requestBudget.take(frame.length)
     const exchange = new Exchange(this, frame, this.#options.overlapOf(frame))
-    this.#writeBytes += exchange.writeBytes
-    this.#options.writeBudget?.take(exchange.writeBytes)
+    if (this.#account === null) this.#take(exchange)
     this.#waiting.push(exchange)
     if (!this.#isStarting) this.#startWaiting()
+    if (exchange.chargedTo === null && !this.#isClosed) this.#park(exchange)
+  }
+
+  #take(exchange: Exchange): void {
+    exchange.chargedTo = 'budgets'
+    this.#requestBytes += exchange.frame.length
+    this.#options.requestBudget.take(exchange.frame.length)
+    this.#writeBytes += exchange.writeBytes
+    this.#options.writeBudget?.take(exchange.writeBytes)
+  }
+
+  #park(exchange: Exchange): void {
+    const limit = this.#account!.take(exchange.frame.length)
+    if (limit !== null) {
+      this.close(limit)
+      return
+    }
+    exchange.chargedTo = 'account'
+    this.#accountBytes += exchange.frame.length
+    this.#regulate()
+  }
+
+  /** Of a restricted channel's requests, only pipelined ones in progress use the shared budgets: they cannot wait for long. */
+  #unpark(exchange: Exchange): void {
+    if (exchange.chargedTo === 'account') {
+      this.#accountBytes -= exchange.frame.length
+      this.#account!.give(exchange.frame.length)
+    }
+    if (exchange.overlap === null) exchange.chargedTo = 'owner'
+    else this.#take(exchange)
   }
 
   #startWaiting(): void {
@@ -203,6 +247,7 @@ export class ServerChannel {
         if (first !== undefined && (next.overlap === null || next.overlap !== first.overlap)) break
         this.#waiting.shift()
         this.#started.push(next)
+        if (next.chargedTo !== 'budgets') this.#unpark(next)
         this.#options.onRequest(next)
       }
     } finally {
@@ -227,7 +272,7 @@ export class ServerChannel {
   }
 
   #accountCongestion(): void {
-    const bytes = this.#usesResponseBudget && this.#isCongested() ? this.connection.bufferedBytes : 0
+    const bytes = this.#account === null && this.#isCongested() ? this.connection.bufferedBytes : 0
     if (bytes > this.#congestedBytes) this.#options.responseBudget.take(bytes - this.#congestedBytes)
     else this.#options.responseBudget.give(this.#congestedBytes - bytes)
     this.#congestedBytes = bytes
@@ -238,7 +283,8 @@ export class ServerChannel {
     const overBudget = requestBudget.isExhausted && this.#requestBytes > 0
     if (overBudget) requestBudget.whenAvailable(this.#resume)
     // An idle muted connection is still read, so that its end is noticed.
-    const isHeldBack = this.#muted !== null && this.#waiting.count > 0
+    const isHeldBack =
+      (this.#muted !== null && this.#waiting.count > 0) || this.#accountBytes > SHORT_MESSAGE_BYTES
     if (isHeldBack || overBudget || this.inFlight >= this.#inFlightMax || this.#isCongested()) this.#pause()
     else if (this.#isPaused) {
       this.#isPaused = false
@@ -271,6 +317,8 @@ export class ServerChannel {
     if (this.#muted !== null && !this.#isDraining && !this.#isRejected) this.#startHeldBack()
     this.#options.requestBudget.forget(this.#resume)
     this.#give(this.#requestBytes, 0)
+    this.#account?.give(this.#accountBytes)
+    this.#accountBytes = 0
     this.#options.responseBudget.give(this.#congestedBytes)
     this.#congestedBytes = 0
     this.#started.clear()

@@ -98,6 +98,48 @@ describe('State', () => {
     expect(errors.length).toBeGreaterThan(5)
   })
 
+  it('includes the segments of a topic that rolls with every batch', async () => {
+    const { cluster, alice, bob } = await start({
+      'memory.state.max.bytes': '200000',
+      'max.partitions.per.user': '10',
+    })
+    const configs = [{ name: 'segment.bytes', value: '1024' }]
+    await alice('CreateTopics', {
+      topics: [{ name: 'alice-s', numPartitions: 1, replicationFactor: 1, configs }],
+    })
+    let count = 0
+    while (errorsOf(await produce(alice, ['alice-s'], recordsOf(800))).length === 0)
+      expect(++count).toBeLessThan(40)
+    expect(count).toBeGreaterThan(20)
+    expect(errorsOf(await produce(bob, ['bob']))).toEqual([])
+    await alice('DeleteRecords', {
+      topics: [{ name: 'alice-s', partitions: [{ offset: count }] }],
+      timeoutMs: 10_000,
+    })
+    await cluster.pass(400_000)
+    expect(errorsOf(await produce(alice, ['alice-s']))).toEqual([])
+  })
+
+  it('includes the partitions that a Produce adds to a transaction', async () => {
+    const { cluster, admin, alice } = await start({ 'memory.state.max.bytes': '20000' })
+    await admin('FindCoordinator', { keyType: 1, coordinatorKeys: ['any'] })
+    const names = times(40, (index) => `alice-${index}`)
+    await createTopics(admin, names)
+    await cluster.pass(1000)
+    const transactionalId = 'alice'
+    const { producerId, producerEpoch } = await alice('InitProducerId', {
+      transactionalId,
+      transactionTimeoutMs: 60_000,
+    })
+    const errors = []
+    for (const name of names) {
+      const records = recordsOf(5, { attributes: 0x10, producerId, producerEpoch, sequence: 0 })
+      errors.push(errorsOf(await produce(alice, [name], records, { transactionalId }))[0])
+    }
+    expect([errors[20], errors[39]]).toEqual([undefined, 'POLICY_VIOLATION'])
+    expect(errorsOf(await alice('EndTxn', { transactionalId, producerId, producerEpoch }))).toEqual([])
+  })
+
   it('leaves share session and fetch session slots to other users', async () => {
     const { alice, bob } = await start({
       'group.share.max.share.sessions': '10',

@@ -278,10 +278,9 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
   if (denied !== null)
     return { endOffset: NONE, response: failed(partition.index, denied.error, denied.message) }
   const { clock, counters, limits } = call.services
-  const isInMemory = partition.log.config.durability === 'memory'
-  const limit = isInMemory ? limits.findMemoryTopicLimit(call.context, partition) : null
+  const limit = limits.findAppendLimit(call.context, partition)
   if (limit !== null) {
-    const message = `Cannot append to the memory topic: ${limit}. Delete records, or set retention.bytes`
+    const message = `Cannot append the batch: ${limit}. Delete records, or lower the topic's retention`
     return { endOffset: NONE, response: failed(partition.index, 'POLICY_VIOLATION', message) }
   }
   const { usesAppendTime } = job.rules
@@ -294,7 +293,7 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
   const result = partition.appendAsLeader(batch, header)
   if (result.kind === 'rejected') return { endOffset: NONE, response: rejected(call, partition, result) }
   counters.producedBytes += job.batch.length
-  if (isInMemory) limits.chargeMemoryTopic(call.context, partition)
+  limits.chargeAppend(call.context, partition)
   return {
     endOffset: result.lastOffset + 1,
     response: {

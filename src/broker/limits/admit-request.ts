@@ -2,10 +2,12 @@
 import { apis } from '../../protocol/apis.ts'
 import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
 import { countItems } from '../../protocol/schema/request-cost.ts'
+import type { WaitingAccount } from '../../rpc/server-channel.ts'
 import type { Served } from '../authorization/rule.ts'
 import { declarationOf } from '../handlers/index.ts'
 import type { BrokerServices, Handler, RequestContext } from '../services.ts'
 import { limitsOf } from './api-limits.ts'
+import type { ClientLimits } from './client-limits.ts'
 import { UNSENT_RETRY_MS } from './unsent-responses.ts'
 
 /** An array item: as decoded, as its result, and what lies between. */
@@ -55,6 +57,19 @@ export function admitRequest<Result>(
     result.then(release, release)
   }
   return result
+}
+
+/** Charges a user for the requests that wait behind others of their connection. */
+export function waitingAccount({ requests }: ClientLimits, user: string): WaitingAccount {
+  return {
+    take(bytes) {
+      if (bytes > LIGHT_REQUEST_BYTES && requests.usedBy(user) + bytes > requests.shareOf(user))
+        return "Cannot queue the request: the user's requests exceed its share of memory.in.flight.max.bytes"
+      requests.add(user, bytes)
+      return null
+    },
+    give: (bytes) => requests.add(user, -bytes),
+  }
 }
 
 /** Calls `handle` unless the client may keep no more state, and charges it for the state that the request leaves. */

@@ -5,7 +5,6 @@
  */
 import { outcomeOf } from '../../controller/concern.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { refuseGroupRequest } from '../handlers/group-refusals.ts'
@@ -152,21 +151,8 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
       reject: () => rejectInitProducerId('POLICY_VIOLATION'),
     },
   },
-  AddPartitionsToTxn: {
-    ...BY_REQUEST,
-    retains: {
-      items: ({ v3AndBelowTransactionalId }) => transaction(v3AndBelowTransactionalId),
-      reject: ({ v3AndBelowTopics }) => ({
-        resultsByTopicV3AndBelow: v3AndBelowTopics.map(({ name, partitions }) => ({
-          name,
-          resultsByPartition: partitions.map((partitionIndex) => ({
-            partitionIndex,
-            partitionErrorCode: errorCode('POLICY_VIOLATION'),
-          })),
-        })),
-      }),
-    },
-  },
+  // The coordinator charges the partitions, also those that a Produce adds.
+  AddPartitionsToTxn: BY_REQUEST,
   AddOffsetsToTxn: FIXED,
   TxnOffsetCommit: {
     ...BY_REQUEST,
@@ -237,7 +223,7 @@ function group(key: string, addsPart = false): RetainedItem[] {
 }
 
 function transaction(key: string | null): RetainedItem[] {
-  return key === null || key === '' ? [] : [{ kind: 'transaction', key, addsPart: false }]
+  return key === null ? [] : [{ kind: 'transaction', key, addsPart: false }]
 }
 
 /** A member can always leave. */

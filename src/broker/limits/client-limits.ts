@@ -19,7 +19,7 @@ import type { GrowingApi } from './metadata-growth.ts'
 import { MetadataQuota } from './metadata-quota.ts'
 import { restrictedUser, slotsPerUser } from './restricted-user.ts'
 import { SharedBudget } from './shared-budget.ts'
-import { memoryPartitions, stateKinds } from './state-kinds.ts'
+import { excessBytes, largePartitions, memoryPartitions, stateKinds } from './state-kinds.ts'
 import type { StateSources } from './state-kinds.ts'
 import { TurnSlices } from './turn-slices.ts'
 import { UnsentResponses } from './unsent-responses.ts'
@@ -51,6 +51,7 @@ export class ClientLimits {
   readonly #sources: LimitSources
   readonly #memoryTopics: Ledger
   readonly #memoryPartitions: StateKind<Partition>
+  readonly #largePartitions: StateKind<Partition>
   readonly #metadata: MetadataQuota
   #loggedAtMs = -Infinity
   #unloggedCount = 0
@@ -68,7 +69,11 @@ export class ClientLimits {
     this.unsent = new UnsentResponses(clock, budget(config.inFlightBytesMax))
     this.turns = new TurnSlices(clock)
     this.kinds = stateKinds(sources)
-    this.state = new Ledger(clock, state, 'memory.state.max.bytes', Object.values(this.kinds))
+    this.#largePartitions = largePartitions(sources)
+    this.state = new Ledger(clock, state, 'memory.state.max.bytes', [
+      ...Object.values(this.kinds),
+      this.#largePartitions,
+    ])
     this.fetchSessions = new FetchSessionShares(clock, sources.fetchSessions, {
       sessionsMax: slotsPerUser(config.fetchSessionsMax),
       partitionsMax: Math.min(
@@ -81,6 +86,15 @@ export class ClientLimits {
       this.#memoryPartitions,
     ])
     this.#metadata = new MetadataQuota(clock, config, sources.image, state.limitBytes)
+    // A partition leader can add partitions for the producer, and does not say who that is.
+    sources.transactions.growth = {
+      isAllowed: (id) => {
+        const kind = this.kinds.transaction
+        return this.state.findLimit(this.state.ownerOf(kind, id), kind, id, false) === null
+      },
+      measure: (id) =>
+        this.state.charge(this.state.ownerOf(this.kinds.transaction, id), this.kinds.transaction, id),
+    }
   }
 
   /** See `restrictedUser`. */
@@ -88,18 +102,27 @@ export class ClientLimits {
     return restrictedUser(this.#sources.config, principal)
   }
 
-  /** The limit that forbids an append to a partition with `durability=memory`, or null. */
-  findMemoryTopicLimit(context: Requester, partition: Partition): string | null {
+  /** The limit that forbids an append, or null. */
+  findAppendLimit(context: Requester, partition: Partition): string | null {
     const user = this.userOf(context)
     if (user === null) return null
-    const limit = this.#memoryTopics.findLimit(user, this.#memoryPartitions, partition, false)
+    const limit =
+      (partition.log.config.durability === 'memory'
+        ? this.#memoryTopics.findLimit(user, this.#memoryPartitions, partition, false)
+        : null) ??
+      (excessBytes(partition) > 0
+        ? this.state.findLimit(user, this.#largePartitions, partition, false)
+        : null)
     if (limit !== null) this.report('Produce', context, limit)
     return limit
   }
 
-  chargeMemoryTopic(context: Requester, partition: Partition): void {
+  chargeAppend(context: Requester, partition: Partition): void {
     const user = this.userOf(context)
-    if (user !== null) this.#memoryTopics.charge(user, this.#memoryPartitions, partition)
+    if (user === null) return
+    if (partition.log.config.durability === 'memory')
+      this.#memoryTopics.charge(user, this.#memoryPartitions, partition)
+    if (excessBytes(partition) > 0) this.state.charge(user, this.#largePartitions, partition)
   }
 
   /** Calls the controller, unless the request would take the user beyond its share of the metadata. */

@@ -67,6 +67,10 @@ export class Ledger {
     return this.#check(owner, kind, key, addsPart)
   }
 
+  ownerOf<Key>(kind: StateKind<Key>, key: Key): Owner {
+    return this.#books.get(kind)!.items.get(key)?.owner ?? null
+  }
+
   /** Measures an item and charges all of it to the owner. */
   charge<Key>(owner: Owner, kind: StateKind<Key>, key: Key): void {
     const book = this.#books.get(kind)!

@@ -19,6 +19,10 @@ export interface StateSources {
 /** A share partition that its leader has loaded, with a typical number of record ranges. */
 const SHARE_PARTITION_BYTES = 4096
 
+const SEGMENT_BYTES = 4096
+const ABORTED_BYTES = 128
+const USUAL_LOG_BYTES = 4 * SEGMENT_BYTES
+
 export type StateKindName = 'group' | 'transaction' | 'shareSession' | 'sharePartitions'
 
 /** Share sessions are keyed by `shareSessionKey`, the rest by group or transactional ID. */
@@ -55,6 +59,19 @@ export function memoryPartitions({ partitions }: StateSources): StateKind<Partit
     sizeOf: ({ stopped, log }) => (stopped === null ? log.sizeBytes : 0),
     keys: () => [...partitions.partitions()].filter(({ log }) => log.config.durability === 'memory'),
   }
+}
+
+/** Partitions whose segments and aborted transactions take more heap than a partition is expected to. */
+export function largePartitions({ partitions }: StateSources): StateKind<Partition> {
+  return {
+    sizeOf: (partition) => (partition.stopped === null ? excessBytes(partition) : 0),
+    keys: () => [...partitions.partitions()].filter((partition) => excessBytes(partition) > 0),
+  }
+}
+
+/** With `segment.ms=1`, every small batch becomes a segment. Data plane. */
+export function excessBytes({ log }: Partition): number {
+  return Math.max(0, log.segmentCount * SEGMENT_BYTES + log.aborted.count * ABORTED_BYTES - USUAL_LOG_BYTES)
 }
 
 interface MeasuredShard {

@@ -358,7 +358,6 @@ export class Listeners {
       if (user === null || countedUser !== null) return true
       if (!quota.admitUser(user, config.userConnectionsMax)) return false
       countedUser = user
-      channel.leaveResponseBudget()
       return true
     }
     const channel: ServerChannel = new ServerChannel(connection, {
@@ -397,8 +396,6 @@ export class Listeners {
       this.#gates.add(gate)
       return
     }
-    // Anonymous clients are not one user.
-    if (tlsUser === null && restrictedUser(config, ANONYMOUS) !== null) channel.leaveResponseBudget()
     if (tlsUser !== null && !admit(tlsPrincipal)) {
       const reason = 'max.connections.per.user reached'
       this.#audit.write('login_failed', {

@@ -29,7 +29,7 @@ import { PassedAnswer } from '../forwarding/forwarding-client.ts'
 import type { Answer } from '../forwarding/forwarding-client.ts'
 import { serveRequest } from '../handlers/serve-request.ts'
 import type { BrokerCounters } from '../http/metrics.ts'
-import { admitRequest } from '../limits/admit-request.ts'
+import { admitRequest, waitingAccount } from '../limits/admit-request.ts'
 import { responseSizeMax, responseTooLarge } from '../limits/api-limits.ts'
 import { answerPeer } from './peer-requests.ts'
 import type { RequestForwarding } from '../forwarding/request-forwarding.ts'
@@ -114,7 +114,11 @@ export class RequestDispatcher {
     const serve = forwarding === null ? here : () => forwarding.handle(request, exchange, context, here)
     const { config, limits } = this.#services
     const sizeMax = responseSizeMax(name, exchange.frame.length, config)
-    const call = { exchange, name, header, sizeMax, user: limits.userOf(context) }
+    const user = limits.userOf(context)
+    // ApiVersions precedes the login.
+    if (user !== null && !exchange.channel.isRestricted && name !== 'ApiVersions')
+      exchange.channel.restrict(waitingAccount(limits, user))
+    const call = { exchange, name, header, sizeMax, user }
     this.#run(call, durations, startMs, () =>
       admitRequest<Answer>(this.#services, name, body, context, serve),
     )

@@ -101,6 +101,7 @@ export class PartitionVerifier {
         return this.#writer.knowsAbortableError ? error : 'INVALID_TXN_STATE'
       case 'INVALID_PRODUCER_ID_MAPPING':
       case 'INVALID_REQUEST':
+      case 'POLICY_VIOLATION':
         return error
       default:
         return UNVERIFIED

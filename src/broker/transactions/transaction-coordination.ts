@@ -48,6 +48,9 @@ export interface TransactionCoordinationParts extends Omit<MarkerPorts, 'clock'>
 }
 
 export class TransactionCoordination {
+  /** The memory budget of open transactions, by transactional ID. */
+  growth: { readonly isAllowed: (id: string) => boolean; readonly measure: (id: string) => void } | null =
+    null
   readonly counters: TransactionCounters = { committed: 0, aborted: 0, timedOut: 0, markerRetries: 0 }
   readonly #parts: TransactionCoordinationParts & MarkerPorts
   readonly #topic: InternalTopic
@@ -134,6 +137,9 @@ export class TransactionCoordination {
     }
     if (topics.some(({ name, partitions }) => partitions.some((index) => findError(name, index) !== null)))
       return partitionResults(topics, (name, index) => findError(name, index) ?? 'OPERATION_NOT_ATTEMPTED')
+    const grows = !request.verifyOnly
+    if (grows && this.growth?.isAllowed(transactionalId) === false)
+      return partitionResults(topics, () => 'POLICY_VIOLATION')
     let included = partitionSets(topics)
     const error = await errorOf(
       this.withShard(transactionalId, async (shard) => {
@@ -141,6 +147,7 @@ export class TransactionCoordination {
         else await shard.addPartitions(transactionalId, request, topics)
       }),
     )
+    if (grows) this.growth?.measure(transactionalId)
     return partitionResults(topics, (name, index) =>
       included.get(name)?.has(index) ? error : 'TRANSACTION_ABORTABLE',
     )

@@ -63,6 +63,11 @@ export class GroupRegistry {
     return (classic.emptySinceMs ?? -1) > (consumer.emptySinceMs ?? -1) ? classic : consumer
   }
 
+  /** The estimated memory of a group that its records do not show: joining members, and the matches of its patterns. */
+  unstoredSizeOf(groupId: string): number {
+    return (this.#classic.get(groupId)?.memoryBytes ?? 0) + this.#patterns.sizeOf(groupId)
+  }
+
   findClassic(groupId: string): ClassicGroup | null {
     return this.#classic.get(groupId) ?? null
   }

@@ -120,10 +120,8 @@ export class GroupShard {
   /** The estimated memory of a group with its offsets; 0 if there is no such group. */
   sizeOf(groupId: string): number {
     const storedBytes = this.#sizes.sizeOf(groupId)
-    // The members of a classic group are in memory before they are in its record.
-    const classic = this.#groups.findClassic(groupId)
-    if (storedBytes === 0 && classic === null) return 0
-    return GROUP_BYTES + 2 * groupId.length + storedBytes + (classic?.memoryBytes ?? 0)
+    if (storedBytes === 0 && this.#groups.findClassic(groupId) === null) return 0
+    return GROUP_BYTES + 2 * groupId.length + storedBytes + this.#groups.unstoredSizeOf(groupId)
   }
 
   /** The groups that have records. */

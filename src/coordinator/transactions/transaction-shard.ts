@@ -67,6 +67,8 @@ export interface TransactionContext extends ShardContext<TransactionRecord, Tran
  */
 const COMPLETION_WAIT_MS = 250
 const RETRY_MS = 200
+/** The objects for one topic of a transaction. */
+const TOPIC_BYTES = 256
 const EXPIRY_CHECKS_PER_TURN = 1000
 
 interface Completion {
@@ -124,7 +126,9 @@ export class TransactionShard {
   sizeOf(id: string): number {
     const transaction = this.#table.find(id)
     // In memory, a partition takes twice its stored size.
-    return transaction === undefined ? 0 : 2 * storedBytesMax(id, transaction)
+    return transaction === undefined
+      ? 0
+      : 2 * storedBytesMax(id, transaction) + transaction.topics.length * TOPIC_BYTES
   }
 
   ids(): IterableIterator<string> {

@@ -18,6 +18,8 @@ const SLICE_MS = 5
 /** Background matching takes one part in ten of the event loop. */
 const PAUSE_PER_WORK = 9
 const PAUSE_MS_MIN = 1
+/** A reference to a topic's name in a set and an array. */
+const NAME_BYTES = 48
 
 interface Entry {
   readonly text: string
@@ -33,6 +35,7 @@ interface Entry {
 export class PatternResolver {
   readonly #context: Pick<GroupContext, 'clock' | 'image'>
   readonly #entries = new Map<string, Entry>()
+  readonly #entriesByGroup = new Map<string, Set<Entry>>()
   /** Entries with names to look at, in the order in which they came to have some. */
   readonly #queue = new Set<Entry>()
   #cancel: Cancel | null = null
@@ -55,6 +58,7 @@ export class PatternResolver {
       this.#queue.add(entry)
     }
     entry.groupIds.add(groupId)
+    this.#entriesByGroup.set(groupId, (this.#entriesByGroup.get(groupId) ?? new Set<Entry>()).add(entry))
     // Only if no pause is on: asking often must not make it take more than its share.
     if (entry.pending.length > 0 && this.#cancel === null) this.#work()
     if (entry.pending.length > 0) return null
@@ -64,11 +68,25 @@ export class PatternResolver {
 
   /** The group asks for no other expressions than these any more. */
   keepOnly(groupId: string, texts: ReadonlySet<string>): void {
-    for (const entry of this.#entries.values()) {
-      if (texts.has(entry.text) || !entry.groupIds.delete(groupId) || entry.groupIds.size > 0) continue
+    const entries = this.#entriesByGroup.get(groupId)
+    if (entries === undefined) return
+    for (const entry of entries) {
+      if (texts.has(entry.text)) continue
+      entries.delete(entry)
+      entry.groupIds.delete(groupId)
+      if (entry.groupIds.size > 0) continue
       this.#entries.delete(entry.text)
       this.#queue.delete(entry)
     }
+    if (entries.size === 0) this.#entriesByGroup.delete(groupId)
+  }
+
+  /** The group's part of the memory. An expression also matches topics that the group's members may not see. */
+  sizeOf(groupId: string): number {
+    let bytes = 0
+    for (const { matched, pending, groupIds } of this.#entriesByGroup.get(groupId) ?? [])
+      bytes += Math.ceil(((matched.size + pending.length) * NAME_BYTES) / groupIds.size)
+    return bytes
   }
 
   /** Topics of these names were created or deleted; to be called with each new image, before the groups are told. */
@@ -92,6 +110,7 @@ export class PatternResolver {
     this.#cancel = null
     this.#queue.clear()
     this.#entries.clear()
+    this.#entriesByGroup.clear()
   }
 
   #work(): void {
