@@ -8,15 +8,17 @@ export type Encoding = (typeof ENCODINGS)[number]
 const HEAD_BYTES = 6
 const KEEP_BYTES = 'use --input raw to keep the bytes'
 
+/** @param acceptsBinary - Whether input that only resembles UTF-16 is kept, with a note, or is an error. */
 export async function* toUtf8(
   chunks: AsyncIterable<Buffer>,
   given: Encoding | undefined,
   note: (text: string) => void,
+  acceptsBinary = false,
 ): AsyncGenerator<Buffer> {
   let convert: Converter | null | undefined
   for await (const chunk of withWholeHead(chunks)) {
     if (convert === undefined) {
-      const encoding = given ?? detect(chunk)
+      const encoding = given ?? detect(chunk, acceptsBinary ? note : null)
       if (encoding !== given) note(`converting UTF-16 to UTF-8; ${KEEP_BYTES}`)
       convert = encoding === undefined ? null : converter(encoding)
     }
@@ -41,17 +43,18 @@ async function* withWholeHead(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buf
   if (head !== null) yield head
 }
 
-function detect(chunk: Buffer): Encoding | undefined {
+function detect(chunk: Buffer, note: ((text: string) => void) | null): Encoding | undefined {
   const head = chunk.toString('latin1', 0, HEAD_BYTES)
   if (head.startsWith('\xff\xfe\0\0') || head.startsWith('\0\0\xfe\xff'))
     throw inputError('the input is UTF-32', `Save it as UTF-8, or ${KEEP_BYTES}`)
   if (head.startsWith('\xff\xfe')) return 'utf-16le'
   if (head.startsWith('\xfe\xff')) return 'utf-16be'
   if (!/^(?:[\t\n\r -~]\0){3}|^(?:\0[\t\n\r -~]){3}/.test(head)) return undefined
-  throw inputError(
-    'the input looks like UTF-16 without a byte order mark',
-    `Use --encoding ${chunk[0] === 0 ? 'utf-16be' : 'utf-16le'}, or ${KEEP_BYTES}`,
-  )
+  const finding = 'the input looks like UTF-16 without a byte order mark'
+  const flag = `--encoding ${chunk[0] === 0 ? 'utf-16be' : 'utf-16le'}`
+  if (note === null) throw inputError(finding, `Use ${flag}, or ${KEEP_BYTES}`)
+  note(`${finding}; keeping its bytes; use ${flag} to convert it`)
+  return undefined
 }
 
 /** Call it without a chunk at the end of the input. */

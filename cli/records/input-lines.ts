@@ -4,6 +4,7 @@
  *   auto     lines; the first line decides whether CRs and byte order marks are part of the format or of the data
  *   text     lines that end in LF, CRLF or CR, without byte order marks
  *   ndjson   as text
+ *   jsonl    as text
  *   raw      lines that end in LF, byte for byte
  *   whole    the entire input, byte for byte
  *
@@ -15,7 +16,7 @@ import type { Encoding } from './input-encoding.ts'
 import { inputError } from './input-error.ts'
 import { LINE_BYTES_MAX, LineSplitter } from './lines.ts'
 
-export const INPUT_FORMATS = ['auto', 'text', 'raw', 'ndjson', 'whole'] as const
+export const INPUT_FORMATS = ['auto', 'text', 'raw', 'ndjson', 'jsonl', 'whole'] as const
 
 export interface InputOptions {
   readonly input: (typeof INPUT_FORMATS)[number]
@@ -35,7 +36,7 @@ export async function* readLines(
   else if (input === 'raw') yield* split(chunks)
   else if (input === 'auto') {
     const clean = autoCleaner(note)
-    for await (const lines of split(toUtf8(chunks, encoding, note), note)) yield lines.map(clean)
+    for await (const lines of split(toUtf8(chunks, encoding, note, true), note)) yield lines.map(clean)
   } else {
     for await (const lines of split(
       withLineFeeds(toUtf8(chunks, encoding, () => undefined)),

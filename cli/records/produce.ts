@@ -13,6 +13,7 @@ import { inputError } from './input-error.ts'
 import { parseJsonRecord } from './input-json.ts'
 import type { InputRecord } from './input-json.ts'
 import { INPUT_FORMATS } from './input-lines.ts'
+import { checkJsonValue, isBlank } from './json-lines.ts'
 import { findBytes } from './lines.ts'
 import { Production, STDIN } from './production.ts'
 import type { ProductionOptions, RecordParser } from './production.ts'
@@ -26,18 +27,21 @@ interface ProduceOptions extends ConnectOptions, ProductionOptions {
   readonly tombstone?: boolean
 }
 
+const OPENING_BRACKET = 0x5b
+
 const INPUT_HELP = `
 Input formats:
   auto    one record per line; detects a BOM, CRLF and UTF-16 in the first line
   text    one record per line; LF, CRLF and CR all end a line, BOMs are removed
   raw     one record per line, byte for byte; only LF ends a line
+  jsonl   JSON Lines: each line is a value and must be JSON; blank lines are skipped
   ndjson  the output of \`consume -o ndjson\`: keys, values, headers, timestamps
   whole   one record per file, byte for byte`
 
 export function produceCommand(context: Context): Command {
   const command = new Command('produce')
     .description(
-      'Write each line of the files, or of stdin, to a topic as a record. Empty lines are records too. ' +
+      'Write each line of the files, or of stdin, to a topic as a record. Empty lines are records too, except with -k or JSON input. ' +
         'Stops at the first record that fails. Ctrl-C writes the lines already read and stops.',
     )
     .argument('<topic>', 'an existing topic')
@@ -114,9 +118,9 @@ async function checkFile(file: string): Promise<void> {
 
 function recordParser(topic: string, partitionCount: number, options: ProduceOptions): RecordParser {
   const { header, tombstone = false, keepPartition = false } = options
-  const parse = options.input === 'ndjson' ? parseJsonRecord : lineParser(options.keySeparator)
-  return (line) => {
-    const record = parse(line)
+  const parse = options.input === 'ndjson' ? parseJsonRecord : lineParser(options)
+  return (line, note) => {
+    const record = parse(line, note)
     if (record === null) return null
     const { key, value, headers, timestamp, partition } = record
     if (keepPartition && partition === undefined)
@@ -137,12 +141,32 @@ function recordParser(topic: string, partitionCount: number, options: ProduceOpt
   }
 }
 
-function lineParser(keySeparator: string | undefined): (line: Uint8Array) => InputRecord {
-  if (keySeparator === undefined) return (value) => ({ key: null, value })
-  const separator = Buffer.from(keySeparator)
-  return (line) => {
+function lineParser({
+  input,
+  keySeparator,
+  tombstone = false,
+}: ProduceOptions): (line: Uint8Array, note: (text: string) => void) => InputRecord | null {
+  const separator = keySeparator === undefined ? null : Buffer.from(keySeparator)
+  const split = (line: Uint8Array): InputRecord | null => {
+    if (separator === null) return { key: null, value: line }
     const at = findBytes(line, separator)
-    if (at < 0) throw inputError(`it has no key separator ${JSON.stringify(keySeparator)}`)
-    return { key: line.subarray(0, at), value: line.subarray(at + separator.length) }
+    return at < 0 ? null : { key: line.subarray(0, at), value: line.subarray(at + separator.length) }
+  }
+  const notesBlanks = input === 'auto' || input === 'text'
+  return (line, note) => {
+    if (input === 'jsonl' && isBlank(line)) return null
+    const record = split(line)
+    if (record === null) {
+      if (input === 'whole' || !isBlank(line))
+        throw inputError(`it has no key separator ${JSON.stringify(keySeparator)}`)
+      note('skipping blank lines, because they have no key')
+    } else if (input === 'jsonl') {
+      if (!tombstone || record.value!.length > 0) checkJsonValue(record.value!)
+      if (line[0] === OPENING_BRACKET && separator === null)
+        note("writing each JSON array as one record; to write its elements, convert it with `jq -c '.[]'`")
+    } else if (notesBlanks && separator === null && !tombstone && isBlank(line)) {
+      note('writing blank lines as empty records; for JSON Lines, use --input jsonl to skip them')
+    }
+    return record
   }
 }

@@ -32,8 +32,8 @@ export interface ProductionOptions extends InputOptions {
   readonly quiet?: boolean
 }
 
-/** @returns Null for a line that holds no record. */
-export type RecordParser = (line: Uint8Array) => ProducerRecord | null
+/** @param note - Prints each text once for each input. @returns Null for a line that holds no record. */
+export type RecordParser = (line: Uint8Array, note: (text: string) => void) => ProducerRecord | null
 
 export class Production {
   readonly #context: Context
@@ -100,7 +100,7 @@ export class Production {
       for await (const lines of readLines(this.#stream, this.#options, note)) {
         for (const line of lines) {
           if (!this.#mayRead()) return
-          const record = this.#parse(line)
+          const record = this.#parse(line, note)
           this.#readLines++
           if (record !== null) this.#send(producer, record, line)
           if (this.#isCrowded()) await this.#settled(OUTSTANDING_LINES_MAX / 2, OUTSTANDING_BYTES_MAX / 2)

@@ -63,8 +63,6 @@ describe('text input', () => {
   })
 
   it.each([
-    ['--encoding utf-16le', utf16('abc\n')],
-    ['--encoding utf-16be', utf16('abc\n').swap16()],
     ['UTF-32', Buffer.from('fffe000061000000', 'hex')],
     ['not valid UTF-16LE', Buffer.from('fffe610062', 'hex')],
   ])('writes nothing and reports "%s"', async (message, input) => {
@@ -86,6 +84,55 @@ describe('text input', () => {
   it('writes tombstones only on request', async () => {
     expect((await produce('-k : -Z', 'a:\nb:1\n')).values).toEqual([null, '1'])
     expect((await produce('-k :', 'a:\n')).values).toEqual([''])
+  })
+})
+
+describe('input that resembles UTF-16 without a BOM', () => {
+  it.each([
+    ['utf-16le', 'a\0b\0c\0'],
+    ['utf-16be', '\0a\0b\0c'],
+  ])('is kept with a note that names %s, but is no text', async (encoding, line) => {
+    const err = expect.stringContaining(`--encoding ${encoding}`)
+    expect(await produce('-q', `${line}\n`)).toMatchObject({ code: 0, values: [line], err })
+    expect(await produce('-q -i text', `${line}\n`)).toMatchObject({ code: 1, values: [], err })
+  })
+})
+
+describe('blank lines', () => {
+  it('are records with a note, or are skipped if they lack a key', async () => {
+    const note = (text) => ({ code: 0, err: expect.stringContaining(text) })
+    expect(await produce('-q', '1\n\n')).toMatchObject({ values: ['1', ''], ...note('--input jsonl') })
+    expect(await produce('-q -k :', 'a:1\n \nb:2\n\n')).toMatchObject({
+      values: ['1', '2'],
+      ...note('skipping blank'),
+    })
+    expect(await produce('-q -i raw', '1\n\n')).toMatchObject({ values: ['1', ''], err: '' })
+  })
+})
+
+describe('--input jsonl', () => {
+  it('writes each value byte for byte, and skips blank lines', async () => {
+    const big = '{"id": 12345678901234567890}'
+    expect(await produce('-q -i jsonl', utf16(`\ufeff${big}\r\n \r\n7\r\n\r\n`))).toMatchObject({
+      values: [big, '7'],
+      err: '',
+    })
+    expect((await produce('-i jsonl -k : -Z', 'a:{"b":1}\n\nc:\n')).values).toEqual(['{"b":1}', null])
+    expect((await produce('-i jsonl', '[{"a":1},{"a":2}]\n')).err).toContain('each JSON array as one record')
+  })
+
+  it.each([
+    ['1\n\n{"a":\n2\n', ['1'], 'line 3: it is not valid JSON'],
+    ['[\n  {"a":1}\n]\n', [], 'one JSON array'],
+    ['[{"a":1},\n{"a":2}]\n', [], 'one JSON array'],
+    ['{\n  "a": 1\n}\n', [], 'a JSON object over several lines'],
+    [Buffer.from('"\xe9"\n', 'latin1'), [], 'not valid UTF-8'],
+  ])('stops at the invalid line of %j', async (input, values, message) => {
+    expect(await produce('-i jsonl', input)).toMatchObject({
+      code: 1,
+      values,
+      err: expect.stringContaining(message),
+    })
   })
 })
 
