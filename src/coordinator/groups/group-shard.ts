@@ -100,10 +100,12 @@ export class GroupShard {
   readonly #time: RetentionClock
   readonly #housekeeping: Housekeeping
 
-  constructor(context: GroupContext) {
+  constructor(given: GroupContext) {
+    this.#time = new RetentionClock(given.clock)
+    // The time at which a group became empty starts the retention of its offsets, too.
+    const context = { ...given, clock: this.#time.stampingClock() }
     this.#context = context
     this.#groups = new GroupRegistry(context)
-    this.#time = new RetentionClock(context.clock)
     this.#housekeeping = new Housekeeping(context, this.#groups, this.#offsets, this.#time)
     const isOtherType = (id: string): boolean => this.#groups.find(id) !== null || this.#offsets.has(id)
     this.shareGroups = new ShareGroups(context, isOtherType)

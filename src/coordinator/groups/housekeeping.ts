@@ -65,6 +65,7 @@ export class Housekeeping {
     const records: CoordinatorRecord[] = this.#offsets.expire(groupId, group, {
       image: this.#context.image(),
       nowMs: this.#time.judgeMs(),
+      isSpared: (expiryMs) => this.#time.spares(expiryMs, this.#context.config.offsetsRetentionMs),
       retentionMs: this.#context.config.offsetsRetentionMs,
     })
     const keepsOffsets = this.#offsets.count(groupId) > records.length

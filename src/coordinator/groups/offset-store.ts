@@ -235,7 +235,12 @@ export class OffsetStore {
   expire(
     groupId: string,
     group: Pick<Group, 'isEmpty' | 'emptySinceMs' | 'isSubscribedTo'> | null,
-    { image, nowMs, retentionMs }: { image: ClusterImage; nowMs: number; retentionMs: number },
+    {
+      image,
+      nowMs,
+      retentionMs,
+      isSpared,
+    }: { image: ClusterImage; nowMs: number; retentionMs: number; isSpared?: (expiryMs: number) => boolean },
   ): OffsetRecord[] {
     const emptySinceMs = group?.emptySinceMs ?? 0
     const hasMembers = group !== null && !group.isEmpty
@@ -254,8 +259,11 @@ export class OffsetStore {
     return records
 
     function isOld({ expireTimestamp, commitTimestamp }: CommittedOffset): boolean {
-      if (expireTimestamp >= 0) return nowMs >= Math.max(expireTimestamp, emptySinceMs)
-      return nowMs >= Math.max(commitTimestamp, emptySinceMs) + retentionMs
+      const expiryMs =
+        expireTimestamp >= 0
+          ? Math.max(expireTimestamp, emptySinceMs)
+          : Math.max(commitTimestamp, emptySinceMs) + retentionMs
+      return nowMs >= expiryMs && isSpared?.(expiryMs) !== true
     }
   }
 

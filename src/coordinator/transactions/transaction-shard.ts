@@ -39,6 +39,8 @@ import {
 } from './transitions.ts'
 import type { Decision, DecisionInputs, EndRequest } from './transitions.ts'
 
+/** A loaded transaction that seems overdue by more than this may only show a wrong clock, and gets its whole timeout again. In ms. */
+const OVERDUE_MS_MAX = 600_000
 export interface TransactionConfig {
   readonly transactionalIdExpirationMs: number
   readonly transactionalIdExpirationCheckMs: number
@@ -105,8 +107,11 @@ export class TransactionShard {
   loaded(): void {
     this.#isActive = true
     const nowMs = this.#context.clock.wallTimeMs()
-    for (const [id, transaction] of this.#table.entries())
-      if (!isIdle(transaction)) this.#enter(id, transaction, Math.max(0, nowMs - transaction.startMs))
+    for (const [id, transaction] of this.#table.entries()) {
+      const elapsedMs = Math.max(0, nowMs - transaction.startMs)
+      const isPlausible = elapsedMs < transaction.timeoutMs + OVERDUE_MS_MAX
+      if (!isIdle(transaction)) this.#enter(id, transaction, isPlausible ? elapsedMs : 0)
+    }
     this.#scheduleExpiry()
   }
 
@@ -294,7 +299,8 @@ export class TransactionShard {
 
   #expire(entries: Iterator<[string, Transaction]>): void {
     const { clock, config, write } = this.#context
-    const cutoffMs = this.#time.judgeMs() - config.transactionalIdExpirationMs
+    const retentionMs = config.transactionalIdExpirationMs
+    const nowMs = this.#time.judgeMs()
     for (let count = 0; count < EXPIRY_CHECKS_PER_TURN; count++) {
       const next = entries.next()
       if (next.done === true) {
@@ -302,8 +308,9 @@ export class TransactionShard {
         return
       }
       const [transactionalId, transaction] = next.value
+      const expiryMs = transaction.updateMs + retentionMs
       // If the write fails, the next check finds the id again.
-      if (isIdle(transaction) && transaction.updateMs <= cutoffMs)
+      if (isIdle(transaction) && expiryMs <= nowMs && !this.#time.spares(expiryMs, retentionMs))
         this.#inBackground(write([{ transactionalId, value: null }]))
     }
     this.#cancelExpiry = clock.after(0, () => this.#expire(entries))

@@ -493,6 +493,34 @@ describe('housekeeping', () => {
     expect(await world.offsets('before')).toEqual({ 'orders-0': 1 })
   })
 
+  test.each([
+    { aheadDays: 10, forMs: 6 * DAY_MS },
+    { aheadDays: 3650, forMs: DAY_MS / 2 },
+  ])('CG-5: loads with the wall clock ahead take no offsets: %j', async ({ aheadDays, forMs }) => {
+    const world = new TestShard()
+    await world.commitOffset('g', 1)
+    world.wallOffMs = aheadDays * DAY_MS
+    world.failOver()
+    await world.commitOffset('other', 1)
+    world.failOver()
+    await world.runFor(forMs)
+    expect(await world.offsets('g')).toEqual({ 'orders-0': 1 })
+    await world.runFor(RETENTION_MS)
+    expect(await world.offsets('g')).toEqual({})
+  })
+
+  test('CG-5: a group that empties while the wall clock is behind keeps its offsets', async () => {
+    const world = new TestShard({ orders: 3 }, { consumerSessionTimeoutMs: 30 * DAY_MS })
+    await world.consumerHeartbeat('g', 'm')
+    await world.commitOffset('g', 1, { memberId: 'm', generation: 1 })
+    await world.runFor(10 * DAY_MS)
+    world.wallOffMs = -10 * DAY_MS
+    await world.consumerHeartbeat('g', 'm', { memberEpoch: -1 })
+    world.wallOffMs = 0
+    await world.runFor(DAY_MS)
+    expect(await world.offsets('g')).toEqual({ 'orders-0': 1 })
+  })
+
   test('a round goes through a great many groups in slices', async () => {
     const world = new TestShard()
     const count = 1_000
