@@ -70,6 +70,8 @@ export interface RequestContext {
   readonly subprotocol: Subprotocol
   /** Another broker has passed the request on: it is answered here, whatever the answer. */
   readonly isForwarded: boolean
+  /** Set for dead letters, to which `max.message.bytes` does not apply as it is. */
+  readonly skipsSizeLimit?: boolean
   /** Bytes of records that the answer may hold; one batch always fits, unless this is negative. */
   readonly answerBytesMax: number
   /** The connection the request came by: to close it (the only way to report an error of a request that wants no

@@ -31,6 +31,7 @@ import {
   resolveConfigs,
   resolveTopicConfig,
 } from '../metadata/config-resolution.ts'
+import { shareConfigShape } from '../metadata/config-share.ts'
 import { ConfigError, quote, splitList } from '../metadata/config-table.ts'
 import type { ConfigEntries, ConfigTable } from '../metadata/config-table.ts'
 import { ImageBuilder } from '../metadata/image-builder.ts'
@@ -210,6 +211,9 @@ function applyOperations(
   target: Target,
 ): ConfigEntries {
   const after = new Map(before)
+  // The request of a restricted user names the new setter. An unrestricted user needs none.
+  if (operations.some(({ name }) => name === shareConfigShape.deadLetterTopic.name))
+    after.delete(shareConfigShape.deadLetterSetter.name)
   for (const { name, configOperation, value } of operations) {
     if (configOperation === DELETE_OPERATION) {
       after.delete(name)

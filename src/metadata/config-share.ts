@@ -1,4 +1,5 @@
 /** The group settings that govern delivery in a share group: Kafka's (KIP-932, KIP-1191), and Millrace's delays. */
+import type { Principal } from '../security/principal.ts'
 import { booleanConfig, defineConfig, intConfig, wordConfig } from './config-table.ts'
 import type { ConfigOf } from './config-table.ts'
 import { findTopicNameProblem } from './topic-name.ts'
@@ -8,6 +9,12 @@ export const NOT_BEFORE_HEADER = 'millrace-not-before'
 
 /** Where a group starts without a stored position. A number is a duration before now, in ms. */
 export type OffsetReset = 'latest' | 'earliest' | number
+
+/** The restricted user who last chose where, or whether, dead letters are copied. */
+export interface DeadLetterSetter {
+  readonly principal: Principal
+  readonly clientHost: string
+}
 
 const DURATION = /^by_duration:P(?=.)(?:(\d+)D)?(?:T(?=.)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$/
 const DURATION_UNITS_MS = [86_400_000, 3_600_000, 60_000, 1000]
@@ -91,9 +98,36 @@ export const shareConfigShape = {
     documentation:
       'Whether a dead letter has the key, value and headers of the original, or only its origin.',
   }),
+  deadLetterSetter: defineConfig<DeadLetterSetter | null>(
+    {
+      name: 'errors.deadletterqueue.set.by',
+      fallback: '',
+      isSensitive: true,
+      lengthMax: 32_000,
+      documentation:
+        'Set by the broker: the user who chose the dead-letter topic. Records are copied only while that user may read them.',
+    },
+    'string',
+    'left to the broker',
+    parseSetter,
+  ),
 } as const
 
 export type ShareConfig = ConfigOf<typeof shareConfigShape>
+
+function parseSetter(text: string): DeadLetterSetter | null | undefined {
+  if (text === '') return null
+  try {
+    const { principal, clientHost } = JSON.parse(text) as DeadLetterSetter
+    const lists = principal.scope === undefined ? [] : [principal.scope.topics, principal.scope.operations]
+    const isValid =
+      typeof principal.name === 'string' && typeof clientHost === 'string' && lists.every(Array.isArray)
+    return isValid ? { principal, clientHost } : undefined
+  } catch {
+    // Not JSON, or not an object with a principal.
+    return undefined
+  }
+}
 
 function parseOffsetReset(text: string): OffsetReset | undefined {
   if (text === 'latest' || text === 'earliest') return text

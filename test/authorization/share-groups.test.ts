@@ -58,3 +58,45 @@ it('needs WRITE on the dead-letter topic to name it, and to have records copied 
   const revoked = await alice('ShareFetch', { ...member, ...limits, shareSessionEpoch: 2 })
   expect([errorsOf(revoked), fetchedBytes(revoked)]).toEqual([['TOPIC_AUTHORIZATION_FAILED'], 0])
 })
+
+it.each([
+  ['errors.deadletterqueue.topic.name', 'dead'],
+  ['errors.deadletterqueue.copy.record.enable', 'true'],
+])('copies no record that the user who set %s may not read', async (name, value) => {
+  const { cluster, admin, grant, connect, logged } = await startSecured()
+  const ids = await createTopics(admin, ['jobs', 'dead'])
+  await grant('bob', 'ALTER_CONFIGS GROUP workers', 'ALL TOPIC dead')
+  const bob = await connect('bob', 2)
+  const set = async (user, ...setting) =>
+    expect(errorsOf(await user('IncrementalAlterConfigs', settingOf(...setting)))).toEqual([])
+  await set(admin, 'share.auto.offset.reset', 'earliest')
+  await set(admin, 'errors.deadletterqueue.topic.name', 'dead')
+  await set(bob, name, value)
+  await set(bob, 'errors.deadletterqueue.set.by', '')
+  await produce(admin, ['jobs'])
+  await admin('FindCoordinator', { coordinatorKeys: [groupId] })
+  await cluster.pass(500)
+  const member = { groupId, memberId: 'a' }
+  const worker = await connect('admin', 2, 'websocket')
+  await worker('ShareGroupHeartbeat', { ...member, subscribedTopicNames: ['jobs'] })
+  const topics = (acknowledgementBatches) => [{ topicId: ids.jobs, partitions: [{ acknowledgementBatches }] }]
+  await worker('ShareFetch', {
+    ...member,
+    shareSessionEpoch: 0,
+    maxRecords: 1,
+    maxWaitMs: 1000,
+    topics: topics([]),
+  })
+  const rejection = topics([{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [REJECT] }])
+  await worker('ShareAcknowledge', { ...member, shareSessionEpoch: 1, topics: rejection })
+  await cluster.pass(1000)
+  expect(fetchedBytes(await fetchFrom(admin, ['dead']))).toBe(0)
+  expect(logged('share.dead_letter_failed')).toMatchObject([
+    { reason: expect.stringContaining('no READ on topic jobs') },
+  ])
+
+  if (value === 'dead') await grant('bob', 'READ TOPIC jobs')
+  else await set(admin, 'errors.deadletterqueue.topic.name', 'dead')
+  await cluster.pass(6000)
+  expect(fetchedBytes(await fetchFrom(admin, ['dead']))).toBeGreaterThan(0)
+})

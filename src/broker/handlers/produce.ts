@@ -212,7 +212,8 @@ function checkBatch(
   const { services, context } = call
   if (batch === null)
     return failed(index, 'INVALID_RECORD', 'Cannot append the batch: the records field is null')
-  const config = services.partitions.topicConfig(partition.topic)
+  const configured = services.partitions.topicConfig(partition.topic)
+  const config = context.skipsSizeLimit === true ? { ...configured, maxMessageBytes: Infinity } : configured
   const framing = checkFraming(batch, config.maxMessageBytes)
   if (framing !== null) return failed(index, framing.error, framing.message)
   const header = readBatchHeader(batch, 0)

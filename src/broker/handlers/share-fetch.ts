@@ -8,10 +8,10 @@ import type { ShareFailure } from '../../coordinator/share/acknowledgements.ts'
 import type { RecordRange } from '../../coordinator/share/record-ranges.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { SHARE_ACQUIRE_MODES } from '../../protocol/messages/share-fetch.ts'
+import { BACKLOG_BITS, SHARE_ACQUIRE_MODES, WORKER_STATES } from '../../protocol/messages/share-fetch.ts'
 import { RecordError } from '../../records/record-error.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
-import type { Acquisition } from '../share/acquisition.ts'
+import type { AcquireRequest, Acquisition } from '../share/acquisition.ts'
 import type { Loaded } from '../share/share-coordination.ts'
 import { SharePartition } from '../share/share-partition.ts'
 import { CLOSE_EPOCH, OPEN_EPOCH, partitionKey, SESSION_PARTITIONS_MAX } from '../share/share-sessions.ts'
@@ -69,7 +69,10 @@ export async function handleShareFetch(
   const acknowledged = await commit()
   for (const target of targets) deliver(call, target)
   shares.sessions.keepAlive(session, 0)
-  return respond(call, targets, acknowledged)
+  const response = respond(call, targets, acknowledged)
+  return request.workerState === WORKER_STATES.unknown
+    ? response
+    : { ...response, backlog: backlogOf(targets) }
 }
 
 function enterSession(
@@ -142,13 +145,16 @@ async function fetchRecords(
     )
     const minBytes = clock.monotonicMs() < deadlineMs ? Math.min(request.minBytes, bytesMax) : 0
     // A negative bound means that the client is over its quota.
-    const mayAcquire = bytesMax >= 0 && (minBytes <= 1 || (await hasBytes(call, targets, minBytes)))
-    if (mayAcquire) await acquire(call, request, targets, bytesMax)
+    const hasBudget = request.maxBytes > 0 && bytesMax >= 0
+    if (hasBudget) await acquire(call, request, targets, { bytesMax, minBytes })
     onAttempt()
     await Promise.all(targets.filter(({ acquisition }) => acquisition !== null).map(commitLocks))
+    const isProbe = hasBudget && request.maxRecords === 0 && request.workerState !== WORKER_STATES.unknown
     const hasNews = targets.some(
-      ({ acquisition, failure, wanted }) =>
-        acquisition !== null || (failure !== SUCCESS && failure.error !== wanted.lastError),
+      ({ acquisition, failure, source, wanted }) =>
+        acquisition !== null ||
+        (isProbe && source?.mayHaveRecords === true) ||
+        (failure !== SUCCESS && failure.error !== wanted.lastError),
     )
     const canWait = targets.some(({ failure }) => failure === SUCCESS) && isWaiting(call)
     if (hasNews || !canWait) return targets
@@ -221,9 +227,14 @@ async function acquire(
   call: ShareCall,
   request: Request,
   targets: readonly Target[],
-  bytesMax: number,
+  { bytesMax, minBytes }: { readonly bytesMax: number; readonly minBytes: number },
 ): Promise<void> {
   const { memberId, epoch } = call.session
+  if (request.maxRecords <= 0) return
+  if (targets.some(({ source }) => source !== null && source.suspectCount > 0)) {
+    if (await isolateSuspect(call, request, targets, bytesMax)) return
+  }
+  if (minBytes > 1 && !(await hasBytes(call, targets, minBytes))) return
   const isLimitExact = request.shareAcquireMode === SHARE_ACQUIRE_MODES.recordLimit
   let recordCount = 0
   let bytes = 0
@@ -231,21 +242,70 @@ async function acquire(
     if (recordCount >= request.maxRecords || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) return
     const target = targets[(epoch - 1 + step) % targets.length]!
     if (target.source?.mayHaveRecords !== true || target.failure !== SUCCESS) continue
-    try {
-      const acquisition = await target.source.acquire({
-        memberId,
-        recordsMax: request.maxRecords - recordCount,
-        isLimitExact,
-        bytesMax: bytesMax - bytes,
-        atLeastOneBatch: bytes === 0,
-      })
-      if (acquisition.recordCount > 0) target.acquisition = acquisition
-      recordCount += acquisition.recordCount
-      bytes += acquisition.bytes
-    } catch (error) {
-      target.failure = readFailure(call.services, error)
-    }
+    await acquireFrom(call, target, {
+      memberId,
+      recordsMax: request.maxRecords - recordCount,
+      isLimitExact,
+      bytesMax: bytesMax - bytes,
+      atLeastOneBatch: bytes === 0,
+      takesSuspects: false,
+    })
+    recordCount += target.acquisition?.recordCount ?? 0
+    bytes += target.acquisition?.bytes ?? 0
   }
+}
+
+/**
+ * Gives one suspect to a member that holds nothing, so that a crash can be blamed on that record alone.
+ *
+ * @returns Whether the member holds a suspect, and so must get no other record.
+ */
+async function isolateSuspect(
+  call: ShareCall,
+  { workerState }: Request,
+  targets: readonly Target[],
+  bytesMax: number,
+): Promise<boolean> {
+  const { memberId } = call.session
+  if (workerState === WORKER_STATES.busy) return false
+  if (workerState !== WORKER_STATES.alone) {
+    const locks = targets.flatMap(({ source }) => source?.locksOf(memberId) ?? [])
+    if (locks.length > 0) return locks.some(({ isSuspect }) => isSuspect)
+  }
+  const one = {
+    memberId,
+    recordsMax: 1,
+    isLimitExact: true,
+    bytesMax,
+    atLeastOneBatch: true,
+    takesSuspects: true,
+  }
+  for (const target of targets) {
+    if (target.source?.hasSuspect !== true || !isWaiting(call)) continue
+    await acquireFrom(call, target, one)
+    if (target.acquisition !== null) return true
+  }
+  return false
+}
+
+async function acquireFrom({ services }: ShareCall, target: Target, request: AcquireRequest): Promise<void> {
+  try {
+    const acquisition = await target.source!.acquire(request)
+    if (acquisition.recordCount > 0) target.acquisition = acquisition
+  } catch (error) {
+    target.failure = readFailure(services, error)
+  }
+}
+
+function backlogOf(targets: readonly Target[]): number {
+  let bits = 0
+  for (const { source, failure, delivered } of targets) {
+    if (source === null || failure !== SUCCESS) continue
+    if (source.mayHaveRecords) bits |= BACKLOG_BITS.ready
+    if (source.hasSuspect) bits |= BACKLOG_BITS.suspectWaits
+    if (delivered[0]?.isSuspect === true) bits |= BACKLOG_BITS.suspectSent
+  }
+  return bits
 }
 
 function readFailure({ logger }: BrokerServices, cause: unknown): ShareFailure {

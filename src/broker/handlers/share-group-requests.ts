@@ -132,7 +132,7 @@ async function describeTopic(
   // The states are live, so they are read before the leaders are queried: an end offset is then never behind them.
   const described = states.map((state) => ({
     // The lag is the end offset minus this.
-    finishedCount: state.head.nextOffset - state.ranges.recordCount,
+    finishedCount: state.head.nextOffset - state.unfinishedCount,
     nextOffset: state.head.nextOffset,
     partition: {
       partitionIndex: state.key.partition,
@@ -140,7 +140,7 @@ async function describeTopic(
       leaderEpoch: state.head.leaderEpoch,
       errorCode: errorCode('NONE'),
       acquiredCount: state.ranges.count(RecordState.ACQUIRED),
-      delayedCount: state.ranges.count(RecordState.DELAYED),
+      delayedCount: state.delayedCount,
       deadLetterPendingCount: state.ranges.deadLetterCount,
       deadLetteredCount: state.head.deadLetteredCount,
       deadLetterError: state.head.deadLetterError,

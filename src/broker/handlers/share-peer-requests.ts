@@ -30,7 +30,7 @@ export function handleSharePeer(
   return null
 }
 
-/** Uses the handler for clients, so that a dead letter is subject to all rules of its topic. */
+/** Uses the handler for clients, so that a dead letter is subject to the rules of its topic. The sender has checked its size. */
 export async function handleAsBroker<A extends RecordsApi>(
   services: BrokerServices,
   api: A,
@@ -49,6 +49,7 @@ export async function handleAsBroker<A extends RecordsApi>(
     transport: 'tcp',
     subprotocol: 'kafka',
     isForwarded: true,
+    skipsSizeLimit: true,
     answerBytesMax: Infinity,
     connection,
     channel: connection,

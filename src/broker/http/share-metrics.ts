@@ -42,7 +42,7 @@ export function shareFamilies(
       'Records that a share group has not finished: the depth of the queue.',
       ({ topic, partition, state }) => {
         const end = findPartition(topic, partition)?.highWatermark
-        return end === undefined ? null : Math.max(0, end - state.head.nextOffset) + state.ranges.recordCount
+        return end === undefined ? null : Math.max(0, end - state.head.nextOffset) + state.unfinishedCount
       },
     ),
     family(
@@ -53,7 +53,7 @@ export function shareFamilies(
     family(
       'millrace_share_delayed_records',
       'Records in retry backoff or before their not-before time.',
-      ({ state }) => state.ranges.count(RecordState.DELAYED),
+      ({ state }) => state.delayedCount,
     ),
     family(
       'millrace_share_dead_letters_total',

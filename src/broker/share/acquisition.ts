@@ -9,8 +9,9 @@
  * only to find not-before headers.
  */
 import { decodeUtf8 } from '../../bytes/utf8.ts'
+import { throttleThreshold } from '../../coordinator/share/delivery-window.ts'
 import type { DeliveryWindow } from '../../coordinator/share/delivery-window.ts'
-import { RecordState, sizeOf } from '../../coordinator/share/record-ranges.ts'
+import { kindOf, RecordState, sizeOf, SUSPECT } from '../../coordinator/share/record-ranges.ts'
 import type { OffsetSpan, RecordRange } from '../../coordinator/share/record-ranges.ts'
 import type { LogSlice } from '../../log/partition-log.ts'
 import { NOT_BEFORE_HEADER } from '../../metadata/config-share.ts'
@@ -38,6 +39,8 @@ export interface AcquireRequest {
   readonly bytesMax: number
   /** Whether one batch is returned even if it exceeds `bytesMax`. */
   readonly atLeastOneBatch: boolean
+  /** Whether it takes suspects or the other records. */
+  readonly takesSuspects: boolean
 }
 
 /** A Unix time in ms has at most this many digits as a safe integer. */
@@ -71,7 +74,9 @@ export class Acquisition {
 
   /** Where to read on; null if nothing more can be taken. */
   get readOffset(): number | null {
-    const offset = this.#isComplete() ? null : this.#window.findReadOffset(this.#offset)
+    if (this.#isComplete()) return null
+    if (this.#request.takesSuspects) return this.#window.ranges.findFirst(SUSPECT, this.#offset)
+    const offset = this.#window.findReadOffset(this.#offset)
     // A batch that was admitted only in part must not be taken twice.
     return offset !== null && offset >= this.#offset ? offset : null
   }
@@ -89,7 +94,11 @@ export class Acquisition {
       if (!isDeliverable) continue
       if (span.endOffset > window.nextOffset && span.startOffset <= window.nextOffset) {
         if (this.#config.honorsNotBefore) this.#admitWithDelays(batch, codecs, nowMs)
-        else if (window.freeWaitingCount > 0) window.admit(span.endOffset)
+        else if (window.freeWaitingCount > 0) {
+          // Otherwise a span would claim the records that have the header, and they would be delivered twice.
+          window.spans.endAt(window.nextOffset)
+          window.admit(span.endOffset)
+        }
       }
       this.#lock(batch, span)
     }
@@ -105,19 +114,17 @@ export class Acquisition {
     const window = this.#window
     for (const record = readRecords(batch, codecs); record.next();) {
       if (window.freeWaitingCount === 0) return
-      const notBeforeMs = notBeforeOf(record.headers)
-      if (notBeforeMs <= nowMs) continue
-      window.admit(record.offset)
-      window.admit(record.offset + 1, notBeforeMs)
+      const dueMs = notBeforeOf(record.headers)
+      if (dueMs > 0) window.offer({ offset: record.offset, dueMs }, nowMs)
     }
     window.admit(lastOffsetAt(batch, 0) + 1)
   }
 
   #lock(batch: Uint8Array, span: OffsetSpan): void {
-    const { memberId, recordsMax, isLimitExact } = this.#request
+    const { memberId, recordsMax, isLimitExact, takesSuspects } = this.#request
     const firstIndex = this.ranges.length
     for (const range of this.#window.ranges.within(span)) {
-      if (range.state !== RecordState.AVAILABLE) continue
+      if (kindOf(range) !== (takesSuspects ? SUSPECT : RecordState.AVAILABLE)) continue
       const throttledCount = this.#throttledCount(range)
       this.#isThrottled = throttledCount !== Infinity
       if (this.#isThrottled && this.#recordCount > 0) break
@@ -135,14 +142,10 @@ export class Acquisition {
     this.#bytes += chunk.length
   }
 
-  /**
-   * As in Kafka, records that keep failing are delivered in ever smaller sets, and alone in the end. Otherwise one record that
-   * crashes its worker would take the rest of its batch to the delivery count limit.
-   */
+  /** As in Kafka, records that keep failing are delivered in ever smaller sets, and one per fetch in the end. */
   #throttledCount(range: RecordRange): number {
     const { deliveryCountLimit } = this.#config
-    const threshold = Math.max(2, Math.ceil(deliveryCountLimit / 2))
-    if (range.deliveryCount < threshold) return Infinity
+    if (range.deliveryCount < throttleThreshold(deliveryCountLimit)) return Infinity
     if (range.deliveryCount >= deliveryCountLimit - 1) return 1
     return Math.max(1, Math.floor(sizeOf(range) / 2))
   }
@@ -161,7 +164,7 @@ export async function loadCodecs(codecs: CodecSet, slice: LogSlice): Promise<voi
 }
 
 /** Only a `read_committed` slice lists aborted transactions. */
-function hasRecordsToDeliver(batch: Uint8Array, { abortedTransactions = [] }: LogSlice): boolean {
+export function hasRecordsToDeliver(batch: Uint8Array, { abortedTransactions = [] }: LogSlice): boolean {
   const attributes = attributesAt(batch, 0)
   if (isControl(attributes) || recordCountAt(batch, 0) === 0) return false
   if (!isTransactional(attributes)) return true
@@ -174,7 +177,7 @@ function hasRecordsToDeliver(batch: Uint8Array, { abortedTransactions = [] }: Lo
 }
 
 /** The last such header counts. 0 if there is none or it is malformed. */
-function notBeforeOf(headers: readonly RecordHeader[]): number {
+export function notBeforeOf(headers: readonly RecordHeader[]): number {
   const value = headers.findLast(({ key }) => key === NOT_BEFORE_HEADER)?.value ?? null
   if (value === null || value.length > TIME_DIGITS_MAX) return 0
   const text = decodeUtf8(value, 0, value.length)

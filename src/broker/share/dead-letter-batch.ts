@@ -1,9 +1,11 @@
-/** Builds the batch that copies failed records to a dead-letter topic, with the headers of KIP-1191. */
+/** Builds the batch that copies failed records to a dead-letter topic, with the headers of KIP-1191 and the worker's error. */
 import { RecordState } from '../../coordinator/share/record-ranges.ts'
 import type { OffsetSpan, RecordRange } from '../../coordinator/share/record-ranges.ts'
 import { BatchBuilder } from '../../records/batch-builder.ts'
 import type { RecordHeader, RecordInput } from '../../records/batch-builder.ts'
-import { baseOffsetAt, lastOffsetAt } from '../../records/batch-header.ts'
+import { attributesAt, baseOffsetAt, lastOffsetAt } from '../../records/batch-header.ts'
+import type { CodecName } from '../../records/compression/codec.ts'
+import { loadCodec } from '../../records/compression/codec-set.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { decodeRecords } from '../../records/record-reader.ts'
 import type { RecordView } from '../../records/record-reader.ts'
@@ -28,10 +30,13 @@ export interface DeadLetterBatch {
   readonly batch: Uint8Array
   /** One for each record, ascending. */
   readonly spans: readonly OffsetSpan[]
+  /** The size of the batch that held the last original; Infinity if none was copied. */
+  readonly originalBytes: number
 }
 
 /**
  * Copies the first records of `failed`, at least one. A record that retention or compaction has removed gets only its origin.
+ * The copy is compressed like the original, so a record takes about the space that it took there.
  *
  * @throws {LogError | FileError | RecordError} if the log cannot be read.
  */
@@ -43,24 +48,37 @@ export async function buildDeadLetters(
   const builder = new BatchBuilder()
   const spans: OffsetSpan[] = []
   let originals: Originals = { endOffset: source.copiesRecords ? 0 : Infinity, records: new Map() }
+  let last: Original | undefined
+  const seal = async (): Promise<DeadLetterBatch> => {
+    const codec = last === undefined || last.codec === null ? null : await loadCodec(last.codec)
+    return { batch: builder.seal({ codec }), spans, originalBytes: last?.batchBytes ?? Infinity }
+  }
   for (const range of failed) {
     for (let offset = range.startOffset; offset < range.endOffset; offset++) {
-      if (spans.length === countMax) return { batch: builder.seal(), spans }
+      if (spans.length === countMax) return seal()
       if (offset >= originals.endOffset) originals = await readOriginals(source, offset, failed)
-      const letter = letterOf(source, range, offset, originals.records.get(offset))
+      const original = originals.records.get(offset)
+      const letter = letterOf(source, range, offset, original?.record)
       const isFull = spans.length > 0 && builder.sizeBytes + builder.sizeOf(letter) > BATCH_BYTES
-      if (isFull) return { batch: builder.seal(), spans }
+      if (isFull) return seal()
+      last = original
       builder.append(letter)
       spans.push({ startOffset: offset, endOffset: offset + 1 })
     }
   }
-  return { batch: builder.seal(), spans }
+  return seal()
+}
+
+interface Original {
+  readonly record: RecordView
+  readonly codec: CodecName | null
+  readonly batchBytes: number
 }
 
 /** The failed records that the log has below `endOffset`, from where it was read. */
 interface Originals {
   readonly endOffset: number
-  readonly records: ReadonlyMap<number, RecordView>
+  readonly records: ReadonlyMap<number, Original>
 }
 
 async function readOriginals(
@@ -68,7 +86,7 @@ async function readOriginals(
   offset: number,
   failed: readonly RecordRange[],
 ): Promise<Originals> {
-  const records = new Map<number, RecordView>()
+  const records = new Map<number, Original>()
   const { logStartOffset } = partition.log
   if (offset < logStartOffset) return { endOffset: logStartOffset, records }
   // Up to the log's end: the record was delivered, but a new leader's high watermark may not have reached it again.
@@ -79,13 +97,14 @@ async function readOriginals(
       ({ startOffset, endOffset }) =>
         endOffset > baseOffsetAt(batch, 0) && startOffset <= lastOffsetAt(batch, 0),
     )
+    const codec = codecs.getFor(attributesAt(batch, 0))?.name ?? null
     for (const record of decodeRecords(batch, codecs)) {
       if (
         inBatch.some(
           ({ startOffset, endOffset }) => startOffset <= record.offset && record.offset < endOffset,
         )
       )
-        records.set(record.offset, record)
+        records.set(record.offset, { record, codec, batchBytes: batch.length })
     }
   }
   return { endOffset: slice.endOffset, records }
@@ -93,7 +112,7 @@ async function readOriginals(
 
 function letterOf(
   { groupId, partition, nowMs }: DeadLetterSource,
-  { state, deliveryCount }: RecordRange,
+  { state, deliveryCount, reason }: RecordRange,
   offset: number,
   original: RecordView | undefined,
 ): RecordInput {
@@ -107,6 +126,7 @@ function letterOf(
       state === RecordState.REJECTED
         ? 'Offset rejected by client.'
         : 'Offset delivery count exceeded the threshold.',
+    ...(reason === '' ? {} : { detail: reason }),
   }
   // A redriven record may still carry the origin of an earlier failure.
   const headers: RecordHeader[] = original?.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)) ?? []

@@ -5,7 +5,8 @@
  *
  * Invariants:
  * - A record is finished only after its copy is committed. A crash in between repeats the copy and loses nothing.
- * - The broker has no rights of its own here: it writes only while a consumer of the partition may write to the topic.
+ * - The broker has no rights of its own here: it writes only while a consumer of the partition may write to the topic, and
+ *   while the user who chose the topic may read the partition.
  * - A record that cannot be copied is kept and retried, and `error` says why.
  */
 import { backoffMs } from '../../base/backoff.ts'
@@ -13,8 +14,10 @@ import type { DeliveryWindow } from '../../coordinator/share/delivery-window.ts'
 import { RecordState } from '../../coordinator/share/record-ranges.ts'
 import type { RecordRange } from '../../coordinator/share/record-ranges.ts'
 import type { Cancel, Clock, Logger, Random } from '../../env/index.ts'
+import { configsOf, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ShareConfig } from '../../metadata/config-share.ts'
+import { topicConfigs } from '../../metadata/topic-config.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { RecordError } from '../../records/record-error.ts'
@@ -176,7 +179,11 @@ export class DeadLetters {
     )
     if (typeof built === 'string') return { error: built, endOffset: failed[0]!.startOffset + 1 }
     const partitionCount = image().topicsByName.get(topic)?.partitions.length ?? 1
-    const error = await links.produce(topic, partition.index % partitionCount, built.batch)
+    // The headers must not make a record too large, so the limit also counts as met if the original met it.
+    const isTooLarge = Math.min(built.batch.length, built.originalBytes) > ownSizeLimitOf(image(), topic)
+    const error = isTooLarge
+      ? 'MESSAGE_TOO_LARGE'
+      : await links.produce(topic, partition.index % partitionCount, built.batch)
     if (error === 'NONE') {
       for (const span of built.spans) window.deadLettered(span)
       this.#copiedCount += built.spans.length
@@ -191,6 +198,12 @@ export class DeadLetters {
       (consumer) => authorizer.accessOf(consumer, 'ShareAcknowledge')?.check('WRITE', 'TOPIC', topic) ?? true,
     )
     if (!mayWrite) return 'no consumer of the partition has WRITE on it. Grant that permission'
+    const { deadLetterSetter: setter } = this.#owner.config()
+    const source = this.#owner.partition.topic
+    const access =
+      setter === null ? null : authorizer.accessOf({ ...setter, clientId: null }, 'ShareAcknowledge')
+    if (access?.check('READ', 'TOPIC', source) === false)
+      return `the user who set it has no READ on topic ${source}. Grant that permission, or set it again as another user`
     if (!image().topicsByName.has(topic)) return 'it does not exist. Create it'
     if (topic === this.#owner.partition.topic)
       return 'it is the topic that the records came from. Choose another'
@@ -212,4 +225,10 @@ export class DeadLetters {
       })
     onChange()
   }
+}
+
+/** The topic's own `max.message.bytes`. The brokers' default does not apply: the source topic has accepted the record. */
+function ownSizeLimitOf(image: ClusterImage, topic: string): number {
+  const { name, parse } = topicConfigs.shape.maxMessageBytes
+  return parse(configsOf(image, { type: TOPIC_RESOURCE, name: topic }).get(name)?.trim() ?? '') ?? Infinity
 }

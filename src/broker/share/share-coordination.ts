@@ -118,7 +118,7 @@ export class ShareCoordination {
     const stored = await this.links.openState({ groupId, topicId, partition: index, ownerId, leaderEpoch })
     const error = errorByCode(stored.errorCode).name
     if (error !== 'NONE') return loadFailure(error)
-    const { nextOffset: storedOffset = NO_OFFSET, deadLetteredCount = 0, ranges } = stored
+    const { nextOffset: storedOffset = NO_OFFSET, deadLetteredCount = 0, ranges, spans = [] } = stored
     const nextOffset =
       storedOffset === NO_OFFSET ? await this.#initialOffset(groupId, partition) : storedOffset
     if (typeof nextOffset === 'string') return { error: nextOffset, message: null }
@@ -131,7 +131,9 @@ export class ShareCoordination {
       ownerId,
       config: () => this.configOf(groupId),
       nextOffset,
-      ranges,
+      // The encodable form of a response may omit tagged fields.
+      ranges: ranges.map(({ isSuspect = false, reason = '', ...range }) => ({ ...range, isSuspect, reason })),
+      spans,
       deadLetteredCount,
       consumer,
       onClosed: () => {

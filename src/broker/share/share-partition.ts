@@ -7,11 +7,13 @@
  */
 import { Alarm } from '../../base/alarm.ts'
 import type { AcknowledgementBatch, ShareFailure } from '../../coordinator/share/acknowledgements.ts'
+import type { DelaySpan } from '../../coordinator/share/delay-spans.ts'
 import { DeliveryWindow } from '../../coordinator/share/delivery-window.ts'
-import { RecordState } from '../../coordinator/share/record-ranges.ts'
+import { RecordState, SUSPECT } from '../../coordinator/share/record-ranges.ts'
 import type { RecordRange } from '../../coordinator/share/record-ranges.ts'
 import type { LogSlice } from '../../log/partition-log.ts'
 import type { ShareConfig } from '../../metadata/config-share.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { Requester } from '../authorization/authorizer.ts'
@@ -19,7 +21,9 @@ import { Acquisition, loadCodecs } from './acquisition.ts'
 import type { AcquireRequest } from './acquisition.ts'
 import { DeadLetters } from './dead-letters.ts'
 import type { DeadLetterPorts } from './dead-letters.ts'
+import { DelayReader } from './delay-reader.ts'
 import { StateWriter } from './state-writer.ts'
+import type { StateChanges } from './state-writer.ts'
 
 /** How often an idle share partition checks that it still owns the state, and how long it stays in memory unused. In ms. */
 const CHECK_INTERVAL_MS = 30_000
@@ -41,6 +45,7 @@ export interface SharePartitionOptions {
   readonly config: () => ShareConfig
   readonly nextOffset: number
   readonly ranges: readonly RecordRange[]
+  readonly spans: readonly DelaySpan[]
   readonly deadLetteredCount: number
   /** The consumer for which it is opened. */
   readonly consumer: Requester
@@ -53,6 +58,7 @@ export class SharePartition {
   readonly #window: DeliveryWindow
   readonly #writer: StateWriter
   readonly #deadLetters: DeadLetters
+  readonly #delayReader: DelayReader
   readonly #alarm: Alarm
   readonly #watchers = new Set<() => void>()
   readonly #logChanged = (): void => (this.#isLed() ? this.#wake() : this.close())
@@ -68,7 +74,13 @@ export class SharePartition {
   constructor(ports: DeadLetterPorts, options: SharePartitionOptions) {
     const { clock, random, onDefect } = ports
     const { groupId, partition, config } = options
-    const window = new DeliveryWindow({ clock, config }, options.nextOffset, options.ranges)
+    const allowsSpans = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_STATE)
+    const window = new DeliveryWindow(
+      { clock, config, allowsSpans },
+      options.nextOffset,
+      options.ranges,
+      options.spans,
+    )
     this.#ports = ports
     this.#options = options
     this.#window = window
@@ -77,7 +89,7 @@ export class SharePartition {
         clock,
         random,
         onDefect,
-        send: (ranges, sequence) => this.#send(ranges, sequence),
+        send: (changes, sequence) => this.#send(changes, sequence),
         onFenced: (error) => this.#fenced(error),
       },
       window,
@@ -89,6 +101,12 @@ export class SharePartition {
     const owner = { groupId, partition, window, config, commit: () => this.commit(), onChange }
     this.#deadLetters = new DeadLetters(ports, owner, options.deadLetteredCount)
     this.#deadLetters.noteConsumer(options.consumer)
+    this.#delayReader = new DelayReader(ports, {
+      ...owner,
+      read: (offset, bytesMax) =>
+        this.isOpen && offset < this.#visibleEndOffset() ? this.#read(offset, bytesMax, true) : null,
+      onChange: () => this.#changed(),
+    })
     this.#alarm = new Alarm(clock, () => this.#tick())
     this.#nextCheckMs = clock.monotonicMs() + CHECK_INTERVAL_MS
     // After an unclean election, or a restart with a topic in memory, the log may be shorter than what was delivered.
@@ -110,6 +128,21 @@ export class SharePartition {
   get mayHaveRecords(): boolean {
     const offset = this.#window.findReadOffset(0)
     return offset !== null && offset < this.#visibleEndOffset()
+  }
+
+  /** Whether a suspect is ready for a member that holds nothing else. */
+  get hasSuspect(): boolean {
+    const offset = this.#window.ranges.findFirst(SUSPECT, 0)
+    return offset !== null && offset < this.#visibleEndOffset() && this.#window.freeLockCount > 0
+  }
+
+  /** In any state. */
+  get suspectCount(): number {
+    return this.#window.ranges.suspectCount
+  }
+
+  locksOf(memberId: string): RecordRange[] {
+    return this.#window.ranges.all.filter((range) => range.memberId === memberId)
   }
 
   /** Called for each request that uses the partition. */
@@ -188,6 +221,7 @@ export class SharePartition {
     this.#alarm.clear()
     this.#writer.close()
     this.#deadLetters.close()
+    this.#delayReader.close()
     this.#options.onClosed()
     this.#wake()
   }
@@ -196,7 +230,7 @@ export class SharePartition {
     const acquisition = new Acquisition(this.#window, request, this.#options.config())
     try {
       let readCount = 0
-      while (readCount < READS_MAX && (await this.#readInto(acquisition, request))) readCount++
+      while (readCount < READS_MAX && (await this.#readInto(acquisition, request, readCount))) readCount++
       // All of it was skipped or delayed, and there is more.
       if (readCount === READS_MAX && acquisition.recordCount === 0) this.#wake()
     } catch (error) {
@@ -210,10 +244,10 @@ export class SharePartition {
   }
 
   /** @returns False if there is nothing more to read. */
-  async #readInto(acquisition: Acquisition, request: AcquireRequest): Promise<boolean> {
+  async #readInto(acquisition: Acquisition, request: AcquireRequest, readCount: number): Promise<boolean> {
     const { clock, codecs } = this.#ports
     if (!this.isOpen) return false
-    this.#window.skip({ startOffset: 0, endOffset: this.#options.partition.log.logStartOffset })
+    this.#window.skipBelow(this.#options.partition.log.logStartOffset)
     const offset = acquisition.readOffset
     if (offset === null || offset >= this.#visibleEndOffset()) return false
     const recordCount = Math.min(request.recordsMax - acquisition.recordCount, this.#window.freeLockCount)
@@ -221,7 +255,11 @@ export class SharePartition {
       this.#bytesPerRecord === null
         ? FIRST_READ_BYTES
         : Math.ceil(recordCount * this.#bytesPerRecord * READ_MARGIN)
-    const wantedBytes = Math.max(READ_BYTES_MIN, expectedBytes)
+    // Reads grow while they find only records that are delayed or skipped.
+    const wantedBytes = Math.max(
+      READ_BYTES_MIN << (acquisition.recordCount === 0 ? readCount : 0),
+      expectedBytes,
+    )
     const leftBytes = Math.max(0, request.bytesMax - acquisition.bytes)
     const isFirst = request.atLeastOneBatch && acquisition.bytes === 0
     const slice = await this.#read(
@@ -252,7 +290,7 @@ export class SharePartition {
     return partition.stopped === null && partition.isLeader && partition.leaderEpoch === leaderEpoch
   }
 
-  #send(ranges: RecordRange[], sequence: number): Promise<ErrorName> {
+  #send(changes: StateChanges, sequence: number): Promise<ErrorName> {
     const { groupId, partition, ownerId } = this.#options
     return this.#ports.links.writeState({
       groupId,
@@ -263,7 +301,7 @@ export class SharePartition {
       nextOffset: this.#window.nextOffset,
       deadLetteredCount: this.#deadLetters.copiedCount,
       deadLetterError: this.#deadLetters.error,
-      ranges,
+      ...changes,
     })
   }
 
@@ -281,6 +319,7 @@ export class SharePartition {
   }
 
   #tick(): void {
+    this.#window.spans.dropBelow(this.#options.partition.log.logStartOffset, this.#window.nextOffset)
     if (this.#window.expire()) this.#changed()
     const nowMs = this.#ports.clock.monotonicMs()
     if (nowMs >= this.#nextCheckMs) {
@@ -307,6 +346,7 @@ export class SharePartition {
     const dueMs = this.#ports.clock.monotonicMs() + Math.max(TIMER_STEP_MS, this.#window.dueInMs)
     this.#alarm.set(Math.min(this.#nextCheckMs, Math.ceil(dueMs / TIMER_STEP_MS) * TIMER_STEP_MS))
     this.#deadLetters.start()
+    this.#delayReader.start()
   }
 
   #wake(): void {

@@ -8,6 +8,7 @@
  *   never rolled back.
  */
 import { backoffMs } from '../../base/backoff.ts'
+import type { DelaySpan } from '../../coordinator/share/delay-spans.ts'
 import type { DeliveryWindow } from '../../coordinator/share/delivery-window.ts'
 import type { RecordRange } from '../../coordinator/share/record-ranges.ts'
 import type { Cancel, Clock, Random } from '../../env/index.ts'
@@ -18,10 +19,15 @@ import { isTransient } from './share-links.ts'
 export const COORDINATOR_WAIT_MS = 5000
 const RETRY_BACKOFF = { initialMs: 20, maxMs: 500 }
 
+export interface StateChanges {
+  readonly ranges: RecordRange[]
+  readonly spans: DelaySpan[]
+}
+
 export interface StateWriterPorts {
   readonly clock: Clock
   readonly random: Random
-  readonly send: (ranges: RecordRange[], sequence: number) => Promise<ErrorName>
+  readonly send: (changes: StateChanges, sequence: number) => Promise<ErrorName>
   /** The coordinator will accept no further write. */
   readonly onFenced: (error: ErrorName) => void
   readonly onDefect: (error: Error) => void
@@ -73,10 +79,10 @@ export class StateWriter {
   #start(): void {
     if (this.#isClosed) return
     const waiters = this.#waiters.splice(0)
-    const ranges = this.#window.takeChanges()
+    const changes = { ranges: this.#window.takeChanges(), spans: this.#window.spans.takeChanges() }
     this.#ports
-      .send(ranges, ++this.#sequence)
-      .then((error) => (error === 'NONE' ? this.#succeeded(waiters) : this.#failed(error, ranges, waiters)))
+      .send(changes, ++this.#sequence)
+      .then((error) => (error === 'NONE' ? this.#succeeded(waiters) : this.#failed(error, changes, waiters)))
       .catch(this.#ports.onDefect)
   }
 
@@ -87,7 +93,7 @@ export class StateWriter {
     if (this.#isBusy) this.#ports.clock.endOfTurn(() => this.#start())
   }
 
-  #failed(error: ErrorName, ranges: readonly RecordRange[], waiters: readonly Waiter[]): void {
+  #failed(error: ErrorName, { ranges, spans }: StateChanges, waiters: readonly Waiter[]): void {
     const { clock, random, onFenced } = this.#ports
     this.#waiters = [...waiters, ...this.#waiters]
     if (this.#isClosed || !isTransient(error)) {
@@ -96,6 +102,7 @@ export class StateWriter {
       return
     }
     this.#window.restoreChanges(ranges)
+    this.#window.spans.restoreChanges(spans)
     const nowMs = clock.monotonicMs()
     for (const { deadlineMs, resolve } of this.#waiters)
       if (deadlineMs <= nowMs) resolve('COORDINATOR_NOT_AVAILABLE')

@@ -1,10 +1,11 @@
 /**
  * The records of share groups in `__consumer_offsets`. They are Millrace's own, with numbers that Kafka does not use, so its
- * tools skip them. They need `millrace.version` 2.
+ * tools skip them. They need `millrace.version` 2. A broker of that level skips the tagged fields, which loses nothing
+ * but delay spans; those need level 3.
  *
  * @see docs/share-design.md
  */
-import { recordRanges } from '../../protocol/messages/share-state.ts'
+import { delaySpans, recordRanges } from '../../protocol/messages/share-state.ts'
 import { array, int16, int32, int64, message, string, struct, uuid } from '../../protocol/schema/fields.ts'
 
 const VERSION_0 = { versions: '0', flexible: '0+' } as const
@@ -14,7 +15,14 @@ export const ShareGroupKey = message('ShareGroupKey', VERSION_0, { groupId: stri
 export const ShareGroupValue = message('ShareGroupValue', VERSION_0, {
   epoch: int32(),
   // The topics that the group may have state for, each with the number of partitions that are assigned.
-  topics: array(struct({ topicId: uuid(), partitionCount: int32() })),
+  topics: array(
+    struct({
+      topicId: uuid(),
+      partitionCount: int32(),
+      initialCount: int32({ tag: 0, fallback: -1 }), // the partitions that it had when the group subscribed
+    }),
+  ),
+  lastTopicNames: array(string(), { tag: 0 }), // the subscription of the last member that left
 })
 
 export const ShareMemberKey = message('ShareMemberKey', VERSION_0, { groupId: string(), memberId: string() })
@@ -43,4 +51,5 @@ export const ShareStateValue = message('ShareStateValue', VERSION_0, {
   deadLetteredCount: int64(),
   deadLetterError: string({ nullable: '0+' }),
   ranges: recordRanges,
+  spans: delaySpans,
 })

@@ -1,5 +1,5 @@
 /** The acknowledgement batches of ShareFetch and ShareAcknowledge: their validation, and their form as spans of one type. */
-import { ACKNOWLEDGE_TYPES } from '../../protocol/messages/share-acknowledge.ts'
+import { ACKNOWLEDGE_TYPES, REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { OffsetSpan } from './record-ranges.ts'
 
@@ -7,10 +7,12 @@ export interface AcknowledgementBatch {
   readonly firstOffset: number
   readonly lastOffset: number
   readonly acknowledgeTypes: readonly number[]
+  readonly reason?: string
 }
 
 export interface Acknowledgement extends OffsetSpan {
   readonly type: number
+  readonly reason: string
 }
 
 export interface ShareFailure {
@@ -49,13 +51,14 @@ export function findBatchFailure(
 /** Splits a valid batch into runs of one type, without the offsets below `fromOffset`. */
 export function runsOf(batch: AcknowledgementBatch, fromOffset: number): Acknowledgement[] {
   const { firstOffset, lastOffset, acknowledgeTypes: types } = batch
+  const reason = batch.reason?.slice(0, REASON_LENGTH_MAX) ?? ''
   let startOffset = Math.max(firstOffset, fromOffset)
-  if (types.length === 1) return [{ startOffset, endOffset: lastOffset + 1, type: types[0]! }]
+  if (types.length === 1) return [{ startOffset, endOffset: lastOffset + 1, type: types[0]!, reason }]
   const runs: Acknowledgement[] = []
   for (let offset = startOffset; offset <= lastOffset; offset++) {
     const type = types[offset - firstOffset]!
     if (type === types[offset - firstOffset + 1]) continue
-    runs.push({ startOffset, endOffset: offset + 1, type })
+    runs.push({ startOffset, endOffset: offset + 1, type, reason })
     startOffset = offset + 1
   }
   return runs

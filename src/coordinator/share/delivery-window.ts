@@ -8,22 +8,38 @@
  *           delayed ┘ ◄─ with backoff ── release, lock expiry
  *
  * Invariants:
- * - Every offset below `nextOffset` is in one range or finished, and a finished offset never returns.
+ * - Every offset below `nextOffset` is in one range, waits in a delay span or is finished, and a finished offset never returns.
  * - Only an available record is acquired, and only the holder of an unexpired lock acknowledges it.
  * - With a dead-letter topic, a failed record is finished only by `deadLettered`.
+ * - A record whose delivery is lost, by lock expiry or the end of a session, is a suspect before its last delivery.
  */
 import type { Clock } from '../../env/index.ts'
 import type { ShareConfig } from '../../metadata/config-share.ts'
 import { ACKNOWLEDGE_TYPES } from '../../protocol/messages/share-acknowledge.ts'
 import { cannotAcknowledge, runsOf } from './acknowledgements.ts'
 import type { Acknowledgement, AcknowledgementBatch, ShareFailure } from './acknowledgements.ts'
-import { plainRange, RecordRanges, RecordState, sizeOf } from './record-ranges.ts'
+import { DelaySpans } from './delay-spans.ts'
+import type { DelayedRecord, DelaySpan } from './delay-spans.ts'
+import { plainRange, RecordRanges, RecordState, sizeOf, withStorableReasons } from './record-ranges.ts'
 import type { OffsetSpan, RecordRange } from './record-ranges.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED } = RecordState
 
-/** No new record is admitted while this many are delayed or await dead-lettering. It keeps a snapshot below about 1 MiB. */
+/** No new record is admitted while this many in ranges are delayed or await dead-lettering. It keeps a snapshot below 1 MiB. */
 export const WAITING_RECORDS_MAX = 10_000
+/** With this many delayed records in ranges, further ones wait in delay spans. */
+const TRACKED_DELAYS_MAX = 2000
+/** Records that are not due yet and are taken from all spans together, so that a span is not read again for each record. */
+const LOOKAHEAD_RECORDS = 4000
+/** Records that one reading of a span hands over. No span is read while half as many are available. */
+export const PROMOTED_RECORDS_MAX = 4096
+/** Failure reasons are kept for this many records that await dead-lettering. */
+const REASONS_MAX = 2048
+/** How soon a step of the wall clock is noticed while records wait for it, in ms. */
+const WALL_CHECK_MS = 1000
+
+const LOCK_EXPIRED = 'The lock expired before the worker acknowledged the record.'
+const SESSION_ENDED = 'The worker crashed or disconnected while it held the record.'
 
 /** Locks expire at multiples of this, in ms, so that those of consecutive batches merge into one range. */
 const LOCK_STEP_MS = 50
@@ -31,25 +47,35 @@ const LOCK_STEP_MS = 50
 export interface WindowPorts {
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallTimeMs'>
   readonly config: () => ShareConfig
+  /** Whether delay spans may be stored. Default false. */
+  readonly allowsSpans?: () => boolean
 }
 
 export class DeliveryWindow {
   readonly #ports: WindowPorts
   readonly #ranges = new RecordRanges()
+  readonly spans: DelaySpans
   #nextOffset: number
   /** Offsets that changed since the last `takeChanges`. */
   #changed: OffsetSpan[] = []
-  /** Monotonic; no lock expires earlier. */
+  /** Monotonic; no lock or backoff ends earlier. */
   #lockDueMs = Infinity
-  /** Wall clock; no delay ends earlier. */
+  /** Wall clock; no not-before time is earlier. */
   #delayDueMs = Infinity
 
   /** Stored locks get a whole lock duration from now, so they outlast what the previous leader promised on its own clock. */
-  constructor(ports: WindowPorts, nextOffset: number, stored: readonly RecordRange[]) {
+  constructor(
+    ports: WindowPorts,
+    nextOffset: number,
+    stored: readonly RecordRange[],
+    spans: readonly DelaySpan[] = [],
+  ) {
     this.#ports = ports
+    this.spans = new DelaySpans(spans)
     this.#nextOffset = nextOffset
     const dueMs = this.#lockExpiryMs()
-    for (const range of stored) this.#place(range.state === ACQUIRED ? { ...range, dueMs } : range)
+    for (const range of stored)
+      this.#place(range.state === ACQUIRED ? { ...range, dueMs } : this.#loaded(range))
   }
 
   /** The first offset that has not been admitted. */
@@ -59,7 +85,10 @@ export class DeliveryWindow {
 
   /** The first unfinished offset: Kafka's share-partition start offset. */
   get startOffset(): number {
-    return this.#ranges.all[0]?.startOffset ?? this.#nextOffset
+    return Math.min(
+      this.#ranges.all[0]?.startOffset ?? this.#nextOffset,
+      this.spans.all[0]?.startOffset ?? Infinity,
+    )
   }
 
   get ranges(): Omit<RecordRanges, 'set'> {
@@ -67,7 +96,7 @@ export class DeliveryWindow {
   }
 
   get hasChanges(): boolean {
-    return this.#changed.length > 0
+    return this.#changed.length > 0 || this.spans.hasChanges
   }
 
   /** How many more records may be locked. */
@@ -77,13 +106,16 @@ export class DeliveryWindow {
 
   /** How many more records may wait. */
   get freeWaitingCount(): number {
+    if (this.spans.isFull) return 0
     return Math.max(0, WAITING_RECORDS_MAX - this.#ranges.count(DELAYED) - this.#ranges.deadLetterCount)
   }
 
-  /** The time until `expire` may have work; Infinity if it has none. */
+  /** The time until `expire` or `findDueSpan` may have work; Infinity if they have none. */
   get dueInMs(): number {
     const { clock } = this.#ports
-    return Math.min(this.#lockDueMs - clock.monotonicMs(), this.#delayDueMs - clock.wallTimeMs())
+    const lockMs = this.#lockDueMs - clock.monotonicMs()
+    const wallDueMs = Math.min(this.#delayDueMs, this.#canPromote() ? this.spans.dueMs : Infinity)
+    return wallDueMs === Infinity ? lockMs : Math.min(lockMs, wallDueMs - clock.wallTimeMs(), WALL_CHECK_MS)
   }
 
   /** Where to read the log for deliverable records from `fromOffset` on; null if there can be none. */
@@ -101,6 +133,57 @@ export class DeliveryWindow {
     this.#set(notBeforeMs > 0 ? { ...range, state: DELAYED, dueMs: notBeforeMs } : range)
   }
 
+  /** Must see each new record that has a not-before time. It admits a delayed one, with those before it. */
+  offer(record: DelayedRecord, nowMs: number): void {
+    const { offset, dueMs } = record
+    if (offset < this.#nextOffset) return
+    const mayStartSpan =
+      this.#ranges.count(DELAYED) >= TRACKED_DELAYS_MAX && this.#ports.allowsSpans?.() === true
+    const isInSpan = this.spans.offer(record, nowMs, mayStartSpan)
+    if (!isInSpan && dueMs <= nowMs) return
+    this.admit(offset)
+    if (isInSpan) this.#nextOffset = offset + 1
+    else this.admit(offset + 1, dueMs)
+  }
+
+  /** The next span after `startOffset`, in a circle, that has due records which the window can take. */
+  findDueSpan(startOffset: number): DelaySpan | null {
+    if (this.spans.all.length === 0 || !this.#canPromote()) return null
+    const nowMs = this.#ports.clock.wallTimeMs()
+    const due = this.spans.dueMs > nowMs ? [] : this.spans.all.filter(({ dueMs }) => dueMs <= nowMs)
+    return due.find((span) => span.startOffset > startOffset) ?? due[0] ?? null
+  }
+
+  /**
+   * Takes over the first records of a span that was just read.
+   *
+   * @param earliest - Its first waiting records by time, then offset: all, or more than `PROMOTED_RECORDS_MAX`.
+   */
+  promote(span: DelaySpan, earliest: readonly DelayedRecord[], waitingCount: number): void {
+    if (span.recordCount === 0) return
+    const nowMs = Math.floor(this.#ports.clock.wallTimeMs())
+    // New records still join an open span, so its cut must not lie in the future.
+    const isOpen = span.endOffset > this.#nextOffset
+    const freeCount = TRACKED_DELAYS_MAX + LOOKAHEAD_RECORDS - this.#ranges.count(DELAYED)
+    const aheadCount = Math.max(0, Math.min(freeCount, Math.ceil(LOOKAHEAD_RECORDS / this.spans.all.length)))
+    const dueCount = earliest.findLastIndex(({ dueMs }) => dueMs <= nowMs) + 1
+    const taken = earliest.slice(0, Math.min(PROMOTED_RECORDS_MAX, dueCount + (isOpen ? 0 : aheadCount)))
+    for (const { offset, dueMs } of taken) {
+      const range = plainRange({ startOffset: offset, endOffset: offset + 1 }, AVAILABLE)
+      this.#set(dueMs <= nowMs ? range : { ...range, state: DELAYED, dueMs })
+    }
+    const first = earliest[taken.length]
+    const cut =
+      first === undefined || (isOpen && first.dueMs > nowMs) ? { dueMs: nowMs + 1, offset: 0 } : first
+    this.spans.advance(span, cut, first, waitingCount - taken.length)
+  }
+
+  /** Finishes the records that the log has deleted. */
+  skipBelow(logStartOffset: number): void {
+    this.skip({ startOffset: 0, endOffset: logStartOffset })
+    this.spans.dropBelow(logStartOffset, this.#nextOffset)
+  }
+
   /** Finishes offsets that hold nothing to deliver: gaps, markers, aborted or deleted records. Locks and dead letters stay. */
   skip(span: OffsetSpan): void {
     for (const range of this.#ranges.within(span))
@@ -113,6 +196,7 @@ export class DeliveryWindow {
   /** Forgets the offsets from `endOffset` on, because the log ends there and will reuse them. */
   truncate(endOffset: number): void {
     if (endOffset >= this.#nextOffset) return
+    this.spans.endAt(endOffset)
     this.#finish({ startOffset: endOffset, endOffset: this.#nextOffset })
     this.#nextOffset = endOffset
   }
@@ -132,6 +216,8 @@ export class DeliveryWindow {
         deliveryCount: range.deliveryCount + 1,
         memberId,
         dueMs,
+        isSuspect: range.isSuspect,
+        reason: '',
       }
       this.#set(locked)
       acquired.push(locked)
@@ -151,7 +237,7 @@ export class DeliveryWindow {
   /** Undoes an acquisition that was never sent, so that it does not count as a delivery. */
   cancel(acquired: readonly RecordRange[]): void {
     for (const range of this.#stillHeld(acquired))
-      this.#set(plainRange(range, AVAILABLE, range.deliveryCount - 1))
+      this.#set({ ...availableAgain(range), deliveryCount: range.deliveryCount - 1 })
   }
 
   /** Applies all of the batches, which `findBatchFailure` has passed, or none. Call `expire` first. */
@@ -171,13 +257,14 @@ export class DeliveryWindow {
         runs.push(run)
       }
     }
-    for (const run of runs) for (const range of this.#ranges.within(run)) this.#apply(range, run.type)
+    for (const run of runs) for (const range of this.#ranges.within(run)) this.#apply(range, run)
     return null
   }
 
   /** Releases the locks of a member whose session has ended, without backoff. */
   releaseAll(memberId: string): void {
-    for (const range of this.#ranges.all.filter((each) => each.memberId === memberId)) this.#release(range, 0)
+    for (const range of this.#ranges.all.filter((each) => each.memberId === memberId))
+      this.#lose(range, 0, SESSION_ENDED)
   }
 
   /** Ends the locks and delays that are due. @returns Whether any was. */
@@ -189,12 +276,12 @@ export class DeliveryWindow {
     this.#lockDueMs = this.#delayDueMs = Infinity
     for (const range of this.#ranges.all) {
       if (range.state !== ACQUIRED && range.state !== DELAYED) continue
-      if (range.dueMs <= (range.state === ACQUIRED ? nowMs : wallMs)) due.push(range)
+      if (range.dueMs <= (isNotBefore(range) ? wallMs : nowMs)) due.push(range)
       else this.#noteDue(range)
     }
     for (const range of due) {
-      if (range.state === ACQUIRED) this.#release(range, this.#backoffMs(range))
-      else this.#set(plainRange(range, AVAILABLE, range.deliveryCount))
+      if (range.state === ACQUIRED) this.#lose(range, this.#backoffMs(range), LOCK_EXPIRED)
+      else this.#set(availableAgain(range))
     }
     return due.length > 0
   }
@@ -212,14 +299,14 @@ export class DeliveryWindow {
       for (const range of this.#ranges.within(span)) {
         if (offset < range.startOffset)
           changes.push(plainRange({ startOffset: offset, endOffset: range.startOffset }, FINISHED))
-        changes.push(range.state === ACQUIRED ? { ...range, dueMs: 0 } : range)
+        changes.push(this.#stored(range))
         offset = range.endOffset
       }
       if (offset < span.endOffset)
         changes.push(plainRange({ startOffset: offset, endOffset: span.endOffset }, FINISHED))
     }
     this.#changed = []
-    return changes
+    return withStorableReasons(changes)
   }
 
   /** Makes the next `takeChanges` include offsets whose write may have failed. */
@@ -245,24 +332,52 @@ export class DeliveryWindow {
     return null
   }
 
-  #apply(range: RecordRange, type: number): void {
+  #apply(range: RecordRange, { type, reason }: Acknowledgement): void {
     if (type === ACKNOWLEDGE_TYPES.renew) this.#place({ ...range, dueMs: this.#lockExpiryMs() })
-    else if (type === ACKNOWLEDGE_TYPES.release) this.#release(range, this.#backoffMs(range))
-    else if (type === ACKNOWLEDGE_TYPES.reject) this.#fail(range, REJECTED)
+    else if (type === ACKNOWLEDGE_TYPES.release) this.#release(range, this.#backoffMs(range), reason)
+    else if (type === ACKNOWLEDGE_TYPES.reject) this.#fail(range, REJECTED, reason)
     else this.#finish(range)
   }
 
-  #release(range: RecordRange, backoffMs: number): void {
-    const { clock, config } = this.#ports
-    const available = plainRange(range, AVAILABLE, range.deliveryCount)
-    if (range.deliveryCount >= config().deliveryCountLimit) this.#fail(range, EXHAUSTED)
-    else if (backoffMs === 0) this.#set(available)
-    else this.#set({ ...available, state: DELAYED, dueMs: Math.ceil(clock.wallTimeMs() + backoffMs) })
+  /** The worker gave no verdict. Any of the records that it held may have crashed or blocked it. */
+  #lose(range: RecordRange, backoffMs: number, reason: string): void {
+    const limit = this.#ports.config().deliveryCountLimit
+    const isSuspect = range.deliveryCount >= Math.min(throttleThreshold(limit), limit - 1)
+    this.#release({ ...range, isSuspect }, backoffMs, reason)
   }
 
-  #fail(range: RecordRange, state: number): void {
+  #release(range: RecordRange, backoffMs: number, reason: string): void {
+    const { clock, config } = this.#ports
+    const available = availableAgain(range)
+    if (range.deliveryCount >= config().deliveryCountLimit) this.#fail(range, EXHAUSTED, reason)
+    else if (backoffMs === 0) this.#set(available)
+    else this.#set({ ...available, state: DELAYED, dueMs: Math.ceil(clock.monotonicMs() + backoffMs) })
+  }
+
+  #fail(range: RecordRange, state: number, reason: string): void {
+    const failed = plainRange(range, state, range.deliveryCount)
     if (this.#ports.config().deadLetterTopic === '') this.#finish(range)
-    else this.#set(plainRange(range, state, range.deliveryCount))
+    else this.#set(this.#ranges.deadLetterCount < REASONS_MAX ? { ...failed, reason } : failed)
+  }
+
+  #canPromote(): boolean {
+    const waitingCount = this.#ranges.count(DELAYED) + this.#ranges.deadLetterCount
+    return this.#ranges.count(AVAILABLE) < PROMOTED_RECORDS_MAX / 2 && waitingCount < WAITING_RECORDS_MAX
+  }
+
+  #stored(range: RecordRange): RecordRange {
+    if (range.state === ACQUIRED) return { ...range, dueMs: 0 }
+    if (range.state !== DELAYED || isNotBefore(range)) return range
+    const { clock } = this.#ports
+    return { ...range, dueMs: Math.ceil(range.dueMs - clock.monotonicMs() + clock.wallTimeMs()) }
+  }
+
+  /** A backoff lasts at most its whole duration from now, whatever the clock that stored it showed. */
+  #loaded(range: RecordRange): RecordRange {
+    if (range.state !== DELAYED || isNotBefore(range)) return range
+    const { clock } = this.#ports
+    const leftMs = Math.min(range.dueMs - clock.wallTimeMs(), this.#backoffMs(range))
+    return { ...range, dueMs: Math.ceil(clock.monotonicMs()) + leftMs }
   }
 
   #finish(span: OffsetSpan): void {
@@ -298,10 +413,25 @@ export class DeliveryWindow {
     this.#noteDue(range)
   }
 
-  #noteDue({ state, dueMs }: RecordRange): void {
-    if (state === ACQUIRED) this.#lockDueMs = Math.min(this.#lockDueMs, dueMs)
-    if (state === DELAYED) this.#delayDueMs = Math.min(this.#delayDueMs, dueMs)
+  #noteDue(range: RecordRange): void {
+    const { state, dueMs } = range
+    if (isNotBefore(range)) this.#delayDueMs = Math.min(this.#delayDueMs, dueMs)
+    else if (state === ACQUIRED || state === DELAYED) this.#lockDueMs = Math.min(this.#lockDueMs, dueMs)
   }
+}
+
+/** Deliveries after which a record that keeps failing is delivered in smaller sets; Kafka's threshold. */
+export function throttleThreshold(deliveryCountLimit: number): number {
+  return Math.max(2, Math.ceil(deliveryCountLimit / 2))
+}
+
+/** Any other delay is a backoff. */
+function isNotBefore({ state, deliveryCount }: RecordRange): boolean {
+  return state === DELAYED && deliveryCount === 0
+}
+
+function availableAgain(range: RecordRange): RecordRange {
+  return { ...range, state: AVAILABLE, memberId: '', dueMs: 0 }
 }
 
 function union(spans: readonly OffsetSpan[]): OffsetSpan[] {

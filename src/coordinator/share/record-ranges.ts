@@ -21,6 +21,12 @@ export const RecordState = {
   FINISHED: 5,
 } as const
 
+/** What `count` and `findFirst` call an available record that is a suspect. Their `AVAILABLE` excludes it. */
+export const SUSPECT = 6
+
+/** Characters of failure reasons in one stored record. With the largest state, it stays below 1 MiB. */
+const STORED_REASONS_LENGTH_MAX = 65_536
+
 export interface OffsetSpan {
   readonly startOffset: number
   readonly endOffset: number
@@ -31,14 +37,39 @@ export interface RecordRange extends OffsetSpan {
   readonly deliveryCount: number
   /** The holder of the lock; empty unless acquired. */
   readonly memberId: string
-  /** Delayed: the end of the delay on the wall clock. Acquired: the lock's expiry on the leader's monotonic clock. */
+  /**
+   * The end of a delay or a lock. A not-before time is on the wall clock. A lock and a backoff are on the leader's monotonic clock,
+   * but a stored backoff is on the wall clock.
+   */
   readonly dueMs: number
+  /** It may have crashed its workers, so a member holds it alone. */
+  readonly isSuspect: boolean
+  /** Why the last delivery of a rejected or exhausted record failed; empty if that is unknown. */
+  readonly reason: string
 }
 
 /** A range that has neither a lock nor a delay. */
 export function plainRange(span: OffsetSpan, state: number, deliveryCount = 0): RecordRange {
   const { startOffset, endOffset } = span
-  return { startOffset, endOffset, state, deliveryCount, memberId: '', dueMs: 0 }
+  return {
+    startOffset,
+    endOffset,
+    state,
+    deliveryCount,
+    memberId: '',
+    dueMs: 0,
+    isSuspect: false,
+    reason: '',
+  }
+}
+
+/** The ranges, without the reasons that exceed the budget of a stored record. */
+export function withStorableReasons(ranges: readonly RecordRange[]): RecordRange[] {
+  let length = 0
+  return ranges.map((range) => {
+    length += range.reason.length
+    return length > STORED_REASONS_LENGTH_MAX && range.reason !== '' ? { ...range, reason: '' } : range
+  })
 }
 
 export function sizeOf({ startOffset, endOffset }: OffsetSpan): number {
@@ -47,8 +78,9 @@ export function sizeOf({ startOffset, endOffset }: OffsetSpan): number {
 
 export class RecordRanges {
   #ranges: RecordRange[] = []
-  /** Records by state. */
-  #counts = [0, 0, 0, 0, 0]
+  /** Records by `kindOf`. */
+  #counts = [0, 0, 0, 0, 0, 0, 0]
+  #suspectCount = 0
 
   /** A live view: copy it before changing ranges in a loop. */
   get all(): readonly RecordRange[] {
@@ -63,6 +95,11 @@ export class RecordRanges {
     return this.count(RecordState.REJECTED) + this.count(RecordState.EXHAUSTED)
   }
 
+  /** In any state. */
+  get suspectCount(): number {
+    return this.#suspectCount
+  }
+
   count(state: number): number {
     return this.#counts[state] ?? 0
   }
@@ -71,6 +108,7 @@ export class RecordRanges {
     const copy = new RecordRanges()
     copy.#ranges = [...this.#ranges]
     copy.#counts = [...this.#counts]
+    copy.#suspectCount = this.#suspectCount
     return copy
   }
 
@@ -95,7 +133,7 @@ export class RecordRanges {
     if (this.count(state) === 0) return null
     for (let index = this.#indexAfter(fromOffset); index < this.#ranges.length; index++) {
       const range = this.#ranges[index]!
-      if (range.state === state) return Math.max(fromOffset, range.startOffset)
+      if (kindOf(range) === state) return Math.max(fromOffset, range.startOffset)
     }
     return null
   }
@@ -113,9 +151,13 @@ export class RecordRanges {
     if (head.startOffset < range.startOffset) pieces.push({ ...head, endOffset: range.startOffset })
     if (range.state !== RecordState.FINISHED) append(pieces, range)
     if (tail.endOffset > range.endOffset) append(pieces, { ...tail, startOffset: range.endOffset })
-    for (const removed of ranges.splice(first, end - first, ...pieces))
-      this.#counts[removed.state]! -= sizeOf(removed)
-    for (const added of pieces) this.#counts[added.state]! += sizeOf(added)
+    for (const removed of ranges.splice(first, end - first, ...pieces)) this.#tally(removed, -sizeOf(removed))
+    for (const added of pieces) this.#tally(added, sizeOf(added))
+  }
+
+  #tally(range: RecordRange, count: number): void {
+    this.#counts[kindOf(range)]! += count
+    if (range.isSuspect) this.#suspectCount += count
   }
 
   /** The index of the first range that ends after `offset`. */
@@ -131,6 +173,10 @@ export class RecordRanges {
   }
 }
 
+export function kindOf({ state, isSuspect }: RecordRange): number {
+  return isSuspect && state === RecordState.AVAILABLE ? SUSPECT : state
+}
+
 function append(ranges: RecordRange[], range: RecordRange): void {
   const last = ranges.at(-1)
   const isContinuation =
@@ -138,7 +184,9 @@ function append(ranges: RecordRange[], range: RecordRange): void {
     last.state === range.state &&
     last.deliveryCount === range.deliveryCount &&
     last.memberId === range.memberId &&
-    last.dueMs === range.dueMs
+    last.dueMs === range.dueMs &&
+    last.isSuspect === range.isSuspect &&
+    last.reason === range.reason
   if (isContinuation) ranges[ranges.length - 1] = { ...last, endOffset: range.endOffset }
   else ranges.push(range)
 }

@@ -1,6 +1,6 @@
 /**
- * Assigns partitions to the members of a share group. For each topic, every partition gets the same number of subscribers: the
- * smallest that leaves no subscriber idle.
+ * Assigns partitions to the members of a share group. Every subscriber gets every partition, so that an idle member can take any
+ * record. In a group that is too large for that, each partition of a topic gets the same, smaller number of subscribers.
  *
  * Locks, not assignments, keep members apart, so an assignment needs no handover. It is a function of the group's records and is
  * not stored.
@@ -8,6 +8,9 @@
 
 /** Kafka's name for its assignor with the same balance. */
 export const SHARE_ASSIGNOR_NAME = 'simple'
+
+/** Pairs of a member and a partition in one group; each costs the leader work in every fetch. It is also the size of a session. */
+const PAIRS_MAX = 20_000
 
 export interface AssignedTopic {
   readonly topicId: string
@@ -34,11 +37,17 @@ export function assignShares(
   }
   // It continues across topics, so that the remainders do not all go to the same members.
   let turn = 0
+  const affordedCount = Math.floor(
+    PAIRS_MAX / topics.reduce((sum, { partitionCount }) => sum + partitionCount, 0),
+  )
   for (const { topicId, topicName, partitionCount } of topics) {
     const memberIds = subscribers.get(topicName)!
     if (memberIds.length === 0 || partitionCount === 0) continue
     const shares = memberIds.map((): number[] => [])
-    const sharerCount = Math.ceil(memberIds.length / partitionCount)
+    const sharerCount = Math.max(
+      Math.ceil(memberIds.length / partitionCount),
+      Math.min(memberIds.length, affordedCount),
+    )
     for (let partition = 0; partition < partitionCount; partition++)
       for (let sharer = 0; sharer < sharerCount; sharer++) shares[turn++ % shares.length]!.push(partition)
     for (const [index, memberId] of memberIds.entries())

@@ -2,9 +2,11 @@
  * One share group (KIP-932): its members, its topics and the stored state of their partitions. Methods return records; only
  * `replay` changes the group.
  *
- * Invariant: the epoch rises whenever an assignment may change, so a member at the group's epoch has the current assignment.
+ * Invariants:
+ * - The epoch rises whenever an assignment may change, so a member at the group's epoch has the current assignment.
+ * - A partition that appears after the group has subscribed to its topic starts at offset 0, whatever `share.auto.offset.reset` is.
  */
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import type {
   CoordinatorRecord,
   CoordinatorRecordOf,
@@ -12,11 +14,13 @@ import type {
 } from '../records/coordinator-record.ts'
 import { assignShares } from './share-assignor.ts'
 import type { AssignedTopic } from './share-assignor.ts'
-import { StoredState } from './stored-state.ts'
+import { NO_OFFSET, StoredState } from './stored-state.ts'
 
 export type ShareRecord = CoordinatorRecordOf<'ShareGroup' | 'ShareMember' | 'ShareState'>
 export type ShareMember = CoordinatorValueOf<'ShareMember'>
 export type MemberProfile = Omit<ShareMember, 'epoch' | 'previousEpoch'>
+
+type GroupTopic = CoordinatorValueOf<'ShareGroup'>['topics'][number]
 
 export function isShareRecord(record: CoordinatorRecord): record is ShareRecord {
   return record.kind === 'ShareGroup' || record.kind === 'ShareMember' || record.kind === 'ShareState'
@@ -31,8 +35,10 @@ export class ShareGroup {
   readonly groupId: string
   #epoch = INITIAL_EPOCH
   #isStored = false
-  /** The number of assigned partitions, by topic id. */
-  #topics: ReadonlyMap<string, number> = new Map()
+  /** By topic id. */
+  #topics: ReadonlyMap<string, GroupTopic> = new Map()
+  /** The subscription of the last member, while the group has none. */
+  #lastTopicNames: readonly string[] = []
   readonly #members = new Map<string, ShareMember>()
   /** By topic id and partition. */
   readonly #states = new Map<string, Map<number, StoredState>>()
@@ -50,7 +56,7 @@ export class ShareGroup {
     return this.#members
   }
 
-  get topics(): ReadonlyMap<string, number> {
+  get topics(): ReadonlyMap<string, GroupTopic> {
     return this.#topics
   }
 
@@ -70,18 +76,25 @@ export class ShareGroup {
   /** The stored state of a partition, or an empty one. */
   stateOf(topicId: string, partition: number): StoredState {
     const stored = this.#states.get(topicId)?.get(partition)
-    return stored ?? new StoredState({ groupId: this.groupId, topicId, partition })
+    if (stored !== undefined) return stored
+    const topic = this.#topics.get(topicId)
+    const isNew =
+      topic !== undefined && partition >= firstNewPartition(topic) && partition < topic.partitionCount
+    return new StoredState({ groupId: this.groupId, topicId, partition }, isNew ? 0 : NO_OFFSET)
   }
 
   /** The partitions that are assigned or have state, ascending. */
   partitionsOf(topicId: string): number[] {
-    const assigned = Array.from({ length: this.#topics.get(topicId) ?? 0 }, (_, partition) => partition)
+    const assigned = Array.from(
+      { length: this.#topics.get(topicId)?.partitionCount ?? 0 },
+      (_, partition) => partition,
+    )
     return [...new Set([...assigned, ...(this.#states.get(topicId)?.keys() ?? [])])].sort((a, b) => a - b)
   }
 
   assignmentOf(memberId: string, image: ClusterImage): AssignedTopic[] {
     if (this.#assignment?.epoch !== this.#epoch) {
-      const topics = [...this.#topics].flatMap(([topicId, partitionCount]) => {
+      const topics = [...this.#topics].flatMap(([topicId, { partitionCount }]) => {
         const topicName = image.topicsById.get(topicId)?.name
         return topicName === undefined ? [] : [{ topicId, topicName, partitionCount }]
       })
@@ -93,10 +106,11 @@ export class ShareGroup {
   /** Adds or updates a member and moves it to the group's epoch. Empty if nothing changes. */
   heartbeatRecords(memberId: string, profile: MemberProfile, image: ClusterImage): ShareRecord[] {
     const member = this.#members.get(memberId)
-    const grown = profile.topicNames.flatMap((name): [string, number][] => {
+    const grown = profile.topicNames.flatMap((name): GroupTopic[] => {
       const topic = image.topicsByName.get(name)
-      const isGrown = topic !== undefined && topic.partitions.length > (this.#topics.get(topic.id) ?? 0)
-      return isGrown ? [[topic.id, topic.partitions.length]] : []
+      const isGrown =
+        topic !== undefined && topic.partitions.length > (this.#topics.get(topic.id)?.partitionCount ?? 0)
+      return isGrown ? [this.#entryOf(topic, topic.partitions.length)] : []
     })
     const isRebalance = grown.length > 0 || !isSameList(member?.topicNames, profile.topicNames)
     const epoch = isRebalance ? this.#epoch + 1 : this.#epoch
@@ -108,25 +122,34 @@ export class ShareGroup {
     if (isUnchanged) return []
     const previousEpoch = member?.epoch === epoch ? member.previousEpoch : (member?.epoch ?? 0)
     const record = this.#memberRecord(memberId, { ...profile, epoch, previousEpoch })
-    return isRebalance ? [record, this.#groupRecord(epoch, new Map([...this.#topics, ...grown]))] : [record]
+    return isRebalance ? [record, this.#groupRecord(epoch, this.#topicsWith(grown), [])] : [record]
   }
 
   leaveRecords(memberId: string): ShareRecord[] {
-    return [this.#memberRecord(memberId, null), this.#groupRecord(this.#epoch + 1, this.#topics)]
+    const names = this.#members.size === 1 ? this.#members.get(memberId)?.topicNames : undefined
+    return [
+      this.#memberRecord(memberId, null),
+      this.#groupRecord(this.#epoch + 1, this.#topicsWith([]), names ?? []),
+    ]
   }
 
   /** Lets the group, which has no members, have state for these topics. */
-  addTopicsRecord(topicIds: readonly string[]): ShareRecord {
-    const added = topicIds.map((topicId): [string, number] => [topicId, this.#topics.get(topicId) ?? 0])
-    return this.#groupRecord(this.#epoch, new Map([...this.#topics, ...added]))
+  addTopicsRecord(topics: readonly TopicImage[]): ShareRecord {
+    const added = topics.map((topic) => this.#topics.get(topic.id) ?? this.#entryOf(topic, 0))
+    return this.#groupRecord(this.#epoch, this.#topicsWith(added), this.#lastTopicNames)
   }
 
-  /** Removes topics and their state. Each item is one write; the group's record is last, so that a removal can be repeated. */
-  removeTopicsWrites(topicIds: ReadonlySet<string>): ShareRecord[][] {
+  /**
+   * Removes topics and their state. Each item is one write; the group's record is last, so that a removal can be repeated.
+   *
+   * @param forgotten - Names that no longer count as subscribed.
+   */
+  removeTopicsWrites(topicIds: ReadonlySet<string>, forgotten?: ReadonlySet<string>): ShareRecord[][] {
     const states = [...this.states()].filter(({ key }) => topicIds.has(key.topicId))
-    const topics = new Map([...this.#topics].filter(([topicId]) => !topicIds.has(topicId)))
+    const topics = [...this.#topics.values()].filter(({ topicId }) => !topicIds.has(topicId))
+    const names = this.#lastTopicNames.filter((name) => forgotten?.has(name) !== true)
     const epoch = this.#members.size === 0 ? this.#epoch : this.#epoch + 1
-    return [...states.map((state) => state.tombstones()), [this.#groupRecord(epoch, topics)]]
+    return [...states.map((state) => state.tombstones()), [this.#groupRecord(epoch, topics, names)]]
   }
 
   /** Removes the group, which has no members. */
@@ -141,7 +164,8 @@ export class ShareGroup {
     } else if (record.kind === 'ShareGroup') {
       this.#isStored = record.value !== null
       this.#epoch = record.value?.epoch ?? INITIAL_EPOCH
-      this.#topics = new Map(record.value?.topics.map((topic) => [topic.topicId, topic.partitionCount]))
+      this.#topics = new Map(record.value?.topics.map((topic) => [topic.topicId, topic]))
+      this.#lastTopicNames = record.value?.lastTopicNames ?? []
     } else if (record.value === null) {
       this.#members.delete(record.key.memberId)
     } else {
@@ -162,14 +186,41 @@ export class ShareGroup {
     else this.#states.set(topicId, states)
   }
 
-  #groupRecord(epoch: number, counts: ReadonlyMap<string, number>): ShareRecord {
-    const topics = Array.from(counts, ([topicId, partitionCount]) => ({ topicId, partitionCount }))
-    return { kind: 'ShareGroup', key: { groupId: this.groupId }, value: { epoch, topics } }
+  #entryOf({ id, name, partitions }: TopicImage, partitionCount: number): GroupTopic {
+    const known = this.#topics.get(id)
+    if (known !== undefined)
+      return {
+        topicId: id,
+        partitionCount,
+        initialCount: Math.min(firstNewPartition(known), partitions.length),
+      }
+    // A subscribed topic that the group does not know was created, or created again, after the subscription.
+    const isAwaited =
+      this.#lastTopicNames.includes(name) ||
+      [...this.#members.values()].some(({ topicNames }) => topicNames.includes(name))
+    return { topicId: id, partitionCount, initialCount: isAwaited ? 0 : partitions.length }
+  }
+
+  #topicsWith(changed: readonly GroupTopic[]): GroupTopic[] {
+    return [
+      ...new Map([...this.#topics, ...changed.map((topic) => [topic.topicId, topic] as const)]).values(),
+    ]
+  }
+
+  #groupRecord(epoch: number, topics: GroupTopic[], lastTopicNames: readonly string[]): ShareRecord {
+    const value = { epoch, topics, lastTopicNames: [...lastTopicNames] }
+    return { kind: 'ShareGroup', key: { groupId: this.groupId }, value }
   }
 
   #memberRecord(memberId: string, value: ShareMember | null): ShareRecord {
     return { kind: 'ShareMember', key: { groupId: this.groupId, memberId }, value }
   }
+}
+
+/** A record of the previous release lacks the field. */
+function firstNewPartition({ initialCount, partitionCount }: GroupTopic): number {
+  if (initialCount >= 0) return initialCount
+  return partitionCount > 0 ? partitionCount : Infinity
 }
 
 function isSameList(a: readonly string[] | undefined, b: readonly string[]): boolean {

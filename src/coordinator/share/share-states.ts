@@ -9,6 +9,7 @@
  * Methods reject with `CoordinatorFailure`, whose error applies to the whole group.
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
+import type { TopicImage } from '../../metadata/cluster-image.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
@@ -48,10 +49,11 @@ export class ShareStates {
     if (leaderEpoch < state.head.leaderEpoch) throw stateFailure('FENCED_LEADER_EPOCH')
     const { nextOffset, deadLetteredCount } = state.head
     const ranges = [...state.ranges.all]
+    const { spans } = state
     await this.#context.write([
-      state.update({ ...state.head, ownerId, leaderEpoch, sequence: 0, ranges: [] }),
+      state.update({ ...state.head, ownerId, leaderEpoch, sequence: 0, ranges: [], spans: [] }),
     ])
-    return { errorCode: errorCode('NONE'), nextOffset, deadLetteredCount, ranges }
+    return { errorCode: errorCode('NONE'), nextOffset, deadLetteredCount, ranges, spans }
   }
 
   /** A write without changes appends nothing; it confirms that the sender is still the owner. */
@@ -63,7 +65,7 @@ export class ShareStates {
       throw stateFailure('INVALID_REQUEST')
     const { head } = state
     const isChange =
-      update.ranges.length > 0 ||
+      update.ranges.length + update.spans.length > 0 ||
       update.nextOffset !== head.nextOffset ||
       update.deadLetterError !== head.deadLetterError
     const isNew = isChange && update.sequence > head.sequence
@@ -94,10 +96,10 @@ export class ShareStates {
     const group = checkEmpty(this.#groups.getOrBlank(request.groupId))
     const { topicsByName } = this.#context.image()
     const resets: ShareRecord[] = []
-    const topicIds: string[] = []
+    const topics: TopicImage[] = []
     const responses = request.topics.map(({ topicName, partitions }) => {
       const topic = topicsByName.get(topicName)
-      if (topic !== undefined) topicIds.push(topic.id)
+      if (topic !== undefined) topics.push(topic)
       const results = partitions.map(({ partitionIndex, startOffset }) => {
         let error: ErrorName = 'NONE'
         if (topic?.partitions[partitionIndex] === undefined) error = 'UNKNOWN_TOPIC_OR_PARTITION'
@@ -107,7 +109,7 @@ export class ShareStates {
       })
       return { topicName, topicId: topic?.id ?? ZERO_UUID, partitions: results }
     })
-    await this.#context.write([group.addTopicsRecord(topicIds), ...resets])
+    await this.#context.write([group.addTopicsRecord(topics), ...resets])
     return { errorCode: errorCode('NONE'), responses }
   }
 
@@ -131,7 +133,9 @@ export class ShareStates {
         errorMessage,
       }
     })
-    await this.#groups.writeEach(group.removeTopicsWrites(topicIds))
+    await this.#groups.writeEach(
+      group.removeTopicsWrites(topicIds, new Set(request.topics.map(({ topicName }) => topicName))),
+    )
     return { errorCode: errorCode('NONE'), responses }
   }
 }

@@ -7,11 +7,12 @@
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
-import { RecordRanges } from './record-ranges.ts'
+import type { DelaySpan } from './delay-spans.ts'
+import { RecordRanges, RecordState, withStorableReasons } from './record-ranges.ts'
 
 type StateRecord = CoordinatorRecordOf<'ShareState'>
 export type StateValue = CoordinatorValueOf<'ShareState'>
-export type StateHead = Omit<StateValue, 'ranges'>
+export type StateHead = Omit<StateValue, 'ranges' | 'spans'>
 export type SharePartitionKey = Omit<StateRecord['key'], 'slot'>
 
 export const NO_OFFSET = -1
@@ -32,11 +33,15 @@ export class StoredState {
     deadLetterError: null,
   }
   #ranges = new RecordRanges()
+  /** By start offset. */
+  #spans = new Map<number, DelaySpan>()
   #lastSlot = SNAPSHOT_SLOT
   /** The highest slot that may have a record in the log. */
   #highestSlot = SNAPSHOT_SLOT
 
-  constructor({ groupId, topicId, partition }: SharePartitionKey) {
+  /** @param nextOffset - The position until a record is replayed. */
+  constructor({ groupId, topicId, partition }: SharePartitionKey, nextOffset = NO_OFFSET) {
+    this.#head = { ...this.#head, nextOffset }
     this.key = { groupId, topicId, partition }
   }
 
@@ -49,10 +54,24 @@ export class StoredState {
   }
 
   get startOffset(): number {
-    return this.#ranges.all[0]?.startOffset ?? this.#head.nextOffset
+    return Math.min(this.#ranges.all[0]?.startOffset ?? this.#head.nextOffset, ...this.#spans.keys())
   }
 
-  replay(slot: number, { ranges, ...head }: StateValue): void {
+  get spans(): DelaySpan[] {
+    return [...this.#spans.values()]
+  }
+
+  get delayedCount(): number {
+    return this.#ranges.count(RecordState.DELAYED) + this.#countInSpans()
+  }
+
+  /** Records below the next offset that are not finished. */
+  get unfinishedCount(): number {
+    return this.#ranges.recordCount + this.#countInSpans()
+  }
+
+  replay(slot: number, { ranges, spans, ...head }: StateValue): void {
+    this.#spans = applySpans(slot === SNAPSHOT_SLOT ? new Map() : this.#spans, spans)
     if (slot === SNAPSHOT_SLOT) this.#ranges = new RecordRanges()
     for (const range of ranges) this.#ranges.set(range)
     this.#head = head
@@ -62,17 +81,18 @@ export class StoredState {
 
   /** The record that applies changed ranges and replaces the head. */
   update(value: StateValue): StateRecord {
-    if (this.#ranges.all.length > SMALL_RANGE_COUNT && this.#lastSlot < UPDATES_MAX)
+    if (this.#ranges.all.length + this.#spans.size > SMALL_RANGE_COUNT && this.#lastSlot < UPDATES_MAX)
       return this.#record(this.#lastSlot + 1, value)
     const ranges = this.#ranges.clone()
     for (const range of value.ranges) ranges.set(range)
-    return this.#record(SNAPSHOT_SLOT, { ...value, ranges: ranges.all })
+    const spans = [...applySpans(new Map(this.#spans), value.spans).values()]
+    return this.#record(SNAPSHOT_SLOT, { ...value, ranges: withStorableReasons(ranges.all), spans })
   }
 
   /** The record that restarts delivery at an offset and fences the owner. */
   reset(nextOffset: number): StateRecord {
     const head = { ...this.#head, ownerId: ZERO_UUID, nextOffset, deadLetterError: null }
-    return this.#record(SNAPSHOT_SLOT, { ...head, ranges: [] })
+    return this.#record(SNAPSHOT_SLOT, { ...head, ranges: [], spans: [] })
   }
 
   /** Must be written in one batch: a snapshot without its updates would bring finished records back. */
@@ -80,7 +100,22 @@ export class StoredState {
     return Array.from({ length: this.#highestSlot + 1 }, (_, slot) => this.#record(slot, null))
   }
 
+  #countInSpans(): number {
+    return this.spans.reduce((sum, { recordCount }) => sum + recordCount, 0)
+  }
+
   #record(slot: number, value: StateValue | null): StateRecord {
     return { kind: 'ShareState', key: { ...this.key, slot }, value }
   }
+}
+
+function applySpans(
+  spans: Map<number, DelaySpan>,
+  changes: readonly DelaySpan[] = [],
+): Map<number, DelaySpan> {
+  for (const span of changes) {
+    if (span.recordCount === 0) spans.delete(span.startOffset)
+    else spans.set(span.startOffset, span)
+  }
+  return spans
 }

@@ -11,9 +11,17 @@ import type { Infer, InferInput } from '../schema/fields.ts'
 /** Values of `acknowledgeTypes`. A gap is an acquired offset that holds no record. */
 export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
 
+/** Characters of a failure reason that the broker keeps. */
+export const REASON_LENGTH_MAX = 1024
+
 /** Ascending and disjoint. A batch has one type for all of its offsets, or one for each. */
 export const acknowledgementBatches = array(
-  struct({ firstOffset: int64(), lastOffset: int64(), acknowledgeTypes: array(int8()) }),
+  struct({
+    firstOffset: int64(),
+    lastOffset: int64(),
+    acknowledgeTypes: array(int8()),
+    reason: string({ tag: OWN_TAG_FIRST, ignorable: true }), // ours: why the records are released or rejected
+  }),
 )
 
 /** Set with NOT_LEADER_OR_FOLLOWER; -1 where the leader is unknown. */

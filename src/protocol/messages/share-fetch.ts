@@ -24,6 +24,15 @@ import { acknowledgementBatches, currentLeader, nodeEndpoints } from './share-ac
 /** Values of `shareAcquireMode`: whether `maxRecords` may be exceeded to acquire whole batches. */
 export const SHARE_ACQUIRE_MODES = { batchOptimized: 0, recordLimit: 1 } as const
 
+/**
+ * Values of our `workerState`, with which a worker that fetches from several brokers reports what no single broker can see.
+ * `alone`: it holds no record, and no other fetch of its can acquire one, so it may be given a suspect.
+ */
+export const WORKER_STATES = { unknown: 0, busy: 1, alone: 2 } as const
+
+/** Bits of our `backlog`: more records may be ready; a suspect waits for a worker that is alone; the response holds a suspect. */
+export const BACKLOG_BITS = { ready: 1, suspectWaits: 2, suspectSent: 4 } as const
+
 export const ShareFetchRequest = message(
   'ShareFetchRequest',
   { versions: '1-2', flexible: '1+' },
@@ -46,6 +55,8 @@ export const ShareFetchRequest = message(
     ),
     forgottenTopicsData: array(struct({ topicId: uuid(), partitions: array(int32()) }), { fallback: [] }),
     brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: the session's broker, for forwarding
+    // Ours. If it is set and `maxRecords` is 0, the request waits until records are ready and acquires none.
+    workerState: int8({ tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: 0 }),
   },
 )
 export type ShareFetchRequest = Infer<typeof ShareFetchRequest>
@@ -79,6 +90,7 @@ export const ShareFetchResponse = message(
       }),
     ),
     nodeEndpoints,
+    backlog: int8({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: sent if the request has a `workerState`
   },
 )
 export type ShareFetchResponse = Infer<typeof ShareFetchResponse>

@@ -3,7 +3,7 @@
  * the delivery state that a share group's coordinator stores for that partition. Between brokers only. Kafka's equivalents
  * (ReadShareGroupState, WriteShareGroupState) cannot carry locks or delays.
  */
-import { array, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
+import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
 
 /** Consecutive offsets in one state. Ascending and disjoint; `endOffset` is exclusive. */
 export const recordRanges = array(
@@ -14,7 +14,22 @@ export const recordRanges = array(
     deliveryCount: int16(),
     memberId: string(), // the holder of the lock, or empty
     dueMs: int64(), // wall clock: the end of a delay, or 0
+    isSuspect: bool({ tag: 0 }),
+    reason: string({ tag: 1 }),
   }),
+)
+
+/** Delayed records that are tracked together; see src/coordinator/share/delay-spans.ts. Needs `millrace.version` 3. */
+export const delaySpans = array(
+  struct({
+    startOffset: int64(),
+    endOffset: int64(),
+    recordCount: int64(), // 0 removes the span that has this start offset
+    dueMs: int64(),
+    cutMs: int64(),
+    cutOffset: int64(),
+  }),
+  { tag: 0 },
 )
 
 const sharePartition = {
@@ -38,6 +53,7 @@ export const OpenShareStateResponse = message(
     nextOffset: int64({ fallback: -1 }), // -1: the group has no position yet
     deadLetteredCount: int64({ fallback: 0 }),
     ranges: recordRanges,
+    spans: delaySpans,
   },
 )
 
@@ -51,6 +67,7 @@ export const WriteShareStateRequest = message(
     deadLetteredCount: int64(),
     deadLetterError: string({ nullable: '0+' }),
     ranges: recordRanges, // what changed
+    spans: delaySpans,
   },
 )
 

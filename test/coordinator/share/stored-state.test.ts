@@ -90,22 +90,26 @@ it('Q3: the stored state equals the window, through lost writes and compaction',
   expect(stored.tombstones()).toHaveLength(128)
 })
 
-it('the assignor shares partitions equally, and balances members within one partition', () => {
-  for (let memberCount = 1; memberCount <= 9; memberCount++) {
-    for (let partitionCount = 1; partitionCount <= 9; partitionCount++) {
-      const members = new Map(
-        Array.from({ length: memberCount }, (_, id) => [String(id), { topicNames: ['t'] }]),
-      )
-      const shares = Array.from(
-        assignShares(members, [{ topicId: 'id', topicName: 't', partitionCount }]).values(),
-        ([topic]) => topic.partitions,
-      )
-      const sizes = shares.map((partitions) => new Set(partitions).size)
-      expect(Math.min(...sizes)).toBeGreaterThanOrEqual(Math.max(1, Math.max(...sizes) - 1))
-      for (let partition = 0; partition < partitionCount; partition++)
-        expect(shares.filter((each) => each.includes(partition))).toHaveLength(
-          Math.ceil(memberCount / partitionCount),
-        )
-    }
-  }
-})
+it.each([
+  { memberCount: 9, partitionCount: 4, sharerCount: 9 },
+  { memberCount: 7, partitionCount: 5000, sharerCount: 4 },
+  { memberCount: 3, partitionCount: 25_000, sharerCount: 1 },
+])(
+  'the assignor shares partitions as widely as its budget allows, and evenly: %j',
+  ({ memberCount, partitionCount, sharerCount }) => {
+    const members = new Map(
+      Array.from({ length: memberCount }, (_, id) => [String(id), { topicNames: ['t'] }]),
+    )
+    const shares = Array.from(
+      assignShares(members, [{ topicId: 'id', topicName: 't', partitionCount }]).values(),
+      ([topic]) => new Set(topic.partitions),
+    )
+    const sizes = shares.map(({ size }) => size)
+    expect(Math.min(...sizes)).toBeGreaterThanOrEqual(Math.max(...sizes) - 1)
+    const counts = Array.from(
+      { length: partitionCount },
+      (_, partition) => shares.filter((each) => each.has(partition)).length,
+    )
+    expect(new Set(counts)).toEqual(new Set([sharerCount]))
+  },
+)

@@ -78,6 +78,28 @@ describe('locks', () => {
     expect(await describeOffsets(cluster)).toMatchObject({ startOffset: 4, lag: 0 })
   })
 
+  it('Q6: gives a record whose deliveries were lost only to a member that holds nothing else', async () => {
+    const { cluster, a, b } = await start(2, { configs: { 'share.delivery.count.limit': '2' } })
+    expect(await a.fetch()).toBe('0-1#1')
+    await produce(cluster, 3)
+    expect(await b.fetch({ maxRecords: 1 })).toBe('2-2#1')
+    a.client.close()
+    await cluster.pass(100)
+    expect(await b.fetch({ maxRecords: 1 })).toBe('3-3#1')
+    expect(await b.fetch({ acks: [[2, 3, ACCEPT]], shareAcquireMode: 0 })).toBe('0-0#2')
+    expect(await b.fetch()).toBe('')
+    expect(await b.fetch({ acks: [[0, 0, ACCEPT]] })).toBe('1-1#2')
+    expect(await b.fetch({ acks: [[1, 1, ACCEPT]] })).toBe('4-4#1')
+  })
+
+  it('acquires nothing with maxBytes=0, but applies the acknowledgements', async () => {
+    const { cluster, a } = await start(2)
+    await a.fetch({ maxRecords: 1 })
+    expect(await a.fetch({ maxBytes: 0, maxWaitMs: 100, acks: [[0, 0, ACCEPT]] })).toBe('')
+    expect(await describeOffsets(cluster)).toMatchObject({ startOffset: 1, acquiredCount: 0 })
+    expect(await a.fetch({ maxBytes: 1 })).toBe('1-1#1')
+  })
+
   it('waits for minBytes until the deadline', async () => {
     const { cluster, a } = await start(1)
     const waiting = a.startFetch({ minBytes: 500, maxWaitMs: 1000 })
@@ -191,14 +213,16 @@ describe('delays', () => {
     expect(wallMs(cluster)).toBeGreaterThanOrEqual(dueMs)
   })
 
-  it('admits no more records while 10,000 wait', async () => {
-    const { cluster, a } = await start(0, { configs: { 'share.not.before.enable': 'true' } })
-    const headers = { 'millrace-not-before': Math.floor(wallMs(cluster)) + 5000 }
-    await produce(cluster, [...Array(10_500).fill({ value: '', headers }), 'now'])
+  it('admits no more records while 10,000 are in backoff', async () => {
+    const { cluster, a } = await start(0, { configs: { 'share.retry.backoff.ms': '5000' } })
+    for (let startOffset = 0; startOffset < 10_000; startOffset += 2000) {
+      await produce(cluster, 2000)
+      await a.fetch({ maxRecords: 2000 })
+      await a.acknowledge([[startOffset, startOffset + 1999, RELEASE]])
+    }
+    await produce(cluster, 1)
     expect(await a.fetch()).toBe('')
-    await cluster.pass(100)
-    expect(await describeOffsets(cluster)).toMatchObject({ lag: 10_501, delayedCount: 10_000 })
-    expect(await a.fetch({ maxWaitMs: 10_000 })).toBe('0-499#1')
+    expect(await describeOffsets(cluster)).toMatchObject({ lag: 10_001, delayedCount: 10_000 })
   })
 })
 

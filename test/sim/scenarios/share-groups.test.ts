@@ -32,7 +32,7 @@ function alterOffsets(cluster, startOffset) {
 }
 
 describe('membership', () => {
-  it('gives every partition a member and every member a partition, across a restart', async () => {
+  it('gives every member every partition, across a restart', async () => {
     const cluster = await startShareCluster({ partitions: 2 })
     const [a, b, c] = ['a', 'b', 'c'].map((id) => new RawMember(cluster, id))
     const joined = await a.heartbeat(0, [TOPIC])
@@ -40,11 +40,11 @@ describe('membership', () => {
     expect((await a.heartbeat(joined.memberEpoch)).assignment).toBeNull()
     await b.heartbeat(0, [TOPIC])
     await cluster.restart(cluster.host(1), 'power cut')
-    expect(partitionsOf(await a.heartbeat(joined.memberEpoch))).toEqual([0])
+    expect(partitionsOf(await a.heartbeat(joined.memberEpoch))).toEqual([0, 1])
     // The response was lost.
-    expect(partitionsOf(await a.heartbeat(joined.memberEpoch))).toEqual([0])
+    expect(partitionsOf(await a.heartbeat(joined.memberEpoch))).toEqual([0, 1])
     await c.heartbeat(0, [TOPIC])
-    expect((await describeGroup(cluster)).members.map(partitionsOf)).toEqual([[0, 1], [0], [1]])
+    expect((await describeGroup(cluster)).members.map(partitionsOf)).toEqual(Array(3).fill([0, 1]))
   })
 
   it('assigns topics and partitions that appear later', async () => {

@@ -1,4 +1,4 @@
-/** What the members of a share group saw, and the invariants Q1 to Q5 of docs/share-design.md over it. Times are the simulator's. */
+/** What the members of a share group saw, and the invariants Q1 to Q6 of docs/share-design.md over it. Times are the simulator's. */
 
 export interface Delivery {
   readonly partition: number
@@ -9,6 +9,8 @@ export interface Delivery {
   readonly receivedMs: number
   /** Until when the member could rely on its lock. */
   lockedUntilMs: number
+  /** The member sent an acknowledgement other than a renewal. */
+  hasVerdict?: boolean
   /** An acceptance was sent and not rejected. */
   mayBeAccepted?: boolean
   acceptanceConfirmedMs?: number
@@ -61,6 +63,16 @@ function* check(history: ShareHistory, record: StoredRecord, deliveries: Deliver
     if (a.wasAcceptedInTime && copy !== undefined)
       yield ['Q3', 'was dead-lettered after a confirmed acceptance']
     const isExcused = history.shutdowns.some(([from, to]) => from < a.lockedUntilMs && a.requestedMs < to)
+    if (a.deliveryCount === history.deliveryCountLimit && !isExcused && followsLoss(a, deliveries)) {
+      const beside = history.deliveries.find(
+        (b) =>
+          b !== a &&
+          b.memberId === a.memberId &&
+          Math.max(a.receivedMs, b.receivedMs) < Math.min(a.lockedUntilMs, b.lockedUntilMs) &&
+          !history.shutdowns.some(([from, to]) => from < b.lockedUntilMs && b.requestedMs < to),
+      )
+      if (beside !== undefined) yield ['Q6', `had its last delivery beside offset ${beside.offset}`]
+    }
     for (const b of deliveries) {
       if (a === b) continue
       const overlaps =
@@ -74,4 +86,13 @@ function* check(history: ShareHistory, record: StoredRecord, deliveries: Deliver
         yield ['Q4', `was delivered twice with count ${a.deliveryCount}`]
     }
   }
+}
+
+/** Whether the previous delivery ended without a verdict. A verdict of the same member for an earlier one may have ended it. */
+function followsLoss(delivery: Delivery, deliveries: readonly Delivery[]): boolean {
+  const previous = deliveries.find(({ deliveryCount }) => deliveryCount === delivery.deliveryCount - 1)
+  if (previous === undefined) return false
+  return !deliveries.some(
+    (each) => each !== delivery && each.memberId === previous.memberId && each.hasVerdict,
+  )
 }

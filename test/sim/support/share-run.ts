@@ -148,7 +148,7 @@ class Run {
       client ??= await this.connect('producer', index)
       if (client === null) continue
       const records = Array.from({ length: 1 + random.below(8) }, () => ({
-        value: `${random.chance(0.1) ? 'poison' : 'job'} ${count++}`,
+        value: `${random.chance(0.1) ? 'poison' : random.chance(0.02) ? 'fatal' : 'job'} ${count++}`,
         headers: random.chance(0.1)
           ? { 'millrace-not-before': Math.floor(wallMs(cluster)) + random.below(3000) }
           : {},
@@ -206,7 +206,7 @@ class Run {
   }
 }
 
-/** A member that handles records slowly, renews, fails and sometimes dies. It keeps its locks when it changes brokers. */
+/** A member that handles records slowly, renews, fails, and dies at random or of a fatal record. It keeps its locks when it changes brokers. */
 class Worker {
   #run
   #machine
@@ -215,7 +215,7 @@ class Worker {
   #clients = []
   #client = null
   #epoch = 0
-  #held: (Delivery & { isPoison: boolean })[] = []
+  #held: (Delivery & { isPoison: boolean; isFatal: boolean })[] = []
 
   constructor(run, machine, memberId, index) {
     this.#run = run
@@ -226,7 +226,7 @@ class Worker {
 
   async run() {
     const run = this.#run
-    while (!run.isOver && !run.random.chance(0.005)) {
+    while (!run.isOver && !run.random.chance(0.005) && !this.#held.some(({ isFatal }) => isFatal)) {
       if (this.#client === null) await this.#openSession()
       else await this.#request()
       await run.sleep(run.random.chance(0.01) ? 1.5 * LOCK_MS : run.random.between(1, 200))
@@ -287,6 +287,7 @@ class Worker {
           deliveryCount,
           memberId: this.#memberId,
           isPoison,
+          isFatal: values.get(offset).startsWith('fatal'),
           ...times,
         }
         run.deliveries.push(delivery)
@@ -308,6 +309,7 @@ class Worker {
       .sort((a, b) => a.delivery.offset - b.delivery.offset)
     for (const { delivery, type } of acks) {
       if (type === RENEW) continue
+      delivery.hasVerdict = true
       delivery.lockedUntilMs = Math.min(delivery.lockedUntilMs, nowMs)
       this.#held = this.#held.filter((each) => each !== delivery)
     }
