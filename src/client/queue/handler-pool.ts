@@ -4,10 +4,13 @@
  * Invariants:
  * - At most `concurrency` handlers run, including those that have timed out or lost their lock.
  * - A handler starts only while its lock is held.
+ * - Handlers that never wait do not keep renewals, acknowledgements, timers or signals from running between them.
  */
 import { Deque } from '../../base/deque.ts'
+import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError, locationOf, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { TimeSlice } from '../time-slice.ts'
 import type { Lease } from './lease.ts'
 import type { QueueConfig, QueueRecord, RunConfig } from './queue-options.ts'
 import { RejectError } from './reject-error.ts'
@@ -19,6 +22,8 @@ export class HandlerPool<K, V> {
   readonly #waiting = new Deque<Lease>()
   /** With the function that cancels the handler's timeout, if it has one. */
   readonly #running = new Map<Lease, (() => void) | null>()
+  readonly #slice: TimeSlice
+  #isYielding = false
   #abandonedBy: Error | null = null
 
   /** @param onProgress - Called when `demand` has grown. */
@@ -26,9 +31,10 @@ export class HandlerPool<K, V> {
     this.#cluster = cluster
     this.#config = config
     this.#onProgress = onProgress
+    this.#slice = new TimeSlice(cluster.ports.clock)
   }
 
-  /** How many more records it can take. Negative if several brokers have responded at once. */
+  /** How many more records it can take. Negative if a broker has exceeded the limit of a fetch. */
   get demand(): number {
     return this.#config.concurrency + this.#config.prefetch - this.#running.size - this.#waiting.count
   }
@@ -39,6 +45,7 @@ export class HandlerPool<K, V> {
   }
 
   add(leases: readonly Lease[]): void {
+    if (this.isIdle) this.#slice.restart()
     for (const lease of leases) {
       if (this.#abandonedBy !== null) lease.finish('release')
       else if (lease.isHeld) this.#waiting.push(lease)
@@ -53,7 +60,7 @@ export class HandlerPool<K, V> {
     this.#waiting.clear()
     for (const [lease, cancelTimeout] of this.#running) {
       cancelTimeout?.()
-      lease.finish('release')
+      lease.finish('release', reasonOf(reason))
       lease.abort(reason)
     }
     this.#running.clear()
@@ -62,19 +69,31 @@ export class HandlerPool<K, V> {
 
   #dispatch(): void {
     const { clock } = this.#cluster.ports
-    while (this.#running.size < this.#config.concurrency && this.#waiting.count > 0) {
+    while (!this.#isYielding && this.#running.size < this.#config.concurrency && this.#waiting.count > 0) {
+      const nowMs = clock.monotonicMs()
+      if (this.#slice.isOver(nowMs)) {
+        void this.#yield()
+        break
+      }
       const lease = this.#waiting.shift()!
       // A handler that blocked the event loop has also kept the session from noticing the expiry.
-      if (lease.isHeld && lease.expiresAtMs > clock.monotonicMs()) this.#start(lease)
+      if (lease.isHeld && lease.expiresAtMs > nowMs) this.#start(lease)
       else lease.finish('release')
     }
     this.#onProgress()
   }
 
+  async #yield(): Promise<void> {
+    this.#isYielding = true
+    await this.#slice.pause()
+    this.#isYielding = false
+    this.#dispatch()
+  }
+
   #start(lease: Lease): void {
     const record = this.#deserialize(lease.record!)
-    if (record === null) {
-      lease.finish('release')
+    if (record instanceof ClientError) {
+      lease.finish('release', record.message.slice(0, REASON_LENGTH_MAX))
       return
     }
     const { onSettled, handlerTimeoutMs } = this.#config
@@ -103,7 +122,7 @@ export class HandlerPool<K, V> {
     } catch (thrown) {
       // Without its lock, the handler has most likely thrown the reason of its signal, which was reported.
       if (lease.isHeld) this.#report(thrown, record)
-      lease.finish(thrown instanceof RejectError ? 'reject' : 'release')
+      lease.finish(thrown instanceof RejectError ? 'reject' : 'release', reasonOf(thrown))
     }
   }
 
@@ -112,12 +131,12 @@ export class HandlerPool<K, V> {
     const message = `Cannot process ${describe(record)}: the handler exceeded handlerTimeoutMs`
     const error = new ClientError('CLIENT_TIMED_OUT', message, locationOf(record))
     this.#report(error, record)
-    lease.finish('release')
+    lease.finish('release', error.message)
     lease.abort(error)
   }
 
-  /** Returns null if a deserializer throws. The record is retried, since another worker may be able to read it. */
-  #deserialize(raw: QueueRecord): QueueRecord<K, V> | null {
+  /** Returns an error if a deserializer throws. The record is retried, since another worker may be able to read it. */
+  #deserialize(raw: QueueRecord): QueueRecord<K, V> | ClientError {
     const { deserializeKey, deserializeValue, group } = this.#config
     const { monitor, ports } = this.#cluster
     try {
@@ -133,7 +152,7 @@ export class HandlerPool<K, V> {
         group,
         error,
       })
-      return null
+      return error
     }
   }
 
@@ -166,6 +185,18 @@ export class HandlerPool<K, V> {
           error: toError(thrown),
         }),
       )
+  }
+}
+
+/** The text for the dead letter: name, message and cause, without the stack. */
+function reasonOf(thrown: unknown): string {
+  try {
+    const { name, message, cause } = toError(thrown)
+    const head = name === 'Error' || name === 'RejectError' ? message : `${name}: ${message}`
+    const text = cause instanceof Error ? `${head} (cause: ${cause.message})` : String(head)
+    return text.length <= REASON_LENGTH_MAX ? text : `${text.slice(0, REASON_LENGTH_MAX - 1)}…`
+  } catch {
+    return 'The handler threw a value that cannot be converted to text.'
   }
 }
 

@@ -30,6 +30,7 @@ export interface AcknowledgementBatch {
   readonly firstOffset: number
   lastOffset: number
   readonly acknowledgeTypes: readonly number[]
+  readonly reason?: string
 }
 
 const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
@@ -167,15 +168,21 @@ export class LeaseTable {
   }
 }
 
-/** Merges adjacent offsets of one type. */
+/** Merges adjacent offsets of one type and reason. */
 export function acknowledgementBatches(due: Acknowledgements | undefined): AcknowledgementBatch[] {
   const batches: AcknowledgementBatch[] = []
   for (const { lease, type } of due?.entries ?? []) {
-    const { firstOffset, lastOffset } = lease
+    const { firstOffset, lastOffset, reason } = lease
     const last = batches.at(-1)
-    if (last?.lastOffset === firstOffset - 1 && last.acknowledgeTypes[0] === ACKNOWLEDGE_TYPES[type])
-      last.lastOffset = lastOffset
-    else batches.push({ firstOffset, lastOffset, acknowledgeTypes: [ACKNOWLEDGE_TYPES[type]] })
+    const isSame = last?.acknowledgeTypes[0] === ACKNOWLEDGE_TYPES[type] && (last.reason ?? '') === reason
+    if (isSame && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
+    else
+      batches.push({
+        firstOffset,
+        lastOffset,
+        acknowledgeTypes: [ACKNOWLEDGE_TYPES[type]],
+        ...(reason === '' ? {} : { reason }),
+      })
   }
   return batches
 }

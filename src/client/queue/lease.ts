@@ -30,6 +30,8 @@ export class Lease {
   readonly record: QueueRecord | null
   /** The acknowledgement to send; null while the record waits or its handler runs. */
   verdict: Verdict | null = null
+  /** Why it is released or rejected; empty if that is not the record's fault. */
+  reason = ''
   isSettled = false
   /** The broker rejected a request that held this lease among others, so the next request carries it alone. */
   isSuspect = false
@@ -64,9 +66,10 @@ export class Lease {
   }
 
   /** Has no effect unless the lease is held. */
-  finish(verdict: Verdict): void {
+  finish(verdict: Verdict, reason = ''): void {
     if (!this.isHeld) return
     this.verdict = verdict
+    this.reason = reason
     this.onFinished?.()
   }
 

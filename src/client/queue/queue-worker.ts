@@ -6,12 +6,14 @@
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
+import type { Cancel } from '../../env/index.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import { groupBy } from '../admin/admin-answers.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicIdPartitions } from '../group/membership.ts'
 import { tellMissing } from '../group/topic-names.ts'
+import { FetchSlots } from './fetch-slots.ts'
 import { HandlerPool } from './handler-pool.ts'
 import { LeaseTable } from './lease-table.ts'
 import type { LockTimes } from './lease-table.ts'
@@ -42,7 +44,10 @@ export class QueueWorker<K, V> {
   #fetched: Set<string> | null = new Set()
   #assignment: readonly TopicIdPartitions[] = []
   #metadataAttempt = 0
-  #onIdle: (() => void) | null = null
+  /** The brokers that lead assigned partitions. */
+  #brokerCount = 0
+  /** Set by the drain. */
+  #onPoolChange: (() => void) | null = null
   #failure: Error | null = null
   /** The drain has closed the connections, so errors are its own doing. */
   #isCutOff = false
@@ -75,9 +80,15 @@ export class QueueWorker<K, V> {
     })
     this.#pool = new HandlerPool(cluster, config, () => {
       this.#wakeSessions()
-      if (this.#pool.isIdle) this.#onIdle?.()
+      this.#onPoolChange?.()
     })
     const { memberId } = this.#membership
+    const demand = (): number => this.#pool.demand
+    const slots = new FetchSlots(clock, {
+      demand,
+      leaseCount: () => this.#leases.count,
+      wake: this.#wakeSessions,
+    })
     this.#host = {
       cluster,
       group: config.group,
@@ -85,7 +96,9 @@ export class QueueWorker<K, V> {
       purpose: `fetches ${memberId}`,
       codecs: new CodecSet({ canWrite: false }),
       leases: this.#leases,
-      demand: () => this.#pool.demand,
+      slots,
+      demand,
+      hasOneBroker: () => this.#brokerCount === 1,
       onFetched: (partition, leases, times) => {
         if (leases.length > 0) this.#acquired(partition, leases, times)
         if (this.#becameReady(partition)) onReady()
@@ -113,6 +126,7 @@ export class QueueWorker<K, V> {
     unwatch()
     this.#metadataAlarm.clear()
     this.#expiryAlarm.clear()
+    this.#host.slots.close()
     cluster.closeLinks(this.#host.purpose)
     leaving.abort()
     await member
@@ -124,25 +138,48 @@ export class QueueWorker<K, V> {
     for (const session of this.#sessions.values()) session.close()
   }
 
+  /** `drainTimeoutMs` bounds the wait for handlers. Once they have ended, `closeTimeoutMs` bounds the wait for brokers. */
   async #drain(): Promise<void> {
-    const { clock, logger } = this.#cluster.ports
+    const { ports, closeTimer } = this.#cluster
     const { group, drainTimeoutMs } = this.#config
-    let cancel = clock.after(drainTimeoutMs, () => {
+    let cancelWait: Cancel | null = null
+    let onIdle: (() => void) | null = null
+    const stopWaiting = (): void => {
+      cancelWait?.()
+      cancelWait = null
+    }
+    this.#onPoolChange = () => {
+      if (!this.#pool.isIdle) {
+        stopWaiting()
+        return
+      }
+      cancelWait ??= closeTimer.start(() => this.#cutOff())
+      onIdle?.()
+    }
+    this.#onPoolChange()
+    let cancelLast: Cancel | undefined
+    const cancelTimeout = ports.clock.after(drainTimeoutMs, () => {
       const message = 'Cannot finish all records within drainTimeoutMs; releasing the rest'
-      if (!this.#pool.isIdle) logger.warn(message, { event: 'client.drain_timeout', group, drainTimeoutMs })
-      const error = new ClientError('CLIENT_CLOSED', message)
-      this.#pool.abandon(error)
-      cancel = clock.after(LAST_ACKNOWLEDGEMENT_MS, () => {
-        this.#isCutOff = true
-        this.#leases.loseAll(error)
-        this.#cluster.closeLinks(this.#host.purpose)
-      })
+      if (!this.#pool.isIdle)
+        ports.logger.warn(message, { event: 'client.drain_timeout', group, drainTimeoutMs })
+      this.#pool.abandon(new ClientError('CLIENT_CLOSED', message))
+      cancelLast = closeTimer.start(() => this.#cutOff(), LAST_ACKNOWLEDGEMENT_MS)
     })
     // The iteration includes sessions that a change of leader adds meanwhile.
     for (const { closed } of this.#sessions.values()) await closed
     // Handlers that have lost their locks may still be running.
-    if (!this.#pool.isIdle) await new Promise<void>((resolve) => (this.#onIdle = resolve))
-    cancel()
+    if (!this.#pool.isIdle) await new Promise<void>((resolve) => (onIdle = resolve))
+    this.#onPoolChange = null
+    stopWaiting()
+    cancelTimeout()
+    cancelLast?.()
+  }
+
+  #cutOff(): void {
+    this.#isCutOff = true
+    const message = 'Cannot acknowledge records before the shutdown ends: their broker does not respond'
+    this.#leases.loseAll(new ClientError('CLIENT_CLOSED', message))
+    this.#cluster.closeLinks(this.#host.purpose)
   }
 
   #acquired(partition: SharePartition, leases: readonly Lease[], times: LockTimes): void {
@@ -173,6 +210,7 @@ export class QueueWorker<K, V> {
       indexes.map((partition) => ({ topic: known.get(topicId)?.name ?? '', topicId, partition })),
     )
     const assigned = groupBy(partitions, leaderOf)
+    this.#brokerCount = assigned.size - Number(assigned.has(NO_LEADER))
     const leased = groupBy(this.#leases.partitions, leaderOf)
     const leaders = new Set([...assigned.keys(), ...leased.keys()])
     const isComplete = !leaders.delete(NO_LEADER)

@@ -126,7 +126,7 @@ export class ShareMembership {
     const body = { groupId: coordinator.groupId, memberId: this.memberId, memberEpoch: LEAVING }
     const timeout = new AbortController()
     const { signal } = timeout
-    const cancel = clock.after(LEAVE_TIMEOUT_MS, () => timeout.abort())
+    const cancel = coordinator.cluster.closeTimer.start(() => timeout.abort(), LEAVE_TIMEOUT_MS)
     const deadlineMs = clock.monotonicMs() + LEAVE_TIMEOUT_MS
     try {
       await coordinator.retried('Cannot leave a share group', { deadlineMs, signal }, async (timeoutMs) => {

@@ -5,11 +5,13 @@
  * Invariants:
  * - One request is in flight at a time, because each carries the next session epoch.
  * - A session belongs to one connection. After any failure of a whole request, the next request opens a new session.
+ * - A fetch acquires records only with a grant of fetch-slots.ts. With several brokers, a session does not keep a grant while it
+ *   waits for records: it sends a probe, which Millrace answers when records are ready, or it polls any other broker.
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
-import { SHARE_ACQUIRE_MODES } from '../../protocol/messages/share-fetch.ts'
+import { BACKLOG_BITS, SHARE_ACQUIRE_MODES, WORKER_STATES } from '../../protocol/messages/share-fetch.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { groupBy } from '../admin/admin-answers.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
@@ -18,6 +20,7 @@ import type { Cluster, Purpose } from '../cluster/cluster.ts'
 import { isDenial } from '../cluster/denial.ts'
 import { readAcquired } from './acquired-records.ts'
 import type { FetchedPartition } from './acquired-records.ts'
+import type { FetchSlots } from './fetch-slots.ts'
 import { acknowledgementBatches } from './lease-table.ts'
 import type { AcknowledgementBatch, Acknowledgements, LeaseTable, LockTimes } from './lease-table.ts'
 import { partitionKey } from './lease.ts'
@@ -30,8 +33,11 @@ export interface SessionHost {
   readonly purpose: Purpose
   readonly codecs: CodecSet
   readonly leases: LeaseTable
+  readonly slots: FetchSlots
   /** How many records the worker can take now. */
   demand(): number
+  /** Whether the worker fetches from just one broker. */
+  hasOneBroker(): boolean
   /** A partition was fetched without an error; `leases` may be empty. */
   onFetched(partition: SharePartition, leases: readonly Lease[], times: LockTimes): void
   /** Leases may have been settled. */
@@ -42,6 +48,15 @@ export interface SessionHost {
 
 type Due = ReadonlyMap<string, Acknowledgements>
 
+interface FetchPlan {
+  /** 0 for a probe. */
+  readonly recordsMax: number
+  readonly waitMs: number
+  readonly isAlone?: boolean
+}
+
+/** Acquires nothing and returns at once. */
+const REGISTRATION: FetchPlan = { recordsMax: 0, waitMs: 0 }
 const OPENING = 0
 const CLOSING = -1
 /** The first version with lock renewal and an exact record limit. */
@@ -50,6 +65,10 @@ const RENEWAL_SINCE_VERSION = 2
 const IDLE_WAIT_MS = 500
 /** The same while records are held, in ms: their acknowledgements queue behind the fetch. */
 const BUSY_WAIT_MS = 50
+/** The same for a fetch whose grant other sessions may need, in ms. */
+const SHARED_WAIT_MS = 10
+/** The pause between such fetches at an idle broker that does not support probes, in ms. */
+const POLL_MS = 100
 const FETCH_BYTES_MAX = 8 * 1024 * 1024
 /** A lock is renewed after this share of its duration, which leaves time for retries. */
 const RENEWAL_SHARE = 1 / 3
@@ -88,6 +107,10 @@ export class ShareSession {
   #acknowledgeNotBeforeMs = 0
   /** The last fetch acquired records. The backoff for a failing partition must not slow down the others. */
   #isProductive = false
+  /** Whether the broker reports its backlog and supports probes. */
+  #hasProbes = false
+  /** From when on the broker may have records, on the monotonic clock; Infinity until a probe reports some. */
+  #expectedAtMs = 0
   #isClosing = false
   #resume: (() => void) | null = null
 
@@ -138,6 +161,7 @@ export class ShareSession {
         const error = toError(thrown)
         this.#connection = null
         this.#isProductive = false
+        this.#host.slots.noteSuspects(this)
         if (isFatal(error)) this.#leases.loseAll(error, this.#led)
         this.#leases.doubt(this.#led)
         this.#acknowledgeNotBeforeMs = this.#backOff(error)
@@ -151,16 +175,43 @@ export class ShareSession {
     const connection = this.#connection
     const isFetching = !this.#isClosing && this.#assigned.size > 0
     const isBackingOff = nowMs < this.#fetchNotBeforeMs && !this.#isProductive
-    const mayFetch = isFetching && !isBackingOff && this.#host.demand() > 0
+    const mayFetch = isFetching && !isBackingOff
     const mayAcknowledge = nowMs >= this.#acknowledgeNotBeforeMs
     const due: Due = mayAcknowledge ? this.#leases.due(this.#led, nowMs) : new Map()
+    const { slots } = this.#host
+    const plan = connection !== null && mayFetch && this.#fitsFetch(due) ? this.#plan(due, nowMs) : null
+    if (plan !== 'queued' || due.size > 0) slots.withdraw(this)
+    if (!mayFetch) slots.noteSuspects(this)
     if (connection === null) {
       if (mayFetch || due.size > 0) return this.#open()
-    } else if (mayFetch && this.#fitsFetch(due)) return this.#fetch(connection, this.#assigned, due)
+    } else if (plan !== null && plan !== 'queued')
+      return this.#fetch(connection, this.#assigned, due, plan).finally(() => slots.release(this))
     else if (due.size > 0) return this.#acknowledge(connection, due)
     else if (!isFetching && !this.#leases.hasAny(this.#led)) return this.#closeSession(connection)
     if (isBackingOff) this.#wakeAlarm.set(this.#fetchNotBeforeMs)
     this.#wakeAlarm.set(mayAcknowledge ? this.#leases.nextRenewalMs(this.#led) : this.#acknowledgeNotBeforeMs)
+    return null
+  }
+
+  /** @returns 'queued' if the session waits for a grant; null if it has nothing to fetch. */
+  #plan(due: Due, nowMs: number): FetchPlan | 'queued' | null {
+    const host = this.#host
+    const isOnlySession = host.hasOneBroker()
+    const waitMs = this.#leases.hasAny(this.#led) ? BUSY_WAIT_MS : IDLE_WAIT_MS
+    let settlingCount = 0
+    for (const { entries } of due.values()) settlingCount += entries.length
+    const hasRecords = isOnlySession || nowMs >= this.#expectedAtMs
+    const grant = host.slots.request(this, { hasRecords, isOnlySession, settlingCount })
+    if (grant !== null && grant !== 'unneeded')
+      return { ...grant, waitMs: isOnlySession ? waitMs : SHARED_WAIT_MS }
+    // The first fetch of a partition fixes where a new group starts, so it must not wait for a free handler.
+    const isUnregistered =
+      this.#registered !== this.#assigned &&
+      [...this.#assigned.keys()].some((key) => !this.#registered.has(key))
+    if (this.#hasProbes && isUnregistered) return REGISTRATION
+    if (grant === null) return 'queued'
+    if (this.#hasProbes) return host.demand() > 0 ? { recordsMax: 0, waitMs } : null
+    this.#wakeAlarm.set(this.#expectedAtMs)
     return null
   }
 
@@ -181,18 +232,18 @@ export class ShareSession {
     this.#epoch = OPENING
     this.#registered = new Map()
     // Only a fetch opens a session. Without partitions, it acquires nothing and returns at once.
-    await this.#fetch(connection, new Map(), new Map())
+    await this.#fetch(connection, new Map(), new Map(), { recordsMax: 1, waitMs: 0 })
+    this.#expectedAtMs = 0
   }
 
   async #fetch(
     connection: ReadyLink,
     assigned: ReadonlyMap<string, SharePartition>,
     due: Due,
+    { recordsMax: maxRecords, waitMs: maxWaitMs, isAlone = false }: FetchPlan,
   ): Promise<void> {
-    const { cluster, group, memberId } = this.#host
+    const { cluster, group, memberId, slots } = this.#host
     const forgotten = [...this.#registered].filter(([key]) => !assigned.has(key)).map(([, one]) => one)
-    const maxRecords = Math.max(1, this.#host.demand())
-    const maxWaitMs = assigned.size === 0 ? 0 : this.#leases.hasAny(this.#led) ? BUSY_WAIT_MS : IDLE_WAIT_MS
     const sentMs = cluster.ports.clock.monotonicMs()
     this.#registered = assigned
     const response = await connection.request(
@@ -202,6 +253,7 @@ export class ShareSession {
         memberId,
         shareSessionEpoch: this.#nextEpoch(),
         brokerId: this.#nodeId,
+        workerState: isAlone ? WORKER_STATES.alone : WORKER_STATES.busy,
         maxWaitMs,
         minBytes: 1,
         maxBytes: FETCH_BYTES_MAX,
@@ -235,6 +287,14 @@ export class ShareSession {
       if (failure === null || (error !== null && isFatal(error))) failure = error
     }
     this.#isProductive = [...results.values()].some(({ acquiredRecords }) => acquiredRecords.length > 0)
+    this.#hasProbes = response.backlog >= 0
+    const has = (bit: number): boolean => this.#hasProbes && (response.backlog & bit) !== 0
+    slots.noteSuspects(this, {
+      isWaiting: has(BACKLOG_BITS.suspectWaits),
+      wasAcquired: has(BACKLOG_BITS.suspectSent),
+    })
+    if (this.#hasProbes) this.#expectedAtMs = has(BACKLOG_BITS.ready) ? 0 : Infinity
+    else this.#expectedAtMs = this.#isProductive ? 0 : sentMs + POLL_MS
     if (failure === null) {
       if (assigned.size > 0) this.#failureCount = 0
     } else if (sentMs >= this.#fetchNotBeforeMs || isFatal(failure)) this.#backOff(failure)

@@ -1,0 +1,132 @@
+/**
+ * Decides which of a worker's sessions may acquire how many records. It does no I/O. Data plane.
+ *
+ * Invariants:
+ * - The records that the worker holds and those that its fetches may acquire are at most `concurrency + prefetch`.
+ * - A worker that may be given a suspect, a record that may have crashed other workers, holds and acquires nothing else.
+ * - Sessions get slots in the order in which they began to wait, so a busy broker does not starve the others.
+ *
+ * The first two are given up for a fetch that is overdue: a broker that hangs must not stop the work on the others.
+ */
+import { Alarm } from '../../base/alarm.ts'
+import type { Clock } from '../../env/index.ts'
+
+/** How long a fetch keeps its slots from other sessions, in ms. */
+const GRANT_MS = 3_000
+/**
+ * How long the worker takes no records so that it can become empty for a suspect, in ms. If that is not enough, it works as long
+ * again and then pauses twice as long.
+ */
+const FIRST_PAUSE_MS = 5_000
+const PAUSE_MS_MAX = 3_600_000
+
+export interface SlotHost {
+  /** Free places among the handlers and the prefetched records. */
+  demand(): number
+  /** Unsettled leases. */
+  leaseCount(): number
+  /** A session that was turned away may succeed now. */
+  wake(): void
+}
+
+export interface Grant {
+  readonly recordsMax: number
+  readonly isAlone: boolean
+  /** Monotonic. */
+  readonly endsAtMs: number
+}
+
+/** Only its identity is used. */
+type Session = object
+
+export class FetchSlots {
+  readonly #clock: Clock
+  readonly #host: SlotHost
+  readonly #alarm: Alarm
+  readonly #grants = new Map<Session, Grant>()
+  readonly #waiting = new Set<Session>()
+  /** Their brokers have a suspect. */
+  readonly #withSuspect = new Set<Session>()
+  #holdsSuspect = false
+  #pauseMs = FIRST_PAUSE_MS
+  #pauseEndMs = 0
+  #nextPauseMs = 0
+
+  constructor(clock: Clock, host: SlotHost) {
+    this.#clock = clock
+    this.#host = host
+    this.#alarm = new Alarm(clock, () => {
+      for (const [session, { endsAtMs }] of this.#grants)
+        if (endsAtMs <= clock.monotonicMs()) this.#grants.delete(session)
+      host.wake()
+    })
+  }
+
+  /**
+   * A session that gets null waits in line until it is woken. It must `withdraw` before it does anything else.
+   *
+   * @param want.hasRecords - Whether it would fetch even without a suspect.
+   * @param want.settlingCount - The leases that the fetch would acknowledge.
+   * @returns 'unneeded' if the session has no reason to acquire.
+   */
+  request(
+    session: Session,
+    want: { readonly hasRecords: boolean; readonly isOnlySession: boolean; readonly settlingCount: number },
+  ): Grant | 'unneeded' | null {
+    const nowMs = this.#clock.monotonicMs()
+    const isEmpty = this.#host.leaseCount() === want.settlingCount
+    if (isEmpty) this.#holdsSuspect = false
+    const isIsolating = this.#withSuspect.size > 0 && (this.#isPaused(nowMs) || isEmpty)
+    const takesSuspect = isIsolating && this.#withSuspect.has(session)
+    if (!takesSuspect && !want.hasRecords) return 'unneeded'
+    this.#waiting.add(session)
+    let freeCount = this.#host.demand()
+    for (const { recordsMax, isAlone, endsAtMs } of this.#grants.values()) {
+      freeCount -= isAlone ? Infinity : recordsMax
+      this.#alarm.set(endsAtMs)
+    }
+    const isAlone = isEmpty && this.#grants.size === 0 && (takesSuspect || want.isOnlySession)
+    if (freeCount <= 0 || this.#holdsSuspect) return null
+    if (isIsolating ? !isAlone : [...this.#waiting].indexOf(session) >= freeCount) return null
+    const recordsMax = isAlone ? freeCount : Math.ceil(freeCount / this.#waiting.size)
+    const grant = { recordsMax, isAlone, endsAtMs: nowMs + GRANT_MS }
+    this.#grants.set(session, grant)
+    this.#waiting.delete(session)
+    if (this.#waiting.size > 0) this.#host.wake()
+    return grant
+  }
+
+  withdraw(session: Session): void {
+    if (this.#waiting.delete(session) && this.#waiting.size > 0) this.#host.wake()
+  }
+
+  /** Ends the session's grant, if it has one. Call it after the records of the fetch were handed to the handlers. */
+  release(session: Session): void {
+    if (this.#grants.delete(session)) this.#host.wake()
+  }
+
+  /** Reports the last response of a session. */
+  noteSuspects(session: Session, { isWaiting = false, wasAcquired = false } = {}): void {
+    this.#holdsSuspect ||= wasAcquired
+    if (isWaiting) this.#withSuspect.add(session)
+    else if (this.#withSuspect.delete(session)) this.#host.wake()
+    if (!wasAcquired && this.#withSuspect.size > 0) return
+    this.#pauseMs = FIRST_PAUSE_MS
+    this.#nextPauseMs = 0
+  }
+
+  close(): void {
+    this.#alarm.clear()
+  }
+
+  #isPaused(nowMs: number): boolean {
+    if (nowMs >= this.#nextPauseMs) {
+      this.#pauseEndMs = nowMs + this.#pauseMs
+      this.#nextPauseMs = this.#pauseEndMs + this.#pauseMs
+      this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX)
+    }
+    if (nowMs >= this.#pauseEndMs) return false
+    this.#alarm.set(this.#pauseEndMs)
+    return true
+  }
+}
