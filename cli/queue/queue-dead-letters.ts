@@ -1,5 +1,5 @@
 /** `millrace queue dead-letters`, `redrive` and `discard`. */
-import { Command } from 'commander'
+import { Command, InvalidArgumentError } from 'commander'
 import type { DeadLetter } from '../../src/index.ts'
 import { parseWhole } from '../arguments.ts'
 import type { OutputOptions } from '../cluster/broker.ts'
@@ -12,8 +12,11 @@ import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { getQueue, requireConfirmation } from './queue-view.ts'
 
+type Place = Pick<DeadLetter, 'partition' | 'offset'>
+
 interface Options extends OutputOptions {
   readonly limit?: number
+  readonly only?: readonly Place[]
   readonly topic?: string
   readonly yes?: boolean
 }
@@ -27,24 +30,45 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
   { name: 'reason', title: 'REASON', value: ({ reason }) => reason },
   { name: 'key', title: 'KEY', value: ({ key }) => payloadText(key) },
   { name: 'value', title: 'VALUE', value: ({ value }) => payloadText(value) },
+  { name: 'error', title: 'ERROR', value: ({ error }) => error ?? null },
+  { name: 'id', title: 'ID', value: idOf },
 ]
 
 const parseLimit = (text: string): number => parseWhole(text, 1, 0x7fff_ffff)
+
+const ONLY_HELP = 'only these, by the IDs that `queue dead-letters` shows, such as 0:17,0:21; may be repeated'
+
+/** Its place in the dead-letter topic. */
+function idOf({ partition, offset }: Place): string {
+  return `${partition}:${offset}`
+}
+
+function parseIds(text: string, earlier: readonly Place[] = []): Place[] {
+  const places = text.split(',').map((id) => {
+    const match = /^(\d{1,9}):(\d{1,15})$/.exec(id.trim())
+    if (match === null) throw new InvalidArgumentError('Expected partition:offset, such as 0:17.')
+    return { partition: Number(match[1]), offset: Number(match[2]) }
+  })
+  return [...earlier, ...places]
+}
 
 export function deadLettersCommand(context: Context): Command {
   const command = new Command('dead-letters')
     .summary('show the dead letters of a queue')
     .description(
-      'Show the dead letters that were neither redriven nor discarded, with the position of each original.',
+      "Show the dead letters that were neither redriven nor discarded, with the position of each original and the worker's error.",
     )
     .argument('<group>', 'queue name')
     .option('-n, --limit <count>', 'at most this many', parseLimit, 100)
+    .option('--only <ids>', ONLY_HELP, parseIds)
   addOutputOption(command)
   return addConnectOptions(command).action((groupId: string, options: Options) =>
     withClient(context, options, async (client) => {
       const { out } = context
       await getQueue(client, groupId)
-      const letters = await client.admin().listDeadLetters(groupId, { limit: options.limit })
+      const letters = await client
+        .admin()
+        .listDeadLetters(groupId, { limit: options.limit, only: options.only })
       const format = outputFormat(options.output, out)
       if (format === 'json') await out.line(formatJson(letters.map(toJson)))
       else if (format === 'ndjson') for (const letter of letters) await out.line(jsonLine(toJson(letter)))
@@ -54,8 +78,17 @@ export function deadLettersCommand(context: Context): Command {
 }
 
 function toJson(letter: DeadLetter): object {
-  const { topic, partition, origin, deliveryCount, reason } = letter
-  return { topic, partition, ...toRecordObject(letter), origin, deliveryCount, reason }
+  const { topic, partition, origin, deliveryCount, reason, error = null } = letter
+  return {
+    topic,
+    partition,
+    ...toRecordObject(letter),
+    origin,
+    deliveryCount,
+    reason,
+    error,
+    id: idOf(letter),
+  }
 }
 
 export function redriveCommand(context: Context): Command {
@@ -67,14 +100,15 @@ export function redriveCommand(context: Context): Command {
     )
     .argument('<group>', 'queue name')
     .option('-n, --limit <count>', 'at most this many (default: all)', parseLimit)
+    .option('--only <ids>', ONLY_HELP, parseIds)
     .option('-t, --topic <topic>', 'send them to this topic instead')
     .option('-y, --yes', 'skip the confirmation prompt')
   return addConnectOptions(command).action((groupId: string, options: Options) =>
     withClient(context, options, async (client) => {
-      const { limit, topic } = options
-      const question = `Redrive ${selection(await getQueue(client, groupId), limit)}?`
+      const { limit, only, topic } = options
+      const question = `Redrive ${selection(await getQueue(client, groupId), options)}?`
       await requireConfirmation(context, options, 'Cannot redrive dead letters', question)
-      const count = await client.admin().redriveDeadLetters(groupId, { limit, topic })
+      const count = await client.admin().redriveDeadLetters(groupId, { limit, only, topic })
       await context.out.line(`Redrove ${counted(count, 'dead letter')} of queue ${printable(groupId)}`)
     }),
   )
@@ -89,19 +123,24 @@ export function discardCommand(context: Context): Command {
     )
     .argument('<group>', 'queue name')
     .option('-n, --limit <count>', 'at most this many (default: all)', parseLimit)
+    .option('--only <ids>', ONLY_HELP, parseIds)
     .option('-y, --yes', 'skip the confirmation prompt')
   return addConnectOptions(command).action((groupId: string, options: Options) =>
     withClient(context, options, async (client) => {
-      const { limit } = options
-      const question = `Discard ${selection(await getQueue(client, groupId), limit)}?`
+      const { limit, only } = options
+      const question = `Discard ${selection(await getQueue(client, groupId), options)}?`
       await requireConfirmation(context, options, 'Cannot discard dead letters', question)
-      const count = await client.admin().discardDeadLetters(groupId, { limit })
+      const count = await client.admin().discardDeadLetters(groupId, { limit, only })
       await context.out.line(`Discarded ${counted(count, 'dead letter')} of queue ${printable(groupId)}`)
     }),
   )
 }
 
-function selection({ deadLetters }: { readonly deadLetters: number | null }, limit = Infinity): string {
+function selection(
+  { deadLetters }: { readonly deadLetters: number | null },
+  { limit = Infinity, only }: Options,
+): string {
+  if (only !== undefined) return counted(Math.min(limit, only.length), 'chosen dead letter')
   return deadLetters === null
     ? 'the dead letters'
     : `up to ${counted(Math.min(limit, deadLetters), 'dead letter')}`

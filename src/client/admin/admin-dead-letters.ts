@@ -6,13 +6,12 @@
  * - A call stops at the end offsets that it found first, so it ends even if redriven records fail again at once.
  */
 import { decodeUtf8 } from '../../bytes/utf8.ts'
-import { checkList, checkOptions, checkTopics } from '../check-options.ts'
+import { checkList, checkOptions, checkTopics, show } from '../check-options.ts'
 import { ClientError, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch, ConsumerRecord } from '../consumer/consumer-options.ts'
 import { GroupCoordinator } from '../group/group-coordinator.ts'
-import { Producer } from '../producer/producer.ts'
 import type { ProducerRecord } from '../producer/producer-options.ts'
 import { describeConfigs } from './admin-configs.ts'
 import { alterGroupOffsets } from './admin-group-offsets.ts'
@@ -20,17 +19,19 @@ import type { DeadLetter, DeadLetterOptions, QueueOffset, RedriveOptions } from 
 import { ADMIN_OPTIONS, describePartitions, describeSettings } from './admin-queues.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
-import { pendingRanges, redriveGroupOf } from './dead-letter-ranges.ts'
+import { pendingRanges, progressOf, redriveGroupOf } from './dead-letter-ranges.ts'
+import type { PendingRange } from './dead-letter-ranges.ts'
+import { RedriveSender } from './redrive-sender.ts'
 
 const HEADER_PREFIX = '__dlq.errors.'
 const COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 const LISTED_BY_DEFAULT = 100
-const OPTIONS = { ...ADMIN_OPTIONS, limit: true } as const
+const OPTIONS = { ...ADMIN_OPTIONS, limit: true, only: true } as const
 
 interface Page {
   readonly letters: readonly DeadLetter[]
   /** The progress after these letters and the records of other queues among them. */
-  readonly next: QueueOffset
+  readonly progress: () => ReturnType<typeof progressOf>
 }
 
 export async function listDeadLetters(
@@ -42,7 +43,7 @@ export async function listDeadLetters(
   const found: DeadLetter[] = []
   for await (const { letters } of pages(requests, groupId, {
     ...options,
-    limit: options.limit ?? LISTED_BY_DEFAULT,
+    limit: options.limit ?? (options.only === undefined ? LISTED_BY_DEFAULT : undefined),
   }))
     found.push(...letters)
   return found
@@ -101,17 +102,15 @@ export async function redriveDeadLetters(
     }
   }
 
-  const deliveryTimeoutMs = requests.timeoutMs(options)
-  const producerOptions = { mayCreateTopics: false, deliveryTimeoutMs, lineTimeoutMs: deliveryTimeoutMs }
-  const producer = new Producer(cluster, producerOptions, () => undefined)
+  const sender = new RedriveSender(cluster, requests.timeoutMs(options))
   try {
     return await consume(requests, groupId, options, async (letters) => {
       const records: ProducerRecord[] = []
       for (const letter of letters) records.push(await recordOf(letter))
-      await producer.sendAll(records, { signal })
+      await sender.send(records, signal)
     })
   } finally {
-    await producer.abort()
+    await sender.close()
   }
 }
 
@@ -122,7 +121,8 @@ async function consume(
   handle: (letters: readonly DeadLetter[]) => Promise<void>,
 ): Promise<number> {
   let count = 0
-  for await (const { letters, next } of pages(requests, groupId, options)) {
+  for await (const { letters, progress } of pages(requests, groupId, options)) {
+    const next = progress()
     if (letters.length > 0) await handle(letters)
     await alterGroupOffsets(requests, redriveGroupOf(groupId), [next], options)
     count += letters.length
@@ -142,19 +142,67 @@ async function* pages(
     const message = `Cannot read dead letters of queue '${groupId}': it has no dead-letter topic; configure one`
     throw new ClientError('INVALID_CONFIG', message)
   }
-  for (const range of await pendingRanges(requests, groupId, deadLetterTopic, options)) {
-    const { topic, partition, startOffset, endOffset } = range
-    for await (const batch of read(requests, { topic, partition, offset: startOffset }, options)) {
+  const ranges = await pendingRanges(requests, groupId, deadLetterTopic, options)
+  const chosen = options.only === undefined ? null : chosenOffsets(options.only, ranges)
+  for (const range of ranges) {
+    const { topic, partition } = range
+    const handled = new Set(range.handled)
+    const wanted = chosen === null ? null : (chosen.get(partition) ?? new Set<number>())
+    if (wanted?.size === 0) continue
+    const sorted = [...(wanted ?? [range.startOffset, range.endOffset - 1])].sort((a, b) => a - b)
+    const endOffset = sorted.at(-1)! + 1
+    const isSelected = ({ offset }: ConsumerRecord): boolean =>
+      offset < endOffset && !handled.has(offset) && wanted?.has(offset) !== false
+    for await (const batch of read(requests, { topic, partition, offset: sorted[0]! }, options)) {
       const letters = batch.records
-        .flatMap((record) => (record.offset < endOffset ? (deadLetterOf(record, groupId) ?? []) : []))
+        .flatMap((record) => (isSelected(record) ? (deadLetterOf(record, groupId) ?? []) : []))
         .slice(0, remaining)
       remaining -= letters.length
       const offset = remaining === 0 ? letters.at(-1)!.offset + 1 : Math.min(batch.nextOffset, endOffset)
-      yield { letters, next: { topic, partition, offset } }
+      for (const letter of letters) if (wanted?.delete(letter.offset) === true) handled.add(letter.offset)
+      if (wanted === null || letters.length > 0)
+        yield {
+          letters,
+          progress: () => progressOf(range, wanted === null ? offset : range.startOffset, handled),
+        }
       if (remaining === 0) return
       if (offset === endOffset) break
     }
+    for (const offset of wanted ?? []) throw notPending(partition, offset)
   }
+}
+
+/** By partition. @throws {ClientError} If one is malformed, or lies outside the pending ranges. */
+function chosenOffsets(
+  only: NonNullable<DeadLetterOptions['only']>,
+  ranges: readonly PendingRange[],
+): Map<number, Set<number>> {
+  const chosen = new Map<number, Set<number>>()
+  const invalid = (value: unknown): ClientError =>
+    new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      `Cannot use only: ${show(value)}, expected an array of { partition, offset }`,
+    )
+  if (!Array.isArray(only as unknown)) throw invalid(only)
+  for (const one of only) {
+    const { partition, offset } = Object(one) as typeof one
+    if (!Number.isSafeInteger(partition) || !Number.isSafeInteger(offset)) throw invalid(one)
+    const range = ranges.find((each) => each.partition === partition)
+    if (
+      range === undefined ||
+      offset < range.startOffset ||
+      offset >= range.endOffset ||
+      range.handled.has(offset)
+    )
+      throw notPending(partition, offset)
+    chosen.set(partition, (chosen.get(partition) ?? new Set<number>()).add(offset))
+  }
+  return chosen
+}
+
+function notPending(partition: number, offset: number): ClientError {
+  const message = `Cannot find dead letter ${partition}:${offset}: it was handled already, or is none of this queue. List the dead letters again`
+  return new ClientError('OFFSET_OUT_OF_RANGE', message, { partition, offset })
 }
 
 /** Reads a partition to its end. Each batch must arrive within the call's timeout. */
@@ -207,12 +255,14 @@ function deadLetterOf(record: ConsumerRecord, groupId: string): DeadLetter | nul
   const number = (name: string): number => (/^\d{1,15}$/.test(text(name) ?? '') ? Number(text(name)) : -1)
   const [topic, partition, offset] = [text('topic'), number('partition'), number('offset')]
   if (text('group') !== groupId || topic === null || partition < 0 || offset < 0) return null
+  const error = text('detail')
   return {
     ...record,
     headers: record.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)),
     origin: { topic, partition, offset },
     deliveryCount: number('delivery.count'),
     reason: text('message'),
+    ...(error === null ? {} : { error }),
   }
 }
 

@@ -56,12 +56,16 @@ export interface DeadLetter extends ConsumerRecord {
   readonly deliveryCount: number
   /** The broker's reason for dead-lettering it. */
   readonly reason: string | null
+  /** What went wrong in the last delivery, such as the handler's error; at most 1,024 characters. Absent if it is unknown. */
+  readonly error?: string
 }
 
 /** Options of the calls on dead letters. */
 export interface DeadLetterOptions extends AdminOptions {
   /** At most this many. */
   readonly limit?: number | undefined
+  /** Only these, by their place in the dead-letter topic. Results of `listDeadLetters` can be passed as they are. */
+  readonly only?: readonly { readonly partition: number; readonly offset: number }[] | undefined
 }
 
 /** Options of `redriveDeadLetters`. */

@@ -141,7 +141,10 @@ async function countDeadLetters(
   if (topic === '') return null
   try {
     const ranges = await pendingRanges(requests, groupId, topic, options)
-    return ranges.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0)
+    return ranges.reduce(
+      (sum, { startOffset, endOffset, handled }) => sum + endOffset - startOffset - handled.size,
+      0,
+    )
   } catch (error) {
     // A missing, forbidden or unavailable dead-letter topic must not hide the rest of the description.
     if (error instanceof ClientError && error.code !== 'CLIENT_ABORTED') return null

@@ -1,6 +1,10 @@
 /**
  * Which part of a dead-letter topic a queue has not handled yet. The progress of redrives is stored as the committed offsets of
  * a consumer group, so dead letters are never deleted and several queues can share a topic. Control plane.
+ *
+ * Dead letters that were handled out of turn are listed in the metadata of that commit, as runs in base 36:
+ *
+ *   metadata := "handled:" gap "+" length ( "," gap "+" length )*     gap: from the committed offset, or from the previous run
  */
 import { ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
@@ -13,7 +17,15 @@ import type { AdminOptions } from './admin-types.ts'
 export interface PendingRange extends TopicPartition {
   readonly startOffset: number
   readonly endOffset: number
+  /** Offsets in the range that are handled already. */
+  readonly handled: ReadonlySet<number>
 }
+
+const HANDLED_PREFIX = 'handled:'
+/** The default of `offset.metadata.max.bytes`. */
+const METADATA_LENGTH_MAX = 4096
+/** Offsets that one partition may list. */
+const HANDLED_MAX = 100_000
 
 /** It begins with the queue's ID, so a prefixed ACL on that covers it. */
 export function redriveGroupOf(groupId: string): string {
@@ -30,16 +42,61 @@ export async function pendingRanges(
   const [described] = await describeTopics(requests, [topic], options)
   const partitions = described!.partitions.map(({ partition }) => ({ topic, partition }))
   const [committed] = await listGroupOffsets(requests, [redriveGroupOf(groupId)], { ...options, partitions })
-  const progress = new Map(committed!.offsets.map(({ partition, offset }) => [partition, offset]))
+  const progress = new Map(committed!.offsets.map((one) => [one.partition, one]))
   const ranges = await listOffsetRanges(requests, partitions, options)
   return ranges.flatMap(({ partition, startOffset, endOffset }) => {
     if (startOffset === null || endOffset === null) {
       const message = `Cannot read dead letters from ${topic}-${partition}: its leader does not respond`
       throw new ClientError('LEADER_NOT_AVAILABLE', message, { retriable: true, topic, partition })
     }
-    const handled = progress.get(partition) ?? 0
+    const offset = progress.get(partition)?.offset ?? 0
+    const listed = decodeHandled(offset, progress.get(partition)?.metadata ?? '')
     // Progress beyond the end belongs to records that the log has lost; what it holds now may be unhandled.
-    const nextOffset = handled > endOffset ? startOffset : Math.max(startOffset, handled)
-    return nextOffset < endOffset ? [{ topic, partition, startOffset: nextOffset, endOffset }] : []
+    const isStale = offset > endOffset || (listed.at(-1) ?? -1) >= endOffset
+    const nextOffset = offset > endOffset ? startOffset : Math.max(startOffset, offset)
+    const handled = new Set(isStale ? [] : listed.filter((each) => each >= nextOffset))
+    return nextOffset < endOffset ? [{ topic, partition, startOffset: nextOffset, endOffset, handled }] : []
   })
+}
+
+/**
+ * The commit for a partition in which everything below `startOffset`, and `handled`, is done.
+ *
+ * @throws {ClientError} `OFFSET_METADATA_TOO_LARGE`.
+ */
+export function progressOf(
+  { topic, partition }: TopicPartition,
+  startOffset: number,
+  handled: ReadonlySet<number>,
+): TopicPartition & { readonly offset: number; readonly metadata: string } {
+  let offset = startOffset
+  while (handled.has(offset)) offset++
+  const ahead = [...handled].filter((each) => each > offset).sort((a, b) => a - b)
+  const runs: [gap: number, length: number][] = []
+  let endOffset = offset
+  for (const each of ahead) {
+    if (each === endOffset) runs.at(-1)![1]++
+    else runs.push([each - endOffset, 1])
+    endOffset = each + 1
+  }
+  const text = runs.map(([gap, length]) => `${gap.toString(36)}+${length.toString(36)}`).join(',')
+  const metadata = text === '' ? '' : HANDLED_PREFIX + text
+  if (metadata.length <= METADATA_LENGTH_MAX && ahead.length <= HANDLED_MAX)
+    return { topic, partition, offset, metadata }
+  const message = `Cannot record the chosen dead letters of ${topic}-${partition}: too many were handled out of turn. Redrive or discard the oldest first`
+  throw new ClientError('OFFSET_METADATA_TOO_LARGE', message, { topic, partition })
+}
+
+/** Ascending. Metadata that another tool wrote lists nothing. */
+function decodeHandled(committedOffset: number, metadata: string): number[] {
+  if (!metadata.startsWith(HANDLED_PREFIX)) return []
+  const offsets: number[] = []
+  let offset = committedOffset
+  for (const run of metadata.slice(HANDLED_PREFIX.length).split(',')) {
+    const [gap = NaN, length = NaN] = run.split('+').map((text) => parseInt(text, 36))
+    if (!(gap > 0 && length > 0 && offsets.length + length <= HANDLED_MAX)) return []
+    offset += gap
+    for (let count = 0; count < length; count++) offsets.push(offset++)
+  }
+  return offsets
 }

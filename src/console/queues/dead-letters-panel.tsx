@@ -1,16 +1,21 @@
 /** The oldest dead letters of a queue that were neither redriven nor discarded. */
+import { Box, Checkbox, Group } from '@mantine/core'
 import { keepPreviousData, useQuery } from '@tanstack/react-query'
+import { Redo2, Trash2 } from 'lucide-react'
+import { useState } from 'react'
 import type { ReactNode } from 'react'
 import type { DeadLetter, QueueDescription } from '../../browser.ts'
 import { countFitting, detached } from '../records/kept-records.ts'
 import { Preview } from '../records/record-details.tsx'
 import { useRecordDrawer } from '../records/record-drawer.tsx'
 import { READ, useSession } from '../session/session.ts'
+import { Action } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
 import type { Column } from '../ui/data-table.tsx'
-import { formatTime } from '../ui/format.ts'
+import { formatTime, visible } from '../ui/format.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
+import { DiscardForm, RedriveForm } from './dead-letter-forms.tsx'
 
 const LISTED_MAX = 100
 /** Each listing opens a consumer and reads records. */
@@ -33,8 +38,11 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
     ),
   },
   numberColumn('Deliveries', ({ deliveryCount }) => deliveryCount),
-  nameColumn('Reason', ({ reason }) => reason ?? ''),
-  { title: 'Value', width: 'minmax(160px, 3fr)', cell: ({ value }) => <Preview bytes={value} /> },
+  {
+    ...nameColumn<DeadLetter>('Reason', ({ error, reason }) => error ?? reason ?? ''),
+    width: 'minmax(200px, 3fr)',
+  },
+  { title: 'Value', width: 'minmax(160px, 2fr)', cell: ({ value }) => <Preview bytes={value} /> },
 ]
 
 export function DeadLettersPanel({
@@ -42,8 +50,9 @@ export function DeadLettersPanel({
 }: {
   readonly queue: QueueDescription
 }): ReactNode {
-  const { admin } = useSession()
-  const [drawer, open] = useRecordDrawer()
+  const { admin, isReadOnly } = useSession()
+  const [drawer, open] = useRecordDrawer(failureOf)
+  const [chosenIds, setChosenIds] = useState<readonly string[]>([])
   const { deadLetterTopic: topic = '' } = settings
   const query = useQuery({
     queryKey: ['dead-letters', groupId, topic, Math.min(deadLetters ?? 0, LISTED_MAX)],
@@ -64,11 +73,37 @@ export function DeadLettersPanel({
         <Empty title="No dead-letter topic">The queue has none, or you may not describe its settings.</Empty>
       </Panel>
     )
-  const aside = (
-    <span className="dimmed">
-      The oldest {LISTED_MAX} at most, from <Name text={topic} to={['topics', topic]} />
-    </span>
-  )
+  const chosen = query.data?.filter((letter) => chosenIds.includes(idOf(letter))) ?? []
+  const toggle = (id: string): void =>
+    setChosenIds(chosenIds.includes(id) ? chosenIds.filter((each) => each !== id) : [...chosen.map(idOf), id])
+  const choice: Column<DeadLetter> = {
+    title: 'Choose',
+    width: '80px',
+    cell: (letter) => (
+      <Checkbox
+        size="xs"
+        aria-label={`Choose dead letter ${idOf(letter)}`}
+        checked={chosenIds.includes(idOf(letter))}
+        onChange={() => toggle(idOf(letter))}
+        onClick={(event) => event.stopPropagation()}
+      />
+    ),
+  }
+  const aside =
+    chosen.length > 0 ? (
+      <Group gap="xs">
+        <Action label={`Discard ${chosen.length} chosen`} icon={Trash2}>
+          <DiscardForm groupId={groupId} only={chosen} />
+        </Action>
+        <Action label={`Redrive ${chosen.length} chosen`} icon={Redo2}>
+          <RedriveForm groupId={groupId} only={chosen} />
+        </Action>
+      </Group>
+    ) : (
+      <span className="dimmed">
+        The oldest {LISTED_MAX} at most, from <Name text={topic} to={['topics', topic]} />
+      </span>
+    )
   return (
     <Panel title="Dead letters" aside={aside}>
       <Loaded query={query}>
@@ -76,8 +111,8 @@ export function DeadLettersPanel({
           <DataTable
             label="Dead letters"
             rows={letters}
-            columns={COLUMNS}
-            keyOf={({ partition, offset }) => `${partition} ${offset}`}
+            columns={isReadOnly ? COLUMNS : [choice, ...COLUMNS]}
+            keyOf={idOf}
             maxHeight="300px"
             onRowClick={open}
             empty={
@@ -88,5 +123,20 @@ export function DeadLettersPanel({
       </Loaded>
       {drawer}
     </Panel>
+  )
+}
+
+function idOf({ partition, offset }: DeadLetter): string {
+  return `${partition}:${offset}`
+}
+
+function failureOf({ reason, error }: DeadLetter): ReactNode {
+  const lines = [reason ?? 'Unknown.', ...(error?.split(/\r?\n/) ?? [])]
+  return (
+    <Box mb="md">
+      <Panel title="Reason">
+        <pre className="payload">{lines.map((line) => visible(line)).join('\n')}</pre>
+      </Panel>
+    </Box>
   )
 }

@@ -12,7 +12,10 @@ async function reject(group, topic, count) {
   const queue = broker.client.queue({ group, topics: [topic] })
   let settledCount = 0
   const onSettled = () => ++settledCount === count && void queue.close()
-  await queue.run(() => Promise.reject(new RejectError('no')), { onSettled, onError: () => undefined })
+  await queue.run(() => Promise.reject(new RejectError('no\u001b[2J')), {
+    onSettled,
+    onError: () => undefined,
+  })
 }
 
 it(
@@ -34,12 +37,17 @@ it(
     ])
     expect((await millrace('queue describe jobs -o table')).out).toContain('2 dead letters')
     expect(await json('queue dead-letters jobs -n 1')).toMatchObject([
-      { value: 'one', origin: { topic, offset: 0 } },
+      { value: 'one', origin: { topic, offset: 0 }, error: 'no\u001b[2J', id: '0:0' },
     ])
     const table = (await millrace('queue dead-letters jobs -o table')).out
     expect([table.includes('two'), table.includes('\u001b')]).toEqual([true, false])
 
-    expect((await millrace('queue redrive jobs -n 1')).out).toBe('Redrove 1 dead letter of queue jobs\n')
+    expect((await millrace('queue redrive jobs --only 0:1')).out).toBe(
+      'Redrove 1 dead letter of queue jobs\n',
+    )
+    expect((await millrace('queue redrive jobs --only 0:1')).err).toContain('Cannot find dead letter 0:1')
+    expect((await millrace('queue redrive jobs --only 1')).err).toContain('expected partition:offset')
+    expect(await json('queue dead-letters jobs')).toMatchObject([{ value: 'one' }])
     expect((await millrace('queue discard jobs')).out).toBe('Discarded 1 dead letter of queue jobs\n')
     expect(await json('queue list')).toMatchObject([{ depth: 1, deadLetters: 0 }])
 

@@ -209,7 +209,7 @@ skipUnless(program)('the console on an open cluster', () => {
     const worker = client.queue({ group: 'mailer', topics: ['mail'] })
     const handle = async ({ value, offset }) => {
       seen.push(String(value))
-      if (offset === 0) throw new RejectError('bounced')
+      if (offset === 0) throw new RejectError(`bounced ${MARKUP}`)
       if (offset === 1) await finished
     }
     const running = worker.run(handle, { concurrency: 2 })
@@ -224,9 +224,10 @@ skipUnless(program)('the console on an open cluster', () => {
     ])
     await page.getByRole('link', { name: 'mailer' }).click()
     await eventually(async () =>
-      (await rows(page, 'Dead letters')).map((cells) => [cells[1], cells[4]]),
-    ).toEqual([['mail-0 at 0', MARKUP]])
-    await submit(await openAction(page, 'Redrive dead letters'), 'Redrive')
+      (await rows(page, 'Dead letters')).map((cells) => [cells[2], cells[4], cells[5]]),
+    ).toEqual([['mail-0 at 0', `bounced ${MARKUP}`, MARKUP]])
+    await page.getByLabel('Choose dead letter 0:0').check()
+    await submit(await openAction(page, 'Redrive 1 chosen'), 'Redrive')
     await eventually(() => seen).toEqual([MARKUP, 'slow', MARKUP])
     await page.getByText('No dead letters').waitFor()
   })

@@ -1,0 +1,51 @@
+/** Sends redriven records. One that fitted its topic only because it was compressed is compressed again. Control plane. */
+import { ClientError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { Producer } from '../producer/producer.ts'
+import type { ProducerRecord } from '../producer/producer-options.ts'
+
+/** Tried in this order: a consumer does not reveal how a record was compressed. */
+const COMPRESSIONS = ['none', 'gzip', 'zstd', 'lz4', 'snappy'] as const
+const TOO_LARGE: ReadonlySet<string> = new Set(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'])
+
+export class RedriveSender {
+  readonly #cluster: Cluster
+  readonly #timeoutMs: number
+  readonly #producers = new Map<string, Producer>()
+
+  constructor(cluster: Cluster, timeoutMs: number) {
+    this.#cluster = cluster
+    this.#timeoutMs = timeoutMs
+  }
+
+  /** @throws {ClientError} The first failure, after every record is acknowledged or has failed. */
+  async send(records: readonly ProducerRecord[], signal: AbortSignal | undefined): Promise<void> {
+    const results = await Promise.allSettled(records.map((record) => this.#sendOne(record, signal)))
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(Array.from(this.#producers.values(), (producer) => producer.abort()))
+  }
+
+  async #sendOne(record: ProducerRecord, signal: AbortSignal | undefined): Promise<void> {
+    for (const compression of COMPRESSIONS) {
+      try {
+        await this.#producerFor(compression).send(record, { signal })
+        return
+      } catch (error) {
+        const isTooLarge = error instanceof ClientError && TOO_LARGE.has(error.code)
+        if (!isTooLarge || compression === COMPRESSIONS.at(-1)) throw error
+      }
+    }
+  }
+
+  #producerFor(compression: (typeof COMPRESSIONS)[number]): Producer {
+    const timeouts = { deliveryTimeoutMs: this.#timeoutMs, lineTimeoutMs: this.#timeoutMs }
+    const producer =
+      this.#producers.get(compression) ??
+      new Producer(this.#cluster, { ...timeouts, compression, mayCreateTopics: false }, () => undefined)
+    this.#producers.set(compression, producer)
+    return producer
+  }
+}

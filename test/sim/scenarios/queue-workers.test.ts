@@ -1,0 +1,267 @@
+/** Our workers on simulated clusters: crashing jobs, idle workers, new partitions, dead letters and shutdown. */
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { RejectError, text } from '../../../src/index.ts'
+import { simulate } from '../../../src/testing.ts'
+
+const NEVER = new Promise(() => undefined)
+const numbered = (count, prefix = 'job') => Array.from({ length: count }, (_, at) => `${prefix} ${at}`)
+
+async function start({ brokers = 3, partitions = 3, topicConfigs = {}, ...settings } = {}) {
+  const world = await simulate({ brokers })
+  onTestFinished(() => world.close())
+  const client = world.client('operator')
+  const admin = client.admin()
+  await world.run(
+    admin.createTopics([
+      { name: 'jobs', partitions, configs: topicConfigs },
+      { name: 'dead', partitions: 1 },
+    ]),
+  )
+  await world.run(admin.configureQueue('q', { from: 'beginning', deadLetterTopic: 'dead', ...settings }))
+  const describeQueue = async () => (await world.run(admin.describeQueues(['q'])))[0]
+  return {
+    world,
+    admin,
+    client,
+    describeQueue,
+    send: (values, count = partitions, topic = 'jobs') =>
+      world.run(
+        client.producer().sendAll(values.map((value, at) => ({ topic, partition: at % count, value }))),
+      ),
+    work(name, handler, options = {}, { topics = ['jobs'], ...clientOptions } = {}) {
+      const queue = world.client(name, clientOptions).queue({ group: 'q', topics, value: text })
+      return { queue, running: queue.run(handler, { onError: () => undefined, ...options }) }
+    },
+    async deadLetters() {
+      for (let count = 0; count < 100; count++) {
+        await world.clock.advance(1000)
+        if ((await describeQueue()).depth === 0) return world.run(admin.listDeadLetters('q'))
+      }
+      throw new Error('Cannot list the dead letters: the queue does not become empty')
+    },
+  }
+}
+
+const valuesOf = (letters) => letters.map(({ value }) => text.deserialize(value))
+
+describe('a job that crashes its worker', () => {
+  it.each([
+    { brokers: 1, partitions: 1, deliveryLimit: 5, fatalCount: 1, prefetch: 0 },
+    { brokers: 3, partitions: 3, deliveryLimit: 5, fatalCount: 1, prefetch: 0 },
+    { brokers: 3, partitions: 6, deliveryLimit: 2, fatalCount: 3, prefetch: 4 },
+  ])('Q6: is the only one that is dead-lettered: %j', async ({ fatalCount, prefetch, ...options }) => {
+    const { world, send, work, deadLetters } = await start(options)
+    const fatal = numbered(fatalCount, 'fatal')
+    await send([...fatal, ...numbered(7 * fatalCount)])
+    const machine = world.machine('worker')
+    const done = new Set()
+    const supervisor = world.machine('supervisor').clock
+    const handler = async ({ value }) => {
+      await machine.clock.sleep(fatal.includes(value) ? 100 : 200)
+      if (!fatal.includes(value)) return done.add(value)
+      machine.kill()
+      supervisor.after(100, () => (machine.restart(), work('worker', handler, { prefetch })))
+      return NEVER
+    }
+    work('worker', handler, { prefetch })
+    const letters = await deadLetters()
+    expect(valuesOf(letters).sort()).toEqual(fatal)
+    expect(letters[0].error).toContain('crashed')
+    expect(done.size).toBe(7 * fatalCount)
+  })
+
+  it('is tried alone by a worker that never runs out of other jobs', async () => {
+    const { world, send, work } = await start({ deliveryLimit: 2 })
+    await send(['suspect'])
+    let isHeld = false
+    work('first', () => ((isHeld = true), NEVER), { concurrency: 1 })
+    await world.run(() => isHeld)
+    await send(numbered(3000))
+    const { clock } = world.machine('second')
+    let [runningCount, doneCount, besideSuspect] = [0, 0, null]
+    work('second', async ({ value, offset }) => {
+      runningCount++
+      await clock.sleep(500 + 77 * (offset % 10))
+      if (value === 'suspect') besideSuspect = runningCount - 1
+      runningCount--
+      doneCount++
+    })
+    await world.run(() => doneCount > 10)
+    world.machine('first').kill()
+    await world.run(() => besideSuspect !== null, { limitMs: 10_000 })
+    expect(besideSuspect).toBe(0)
+    await world.run(() => runningCount === 8)
+  })
+})
+
+describe('workers', () => {
+  it('take any ready job while one of them is busy', async () => {
+    const { world, send, work } = await start()
+    let [isLongRunning, doneCount] = [false, 0]
+    const handler = ({ value }) => (value === 'long' ? ((isLongRunning = true), NEVER) : doneCount++)
+    for (const name of ['a', 'b', 'c']) work(name, handler, { concurrency: 1 })
+    await world.clock.advance(11_000)
+    await send(['long'])
+    await world.run(() => isLongRunning, { limitMs: 100 })
+    await send(numbered(30))
+    await world.run(() => doneCount === 30, { limitMs: 2000 })
+  })
+
+  it.each([1, 3])(
+    'hold exactly concurrency + prefetch records when %i of three brokers have some',
+    async (count) => {
+      const { world, send, work, describeQueue } = await start()
+      await world.run(work('a', () => NEVER, { concurrency: 3, prefetch: 2 }).queue.ready())
+      await send(numbered(60), count)
+      await world.clock.advance(5000)
+      expect((await describeQueue()).inFlight).toBe(5)
+    },
+  )
+
+  it('serve their brokers in turn', async () => {
+    const { world, send, work } = await start()
+    await send(numbered(300))
+    const partitions = []
+    work('a', ({ partition }) => (partitions.push(partition), world.machine('a').clock.sleep(20)), {
+      concurrency: 1,
+    })
+    await world.run(() => partitions.length === 30)
+    expect(new Set(partitions.slice(-6)).size).toBe(3)
+  })
+
+  it('continue at the other brokers when one hangs during a fetch', async () => {
+    const { world, send, work } = await start()
+    await send(numbered(3000))
+    let doneCount = 0
+    work('a', () => (doneCount++, world.machine('a').clock.sleep(20)), { concurrency: 1 })
+    await world.run(() => doneCount > 10)
+    world.partition(['a'], ['b2'])
+    const before = doneCount
+    await world.run(() => doneCount > before + 20, { limitMs: 5000 })
+  })
+
+  it.each(['kill', 'pause'])(
+    'stop within closeTimeoutMs after a %s of the broker, and report the record',
+    async (fault) => {
+      const { world, send, work } = await start({ brokers: 1, partitions: 1 })
+      await send(['job'])
+      const outcomes = []
+      const stop = new AbortController()
+      let stoppedMs
+      const handler = () => {
+        world.broker(1)[fault]()
+        stoppedMs = world.clock.elapsedMs
+        stop.abort()
+      }
+      const options = { signal: stop.signal, onSettled: (outcome) => outcomes.push(outcome) }
+      await world.run(work('a', handler, options, { closeTimeoutMs: 2000 }).running)
+      expect(world.clock.elapsedMs - stoppedMs).toBeLessThanOrEqual(2000)
+      expect(outcomes).toEqual(['unconfirmed'])
+    },
+  )
+})
+
+describe('a queue that starts at the end', () => {
+  it.each(['busy', 'stopped'])(
+    'gets all of a partition or topic that is added while its worker is %s',
+    async (state) => {
+      const { world, admin, send, work, describeQueue } = await start({ partitions: 1, from: 'end' })
+      await send(['before'])
+      const seen = []
+      let release
+      const blocked = new Promise((resolve) => (release = resolve))
+      const handler = ({ value }) => (seen.push(value), blocked)
+      const startWorker = () => work('a', handler, { concurrency: 1 }, { topics: ['jobs', 'later'] }).queue
+      const queue = startWorker()
+      await world.run(queue.ready())
+      await (state === 'busy' ? send(['long']) : world.run(queue.close()))
+      await world.run(admin.createPartitions([{ name: 'jobs', count: 3 }]))
+      await world.run(admin.createTopics([{ name: 'later', partitions: 1 }]))
+      await send(numbered(30), 3)
+      await send(['late'], 1, 'later')
+      if (state === 'stopped') startWorker()
+      await world.clock.advance(6000)
+      const total = state === 'busy' ? 32 : 31
+      expect((await describeQueue()).depth).toBe(total)
+      release()
+      await world.run(() => seen.length === total)
+      expect(seen).not.toContain('before')
+    },
+  )
+})
+
+describe('dead letters', () => {
+  it('carry the bounded error of the last delivery, also across a restart', async () => {
+    const { world, admin, send, work, deadLetters } = await start({
+      brokers: 1,
+      partitions: 1,
+      deliveryLimit: 2,
+    })
+    await world.run(admin.deleteTopics(['dead']))
+    await send(['reject', 'throw', 'long'])
+    work('a', ({ value, deliveryCount }) => {
+      if (value === 'reject') throw new RejectError('no recipient')
+      if (value === 'long') throw new RejectError('é'.repeat(100_000))
+      throw new TypeError(`attempt ${deliveryCount}`, { cause: new Error('refused') })
+    })
+    await world.clock.advance(2000)
+    world.broker(1).powerCut()
+    await world.broker(1).restart()
+    await world.run(
+      world
+        .client('other')
+        .admin()
+        .createTopics([{ name: 'dead', partitions: 1 }]),
+    )
+    expect((await deadLetters()).map(({ error }) => error)).toEqual([
+      'no recipient',
+      'TypeError: attempt 2 (cause: refused)',
+      `${'é'.repeat(1023)}…`,
+    ])
+  })
+
+  it.each([
+    { compression: 'gzip', size: 2_500_000, topicConfigs: {} },
+    { compression: 'none', size: 1_048_500, topicConfigs: {} },
+    { compression: 'none', size: 1_500_000, topicConfigs: { 'max.message.bytes': '2000000' } },
+  ])(
+    'take whatever the source accepted, and can be redriven: %j',
+    async ({ compression, size, topicConfigs }) => {
+      const { world, client, admin, work, deadLetters } = await start({ partitions: 1, topicConfigs })
+      await world.run(client.producer({ compression }).send({ topic: 'jobs', value: 'x'.repeat(size) }))
+      const sizes = []
+      work('a', ({ value }) => {
+        if (sizes.push(value.length) === 1) throw new RejectError('no')
+      })
+      expect((await deadLetters()).map(({ value }) => value.length)).toEqual([size])
+      await world.run(admin.redriveDeadLetters('q'))
+      await world.run(() => sizes.length === 2)
+      expect(sizes).toEqual([size, size])
+    },
+  )
+
+  it('are redriven and discarded by choice', async () => {
+    const { world, admin, send, work, deadLetters, describeQueue } = await start({
+      brokers: 1,
+      partitions: 1,
+    })
+    await send(numbered(6))
+    const redriven = []
+    work('a', ({ value, offset }) =>
+      offset < 6 ? Promise.reject(new RejectError('no')) : redriven.push(value),
+    )
+    const letters = await deadLetters()
+    const redrive = (options) => world.run(admin.redriveDeadLetters('q', options))
+    expect(await redrive({ only: [letters[4], letters[1]] })).toBe(2)
+    expect(await world.run(admin.discardDeadLetters('q', { only: [letters[2]] }))).toBe(1)
+    await expect(redrive({ only: [letters[0], letters[1]] })).rejects.toThrow('dead letter 0:1')
+    await expect(redrive({ only: [null] })).rejects.toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
+    expect(await redrive({ only: [] })).toBe(0)
+    expect(valuesOf(await deadLetters())).toEqual(['job 0', 'job 3', 'job 5'])
+    expect((await describeQueue()).deadLetters).toBe(3)
+    expect(await redrive({ limit: 1 })).toBe(1)
+    expect(await redrive()).toBe(2)
+    expect(await deadLetters()).toEqual([])
+    expect(redriven).toEqual(['job 1', 'job 4', 'job 0', 'job 3', 'job 5'])
+  })
+})
