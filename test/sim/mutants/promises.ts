@@ -10,7 +10,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('T', 1, 6),
   ...numbered('G', 1, 8),
   ...numbered('A', 1, 6),
-  ...numbered('Q', 1, 5), // docs/share-design.md
+  ...numbered('Q', 1, 6), // docs/share-design.md
   ...['S1', 'S2', 'S3', 'S4', 'S6', 'S7', 'S8'],
 ]
 

@@ -97,8 +97,8 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   {
     id: 'open-transaction-expires',
     file: 'src/coordinator/transactions/transaction-shard.ts',
-    find: 'isIdle(transaction) && transaction.updateMs',
-    replace: 'transaction.updateMs',
+    find: 'isIdle(transaction) && expiryMs',
+    replace: 'expiryMs',
     what: 'a transactional id expires with its transaction open',
     breaks: ['T3'],
     scenarios: ['TX-6'],
