@@ -15,6 +15,11 @@ import { ProfileStore } from './profile/profile-store.ts'
 /** A line that is being typed must not hang: names that take longer, in ms, are left out. */
 const NAMES_TIMEOUT_MS = 500
 
+/** Any client can name a group. Such a name would disturb the terminal, split into two candidates or be read as a flag. */
+const UNSAFE_NAME = /^-|[\p{C}\p{Zl}\p{Zp}]/u
+/** Bash inserts a candidate as it is, whereas zsh and fish quote it. These characters mean nothing to bash in an argument. */
+const BASH_WORD = /^[\p{L}\p{M}\p{N}._:/@+,=%-]+$/u
+
 export function completionCommand(context: Context): Command {
   return new Command('completion')
     .description(
@@ -35,10 +40,15 @@ export function completeCommand(context: Context): Command {
     .action(async (words: string[], options: { line?: string }, command: Command) => {
       const typed = options.line === undefined ? words : options.line.trimStart().split(/\s+/).slice(1)
       const candidates = await complete(command.parent!, typed, (what, bootstrap, profile) =>
-        // A completion never shows an error.
-        findNames(context, what, { bootstrap: bootstrap ?? undefined, profile }).catch(() => []),
+        findNames(context, what, { bootstrap: bootstrap ?? undefined, profile }).then(
+          (names) => names.filter((name) => !UNSAFE_NAME.test(name)),
+          // A completion never shows an error.
+          () => [],
+        ),
       )
-      for (const candidate of candidates) await context.out.line(candidate)
+      const isBash = options.line !== undefined
+      for (const candidate of candidates)
+        if (!isBash || BASH_WORD.test(candidate)) await context.out.line(candidate)
     })
 }
 
