@@ -1,8 +1,9 @@
 /** Reads secrets from files, stdin or a prompt. No flag takes a secret, because other users can see command lines. */
 import { readFile } from 'node:fs/promises'
 import { createInterface } from 'node:readline/promises'
-import { text } from 'node:stream/consumers'
+import { buffer } from 'node:stream/consumers'
 import type { Context } from '../context.ts'
+import { decodeText } from '../decode-text.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { printable } from '../terminal/terminal.ts'
@@ -18,11 +19,14 @@ export async function readSecretFile(what: string, path: string): Promise<string
           : EXIT.failed
     throw new CommandError(exitCode, `Cannot read the ${what} file: ${(error as Error).message}`)
   })
-  return nonEmpty(`${what} file ${path}`, new TextDecoder().decode(bytes))
+  return secretOf(`${what} file ${path}`, bytes)
 }
 
 export async function readPasswordFromStdin({ input }: Context): Promise<string> {
-  return nonEmpty('password from stdin', await text(input))
+  const password = secretOf('password from stdin', await buffer(input))
+  if (/[\r\n]/.test(password))
+    throw new CommandError(EXIT.usage, 'Cannot use the password from stdin: it has more than one line')
+  return password
 }
 
 /** Prompts on the terminal without echo. */
@@ -38,8 +42,19 @@ export async function promptPassword({ input, err }: Context, prompt: string): P
   return nonEmpty('password', password)
 }
 
-function nonEmpty(what: string, content: string): string {
-  const secret = content.replace(/\r?\n$/, '')
+/** Removes a byte order mark, the last line ending and blank lines after it. Spaces on the line are part of the secret. */
+function secretOf(what: string, bytes: Buffer): string {
+  let text: string
+  try {
+    text = decodeText(bytes).replace(/^\uFEFF/, '')
+  } catch {
+    throw new CommandError(EXIT.usage, `Cannot use the ${what}: it is not valid UTF-16`, 'Save it as UTF-8')
+  }
+  const content = text.trimEnd()
+  return nonEmpty(what, content + text.slice(content.length).split(/[\r\n]/, 1)[0]!)
+}
+
+function nonEmpty(what: string, secret: string): string {
   if (secret === '') throw new CommandError(EXIT.usage, `Cannot use the ${what}: it is empty`)
   return secret
 }

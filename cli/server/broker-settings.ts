@@ -2,7 +2,6 @@
  * A broker's settings from the command line, for `start` and `config explain`: both read the same sources in the same
  * way, so that what is explained is what would run.
  */
-import { isUtf8 } from 'node:buffer'
 import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
@@ -10,6 +9,7 @@ import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { BrokerConfig, ConfigSources } from '../../src/index.ts'
 import { parsePort, parseSetting } from '../arguments.ts'
+import { decodeText } from '../decode-text.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { formatListeners } from './listener-flags.ts'
@@ -117,22 +117,12 @@ function setListeners(
   flags.set('advertised.listeners', { value: formatListeners(advertised), flag })
 }
 
-/** UTF-16 with or without a byte order mark, UTF-8, or else ISO 8859-1, the encoding in which Kafka reads the file. */
-function decodeSettings(content: Buffer): string {
-  const [first, second] = content
-  if ((first === 0xff && second === 0xfe) || second === 0)
-    return new TextDecoder('utf-16le', { fatal: true }).decode(content)
-  if ((first === 0xfe && second === 0xff) || first === 0)
-    return new TextDecoder('utf-16be', { fatal: true }).decode(content)
-  return content.toString(isUtf8(content) ? 'utf8' : 'latin1')
-}
-
 async function readSettingsFile(path: string): Promise<{ readonly path: string; readonly text: string }> {
   try {
     const content = await readFile(path)
     if (content.length > CONFIG_FILE_BYTES_MAX)
       throw new Error(`it has ${content.length} bytes, and the limit is ${CONFIG_FILE_BYTES_MAX}`)
-    return { path, text: decodeSettings(content) }
+    return { path, text: decodeText(content) }
   } catch (error) {
     const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT'
     const found = isMissing ? 'there is no such file' : String(error instanceof Error ? error.message : error)
