@@ -34,6 +34,22 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
   { name: 'id', title: 'ID', value: idOf },
 ]
 
+/** Characters of an error in a table. */
+const ERROR_WIDTH = 60
+
+/** A terminal truncates only the last column, so a table ends with the value and shortens the error. */
+const TABLE_COLUMNS: readonly Column<DeadLetter>[] = [
+  ...COLUMNS.filter(({ name }) => name === 'id'),
+  ...COLUMNS.filter(({ name }) => name !== 'id' && name !== 'error').map((column) =>
+    column.name === 'reason' ? { ...column, value: shortReasonOf } : column,
+  ),
+]
+
+function shortReasonOf({ error, reason }: DeadLetter): string | null {
+  if (error === undefined) return reason
+  return error.length > ERROR_WIDTH ? `${error.slice(0, ERROR_WIDTH - 1)}…` : error
+}
+
 const parseLimit = (text: string): number => parseWhole(text, 1, 0x7fff_ffff)
 
 const ONLY_HELP = 'only these, by the IDs that `queue dead-letters` shows, such as 0:17,0:21; may be repeated'
@@ -56,7 +72,7 @@ export function deadLettersCommand(context: Context): Command {
   const command = new Command('dead-letters')
     .summary('show the dead letters of a queue')
     .description(
-      "Show the dead letters that were neither redriven nor discarded, with the position of each original and the worker's error.",
+      "Show the dead letters that were neither redriven nor discarded, with the position of each original and the worker's error. A table shortens the error; -o json has all of it.",
     )
     .argument('<group>', 'queue name')
     .option('-n, --limit <count>', 'at most this many', parseLimit, 100)
@@ -72,7 +88,14 @@ export function deadLettersCommand(context: Context): Command {
       const format = outputFormat(options.output, out)
       if (format === 'json') await out.line(formatJson(letters.map(toJson)))
       else if (format === 'ndjson') for (const letter of letters) await out.line(jsonLine(toJson(letter)))
-      else await printRows(out, format, COLUMNS, letters, 'The queue has no dead letters')
+      else
+        await printRows(
+          out,
+          format,
+          format === 'table' ? TABLE_COLUMNS : COLUMNS,
+          letters,
+          'The queue has no dead letters',
+        )
     }),
   )
 }

@@ -40,6 +40,7 @@ it(
       { value: 'one', origin: { topic, offset: 0 }, error: 'no\u001b[2J', id: '0:0' },
     ])
     const table = (await millrace('queue dead-letters jobs -o table')).out
+    expect(table).toMatch(/^0:1 .* no\S+\[2J /m)
     expect([table.includes('two'), table.includes('\u001b')]).toEqual([true, false])
 
     expect((await millrace('queue redrive jobs --only 0:1')).out).toBe(
