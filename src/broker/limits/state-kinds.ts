@@ -16,7 +16,7 @@ export interface StateSources {
   readonly partitions: PartitionRegistry
 }
 
-/** A share partition that its leader has loaded, with a typical number of record ranges. */
+/** A share partition that its leader has loaded, without its record ranges. */
 const SHARE_PARTITION_BYTES = 4096
 
 const SEGMENT_BYTES = 4096
@@ -47,7 +47,7 @@ export function stateKinds({
       },
     },
     sharePartitions: {
-      sizeOf: (groupId) => shares.loadedCount(groupId) * SHARE_PARTITION_BYTES,
+      sizeOf: (groupId) => shares.loadedCount(groupId) * SHARE_PARTITION_BYTES + shares.stateBytes(groupId),
       keys: () => [],
     },
   }

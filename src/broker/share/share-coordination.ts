@@ -105,6 +105,14 @@ export class ShareCoordination {
     return this.#loaded.get(groupId)?.size ?? 0
   }
 
+  /** The estimated memory of the group's delivery state on this broker. */
+  stateBytes(groupId: string): number {
+    let bytes = 0
+    for (const each of this.#loaded.get(groupId)?.values() ?? [])
+      if (each instanceof SharePartition) bytes += each.stateBytes
+    return bytes
+  }
+
   close(): void {
     this.#isClosed = true
     this.sessions.close()

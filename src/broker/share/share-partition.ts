@@ -9,7 +9,7 @@ import { Alarm } from '../../base/alarm.ts'
 import type { AcknowledgementBatch, ShareFailure } from '../../coordinator/share/acknowledgements.ts'
 import type { DelaySpan } from '../../coordinator/share/delay-spans.ts'
 import { DeliveryWindow } from '../../coordinator/share/delivery-window.ts'
-import { RecordState, SUSPECT } from '../../coordinator/share/record-ranges.ts'
+import { RANGE_BYTES, RecordState, SUSPECT } from '../../coordinator/share/record-ranges.ts'
 import type { RecordRange } from '../../coordinator/share/record-ranges.ts'
 import type { LogSlice } from '../../log/partition-log.ts'
 import type { ShareConfig } from '../../metadata/config-share.ts'
@@ -134,6 +134,11 @@ export class SharePartition {
   get hasSuspect(): boolean {
     const offset = this.#window.ranges.findFirst(SUSPECT, 0)
     return offset !== null && offset < this.#visibleEndOffset() && this.#window.freeLockCount > 0
+  }
+
+  /** An estimate for the delivery state. */
+  get stateBytes(): number {
+    return this.#window.ranges.memoryBytes + this.#window.spans.all.length * RANGE_BYTES
   }
 
   /** In any state. */

@@ -25,7 +25,7 @@ import type { OffsetSpan, RecordRange } from './record-ranges.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED } = RecordState
 
-/** No new record is admitted while this many in ranges are delayed or await dead-lettering. It keeps a snapshot below 1 MiB. */
+/** No new record is admitted while this many are delayed outside spans or await dead-lettering. It bounds a snapshot. */
 export const WAITING_RECORDS_MAX = 10_000
 /** With this many delayed records in ranges, further ones wait in delay spans. */
 const TRACKED_DELAYS_MAX = 2000

@@ -27,6 +27,9 @@ export const SUSPECT = 6
 /** Characters of failure reasons in one stored record. With the largest state, it stays below 1 MiB. */
 const STORED_REASONS_LENGTH_MAX = 65_536
 
+/** The memory of one range or delay span, in bytes. */
+export const RANGE_BYTES = 128
+
 export interface OffsetSpan {
   readonly startOffset: number
   readonly endOffset: number
@@ -81,6 +84,7 @@ export class RecordRanges {
   /** Records by `kindOf`. */
   #counts = [0, 0, 0, 0, 0, 0, 0]
   #suspectCount = 0
+  #reasonsLength = 0
 
   /** A live view: copy it before changing ranges in a loop. */
   get all(): readonly RecordRange[] {
@@ -93,6 +97,11 @@ export class RecordRanges {
 
   get deadLetterCount(): number {
     return this.count(RecordState.REJECTED) + this.count(RecordState.EXHAUSTED)
+  }
+
+  /** An estimate. */
+  get memoryBytes(): number {
+    return this.#ranges.length * RANGE_BYTES + 2 * this.#reasonsLength
   }
 
   /** In any state. */
@@ -109,6 +118,7 @@ export class RecordRanges {
     copy.#ranges = [...this.#ranges]
     copy.#counts = [...this.#counts]
     copy.#suspectCount = this.#suspectCount
+    copy.#reasonsLength = this.#reasonsLength
     return copy
   }
 
@@ -158,6 +168,7 @@ export class RecordRanges {
   #tally(range: RecordRange, count: number): void {
     this.#counts[kindOf(range)]! += count
     if (range.isSuspect) this.#suspectCount += count
+    this.#reasonsLength += Math.sign(count) * range.reason.length
   }
 
   /** The index of the first range that ends after `offset`. */
