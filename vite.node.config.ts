@@ -1,6 +1,7 @@
 // The bundles for Node, selected by mode: ES modules (the default), `commonjs` and `ws`.
 // docs/decisions/0008-few-files-for-node.md explains each.
-import { chmodSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { chmodSync, existsSync } from 'node:fs'
 import { builtinModules } from 'node:module'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -18,7 +19,24 @@ const TIMERS = [
   'clearImmediate',
 ]
 
+/** For src/base/build-info.ts. */
+function findCommit(): string {
+  const given = process.env['BUILD_COMMIT'] ?? ''
+  if (given !== '') return given
+  // Otherwise git would describe a repository that this directory happens to lie in.
+  if (!existsSync('.git')) return 'unknown'
+  const git = (...args: string[]): string =>
+    execFileSync('git', args, { encoding: 'utf8', stdio: 'pipe' }).trim()
+  try {
+    const isChanged = git('status', '--porcelain', '--untracked-files=no') !== ''
+    return git('rev-parse', '--short', 'HEAD') + (isChanged ? '+changes' : '')
+  } catch {
+    return 'unknown' // git is not installed.
+  }
+}
+
 const common: UserConfig = {
+  define: { BUILD_COMMIT: JSON.stringify(findCommit()) },
   publicDir: false,
   build: {
     ssr: true,

@@ -23,17 +23,43 @@ export function brokerCommand(context: Context): Command {
     .addCommand(decommissionCommand(context))
 }
 
+interface ListedBroker extends BrokerRow {
+  readonly build: LogDirDescription['build']
+}
+
+const LISTED_COLUMNS: readonly Column<ListedBroker>[] = [
+  ...(BROKER_COLUMNS as readonly Column<ListedBroker>[]),
+  { name: 'version', title: 'VERSION', value: ({ build }) => build?.version ?? null },
+  { name: 'commit', title: 'COMMIT', value: ({ build }) => build?.commit ?? null },
+]
+
+/** A stalled broker must not hold up the list. */
+const BUILD_TIMEOUT_MS = 3000
+
 function listCommand(context: Context): Command {
   const command = new Command('list')
     .summary('list brokers')
-    .description('List all registered brokers, including stopped ones, with their replica counts.')
+    .description(
+      'List all registered brokers, including stopped ones, with their replica counts and versions.',
+    )
   addOutputOption(command)
   return addConnectOptions(command).action((options: OutputOptions) =>
     withClient(context, options, async (client) => {
       const { brokers } = await viewCluster(client)
-      await printRows(context.out, outputFormat(options.output, context.out), BROKER_COLUMNS, brokers)
+      const rows = await Promise.all(brokers.map((broker) => withBuild(client, broker)))
+      await printRows(context.out, outputFormat(options.output, context.out), LISTED_COLUMNS, rows)
     }),
   )
+}
+
+/** The build stays unknown if the broker is down, does not respond or denies the request. */
+async function withBuild(client: Client, broker: BrokerRow): Promise<ListedBroker> {
+  if (broker.isFenced) return { ...broker, build: undefined }
+  const [directory] = await client
+    .admin()
+    .describeLogDirs([broker.id], { signal: AbortSignal.timeout(BUILD_TIMEOUT_MS) })
+    .catch((): LogDirDescription[] => [])
+  return { ...broker, build: directory?.build }
 }
 
 interface DescribedBroker extends BrokerRow {

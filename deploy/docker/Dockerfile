@@ -1,4 +1,4 @@
-# From the repository root: docker build -f deploy/docker/Dockerfile -t millrace:0.1.0 .
+# From the repository root: docker build -f deploy/docker/Dockerfile -t millrace:0.2.0 .
 ARG NODE_IMAGE=node:22-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
@@ -7,6 +7,8 @@ WORKDIR /home/node/source
 COPY --chown=node:node package.json package-lock.json ./
 RUN npm ci --ignore-scripts
 COPY --chown=node:node . .
+# For `millrace broker list`: --build-arg BUILD_COMMIT=$(git rev-parse --short HEAD)
+ARG BUILD_COMMIT
 # The image holds what the npm package holds, with the dependency versions of the lock file.
 RUN npm run build \
   && npm pack --ignore-scripts --silent \

@@ -6,6 +6,7 @@ import { existsSync, readdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { PACKAGE_VERSION } from '../../src/base/build-info.ts'
 import { silentLogger } from '../../src/env/logger.ts'
 import { Client } from '../../src/index.ts'
 import { LineProcess } from '../support/child-process.ts'
@@ -117,7 +118,8 @@ describe('with three brokers', () => {
       expect.arrayContaining(['under-replicated', 'broker-down']),
     )
     expect(findings.find(({ name }) => name === 'broker-down')!.message).toContain('Broker 3')
-    const rows = await stage.json<{ id: number; state: string }[]>(0, 'broker', 'list')
+    const rows = await stage.json<{ id: number; state: string; version: string | null }[]>(0, 'broker', 'list')
+    expect(rows.map(({ version }) => version)).toEqual([PACKAGE_VERSION, PACKAGE_VERSION, null])
     expect(rows.map(({ id, state }) => [id, state])).toEqual([
       [1, 'live'],
       [2, 'live'],

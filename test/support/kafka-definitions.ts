@@ -69,6 +69,8 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'The free space, measured against the reserve; Kafka has none',
   'DescribeLogDirsResponse.results.setAside':
     'Bytes that recovery or a truncation removed; Kafka deletes them',
+  'DescribeLogDirsResponse.brokerVersion': 'The release of the broker, for `broker list`',
+  'DescribeLogDirsResponse.brokerCommit': 'The commit that it was built from',
   'ListGroupsRequest.brokerId':
     'Whose groups, where all brokers have one address; Kafka answers for the broker that is asked',
   'ShareFetchRequest.brokerId': 'The broker of the share session, where all brokers have one address',

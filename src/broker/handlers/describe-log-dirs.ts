@@ -2,6 +2,7 @@
  * DescribeLogDirs (API key 35): the data directory, what each partition takes of it, and the room that is left
  * (KIP-827). A request that names another broker was not passed on to it: it is not there, or the client reaches it itself.
  */
+import { COMMIT, PACKAGE_VERSION } from '../../base/build-info.ts'
 import type {
   DescribeLogDirsRequest,
   DescribeLogDirsResponseInput,
@@ -63,6 +64,8 @@ async function handleDescribeLogDirs(
     )
     .map((file) => ({ ...file, partitionIndex: file.partition ?? -1 }))
   return {
+    brokerVersion: PACKAGE_VERSION,
+    brokerCommit: COMMIT,
     results: [
       {
         errorCode: errorCode(services.logs.failure === null ? 'NONE' : 'KAFKA_STORAGE_ERROR'),

@@ -14,7 +14,7 @@ import type { GroupCensus } from './group-metrics.ts'
 import { IsrCounters } from './isr-metrics.ts'
 import { labelsOf, renderFamily, singleFamily as single } from './metric-family.ts'
 import type { MetricFamily } from './metric-family.ts'
-import { diskFamilies, processFamilies } from './process-metrics.ts'
+import { BUILD_FAMILY, diskFamilies, processFamilies } from './process-metrics.ts'
 import { RequestDurations } from './request-metrics.ts'
 import type { ScrapeSample } from './scrape-sampler.ts'
 import { transactionFamilies } from './transaction-metrics.ts'
@@ -65,6 +65,7 @@ export function renderMetrics(sources: MetricsSources): string {
   }
   return [
     ...brokerFamilies(sources),
+    BUILD_FAMILY,
     counters.requestDurations.family(),
     ...counters.isr.families(),
     ...leaderFamilies(sources),

@@ -1,8 +1,16 @@
 /** Metrics of the process and its disk. Those that begin with `process_` have Prometheus' standard names. */
+import { COMMIT, PACKAGE_VERSION } from '../../base/build-info.ts'
 import type { ProcessMonitor } from '../../env/process-monitor.ts'
 import type { DiskSpace } from '../../log/space/disk-reserve.ts'
-import { histogramSamples, singleFamily } from './metric-family.ts'
+import { histogramSamples, labelsOf, singleFamily } from './metric-family.ts'
 import type { MetricFamily } from './metric-family.ts'
+
+export const BUILD_FAMILY: MetricFamily = {
+  name: 'millrace_build_info',
+  type: 'gauge',
+  help: 'Always 1; the labels name the version and the commit.',
+  samples: [{ labels: labelsOf({ version: PACKAGE_VERSION, commit: COMMIT }), value: 1 }],
+}
 
 export function processFamilies(monitor: ProcessMonitor): MetricFamily[] {
   const { residentBytes, cpuMs, startedAtMs } = monitor.usage()

@@ -35,6 +35,8 @@ export interface LogDirDescription {
     /** Present if recovery may have lost synced records of this replica, until it has caught up or the loss is accepted. */
     readonly isIncomplete?: true
   })[]
+  /** The broker's release and the commit that it was built from. Absent for Kafka, and before Millrace 0.2.0. */
+  readonly build?: { readonly version: string; readonly commit: string }
   /** `low`: the broker's disk reserve is near. `full`: it is reached, and records are rejected. Absent otherwise. */
   readonly spaceState?: 'low' | 'full'
   /** Files with bytes that recovery or a truncation removed from a log or the journal, oldest first. Absent if there are none. */

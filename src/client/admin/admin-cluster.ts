@@ -85,6 +85,9 @@ export async function logDirsOf(
         totalBytes: countOrNull(totalBytes),
         usableBytes: countOrNull(usableBytes),
         partitions,
+        ...(answer.brokerVersion === ''
+          ? {}
+          : { build: { version: answer.brokerVersion, commit: answer.brokerCommit } }),
         ...(spaceState === 'low' || spaceState === 'full' ? { spaceState } : {}),
         ...(files.length === 0 ? {} : { setAside: files }),
       }

@@ -6,6 +6,7 @@
  * pause that grows with the failures in a row. Nothing is sent twice here: retrying is for those who know what is safe. A
  * broker that says nothing is told of within `SILENCE_MS`, be it that it owes an answer or does not take the connection.
  */
+import { PACKAGE_VERSION } from '../../base/build-info.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import { EncodeError } from '../../bytes/encode-error.ts'
 import type { Connection } from '../../env/index.ts'
@@ -24,7 +25,7 @@ import type { Monitor } from '../monitor.ts'
 import { checkSaslNotRequired, SaslLogin } from './sasl-login.ts'
 
 /** How the client presents itself (KIP-511); the version is the package's. */
-export const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion: '0.1.0' }
+export const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion: PACKAGE_VERSION }
 
 /** Versions of ApiVersions that are tried: ours, the one the broker names, and 0, which every broker has. */
 const HANDSHAKE_ATTEMPTS_MAX = 3

@@ -38,6 +38,10 @@ export function BrokersPanel({ cluster, partitions }: Props): ReactNode {
       cell: ({ isFenced }) => <Status tone={isFenced ? 'bad' : 'good'}>{isFenced ? 'Down' : 'Up'}</Status>,
     },
     nameColumn('Address', ({ host, port, rack }) => `${host}:${port}${rack === null ? '' : ` (${rack})`}`),
+    nameColumn('Version', ({ id }) => {
+      const build = disks?.get(id)?.build
+      return build === undefined ? 'Unknown' : `${build.version} (${build.commit})`
+    }),
     numberColumn('Leaders', ({ id }) => partitions.filter(({ leader }) => leader === id).length),
     numberColumn('Replicas', ({ id }) => partitions.filter(({ replicas }) => replicas.includes(id)).length),
     numberColumn('Lag', ({ id }) => sumOf(partitions.map((row) => replicaLag(row, id)))),

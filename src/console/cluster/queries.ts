@@ -17,6 +17,7 @@ export interface Disk {
   readonly totalBytes: number | null
   readonly usableBytes: number | null
   readonly logBytes: number | null
+  readonly build?: LogDirDescription['build']
   readonly spaceState?: LogDirDescription['spaceState']
 }
 
@@ -101,11 +102,12 @@ function useIsClusterHidden(): boolean {
   return data === true
 }
 
-function diskOf({ totalBytes, usableBytes, partitions, spaceState }: LogDirDescription): Disk {
+function diskOf({ totalBytes, usableBytes, partitions, spaceState, build }: LogDirDescription): Disk {
   return {
     totalBytes,
     usableBytes,
     spaceState,
+    build,
     logBytes: sumOf(partitions.map(({ sizeBytes }) => sizeBytes)) ?? 0,
   }
 }

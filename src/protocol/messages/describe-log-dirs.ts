@@ -79,6 +79,9 @@ export const DescribeLogDirsResponse = message(
         ),
       }),
     ),
+    // Ours: the build of the broker that responds.
+    brokerVersion: string({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }),
+    brokerCommit: string({ versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: '' }),
   },
 )
 export type DescribeLogDirsResponse = Infer<typeof DescribeLogDirsResponse>
