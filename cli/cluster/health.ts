@@ -198,13 +198,18 @@ function underReplicated(partitions: readonly Placed[]): readonly Finding[] {
 }
 
 /** Only where nobody else who is in sync has room does that keep a partition from being written. */
-function fullDisks({ logDirs }: HealthFacts, partitions: readonly Placed[]): readonly Finding[] {
+function fullDisks({ logDirs, topics }: HealthFacts, partitions: readonly Placed[]): readonly Finding[] {
   const full = logDirs.filter(
     ({ usableBytes, spaceState }) => spaceState === 'full' || (usableBytes ?? Infinity) < ROOM_BYTES_MIN,
   )
   if (full.length === 0) return []
   const ids = idsOf(full.map(({ brokerId }) => brokerId))
-  const stuck = partitions.filter(({ leader, isr }) => leader !== null && isr.every((id) => ids.includes(id)))
+  // Internal topics may use a broker's reserve.
+  const hasReserve = full.every(({ spaceState }) => spaceState === 'full')
+  const spared = new Set(topics.filter(({ isInternal }) => isInternal && hasReserve).map(({ name }) => name))
+  const stuck = partitions.filter(
+    ({ topic, leader, isr }) => !spared.has(topic) && leader !== null && isr.every((id) => ids.includes(id)),
+  )
   const where = full.map(({ brokerId, path }) => `${path} of broker ${brokerId}`).join(', ')
   return [
     {

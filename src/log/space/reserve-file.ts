@@ -23,6 +23,8 @@ export class ReserveFile {
   #fullSize = 0
   #growsFromMs = -Infinity
   #isStopped = false
+  /** Rises whenever space is freed. */
+  releaseCount = 0
 
   constructor(ports: LogPorts, directory: string) {
     this.#ports = ports
@@ -48,16 +50,19 @@ export class ReserveFile {
    * Frees space for a write of `bytes`.
    *
    * @param isEssential - The write may take all of the file. Others leave half of it.
-   * @returns Whether anything was freed. @throws {FileError} If the device fails.
+   * @param seenCount - `releaseCount` before the write. Concurrent writes fail together, and one release may do for all.
+   * @returns Whether anything was freed since then. @throws {FileError} If the device fails.
    */
-  release(bytes: number, isEssential: boolean): Promise<boolean> {
+  release(bytes: number, isEssential: boolean, seenCount = this.releaseCount): Promise<boolean> {
     const { clock, logger } = this.#ports
     return this.#run(async (current) => {
+      if (this.releaseCount > seenCount) return true
       const size = Math.max(isEssential ? 0 : Math.ceil(this.#fullSize / 2), current - bytes - SLACK_BYTES)
       this.#growsFromMs = clock.monotonicMs() + GROWTH_PAUSE_MS
       if (size >= current) return false
       await this.#setSize(current, size)
       this.#size = size
+      this.releaseCount++
       logger.warn('The disk is full; released part of the reserve file for metadata and recovery', {
         event: 'log.reserve_released',
         path: this.#path,

@@ -36,11 +36,16 @@ export function withReserve(
   const retrying = (priority: Priority): Retry =>
     async function retry(bytes, attempt, undo) {
       for (;;) {
+        const { releaseCount } = reserve
         try {
           return await attempt()
         } catch (error) {
           const isFull = error instanceof FileError && error.code === 'FILE_NO_SPACE'
-          if (!isFull || priority === null || !(await reserve.release(bytes, priority === 'essential')))
+          if (
+            !isFull ||
+            priority === null ||
+            !(await reserve.release(bytes, priority === 'essential', releaseCount))
+          )
             throw error
           await undo?.()
         }

@@ -109,6 +109,16 @@ describe('ST-8: the disk reserve', () => {
     expect(append(fixture.log).kind).toBe('appended')
   })
 
+  it('serves many small writes that fail together with few releases', async () => {
+    const fixture = await new SmallVolume().open()
+    for (let partition = 0; partition < 40; partition++) append(await fixture.create('many', partition))
+    await fixture.pass(100)
+    fixture.node.disk.freeBytes = 0
+    await fixture.run(fixture.manager.checkpoint())
+    expect(fixture.manager.logs().filter((log) => log.recoveryPoint === 1)).toHaveLength(40)
+    expect(fixture.reserveFileBytes).toBeGreaterThan(MIB / 2 - 40_000)
+  })
+
   it('leaves half of its file to metadata, however much a coordinator writes', async () => {
     const fixture = await new SmallVolume().open()
     const internal = await fixture.create('internal', 0)
