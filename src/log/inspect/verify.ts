@@ -41,6 +41,7 @@ import type { SnapshotIdentity } from '../state/producer-snapshot.ts'
 import { findUnfinishedSwaps } from '../recovery/unfinished-swaps.ts'
 import { IndexChecker } from './verify-indexes.ts'
 import { verifyJournal, withJournalFaults } from './verify-journal.ts'
+import { isCorruptTail } from './verify-tail.ts'
 import { classifyEntry } from '../fs/directory-entries.ts'
 import { TransactionIndexChecker } from './verify-transactions.ts'
 
@@ -217,7 +218,8 @@ class LogVerifier {
       for await (const item of dumpSegment(this.#files, path)) {
         const fault = item.kind === 'fault' ? item.fault : this.#findChainFault(item.header)
         if (item.kind === 'fault' || fault !== null) {
-          this.#faults.push({ severity: this.#severity(), path, position: item.position, fault: fault! })
+          const severity = await this.#severityAt(baseOffset, path, item.position)
+          this.#faults.push({ severity, path, position: item.position, fault: fault! })
           return false
         }
         this.#take(item.header)
@@ -286,6 +288,18 @@ class LogVerifier {
   #severity(): VerifyFault['severity'] {
     const { recoveryPoint, wasClosedCleanly } = this.#expected
     return wasClosedCleanly || this.#nextOffset < (recoveryPoint ?? 0) ? 'damage' : 'unfinished'
+  }
+
+  /** Past the recovery point, an invalid batch is damage if no interrupted write explains it. */
+  async #severityAt(baseOffset: number, path: string, position: number): Promise<VerifyFault['severity']> {
+    if (this.#severity() === 'damage') return 'damage'
+    const { baseOffsets } = await listLogFiles(this.#files, this.#directory)
+    const later = baseOffsets
+      .filter((offset) => offset > baseOffset)
+      .map((offset) => this.#path(offset, LOG_SUFFIX))
+    return (await isCorruptTail(this.#files, [path, ...later], position, this.#nextOffset))
+      ? 'damage'
+      : 'unfinished'
   }
 
   async #readEpochs(): Promise<void> {

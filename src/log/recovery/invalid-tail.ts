@@ -20,8 +20,8 @@ import {
   magicAt,
   NO_LEADER_EPOCH,
 } from '../../records/batch-header.ts'
+import type { PooledDirectory } from '../fs/file-pool.ts'
 import { hasZeroSector, nextSectorStart } from '../fs/torn-write.ts'
-import type { LogSurroundings } from '../log-options.ts'
 import { BATCH_BYTES_MAX, scanBatches } from '../segment/batch-scan.ts'
 import { findNextBatch } from '../segment/batch-search.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -41,8 +41,8 @@ export interface InvalidTail {
 }
 
 export async function examineTail(
-  { pool }: LogSurroundings,
-  segments: readonly Segment[],
+  pool: Pick<PooledDirectory, 'withFile'>,
+  segments: readonly Pick<Segment, 'path' | 'writtenBytes'>[],
   end: SoundEnd,
 ): Promise<InvalidTail> {
   const last = { endOffset: end.offset, leaderEpoch: NO_LEADER_EPOCH }

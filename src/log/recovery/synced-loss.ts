@@ -33,7 +33,7 @@ export async function settleLoss(
   evidence: LossEvidence,
 ): Promise<boolean> {
   const { directory } = ports
-  const tail = end === null || end.fault === null ? null : await examineTail(ports, segments, end)
+  const tail = end === null || end.fault === null ? null : await examineTail(ports.pool, segments, end)
   const endOffset = evidence.replayed.at(-1)?.endOffset ?? end?.offset ?? 0
   const isTailLost = tail !== null && tail.isCorrupt && tail.endOffset > endOffset
   const isJournalLost =

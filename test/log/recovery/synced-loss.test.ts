@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { dumpSegment } from '../../../src/log/inspect/dump.ts'
 import { HOME, isJournal, JournalFixture, LOSE_ALL } from '../journal/fixture.ts'
-import { makeBatch, readAll } from '../support.ts'
+import { faultsIn, makeBatch, readAll } from '../support.ts'
 
 const SEGMENT = `${HOME}/orders-0/00000000000000000000.log`
 const BATCH_BYTES = makeBatch({ records: 2 }).length
@@ -82,6 +82,19 @@ describe('A segment past the recovery point', () => {
     damage(fixture)
     expect((await reopen(fixture)).isIncomplete).toBe(false)
     expect(await setAside(fixture)).toMatchObject([{ cause: 'torn' }])
+  })
+
+  it('is damaged for verify if it is corrupt, and unfinished if it is torn', async () => {
+    const fixture = await crashed(12)
+    const env = fixture.node.restart()
+    fixture.node.disk.zero(SEGMENT, 512, 512)
+    expect(await fixture.run(faultsIn(env, HOME))).toContainEqual(
+      expect.objectContaining({ path: SEGMENT, severity: 'unfinished' }),
+    )
+    fixture.node.disk.flipBit(SEGMENT, 70, 0)
+    expect(await fixture.run(faultsIn(env, HOME))).toContainEqual(
+      expect.objectContaining({ path: SEGMENT, severity: 'damage' }),
+    )
   })
 
   it('is torn if an unfinished batch holds a valid one as a value', async () => {
