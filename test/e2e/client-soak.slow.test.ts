@@ -7,7 +7,7 @@ import { expect, it } from 'vitest'
 import { Client, silentLogger, text } from '../../src/index.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { LineProcess } from '../support/child-process.ts'
-import { until } from '../support/cluster-processes.ts'
+import { until as poll } from '../support/cluster-processes.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 const LOOPS = ['run', 'records', 'batches', 'pipeTo', 'transform', 'queue']
@@ -20,6 +20,12 @@ const COUNTS = { busy: BACKLOG, slow: SMALL, throwing: SMALL, crashing: SMALL }
 const WAIT_MS = 120_000
 /** The workers' closeTimeoutMs is 2 s; the rest is for a busy machine. Without it they would wait 30 s or more. */
 const EXIT_MS_MAX = 15_000
+
+/** Logs each step, which the report of a failure then shows. */
+async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
+  console.log(`${Math.round(performance.now() / 1000)} s: waiting until ${what}`)
+  await poll(what, holds, WAIT_MS)
+}
 
 it('every loop makes progress in bounded memory, and exits in time', { timeout: 400_000 }, async () => {
   const broker = await BrokerProcess.forTest({
@@ -58,11 +64,7 @@ it('every loop makes progress in bounded memory, and exits in time', { timeout: 
     }),
   )
 
-  await until(
-    'every busy handler has started',
-    () => services.every((one) => stateOf(one).busyCalls > 0),
-    WAIT_MS,
-  )
+  await until('every busy handler has started', () => services.every((one) => stateOf(one).busyCalls > 0))
   await broker.kill()
   await broker.restart()
 
@@ -73,7 +75,7 @@ it('every loop makes progress in bounded memory, and exits in time', { timeout: 
   }
   for (const loop of LOOPS)
     for (const kind of Object.keys(COUNTS))
-      await until(`${loop} has finished with its ${kind} handler`, () => isDone(loop, kind), WAIT_MS)
+      await until(`${loop} has finished with its ${kind} handler`, () => isDone(loop, kind))
   for (const [kind, length] of Object.entries(COUNTS)) {
     const values = []
     const options = { from: 'beginning', isolation: 'read_committed', value: text } as const
@@ -84,17 +86,17 @@ it('every loop makes progress in bounded memory, and exits in time', { timeout: 
   const stuckGroups = LOOPS.filter((loop) => loop !== 'queue').map((loop) => `${loop}-stuck`)
   const haveLeft = async () =>
     (await admin.describeGroups(stuckGroups)).every(({ members }) => members.length === 0)
-  await until('the stuck members have left', haveLeft, WAIT_MS)
+  await until('the stuck members have left', haveLeft)
 
   const states = services.map(stateOf)
   await fill('backlog', 4 * BACKLOG, 'x')
   const areBusy = () => services.every((one, index) => stateOf(one).busyCalls > states[index].busyCalls)
-  await until('every busy handler has started again', areBusy, WAIT_MS)
+  await until('every busy handler has started again', areBusy)
   await broker.kill()
   const reportCounts = services.map(({ outLines }) => outLines.length)
   const haveContinued = () =>
     services.every(({ outLines }, index) => outLines.length > reportCounts[index] + 2)
-  await until('every service has run without its broker', haveContinued, WAIT_MS)
+  await until('every service has run without its broker', haveContinued)
   const signalledMs = performance.now()
   const exits = await Promise.all([...services, ...restarted].map((one) => one.kill('SIGTERM')))
   expect(performance.now() - signalledMs).toBeLessThan(EXIT_MS_MAX)

@@ -19,6 +19,7 @@ import type { Cancel } from '../../env/index.ts'
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
+import type { ReadyLink } from '../cluster/broker-link.ts'
 import { isClassicOnly } from './classic-assignors.ts'
 import { ClassicMember } from './classic-member.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
@@ -53,6 +54,9 @@ const HEARTBEAT_TIMEOUT_MS = 5_000
 const LEAVE_TIMEOUT_MS = 3_000
 /** How long the name of a static member may be taken by its former self, which has crashed: longer than usual session time-outs. */
 const UNRELEASED_WAIT_MS = 120_000
+
+/** The only version of ConsumerGroupHeartbeat in Kafka 3.x. It lacks patterns and client-generated member IDs. */
+const PREVIEW_VERSION = 0
 
 const JOINING = 0
 const LEAVING = -1
@@ -243,7 +247,12 @@ export class Membership {
       const timeoutMs = HEARTBEAT_TIMEOUT_MS
       const body = this.#heartbeat()
       this.#mayBeKnown = true
-      answer = await this.#coordinator.request('ConsumerGroupHeartbeat', () => body, { timeoutMs, signal })
+      const bodyFor = (ready: ReadyLink): Heartbeat => {
+        if (ready.version('ConsumerGroupHeartbeat') > PREVIEW_VERSION) return body
+        const message = `Cannot join group '${body.groupId}': the broker has only a preview of the consumer protocol`
+        throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message)
+      }
+      answer = await this.#coordinator.request('ConsumerGroupHeartbeat', bodyFor, { timeoutMs, signal })
     } catch (error) {
       if (signal.aborted) return null
       if (!(error instanceof ClientError)) throw error

@@ -14,6 +14,7 @@ import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
 import { SCRUB_BUGS } from './scrub.ts'
 import { SHARE_GROUP_BUGS } from './share-groups.ts'
+import { CLASSIC_CLIENT_BUGS } from './classic-client.ts'
 import { TRANSACTION_CLIENT_BUGS } from './transaction-client.ts'
 import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
 
@@ -34,4 +35,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...TRANSACTION_COORDINATOR_BUGS,
   ...CLIENT_BUGS,
   ...TRANSACTION_CLIENT_BUGS,
+  ...CLASSIC_CLIENT_BUGS,
 ]
