@@ -71,6 +71,30 @@ skipUnless(program)('a page in Chromium, in a group, by one URL for the cluster'
     return found!.offsets.map(({ offset }) => offset ?? -1)
   }
 
+  it('lets timers run and commits while a handler computes, also under fake timers', async () => {
+    await createTopic('busy')
+    await client
+      .producer()
+      .sendAll(Array.from({ length: 300 }, () => ({ topic: 'busy', partition: 0, value: 'x' })))
+    const { report } = await page(`
+      const now = performance.now.bind(performance)
+      let calls = 0, callsAtTick = 0, callsPerTickMax = 0
+      setInterval(() => (callsAtTick = calls), 1)
+      globalThis.setTimeout = () => 0
+      performance.now = () => 0
+      const stop = new AbortController()
+      const consumer = client.consumer({ group: 'busy', topics: ['busy'], from: 'beginning', commitIntervalMs: 100 })
+      await consumer.run(() => {
+        for (const end = now() + 5; now() < end; );
+        callsPerTickMax = Math.max(callsPerTickMax, ++calls - callsAtTick)
+        if (calls === 300) stop.abort()
+      }, { signal: stop.signal })
+      await client.close()
+      done(callsPerTickMax)`)
+    expect((await report).value).toBeLessThan(100)
+    expect(await committed('busy')).toContain(300)
+  })
+
   it('shares the partitions with another page: each record is handled by one of them, and all is committed', async () => {
     await createTopic('shared')
     const member = `

@@ -259,6 +259,7 @@ export class ClassicMember {
     body: RequestInputOf<A>,
     timeoutMs: number,
   ): Promise<ResponseOf<A>> {
+    this.#checkOpen()
     this.#certainUntilMs = -Infinity
     const options = { timeoutMs, signal: this.#closing.signal }
     const response = await this.#coordinator.request(api, () => body, options, this.#purpose)

@@ -559,9 +559,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     void this.#membership.suspend()
   }
 
-  /** Returns false if the member has already left because of an overdue record or listener. */
+  /** Returns false if the member has already left because of an overdue record or listener, or `ready` is waiting for it to join. */
   #leaveIdle(): boolean {
-    if (this.#overdue !== null) return false
+    if (this.#overdue !== null || this.#readyWaiters.length > 0) return false
     const { handlerTimeoutMs, group } = this.#config
     this.#cluster.ports.logger.warn(
       'Cannot keep partitions: no loop has run for handlerTimeoutMs; leaving the group until a loop starts',

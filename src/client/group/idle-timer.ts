@@ -7,7 +7,7 @@ import type { Cancel, Clock } from '../../env/index.ts'
 interface IdleHost {
   /** Commits what was processed. Never rejects. */
   prepare(): Promise<void>
-  /** Returns false if the member is already out of its group for another reason. */
+  /** Returns false if it does not leave. The timeout then starts again with its next assignment. */
   leave(): boolean
   rejoin(): void
 }
