@@ -58,7 +58,7 @@ resources:
   limits:
     memory: 4Gi
 
-# The JavaScript heap, from which the memory budgets derive. The memory limit must be 1.75 times this, plus 2 GiB.
+# The JavaScript heap, from which the memory budgets derive. The memory limit must be 1.75 times this, plus 2.1 GiB.
 heapMiB: 1024
 
 # Time for log recovery and catching up, after which the container restarts. A rollout waits meanwhile.

@@ -8,6 +8,7 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { FetchSession, FetchSessions } from '../../replication/fetch-sessions.ts'
 import type { Partition } from '../../replication/partition.ts'
+import type { Principal } from '../../security/principal.ts'
 import type { Authorizer, Requester } from '../authorization/authorizer.ts'
 import type { ControllerGateway } from '../cluster/controller-gateway.ts'
 import { DERIVED } from '../config/limit-settings.ts'
@@ -53,6 +54,8 @@ export class ClientLimits {
   readonly #memoryPartitions: StateKind<Partition>
   readonly #largePartitions: StateKind<Partition>
   readonly #metadata: MetadataQuota
+  /** One request needs its user several times, and a Produce for each batch. */
+  #last: { readonly principal: Principal; readonly user: string | null } | null = null
   #loggedAtMs = -Infinity
   #unloggedCount = 0
 
@@ -99,7 +102,9 @@ export class ClientLimits {
 
   /** See `restrictedUser`. */
   userOf({ principal }: Requester): string | null {
-    return restrictedUser(this.#sources.config, principal)
+    if (this.#last?.principal !== principal)
+      this.#last = { principal, user: restrictedUser(this.#sources.config, principal) }
+    return this.#last.user
   }
 
   /** The limit that forbids an append, or null. */

@@ -94,7 +94,7 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
   it('limits memory as docs/limits.md computes it', async () => {
     const [{ env, resources }] = (await render())('StatefulSet').spec.template.spec.containers
     const heapMiB = Number(env.find(({ name }) => name === 'NODE_OPTIONS').value.split('=')[1])
-    expect(Number.parseInt(resources.limits.memory) * 1024).toBeGreaterThanOrEqual(1.75 * heapMiB + 2048)
+    expect(Number.parseInt(resources.limits.memory) * 1024).toBeGreaterThanOrEqual(1.75 * heapMiB + 2122)
   })
 
   it('admits only the broker port, and brokers besides the listed peers', async () => {
