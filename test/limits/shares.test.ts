@@ -120,6 +120,16 @@ describe('State', () => {
     expect(errorsOf(await produce(alice, ['alice-s']))).toEqual([])
   })
 
+  it('includes idempotent producers, of which the known ones continue', async () => {
+    const { alice } = await start({ 'memory.state.max.bytes': '100000' })
+    const write = async (producerId, sequence) =>
+      errorsOf(await produce(alice, ['alice'], recordsOf(5, { producerId, producerEpoch: 0, sequence })))
+    let count = 0
+    while ((await write(count, 0)).length === 0) expect(++count).toBeLessThan(100)
+    expect(count).toBeGreaterThan(60)
+    expect(await write(0, 1)).toEqual([])
+  })
+
   it('includes the partitions that a Produce adds to a transaction', async () => {
     const { cluster, admin, alice } = await start({ 'memory.state.max.bytes': '20000' })
     await admin('FindCoordinator', { keyType: 1, coordinatorKeys: ['any'] })

@@ -134,8 +134,8 @@ export async function sendOversizedRequests(seed, user, coverage) {
         }
         if (call.raw.isClosed) call = await host.connect(user)
         const known = await prepare(call, name, sizes)
-        delete known[mutation.path[0]]
-        const body = { ...oversize(request.shape, version, mutation, sizes), ...known }
+        const oversized = oversize(request.shape, version, mutation, sizes)
+        const body = { ...oversized, ...known, [mutation.path[0]]: oversized[mutation.path[0]] }
         const frame = frameOf(name, version, body)
         const bytes = frame.reduce((sum, { length }) => sum + length, 0)
         const startMs = host.cpuMs()

@@ -279,9 +279,9 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
   if (denied !== null)
     return { endOffset: NONE, response: failed(partition.index, denied.error, denied.message) }
   const { clock, counters, limits } = call.services
-  const limit = limits.findAppendLimit(call.context, partition)
+  const limit = limits.findAppendLimit(call.context, partition, job.header.producerId)
   if (limit !== null) {
-    const message = `Cannot append the batch: ${limit}. Delete records, or lower the topic's retention`
+    const message = `Cannot append the batch: ${limit}. Delete records, lower the retention or reuse producers`
     return { endOffset: NONE, response: failed(partition.index, 'POLICY_VIOLATION', message) }
   }
   const { usesAppendTime } = job.rules

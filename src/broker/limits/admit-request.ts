@@ -1,5 +1,4 @@
 /** The two steps that apply `ClientLimits` to a request: before anything else uses it, and after its authorization. */
-import { apis } from '../../protocol/apis.ts'
 import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
 import { countItems } from '../../protocol/schema/request-cost.ts'
 import type { WaitingAccount } from '../../rpc/server-channel.ts'
@@ -110,8 +109,9 @@ function weigh(
 ): number {
   // Records count against queued.max.request.bytes.
   const frameBytes = api === 'Produce' ? 0 : requestBytes * BYTES_PER_FRAME_BYTE
-  const itemBytes = countItems(apis[api].request.shape, request) * ITEM_BYTES
-  return REQUEST_BYTES + frameBytes + itemBytes + (limitsOf(api).workBytes?.(request, services) ?? 0)
+  const { requestShape, workBytes } = limitsOf(api)
+  const itemBytes = countItems(requestShape, request) * ITEM_BYTES
+  return REQUEST_BYTES + frameBytes + itemBytes + (workBytes?.(request, services) ?? 0)
 }
 
 function whenDue<Result>(

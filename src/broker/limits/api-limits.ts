@@ -4,8 +4,10 @@
  * @see docs/limits.md
  */
 import { outcomeOf } from '../../controller/concern.ts'
+import { clientApiList } from '../../protocol/apis.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
+import type { Shape } from '../../protocol/schema/fields.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { refuseGroupRequest } from '../handlers/group-refusals.ts'
 import type { GroupApi } from '../handlers/group-refusals.ts'
@@ -191,14 +193,28 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   DrainBroker: FIXED,
 }
 
-export function limitsOf(api: ClientApiName): ApiLimits<ClientApiName> {
-  // The compiler cannot pair a name with its messages through a union.
-  return limits[api] as ApiLimits<ClientApiName>
+/** An entry of the table with all of its fields, and the shape of the API's request. */
+interface UniformLimits extends Pick<ApiLimits<ClientApiName>, 'response'> {
+  readonly workBytes: ApiLimits<ClientApiName>['workBytes']
+  readonly retains: ApiLimits<ClientApiName>['retains']
+  readonly requestShape: Shape
+}
+
+// Every request reads these several times, which is faster if all have one layout.
+const uniform = new Map<ClientApiName, UniformLimits>(
+  clientApiList.map(({ name, request }) => {
+    const { response, workBytes, retains }: ApiLimits<ClientApiName> = limits[name]
+    return [name, { response, workBytes, retains, requestShape: request.shape }]
+  }),
+)
+
+export function limitsOf(api: ClientApiName): UniformLimits {
+  return uniform.get(api)!
 }
 
 /** The size above which a response is not built. */
 export function responseSizeMax(api: ClientApiName, requestBytes: number, config: BrokerConfig): number {
-  switch (limits[api].response) {
+  switch (limitsOf(api).response) {
     case 'fixed':
       return FIXED_RESPONSE_BYTES
     case 'request':

@@ -108,16 +108,18 @@ export class ClientLimits {
   }
 
   /** The limit that forbids an append, or null. */
-  findAppendLimit(context: Requester, partition: Partition): string | null {
+  findAppendLimit(context: Requester, partition: Partition, producerId: number): string | null {
     const user = this.userOf(context)
     if (user === null) return null
-    const limit =
-      (partition.log.config.durability === 'memory'
+    const { log } = partition
+    let limit =
+      log.config.durability === 'memory'
         ? this.#memoryTopics.findLimit(user, this.#memoryPartitions, partition, false)
-        : null) ??
-      (excessBytes(partition) > 0
-        ? this.state.findLimit(user, this.#largePartitions, partition, false)
-        : null)
+        : null
+    if (limit === null && excessBytes(partition) > 0) {
+      const isNewProducer = producerId >= 0 && log.producers().find(producerId) === undefined
+      limit = this.state.findLimit(user, this.#largePartitions, partition, isNewProducer)
+    }
     if (limit !== null) this.report('Produce', context, limit)
     return limit
   }

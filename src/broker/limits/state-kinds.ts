@@ -20,6 +20,7 @@ export interface StateSources {
 const SHARE_PARTITION_BYTES = 4096
 
 const SEGMENT_BYTES = 4096
+const PRODUCER_BYTES = 640
 const ABORTED_BYTES = 128
 const USUAL_LOG_BYTES = 4 * SEGMENT_BYTES
 
@@ -61,7 +62,7 @@ export function memoryPartitions({ partitions }: StateSources): StateKind<Partit
   }
 }
 
-/** Partitions whose segments and aborted transactions take more heap than a partition is expected to. */
+/** Partitions whose segments, producers and aborted transactions take more heap than a partition is expected to. */
 export function largePartitions({ partitions }: StateSources): StateKind<Partition> {
   return {
     sizeOf: (partition) => (partition.stopped === null ? excessBytes(partition) : 0),
@@ -71,7 +72,13 @@ export function largePartitions({ partitions }: StateSources): StateKind<Partiti
 
 /** With `segment.ms=1`, every small batch becomes a segment. Data plane. */
 export function excessBytes({ log }: Partition): number {
-  return Math.max(0, log.segmentCount * SEGMENT_BYTES + log.aborted.count * ABORTED_BYTES - USUAL_LOG_BYTES)
+  return Math.max(
+    0,
+    log.segmentCount * SEGMENT_BYTES +
+      log.producerCount * PRODUCER_BYTES +
+      log.aborted.count * ABORTED_BYTES -
+      USUAL_LOG_BYTES,
+  )
 }
 
 interface MeasuredShard {

@@ -37,10 +37,10 @@ export class UnsentResponses {
   sent(user: string, channel: Channel, response: readonly Uint8Array[]): void {
     let charge = this.#charges.get(channel)
     if (charge === undefined) this.#charges.set(channel, (charge = { user, bytes: 0 }))
-    for (const { length } of response) {
-      charge.bytes += length
-      this.#budget.add(charge.user, length)
-    }
+    let bytes = 0
+    for (const piece of response) bytes += piece.length
+    charge.bytes += bytes
+    this.#budget.add(charge.user, bytes)
   }
 
   /** Counts a response of at most `bytes` while it is read from disk. */

@@ -15,25 +15,21 @@ const FREE_TEXT: ReadonlySet<string> = new Set(['committedMetadata', 'reason', '
 
 type Struct = Readonly<Record<string, unknown>>
 
-const nestedFields = new WeakMap<Shape, readonly (readonly [string, Field])[]>()
+/** An array, or a struct that contains one. */
+interface Container {
+  readonly key: string
+  readonly isArray: boolean
+  /** Of the struct, or of each item. */
+  readonly parts: readonly Container[]
+}
+
+const containersByShape = new WeakMap<Shape, readonly Container[]>()
 
 /** The items of all arrays in a struct. Data plane: items that contain no array are not visited. */
 export function countItems(shape: Shape, struct: object): number {
-  let count = 0
-  for (const [key, field] of nestedFieldsOf(shape)) {
-    const value = (struct as Struct)[key]
-    if (value === null) continue
-    if (field.shape !== null) {
-      count += countItems(field.shape, value as Struct)
-      continue
-    }
-    const items = value as readonly Struct[]
-    const itemShape = field.items!.shape
-    count += items.length
-    if (itemShape !== null && nestedFieldsOf(itemShape).length > 0)
-      for (const item of items) count += countItems(itemShape, item)
-  }
-  return count
+  let containers = containersByShape.get(shape)
+  if (containers === undefined) containersByShape.set(shape, (containers = containersOf(shape)))
+  return countIn(containers, struct as Struct)
 }
 
 /**
@@ -58,11 +54,21 @@ function costOf(field: Field, value: unknown, itemCount: number): number {
   return (value.length - PLAIN_NAME_LENGTH_MAX) * Math.max(0, itemCount - FREE_USES)
 }
 
-function nestedFieldsOf(shape: Shape): readonly (readonly [string, Field])[] {
-  let fields = nestedFields.get(shape)
-  if (fields === undefined) {
-    fields = Object.entries(shape).filter(([, { kind }]) => kind === 'array' || kind === 'struct')
-    nestedFields.set(shape, fields)
+function countIn(containers: readonly Container[], struct: Struct): number {
+  let count = 0
+  for (const { key, isArray, parts } of containers) {
+    const value = struct[key]
+    if (value === null) continue
+    const items = (isArray ? value : [value]) as readonly Struct[]
+    if (isArray) count += items.length
+    if (parts.length > 0) for (const item of items) count += countIn(parts, item)
   }
-  return fields
+  return count
+}
+
+function containersOf(shape: Shape): Container[] {
+  return Object.entries(shape).flatMap(([key, field]) => {
+    const parts = containersOf((field.items ?? field).shape ?? {})
+    return field.items !== null || parts.length > 0 ? [{ key, isArray: field.items !== null, parts }] : []
+  })
 }
