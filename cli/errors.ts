@@ -292,7 +292,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
     {
       exitCode: EXIT.failed,
       advice:
-        'If the only voter lost its disk, stop it, copy __cluster_metadata-0 from this node into its empty --data-dir, and restart it',
+        'Start the only voter with its current data directory. If that is lost, stop the other brokers, replace __cluster_metadata-0 in its --data-dir with a copy from one of them, run `millrace cluster quorum recover` on it, and start all brokers',
     },
   ],
   [

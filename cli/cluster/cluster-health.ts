@@ -75,10 +75,16 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
   const minInsyncReplicas = new Map(
     described.map(({ name, configs }) => [name, Number(configs[0]?.value ?? 1)]),
   )
+  const stalledIds: number[] = []
   const logDirs = await Promise.all(
     cluster.brokers
       .filter(({ isFenced }) => !isFenced)
-      .map(({ id }) => admin.describeLogDirs([id], options).catch((): LogDirDescription[] => [])),
+      .map(({ id }) =>
+        admin.describeLogDirs([id], options).catch((error: unknown): LogDirDescription[] => {
+          if (codeOf(error) === 'KAFKA_STORAGE_ERROR') stalledIds.push(id)
+          return []
+        }),
+      ),
   )
   const stuckTransactions = topics.some(({ name }) => name === STATE_TOPIC)
     ? await findStuckTransactions(admin, topics, options).catch(async (error: unknown) => {
@@ -102,6 +108,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     quorum,
     reassignments,
     logDirs: logDirs.flat(),
+    stalledIds: stalledIds.sort((a, b) => a - b),
     stuckTransactions,
     queues,
   }
@@ -127,6 +134,7 @@ async function show(context: Context, health: Health, options: OutputOptions): P
     case 'plain':
       await out.line(`${health.status}\t${summary(health)}`)
       await printRows(out, format, COLUMNS, health.findings)
+      await printNotes(context, health)
       return
     case 'table':
       await out.line(`${out.style(STYLES[health.status], health.status)}  ${summary(health)}`)
@@ -135,7 +143,13 @@ async function show(context: Context, health: Health, options: OutputOptions): P
         await out.line(`${out.style(STYLES[status], status === 'degraded' ? '!' : '✗')} ${message}`)
         await out.line(`  ${out.style('dim', advice)}`)
       }
+      await printNotes(context, health)
   }
+}
+
+/** On standard error, so that scripts read the same findings with and without notes. */
+async function printNotes({ err }: Context, { notes }: Health): Promise<void> {
+  for (const { message, advice } of notes) await err.note(`${message}. ${advice}`)
 }
 
 function summary({ brokerCount, liveBrokerCount, partitionCount, movingCount }: Health): string {

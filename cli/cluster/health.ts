@@ -31,6 +31,8 @@ export interface HealthFacts {
   /** Of the brokers that have answered. */
   readonly logDirs: readonly (Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'> &
     Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside'>>)[]
+  /** Brokers that report a stalled or failed disk. */
+  readonly stalledIds?: readonly number[]
   /** Absent if the brokers could not report them. */
   readonly stuckTransactions?: readonly StuckTransaction[] | undefined
   /** Absent if the brokers could not report them. */
@@ -52,6 +54,7 @@ export type FindingName =
   | 'corrupt-segment'
   | 'dead-letter-failure'
   | 'disk-low'
+  | 'disk-stalled'
   | 'set-aside-records'
 
 export interface Finding {
@@ -71,6 +74,8 @@ export interface Health {
   readonly movingCount: number
   /** The worst first. */
   readonly findings: readonly Finding[]
+  /** Risks that do not change the status. */
+  readonly notes: readonly Omit<Finding, 'status' | 'name'>[]
 }
 
 /** A voter that the leader has not heard from for this long, in ms, is silent: several of its fetches have not come. */
@@ -104,6 +109,7 @@ export function judge(facts: HealthFacts): Health {
     ...(quorum === null ? [noController()] : []),
     ...noLeader(partitions),
     ...belowMinIsr(partitions),
+    ...stalledDisks(facts.stalledIds ?? [], partitions),
     ...fullDisks(facts, partitions),
     ...underReplicated(partitions),
     ...down.map((broker) => brokerDown(broker, partitions)),
@@ -125,7 +131,36 @@ export function judge(facts: HealthFacts): Health {
     partitionCount: partitions.length,
     movingCount: reassignments.length,
     findings,
+    notes: lowMinIsr(partitions),
   }
+}
+
+function lowMinIsr(partitions: readonly Placed[]): Health['notes'] {
+  const found = partitions.filter(
+    ({ replicas, minInsyncReplicas }) => replicas.length > 1 && minInsyncReplicas < 2,
+  )
+  if (found.length === 0) return []
+  return [
+    {
+      message: `${subject(found, 'has', 'have')} min.insync.replicas=1: a record can be acknowledged on one disk, and lost with it`,
+      advice: 'With three replicas, use `millrace topic alter TOPIC --config min.insync.replicas=2`',
+      partitions: found.map(({ name }) => name),
+    },
+  ]
+}
+
+function stalledDisks(ids: readonly number[], partitions: readonly Placed[]): readonly Finding[] {
+  if (ids.length === 0) return []
+  const stuck = partitions.filter(({ isr }) => isr.some((id) => ids.includes(id)))
+  return [
+    {
+      status: stuck.length > 0 ? 'unavailable' : 'degraded',
+      name: 'disk-stalled',
+      message: `The disk of ${brokers(ids, 'and')} does not respond${stuck.length > 0 ? `: ${subject(stuck, 'accepts', 'accept')} no records` : ''}`,
+      advice: 'Check the volume and the kernel log; the broker resumes when the disk responds',
+      partitions: stuck.map(({ name }) => name),
+    },
+  ]
 }
 
 function noController(): Finding {
@@ -145,13 +180,15 @@ function noLeader(partitions: readonly Placed[]): readonly Finding[] {
     found.flatMap(({ isr, eligibleLeaderReplicas }) => [...isr, ...eligibleLeaderReplicas]),
   )
   const last = idsOf(found.flatMap(({ lastKnownEligibleLeaders }) => lastKnownEligibleLeaders))
-  const [example] = found
+  const absent = last.filter((id) => found.some(({ offlineReplicas }) => offlineReplicas.includes(id)))
+  const topics = [...new Set(found.map(({ topic }) => topic))]
+  const elect = `\`millrace topic elect ${topics.length === 1 ? topics[0]! : '--all-topics'} --unclean\``
   const advice =
     saviours.length > 0
-      ? `Start ${brokers(saviours, 'or')} to restore all committed records`
-      : last.length > 0
-        ? `Start ${brokers(last, 'or')} (last known eligible leader); then, as the last resort, \`millrace topic elect ${example!.topic} --unclean\``
-        : `As the last resort, \`millrace topic elect ${example!.topic} --unclean\` loses what the new leader lacks`
+      ? `Start ${brokers(saviours, 'or')} to restore all committed records; as the last resort, ${elect}`
+      : absent.length > 0
+        ? `Start ${brokers(absent, 'or')} (last known eligible leader); then, as the last resort, ${elect}`
+        : `No replica is known to have every committed record. As the last resort, ${elect} loses what the new leader lacks`
   return [
     {
       status: 'unavailable',
@@ -282,7 +319,7 @@ function brokerDown({ id, host, port }: BrokerDescription, partitions: readonly 
     status: 'degraded',
     name: 'broker-down',
     message: `Broker ${id} (${host}:${port}) is down: ${holds}`,
-    advice: `Start it; if it is permanently lost, \`millrace broker decommission ${id}\` recreates its replicas on other brokers`,
+    advice: `Start it, or see its /readyz if it runs; if it is permanently lost, \`millrace broker decommission ${id}\` recreates its replicas on other brokers`,
     partitions: held.map(({ name }) => name),
   }
 }

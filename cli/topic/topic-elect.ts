@@ -17,6 +17,7 @@ import type { Column } from '../terminal/output.ts'
 
 interface ElectOptions extends OutputOptions {
   readonly partitions?: readonly number[]
+  readonly allTopics?: boolean
   readonly unclean?: boolean
   readonly yes?: boolean
 }
@@ -24,6 +25,8 @@ interface ElectOptions extends OutputOptions {
 interface ElectedRow extends ElectionResult {
   readonly leader: number | null
 }
+
+const PARTITIONS_PER_REQUEST = 1000
 
 const COLUMNS: readonly Column<ElectedRow>[] = [
   { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
@@ -36,10 +39,11 @@ export function electCommand(context: Context): Command {
   const command = new Command('elect')
     .summary('elect preferred leaders, or force an unclean election')
     .description(
-      'Elect the preferred (first) replica of each partition if it is in sync. With --unclean, elect any live replica ' +
+      'Elect the preferred (first) replica of each partition if it is in sync. With --unclean, elect the most complete live replica ' +
         'for a partition without a leader; records missing from that replica are permanently lost.',
     )
-    .argument('<topics...>', 'topic names')
+    .argument('[topics...]', 'topic names')
+    .addOption(new Option('--all-topics', 'every topic, including internal ones').conflicts('partitions'))
     .addOption(
       new Option('-p, --partitions <list>', 'only these partitions, such as 0 or 0,2-4').argParser(
         parsePartitions,
@@ -48,9 +52,15 @@ export function electCommand(context: Context): Command {
     .option('--unclean', 'elect any live replica for partitions without a leader; may lose records')
     .option('-y, --yes', 'with --unclean: skip the confirmation prompt')
   addOutputOption(command)
-  return addConnectOptions(command).action((names: string[], options: ElectOptions) =>
-    withClient(context, options, (client) => elect(context, client, [...new Set(names)], options)),
-  )
+  return addConnectOptions(command).action((names: string[], options: ElectOptions) => {
+    if (names.length > 0 === (options.allTopics === true))
+      throw new CommandError(
+        EXIT.usage,
+        'Cannot elect leaders: give either topic names or --all-topics',
+        'See `millrace topic elect --help`',
+      )
+    return withClient(context, options, (client) => elect(context, client, [...new Set(names)], options))
+  })
 }
 
 async function elect(
@@ -66,7 +76,7 @@ async function elect(
       .map((one) => ({ ...one, topic: name })),
   )
   const missing = options.partitions?.find((index) => chosen.every(({ partition }) => partition !== index))
-  if (missing !== undefined || chosen.length === 0) {
+  if (missing !== undefined || (chosen.length === 0 && names.length > 0)) {
     throw new CommandError(
       EXIT.notFound,
       `Cannot elect a leader for partition ${missing ?? 0}: ${names.join(', ')} has no such partition`,
@@ -74,11 +84,19 @@ async function elect(
     )
   }
   const isUnclean = options.unclean === true
-  const targets = isUnclean ? chosen.filter(({ leader }) => leader === null) : chosen
+  // Across all topics, one partition without a live replica must not fail the others.
+  const isPossible = ({ replicas, offlineReplicas }: Target): boolean =>
+    names.length > 0 || replicas.some((id) => !offlineReplicas.includes(id))
+  const leaderless = chosen.filter(({ leader }) => leader === null)
+  if (isUnclean) for (const one of leaderless) if (!isPossible(one)) await context.err.line(describeLoss(one))
+  const targets = isUnclean ? leaderless.filter(isPossible) : chosen
   if (isUnclean && targets.length > 0) await warn(context, targets, options)
   const election = isUnclean ? 'unclean' : 'preferred'
-  const results =
-    targets.length === 0 ? [] : await client.admin().electLeaders(targets.map(place), { election })
+  const results: ElectionResult[] = []
+  for (let start = 0; start < targets.length; start += PARTITIONS_PER_REQUEST) {
+    const some = targets.slice(start, start + PARTITIONS_PER_REQUEST).map(place)
+    results.push(...(await client.admin().electLeaders(some, { election })))
+  }
   const after = await describeAll(client, names)
   const leaderOf = ({ topic, partition }: TopicPartition): number | null =>
     after.find(({ name }) => name === topic)?.partitions[partition]?.leader ?? null
@@ -92,6 +110,7 @@ function place({ topic, partition }: TopicPartition): TopicPartition {
 }
 
 async function describeAll(client: Client, names: readonly string[]): Promise<readonly TopicDescription[]> {
+  if (names.length === 0) return client.admin().describeTopics(null)
   const found: TopicDescription[] = []
   for (const name of names)
     found.push(...(await withTopic(client, name, () => client.admin().describeTopics([name]))))

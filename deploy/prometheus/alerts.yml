@@ -83,6 +83,15 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the data volume is free on {{ $labels.instance }}'
           description: A full volume rejects writes. Lower retention, move partitions or grow the volume.
 
+      - alert: MillraceDiskFailing
+        expr: millrace_disk_stalled{job=~"millrace.*"} + millrace_disk_slow > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is stalled or far slower than the others'
+          description: Other brokers have taken over where they can. Check the volume and the kernel log.
+
       - alert: MillraceSlowFsync
         expr: histogram_quantile(0.99, rate(millrace_fsync_duration_seconds_bucket{job=~"millrace.*"}[5m])) > 0.5
         for: 10m

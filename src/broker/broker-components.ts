@@ -3,11 +3,13 @@
  */
 import { cryptographyOf } from '../env/crypto.ts'
 import { Controller } from '../controller/controller.ts'
-import type { RenewLeaderEpochs } from '../controller/leader-epochs.ts'
 import type { Env } from '../env/index.ts'
 import type { LogManager } from '../log/manager/log-manager.ts'
+import { isDeviceFailure } from '../log/fs/atomic-file.ts'
+import type { RequestOf } from '../protocol/apis.ts'
 import { errorByCode, errorCode } from '../protocol/errors.ts'
 import { liveBrokers } from '../metadata/cluster-image.ts'
+import type { ImageDelta } from '../metadata/image-delta.ts'
 import { connectionLimitsOf } from '../metadata/config-limits.ts'
 import type { RaftQuorum } from '../raft/raft-quorum.ts'
 import type { Peers } from '../rpc/peers.ts'
@@ -21,6 +23,8 @@ import { GroupCoordination } from './coordinator/group-coordination.ts'
 import { handleAsBroker } from './handlers/share-peer-requests.ts'
 import { ShareCoordination } from './share/share-coordination.ts'
 import { TransactionCoordination } from './transactions/transaction-coordination.ts'
+import type { BrokerObserver } from './broker-view.ts'
+import type { DiskWatchdog } from './disk/disk-watchdog.ts'
 import type { Faults } from './faults.ts'
 import { ClientLimits } from './limits/client-limits.ts'
 import type { Listeners } from './network/listeners.ts'
@@ -48,6 +52,8 @@ const CONTROLLER_MS = 5000
 /** What a node has opened before its components are constructed. */
 export interface BrokerResources {
   readonly logs: LogManager
+  readonly disk: DiskWatchdog
+  readonly observer: BrokerObserver | undefined
   readonly listeners: Listeners
   readonly counters: BrokerCounters
   readonly quorum: RaftQuorum
@@ -78,7 +84,7 @@ export class BrokerComponents {
 
   /** @param fail - Called when a component cannot continue; it must stop the broker. */
   constructor(env: Env, config: BrokerConfig, resources: BrokerResources, fail: (error: Error) => void) {
-    const { logs, quorum, peers, features } = resources
+    const { logs, disk, quorum, peers, features, observer } = resources
     this.#env = env
     this.#config = config
     this.#resources = resources
@@ -101,7 +107,7 @@ export class BrokerComponents {
         clusterId: logs.clusterId,
         controller: this.controller,
         quorum,
-        metadataInEffect: () => this.metadataInEffect(),
+        metadataInEffect: (withLogs) => this.metadataInEffect(withLogs),
       }),
       control: (nodeId) => peers!.control(nodeId),
       admin: (nodeId) => peers!.admin(nodeId),
@@ -112,9 +118,12 @@ export class BrokerComponents {
       isAlone: peers === null,
       heartbeatMs: config.brokerHeartbeatIntervalMs,
       sessionMs: config.brokerSessionTimeoutMs,
-      metadataEndOffset: () => this.follower.endOffset,
+      metadataEndOffset: () => this.follower.image.endOffset,
+      openedEndOffset: () => this.follower.endOffset,
+      disk: () => disk.condition,
       hasHeirs: () => liveBrokers(this.follower.image).some(({ id }) => id !== config.nodeId),
       onReplaced: fail,
+      onFenced: () => this.#disconnectIfWithdrawn(),
     })
     if (peers !== null) connectEarlyFailover(peers.exits, quorum, this.controller, this.membership)
     this.replication = new ReplicationLinks(env, {
@@ -131,7 +140,9 @@ export class BrokerComponents {
       staticEntries: config.given,
       toLogConfig: (topic) => toLogConfig(topic, config),
       onEpochSpent: () => this.upkeep.epochSpent(),
-      onReplicaFailed: () => this.upkeep.replicaFailed(),
+      onReplicaFailed: () => this.upkeep.reportSoon(),
+      onLeaderless: () => this.upkeep.reportSoon(),
+      onHighWatermark: observer?.onHighWatermark,
       ...(peers === null ? {} : { cluster: this.replication }),
     })
     this.groups = new GroupCoordination(env, {
@@ -159,24 +170,20 @@ export class BrokerComponents {
       onDefect: fail,
     })
     this.follower = new MetadataFollower({
-      prepare: (delta) => this.partitions.prepare(delta),
-      apply: (delta) => this.partitions.apply(delta),
-      applied: (delta) => {
-        resources.listeners.connectionLimits = connectionLimitsOf(delta.after, config.nodeId, config.given)
-        resources.listeners.revokeTokens(delta.after.tokenRevocations)
-        resources.counters.isr.record(delta, config.nodeId)
-        this.groups.apply(delta)
-        this.transactions.apply(delta)
-      },
+      apply: (delta) => this.#apply(delta),
+      advanced: () => this.membership.beatNow(),
     })
     this.upkeep = new PartitionUpkeep({
       clock: env.clock,
       random: env.random,
       logger: env.logger,
+      nodeId: config.nodeId,
+      logs,
       partitions: this.partitions,
       follower: this.follower,
       renewLeaderEpochs: (partitions) => this.#callController('RenewLeaderEpochs', partitions),
       resignReplicas: (partitions) => this.#callController('ResignReplicas', partitions),
+      reportLogs: (partitions) => this.#callController('ReportLogs', partitions),
       onDefect: fail,
     })
     this.scrapeSampler = new ScrapeSampler(env, {
@@ -195,6 +202,48 @@ export class BrokerComponents {
     })
     // There is one data directory, and it also holds the metadata log: nothing can be served without it.
     logs.onDirectoryFailed = fail
+    disk.onChanged = () => this.membership.beatNow()
+    disk.onOverdue = () => {
+      quorum.resign()
+      this.#disconnectIfWithdrawn()
+    }
+    disk.onProbeFailed = (error) => {
+      if (isDeviceFailure(error)) logs.fail(error)
+    }
+    if (observer !== undefined) this.controller.follow(({ after }) => observer.onImage(after))
+    disk.start()
+  }
+
+  /**
+   * Whether other brokers have taken over because the disk has stalled. This broker cannot store the metadata that says so, and
+   * would send clients to itself, so it closes their connections.
+   */
+  get isWithdrawn(): boolean {
+    const { disk, peers } = this.#resources
+    if (!disk.isStalled || peers === null) return false
+    return !this.membership.isLive || (disk.isOverdue && !this.membership.isHeard)
+  }
+
+  #disconnectIfWithdrawn(): void {
+    if (this.isWithdrawn) this.#resources.listeners.cut('The disk has stalled')
+  }
+
+  /** Applies a committed change in this turn. @returns The disk work that remains. */
+  #apply(delta: ImageDelta): (() => Promise<void>) | null {
+    const { nodeId, given } = this.#config
+    const { listeners, counters, quorum } = this.#resources
+    const { before, after } = delta
+    const work = this.partitions.apply(delta)
+    listeners.connectionLimits = connectionLimitsOf(after, nodeId, given)
+    listeners.revokeTokens(after.tokenRevocations)
+    counters.isr.record(delta, nodeId)
+    this.groups.apply(delta)
+    this.transactions.apply(delta)
+    // A new controller has none of the earlier reports.
+    if (after.epoch !== before.epoch) this.upkeep.reportSoon()
+    if (after.brokers.get(nodeId)?.isDiskSlow === true && before.brokers.get(nodeId)?.isDiskSlow !== true)
+      quorum.resign()
+    return work
   }
 
   /** Creates the dispatcher for client and peer requests. */
@@ -210,6 +259,7 @@ export class BrokerComponents {
       image: () => this.follower.image,
       partitions: this.partitions,
       isHeard: () => this.membership.hasLease,
+      isDiskStalled: () => this.#resources.disk.isStalled,
       controller: this.gateway,
       producerIds: this.#producerIds,
       validation: new ValidationScheduler(this.#env),
@@ -236,6 +286,7 @@ export class BrokerComponents {
   /** Stops background work and every partition. */
   async stop(faults: Faults): Promise<void> {
     this.authorizer.audit.flush()
+    this.#resources.disk.stop()
     this.membership.stop()
     this.gateway.close()
     this.upkeep.stop()
@@ -245,17 +296,21 @@ export class BrokerComponents {
     this.shares.close()
     this.transactions.close()
     this.groups.close()
-    await faults.during(() => this.follower.idle())
     this.partitions.stop()
+    await faults.during(() => this.follower.idle())
   }
 
   /** @returns The name of the controller's error. */
-  async #callController(
-    api: 'RenewLeaderEpochs' | 'ResignReplicas',
-    partitions: RenewLeaderEpochs['partitions'],
+  async #callController<A extends 'RenewLeaderEpochs' | 'ResignReplicas' | 'ReportLogs'>(
+    api: A,
+    partitions: readonly RequestOf<A>['partitions'][number][],
   ): Promise<string> {
     const { brokerEpoch } = this.membership
-    const request = { brokerId: this.#config.nodeId, brokerEpoch, partitions: [...partitions] }
+    const request = {
+      brokerId: this.#config.nodeId,
+      brokerEpoch,
+      partitions: [...partitions],
+    } as RequestOf<A>
     return errorByCode((await this.gateway.call(api, request, CONTROLLER_MS)).errorCode).name
   }
 
@@ -266,7 +321,11 @@ export class BrokerComponents {
     return { firstId: response.producerIdStart, count: response.producerIdLen }
   }
 
-  metadataInEffect(): Promise<void> {
-    return this.follower.inEffect(this.controller.image.endOffset)
+  /** Resolves when the metadata that is committed now is applied and, if asked, its logs are created and removed. */
+  metadataInEffect(withLogs = true): Promise<void> {
+    const { endOffset } = this.controller.image
+    return withLogs
+      ? this.follower.inEffect(endOffset)
+      : this.follower.until((image) => image.endOffset >= endOffset)
   }
 }

@@ -4,8 +4,17 @@
  */
 import type { Controller } from '../controller/controller.ts'
 import type { LogManager } from '../log/manager/log-manager.ts'
+import type { ClusterImage } from '../metadata/cluster-image.ts'
+import type { Partition } from '../replication/partition.ts'
 import type { RaftQuorum } from '../raft/raft-quorum.ts'
 import type { PartitionRegistry } from './partitions/partition-registry.ts'
+
+/** Called synchronously, also while the broker starts. It must only read. */
+export interface BrokerObserver {
+  /** After each committed metadata batch, and after each snapshot. */
+  readonly onImage: (image: ClusterImage) => void
+  readonly onHighWatermark: (partition: Partition) => void
+}
 
 export interface BrokerView {
   readonly partitions: Pick<PartitionRegistry, 'partitions' | 'forEach' | 'lookupReplica'>

@@ -22,7 +22,7 @@ import { Admission } from './cluster/admission.ts'
 import { FeatureSupport } from './cluster/feature-support.ts'
 import { BrokerComponents, type BrokerResources } from './broker-components.ts'
 import { BrokerError } from './broker-error.ts'
-import type { BrokerView } from './broker-view.ts'
+import type { BrokerObserver, BrokerView } from './broker-view.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
 import {
   checkClusterConfig,
@@ -31,6 +31,8 @@ import {
   peerAddresses,
   votersProblem,
 } from './config/cluster-config.ts'
+import { renderDiskMetrics } from './disk/disk-metrics.ts'
+import { DiskWatchdog } from './disk/disk-watchdog.ts'
 import { Faults } from './faults.ts'
 import { httpAccess } from './authorization/http-access.ts'
 import { answerHttp } from './http/http-endpoint.ts'
@@ -42,6 +44,7 @@ import { BrokerCounters, renderMetrics } from './http/metrics.ts'
 import type { ScrapeSample } from './http/scrape-sampler.ts'
 import { describeReplicasBehind } from './partitions/replicas-behind.ts'
 import { quorumOptions } from './cluster/quorum-options.ts'
+import { awaitObserver } from './cluster/sole-voter.ts'
 import { removeDeletedLogs, setStraysAside } from './partitions/stray-logs.ts'
 
 export interface BrokerOptions {
@@ -61,6 +64,7 @@ export interface BrokerOptions {
   readonly signal?: AbortSignal
   /** The feature levels to announce to other nodes, for simulating an older release. Default: those of this release. */
   readonly features?: ReadonlyMap<string, FeatureRange> | undefined
+  readonly observer?: BrokerObserver | undefined
 }
 
 /** How long a stopping broker waits for requests that it has begun, in ms. */
@@ -94,8 +98,10 @@ export class Broker {
    *   the settings do not say enough about the cluster, `BROKER_START_ABORTED`.
    */
   static async start(env: Env, options: BrokerOptions): Promise<Broker> {
-    const { config, directory, memoryFiles } = options
-    const { clock, files, logger, network, random } = env
+    const { config, directory, memoryFiles, observer } = options
+    const { clock, logger, network, random } = env
+    const disk = new DiskWatchdog(env, directory, config.diskTimeoutMs || config.brokerSessionTimeoutMs)
+    const { files } = disk
     await checkClusterConfig(files, config, directory)
     const logs = await LogManager.open(
       { clock, files, logger, random },
@@ -185,7 +191,16 @@ export class Broker {
         },
       )
       if (logs.failure !== null) throw logs.failure
-      const started = new Broker(env, config, { logs, quorum, listeners, counters, peers, features })
+      const started = new Broker(env, config, {
+        logs,
+        disk,
+        observer,
+        quorum,
+        listeners,
+        counters,
+        peers,
+        features,
+      })
       broker = started
       await admission.until(Promise.race([started.#start(), started.#failed()]), {
         quorum: () => started.#resources.quorum.describe(),
@@ -258,8 +273,8 @@ export class Broker {
     if (this.#closing !== null) return ['The broker is stopping']
     if (!this.#isServing) return ['The broker is starting: it waits for the rest of the cluster']
     const { membership, partitions, replication } = this.#components
-    const membershipProblem = membership.unreadiness()
-    if (membershipProblem !== null) return [membershipProblem]
+    const problem = this.#resources.disk.unreadiness() ?? membership.unreadiness()
+    if (problem !== null) return [problem]
     const offline = Array.from(
       partitions.offline(),
       ({ topic, index, reason }) => `Partition ${topic}-${index} is offline: ${reason}`,
@@ -297,7 +312,11 @@ export class Broker {
         return typeof found === 'string' ? null : found
       },
     })
-    return general + this.#resources.listeners.metrics() + this.#components.scrubber.metrics()
+    const disk = renderDiskMetrics(
+      this.#resources.disk.condition,
+      this.image.brokers.get(this.nodeId)?.isDiskSlow === true,
+    )
+    return general + disk + this.#resources.listeners.metrics() + this.#components.scrubber.metrics()
   }
 
   /**
@@ -331,10 +350,13 @@ export class Broker {
     // Others may find the active controller here long before this broker itself serves.
     if (peers !== null)
       peers.onRequest = (exchange, fromNodeId, purpose) => {
-        if (purpose === 'forward' && !this.#isServing) exchange.channel.close('does not serve yet')
+        if (purpose === 'forward' && (!this.#isServing || this.#components.isWithdrawn))
+          exchange.channel.close('does not serve yet')
         else dispatcher.dispatchPeer(exchange, fromNodeId, purpose)
       }
     await controller.start()
+    if (peers !== null)
+      await awaitObserver(this.#env.clock, quorum, controller.image, this.#config.quorumFetchTimeoutMs)
     await membership.join()
     await controller.reached(membership.brokerEpoch + 1)
     const missing = notVotingProblem(this.#config, quorum.describe().voters)
@@ -345,13 +367,14 @@ export class Broker {
       .catch((error: unknown) => this.#fail(error as Error))
     // The first delta holds everything, the registration included: partitions open in no epoch of an earlier incarnation.
     controller.follow((delta) => {
-      follower.follow(delta).then(
-        () => membership.beatNow(),
-        (error: unknown) => this.#fail(error as Error),
-      )
+      // After a quorum recovery the metadata may lack topics, and applying it would delete their logs.
+      if (delta.after.brokers.get(this.nodeId)?.epoch !== membership.brokerEpoch)
+        membership.replaced('STALE_BROKER_EPOCH')
+      else follower.follow(delta).catch((error: unknown) => this.#fail(error as Error))
     })
     await this.#components.metadataInEffect()
     await follower.between((image) => setStraysAside(this.#env.logger, logs, image, this.nodeId))
+    await upkeep.reportAtStartup()
     membership.start()
     await membership.live()
     // In the metadata that clients are given here, too.
@@ -364,9 +387,10 @@ export class Broker {
     logs.startMaintenance()
     upkeep.start()
     this.#components.scrubber.start()
-    listeners.serve((exchange, listenerName, clientHost, principal) =>
-      dispatcher.dispatch(exchange, listenerName, clientHost, principal),
-    )
+    listeners.serve((exchange, listenerName, clientHost, principal) => {
+      if (this.#components.isWithdrawn) exchange.channel.close('The disk has stalled')
+      else dispatcher.dispatch(exchange, listenerName, clientHost, principal)
+    })
     this.#isServing = true
   }
 

@@ -37,6 +37,8 @@ export interface BrokerServices {
   readonly partitions: PartitionRegistry
   /** Whether this broker is in the cluster for certain: if not, others may lead what it leads. */
   readonly isHeard: () => boolean
+  /** Whether an operation on the data directory has exceeded its deadline. */
+  readonly isDiskStalled: () => boolean
   /** The active controller, wherever it is. */
   readonly controller: ControllerGateway
   readonly producerIds: ProducerIdSource

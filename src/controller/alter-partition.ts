@@ -70,12 +70,14 @@ function decideOne(
   if (error !== null) return failed(index, error)
   const isSo = isr.length === partition.isr.length && isr.every((id) => partition.isr.includes(id))
   const hasRecovered = wanted.leaderRecoveryState === RECOVERED
-  if (isSo && hasRecovered !== partition.isRecovering) return result(index, partition)
+  // With an unchanged ISR, the leader asks to commit without the last known ELR.
+  const clearsLastKnown = rules.comparison !== undefined && partition.lastKnownEligibleLeaders.length > 0
+  if (isSo && hasRecovered !== partition.isRecovering && !clearsLastKnown) return result(index, partition)
   if (wanted.partitionEpoch < partition.partitionEpoch) return failed(index, 'INVALID_UPDATE_VERSION')
   // A leader that is about to stop may take others in: that is how it gets rid of its leadership.
   const others = wanted.newIsrWithEpochs.filter((member) => member.brokerId !== brokerId)
   if (others.some((member) => !isEligible(image, member))) return failed(index, 'INELIGIBLE_REPLICA')
-  const change = changeOf(partition, { isr, hasRecovered }, rules)
+  const change = changeOf(partition, { isr, hasRecovered, isFromLeader: true }, rules)
   if (change !== null) write(change)
   const after = stateAfter(partition, change)
   // The set was changed, but who asked leads no more, or in another epoch: it learns the rest from the metadata.

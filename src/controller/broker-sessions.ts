@@ -11,14 +11,16 @@
  *   disk is full, say (faults.md ST-8). It does not hear who leads, nor that it does itself. One that is slow is not deaf.
  */
 import type { Clock } from '../env/index.ts'
-
-/** The time that a broker gets for each metadata record that it lacks, in ms. A record may make it create a log. */
-const RECORD_MS = 25
+import type { DiskCondition } from './disk-conditions.ts'
 
 interface Session {
   heardMs: number
   /** Offset after the last metadata record that the broker has put into effect. */
   knownEndOffset: number
+  /** Offset below which it has also created and removed the logs that the metadata asks for. */
+  openedEndOffset: number
+  /** The last heartbeat that this controller received itself. */
+  heartbeat: { readonly atMs: number; readonly disk: DiskCondition } | null
   /** Where the metadata ended when it was last heard of. */
   presentEndOffset: number
   /** When it counts as stalled unless it applies more metadata; null while it makes progress or lacks nothing. */
@@ -47,6 +49,30 @@ export class BrokerSessions {
     this.#get(brokerId).heardMs = this.#nowMs
   }
 
+  /** Records what a heartbeat reports beside the applied metadata. */
+  beats(brokerId: number, openedEndOffset: number, disk: DiskCondition): void {
+    const session = this.#get(brokerId)
+    session.heartbeat = { atMs: this.#nowMs, disk }
+    session.openedEndOffset = Math.max(session.openedEndOffset, openedEndOffset)
+  }
+
+  /** Whether the broker has sent this controller a heartbeat within half a session timeout. */
+  isResponsive(brokerId: number): boolean {
+    const atMs = this.#sessions.get(brokerId)?.heartbeat?.atMs ?? -Infinity
+    return this.#nowMs - atMs < this.#sessionMs / 2
+  }
+
+  diskConditions(): Map<number, DiskCondition> {
+    const conditions = new Map<number, DiskCondition>()
+    for (const [id, { heartbeat }] of this.#sessions)
+      if (heartbeat !== null && !this.isSilent(id)) conditions.set(id, heartbeat.disk)
+    return conditions
+  }
+
+  openedEndOffset(brokerId: number): number {
+    return this.#sessions.get(brokerId)?.openedEndOffset ?? 0
+  }
+
   /**
    * A broker that was heard of before this controller was active. Half a session is left to it whatever happens: it has to
    * find the new controller first.
@@ -69,14 +95,12 @@ export class BrokerSessions {
   knows(brokerId: number, endOffset: number, presentEndOffset: number): void {
     const session = this.#get(brokerId)
     const isStuck = endOffset <= session.knownEndOffset && endOffset < session.presentEndOffset
-    // A broker reports progress only after a whole change, and a topic with thousands of partitions is one change.
-    const patienceMs = Math.max(this.#sessionMs, (session.presentEndOffset - endOffset) * RECORD_MS)
-    session.stallsAtMs = isStuck ? (session.stallsAtMs ?? this.#nowMs + patienceMs) : null
+    session.stallsAtMs = isStuck ? (session.stallsAtMs ?? this.#nowMs + this.#sessionMs) : null
     session.presentEndOffset = presentEndOffset
     session.knownEndOffset = Math.max(session.knownEndOffset, endOffset)
   }
 
-  /** Whether it has applied none of the metadata that it lacks for a session timeout, or for longer if it lacks much. */
+  /** Whether it has applied none of the metadata that it lacks for a session timeout. */
   isDeaf(brokerId: number): boolean {
     return this.#nowMs >= (this.#sessions.get(brokerId)?.stallsAtMs ?? Infinity)
   }
@@ -117,6 +141,8 @@ export class BrokerSessions {
       session = {
         heardMs: this.#nowMs,
         knownEndOffset: 0,
+        openedEndOffset: 0,
+        heartbeat: null,
         presentEndOffset: 0,
         stallsAtMs: null,
         leaveEndOffset: null,

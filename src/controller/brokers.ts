@@ -15,13 +15,15 @@ import { ZERO_UUID, isUuidText } from '../bytes/uuid.ts'
 import { configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
 import type { BrokerImage, ListenerImage, TopicImage } from '../metadata/cluster-image.ts'
 import { isInMemory } from '../metadata/config-resolution.ts'
-import { FEATURES } from '../metadata/features.ts'
+import { FEATURES, isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { REGISTRATION_ITEMS_MAX, REGISTRATION_TEXT_LENGTH_MAX } from '../metadata/limits.ts'
 import { NO_LEADER } from '../metadata/partition-fold.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { Refusal } from './concern.ts'
 import type { Concern, Decision, DecisionContext } from './concern.ts'
+import { isFarSlower, isStalledAlone } from './disk-conditions.ts'
+import type { DiskCondition } from './disk-conditions.ts'
 import { electAway, electBack, electWithout } from './elections.ts'
 import type { Loss } from './elections.ts'
 
@@ -59,6 +61,9 @@ export interface BrokerHeartbeat {
   readonly brokerEpoch: number
   /** Offset after the last metadata record that the broker has put into effect. */
   readonly metadataEndOffset: number
+  /** Offset below which it has also created and removed the logs that the metadata asks for. Default: the same. */
+  readonly openedEndOffset?: number
+  readonly disk?: DiskCondition
   readonly wantsFence: boolean
   readonly wantsShutdown: boolean
 }
@@ -250,6 +255,9 @@ function checkRegistration(request: RegisterBroker): void {
 }
 
 function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision<BrokerHeartbeatAnswer> {
+  // This controller has been replaced, or restored from an old copy. Any other error would make the broker exit.
+  if (request.brokerEpoch >= context.image.endOffset)
+    throw new Refusal('NOT_CONTROLLER', `Broker ${request.brokerId} has newer metadata than this controller`)
   const broker = getBroker(request.brokerId, context)
   if (broker.epoch !== request.brokerEpoch) {
     throw new Refusal(
@@ -260,10 +268,12 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
   // Caught up: it has seen its own registration, and with it all that was decided about its earlier incarnation.
   const isCaughtUp = request.metadataEndOffset > broker.epoch
   if (request.wantsShutdown) return leave(broker, isCaughtUp, context)
+  const disks = context.diskConditions()
+  const isStalled = isStalledAlone(broker.id, context.image, disks)
   // Who wanted to stop is not let in again: its next incarnation is.
   const shouldBeFenced = broker.isInControlledShutdown
     ? broker.isFenced
-    : request.wantsFence || (broker.isFenced && !isCaughtUp)
+    : request.wantsFence || isStalled || (broker.isFenced && !isCaughtUp)
   const records =
     shouldBeFenced === broker.isFenced
       ? []
@@ -272,6 +282,11 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
         : unfence(broker, context)
   // A broker whose metadata has stalled cannot detect that itself; it reports this flag in /readyz.
   const isFollowing = isCaughtUp && !context.isDeaf(broker.id)
+  const isSlow = isVersionFinalized(context.image, VersionLevel.SLOW_DISKS) && isFarSlower(broker, disks)
+  if (isSlow !== (broker.isDiskSlow === true)) {
+    const { id: brokerId, epoch: brokerEpoch } = broker
+    records.push({ kind: 'brokerRegistrationChange', brokerId, brokerEpoch, diskSlow: isSlow ? 1 : -1 })
+  }
   return {
     records,
     response: beat({ isCaughtUp: isFollowing, isFenced: shouldBeFenced, mayShutDown: false }),

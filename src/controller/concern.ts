@@ -14,6 +14,8 @@ import type { NodeFeatures } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { errorCode } from '../protocol/errors.ts'
 import type { ErrorName } from '../protocol/errors.ts'
+import type { DiskCondition } from './disk-conditions.ts'
+import type { LogReport } from './log-comparison.ts'
 
 export interface Concern<Request, Response> {
   decide(request: Request, context: DecisionContext): Decision<Response>
@@ -41,6 +43,12 @@ export interface DecisionContext {
   readonly isLeaveKnown: (brokerId: number) => boolean
   /** Whether the broker lives and hears no metadata: see broker-sessions.ts. */
   readonly isDeaf: (brokerId: number) => boolean
+  /** Whether this controller has had a recent heartbeat from the registered process of the broker. */
+  readonly isResponsive: (brokerId: number) => boolean
+  /** What the responsive brokers report of their disks, by broker id. */
+  readonly diskConditions: () => ReadonlyMap<number, DiskCondition>
+  /** The log ends that replicas of a partition without a leader have reported. */
+  readonly reportsOf: (image: ClusterImage, topicId: string, partitionId: number) => readonly LogReport[]
 }
 
 export interface ControllerSettings {

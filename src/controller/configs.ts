@@ -133,8 +133,8 @@ function partitionChangesBy(
   return changesIn(
     context,
     (id) => isAvailable(after, id),
-    ({ eligibleLeaderReplicas: elr, removingReplicas }) =>
-      elr.length > 0 || removingReplicas.length > 0 ? {} : null,
+    ({ eligibleLeaderReplicas: elr, lastKnownEligibleLeaders: lastKnown, removingReplicas }) =>
+      elr.length + lastKnown.length + removingReplicas.length > 0 ? {} : null,
   )
 }
 

@@ -16,6 +16,7 @@ import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { MILLRACE_VERSION } from '../metadata/features.ts'
 import type { ImageDelta } from '../metadata/image-delta.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import type { ErrorName } from '../protocol/errors.ts'
 import type { QuorumError } from '../raft/metadata-quorum.ts'
 import type { MetadataQuorum } from '../raft/metadata-quorum.ts'
 import { BrokerSessions } from './broker-sessions.ts'
@@ -39,16 +40,17 @@ import { outcomeOf } from './concern.ts'
 import type { Concern, ControllerSettings } from './concern.ts'
 import { alterConfigs, incrementalAlterConfigs } from './configs.ts'
 import { Decider, NOT_ACTIVE } from './decider.ts'
-import type { ControllerPorts } from './decider.ts'
+import type { ControllerPorts, Sightings } from './decider.ts'
 import { drainBroker } from './drain.ts'
 import type { BrokerDrained } from './drain.ts'
 import { electLeaders } from './elect-leaders.ts'
-import { balanceLeaders, relieveBroker } from './elections.ts'
+import { balanceLeaders, electByReports, relieveBroker } from './elections.ts'
 import { formatCluster, updateFeatures } from './features.ts'
 import { resignReplicas } from './failed-replicas.ts'
 import type { ReplicasResigned, ResignReplicas } from './failed-replicas.ts'
 import { renewLeaderEpochs } from './leader-epochs.ts'
 import type { LeaderEpochsRenewed, RenewLeaderEpochs } from './leader-epochs.ts'
+import { LogReports } from './log-reports.ts'
 import { createPartitions } from './partitions.ts'
 import { allocateProducerIds } from './producer-ids.ts'
 import type { AllocateProducerIds, ProducerIdBlock } from './producer-ids.ts'
@@ -69,6 +71,7 @@ export class Controller {
   readonly #decider: Decider
   readonly #chores: Chores
   #sessions: BrokerSessions
+  #reports = new LogReports()
   /**
    * Since when each broker is fenced, as this node saw it. Kept whether or not this controller is active, so that a change of
    * controller begins no delay anew. Whatever else becomes of a fenced broker does: it was not gone then, or, after a
@@ -90,18 +93,22 @@ export class Controller {
     this.#settings = settings
     this.#sessions = this.#newSessions()
     this.#chores = this.#newChores()
-    const sightings = {
+    const sightings: Sightings = {
       mayBeAlive: (brokerId: number): boolean => !this.#sessions.isSilent(brokerId),
       isLeaveKnown: (brokerId: number): boolean => {
         const endOffset = this.#sessions.leaveEndOffset(brokerId)
         return endOffset !== null && this.#isKnownToLiveBrokers(endOffset)
       },
       isDeaf: (brokerId: number): boolean => this.#sessions.isDeaf(brokerId),
+      isResponsive: (brokerId) => this.#sessions.isResponsive(brokerId) && !this.hasExited(brokerId),
+      diskConditions: () => this.#sessions.diskConditions(),
+      reportsOf: (image, topicId, partitionId) => this.#reports.of(image, topicId, partitionId),
     }
     this.#decider = new Decider(ports, quorum, settings, sightings, {
       activated: (epoch) => this.#activate(epoch),
       deactivated: () => {
         this.#chores.stop()
+        this.#reports = new LogReports()
         this.onInactive()
       },
       failed: (error) => this.onFailed(error),
@@ -204,7 +211,9 @@ export class Controller {
     const isRegistered = this.isActive && this.#decider.tip.brokers.get(brokerId)?.epoch === brokerEpoch
     // A sign of life when it comes: a slow commit of the answer is not the broker's silence.
     if (isRegistered) {
+      const { openedEndOffset = metadataEndOffset, disk = { isStalled: false, syncMs: 0 } } = request
       this.#sessions.touch(brokerId)
+      this.#sessions.beats(brokerId, openedEndOffset, disk)
       this.#sessions.knows(brokerId, metadataEndOffset, this.image.endOffset)
       this.#decider.wake()
     }
@@ -259,16 +268,17 @@ export class Controller {
    * broker that dies meanwhile counts no more once it is fenced. The broker on this node is the caller's affair.
    *
    * @param timeoutMs - How long to wait, in ms.
+   * @param withLogs - Whether the brokers must also have created and removed the logs that the metadata asks for.
    * @returns Whether they all have it; false after `timeoutMs`, and when this controller decides no more.
    */
-  async whenKnownToLiveBrokers(endOffset: number, timeoutMs: number): Promise<boolean> {
+  async whenKnownToLiveBrokers(endOffset: number, timeoutMs: number, withLogs = false): Promise<boolean> {
     const epoch = this.#decider.activeEpoch
     const deadlineMs = this.#ports.clock.monotonicMs() + timeoutMs
     const cancel = this.#ports.clock.after(timeoutMs, () => this.#decider.wake())
     try {
       for (;;) {
         if (epoch === null || epoch !== this.#decider.activeEpoch) return false
-        if (this.image.endOffset >= endOffset && this.#isKnownToLiveBrokers(endOffset)) return true
+        if (this.image.endOffset >= endOffset && this.#isKnownToLiveBrokers(endOffset, withLogs)) return true
         if (this.#ports.clock.monotonicMs() >= deadlineMs) return false
         await this.#decider.nextMove()
       }
@@ -284,6 +294,12 @@ export class Controller {
   /** Replicas that their broker cannot use: others are counted on from now on. */
   resignReplicas(request: ResignReplicas): Promise<ReplicasResigned> {
     return this.#decider.run(resignReplicas, request)
+  }
+
+  /** Stores where a broker's logs end for partitions without a leader, and elects leaders where the reports suffice. */
+  reportLogs(request: RequestOf<'ReportLogs'>): Promise<ErrorName> {
+    if (this.isActive) this.#reports.add(request, this.#decider.tip)
+    return this.#decider.run(electByReports, request)
   }
 
   allocateProducerIds(request: AllocateProducerIds): Promise<ProducerIdBlock> {
@@ -325,10 +341,11 @@ export class Controller {
     this.onActive(epoch)
   }
 
-  #isKnownToLiveBrokers(endOffset: number): boolean {
+  #isKnownToLiveBrokers(endOffset: number, withLogs = false): boolean {
     for (const { id, isFenced } of this.image.brokers.values()) {
       if (isFenced || id === this.#settings.nodeId) continue
-      if (this.#sessions.knownEndOffset(id) < endOffset) return false
+      const knownEndOffset = withLogs ? this.#sessions.openedEndOffset(id) : this.#sessions.knownEndOffset(id)
+      if (knownEndOffset < endOffset) return false
     }
     return true
   }
@@ -353,7 +370,8 @@ export class Controller {
           if (!this.image.features.has(MILLRACE_VERSION)) await this.#decider.run(formatCluster, null)
           await this.fenceExitedBrokers()
           await this.#fenceSilentBrokers()
-          await this.#relieveDeafBrokers()
+          await this.#relieveBrokers()
+          this.#reports.prune(this.#decider.tip)
           await this.#replaceLostBrokers()
         },
         rebalance: async () => {
@@ -377,16 +395,25 @@ export class Controller {
     }
   }
 
-  async #relieveDeafBrokers(): Promise<void> {
-    for (const { id, isFenced } of this.image.brokers.values()) {
-      if (isFenced || !this.#sessions.isDeaf(id)) continue
-      const { movedCount } = await this.#decider.run(relieveBroker, { brokerId: id })
+  async #relieveBrokers(): Promise<void> {
+    for (const { id: brokerId, isFenced, isDiskSlow = false } of this.image.brokers.values()) {
+      const isStalled = this.#sessions.isDeaf(brokerId)
+      if (isFenced || !(isStalled || isDiskSlow)) continue
+      const { movedCount } = await this.#decider.run(relieveBroker, { brokerId })
       if (movedCount === 0) continue
-      const fields = { brokerId: id, movedCount }
-      this.#ports.logger.warn(
-        'Broker is stalled on metadata; fencing the broker and electing new partition leaders',
-        { event: 'controller.broker_stalled', ...fields },
-      )
+      const { logger } = this.#ports
+      if (isStalled)
+        logger.warn('Broker is stalled on metadata; moved its leaderships to other brokers', {
+          event: 'controller.broker_stalled',
+          brokerId,
+          movedCount,
+        })
+      else
+        logger.warn('Broker has a disk far slower than the others; moved its leaderships to other brokers', {
+          event: 'controller.broker_slow',
+          brokerId,
+          movedCount,
+        })
     }
   }
 

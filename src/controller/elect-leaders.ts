@@ -42,7 +42,8 @@ export const electLeaders: Concern<ElectLeadersRequest, ElectLeadersResponse> = 
           if (elected.has(key)) return { partitionId, ...SUCCESS }
           const rules = rulesOf(topic)
           checkNeeded(partition, election, rules)
-          const change = changeOf(partition, { election }, rules)
+          const reports = context.reportsOf(context.image, topic.id, partitionId)
+          const change = changeOf(partition, { election, reports }, rules)
           if (change?.leader === undefined)
             throw new Refusal(
               'ELIGIBLE_LEADERS_NOT_AVAILABLE',

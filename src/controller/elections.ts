@@ -7,13 +7,17 @@ import { configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
 import { explainConfig } from '../metadata/config-resolution.ts'
 import type { ConfigLayer } from '../metadata/config-resolution.ts'
 import { parseConfig } from '../metadata/config-table.ts'
+import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { PARTITIONS_PER_MOVE_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
+import type { RequestOf } from '../protocol/apis.ts'
+import type { ErrorName } from '../protocol/errors.ts'
 import { layersBelowTopic } from './concern.ts'
 import type { Concern, DecisionContext } from './concern.ts'
+import { machineOf } from './neighbours.ts'
 import { changeOf } from './partition-change.ts'
-import type { ElectionRules, PartitionTarget } from './partition-change.ts'
+import type { ComparisonRules, ElectionRules, PartitionTarget } from './partition-change.ts'
 
 /** Whether new leaderships and replicas may go to the broker. */
 export function isAvailable(image: ClusterImage, brokerId: number): boolean {
@@ -21,10 +25,14 @@ export function isAvailable(image: ClusterImage, brokerId: number): boolean {
   return broker !== undefined && !broker.isFenced && !broker.isInControlledShutdown
 }
 
-/** Whether it is available, and hears of what is decided. */
+/** Whether it is available, applies metadata, and has a disk that keeps up with the others. */
 export function isListening({ image, isDeaf }: DecisionContext, brokerId: number): boolean {
-  return isAvailable(image, brokerId) && !isDeaf(brokerId)
+  return isAvailable(image, brokerId) && !isDeaf(brokerId) && image.brokers.get(brokerId)?.isDiskSlow !== true
 }
+
+/** What elections read. Without heartbeats and reports, no broker is responsive and no logs are compared. */
+export type ElectionContext = Pick<DecisionContext, 'image' | 'settings'> &
+  Partial<Pick<DecisionContext, 'isResponsive' | 'reportsOf'>>
 
 /**
  * The rules of election for the partitions of one topic after another.
@@ -32,13 +40,19 @@ export function isListening({ image, isDeaf }: DecisionContext, brokerId: number
  * @param mayLead - Which brokers may be given leaderships; default those that are available.
  */
 export function electionRules(
-  context: Pick<DecisionContext, 'image' | 'settings'>,
+  context: ElectionContext,
   mayLead = (brokerId: number): boolean => isAvailable(context.image, brokerId),
 ): (topic: Pick<TopicImage, 'name'>) => ElectionRules {
   const below = layersBelowTopic(context)
-  const { minInsyncReplicas, uncleanLeaderElectionEnable } = topicConfigs.shape
+  const { durability, minInsyncReplicas, uncleanLeaderElectionEnable } = topicConfigs.shape
+  const { image, isResponsive = (): boolean => false } = context
+  const comparison: ComparisonRules | undefined = isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
+    ? { isResponsive, machineOf: (id) => (image.brokers.has(id) ? machineOf(image.brokers.get(id)!) : '') }
+    : undefined
   const rulesOf = (layers: readonly ConfigLayer[]): ElectionRules => ({
     mayLead,
+    comparison:
+      parseConfig(durability, explainConfig(durability, layers).value) === 'memory' ? undefined : comparison,
     minInsyncReplicas: parseConfig(minInsyncReplicas, explainConfig(minInsyncReplicas, layers).value),
     allowsUnclean: parseConfig(
       uncleanLeaderElectionEnable,
@@ -91,8 +105,8 @@ export function electAway(brokerId: number, context: DecisionContext): MetadataR
 }
 
 /**
- * The broker does not hear that it leads, or who does: others lead wherever one that is in sync can. Elections of other kinds do
- * not ask for so much, since somebody who is deaf is better than nobody; this sets right what they did.
+ * Moves leaderships from a broker that is stalled on metadata or has a slow disk, wherever another ISR member can lead. Other
+ * elections may choose such a broker, because it is better than no leader; this corrects them.
  */
 export const relieveBroker: Concern<{ readonly brokerId: number }, { readonly movedCount: number }> = {
   decide({ brokerId }, context) {
@@ -111,6 +125,20 @@ export function electBack(brokerId: number, context: DecisionContext): MetadataR
   return changesIn(context, mayLead, ({ leader, replicas }) =>
     leader === null && replicas.includes(brokerId) ? {} : null,
   )
+}
+
+/** Elects a leader for each partition without one whose reports now suffice. The reports are stored before this runs. */
+export const electByReports: Concern<RequestOf<'ReportLogs'>, ErrorName> = {
+  decide({ brokerId, brokerEpoch }, context) {
+    if (context.image.brokers.get(brokerId)?.epoch !== brokerEpoch)
+      return { records: [], response: 'STALE_BROKER_EPOCH' }
+    const mayLead = (id: number): boolean => isAvailable(context.image, id)
+    const records = changesIn(context, mayLead, ({ leader, replicas }) =>
+      leader === null && replicas.includes(brokerId) ? {} : null,
+    )
+    return { records, response: 'NONE' }
+  },
+  refuse: (_request, error) => error,
 }
 
 /**
@@ -135,7 +163,7 @@ export const balanceLeaders: Concern<null, null> = {
 
 /** One record for each partition that `targetOf` wants to change and that does change. */
 export function changesIn(
-  context: Pick<DecisionContext, 'image' | 'settings'>,
+  context: ElectionContext,
   mayLead: (brokerId: number) => boolean,
   targetOf: (partition: PartitionImage, topic: TopicImage) => PartitionTarget | null,
 ): MetadataRecordInput[] {
@@ -145,7 +173,8 @@ export function changesIn(
     for (const [partitionId, partition] of topic.partitions.entries()) {
       const target = targetOf(partition, topic)
       if (target === null) continue
-      const change = changeOf(partition, target, rulesOf(topic))
+      const reports = context.reportsOf?.(context.image, topic.id, partitionId) ?? []
+      const change = changeOf(partition, { ...target, reports }, rulesOf(topic))
       if (change !== null)
         records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...change })
     }

@@ -6,6 +6,9 @@
  *   the last that may lead       ──► stays what it is, offline: whoever else led would lack what was acknowledged
  *   the last hope, recovering    ──► out as well, if another would be eligible but for its stop: that has as much
  *
+ * Where logs are compared (log-comparison.ts), any other candidate can take over, now or when it returns. A replica that keeps
+ * its log stays in the last known ELR, and an incomplete one resigns even if it is the only candidate.
+ *
  * Invariants:
  * - A replica that was given up is in neither set: what its log still holds nobody knows. It comes back as any other does,
  *   by catching up, in a new leader epoch: what it told of the old log, or may be telling now, says nothing of the one that
@@ -17,7 +20,7 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import type { Concern } from './concern.ts'
 import { electionRules, isAvailable } from './elections.ts'
-import { changeOf } from './partition-change.ts'
+import { candidatesOf, changeOf } from './partition-change.ts'
 import type { ElectionRules } from './partition-change.ts'
 
 export interface ResignReplicas {
@@ -27,6 +30,10 @@ export interface ResignReplicas {
     readonly topicId: string
     readonly partitionId: number
     readonly leaderEpoch: number
+    /** The broker keeps the log, so it can be compared later. */
+    readonly hasLog?: boolean
+    /** Recovery found that synced data is missing. */
+    readonly isIncomplete?: boolean
   }[]
 }
 
@@ -47,7 +54,13 @@ export const resignReplicas: Concern<ResignReplicas, ReplicasResigned> = {
     const rulesOf = electionRules(context, (id) => id !== brokerId && isAvailable(image, id))
     const records: MetadataRecordInput[] = []
     const seen = new Set<string>()
-    for (const { topicId, partitionId, leaderEpoch } of request.partitions) {
+    for (const {
+      topicId,
+      partitionId,
+      leaderEpoch,
+      hasLog = false,
+      isIncomplete = false,
+    } of request.partitions) {
       const key = `${topicId}:${partitionId}`
       const topic = image.topicsById.get(topicId)
       const partition = topic?.partitions[partitionId]
@@ -55,10 +68,17 @@ export const resignReplicas: Concern<ResignReplicas, ReplicasResigned> = {
       seen.add(key)
       const rules = rulesOf(topic)
       const { leader, replicas } = partition
-      if (leader === null && !countsOn(partition, brokerId)) continue
-      if (!replicas.includes(brokerId) || !hasHeir(partition, brokerId, rules)) continue
+      const candidates = rules.comparison === undefined ? [] : candidatesOf(partition)
+      const isCandidate = candidates.includes(brokerId)
+      if (leader === null && !countsOn(partition, brokerId) && !isCandidate) continue
+      const mayResign = isCandidate && (isIncomplete || candidates.length > 1)
+      if (!replicas.includes(brokerId) || !(mayResign || hasHeir(partition, brokerId, rules))) continue
       const isr = partition.isr.filter((id) => id !== brokerId)
-      const change = changeOf(partition, { isr, uncleanId: brokerId, hasLostLog: true }, rules)
+      const reports = context.reportsOf(image, topicId, partitionId)
+      // The last candidate stays one: its log may become readable again.
+      const hasLostLog = !isCandidate || (!hasLog && candidates.length > 1)
+      const change = changeOf(partition, { isr, uncleanId: brokerId, hasLostLog, reports }, rules)
+      if (change === null && leader === null) continue
       // To name the leader is to begin an epoch, also if it stays the same.
       const epoch = leader === null ? {} : { leader }
       records.push({ kind: 'partitionChange', topicId, partitionId, ...epoch, ...change })

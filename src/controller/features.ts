@@ -10,14 +10,17 @@
  * changes of the sets. What the configuration of each broker says could differ (KIP-966).
  */
 import { ALL_BROKERS, BROKER_RESOURCE, configsOf } from '../metadata/cluster-image.ts'
+import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { explainConfig } from '../metadata/config-resolution.ts'
 import { quote } from '../metadata/config-table.ts'
 import {
   derivedLevels,
   FEATURES,
+  isVersionFinalized,
   MILLRACE_VERSION,
   SHARE_VERSION,
   TRANSACTION_VERSION,
+  VersionLevel,
 } from '../metadata/features.ts'
 import type { FeatureRange, NodeFeatures, SupportedFeature } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
@@ -82,6 +85,8 @@ export const updateFeatures: Concern<RequestOf<'UpdateFeatures'>, ResponseOf<'Up
       }
       if (FEATURES.has(name) && level !== (context.image.features.get(name) ?? 0))
         records.push({ kind: 'featureLevel', name, featureLevel: level })
+      if (name === MILLRACE_VERSION && level >= VersionLevel.LOG_COMPARISON)
+        for (const record of dropStaleCandidates(context.image)) records.push(record)
     }
     const results = request.featureUpdates.map(({ feature }) => ({ feature, ...SUCCESS }))
     return {
@@ -91,6 +96,22 @@ export const updateFeatures: Concern<RequestOf<'UpdateFeatures'>, ResponseOf<'Up
   },
 
   refuse: (_request, error, message) => ({ throttleTimeMs: 0, ...outcomeOf(error, message), results: [] }),
+}
+
+/**
+ * Below level 3 the last known ELR can hold stale and empty replicas, which must not count when logs are compared. Only
+ * the replica that the earlier rules would elect stays.
+ */
+function* dropStaleCandidates(image: ClusterImage): IterableIterator<MetadataRecordInput> {
+  if (isVersionFinalized(image, VersionLevel.LOG_COMPARISON)) return
+  for (const { id: topicId, partitions } of image.topicsById.values()) {
+    for (const [partitionId, partition] of partitions.entries()) {
+      const { isr, eligibleLeaderReplicas: elr, lastKnownEligibleLeaders: known } = partition
+      const lastKnownElr = known.slice(0, isr.length + elr.length === 0 ? 1 : 0)
+      if (lastKnownElr.length < known.length)
+        yield { kind: 'partitionChange', topicId, partitionId, lastKnownElr }
+    }
+  }
 }
 
 function findProblem(update: FeatureUpdate, context: DecisionContext): string | null {

@@ -35,6 +35,6 @@ function rackOf(broker: BrokerImage): string {
   return broker.rack ?? machineOf(broker)
 }
 
-function machineOf({ listeners }: BrokerImage): string {
+export function machineOf({ listeners }: BrokerImage): string {
   return listeners[0]!.host // Registration refuses a broker without a listener.
 }

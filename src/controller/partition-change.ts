@@ -2,20 +2,26 @@
  * What becomes of one partition when its in-sync set, its replicas or the state of brokers change: who leads, who may
  * lead later, whether a move is done. Pure; every decision that touches a partition ends here.
  *
- *   leader from the ISR ─► from the eligible leader replicas (ELR) ─► unclean, where allowed ─► the last known leader ─► none
+ *   leader from the ISR ─► from the eligible leader replicas (ELR) ─► by comparing logs ─► unclean, where allowed ─► none
+ *
+ * Below feature level 3, and for topics in memory, logs are not compared; the last known leader is elected instead.
  *
  * Invariants (KIP-966; faults.md R2, R15, RP-11, RP-12):
  * - The high watermark moves only while the ISR has `min.insync.replicas` members. So whoever leaves an ISR that is too
  *   small afterwards has everything committed, and stays eligible until the ISR is large enough again.
  * - Who lost what it had in memory (an unclean stop) is in neither set.
- * - A leader from outside both sets is flagged as recovering, and both sets forget all others: what those have in common
- *   with the new leader nobody knows.
+ * - A leader from outside both sets is flagged as recovering. After an unclean election no other replica stays a
+ *   candidate, because its log may have nothing in common with the leader's.
+ * - Where logs are compared, the high watermark does not move while the last known ELR has members, so each of them has
+ *   acknowledged every committed record (R20).
  * - Every change of leader raises the leader epoch, and so does every removal of a replica: a replica that comes back into
  *   the set must be fetched anew in the new epoch before it counts (RP-10).
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import { NO_LEADER } from '../metadata/partition-fold.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
+import { findBestReplica, findCompleteReplica } from './log-comparison.ts'
+import type { LogReport } from './log-comparison.ts'
 
 /** Replicas that are remembered for when nobody surely has everything. One change may touch all partitions, and is one batch (MQ-11). */
 export const LAST_KNOWN_MAX = 5
@@ -32,6 +38,14 @@ export interface ElectionRules {
   readonly minInsyncReplicas: number
   /** `unclean.leader.election.enable` of the topic. */
   readonly allowsUnclean: boolean
+  /** Absent where logs are not compared. */
+  readonly comparison?: ComparisonRules | undefined
+}
+
+export interface ComparisonRules {
+  readonly machineOf: (brokerId: number) => string
+  /** Whether the registered process of the broker has sent a heartbeat recently. */
+  readonly isResponsive: (brokerId: number) => boolean
 }
 
 /** What is asked for; what is left out stays as it is. */
@@ -48,6 +62,10 @@ export interface PartitionTarget {
   readonly hasLostLog?: boolean
   /** `preferred`: the first replica leads if it is in sync. `unclean`: anybody leads rather than nobody. */
   readonly election?: 'preferred' | 'unclean'
+  /** The leader asks, and so is alive: the last known ELR can be cleared if the ISR is large enough. */
+  readonly isFromLeader?: boolean
+  /** The log ends that replicas have reported while the partition has had no leader. */
+  readonly reports?: readonly LogReport[]
 }
 
 /** @returns What changes, or null if nothing does. */
@@ -70,8 +88,7 @@ export function changeOf(
   const elected = elect(before, moved, target, rules)
   const { leader, isr, isUnclean } = elected
   const elr = isUnclean ? [] : eligibleAfter(before, moved.replicas, isr, target, rules)
-  const known = lastKnownAfter(before, { ...moved, isr }, target, rules)
-  const lastKnown = leader === null ? known : known.filter((id) => !elr.includes(id))
+  const lastKnown = lastKnownOf(before, { ...moved, isr }, { ...elected, elr }, target, rules)
   const isRecovering = isUnclean || (before.isRecovering && target.hasRecovered !== true)
   const hasLostReplica = before.replicas.some((id) => !replicas.includes(id))
   const raisesEpoch = leader !== before.leader || isUnclean || (hasLostReplica && leader !== null)
@@ -116,7 +133,10 @@ function completed(moved: Moved, leader: number | null, rules: ElectionRules): M
 interface Elected {
   readonly leader: number | null
   readonly isr: readonly number[]
+  /** The leader is from outside the ISR and the ELR. */
   readonly isUnclean: boolean
+  /** Comparing logs has shown that it has every committed record. */
+  readonly isProven?: boolean
 }
 
 function elect(before: PartitionImage, moved: Moved, target: PartitionTarget, rules: ElectionRules): Elected {
@@ -134,11 +154,21 @@ function elect(before: PartitionImage, moved: Moved, target: PartitionTarget, ru
   const eligible = replicas.find(mayLeadFrom(elr))
   if (eligible !== undefined) return clean(eligible, [eligible])
 
-  const known = lastKnownAfter(before, moved, target, rules)
-  // Nobody is left who surely has everything: of all that come back the last leader has most.
-  const isLastHope = isr.length === 0 && elr.length === 0
+  const { comparison, mayLead } = rules
+  let known: readonly number[]
+  if (comparison === undefined) known = lastKnownAfter(before, moved, target, rules)
+  else {
+    const { reports = [] } = target
+    const electorate = { ...comparison, mayLead, candidates: candidatesAfter(before, replicas, target) }
+    const complete = findCompleteReplica(electorate, reports)
+    if (complete !== null) return { leader: complete, isr: [complete], isUnclean: true, isProven: true }
+    const best = findBestReplica(electorate, reports)
+    known = best === null ? electorate.candidates : [best]
+  }
+  // Without a comparison, the last leader is the best guess once no replica is known to be complete.
+  const isLastHope = comparison === undefined && isr.length === 0 && elr.length === 0
   const mayBeUnclean = rules.allowsUnclean || target.election === 'unclean'
-  // Who is only being added may have nothing yet, and all others would cut their logs to that.
+  // A replica that is being added may be empty, and all others would truncate to match it.
   const candidates = mayBeUnclean
     ? [...known, ...oldReplicas(moved), ...replicas]
     : known.slice(0, isLastHope ? 1 : 0)
@@ -151,9 +181,49 @@ function oldReplicas({ replicas, addingReplicas }: Moved): readonly number[] {
   return replicas.filter((id) => !addingReplicas.includes(id))
 }
 
+/** The replicas that have acknowledged every committed record, the last leader first. */
+export function candidatesOf(partition: PartitionImage): readonly number[] {
+  const { leader, isr, eligibleLeaderReplicas, lastKnownEligibleLeaders } = partition
+  const last = leader === null ? [] : [leader]
+  return [...new Set([...last, ...lastKnownEligibleLeaders, ...isr, ...eligibleLeaderReplicas])]
+}
+
+/** A replica that has lost its log is no candidate, unless the partition has no other replica to wait for. */
+function candidatesAfter(
+  before: PartitionImage,
+  replicas: readonly number[],
+  { uncleanId, hasLostLog }: PartitionTarget,
+): readonly number[] {
+  const lostId = hasLostLog === true && replicas.length > 1 ? uncleanId : undefined
+  return candidatesOf(before).filter((id) => replicas.includes(id) && id !== lostId)
+}
+
+function lastKnownOf(
+  before: PartitionImage,
+  moved: Moved,
+  { leader, isUnclean, isProven, elr }: Elected & { readonly elr: readonly number[] },
+  target: PartitionTarget,
+  rules: ElectionRules,
+): readonly number[] {
+  const { replicas, isr } = moved
+  const { comparison, minInsyncReplicas } = rules
+  if (comparison === undefined) {
+    const known = lastKnownAfter(before, moved, target, rules)
+    return leader === null ? known : known.filter((id) => !elr.includes(id))
+  }
+  if (isUnclean && isProven !== true) return []
+  // After an outage, the ISR can look large enough while its members are dead. A replica that is removed then stays a
+  // candidate until the leader asks to commit without it. Dropping it is always safe, and saves a failover that request.
+  const isLargeEnough = isr.length >= Math.min(minInsyncReplicas, replicas.length)
+  if (isLargeEnough && (target.isFromLeader === true || isr.every(comparison.isResponsive))) return []
+  return candidatesAfter(before, replicas, target)
+    .filter((id) => !isr.includes(id) && !elr.includes(id))
+    .slice(0, LAST_KNOWN_MAX)
+}
+
 /**
- * Who may lead when nobody surely has everything, best first: the last leader, then who would be eligible but for an unclean stop.
- * Whoever has a log comes before a broker that has lost its own.
+ * The last known ELR where logs are not compared, best first: the last leader, then the replicas that would be eligible but
+ * for an unclean shutdown. A replica with a log comes before one that has lost its log.
  */
 function lastKnownAfter(
   before: PartitionImage,

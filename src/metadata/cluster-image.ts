@@ -45,6 +45,8 @@ export interface BrokerImage {
   /** A fenced broker leads nothing and is shown to no client. */
   readonly isFenced: boolean
   readonly isInControlledShutdown: boolean
+  /** Its disk is far slower than the others: it leads and is in sync only where it is needed. */
+  readonly isDiskSlow?: boolean
   /** Directory ids. */
   readonly logDirs: readonly string[]
 }
@@ -85,8 +87,10 @@ export interface PartitionImage {
   readonly directories: readonly string[]
   /** Replicas outside the ISR that have everything committed (KIP-966); none while the ISR is large enough. */
   readonly eligibleLeaderReplicas: readonly number[]
-  /** Who may lead when nobody surely has everything, best first: who led last, or would be eligible but for an unclean stop. */
+  /** Replicas that would be eligible but for an unclean shutdown, the last leader first. See controller/partition-change.ts. */
   readonly lastKnownEligibleLeaders: readonly number[]
+  /** From feature level 3, the last leader epoch that began with a leader from outside the ISR and the ELR. */
+  readonly recoveryEpoch?: number
 }
 
 /** Kinds of resource that have settings, with Kafka's numbers. */

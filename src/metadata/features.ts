@@ -29,6 +29,8 @@ export const VersionLevel = {
   SHARE_GROUPS: 2,
   /** Elections that compare the logs of the last eligible replicas, and the requests that report them. */
   LOG_COMPARISON: 3,
+  /** The mark of a broker whose disk is far slower than the others. */
+  SLOW_DISKS: 3,
   /** Journal frames that record how much of the journal was synced before them. */
   JOURNAL_SYNC_PROOF: 3,
   /** Share state for delayed records and failure reasons. */

@@ -16,7 +16,7 @@ import type {
   TopicImage,
 } from './cluster-image.ts'
 import { BROKER_RESOURCE, GROUP_RESOURCE, resourceKey, TOPIC_RESOURCE } from './cluster-image.ts'
-import { FEATURES } from './features.ts'
+import { FEATURES, isVersionFinalized, VersionLevel } from './features.ts'
 import { makeDelta } from './image-delta.ts'
 import type { ImageDelta } from './image-delta.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'
@@ -188,6 +188,7 @@ export class ImageBuilder {
       isFenced: record.fenced,
       isInControlledShutdown: record.inControlledShutdown,
       logDirs: record.logDirs,
+      ...(record.isDiskSlow ? { isDiskSlow: true } : {}),
     })
   }
 
@@ -198,9 +199,11 @@ export class ImageBuilder {
   }
 
   #changeBroker(record: RecordOfKind<'brokerRegistrationChange'>): void {
-    const broker = this.#getBroker(record.brokerId, record.brokerEpoch)
+    const { isDiskSlow: wasSlow = false, ...broker } = this.#getBroker(record.brokerId, record.brokerEpoch)
+    const isDiskSlow = record.diskSlow === 0 ? wasSlow : record.diskSlow === 1
     this.#setBroker({
       ...broker,
+      ...(isDiskSlow ? { isDiskSlow } : {}),
       isFenced: record.fenced === 0 ? broker.isFenced : record.fenced === 1,
       isInControlledShutdown: broker.isInControlledShutdown || record.inControlledShutdown === 1,
       logDirs: record.logDirs.length === 0 ? broker.logDirs : record.logDirs,
@@ -238,7 +241,8 @@ export class ImageBuilder {
     const topic = this.#draftTopic(record.topicId)
     const before = topic.partitions[record.partitionId]
     if (before === undefined) throw invalid(`there is no partition ${record.partitionId} of ${topic.name}`)
-    topic.partitions[record.partitionId] = changePartition(topic.name, before, record)
+    const tracksRecovery = isVersionFinalized({ features: this.#features }, VersionLevel.LOG_COMPARISON)
+    topic.partitions[record.partitionId] = changePartition(topic.name, before, record, tracksRecovery)
   }
 
   #removeTopic({ topicId }: RecordOfKind<'removeTopic'>): void {

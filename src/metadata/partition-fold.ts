@@ -33,19 +33,28 @@ export function newPartition(topicName: string, record: RecordOfKind<'partition'
     directories: record.directories.length === 0 ? record.replicas.map(() => ZERO_UUID) : record.directories,
     eligibleLeaderReplicas: record.eligibleLeaderReplicas ?? [],
     lastKnownEligibleLeaders: record.lastKnownElr ?? [],
+    ...(record.recoveryEpoch < 0 ? {} : { recoveryEpoch: record.recoveryEpoch }),
   })
 }
 
-/** @throws {MetadataError} `METADATA_RECORD_INVALID`. */
+/**
+ * @param tracksRecovery - Whether the feature level has `recoveryEpoch`.
+ * @throws {MetadataError} `METADATA_RECORD_INVALID`.
+ */
 export function changePartition(
   topicName: string,
   before: PartitionImage,
   change: RecordOfKind<'partitionChange'>,
+  tracksRecovery = false,
 ): PartitionImage {
   const changesLeader = change.leader !== LEADER_UNCHANGED
   const replicas = change.replicas ?? before.replicas
   const directories =
     change.directories ?? (change.replicas === null ? before.directories : moveDirectories(before, replicas))
+  const isRecovering =
+    change.leaderRecoveryState === -1 ? before.isRecovering : change.leaderRecoveryState === 1
+  const beginsRecovery = tracksRecovery && isRecovering && change.leader >= 0
+  const recoveryEpoch = beginsRecovery ? before.leaderEpoch + 1 : before.recoveryEpoch
   return checked(topicName, change.partitionId, {
     leader: changesLeader ? (change.leader === NO_LEADER ? null : change.leader) : before.leader,
     leaderEpoch: before.leaderEpoch + (changesLeader ? 1 : 0),
@@ -54,10 +63,11 @@ export function changePartition(
     isr: change.isr ?? before.isr,
     removingReplicas: change.removingReplicas ?? before.removingReplicas,
     addingReplicas: change.addingReplicas ?? before.addingReplicas,
-    isRecovering: change.leaderRecoveryState === -1 ? before.isRecovering : change.leaderRecoveryState === 1,
+    isRecovering,
     directories,
     eligibleLeaderReplicas: change.eligibleLeaderReplicas ?? before.eligibleLeaderReplicas,
     lastKnownEligibleLeaders: change.lastKnownElr ?? before.lastKnownEligibleLeaders,
+    ...(recoveryEpoch === undefined ? {} : { recoveryEpoch }),
   })
 }
 

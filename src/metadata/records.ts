@@ -13,6 +13,7 @@
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
+import { OWN_TAG_FIRST } from '../protocol/schema/check.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
 import {
   array,
@@ -61,6 +62,7 @@ export const RegisterBrokerRecord = message(
     fenced: bool({ fallback: true }),
     inControlledShutdown: bool({ versions: '1+', fallback: false }),
     logDirs: array(uuid(), { versions: '3+', tag: 0 }),
+    isDiskSlow: bool({ versions: '3+', tag: OWN_TAG_FIRST, fallback: false }), // ours, in snapshots from level 3
   },
 )
 
@@ -95,6 +97,7 @@ export const PartitionRecord = message(
     directories: array(uuid(), { versions: '1+' }), // one for each replica
     eligibleLeaderReplicas: array(int32(), { versions: '2+', nullable: '2+', tag: 1, fallback: null }),
     lastKnownElr: array(int32(), { versions: '2+', nullable: '2+', tag: 2, fallback: null }),
+    recoveryEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // ours, in snapshots from level 3
   },
 )
 
@@ -158,6 +161,7 @@ export const BrokerRegistrationChangeRecord = message(
     fenced: int8({ tag: 0, fallback: 0 }), // -1 unfenced, 0 as before, 1 fenced
     inControlledShutdown: int8({ versions: '1+', tag: 1, fallback: 0 }), // 0 as before, 1 begins
     logDirs: array(uuid(), { versions: '2+', tag: 2 }), // empty: as before
+    diskSlow: int8({ versions: '2+', tag: OWN_TAG_FIRST, fallback: 0 }), // ours, from level 3: -1 no, 0 as before, 1 yes
   },
 )
 

@@ -122,6 +122,7 @@ function registration(broker: BrokerImage): MetadataRecordInput {
     fenced: broker.isFenced,
     inControlledShutdown: broker.isInControlledShutdown,
     logDirs: broker.logDirs,
+    isDiskSlow: broker.isDiskSlow ?? false,
   }
 }
 
@@ -147,5 +148,6 @@ function partitionRecord(
     directories: partition.directories,
     eligibleLeaderReplicas: orNull(partition.eligibleLeaderReplicas),
     lastKnownElr: orNull(partition.lastKnownEligibleLeaders),
+    recoveryEpoch: partition.recoveryEpoch ?? -1,
   }
 }

@@ -17,6 +17,9 @@ import type { Envelope, FetchResponse, FetchSnapshotResponse, RaftMessage } from
 import type { SnapshotId } from './snapshot-file.ts'
 import type { Endpoint, Voter, VoterHistory } from './voter-set.ts'
 
+/** A quorum recovery raises the epoch by this much. Half of it is far more than elections can add without writing a record. */
+export const RECOVERY_EPOCH_STEP = 2 ** 24
+
 /** The log and the snapshots of this node, read only. The driver changes them, by the core's effects and nothing else. */
 export interface LogView {
   readonly startOffset: number
@@ -100,6 +103,10 @@ export type RaftEffect =
     }
   /** Puts a snapshot that is whole in place of the log; told back by `snapshotInstalled` or `snapshotRefused`. */
   | { readonly kind: 'installSnapshot'; readonly id: SnapshotId }
+  /** Reports that the only voter lacks records that it has committed. */
+  | { readonly kind: 'leaderStale'; readonly leaderId: number }
+  /** An incomplete log has caught up with the leader. */
+  | { readonly kind: 'markComplete' }
   | { readonly kind: 'commit'; readonly highWatermark: number }
   | {
       readonly kind: 'role'
@@ -141,6 +148,10 @@ export class CoreState {
   isCutting = false
   /** Nodes that go by other voters than this one, as they said last, while its log does not say who votes. */
   readonly strangers = new Map<number, readonly number[]>()
+  /** Recovery lost synced records, which this node may have acknowledged. It neither votes nor stands until it has caught up. */
+  isIncomplete: boolean
+  /** How long the last durable write took. The other voters probably need as long, and respond only afterwards. */
+  diskDelayMs = 0
   #highWatermark: number
   #persist = false
   #effects: RaftEffect[] = []
@@ -158,6 +169,7 @@ export class CoreState {
     readonly highWatermark: number
     readonly nowMs: number
     readonly loneEnd?: LoneEnd | null
+    readonly isIncomplete?: boolean
   }) {
     const { state } = options
     this.self = options.self
@@ -167,13 +179,23 @@ export class CoreState {
     this.random = options.random
     this.nowMs = options.nowMs
     this.loneEnd = options.loneEnd ?? null
+    this.isIncomplete = options.isIncomplete ?? false
     this.#highWatermark = options.highWatermark
     this.epoch = state.leaderEpoch
     this.voted = state.votedId < 0 ? null : { id: state.votedId, directoryId: state.votedDirectoryId }
   }
 
+  /** A log from before a quorum recovery names voters that no longer are (docs/faults.md M13). */
   get isVoter(): boolean {
-    return this.voters.latest.has(this.self)
+    return (
+      this.voters.latest.has(this.self) &&
+      !this.isIncomplete &&
+      !isBeforeRecovery(this.log.lastEpoch, this.epoch)
+    )
+  }
+
+  get effectCount(): number {
+    return this.#effects.length
   }
 
   get highWatermark(): number {
@@ -316,4 +338,9 @@ export class CoreState {
       votedDirectoryId: this.voted?.directoryId ?? ZERO_UUID,
     }
   }
+}
+
+/** Whether a quorum recovery lies between two epochs. */
+export function isBeforeRecovery(earlierEpoch: number, epoch: number): boolean {
+  return epoch - earlierEpoch >= RECOVERY_EPOCH_STEP / 2
 }

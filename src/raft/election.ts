@@ -125,7 +125,8 @@ export class Candidate extends IdleRole {
   readonly #state: CoreState
   readonly #to: Transitions
   readonly #poll: Poll
-  readonly deadlineMs: number
+  /** Set once this node's own vote is durable: the others are asked only then. */
+  deadlineMs = Infinity
 
   /** The state is in the new epoch, and its vote given. */
   constructor(state: CoreState, to: Transitions) {
@@ -133,9 +134,6 @@ export class Candidate extends IdleRole {
     this.#state = state
     this.#to = to
     this.#poll = new Poll(state, false)
-    // A sole voter waits only for its disk, and a new election would not be faster.
-    const isAlone = state.peers.length === 0
-    this.deadlineMs = isAlone ? Infinity : state.drawDeadline(state.settings.electionTimeoutMs)
   }
 
   onTick(): void {
@@ -148,6 +146,8 @@ export class Candidate extends IdleRole {
     if (event.kind !== 'persisted') return
     const { leaderEpoch, votedId } = event.state
     if (leaderEpoch !== this.#state.epoch || votedId !== this.#state.self.id) return
+    const { settings, diskDelayMs } = this.#state
+    this.deadlineMs = this.#state.drawDeadline(settings.electionTimeoutMs) + 2 * diskDelayMs
     this.#poll.grantSelf()
     this.#decide()
   }

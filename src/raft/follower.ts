@@ -11,6 +11,8 @@
  * name one leader each only within one quorum: two logs that merely share their numbers would be joined anywhere. That voter itself
  * also refuses a leader that has only snapshots left of then: better an empty disk by hand than a cluster given up unasked.
  *
+ * A sole voter commits whatever it sends, so its observers never truncate for it. They report the loss instead (stale-voter.ts).
+ *
  * One request is under way at a time. What answers another one, an older one or one of another epoch is dropped.
  */
 import { assert } from '../base/assert.ts'
@@ -34,6 +36,7 @@ export class Follower extends IdleRole {
   #pauseEndMs = 0
   #isAppending = false
   #leaderHighWatermark = 0
+  #hasLeaderLostRecords = false
   #snapshot: SnapshotFetch | null = null
 
   constructor(state: CoreState, to: Transitions, leaderId: number) {
@@ -54,8 +57,8 @@ export class Follower extends IdleRole {
   onTick(): void {
     const state = this.#state
     if (state.nowMs >= this.#giveUpMs) {
-      // While the log is cut there is nothing to stand for election with.
-      if (!state.isCutting) {
+      // While this node waits for its own disk it sends no fetch, so the leader's silence means nothing.
+      if (!state.isCutting && !this.#isWriting) {
         if (state.isVoter) this.#to.toProspective()
         else this.#to.toUnattached(null)
         return
@@ -86,7 +89,8 @@ export class Follower extends IdleRole {
       const id = { endOffset: answer.snapshotEndOffset, epoch: answer.snapshotEpoch }
       // A leader has all that is committed, so its snapshot goes further than what is committed here.
       if (id.endOffset <= this.#state.highWatermark) {
-        this.#pause()
+        if (this.#isOfSoleVoter(this.#state.log.endOffset)) this.#reportLoss()
+        else this.#pause()
         return
       }
       this.#snapshot = new SnapshotFetch(id)
@@ -97,6 +101,9 @@ export class Follower extends IdleRole {
       if (answer.records.length > 0) {
         this.#isAppending = true
         this.#state.effect({ kind: 'appendRecords', epoch: this.#state.epoch, records: answer.records })
+      } else if (this.#state.isIncomplete) {
+        this.#state.isIncomplete = false
+        this.#state.effect({ kind: 'markComplete' })
       }
       this.#followHighWatermark()
     }
@@ -142,11 +149,30 @@ export class Follower extends IdleRole {
         break
       case 'persisted':
       case 'durable':
+        this.#giveUpMs = Math.max(this.#giveUpMs, this.#drawGiveUp())
+        break
       case 'truncated':
         break
     }
     this.#followHighWatermark()
     this.#advance()
+  }
+
+  get #isWriting(): boolean {
+    const { log } = this.#state
+    return log.durableEndOffset < log.endOffset
+  }
+
+  /** Whether the records from `offset` on were written while the leader was the only voter. */
+  #isOfSoleVoter(offset: number): boolean {
+    const { latest, latestOffset } = this.#state.voters
+    return latest.voters.length === 1 && latest.voters[0]!.id === this.leaderId && offset > latestOffset
+  }
+
+  #reportLoss(): void {
+    if (this.#hasLeaderLostRecords) return this.#pause()
+    this.#hasLeaderLostRecords = true
+    this.#state.effect({ kind: 'leaderStale', leaderId: this.leaderId })
   }
 
   #heard(): void {
@@ -183,6 +209,7 @@ export class Follower extends IdleRole {
       maxWaitMs: settings.fetchWaitMs,
       maxBytes: settings.fetchBytesMax,
       endpoints: this.#state.ownEndpoints,
+      hasLostRecords: this.#hasLeaderLostRecords,
     })
   }
 
@@ -198,6 +225,7 @@ export class Follower extends IdleRole {
     const hasEnd =
       records.length >= batch.length && batch.every((byte, position) => byte === records[position])
     if (!isBehind && !hasEnd) {
+      if (voterId === this.leaderId) return this.#reportLoss()
       const message = `Cannot follow node ${this.leaderId}: the local metadata belongs to a cluster whose only voter was node ${voterId}, and the leader's log does not contain it`
       throw new QuorumError(isOwn ? 'QUORUM_FOREIGN_LOG' : 'QUORUM_LEADER_LOST_LOG', message)
     }
@@ -211,6 +239,7 @@ export class Follower extends IdleRole {
   #truncate(epoch: number, leaderEndOffset: number): void {
     const state = this.#state
     const offset = Math.min(leaderEndOffset, state.log.endOffsetForEpoch(epoch).endOffset)
+    if (this.#isOfSoleVoter(offset)) return this.#reportLoss()
     assert(
       offset < state.log.endOffset,
       `Cannot truncate a diverging log to offset ${offset}: it ends at ${state.log.endOffset}`,

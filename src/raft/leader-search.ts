@@ -41,6 +41,7 @@ export class LeaderSearch {
       maxWaitMs: 0,
       maxBytes: 0,
       endpoints: state.ownEndpoints,
+      hasLostRecords: false,
     })
     this.#asked = { id, correlationId }
   }

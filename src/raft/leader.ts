@@ -11,6 +11,7 @@
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { CoreState } from './core-state.ts'
+import { staleVoterError } from './stale-voter.ts'
 import type { FetchRequest, FetchSnapshotRequest } from './raft-messages.ts'
 import { NO_RECORDS, RAFT_ERRORS } from './raft-messages.ts'
 import { IdleRole } from './role.ts'
@@ -18,6 +19,9 @@ import type { DiskEvent, Transitions } from './role.ts'
 import { Tracker } from './tracker.ts'
 import type { Replica } from './tracker.ts'
 import type { Voter } from './voter-set.ts'
+
+/** Durable writes in a row that a follower may make between two fetches. */
+const SILENT_WRITES = 3
 
 /** Why voters cannot be changed now, or null. */
 export type VoterChangeRefusal = 'not-ready' | 'change-pending' | 'too-much' | 'no-change'
@@ -81,7 +85,9 @@ export class Leader extends IdleRole {
     this.#news()
   }
 
+  /** @throws {QuorumError} `QUORUM_LEADER_LOST_LOG`: this node is the only voter, and its disk is an old copy or empty. */
   override onFetch(request: FetchRequest): boolean {
+    if (request.hasLostRecords && this.#state.peers.length === 0) throw staleVoterError(request.fromId)
     const replica = this.tracker.get(request.fromId, request.fromDirectoryId)
     replica.lastFetchMs = this.#state.nowMs
     // A repeated or late one must not take the place of what waits.
@@ -296,7 +302,8 @@ export class Leader extends IdleRole {
   #resignMs(): number {
     const { voters, self, nowMs, settings } = this.#state
     const heardMs = Math.max(this.#startMs, this.tracker.majorityHeardMs(voters.latest, self, nowMs))
-    return heardMs + settings.checkQuorumMs
+    // A follower sends no fetch while it writes its epoch and syncs its log.
+    return heardMs + settings.checkQuorumMs + SILENT_WRITES * this.#state.diskDelayMs
   }
 }
 

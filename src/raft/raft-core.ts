@@ -12,6 +12,7 @@
  */
 import { assert, broken } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
+import { isBeforeRecovery } from './core-state.ts'
 import type { CoreState, Ready } from './core-state.ts'
 import { Candidate, Prospective } from './election.ts'
 import { Follower } from './follower.ts'
@@ -161,8 +162,15 @@ export class RaftCore {
         if (!isCurrent || !this.#role.onFetchSnapshot(message)) this.#refuseSnapshot(message)
         return
       case 'BeginQuorumEpochRequest':
-        // A leader of an earlier epoch learns of this one by the answers to its own fetches, or by being left alone.
         if (isCurrent && this.#role.kind !== 'follower') this.#toFollower(message.fromId)
+        // A leader of an earlier epoch resigns when its followers leave. Former voters can still form a majority of their
+        // own after a recovery, so they are sent the epoch.
+        else if (isBeforeRecovery(message.epoch, state.epoch))
+          state.send(
+            message.fromId,
+            { kind: 'VoteResponse', isPreVote: true, isGranted: false, voterIds: [] },
+            message,
+          )
         return
       case 'EndQuorumEpochRequest':
         if (isCurrent) this.#onLeaderLeft(message)
@@ -212,6 +220,7 @@ export class RaftCore {
     const isGranted =
       this.#sharesVoters(request) &&
       isCurrent &&
+      !state.isIncomplete &&
       this.#isLogGoodEnough(request) &&
       (request.isPreVote ? this.#wouldVote(request) : this.#votes(request))
     const { isPreVote } = request

@@ -151,6 +151,18 @@ export class RaftEffects {
           this.#feed.commit(effect.highWatermark)
           return
         }
+      case 'markComplete':
+        // If this fails, the next start only catches up again. A failed disk reports itself through the log.
+        this.#later('its log could not be marked complete', () =>
+          this.#log.markComplete().catch(() => undefined),
+        )
+        return
+      case 'leaderStale':
+        this.#ports.logger.error(
+          'Cannot follow the only voter: it lacks metadata that it has committed; keeping the local copy. See its log for the remedy',
+          { event: 'raft.leader_stale', leaderId: effect.leaderId },
+        )
+        return
       case 'role': {
         this.#host.changedRole(effect)
         return

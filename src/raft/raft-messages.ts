@@ -84,6 +84,8 @@ const FetchRequest = message('FetchRequest', FIRST, {
   maxBytes: int32(),
   /** Of the sender: a leader writes down where the voters are (`Leader`). */
   endpoints: endpoints(0),
+  /** The leader is the only voter, and lacks records that it has committed and the sender holds. */
+  hasLostRecords: bool({ tag: 1, fallback: false }),
 })
 const FetchResponse = message('FetchResponse', FIRST, {
   ...envelope,

@@ -38,6 +38,7 @@ import { RaftEffects } from './raft-effects.ts'
 import { RAFT_SETTINGS } from './raft-options.ts'
 import type { QuorumDescription, RaftPorts, RaftQuorumOptions } from './raft-options.ts'
 import { RecoveryPoint } from './recovery-point.ts'
+import { checkNotStale, writeStaleMarker } from './stale-voter.ts'
 import { SnapshotTaker } from './snapshot-taker.ts'
 import { VoterHistory, VoterSet } from './voter-set.ts'
 import type { Endpoint, Voter, VotersLayout } from './voter-set.ts'
@@ -47,6 +48,12 @@ const NO_ROOM_PAUSE_MS = 250
 
 /** How long a node that stops waits for others to commit what it appended, in ms: they take some ten, or are gone. */
 const CLOSE_WAIT_MS = 500
+
+/** Timeouts grow with the duration of this node's writes, up to this. */
+const DISK_DELAY_MS_MAX = 10_000
+
+/** Effects that may wait for a stalled write of the epoch. Further messages are dropped, and their senders repeat them. */
+const EFFECTS_WAITING_MAX = 1000
 
 export class RaftQuorum implements MetadataQuorum {
   readonly nodeId: number
@@ -64,6 +71,9 @@ export class RaftQuorum implements MetadataQuorum {
   #isStopped = false
   #isPumping = false
   #persisting: Promise<void> | null = null
+  #markingStale: Promise<void> | null = null
+  /** Since when the log has had records that are not durable. */
+  #writingSinceMs: number | null = null
   #timer: { readonly atMs: number; readonly cancel: Cancel } | null = null
   #roleCarriedOut: RoleKind = 'unattached'
   /** Called when this node's role, the epoch or the leader changed. For tests and for logs. */
@@ -120,6 +130,7 @@ export class RaftQuorum implements MetadataQuorum {
         highWatermark: snapshot?.endOffset ?? 0,
         nowMs: ports.clock.monotonicMs(),
         loneEnd,
+        isIncomplete: log.isIncomplete,
       }),
     )
     this.#effects = new RaftEffects(
@@ -141,7 +152,11 @@ export class RaftQuorum implements MetadataQuorum {
         failed,
       },
     )
-    log.onDurable = () => this.#step({ kind: 'durable' })
+    log.onDurable = () => {
+      if (this.#writingSinceMs !== null) this.#noteDiskDelay(this.#writingSinceMs)
+      this.#writingSinceMs = null
+      this.#step({ kind: 'durable' })
+    }
     log.onRolledBack = (fromOffset) => this.#rolledBack(fromOffset)
     log.onFailed = (error) => this.#fail('its log failed', error)
     if (options.transport !== undefined) {
@@ -164,12 +179,17 @@ export class RaftQuorum implements MetadataQuorum {
     const opened = await openMetadataLog(ports, options)
     let quorum: RaftQuorum | null = null
     try {
+      await checkNotStale(ports.files, opened.directory)
       const voters = new VoterHistory(new VoterSet(options.voters ?? alone))
       const { log, snapshot } = opened
       if (snapshot !== null) voters.restart(snapshot.endOffset, snapshot.voters)
       const records = await scanVotersRecords(log, snapshot?.endOffset ?? log.logStartOffset)
       for (const { offset, set } of records) voters.add(offset, set)
       const { nodeId } = options
+      if (log.isIncomplete && voters.latest.voters.every(({ id }) => id === nodeId)) {
+        const message = `Cannot start from ${opened.directory}: corruption has removed synced metadata, and no other voter has a copy. To continue without it, run "millrace cluster quorum recover"`
+        throw new QuorumError('QUORUM_LOG_CORRUPT', message)
+      }
       const isNamed = voters.latestOffset >= 0
       const loneEnd = isNamed ? null : await findLoneEnd(log, nodeId, opened.state.leaderId === nodeId)
       quorum = new RaftQuorum(ports, options, opened, voters, loneEnd)
@@ -281,6 +301,11 @@ export class RaftQuorum implements MetadataQuorum {
     return null
   }
 
+  /** Lets another voter lead, if this node leads and is not the only one. */
+  resign(): void {
+    if (this.#core.state.peers.length > 0) this.#step({ kind: 'resign' })
+  }
+
   /** Reports evidence that a node has exited. If it is the leader, an election starts without waiting for the fetch timeout. */
   nodeExited(nodeId: number): void {
     this.#step({ kind: 'exited', nodeId })
@@ -295,6 +320,7 @@ export class RaftQuorum implements MetadataQuorum {
     this.#isStopped = true
     this.#timer?.cancel()
     await this.#persisting
+    await this.#markingStale
     await this.#effects.close()
     await this.#snapshots.idle()
     try {
@@ -338,7 +364,7 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   #receive(fromId: number, frame: Uint8Array): void {
-    if (this.#isStopped) return
+    if (this.#isStopped || this.#core.state.effectCount >= EFFECTS_WAITING_MAX) return
     let message
     try {
       message = decodeRaftMessage(frame)
@@ -360,8 +386,10 @@ export class RaftQuorum implements MetadataQuorum {
     try {
       this.#core.step(event, this.#ports.clock.monotonicMs())
     } catch (error) {
-      if (error instanceof QuorumError) this.#stop(error)
-      else this.#fail('an invariant is broken', error)
+      if (error instanceof QuorumError) {
+        if (error.code === 'QUORUM_LEADER_LOST_LOG' && this.#core.leader !== null) this.#markStale(error)
+        this.#stop(error)
+      } else this.#fail('an invariant is broken', error)
     }
     this.#pump()
   }
@@ -382,12 +410,36 @@ export class RaftQuorum implements MetadataQuorum {
     } finally {
       this.#isPumping = false
     }
+    this.#noteWrite()
     this.#setTimer()
+  }
+
+  #noteWrite(): void {
+    const isWriting = this.#log.durableEndOffset < this.#log.logEndOffset
+    this.#writingSinceMs = isWriting ? (this.#writingSinceMs ?? this.#ports.clock.monotonicMs()) : null
+  }
+
+  #noteDiskDelay(startMs: number): void {
+    this.#core.state.diskDelayMs = Math.min(this.#ports.clock.monotonicMs() - startMs, DISK_DELAY_MS_MAX)
+  }
+
+  #markStale(error: QuorumError): void {
+    this.#markingStale = writeStaleMarker(this.#ports.files, this.#directory, error).catch((cause: unknown) =>
+      this.#ports.logger.error(
+        'Cannot record that the metadata log is stale; do not start this node with it again',
+        {
+          event: 'raft.stale_marker_failed',
+          error: cause as Error,
+        },
+      ),
+    )
   }
 
   /** Never rejects. */
   async #persist(state: QuorumState, effects: readonly RaftEffect[]): Promise<void> {
+    const startMs = this.#ports.clock.monotonicMs()
     const isDurable = await this.#write(state)
+    this.#noteDiskDelay(startMs)
     this.#persisting = null
     if (!isDurable || this.#isStopped) return
     this.#isPumping = true
@@ -449,6 +501,7 @@ export class RaftQuorum implements MetadataQuorum {
       return Promise.reject(this.#failure ?? new QuorumError('QUORUM_ROLLED_BACK', message))
     }
     assert(result.kind === 'appended', 'A metadata batch was unexpectedly treated as a duplicate')
+    this.#noteWrite()
     return this.#feed.committed(result.lastOffset)
   }
 
@@ -458,15 +511,16 @@ export class RaftQuorum implements MetadataQuorum {
     this.#step({ kind: 'rolledBack', fromOffset })
   }
 
+  /** No timeout runs while the epoch is being written: nothing is sent meanwhile, so no response can be expected. */
   #setTimer(): void {
-    if (this.#isStopped) return
+    if (this.#isStopped || this.#persisting !== null) return
     const { deadlineMs } = this.#core
     if (deadlineMs === Infinity || (this.#timer !== null && this.#timer.atMs <= deadlineMs)) return
     this.#timer?.cancel()
     const delayMs = Math.max(0, deadlineMs - this.#ports.clock.monotonicMs())
     const cancel = this.#ports.clock.after(delayMs, () => {
       this.#timer = null
-      this.#step({ kind: 'tick' })
+      if (this.#persisting === null) this.#step({ kind: 'tick' })
     })
     this.#timer = { atMs: deadlineMs, cancel }
   }

@@ -6,7 +6,7 @@ import type { CoreState } from './core-state.ts'
 import { LeaderSearch } from './leader-search.ts'
 import type { FetchResponse } from './raft-messages.ts'
 import { IdleRole } from './role.ts'
-import type { Transitions } from './role.ts'
+import type { DiskEvent, Transitions } from './role.ts'
 
 export class Unattached extends IdleRole {
   readonly kind = 'unattached'
@@ -42,6 +42,13 @@ export class Unattached extends IdleRole {
   /** Gave its vote: the candidate gets its time. */
   onVoted(): void {
     this.#electionMs = this.#state.drawDeadline(this.#state.settings.electionTimeoutMs)
+  }
+
+  /** The vote is sent only now, so the candidate's time starts again. */
+  override onDisk(event: DiskEvent): void {
+    if (event.kind !== 'persisted' || event.state.votedId < 0) return
+    const { nowMs, settings, diskDelayMs } = this.#state
+    this.#electionMs = Math.max(this.#electionMs, nowMs + settings.electionTimeoutMs + diskDelayMs)
   }
 
   override onFetchResponse(answer: FetchResponse): void {

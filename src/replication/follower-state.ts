@@ -158,10 +158,18 @@ export class FollowerState {
    * Below the high watermark that is only after an unclean election. What is left of a compacted log then may lack records that
    * the leader has, since newer ones had taken their place, and those go now: so all of it is fetched anew.
    *
-   * @param highWatermark - What was committed here. @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`.
+   * Records from before the last unclean election or comparison of logs may have been acknowledged, whatever the local high
+   * watermark says, so they are set aside.
+   *
+   * @param highWatermark - What was committed here.
+   * @param recoveryEpoch - The leader epoch that began with that election.
+   * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`.
    */
-  async cut(leaderEnd: EpochEnd, highWatermark: number): Promise<void> {
+  async cut(leaderEnd: EpochEnd, highWatermark: number, recoveryEpoch = -1): Promise<void> {
     const offset = findCut(this.#log, leaderEnd)
+    const firstEpoch =
+      this.#log.epochEntries().findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
+    const preserve = offset < highWatermark || firstEpoch < recoveryEpoch
     const { logStartOffset, logEndOffset, directory, compaction } = this.#log
     if (offset < highWatermark && compaction.mayHaveJudged) {
       this.#logger.warn('Refetching a compacted log: it was compacted using records that the leader lacks', {
@@ -170,7 +178,7 @@ export class FollowerState {
         highWatermark,
         parted: offset,
       })
-      await this.#log.truncateFullyAndStartAt(Math.min(offset, logStartOffset))
+      await this.#log.truncateFullyAndStartAt(Math.min(offset, logStartOffset), { preserve })
       return
     }
     this.#logger.info('Truncating a log that diverged from the leader', {
@@ -181,7 +189,7 @@ export class FollowerState {
       epochs: countEpochs(this.#log, offset),
       leaderEpoch: this.leaderEpoch,
     })
-    await this.#log.truncateTo(offset)
+    await this.#log.truncateTo(offset, { preserve })
   }
 
   /**

@@ -8,8 +8,12 @@
  *   (KIP-841).
  * - A member leaves when it has not had everything for `replicaLagMsMax`; sooner if it says that it finds no room and the others
  *   suffice for `min.insync.replicas`. Where they do, it joins again when it has had room for that long: not for every bit of it.
+ * - A member whose disk is far slower than the others leaves, and stays out, while at least two replicas and
+ *   `min.insync.replicas` remain without it.
  *
  * Invariants:
+ * - Nothing is committed while the last known ELR has members, because an election may rely on them (R20). If the ISR is large
+ *   enough, the leader proposes it unchanged, which clears that set.
  * - Lives as long as the leader epoch; every position in it was told in this epoch. The controller raises the epoch whenever
  *   a replica is taken away: so a follower that was, and that came back with an empty log, is not taken for what it was,
  *   and one that has not heard of it yet cannot join with a log that it is about to drop (docs/faults.md RP-10).
@@ -91,6 +95,10 @@ export class LeaderState {
   /** By broker id: every replica but this one. */
   readonly #positions = new Map<number, ReplicaPosition>()
   #isRecovering: boolean
+  /** As of the newest image. */
+  #hasLastKnown: boolean
+  /** When the leader may next ask to clear the last known ELR; the image that shows the result comes after the response. */
+  #clearAtMs = 0
   #isRetired = false
   #pausedUntilMs = 0
   #cancelTimer: Cancel = () => undefined
@@ -112,6 +120,7 @@ export class LeaderState {
     this.epochStartOffset = log.logEndOffset
     this.#isr = new IsrState(state.isr, state.partitionEpoch)
     this.#isRecovering = state.isRecovering
+    this.#hasLastKnown = this.#findsLastKnown(state)
     const nowMs = this.#clock.monotonicMs()
     for (const id of state.replicas) this.#addReplica(id, state.isr.includes(id) ? nowMs : -Infinity)
   }
@@ -124,11 +133,6 @@ export class LeaderState {
   /** Whom the high watermark waits for. */
   get maximalIsr(): readonly number[] {
     return this.#isr.maximal
-  }
-
-  /** Whether a response has enlarged the ISR, and no image has shown that yet. */
-  get isAheadOfImage(): boolean {
-    return this.#isr.appliedCount < this.#isr.committed.length
   }
 
   get partitionEpoch(): number {
@@ -175,8 +179,11 @@ export class LeaderState {
   /** Takes a newer image of the same leader epoch. */
   update(state: PartitionState): void {
     this.#updateReplicas(state.replicas)
-    if (!this.#isr.update(state.isr, state.partitionEpoch)) return
-    this.#isRecovering = state.isRecovering
+    const hadLastKnown = this.#hasLastKnown
+    this.#hasLastKnown = this.#findsLastKnown(state)
+    if (!this.#hasLastKnown) this.#clearAtMs = 0
+    if (this.#isr.update(state.isr, state.partitionEpoch)) this.#isRecovering = state.isRecovering
+    else if (hadLastKnown === this.#hasLastKnown) return
     this.#host.isrChanged()
     this.review()
   }
@@ -225,14 +232,16 @@ export class LeaderState {
     const nowMs = this.#clock.monotonicMs()
     if (this.#isRetired || !this.#isr.mayPropose || nowMs < this.#pausedUntilMs) return
     const { committed } = this.#isr
-    const staying = this.#withRoom(
-      committed.filter((id) => !this.#isLagging(id, nowMs)),
-      nowMs,
-    )
+    const keepingUp = committed.filter((id) => !this.#isLagging(id, nowMs))
+    const staying = this.#withoutSlowDisks(this.#withRoom(keepingUp, nowMs))
     const joining = [...this.#positions.values()].filter(
       (position) => !committed.includes(position.brokerId) && this.#mayJoin(position, nowMs),
     )
-    if (staying.length === committed.length && joining.length === 0 && !this.#isRecovering) return
+    if (staying.length === committed.length && joining.length === 0 && !this.#isRecovering) {
+      if (!this.#hasLastKnown || !this.#suffice(committed.length)) return
+      if (nowMs < this.#clearAtMs) return this.#later(this.#clearAtMs - nowMs, () => this.review())
+    }
+    if (this.#hasLastKnown) this.#clearAtMs = nowMs + REFUSED_PAUSE_MS
     const ids = [...staying, ...joining.map(({ brokerId }) => brokerId)]
     const proposal = this.#isr.propose(ids.map((id) => this.#memberOf(id)))
     this.#logger.debug('Proposing an ISR change', {
@@ -248,7 +257,12 @@ export class LeaderState {
   /** Whether the controller may elect a replica outside the maximal ISR. See `IsrState` for why an image must rule that out. */
   #mayHaveEligible(minInsyncReplicas: number): boolean {
     const count = Math.min(this.#isr.committed.length, this.#isr.appliedCount)
-    return count < effectiveMinIsr(minInsyncReplicas, this.#positions.size + 1)
+    return this.#hasLastKnown || count < effectiveMinIsr(minInsyncReplicas, this.#positions.size + 1)
+  }
+
+  #findsLastKnown({ lastKnownEligibleLeaders = [] }: PartitionState): boolean {
+    if (lastKnownEligibleLeaders.length === 0 || this.#log.config.durability === 'memory') return false
+    return this.#options.comparesLogs?.() === true
   }
 
   #send(proposal: Proposal): void {
@@ -315,6 +329,15 @@ export class LeaderState {
     return this.#suffice(others.length) ? others : members
   }
 
+  #withoutSlowDisks(members: readonly number[]): readonly number[] {
+    const others = members.filter((id) => !this.#hasSlowDisk(id))
+    return others.length >= 2 && this.#suffice(others.length) ? others : members
+  }
+
+  #hasSlowDisk(id: number): boolean {
+    return id !== this.#options.nodeId && this.#options.findBroker(id)?.isDiskSlow === true
+  }
+
   #suffice(count: number): boolean {
     return count >= effectiveMinIsr(this.#host.minInsyncReplicas(), this.#positions.size + 1)
   }
@@ -326,6 +349,11 @@ export class LeaderState {
     if (position.isLagging(this.#log.logEndOffset, nowMs, this.#options.replicaLagMsMax)) return false
     const wasFull = nowMs - position.fullAtMs <= this.#options.replicaLagMsMax
     if (wasFull && this.#suffice(this.#isr.committed.length)) return false
+    if (
+      this.#hasSlowDisk(brokerId) &&
+      !this.#withoutSlowDisks([...this.#isr.committed, brokerId]).includes(brokerId)
+    )
+      return false
     const broker = this.#options.findBroker(brokerId)
     if (broker === undefined || broker.isFenced || broker.isInControlledShutdown) return false
     return broker.epoch === brokerEpoch

@@ -13,6 +13,10 @@ export interface PartitionState {
   readonly isr: readonly number[]
   /** True from an unclean election until the leader has made up its mind about its log. */
   readonly isRecovering: boolean
+  readonly eligibleLeaderReplicas?: readonly number[]
+  readonly lastKnownEligibleLeaders?: readonly number[]
+  /** The last leader epoch that began with a leader from outside the ISR and the ELR. */
+  readonly recoveryEpoch?: number
 }
 
 /** A broker as the image in effect has it. */
@@ -22,6 +26,8 @@ export interface ReplicaBroker {
   readonly rack: string | null
   readonly isFenced: boolean
   readonly isInControlledShutdown: boolean
+  /** Its disk is far slower than those of the other brokers. */
+  readonly isDiskSlow?: boolean
 }
 
 /** A leader's wish for its partition. */
@@ -55,14 +61,18 @@ export interface LeaderOptions {
   readonly isr: IsrPort
   readonly findBroker: (id: number) => ReplicaBroker | undefined
   readonly replicaLagMsMax: number
+  /** Whether the controller may elect from the last known ELR by comparing logs. Default: no. */
+  readonly comparesLogs?: () => boolean
 }
 
 /** What a partition is made with. */
-export interface PartitionOptions extends LeaderOptions {
+export interface PartitionOptions<Partition> extends LeaderOptions {
   /** The high watermark of an earlier life as it was written down: a lower bound, 0 when there is none. */
   readonly highWatermark: number
   /** Called when the log takes no more appends in this leader epoch: the controller must give a new one. */
   readonly onEpochSpent?: () => void
+  /** Called in the turn in which the high watermark rises. */
+  readonly onHighWatermark?: ((partition: Partition) => void) | undefined
   /** Called when the log has failed: this replica serves nothing any more. */
   readonly onFailed?: () => void
   /** Called when a read of the log met damage: another should lead, and the log be fetched anew. */

@@ -20,12 +20,13 @@
  * - `log.logStartOffset <= highWatermark <= log.logEndOffset`. The high watermark never falls, unless a follower cuts
  *   below it after an unclean election.
  * - An acknowledgement is given only for offsets below the durable end (acks=1) or the high watermark (acks=all).
+ * - An incomplete log does not lead (log-completeness.ts).
  * - Consumers are served nothing at or above the high watermark.
  * - Checking a batch and taking it into the log happen in one turn, with no `await` between (faults.md TX-3).
  *
  * Data plane: an append costs a loop over the followers, nothing a record.
  */
-import { broken } from '../base/assert.ts'
+import { assert, broken } from '../base/assert.ts'
 import type { Clock, Logger } from '../env/index.ts'
 import { LogError } from '../log/log-error.ts'
 import type { AppendResult, LogSlice, PartitionLog } from '../log/partition-log.ts'
@@ -39,6 +40,7 @@ import { FollowerState, isCutByLogStart } from './follower-state.ts'
 import type { EpochEnd } from './follower-state.ts'
 import { LeaderState } from './leader-state.ts'
 import type { FetchPosition, FetchVerdict, ReplicaIdentity } from './leader-state.ts'
+import { LogCompleteness } from './log-completeness.ts'
 import { refusalOf } from './partition-events.ts'
 import type { EpochFault, FollowerWatcher, ReplicaWatcher, StopReason } from './partition-events.ts'
 import { IDLE, lagOf } from './partition-role.ts'
@@ -60,11 +62,14 @@ export class Partition {
   leaderThrottle: RateLimiter | null = null
   followerThrottle: RateLimiter | null = null
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
-  readonly #options: PartitionOptions
+  readonly #options: PartitionOptions<Partition>
+  readonly #completeness: LogCompleteness
   #role: Role = IDLE
   #leaderEpoch = NO_EPOCH
   #leaderId: number | null = null
   #isr: readonly number[] = []
+  /** The newest committed state. */
+  #state: PartitionState | null = null
   /** Of the same image as the role. */
   #minInsyncReplicas = Infinity
   #highWatermark: number
@@ -81,7 +86,7 @@ export class Partition {
   constructor(
     ports: { readonly clock: Clock; readonly logger: Logger },
     log: PartitionLog,
-    options: PartitionOptions,
+    options: PartitionOptions<Partition>,
   ) {
     this.topic = options.topic
     this.topicId = options.topicId
@@ -90,6 +95,7 @@ export class Partition {
     this.#ports = ports
     this.#options = options
     this.#waiters = new PartitionWaiters(ports.clock)
+    this.#completeness = new LogCompleteness(ports.logger, log, options.nodeId)
     this.#highWatermark = Math.max(log.logStartOffset, Math.min(options.highWatermark, log.durableEndOffset))
     log.onDurable = (durableEndOffset) => this.#durable(durableEndOffset)
     log.onCut = () => this.#wasCut()
@@ -168,6 +174,24 @@ export class Partition {
     return this.#stopped
   }
 
+  /** Recovery lost synced records, and they have been neither fetched again nor given up. */
+  get isIncomplete(): boolean {
+    return this.#completeness.isIncomplete
+  }
+
+  /** Why this replica cannot be served, if so. */
+  get offlineReason(): string | undefined {
+    if (this.log.failure !== null) return this.log.failure.message
+    if (!this.isIncomplete || (this.#leaderId !== null && this.#leaderId !== this.#options.nodeId))
+      return undefined
+    return 'its log has lost synced records, and no other replica leads. Start the other replicas, or accept the loss with "millrace topic elect --unclean"'
+  }
+
+  /** No truncation or write is in progress, so the log ends where it will stay. */
+  get isAtRest(): boolean {
+    return this.#surgery === null && this.log.durableEndOffset === this.log.logEndOffset
+  }
+
   /** Batches appended whose acknowledgement is still due. */
   get waitingCount(): number {
     return this.#waiters.batchCount
@@ -184,6 +208,8 @@ export class Partition {
     if (this.#stopped !== null || state.leaderEpoch < this.#leaderEpoch) return undefined
     this.#minInsyncReplicas = minInsyncReplicas
     this.#isr = state.isr
+    this.#state = state
+    this.#completeness.update(state)
     if (state.leaderEpoch === this.#leaderEpoch && this.#role.kind !== 'idle') {
       if (this.#role.kind === 'leader') this.#role.state.update(state)
       return undefined
@@ -195,12 +221,9 @@ export class Partition {
       this.#enter(state)
       return undefined
     }
-    // A later image may come meanwhile; it waits here, too.
+    // Later images may arrive meanwhile. Only the newest belongs to `#minInsyncReplicas`.
     return this.#surgery.then(() => {
-      if (this.#stopped === null && state.leaderEpoch === this.#leaderEpoch) {
-        if (this.#role.kind === 'idle') this.#enter(state)
-        else if (this.#role.kind === 'leader') this.#role.state.update(state)
-      }
+      if (this.#stopped === null && this.#role.kind === 'idle' && state === this.#state) this.#enter(state)
     })
   }
 
@@ -332,6 +355,7 @@ export class Partition {
 
   /** Looks whether followers lag or may join, which time and other brokers decide as much as their fetches do. */
   reviewIsr(): void {
+    if (this.#stopped === null) this.#completeness.save()
     if (this.#role.kind !== 'leader') return
     this.#role.state.review()
     this.#tellLogStart()
@@ -381,7 +405,7 @@ export class Partition {
   /** Cuts the log where the leader says that it parted from its own. Resolves when fetching can go on; logs failures. */
   truncateByEpoch(leaderEnd: EpochEnd): Promise<void> {
     const { state } = this.#following()
-    return this.#operate(() => state.cut(leaderEnd, this.#highWatermark))
+    return this.#operate(() => state.cut(leaderEnd, this.#highWatermark, this.#state?.recoveryEpoch))
   }
 
   /** Drops the log and goes on where the leader's begins. Resolves when fetching can go on; logs failures. */
@@ -429,6 +453,7 @@ export class Partition {
 
   #enter(state: PartitionState): void {
     if (state.leader === this.#options.nodeId) {
+      if (this.isIncomplete) return
       this.log.startEpoch(state.leaderEpoch, this.log.logEndOffset)
       const host = {
         highWatermark: () => this.#highWatermark,
@@ -497,7 +522,7 @@ export class Partition {
     const offset = this.#role.state.committableOffset(this.#minInsyncReplicas)
     this.log.keepCachedFrom(Math.max(offset, this.#highWatermark))
     if (offset <= this.#highWatermark) return
-    this.#highWatermark = offset
+    this.#raiseHighWatermark(offset)
     this.log.producers().transactions.release(offset)
     this.#waiters.committed(offset)
   }
@@ -507,11 +532,21 @@ export class Partition {
     this.log.keepCachedFrom(Infinity)
     const offset = state.committedOffset
     const hasRisen = offset > this.#highWatermark
-    if (hasRisen) this.#highWatermark = offset
+    if (hasRisen) this.#raiseHighWatermark(offset)
     this.log.producers().transactions.release(this.#highWatermark)
     // First: what the leader has deleted it could not compare, if it began anew behind it. Nobody may be given that here.
     state.followLogStart(this.#highWatermark, () => this.#followerWatcher?.moved())
     if (hasRisen) this.#waiters.wakeConsumers()
+  }
+
+  /** The only place where the high watermark rises (docs/faults.md R7, R12). */
+  #raiseHighWatermark(offset: number): void {
+    assert(offset > this.#highWatermark, 'The high watermark must not decrease')
+    assert(offset <= this.log.durableEndOffset, 'The high watermark must not pass the durable end offset')
+    assert(offset >= this.log.logStartOffset, 'The high watermark must not be below the log start offset')
+    assert(!this.isUnderMinIsr, 'The high watermark must not advance below min.insync.replicas')
+    this.#highWatermark = offset
+    this.#options.onHighWatermark?.(this)
   }
 
   #isrChanged(): void {

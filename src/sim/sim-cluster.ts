@@ -7,6 +7,7 @@
  * What `millrace/testing` gives to users (world.ts) and the project's own simulations stand on.
  */
 import type { Broker } from '../broker/broker.ts'
+import type { BrokerObserver } from '../broker/broker-view.ts'
 import type { Settings } from '../broker/config/broker-config.ts'
 import { Client } from '../client/client.ts'
 import type { ClientOptions } from '../client/client-options.ts'
@@ -60,6 +61,11 @@ export class SimCluster {
   restartMs: number | null = null
   /** The starts that failed, and the brokers that stopped by themselves. */
   readonly ended: Ended[] = []
+  /** Sees each committed metadata batch and each rise of a high watermark as it happens, on any broker. */
+  observer: {
+    onImage(host: Host, image: ClusterImage): void
+    onHighWatermark(host: Host, partition: Parameters<BrokerObserver['onHighWatermark']>[0]): void
+  } | null = null
   readonly settings: Settings
   /** The image that `isWhole` looked at last, and what it found there. */
   #judgedImage: ClusterImage | null = null
@@ -129,7 +135,13 @@ export class SimCluster {
       host.node.env,
       host.id,
       { ...this.settings, ...host.settings, ...settings },
-      host.features,
+      {
+        features: host.features,
+        observer: {
+          onImage: (image) => this.observer?.onImage(host, image),
+          onHighWatermark: (partition) => this.observer?.onHighWatermark(host, partition),
+        },
+      },
     )
     host.starting = starting
     const failed = (error: Error): void => {

@@ -50,7 +50,7 @@ export function startBroker(
   env: Env,
   nodeId: number,
   settings: Settings,
-  features?: BrokerOptions['features'],
+  { features, observer }: Pick<BrokerOptions, 'features' | 'observer'> = {},
 ): Promise<Broker> {
   const flags = flagsOf({ listeners: `any://b${nodeId}:${PORT}`, 'node.id': nodeId, ...settings })
   return Broker.start(env, {
@@ -58,5 +58,6 @@ export function startBroker(
     directory: DIRECTORY,
     memoryFiles: new MemoryFileSystem(env),
     features,
+    observer,
   })
 }

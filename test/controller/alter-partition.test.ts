@@ -8,7 +8,7 @@ import {
   nameOf,
   partitionsOf,
   setMinIsr,
-  startController,
+  startAtLevel2,
   stateOf,
   topicRequest,
 } from './support.ts'
@@ -18,7 +18,7 @@ const partition = () => partitionsOf(controller.image, 't')[0]!
 const epochOf = (id: number) => controller.image.brokers.get(id)!.epoch
 
 beforeEach(async () => {
-  controller = (await startController({ brokerCount: 4 })).controller
+  controller = (await startAtLevel2({ brokerCount: 4 })).controller
   await create(controller, [
     topicRequest('t', {
       assignments: [{ partitionIndex: 0, brokerIds: [1, 2, 3] }],

@@ -10,7 +10,7 @@ import {
   joinBroker,
   partitionsOf,
   settle,
-  startController,
+  startAtLevel2,
   stateOf,
   topicRequest,
 } from './support.ts'
@@ -22,14 +22,14 @@ const summary = (partitions: ReturnType<typeof partitionsOf>) =>
 
 describe('brokers', () => {
   it('a broker’s epoch is the offset of its registration', async () => {
-    const { controller } = await startController({ brokerCount: 0 })
+    const { controller } = await startAtLevel2({ brokerCount: 0 })
     const offset = controller.image.endOffset
     expect(await joinBroker(controller, 1)).toBe(offset)
     expect(controller.image.brokers.get(1)).toMatchObject({ epoch: offset, isFenced: false })
   })
 
   it('a broker stays fenced until it has seen its own registration', async () => {
-    const { controller } = await startController({ brokerCount: 0 })
+    const { controller } = await startAtLevel2({ brokerCount: 0 })
     const offset = controller.image.endOffset
     const { brokerEpoch } = await controller.registerBroker({
       brokerId: 1,
@@ -54,7 +54,7 @@ describe('brokers', () => {
   })
 
   it('M9, R6: a new incarnation gets every leadership with a new epoch, and its predecessor is refused', async () => {
-    const { controller, clock } = await startController()
+    const { controller, clock } = await startAtLevel2()
     await create(controller, [topicRequest('t', { numPartitions: 2 })])
     const oldEpoch = controller.image.brokers.get(1)!.epoch
     clock.advance(BROKER_SESSION_MS)
@@ -67,7 +67,7 @@ describe('brokers', () => {
   })
 
   it('MQ-12: a second process with the id of a live broker is refused; the same process may ask again', async () => {
-    const { controller } = await startController()
+    const { controller } = await startAtLevel2()
     const epoch = controller.image.brokers.get(1)!.epoch
     await expect(joinBroker(controller, 1, 'J', { disk: 'E' })).rejects.toThrow(
       'DUPLICATE_BROKER_REGISTRATION',
@@ -76,13 +76,13 @@ describe('brokers', () => {
   })
 
   it('a process on the same disk replaces the one before at once: only one can hold the lock', async () => {
-    const { controller } = await startController()
+    const { controller } = await startAtLevel2()
     const epoch = controller.image.brokers.get(1)!.epoch
     expect(await joinBroker(controller, 1, 'J')).toBeGreaterThan(epoch)
   })
 
   it('R15: when a leader goes, another in-sync replica leads; the last one stays eligible', async () => {
-    const { controller } = await startController({ brokerCount: 2 })
+    const { controller } = await startAtLevel2({ brokerCount: 2 })
     await create(controller, [topicRequest('t', { assignments: [{ partitionIndex: 0, brokerIds: [1, 2] }] })])
     const epochs = [1, 2].map((id) => controller.image.brokers.get(id)!.epoch)
 
@@ -97,7 +97,7 @@ describe('brokers', () => {
   })
 
   it('R15: an election is unclean only where the topic allows it, and is marked', async () => {
-    const { controller } = await startController({ brokerCount: 2 })
+    const { controller } = await startAtLevel2({ brokerCount: 2 })
     const assignments = [{ partitionIndex: 0, brokerIds: [1, 2] }]
     await create(controller, [
       topicRequest('strict', { assignments }),
@@ -113,7 +113,7 @@ describe('brokers', () => {
   })
 
   it('RP-11, RP-12: who comes back without a clean stop is in no set; the last leader leads, and is marked', async () => {
-    const { controller } = await startController({ brokerCount: 3 })
+    const { controller } = await startAtLevel2({ brokerCount: 3 })
     await create(controller, [
       topicRequest('t', {
         assignments: [{ partitionIndex: 0, brokerIds: [1, 2, 3] }],
@@ -139,7 +139,7 @@ describe('brokers', () => {
   ])(
     'R1: the last leader is no hope on another disk: with min.insync.replicas=%s that is who had most',
     async (minIsr, before, leader) => {
-      const { controller } = await startController({ brokerCount: 3 })
+      const { controller } = await startAtLevel2({ brokerCount: 3 })
       const assignments = [{ partitionIndex: 0, brokerIds: [1, 2, 3] }]
       await create(controller, [
         topicRequest('t', { assignments, configs: { 'min.insync.replicas': minIsr } }),
@@ -154,7 +154,7 @@ describe('brokers', () => {
   )
 
   it('R1: who would be eligible but for its stop leads in the place of a lost disk, and not who had left the set before', async () => {
-    const { controller } = await startController({ brokerCount: 3 })
+    const { controller } = await startAtLevel2({ brokerCount: 3 })
     const assignments = [{ partitionIndex: 0, brokerIds: [1, 2, 3] }]
     await create(controller, [topicRequest('t', { assignments, configs: { 'min.insync.replicas': '2' } })])
     const epochOf = (id: number) => controller.image.brokers.get(id)!.epoch
@@ -167,7 +167,7 @@ describe('brokers', () => {
   })
 
   it('a clean stop is proved by the epoch of the last incarnation on the same disk, and by nothing else', async () => {
-    const { controller } = await startController({ brokerCount: 2 })
+    const { controller } = await startAtLevel2({ brokerCount: 2 })
     const { epoch } = controller.image.brokers.get(1)!
     await create(controller, [topicRequest('t', { assignments: [{ partitionIndex: 0, brokerIds: [1] }] })])
     const back = (name: string, previousBrokerEpoch: number, disk = 'D') =>
@@ -182,7 +182,7 @@ describe('brokers', () => {
   })
 
   it('RP-12: a clean stop proves nothing for a topic in memory: who never stopped leads on', async () => {
-    const { controller } = await startController({ brokerCount: 3 })
+    const { controller } = await startAtLevel2({ brokerCount: 3 })
     const assignments = [{ partitionIndex: 0, brokerIds: [2, 3] }]
     const configs = { 'min.insync.replicas': '2' }
     await create(controller, [
@@ -203,7 +203,7 @@ describe('brokers', () => {
   })
 
   it('another disk proves no clean stop, whatever it says', async () => {
-    const { controller } = await startController({ brokerCount: 2 })
+    const { controller } = await startAtLevel2({ brokerCount: 2 })
     const { epoch } = controller.image.brokers.get(1)!
     await create(controller, [topicRequest('t', { assignments: [{ partitionIndex: 0, brokerIds: [1] }] })])
     await heartbeat(controller, 1, epoch, { wantsFence: true })
@@ -212,7 +212,7 @@ describe('brokers', () => {
   })
 
   it('fences brokers that fall silent, after a whole session time and not before; not the one in its own process', async () => {
-    const { controller, clock } = await startController({ brokerCount: 3 })
+    const { controller, clock } = await startAtLevel2({ brokerCount: 3 })
     const fenced = () => [...controller.image.brokers.values()].map(({ isFenced }) => isFenced)
     await clock.pass(BROKER_SESSION_MS - 1)
     expect(fenced()).toEqual([false, false, false])
@@ -225,7 +225,7 @@ describe('brokers', () => {
     ['that puts none of the metadata into effect that it lacks leads nothing that others could', 0, 3],
     ['that is slow leads on', 1, 2],
   ])('ST-8: a broker that beats, and %s', async (_what, stepOffsets, leaderAfter) => {
-    const { controller, clock } = await startController({ brokerCount: 3 })
+    const { controller, clock } = await startAtLevel2({ brokerCount: 3 })
     const on = (...brokerIds: number[]) => ({ assignments: [{ partitionIndex: 0, brokerIds }] })
     await create(controller, [topicRequest('shared', on(2, 3)), topicRequest('own', on(2))])
     let knownEndOffset = controller.image.endOffset
@@ -247,7 +247,7 @@ describe('brokers', () => {
   })
 
   it('ND-1: a controller that stood still itself gives brokers the time to be heard', async () => {
-    const { controller, clock } = await startController({ brokerCount: 3 })
+    const { controller, clock } = await startAtLevel2({ brokerCount: 3 })
     clock.advance(60_000)
     await settle()
     await clock.pass(5000)
@@ -257,7 +257,7 @@ describe('brokers', () => {
   })
 
   it('leaving: others lead first, and all who live know it before the broker may go', async () => {
-    const { controller } = await startController({ brokerCount: 3 })
+    const { controller } = await startAtLevel2({ brokerCount: 3 })
     await create(controller, [
       topicRequest('t', { assignments: [{ partitionIndex: 0, brokerIds: [2, 1, 3] }] }),
       topicRequest('alone', { assignments: [{ partitionIndex: 0, brokerIds: [2] }] }),
@@ -288,7 +288,7 @@ describe('brokers', () => {
   })
 
   it('MQ-12: a heartbeat of an earlier incarnation is no sign of life', async () => {
-    const { controller, clock } = await startController({ brokerCount: 2 })
+    const { controller, clock } = await startAtLevel2({ brokerCount: 2 })
     const old = controller.image.brokers.get(2)!.epoch
     await joinBroker(controller, 2, 'J')
     for (let round = 0; round < 10; round++) {
@@ -299,7 +299,7 @@ describe('brokers', () => {
   })
 
   it('knows when all live brokers have put a change into effect', async () => {
-    const { controller, clock } = await startController({ brokerCount: 3 })
+    const { controller, clock } = await startAtLevel2({ brokerCount: 3 })
     await create(controller, [topicRequest('t')])
     const { endOffset } = controller.image
     const outcomes: boolean[] = []
@@ -325,7 +325,7 @@ describe('brokers', () => {
   ])(
     'a leader gets a new epoch when it asks for one, once, and nobody else does: %s',
     async (_what, factor) => {
-      const { controller } = await startController({ brokerCount: 2 })
+      const { controller } = await startAtLevel2({ brokerCount: 2 })
       await create(controller, [topicRequest('t', { numPartitions: 2, replicationFactor: factor })])
       const partitions = () => controller.image.topicsByName.get('t')!.partitions
       const { id } = controller.image.topicsByName.get('t')!
@@ -350,7 +350,7 @@ describe('brokers', () => {
   )
 
   it('a broker that is gone can be removed, one that is alive cannot', async () => {
-    const { controller } = await startController({ brokerCount: 2 })
+    const { controller } = await startAtLevel2({ brokerCount: 2 })
     expect((await controller.unregisterBroker(2)).error).toBe('INVALID_REQUEST')
     await heartbeat(controller, 2, controller.image.brokers.get(2)!.epoch, { wantsShutdown: true })
     expect((await controller.unregisterBroker(2)).error).toBe('NONE')
@@ -359,7 +359,7 @@ describe('brokers', () => {
   })
 
   it('a broker that does not understand the metadata of the cluster is not let in', async () => {
-    const { controller } = await startController({ brokerCount: 0 })
+    const { controller } = await startAtLevel2({ brokerCount: 0 })
     const register = (
       features: { name: string; minSupportedVersion: number; maxSupportedVersion: number }[],
     ) =>
@@ -381,7 +381,7 @@ describe('brokers', () => {
   })
 
   it('a broker that holds replicas cannot be removed', async () => {
-    const { controller } = await startController({ brokerCount: 2 })
+    const { controller } = await startAtLevel2({ brokerCount: 2 })
     await create(controller, [topicRequest('t', { replicationFactor: 2 })])
     await heartbeat(controller, 2, controller.image.brokers.get(2)!.epoch, { wantsFence: true })
     const { error, errorMessage } = await controller.unregisterBroker(2)
@@ -419,7 +419,7 @@ describe('brokers', () => {
       { listeners: [{ name: 'A', host: 'h'.repeat(1 << 20), port: 1, securityProtocol: 0 }] },
     ],
   ])('refuses a registration with %s', async (_what, change) => {
-    const { controller } = await startController({ brokerCount: 0 })
+    const { controller } = await startAtLevel2({ brokerCount: 0 })
     const before = controller.image
     const request = {
       brokerId: 1,

@@ -140,7 +140,7 @@ describe('Controller', () => {
 
   it('raises features only to levels that are known, and never lowers one', async () => {
     const { controller } = await startController()
-    expect(controller.image.features.get('millrace.version')).toBe(2)
+    expect(controller.image.features.get('millrace.version')).toBe(3)
     const update = async (feature, maxVersionLevel) => {
       const featureUpdates = [{ feature, maxVersionLevel, upgradeType: 1, allowDowngrade: false }]
       const response = await controller.updateFeatures({
@@ -151,8 +151,8 @@ describe('Controller', () => {
       return response.errorCode
     }
     const INVALID_UPDATE_VERSION = 95
-    expect(await update('millrace.version', 2)).toBe(0)
-    for (const level of [3, 1, 0, -1])
+    expect(await update('millrace.version', 3)).toBe(0)
+    for (const level of [4, 2, 1, 0, -1])
       expect(await update('millrace.version', level)).toBe(INVALID_UPDATE_VERSION)
     expect(await update('__proto__', 1)).toBe(INVALID_UPDATE_VERSION)
   })

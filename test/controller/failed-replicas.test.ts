@@ -7,7 +7,7 @@ import {
   heartbeat,
   joinBroker,
   partitionsOf,
-  startController,
+  startAtLevel2,
   stateOf,
   topicRequest,
 } from './support.ts'
@@ -18,7 +18,7 @@ async function start(
   replicas: readonly number[],
   configs: Record<string, string> = {},
 ): Promise<{ controller: Controller; epochs: Map<number, number> }> {
-  const { controller } = await startController({ brokerCount: 0 })
+  const { controller } = await startAtLevel2({ brokerCount: 0 })
   const epochs = new Map<number, number>()
   for (const id of [1, 2, 3]) epochs.set(id, await joinBroker(controller, id))
   const assignments = [{ partitionIndex: 0, brokerIds: [...replicas] }]

@@ -11,7 +11,7 @@ import {
   nameOf,
   partitionsOf,
   setMinIsr,
-  startController,
+  startAtLevel2,
   stateOf,
   topicRequest,
 } from './support.ts'
@@ -63,7 +63,7 @@ async function elect(controller: Controller, electionType: number, isNamed = tru
 }
 
 async function startWith(replicas: number[], staticEntries: Record<string, string> = {}) {
-  const test = await startController({ brokerCount: 5, staticEntries })
+  const test = await startAtLevel2({ brokerCount: 5, staticEntries })
   await create(test.controller, [
     topicRequest('t', {
       assignments: [{ partitionIndex: 0, brokerIds: replicas }],
@@ -198,7 +198,7 @@ describe('AlterPartitionReassignments', () => {
 
 describe('draining a broker', () => {
   it('replaces it in racks that have no replica, by who holds fewest; then it can be removed', async () => {
-    const { controller } = await startController({ brokerCount: 0 })
+    const { controller } = await startAtLevel2({ brokerCount: 0 })
     const racks = ['a', 'b', 'c', 'a', 'c', 'b']
     for (const [index, rack] of racks.entries()) await joinBroker(controller, index + 1, 'I', { rack })
     await create(controller, [
@@ -219,7 +219,7 @@ describe('draining a broker', () => {
   })
 
   it('replaces it on a machine that has no replica, also where no racks are named', async () => {
-    const { controller } = await startController({ brokerCount: 0 })
+    const { controller } = await startAtLevel2({ brokerCount: 0 })
     for (const [index, host] of ['a', 'b', 'c', 'a', 'b', 'c'].entries())
       await joinBroker(controller, index + 1, 'I', { rack: null, host })
     await create(controller, [
@@ -230,7 +230,7 @@ describe('draining a broker', () => {
   })
 
   it('says for how many partitions there is nobody left', async () => {
-    const { controller } = await startController({ brokerCount: 2 })
+    const { controller } = await startAtLevel2({ brokerCount: 2 })
     await create(controller, [topicRequest('t', { replicationFactor: 2 })])
     expect(await controller.drainBroker(2)).toMatchObject({ startedCount: 0, leftCount: 1, stuckCount: 1 })
     expect((await controller.drainBroker(7)).error).toBe('BROKER_ID_NOT_REGISTERED')
@@ -368,7 +368,7 @@ describe('ElectLeaders', () => {
 describe('placement', () => {
   it('puts no two replicas into one rack while there is a rack without one, wherever racks are how large', async () => {
     for (const racks of ['aab', 'aabb', 'abc', 'aaabbc', 'aabbcd', 'aaaaab']) {
-      const { controller } = await startController({ brokerCount: 0 })
+      const { controller } = await startAtLevel2({ brokerCount: 0 })
       for (const [index, rack] of racks.split('').entries())
         await joinBroker(controller, index + 1, 'I', { rack })
       const rackCount = new Set(racks).size
@@ -400,7 +400,7 @@ describe('placement', () => {
       'a1 a1 a2 b3 b3 b4',
       '-1 -1 -1 -1 -2',
     ]) {
-      const { controller } = await startController({ brokerCount: 0 })
+      const { controller } = await startAtLevel2({ brokerCount: 0 })
       const [racks, hosts] = [0, 1].map((at) => places.split(' ').map((place) => place[at]!))
       for (const [index, host] of hosts!.entries()) {
         const rack = racks![index] === '-' ? null : racks![index]!

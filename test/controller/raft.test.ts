@@ -200,7 +200,7 @@ describe('Controller over Raft', () => {
         expect(last.image.topicsByName.has(name), `M11: ${name} of run ${run}`).toBe(true)
       expect(acked.length).toBeGreaterThan(8)
       expect(cluster.activeIn.size).toBeGreaterThan(3)
-      expect(last.image.features.get('millrace.version')).toBe(2)
+      expect(last.image.features.get('millrace.version')).toBe(3)
     }
   })
 })

@@ -10,7 +10,7 @@ import type { Controller } from '../../src/controller/controller.ts'
 import type { ClusterImage, PartitionImage } from '../../src/metadata/cluster-image.ts'
 import { compareImages } from '../../src/metadata/image-delta.ts'
 import { decodeSnapshot, encodeSnapshot, imageHash } from '../../src/metadata/snapshot.ts'
-import { joinBroker, nameOf, SeededRandom, setMinIsr, startController, topicRequest } from './support.ts'
+import { joinBroker, nameOf, SeededRandom, setMinIsr, startAtLevel2, topicRequest } from './support.ts'
 import type { TestController } from './support.ts'
 
 const BROKERS = [1, 2, 3, 4, 5]
@@ -60,7 +60,7 @@ export class RandomCluster {
   #problem: Error | null = null
 
   static async start(seed: number, allowsUnclean: boolean): Promise<RandomCluster> {
-    const test = await startController({ brokerCount: 0, seed })
+    const test = await startAtLevel2({ brokerCount: 0, seed })
     const cluster = new RandomCluster(test, seed, allowsUnclean)
     for (const id of BROKERS) {
       await cluster.#join(id)

@@ -106,7 +106,7 @@ describe('Controller roles', () => {
     const { controller, quorum } = await startController({ brokerCount: 0 })
     const { endOffset } = controller.image
     expect(endOffset).toBe(2)
-    expect(controller.image.features.get('millrace.version')).toBe(2)
+    expect(controller.image.features.get('millrace.version')).toBe(3)
     quorum.loseLeadership()
     await quorum.win()
     await settle()
@@ -124,7 +124,7 @@ describe('Controller roles', () => {
     expect(controller.image.features.size).toBe(0)
     quorum.commitsAtOnce = true
     await clock.pass(1000)
-    expect(controller.image.features.get('millrace.version')).toBe(2)
+    expect(controller.image.features.get('millrace.version')).toBe(3)
   })
 
   it('stops its chores with its role', async () => {

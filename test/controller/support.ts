@@ -198,6 +198,8 @@ export async function startController(
     /** Whether the first records are waited for. */
     waits?: boolean
     isCaseInsensitive?: boolean
+    /** The feature level at which the cluster starts. Default: the latest. */
+    level?: number
   } = {},
 ): Promise<TestController> {
   const staticEntries = new Map(Object.entries(options.staticEntries ?? {}))
@@ -205,6 +207,8 @@ export async function startController(
     nodeId: 1,
     isCaseInsensitive: options.isCaseInsensitive ?? false,
     staticEntries,
+    nodes: () =>
+      controller.image.endOffset > 0 || options.level === undefined ? [] : [founder(options.level)],
     cluster: resolveConfigs(clusterConfigShape, [{ source: 'static broker', entries: staticEntries }]),
   }
   const quorum = options.quorum ?? new FakeQuorum()
@@ -219,6 +223,15 @@ export async function startController(
   for (let id = 1; id <= (options.brokerCount ?? 1); id++) await joinBroker(controller, id)
   return { controller, quorum, clock }
 }
+
+/** With the election rules that hold below feature level 3. log-elections.test.ts has those of level 3. */
+export const startAtLevel2: typeof startController = (options) => startController({ level: 2, ...options })
+
+const founder = (max: number) => ({
+  nodeId: 1,
+  isConnected: true,
+  features: [{ name: 'millrace.version', min: 1, max }],
+})
 
 /** Registers a broker and unfences it. @returns Its epoch. */
 export async function joinBroker(

@@ -44,6 +44,7 @@ export type ControllerApi =
   | 'ListPartitionReassignments'
   | 'RemoveRaftVoter'
   | 'RenewLeaderEpochs'
+  | 'ReportLogs'
   | 'ResignReplicas'
   | 'UnregisterBroker'
   | 'UpdateFeatures'
@@ -81,6 +82,7 @@ const REPEATABLE: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'BrokerRegistration',
   'DescribeQuorum',
   'ListPartitionReassignments',
+  'ReportLogs',
   'UpdateFeatures',
 ])
 
@@ -91,6 +93,7 @@ export const OWN_REQUESTS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'BrokerHeartbeat',
   'BrokerRegistration',
   'RenewLeaderEpochs',
+  'ReportLogs',
   'ResignReplicas',
 ])
 

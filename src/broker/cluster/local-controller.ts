@@ -36,8 +36,8 @@ export interface LocalControllerParts {
   readonly controller: Controller
   readonly quorum: RaftQuorum
   readonly cryptography: Cryptography
-  /** Resolves when all that is committed so far is in effect on this broker. */
-  readonly metadataInEffect: () => Promise<void>
+  /** Resolves when this broker has applied all committed metadata and, if asked, created and removed its logs. */
+  readonly metadataInEffect: (withLogs: boolean) => Promise<void>
 }
 
 interface Served<A extends ControllerApi> {
@@ -61,6 +61,13 @@ const SPREADS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'IncrementalAlterConfigs',
   'UpdateFeatures',
   'AlterUserScramCredentials',
+])
+
+/** Answered only once the logs are created or removed too. */
+const CHANGES_LOGS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
+  'CreatePartitions',
+  'CreateTopics',
+  'DeleteTopics',
 ])
 
 const served: { readonly [A in ControllerApi]: Served<A> } = {
@@ -108,10 +115,13 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   },
   BrokerHeartbeat: {
     decide: async ({ controller }, request) => {
+      const { openedMetadataOffset: opened, currentMetadataOffset: applied } = request
       const answer = await controller.heartbeat({
         brokerId: request.brokerId,
         brokerEpoch: request.brokerEpoch,
-        metadataEndOffset: request.currentMetadataOffset + 1,
+        metadataEndOffset: applied + 1,
+        openedEndOffset: (opened < -1 ? applied : opened) + 1,
+        disk: { isStalled: request.isDiskStalled, syncMs: request.diskSyncMs },
         wantsFence: request.wantFence,
         wantsShutdown: request.wantShutDown,
       })
@@ -201,6 +211,13 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       errorMessage,
     }),
   },
+  ReportLogs: {
+    decide: async ({ controller }, request) => ({
+      throttleTimeMs: 0,
+      errorCode: errorCode(await controller.reportLogs(request)),
+    }),
+    refuse: (_request, error) => ({ throttleTimeMs: 0, errorCode: errorCode(error) }),
+  },
   ResignReplicas: {
     decide: async ({ controller }, request) => {
       const { error, errorMessage } = await controller.resignReplicas(request)
@@ -239,8 +256,9 @@ export function localController(parts: LocalControllerParts): LocalController {
       const endOffset = controller.image.endOffset
       const response = await (served[api] as Served<A>).decide(parts, request)
       if (SPREADS.has(api) && controller.image.endOffset > endOffset) {
-        await controller.whenKnownToLiveBrokers(controller.image.endOffset, SPREAD_MS)
-        await parts.metadataInEffect()
+        const withLogs = CHANGES_LOGS.has(api)
+        await controller.whenKnownToLiveBrokers(controller.image.endOffset, SPREAD_MS, withLogs)
+        await parts.metadataInEffect(withLogs)
       }
       return response
     },

@@ -9,6 +9,7 @@
  * - One heartbeat is under way at a time. A heartbeat names the metadata that is in effect here, never what was only read.
  * - A broker whose epoch the controller does not know any more has been replaced by another process: it stops at once.
  */
+import type { DiskCondition } from '../../controller/disk-conditions.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
@@ -33,10 +34,14 @@ export interface MembershipOptions {
   readonly sessionMs: number
   /** Offset after the last metadata record that is in effect here. */
   readonly metadataEndOffset: () => number
+  /** Offset below which the logs that the metadata asks for are created and removed too. Default: the same. */
+  readonly openedEndOffset?: () => number
+  readonly disk?: () => DiskCondition
   /** Whether some other broker could take over what this one leads, as far as it is known here. */
   readonly hasHeirs: () => boolean
   /** The controller knows this process no more. */
   readonly onReplaced: (error: BrokerError) => void
+  readonly onFenced?: () => void
 }
 
 /** First and longest pause between two tries to register, in ms. */
@@ -80,6 +85,8 @@ export class Membership {
   #brokerEpoch = -1
   #cancelBeat: Cancel = () => undefined
   #beating: Promise<void> | null = null
+  /** Something changed while a heartbeat was in flight. */
+  #isBeatDue = false
   #hasStarted = false
   #isStopped = false
   #isLive = false
@@ -118,6 +125,11 @@ export class Membership {
   /** Whether the session has certainly not expired. After it, the controller fences this broker and others lead. */
   get isHeard(): boolean {
     return this.#options.isAlone || this.#clock.monotonicMs() - this.#heardAtMs < this.#options.sessionMs
+  }
+
+  /** Whether the controller's last response said that the broker is not fenced. */
+  get isLive(): boolean {
+    return this.#isLive
   }
 
   /** Whether the controller cannot have fenced this broker unnoticed, by a timeout or because it seemed to have exited. */
@@ -186,7 +198,9 @@ export class Membership {
 
   /** Sends a heartbeat now: something that the controller waits for has come about. */
   beatNow(): void {
-    if (this.#beating !== null || this.#isStopped || !this.#hasStarted) return
+    if (this.#isStopped || !this.#hasStarted) return
+    this.#isBeatDue = true
+    if (this.#beating !== null) return
     this.#cancelBeat()
     this.#beat()
   }
@@ -227,6 +241,18 @@ export class Membership {
     }
   }
 
+  /** The cluster no longer knows this process by its broker epoch, so the broker must stop. */
+  replaced(errorName: string): void {
+    if (this.#isStopped) return
+    this.stop()
+    this.#options.onReplaced(
+      new BrokerError(
+        'BROKER_REPLACED',
+        `Cannot continue as broker ${this.#options.registration.brokerId}: its registration has ended (${errorName}). Another process has registered with this id, the broker was removed from the cluster, or the quorum was recovered`,
+      ),
+    )
+  }
+
   /** Sends no more heartbeats, and gives up to join. */
   stop(): void {
     this.#isStopped = true
@@ -235,13 +261,15 @@ export class Membership {
   }
 
   #beat(): void {
+    this.#isBeatDue = false
     const revocationCount = this.#revocationCount
     this.#beating = this.#beatOnce().finally(() => {
       this.#beating = null
       if (this.#isStopped || (this.#options.isAlone && this.#isLive)) return
+      const isDue = this.#isBeatDue && revocationCount === this.#revocationCount
       // Until the broker is let in, it asks often: each answer may be the one.
       const isRoutine = this.#isLive && revocationCount === this.#revocationCount
-      const delayMs = isRoutine ? this.#options.heartbeatMs : RETRY_MIN_MS
+      const delayMs = isDue ? 0 : isRoutine ? this.#options.heartbeatMs : RETRY_MIN_MS
       this.#cancelBeat = this.#clock.after(delayMs, () => this.#beat())
     })
   }
@@ -253,15 +281,7 @@ export class Membership {
     if (typeof found === 'string') return
     const { name } = errorByCode(found.errorCode)
     if (name === 'STALE_BROKER_EPOCH' || name === 'BROKER_ID_NOT_REGISTERED') {
-      const { brokerId } = this.#options.registration
-      if (this.#isStopped) return
-      this.stop()
-      this.#options.onReplaced(
-        new BrokerError(
-          'BROKER_REPLACED',
-          `Cannot continue as broker ${brokerId}: the controller returned ${name}. Another process has registered with this id, or the broker was removed from the cluster`,
-        ),
-      )
+      this.replaced(name)
       return
     }
     if (found.errorCode !== errorCode('NONE')) return
@@ -279,16 +299,22 @@ export class Membership {
         event: 'broker.fenced',
         nodeId: this.#options.registration.brokerId,
       })
+      this.#options.onFenced?.()
       return
     }
     for (const resolve of this.#whenLive.splice(0)) resolve()
   }
 
   #heartbeat(wantShutDown: boolean, timeoutMs: number): Promise<ResponseOf<'BrokerHeartbeat'> | string> {
+    const { metadataEndOffset, openedEndOffset = metadataEndOffset, disk } = this.#options
+    const { isStalled = false, syncMs = 0 } = disk?.() ?? {}
     const request = {
       brokerId: this.#options.registration.brokerId,
       brokerEpoch: this.#brokerEpoch,
-      currentMetadataOffset: this.#options.metadataEndOffset() - 1,
+      currentMetadataOffset: metadataEndOffset() - 1,
+      openedMetadataOffset: openedEndOffset() - 1,
+      isDiskStalled: isStalled,
+      diskSyncMs: syncMs,
       wantFence: false,
       wantShutDown,
       offlineLogDirs: [],

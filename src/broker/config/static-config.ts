@@ -13,6 +13,7 @@ import { VOTERS_MAX } from '../../raft/voter-set.ts'
 import { parseClientAddress } from '../network/client-addresses.ts'
 import type { ClientAddress } from '../network/client-addresses.ts'
 import { consoleSettingsShape } from './console-settings.ts'
+import { diskSettingsShape } from './disk-settings.ts'
 import { groupSettingsShape } from './group-settings.ts'
 import { scrubSettingsShape } from './scrub-settings.ts'
 import { transactionSettingsShape } from './transaction-settings.ts'
@@ -364,6 +365,7 @@ export const staticConfigShape = {
     documentation: 'How long a partition keeps the state of an idle idempotent producer.',
   }),
   ...transactionSettingsShape,
+  ...diskSettingsShape,
   ...scrubSettingsShape,
   ...saslSettingsShape,
   ...authorizationSettingsShape,

@@ -3,8 +3,8 @@
  * topic that are served here, and to the metadata in effect.
  *
  * A partition of the topic that this broker leads, in the epoch in which it leads it, has a shard; so leadership is
- * followed, not decided here. It changes with each committed image, after the partitions have taken that; a log that could
- * not be opened at once, and is opened later, is found when somebody asks.
+ * followed, not decided here. It changes with each committed image, after the partitions have taken that, or later
+ * if a partition waited for the disk.
  */
 import type { NoShard, RuntimeOptions, Shard } from '../../coordinator/runtime.ts'
 import { CoordinatorRuntime } from '../../coordinator/runtime.ts'
@@ -23,7 +23,7 @@ export interface CoordinatorsPorts {
 
 export interface CoordinatorsOptions<R, S extends Shard<R>> extends RuntimeOptions<R, S> {
   readonly image: () => ClusterImage
-  readonly partitions: Pick<PartitionRegistry, 'lookup' | 'topicConfig'>
+  readonly partitions: Pick<PartitionRegistry, 'lookup' | 'topicConfig' | 'watchLateRoles'>
 }
 
 export class Coordinators<R, S extends Shard<R>> {
@@ -34,6 +34,9 @@ export class Coordinators<R, S extends Shard<R>> {
   constructor(ports: CoordinatorsPorts, options: CoordinatorsOptions<R, S>) {
     this.#options = options
     this.#runtime = new CoordinatorRuntime(ports, options)
+    options.partitions.watchLateRoles((topic, index) => {
+      if (topic === options.topic) this.#follow(index)
+    })
   }
 
   /** Shards led here that do not answer yet. */

@@ -40,6 +40,10 @@ async function handleDescribeLogDirs(
   const { brokerId } = request
   if (brokerId >= 0 && brokerId !== services.config.nodeId)
     return { errorCode: errorCode('BROKER_NOT_AVAILABLE'), results: [] }
+  if (services.isDiskStalled())
+    return {
+      results: [{ errorCode: errorCode('KAFKA_STORAGE_ERROR'), logDir: services.logs.directory, topics: [] }],
+    }
   const wanted =
     request.topics && new Map(request.topics.map(({ topic, partitions }) => [topic, new Set(partitions)]))
   const topics = new Map<string, TopicResponse['partitions'][number][]>()

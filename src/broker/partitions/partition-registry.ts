@@ -4,7 +4,8 @@
  * Control plane, but for `lookup` and `topicConfig`, which every produce and fetch calls.
  *
  * Invariants:
- * - `prepare` and then `apply` run for one delta at a time, in the order of the metadata log (metadata-follower.ts sees to it).
+ * - `apply` runs for each delta in order and never waits for the disk. The disk work that it returns, and `reopen`, run one at a
+ *   time in the same order (metadata-follower.ts), and read the newest image after every `await`.
  * - A partition is served only with a log whose topic id is that of the image: data of a deleted topic never comes
  *   back under a new one of the same name (docs/faults.md RP-21).
  * - A log directory dies only because a committed record deleted its topic or took the replica away (docs/faults.md ST-5).
@@ -19,6 +20,7 @@ import { BROKER_RESOURCE, EMPTY_IMAGE, TOPIC_RESOURCE } from '../../metadata/clu
 import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { Partition } from '../../replication/partition.ts'
@@ -27,7 +29,7 @@ import type { IsrPort } from '../../replication/partition-state.ts'
 import { reportUnreadableConfigs } from '../config/unreadable-configs.ts'
 import { ReplicaLogs } from './replica-logs.ts'
 import type { LogFaults } from './replica-logs.ts'
-import { hasOtherInSync, isCountedOn, isDamaged, isLedWithout } from './replica-status.ts'
+import { hasSuccessor, isDamaged, isLedWithout, isLossAccepted } from './replica-status.ts'
 import { ReplicationThrottles } from './replication-throttles.ts'
 
 /** Logs of a deleted topic that are removed at once; well below the bound of the log manager's queue. */
@@ -55,8 +57,12 @@ export interface PartitionRegistryOptions {
   readonly toLogConfig: (config: TopicConfig) => LogConfig
   /** Called when a partition needs a new leader epoch: see `withSpentEpochs`. */
   readonly onEpochSpent: () => void
-  /** Called when the log of a replica has failed or could not be opened: see `failed`. */
+  /** Called when the log of a replica has failed or could not be opened: see `replica-reports.ts`. */
   readonly onReplicaFailed?: () => void
+  /** Called when a replica without a leader has a log end to report. */
+  readonly onLeaderless?: () => void
+  /** Called in the turn in which a high watermark rises. */
+  readonly onHighWatermark?: ((partition: Partition) => void) | undefined
   /** Absent: this broker is alone, and has no replica but its own. */
   readonly cluster?: ClusterLinks
 }
@@ -73,18 +79,15 @@ const REVIEWS_PER_LAG_TIME = 2
 
 /** A topic as served here: an entry a partition, an error where there is none to serve. */
 interface ServedTopic extends LogFaults {
+  readonly name: string
   readonly id: string
   config: TopicConfig
   readonly partitions: (Partition | StopReason)[]
+  /** Removals that wait for the disk, counted by partition. No log is served until they have run. */
+  readonly removals: Map<number, number>
 }
 
-/** A replica that the cluster counts on and this broker cannot use. */
-export interface FailedReplica {
-  readonly topicId: string
-  readonly partitionId: number
-  /** As of the image in effect. */
-  readonly leaderEpoch: number
-}
+type DiskWork = () => Promise<void>
 
 /** A replica that this broker cannot serve. */
 export interface OfflinePartition {
@@ -99,8 +102,10 @@ export class PartitionRegistry {
   readonly #cluster: ClusterLinks
   readonly #logs: ReplicaLogs
   readonly #throttles: ReplicationThrottles
-  /** Of the delta that is being prepared or applied, or was last. */
+  /** Of the last delta that was applied. */
   #image: ClusterImage = EMPTY_IMAGE
+  #isStopped = false
+  readonly #lateWatchers: ((topic: string, index: number) => void)[] = []
   #cancelReview: Cancel = () => undefined
   readonly #topics = new Map<string, ServedTopic>()
   /** Invariant: the names of `#topics` by their ids, changed in the same turn. */
@@ -172,63 +177,37 @@ export class PartitionRegistry {
       for (const partition of partitions) if (typeof partition !== 'string') visit(partition)
   }
 
-  /**
-   * Replicas here that can be used no more, or not yet, while the image has them lead, in sync or eligible: the controller must
-   * hear of it, or it would go on counting on them.
-   */
-  *failed(): IterableIterator<FailedReplica> {
-    const { nodeId } = this.#options
-    for (const partition of this.partitions()) {
-      const image = isDamaged(partition) ? this.#imageOf(partition) : undefined
-      // Without another in sync there is nobody to take over: what is not damaged is served on.
-      if (image === undefined || !hasOtherInSync(image, nodeId)) continue
-      const { topicId, index } = partition
-      const { leaderEpoch } = image
-      if (isCountedOn(image, nodeId) || leaderEpoch <= partition.followedEpoch)
-        yield { topicId, partitionId: index, leaderEpoch }
-    }
-    for (const { topic: name, index } of this.offline()) {
-      const topic = this.#image.topicsByName.get(name)
-      const partition = topic?.partitions[index]
-      if (topic === undefined || topic.id !== this.#topics.get(name)?.id || partition === undefined) continue
-      const { leaderEpoch, leader } = partition
-      if (leader === nodeId || isCountedOn(partition, nodeId))
-        yield { topicId: topic.id, partitionId: index, leaderEpoch }
-    }
-  }
-
-  /** Replicas that cannot be served here, since their log failed or could not be opened. */
+  /** Replicas that cannot be served here: their log failed, could not be opened, or is incomplete and has no leader to copy. */
   *offline(): IterableIterator<OfflinePartition> {
     for (const [topic, { partitions, faults }] of this.#topics) {
       for (const [index, partition] of partitions.entries()) {
-        const reason =
-          typeof partition === 'string' ? faults.get(index)?.message : partition.log.failure?.message
+        const reason = typeof partition === 'string' ? faults.get(index)?.message : partition.offlineReason
         if (reason !== undefined) yield { topic, index, reason }
       }
     }
   }
 
-  /**
-   * Makes ready for a committed change, which takes as long as the disk does: logs of replicas that are new here are opened,
-   * those of deleted topics removed. Failures concern single partitions and are logged, not thrown.
-   */
-  async prepare(delta: ImageDelta): Promise<void> {
-    this.#image = delta.after
-    reportUnreadableConfigs(this.#ports.logger, delta)
-    for (const topic of delta.deletedTopics) await this.#drop(topic)
-    for (const [name, served] of this.#reconfigured(delta)) served.config = this.#resolve(name, delta.after)
-    for (const [topic, indexes] of replicasIn(delta)) await this.#openReplicas(topic, delta.after, indexes)
+  /** Calls `watcher` when a replica takes its role later than the change that assigned it, because it waited for the disk. */
+  watchLateRoles(watcher: (topic: string, index: number) => void): void {
+    this.#lateWatchers.push(watcher)
   }
 
   /**
-   * Puts a change into effect that was prepared: partitions lead, follow and count their replicas anew in the turn of the call.
-   * Whoever is answered in it may ask for metadata next, so these must show the change already.
+   * Applies a committed change: open partitions take their new roles in this turn. Until its log is open, a new replica
+   * responds with `NOT_LEADER_OR_FOLLOWER`.
    *
-   * @returns Resolves when what had to wait for the disk is in effect, too.
+   * @returns The work that creates and removes logs, if there is any. Its failures concern single partitions and are logged.
    */
-  async apply(delta: ImageDelta): Promise<void> {
-    const changing = replicasIn(delta).map(([topic, indexes]) => this.#updateReplicas(topic, indexes))
-    for (const [, { config, partitions }] of this.#reconfigured(delta)) {
+  apply(delta: ImageDelta): (() => Promise<void>) | null {
+    if (this.#isStopped) return null
+    this.#image = delta.after
+    reportUnreadableConfigs(this.#ports.logger, delta)
+    const work = delta.deletedTopics.flatMap((topic) => this.#drop(topic))
+    const reconfigured = [...this.#reconfigured(delta)]
+    for (const [name, served] of reconfigured) served.config = this.#resolve(name, delta.after)
+    for (const [topic, indexes] of replicasIn(delta))
+      work.push(...this.#updateReplicas(topic, indexes, delta.before.topicsById.get(topic.id)))
+    for (const [, { config, partitions }] of reconfigured) {
       for (const partition of partitions) {
         if (typeof partition === 'string') continue
         partition.log.updateConfig(this.#options.toLogConfig(config))
@@ -237,144 +216,180 @@ export class PartitionRegistry {
       }
     }
     this.#throttles.update(brokerLayers(delta.after, this.#options.nodeId, this.#options.staticEntries))
-    await Promise.all(changing)
     // A broker that came back may join in-sync sets that it has caught up with.
     if (delta.changedBrokers.length > 0) this.#reviewAll()
+    if (work.length === 0) return null
+    return async () => {
+      for (const task of work) await task()
+    }
   }
 
   /**
-   * Tries again to open the logs that the disk had no room for, or the process no handle (docs/faults.md ST-8, ST-9), and
-   * begins those anew that are damaged and counted on no more (ST-2). Unreadable logs that cannot be replaced are retried (ST-10).
-   * Runs between two deltas, as `apply` does.
+   * Tries again to open the logs that lacked disk space or a descriptor (docs/faults.md ST-8, ST-9), replaces corrupt logs that
+   * the cluster no longer counts on (ST-2), and retries unreadable logs that cannot be replaced (ST-10).
    */
-  async reopen(image: ClusterImage): Promise<void> {
-    for (const [name, served] of this.#topics) {
-      const topic = image.topicsByName.get(name)
-      if (topic?.id !== served.id) continue
+  async reopen(): Promise<void> {
+    for (const served of [...this.#topics.values()]) {
       const indexes: number[] = []
-      for (const [index, error] of [...served.faults])
+      for (const [index, error] of [...served.faults]) {
+        const topic = this.#assigned(served, index)
+        if (topic === null) continue
         if (
           error instanceof FileError ||
-          (await this.#logs.replaceDamaged(topic, index, served)) ||
-          (await this.#logs.retryUnreadable(name, index, served))
+          isLossAccepted(this.#image, topic.partitions[index]!, this.#options.nodeId, served.config) ||
+          (await this.#logs.replaceDamaged(topic, index, served, this.#image)) ||
+          (await this.#logs.retryUnreadable(served.name, index, served))
         )
           indexes.push(index)
+      }
       for (const [index, partition] of served.partitions.entries())
         if (typeof partition !== 'string' && isDamaged(partition)) indexes.push(index)
-      if (indexes.length === 0) continue
-      await this.#openReplicas(topic, image, indexes)
-      await this.#updateReplicas(topic, indexes)
+      await this.#openReplicas(served, indexes)
     }
   }
 
-  /** Ends the service of every partition: waiting requests are told, new ones refused. */
+  /** Ends the service of every partition: waiting requests fail, and new ones are rejected. */
   stop(): void {
+    this.#isStopped = true
     this.#cancelReview()
     this.#throttles.close()
-    for (const partition of this.partitions()) this.#cluster.fetchers.remove(partition)
-    for (const partition of this.partitions()) partition.stop('NOT_LEADER_OR_FOLLOWER')
+    for (const partition of this.partitions()) this.#retire(partition, 'NOT_LEADER_OR_FOLLOWER')
   }
 
-  async #drop(topic: TopicImage): Promise<void> {
+  #drop(topic: TopicImage): DiskWork[] {
     const served = this.#topics.get(topic.name)
-    if (served?.id !== topic.id) return
+    if (served?.id !== topic.id) return []
     this.#topics.delete(topic.name)
     this.#namesById.delete(topic.id)
-    const removals: Promise<void>[] = []
-    for (const [index, partition] of served.partitions.entries()) {
-      if (typeof partition !== 'string') {
-        this.#cluster.fetchers.remove(partition)
-        partition.stop('UNKNOWN_TOPIC_OR_PARTITION')
-      }
-      removals.push(this.#logs.removeDeleted(topic, index, served))
-      // Concurrent removals share their checkpoint writes.
-      if (removals.length === REMOVALS_MAX) await Promise.all(removals.splice(0))
-    }
-    await Promise.all(removals)
+    for (const partition of served.partitions) this.#retire(partition, 'UNKNOWN_TOPIC_OR_PARTITION')
+    // Concurrent removals share their checkpoint writes.
+    const remove = (index: number): Promise<void> => this.#logs.removeDeleted(topic, index, served)
+    return [() => inGroups([...served.partitions.keys()], REMOVALS_MAX, remove)]
   }
 
-  /** Opens the replicas that are new here; those that can be used already stay as they are. */
-  async #openReplicas(topic: TopicImage, image: ClusterImage, indexes: readonly number[]): Promise<void> {
-    const served = this.#topics.get(topic.name) ?? {
-      id: topic.id,
-      config: this.#resolve(topic.name, image),
-      partitions: [],
-      faults: new Map(),
-    }
-    this.#topics.set(topic.name, served)
-    this.#namesById.set(topic.id, topic.name)
-    const open = async (index: number): Promise<Partition | StopReason> =>
-      topic.partitions[index]!.replicas.includes(this.#options.nodeId)
-        ? this.#openReplica(topic, index, served)
-        : (served.partitions[index] ?? 'NOT_LEADER_OR_FOLLOWER')
-    for (let start = 0; start < indexes.length; start += OPENINGS_MAX) {
-      const some = indexes.slice(start, start + OPENINGS_MAX)
-      const opened = await Promise.all(some.map(open))
-      // In one turn, so that the array never has holes.
-      for (const [at, index] of some.entries()) served.partitions[index] = opened[at]!
-      if (opened.includes('KAFKA_STORAGE_ERROR')) this.#options.onReplicaFailed?.()
-    }
+  #retire(partition: Partition | StopReason, reason: StopReason): void {
+    if (typeof partition === 'string') return
+    this.#cluster.fetchers.remove(partition)
+    partition.stop(reason)
   }
 
-  /** The partition with its log open, whoever leads it; or why it is not served here. */
-  async #openReplica(topic: TopicImage, index: number, served: ServedTopic): Promise<Partition | StopReason> {
-    const current = served.partitions[index]
-    if (current !== undefined && typeof current !== 'string' && current.stopped === null) {
-      if (!isDamaged(current) || !this.#mayReplace(current, topic.partitions[index]!)) return current
-      this.#cluster.fetchers.remove(current)
-      current.stop('NOT_LEADER_OR_FOLLOWER')
-      if (!(await this.#logs.setDamagedAside(topic, index, served, current.log.damage!)))
-        return 'KAFKA_STORAGE_ERROR'
+  /** Gives open replicas their new state in this turn. */
+  #updateReplicas(topic: TopicImage, indexes: readonly number[], before: TopicImage | undefined): DiskWork[] {
+    const { nodeId } = this.#options
+    const { name, id } = topic
+    const served: ServedTopic = this.#topics.get(name) ?? {
+      ...{ name, id, config: this.#resolve(name, this.#image) },
+      ...{ partitions: [], faults: new Map(), removals: new Map() },
     }
-    const partition = await this.#logs.contained(topic.name, index, served, () =>
-      this.#open(topic, index, served),
-    )
-    return partition ?? 'KAFKA_STORAGE_ERROR'
-  }
-
-  /** Gives open replicas their new state, in this turn; resolves when what waits for the disk is done, too. */
-  async #updateReplicas(topic: TopicImage, indexes: readonly number[]): Promise<void> {
-    const served = this.#topics.get(topic.name)!
-    const changing: Promise<void>[] = []
-    const moved: Partition[] = []
+    this.#topics.set(name, served)
+    this.#namesById.set(id, name)
+    while (served.partitions.length < topic.partitions.length)
+      served.partitions.push('NOT_LEADER_OR_FOLLOWER')
+    const opening: number[] = []
+    const moved: number[] = []
     for (const index of indexes) {
       const partition = served.partitions[index]!
       const state = topic.partitions[index]!
-      if (!state.replicas.includes(this.#options.nodeId)) {
+      if (state.replicas.includes(nodeId)) {
+        if (typeof partition !== 'string') this.#update(partition, state, served)
+        if (typeof partition === 'string' || partition.stopped !== null || isDamaged(partition))
+          opening.push(index)
+      } else if (before?.partitions[index]?.replicas.includes(nodeId) === true) {
+        this.#retire(partition, 'NOT_LEADER_OR_FOLLOWER')
         served.partitions[index] = 'NOT_LEADER_OR_FOLLOWER'
         served.faults.delete(index)
-        if (typeof partition === 'string') continue
-        this.#cluster.fetchers.remove(partition)
-        partition.stop('NOT_LEADER_OR_FOLLOWER')
-        moved.push(partition)
-      } else if (typeof partition !== 'string') {
-        this.#throttles.attach(partition, served.config)
-        const whenChanged = partition.update(state, served.config.minInsyncReplicas)
-        if (whenChanged === undefined) this.#assign(partition)
-        else changing.push(whenChanged.then(() => this.#assign(partition)))
+        served.removals.set(index, (served.removals.get(index) ?? 0) + 1)
+        moved.push(index)
       }
     }
-    for (const partition of moved) await this.#logs.removeLog(partition, served)
-    await Promise.all(changing)
+    const remove = async (index: number): Promise<void> => {
+      await this.#logs.removeMoved(topic, index, served)
+      const count = served.removals.get(index)! - 1
+      if (count === 0) served.removals.delete(index)
+      else served.removals.set(index, count)
+    }
+    return [
+      ...(moved.length === 0 ? [] : [() => inGroups(moved, REMOVALS_MAX, remove)]),
+      ...(opening.length === 0 ? [] : [() => this.#openReplicas(served, opening)]),
+    ]
+  }
+
+  #update(partition: Partition, state: PartitionImage, { config }: ServedTopic): void {
+    this.#throttles.attach(partition, config)
+    const whenChanged = partition.update(state, config.minInsyncReplicas)
+    if (whenChanged === undefined) this.#assign(partition)
+    else
+      void whenChanged.then(() => {
+        this.#assign(partition)
+        for (const watcher of this.#lateWatchers) watcher(partition.topic, partition.index)
+      })
+    if (partition.isIncomplete) this.#options.onReplicaFailed?.()
+    if (state.leader === null) this.#options.onLeaderless?.()
+  }
+
+  /** The topic in the newest image, if the replica belongs here and no removal of its log is waiting. */
+  #assigned(served: ServedTopic, index: number): TopicImage | null {
+    const topic = this.#image.topicsById.get(served.id)
+    if (this.#isStopped || topic === undefined || served.removals.has(index)) return null
+    return topic.partitions[index]!.replicas.includes(this.#options.nodeId) ? topic : null
+  }
+
+  #openReplicas(served: ServedTopic, indexes: readonly number[]): Promise<void> {
+    return inGroups(indexes, OPENINGS_MAX, async (index) => {
+      const log = await this.#openLog(served, index)
+      const topic = this.#assigned(served, index)
+      if (topic === null) served.faults.delete(index)
+      else if (log === 'failed') {
+        served.partitions[index] = 'KAFKA_STORAGE_ERROR'
+        this.#options.onReplicaFailed?.()
+      } else if (log !== 'unchanged') {
+        log.updateConfig(this.#options.toLogConfig(served.config))
+        const partition = this.#newPartition(topic, index, log)
+        served.partitions[index] = partition
+        this.#update(partition, topic.partitions[index]!, served)
+        for (const watcher of this.#lateWatchers) watcher(topic.name, index)
+      }
+    })
+  }
+
+  async #openLog(served: ServedTopic, index: number): Promise<PartitionLog | 'unchanged' | 'failed'> {
+    const topic = this.#assigned(served, index)
+    if (topic === null) return 'unchanged'
+    const current = served.partitions[index]!
+    const state = topic.partitions[index]!
+    if (typeof current !== 'string' && current.stopped === null) {
+      if (!isDamaged(current) || !this.#mayReplace(current, state)) return 'unchanged'
+      this.#retire(current, 'NOT_LEADER_OR_FOLLOWER')
+      if (!(await this.#logs.setDamagedAside(topic, index, served, current.log.damage!))) return 'failed'
+    }
+    const { nodeId, toLogConfig } = this.#options
+    const log = await this.#logs.contained(topic.name, index, served, async () => {
+      if (isLossAccepted(this.#image, state, nodeId, served.config))
+        await this.#logs.salvage(topic.name, index)
+      return this.#logs.open(topic, index, toLogConfig(served.config))
+    })
+    return log ?? 'failed'
   }
 
   /**
-   * As `ReplicaLogs.replaceDamaged`, for a log in which a read met damage. What a leader was told of it holds for the epoch in which it was
-   * told: it could yet have the replica taken into the in-sync set by it (docs/faults.md RP-10).
+   * As `ReplicaLogs.replaceDamaged`, for a log in which a read found corruption. A leader can add the replica to the ISR by
+   * what it reported in the same leader epoch, so that epoch must be over (docs/faults.md RP-10).
    */
-  #mayReplace(partition: Partition, image: PartitionImage): boolean {
-    return isLedWithout(image, this.#options.nodeId) && image.leaderEpoch > partition.followedEpoch
+  #mayReplace(partition: Partition, state: PartitionImage): boolean {
+    return (
+      isLedWithout(this.#image, state, this.#options.nodeId) && state.leaderEpoch > partition.followedEpoch
+    )
   }
 
-  /** A read met damage: others are to lead and to count, where there are any. */
+  /** A read found corruption: other replicas take over, if there are any. */
   #damaged(topicId: string, topic: string, index: number): void {
     const { nodeId, onReplicaFailed } = this.#options
     const found = this.#topics.get(topic)?.partitions[index]
     if (found === undefined || typeof found === 'string' || found.topicId !== topicId) return
     if (found.stopped !== null) return
-    const image = this.#imageOf(found)
+    const state = this.#imageOf(found)
     const fields = { topic, partition: index, error: found.log.damage! }
-    if (image !== undefined && hasOtherInSync(image, nodeId))
+    if (state !== undefined && hasSuccessor(this.#image, state, nodeId))
       this.#ports.logger.error(
         'Cannot read a log: it is corrupt; replacing it with a copy from another replica',
         { event: 'partition.corrupt_replaced', ...fields },
@@ -397,9 +412,8 @@ export class PartitionRegistry {
     else fetchers.remove(partition)
   }
 
-  async #open(topic: TopicImage, index: number, served: ServedTopic): Promise<Partition> {
-    const { logs, toLogConfig, nodeId, onEpochSpent, onReplicaFailed } = this.#options
-    const log = await this.#logs.open(topic, index, toLogConfig(served.config))
+  #newPartition(topic: TopicImage, index: number, log: PartitionLog): Partition {
+    const { logs, nodeId, onEpochSpent, onReplicaFailed, onHighWatermark } = this.#options
     const { name, id } = topic
     return new Partition(this.#ports, log, {
       topic: name,
@@ -410,7 +424,9 @@ export class PartitionRegistry {
       isr: this.#cluster.isr,
       findBroker: (brokerId) => this.#image.brokers.get(brokerId),
       replicaLagMsMax: this.#cluster.replicaLagMsMax,
+      comparesLogs: () => isVersionFinalized(this.#image, VersionLevel.LOG_COMPARISON),
       onEpochSpent,
+      onHighWatermark,
       ...(onReplicaFailed === undefined ? {} : { onFailed: onReplicaFailed }),
       onDamaged: () => this.#damaged(id, name, index),
     })
@@ -444,6 +460,15 @@ export class PartitionRegistry {
   #resolve(topic: string, image: ClusterImage): TopicConfig {
     return resolveTopicConfig(topicLayers(topic, image, this.#options.nodeId, this.#options.staticEntries))
   }
+}
+
+async function inGroups(
+  indexes: readonly number[],
+  count: number,
+  task: (index: number) => Promise<void>,
+): Promise<void> {
+  for (let start = 0; start < indexes.length; start += count)
+    await Promise.all(indexes.slice(start, start + count).map(task))
 }
 
 /** The partitions that are new or differ, by topic. */

@@ -1,16 +1,17 @@
 /**
  * What partitions need and could not have at once, tried again until they have it: logs that the disk had no room to open
  * (docs/faults.md ST-8, ST-9), new leader epochs for those that undid what a follower may have read, and others in the place of
- * replicas whose logs cannot be used.
+ * replicas whose logs cannot be used. It also reports the log ends of partitions without a leader until one is elected.
  *
  * Control plane. A try that fails is tried again; what cannot fail unless by a defect goes to `onDefect`.
  */
-import type { ResignReplicas } from '../../controller/failed-replicas.ts'
 import type { RenewLeaderEpochs } from '../../controller/leader-epochs.ts'
 import type { Cancel, Env } from '../../env/index.ts'
 import { InsistentCall } from '../insistent-call.ts'
 import type { MetadataFollower } from '../cluster/metadata-follower.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
+import { failedReplicas, findLogEnds } from './replica-reports.ts'
+import type { FailedReplica, LogEnd, ReplicaSource } from './replica-reports.ts'
 
 /** Between two looks, in ms: an operator who made room sees the broker whole again within seconds. */
 const LOOK_MS = 5000
@@ -22,12 +23,16 @@ const PAUSE = { initialMs: 100, maxMs: LOOK_MS }
 const ASKED_COUNT_MAX = 1000
 
 export interface PartitionUpkeepPorts extends Pick<Env, 'clock' | 'random' | 'logger'> {
+  readonly nodeId: number
+  readonly logs: ReplicaSource['logs']
   readonly partitions: PartitionRegistry
   readonly follower: MetadataFollower
   /** Asks the controller for new leader epochs; resolves with its error, `NONE` if they are committed. */
   readonly renewLeaderEpochs: (partitions: RenewLeaderEpochs['partitions']) => Promise<string>
   /** Tells the controller to count on others in the place of these; resolves with its error. */
-  readonly resignReplicas: (partitions: ResignReplicas['partitions']) => Promise<string>
+  readonly resignReplicas: (partitions: readonly FailedReplica[]) => Promise<string>
+  /** Reports log ends to the controller; resolves with its error. */
+  readonly reportLogs: (partitions: readonly LogEnd[]) => Promise<string>
   readonly onDefect: (error: Error) => void
 }
 
@@ -35,6 +40,8 @@ export class PartitionUpkeep {
   readonly #ports: PartitionUpkeepPorts
   readonly #renewal: InsistentCall
   readonly #resignation: InsistentCall
+  readonly #report: InsistentCall
+  #isScheduled = false
   #cancel: Cancel = () => undefined
   #isStopped = false
 
@@ -56,6 +63,15 @@ export class PartitionUpkeep {
       'Cannot report failed replicas to the controller; retrying',
       () => this.#resign(),
     )
+    this.#report = new InsistentCall(ports, {
+      ...{ pause: PAUSE, call: () => this.#reportLogs(), onDefect: ports.onDefect },
+      onRefused: (error, againInMs) =>
+        ports.logger.debug('Cannot report log ends to the controller; retrying', {
+          event: 'partition.report_failed',
+          error,
+          againInMs,
+        }),
+    })
   }
 
   /** Begins to look. Once. */
@@ -75,6 +91,7 @@ export class PartitionUpkeep {
     this.#cancel()
     this.#renewal.stop()
     this.#resignation.stop()
+    this.#report.stop()
   }
 
   /** A partition takes no appends until it has a new leader epoch: asks for one now. */
@@ -82,16 +99,29 @@ export class PartitionUpkeep {
     this.#renewal.now()
   }
 
-  /** A replica here cannot be used: tells so now. */
-  replicaFailed(): void {
-    this.#resignation.now()
+  /** Reports failed replicas and log ends at the end of this turn, once for all partitions that it changes. */
+  reportSoon(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#ports.clock.endOfTurn(() => {
+      this.#isScheduled = false
+      this.#resignation.now()
+      this.#report.now()
+    })
+  }
+
+  /** Reports once before the broker is unfenced, so that the elections that follow need not wait. Later attempts cover a failure. */
+  async reportAtStartup(): Promise<void> {
+    await this.#resign()
+    await this.#reportLogs()
   }
 
   async #look(): Promise<void> {
     const { follower, partitions } = this.#ports
-    await follower.between((image) => partitions.reopen(image))
+    await follower.between(() => partitions.reopen())
     this.#renewal.now()
     this.#resignation.now()
+    this.#report.now()
   }
 
   async #renewEpochs(): Promise<string | null> {
@@ -103,12 +133,29 @@ export class PartitionUpkeep {
     return error === 'NONE' ? null : error
   }
 
-  async #resign(): Promise<string | null> {
-    const failed = [...this.#ports.partitions.failed()]
-    for (let start = 0; start < failed.length; start += ASKED_COUNT_MAX) {
-      const error = await this.#ports.resignReplicas(failed.slice(start, start + ASKED_COUNT_MAX))
-      if (error !== 'NONE') return error
-    }
-    return null
+  #resign(): Promise<string | null> {
+    return sendAll([...failedReplicas(this.#source())], this.#ports.resignReplicas)
   }
+
+  async #reportLogs(): Promise<string | null> {
+    const { ends, isPartial } = findLogEnds(this.#source())
+    return (await sendAll(ends, this.#ports.reportLogs)) ?? (isPartial ? 'LOG_BUSY' : null)
+  }
+
+  #source(): ReplicaSource {
+    const { nodeId, follower, partitions, logs } = this.#ports
+    return { nodeId, image: follower.image, partitions, logs }
+  }
+}
+
+/** @returns The first error, or null. */
+async function sendAll<T>(
+  items: readonly T[],
+  send: (some: readonly T[]) => Promise<string>,
+): Promise<string | null> {
+  for (let start = 0; start < items.length; start += ASKED_COUNT_MAX) {
+    const error = await send(items.slice(start, start + ASKED_COUNT_MAX))
+    if (error !== 'NONE') return error
+  }
+  return null
 }

@@ -7,8 +7,7 @@ import { logDirectoryName } from '../../log/fs/file-names.ts'
 import type { LogConfig } from '../../log/log-config.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import type { TopicImage } from '../../metadata/cluster-image.ts'
-import type { Partition } from '../../replication/partition.ts'
+import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { isLedWithout } from './replica-status.ts'
 import { createLog } from './stray-logs.ts'
 
@@ -56,10 +55,27 @@ export class ReplicaLogs {
   }
 
   /** Removes the log of a replica that a committed record has reassigned. */
-  async removeLog({ topic, index, log }: Partition, served: LogFaults): Promise<void> {
+  async removeMoved(topic: TopicImage, index: number, served: LogFaults): Promise<void> {
     const { logs } = this.#options
-    if (logs.get(topic, index) !== log) return
-    await this.contained(topic, index, served, () => logs.remove(topic, index))
+    if (logs.get(topic.name, index)?.topicId !== topic.id) return
+    await this.contained(topic.name, index, served, () => logs.remove(topic.name, index))
+  }
+
+  /** After an unclean election, replaces a quarantined log with its valid prefix, or else with an empty log. The rest is set aside. */
+  async salvage(topic: string, partition: number): Promise<void> {
+    const { logs } = this.#options
+    const isQuarantined = (): boolean => logs.quarantined.has(logDirectoryName(topic, partition))
+    if (!isQuarantined()) return
+    this.#logger.warn(
+      'An unclean election chose a corrupt log; continuing with the records that can be read',
+      {
+        event: 'partition.salvaged',
+        topic,
+        partition,
+      },
+    )
+    await logs.salvage(topic, partition)
+    if (isQuarantined()) await logs.setAside(topic, partition)
   }
 
   /**
@@ -68,11 +84,16 @@ export class ReplicaLogs {
    *
    * @returns Whether the name of the log is free.
    */
-  async replaceDamaged(topic: TopicImage, index: number, served: LogFaults): Promise<boolean> {
+  async replaceDamaged(
+    topic: TopicImage,
+    index: number,
+    served: LogFaults,
+    image: ClusterImage,
+  ): Promise<boolean> {
     const { logs, nodeId } = this.#options
     const partition = topic.partitions[index]
     if (partition === undefined || !logs.quarantined.has(logDirectoryName(topic.name, index))) return false
-    if (!isLedWithout(partition, nodeId)) return false
+    if (!isLedWithout(image, partition, nodeId)) return false
     return this.setDamagedAside(topic, index, served, served.faults.get(index)!)
   }
 

@@ -1,24 +1,55 @@
 /** What a committed image says of the replica of one broker: whether the cluster counts on it. */
-import type { PartitionImage } from '../../metadata/cluster-image.ts'
+import { isAvailable } from '../../controller/elections.ts'
+import { candidatesOf } from '../../controller/partition-change.ts'
+import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { Partition } from '../../replication/partition.ts'
 
-/** Whether somebody else is in sync. */
-export function hasOtherInSync({ isr }: PartitionImage, brokerId: number): boolean {
-  return isr.some((id) => id !== brokerId)
+/** Whether another replica has every committed record and can lead now. */
+export function hasSuccessor(image: ClusterImage, partition: PartitionImage, brokerId: number): boolean {
+  if (partition.isr.some((id) => id !== brokerId)) return true
+  return (
+    comparesLogs(image) && candidatesOf(partition).some((id) => id !== brokerId && isAvailable(image, id))
+  )
 }
 
-/** Whether another leads, and whatever the replica of a broker holds is in the logs of others. */
-export function isLedWithout(partition: PartitionImage, brokerId: number): boolean {
-  const { leader } = partition
-  return leader !== null && leader !== brokerId && !isCountedOn(partition, brokerId)
+/** Whether another broker leads, and no election would rely on this broker's replica. */
+export function isLedWithout(image: ClusterImage, partition: PartitionImage, brokerId: number): boolean {
+  return partition.leader !== null && !isCandidate(image, partition, brokerId)
 }
 
-/** Whether the replica of a broker may be elected without anybody's leave. */
+/** Whether the replica of a broker may be elected without a look at its log. */
 export function isCountedOn({ isr, eligibleLeaderReplicas }: PartitionImage, brokerId: number): boolean {
   return isr.includes(brokerId) || eligibleLeaderReplicas.includes(brokerId)
 }
 
-/** A read has met damage; what can be served still is. */
+/** Whether an election may rely on the replica, also by comparing its log with others. */
+export function isCandidate(image: ClusterImage, partition: PartitionImage, brokerId: number): boolean {
+  return comparesLogs(image) ? candidatesOf(partition).includes(brokerId) : isCountedOn(partition, brokerId)
+}
+
+/**
+ * Whether the replica is to lead with whatever it can read. A log that cannot be opened reports nothing, so only an unclean
+ * election chooses it. Where those are automatic, it first yields to any other available replica.
+ */
+export function isLossAccepted(
+  image: ClusterImage,
+  { leader, isRecovering, replicas }: PartitionImage,
+  brokerId: number,
+  config: Pick<TopicConfig, 'uncleanLeaderElectionEnable'>,
+): boolean {
+  if (!comparesLogs(image) || leader !== brokerId || !isRecovering) return false
+  return (
+    !config.uncleanLeaderElectionEnable || !replicas.some((id) => id !== brokerId && isAvailable(image, id))
+  )
+}
+
+/** A read has found corruption; the rest of the log is still served. */
 export function isDamaged({ stopped, log }: Partition): boolean {
   return stopped === null && log.damage !== null
+}
+
+export function comparesLogs(image: ClusterImage): boolean {
+  return isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
 }

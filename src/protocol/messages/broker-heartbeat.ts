@@ -5,6 +5,7 @@
  * v1 directories that failed (KIP-858). Version 2, about directories that take no new partitions, is not served: there is
  * nothing to cordon off here.
  */
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int64, message, uuid } from '../schema/fields.ts'
 import type { Infer, InferInput } from '../schema/fields.ts'
 
@@ -18,6 +19,10 @@ export const BrokerHeartbeatRequest = message(
     wantFence: bool(),
     wantShutDown: bool(),
     offlineLogDirs: array(uuid(), { versions: '1+', tag: 0 }),
+    // Ours: the last record whose logs are created or removed too (-2: the same), and the condition of the disk.
+    openedMetadataOffset: int64({ versions: '1+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -2 }),
+    isDiskStalled: bool({ versions: '1+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: false }),
+    diskSyncMs: int32({ versions: '1+', tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: 0 }),
   },
 )
 export type BrokerHeartbeatRequest = Infer<typeof BrokerHeartbeatRequest>

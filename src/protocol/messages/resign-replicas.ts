@@ -3,7 +3,8 @@
  * others lead, and nobody counts on what is in them. Between brokers only. Kafka's way (AssignReplicasToDirs and the failed
  * directories of a heartbeat) speaks of whole directories, of which a broker here has one.
  */
-import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
+import { array, bool, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
 import type { Infer, InferInput } from '../schema/fields.ts'
 
 export const ResignReplicasRequest = message(
@@ -12,7 +13,15 @@ export const ResignReplicasRequest = message(
   {
     brokerId: int32(),
     brokerEpoch: int64(),
-    partitions: array(struct({ topicId: uuid(), partitionId: int32(), leaderEpoch: int32() })),
+    partitions: array(
+      struct({
+        topicId: uuid(),
+        partitionId: int32(),
+        leaderEpoch: int32(),
+        hasLog: bool({ tag: OWN_TAG_FIRST, fallback: false }), // the broker keeps the log, so it can be compared later
+        isIncomplete: bool({ tag: OWN_TAG_FIRST + 1, fallback: false }), // recovery found that synced data is missing
+      }),
+    ),
   },
 )
 export type ResignReplicasRequest = Infer<typeof ResignReplicasRequest>

@@ -45,7 +45,7 @@ function imageAt(
   }
 }
 
-const NO_EVENTS = { registered: () => undefined, changed: () => undefined }
+const NO_EVENTS = { isDamaged: () => false, registered: () => undefined, changed: () => undefined }
 
 /** Whether a life that saw one image may see another. */
 function seeing(first: ClusterImage, ...others: readonly ClusterImage[]): () => void {

@@ -4,7 +4,7 @@
  *   M6    equal images at equal offsets, on whichever node, by replay or by snapshot
  *   M9    broker, leader and partition epochs rise, a broker's image never goes back, topic ids are never used again
  *   R14   who joins an in-sync set is neither fenced nor about to stop, by the very state that it joins in
- *   R15   one leader a leader epoch; who is elected comes from ISR or ELR, or is flagged unclean, and then led last
+ *   R15   one leader a leader epoch; who is elected comes from ISR or ELR, or is flagged as recovering and was a candidate
  *
  * And counts the rare paths that are seen in metadata (life/marks.ts).
  */
@@ -15,6 +15,7 @@ import type {
   PartitionImage,
   TopicImage,
 } from '../../../src/metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../../src/metadata/features.ts'
 import type { PartitionTruth, Truths } from './truth.ts'
 import { checkFeatureLevels } from './features.ts'
 import { fail } from './violation.ts'
@@ -22,6 +23,8 @@ import { fail } from './violation.ts'
 export interface MetadataEvents {
   /** A broker has an epoch that it did not have before. */
   registered(id: number): void
+  /** Whether a fault has damaged the broker's disk, and it has not caught up since. */
+  isDamaged(id: number): boolean
   /**
    * A partition has a newer state.
    *
@@ -111,6 +114,8 @@ export class MetadataRules {
     for (const [index, after] of topic.partitions.entries()) {
       const truth = this.#truths.of(topic.name, topic.id, index)
       const earlier = old?.partitions[index]
+      truth.comparesLogs =
+        isVersionFinalized(image, VersionLevel.LOG_COMPARISON) && isPromisedOnDisk(image, topic.name)
       if (earlier === after) continue
       this.#checkOneLeader(truth, after)
       if (earlier !== undefined) {
@@ -141,12 +146,19 @@ export class MetadataRules {
         'M9',
         `epochs of ${name} go back: ${old.leaderEpoch}/${old.partitionEpoch} to ${after.leaderEpoch}/${after.partitionEpoch}`,
       )
-    // While no broker served, changes may have passed unseen.
-    const isNext = after.partitionEpoch === old.partitionEpoch + 1
+    if (after.partitionEpoch !== old.partitionEpoch + 1)
+      fail(
+        'M9',
+        `one batch takes ${name} from partition epoch ${old.partitionEpoch} to ${after.partitionEpoch}`,
+      )
     const { leader } = after
-    if (isNext && leader !== null && leader !== old.leader) this.#checkElected(truth, image, old, after)
-    if (!isNext && after.leaderEpoch > old.leaderEpoch && allowsUnclean(image, truth.topic)) truth.forget()
-    if (after.isRecovering && !old.isRecovering) this.#mark('led by the last leader again')
+    if (leader !== null && leader !== old.leader) this.#checkElected(truth, image, old, after)
+    if (after.isRecovering && !old.isRecovering) this.#mark('elected by comparing logs')
+    if (
+      after.lastKnownEligibleLeaders.length < old.lastKnownEligibleLeaders.length &&
+      after.isr.join() === old.isr.join()
+    )
+      this.#mark('last known ELR cleared by the leader')
     if (leader === null && old.leader !== null) this.#mark('without a leader')
     if (leader !== null && leader !== old.leader) this.#mark('leader changed')
     if (leader !== null && old.leader === null && old.eligibleLeaderReplicas.includes(leader))
@@ -185,6 +197,17 @@ export class MetadataRules {
         'R15',
         `${leader} is elected in ${name} as if it were clean: neither in ${old.isr.join()} nor in ${old.eligibleLeaderReplicas.join() || 'none'}`,
       )
+    if (truth.comparesLogs) {
+      // R1 then checks that the winner has everything.
+      const isCandidate = old.lastKnownEligibleLeaders.includes(leader)
+      if (allowsUnclean(image, topic) && (!isCandidate || this.#events.isDamaged(leader))) truth.forget()
+      else if (!isCandidate)
+        fail(
+          'R15',
+          `unclean election of ${leader} in ${name}, whose candidates were ${truth.candidates.join()}`,
+        )
+      return
+    }
     // One that was the last hope and cannot use its log makes way for the next.
     // So does a leader that returns with an empty disk.
     const makesWay = old.leader === null || old.isRecovering || this.#withNewDisk.has(old.leader)

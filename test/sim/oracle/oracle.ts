@@ -2,7 +2,8 @@
  * The oracle of random lives: watches a whole cluster past its clients and says at once what does not hold, by the ID of the
  * invariant (docs/faults.md section 3; which are checked when, and which are not: docs/simulation.md).
  *
- *   after every event   what moved on the machine whose turn it was: metadata.ts, replicas.ts, quorum.ts, defects.ts, and each
+ *   as it happens       each committed metadata batch (metadata.ts) and each rise of a high watermark (replicas.ts)
+ *   after every event   what moved on the machine whose turn it was: replicas.ts, quorum.ts, defects.ts, and each
  *                       acknowledgement that a client has just got (R13)
  *   at checkpoints      bytes on all disks: logs.ts, storage.ts, transactions.ts, and R2: who could be elected has everything on its platter
  *   at rest, closed     replicas are equal, nobody waits, nothing moves, nothing is left: rest.ts
@@ -78,22 +79,42 @@ export class Oracle {
       .map(({ broker }) => broker?.view.quorum)
       .find((quorum) => quorum?.role === 'leader' && quorum.leaderEpoch === epoch) ?? null
   #ackedCount = 0
+  /** Found inside a call from the product, which must not see it; thrown after the event. */
+  #violation: Error | null = null
 
   constructor(cluster: SimCluster, ledger: Ledger) {
     this.#cluster = cluster
     this.#ledger = ledger
     this.#metadata = new MetadataRules(this.truths, {
       registered: (id) => this.#volumes.set(id, cluster.host(id).node.disk.image.root),
+      isDamaged: (id) => cluster.damaged?.id === id,
       changed: (truth, joined, leaderEpoch) => this.#changed(truth, joined, leaderEpoch),
     })
     this.#replicas = new ReplicaRules(this.truths, {
       minIsr: (truth) => this.#minIsr(truth),
       presentMinIsr: (truth) => this.#presentMinIsr(truth),
-      isOnPlatter: (id, truth, offset) => this.#survives(id, truth.name, offset),
+      isOnPlatter: (id, truth, offset) => this.#hasStored(id, truth.name, offset),
+      isDamaged: (id) => cluster.damaged?.id === id,
       hostIds: () => cluster.hosts.map(({ id }) => id),
     })
     this.#defects = new DefectRule(cluster.said, cluster.ended)
     cluster.simulation.checks.push(() => this.#afterEvent())
+    const images = cluster.hosts.flatMap(({ broker }) => broker?.view.controller.image ?? [])
+    const [newest] = images.sort((a, b) => b.endOffset - a.endOffset)
+    if (newest !== undefined) this.#metadata.look('start', newest)
+    cluster.observer = {
+      onImage: (host, image) => this.#observe(() => this.#metadata.look(lifeOf(host).name, image)),
+      onHighWatermark: (host, partition) =>
+        this.#observe(() => this.#replicas.advanced(lifeOf(host), partition)),
+    }
+  }
+
+  #observe(check: () => void): void {
+    try {
+      check()
+    } catch (error) {
+      this.#violation ??= error as Error
+    }
   }
 
   /** How often each rare path was seen. */
@@ -176,6 +197,7 @@ export class Oracle {
 
   #afterEvent(): void {
     const { actor } = this.#cluster.simulation
+    if (this.#violation !== null) throw this.#violation
     this.#defects.check()
     for (const leavings of this.#cluster.held) checkNothingLeft(leavings)
     for (const host of this.#cluster.hosts) if (actor === null || host.node === actor) this.#look(host)
@@ -201,7 +223,6 @@ export class Oracle {
       watched.hasServed = true
       watched.leftovers.serves((log) => log === METADATA_LOG || view.logs.quarantined.has(log))
     }
-    this.#metadata.look(watched.life.name, view.controller.image)
     const { quorum } = view
     this.#quorum.look(watched.member, quorum, this.#members, this.#leaderOf)
     view.partitions.forEach(watched.lookAt)
@@ -217,7 +238,7 @@ export class Oracle {
           'R13',
           `${log} was acknowledged at ${offset}, and committed is ${truth?.trueHighWatermark ?? 'nothing'}`,
         )
-      const holders = this.#cluster.hosts.filter(({ id }) => this.#survives(id, log, offset + 1))
+      const holders = this.#cluster.hosts.filter(({ id }) => this.#hasStored(id, log, offset + 1))
       if (holders.length < this.#minIsr(truth))
         fail(
           'R13',
@@ -264,7 +285,7 @@ export class Oracle {
       if (this.#volumes.get(id) !== this.#cluster.host(id).node.disk.image.root || this.#hasOutlived(id))
         continue
       const platter = this.#logOf(id, truth.name, 'durable')
-      if (this.#survives(id, truth.name, truth.trueHighWatermark)) continue
+      if (this.#hasStored(id, truth.name, truth.trueHighWatermark)) continue
       const what = `${truth.name} is committed up to ${truth.trueHighWatermark}, and b${id}, which could be elected in partition epoch ${truth.image.partitionEpoch}, has ${platter.endOffset} on its platter`
       truth.suspect(id, new Violation('R2', what))
     }
@@ -326,6 +347,11 @@ export class Oracle {
     const present = this.#presentMinIsr(truth)
     this.#cluster.noteMinIsr(topic, Math.min(present, usual))
     return this.#cluster.leastMinIsr.get(topic)!
+  }
+
+  /** A damaged disk is presumed to have stored what its broker acknowledged. R1 checks that the others make up for it. */
+  #hasStored(id: number, name: string, offset: number): boolean {
+    return this.#cluster.damaged?.id === id || this.#survives(id, name, offset)
   }
 
   /** Whether a broker's log would reach an offset after a power cut, by its segments or by a replay of the journal. */

@@ -24,6 +24,7 @@ function aWorld() {
     minIsr: () => 2,
     presentMinIsr: () => 2,
     isOnPlatter: (id, _truth, offset) => platters.get(id)! >= offset,
+    isDamaged: () => false,
     hostIds: () => [1, 2, 3],
   })
   const told = new Map([[2, 20]])
@@ -38,7 +39,10 @@ function aWorld() {
   }
   const truth = truths.of('t', 'id', 0)
   truth.follow(IMAGE)
-  const look = (life = B1, other: ReplicaLike = replica): void => rules.look(life, other)
+  const look = (life = B1, other: ReplicaLike = replica): void => {
+    if (other.highWatermark > 10) rules.advanced(life, other)
+    rules.look(life, other)
+  }
   look()
   return { truth, platters, told, state, log, replica, look }
 }
@@ -90,62 +94,14 @@ describe('ReplicaRules', () => {
     expect(look).toThrow(/^R7: /)
   })
 
-  it('R7: takes a commit of the epoch that ended in the same turn, if that had been told of it', () => {
-    const { replica, state, told, look } = aWorld()
-    told.set(2, 15)
+  it('R20: a commit without a replica that stays in the last known ELR', () => {
+    const { platters, replica, look, truth } = aWorld()
+    truth.comparesLogs = true
+    truth.image = { ...IMAGE, lastKnownEligibleLeaders: [3] }
+    platters.set(3, 5)
     replica.highWatermark = 15
-    replica.leaderEpoch++
-    const untold = { ...state, leaderEpoch: replica.leaderEpoch, position: () => undefined }
-    replica.leaderState = untold
-    expect(look).not.toThrow()
-    replica.highWatermark = 16
-    replica.leaderState = { ...untold }
-    expect(look).toThrow(/^R7: /)
-  })
-
-  it('R7: takes a commit by a set that came and went unseen, also when the epoch then ended; not by one that was seen', () => {
-    const unseen = (partitionEpoch: number, endsEpoch: boolean) => {
-      const { replica, state, told, look } = aWorld()
-      told.set(2, 15)
-      state.partitionEpoch = partitionEpoch
-      state.isr = state.maximalIsr = [1]
-      replica.highWatermark = 15
-      if (endsEpoch) replica.leaderState = { ...state, leaderEpoch: ++replica.leaderEpoch }
-      return look
-    }
-    for (const endsEpoch of [false, true]) {
-      expect(unseen(9, endsEpoch)).not.toThrow()
-      expect(unseen(8, endsEpoch)).toThrow(/^R7: /)
-    }
-  })
-
-  it('R7: takes a commit by the set that was in force before, if that was held up by one that had left it, also when the epoch then ended', () => {
-    const after = (told2: number, endsEpoch: boolean) => {
-      const { replica, state, told, look } = aWorld()
-      state.maximalIsr = [1, 2, 3]
-      look()
-      told.set(2, told2)
-      state.partitionEpoch++
-      state.isr = state.maximalIsr = [1]
-      replica.highWatermark = 15
-      if (endsEpoch) replica.leaderState = { ...state, leaderEpoch: ++replica.leaderEpoch }
-      return look
-    }
-    for (const endsEpoch of [false, true]) {
-      expect(after(15, endsEpoch)).not.toThrow()
-      expect(after(14, endsEpoch)).toThrow(/^R7: /)
-    }
-  })
-
-  it('R7: accepts a commit with an ISR that one image confirmed and the next shrank in the same turn', () => {
-    const { replica, state, told, look } = aWorld()
-    Object.assign(state, { isAheadOfImage: true, maximalIsr: [...state.isr] })
     look()
-    told.set(2, 15)
-    state.partitionEpoch++
-    state.isr = state.maximalIsr = [1]
-    replica.highWatermark = 15
-    expect(look).not.toThrow()
+    expect(() => truth.checkAtRest()).toThrow(/^R20: /)
   })
 
   it('R7: a commit of what the leader itself has not on its disk', () => {

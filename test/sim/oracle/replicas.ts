@@ -8,6 +8,7 @@
  *         this epoch, while the ISR is large enough
  *   R11   who could be elected does not cut below what was ever committed
  *   R12   log start <= high watermark <= log end, and the log start never falls
+ *   R20   nothing is committed without a replica that stays in the last known ELR
  *   D1    what a leader counts as durable is on the platters of those whom it counts
  *
  * Only what moved is looked at: a partition that stands still costs five comparisons.
@@ -20,7 +21,7 @@ import { fail, Violation } from './violation.ts'
 /** What the rules read of a leader's knowledge. */
 export type LeaderLike = Pick<
   LeaderState,
-  'isr' | 'maximalIsr' | 'isAheadOfImage' | 'partitionEpoch' | 'leaderEpoch' | 'epochStartOffset'
+  'isr' | 'maximalIsr' | 'partitionEpoch' | 'leaderEpoch' | 'epochStartOffset'
 > & {
   position(id: number): { readonly durableEndOffset: number } | undefined
 }
@@ -48,6 +49,8 @@ export interface ReplicaSurroundings {
   presentMinIsr(truth: PartitionTruth): number
   /** Whether a broker's platter has a log up to an offset. */
   isOnPlatter(id: number, truth: PartitionTruth, offset: number): boolean
+  /** Whether a fault has damaged the broker's disk, and it has not caught up since. */
+  isDamaged(id: number): boolean
   /** Brokers that have a disk; some come later. */
   hostIds(): readonly number[]
 }
@@ -56,10 +59,7 @@ interface Seen {
   readonly truth: PartitionTruth
   leaderEpoch: number
   state: LeaderLike | null
-  partitionEpoch: number
-  isr: readonly number[]
   maximalIsr: readonly number[] | null
-  isAheadOfImage: boolean
   highWatermark: number
   logEndOffset: number
   logStartOffset: number
@@ -75,6 +75,14 @@ export class ReplicaRules {
   constructor(truths: Truths, around: ReplicaSurroundings) {
     this.#truths = truths
     this.#around = around
+  }
+
+  /** Called in the turn in which a replica's high watermark rises. @throws Violation */
+  advanced(life: Life, replica: ReplicaLike): void {
+    const truth = this.#truths.of(replica.topic, replica.topicId, replica.index)
+    if (replica.leaderState !== null && !truth.isUnclean)
+      this.#checkCommit(life, replica, truth, replica.leaderState)
+    this.#committed(truth, replica.highWatermark)
   }
 
   /** Looks at one replica. @throws Violation */
@@ -102,10 +110,7 @@ export class ReplicaRules {
     seen.logStartOffset = logStartOffset
     seen.leaderEpoch = leaderEpoch
     seen.state = state
-    seen.isr = state?.isr ?? []
     seen.maximalIsr = state?.maximalIsr ?? null
-    seen.isAheadOfImage = state?.isAheadOfImage === true
-    seen.partitionEpoch = state?.partitionEpoch ?? -1
   }
 
   #first(life: Life, replica: ReplicaLike): void {
@@ -113,9 +118,6 @@ export class ReplicaRules {
     const truth = this.#truths.of(topic, topicId, index)
     const seen: Seen = {
       ...{ truth, leaderEpoch, state: leaderState, maximalIsr: leaderState?.maximalIsr ?? null },
-      partitionEpoch: leaderState?.partitionEpoch ?? -1,
-      isr: leaderState?.isr ?? [],
-      isAheadOfImage: leaderState?.isAheadOfImage === true,
       ...{ highWatermark, logEndOffset: log.logEndOffset, logStartOffset: log.logStartOffset },
       isBeginning: false,
     }
@@ -134,12 +136,11 @@ export class ReplicaRules {
 
   #check(life: Life, replica: ReplicaLike, seen: Seen): void {
     const { truth } = seen
-    const { log, highWatermark, leaderState: state } = replica
+    const { log, leaderState: state } = replica
     this.#checkMarks(life, replica, seen)
     if (log.logEndOffset < seen.logEndOffset) this.#checkCut(life, replica, seen)
     if (state === null) return
     if (log.logEndOffset > seen.logEndOffset && seen.state === state) this.#wrote(life, replica, truth)
-    if (highWatermark > seen.highWatermark) this.#checkCommit(life, replica, seen, state)
     this.#checkLeader(life, replica, truth, state)
   }
 
@@ -180,7 +181,7 @@ export class ReplicaRules {
     if (image.partitionEpoch < state.partitionEpoch || state.isr.length < this.#around.presentMinIsr(truth))
       return
     const { maximalIsr } = state
-    for (const id of truth.candidates)
+    for (const id of [...image.isr, ...image.eligibleLeaderReplicas])
       if (!maximalIsr.includes(id))
         fail(
           'R3',
@@ -189,44 +190,21 @@ export class ReplicaRules {
   }
 
   /** R7, D1: everybody who counts has it. */
-  #checkCommit(life: Life, replica: ReplicaLike, seen: Seen, state: LeaderLike): void {
-    const { truth, state: former, partitionEpoch } = seen
+  #checkCommit(life: Life, replica: ReplicaLike, truth: PartitionTruth, state: LeaderLike): void {
     const { highWatermark, log, leaderEpoch } = replica
     const where = whereOf(life, truth)
     const minIsr = this.#around.minIsr(truth)
-    const findFault = (
-      leader: LeaderLike,
-      isr = leader.isr,
-      maximalIsr = leader.maximalIsr,
-    ): string | null => {
-      if (isr.length < minIsr)
-        return `${where} commits ${highWatermark} with ${isr.join()} in sync, wanted are ${minIsr}`
-      const lacking = maximalIsr.find((id) => {
-        const told = id === life.id ? log.durableEndOffset : (leader.position(id)?.durableEndOffset ?? -1)
-        return told < highWatermark
-      })
-      if (lacking === undefined) return null
-      return `${where} commits ${highWatermark} in epoch ${leaderEpoch}, of which ${lacking} has told no such thing`
-    }
-    const fault = findFault(state)
-    // It may have committed in its former epoch, in the very turn in which that ended and it went on in the next; or by an in-sync
-    // set of which it heard in that turn, and of the next one, too, be it before that epoch ended.
-    const isMissed = former !== null && former.partitionEpoch > partitionEpoch + 1
-    // Or with the ISR that it had, once an image confirmed who had left or joined it. The next image came in the same turn, and may
-    // have ended the epoch.
-    const wasHeldUp = seen.isAheadOfImage || seen.maximalIsr?.some((id) => !seen.isr.includes(id)) === true
-    const isOfBefore =
-      former !== null &&
-      wasHeldUp &&
-      former.partitionEpoch > partitionEpoch &&
-      findFault(former, seen.isr, seen.isr) === null
-    if (
-      fault !== null &&
-      !isMissed &&
-      !isOfBefore &&
-      (former === null || former === state || findFault(former) !== null)
-    )
-      fail('R7', fault)
+    if (state.isr.length < minIsr)
+      fail('R7', `${where} commits ${highWatermark} with ${state.isr.join()} in sync, wanted are ${minIsr}`)
+    const lacking = state.maximalIsr.find((id) => {
+      const reported = id === life.id ? log.durableEndOffset : (state.position(id)?.durableEndOffset ?? -1)
+      return reported < highWatermark
+    })
+    if (lacking !== undefined)
+      fail(
+        'R7',
+        `${where} commits ${highWatermark} in epoch ${leaderEpoch}, which ${lacking} has not reported`,
+      )
     if (log.config.durability === 'disk') {
       const holders = this.#around
         .hostIds()
@@ -238,11 +216,14 @@ export class ReplicaRules {
         )
       if (!holders.includes(life.id))
         fail('D1', `${where} commits ${highWatermark}, which is not on its own platter`)
-      for (const id of state.isr)
-        if (truth.isCandidate(id) && !holders.includes(id))
+      for (const id of truth.candidates)
+        if (!holders.includes(id))
           truth.suspect(
             id,
-            new Violation('D1', `${where} commits ${highWatermark}, which is not on the platter of b${id}`),
+            new Violation(
+              state.isr.includes(id) ? 'D1' : 'R20',
+              `${where} commits ${highWatermark}, which is not on the platter of b${id}`,
+            ),
           )
     }
   }
@@ -261,6 +242,7 @@ export class ReplicaRules {
   /** R11. */
   #checkCut(life: Life, { log }: ReplicaLike, { truth, logEndOffset }: Seen): void {
     if (log.logEndOffset >= truth.trueHighWatermark || !truth.isCandidate(life.id)) return
+    if (this.#around.isDamaged(life.id)) return
     const what = `${whereOf(life, truth)} is cut from ${logEndOffset} to ${log.logEndOffset}; committed is ${truth.trueHighWatermark}`
     truth.suspect(life.id, new Violation('R11', what))
   }

@@ -19,7 +19,6 @@ export interface CommittedBatch {
  */
 interface Suspect {
   readonly id: number
-  readonly partitionEpoch: number
   readonly violation: Violation
 }
 
@@ -38,6 +37,8 @@ export class PartitionTruth {
   image: PartitionImage | null = null
   /** Who led lost some of it, with leave: what was true once is true no more, and high watermarks may fall. */
   isUnclean = false
+  /** Whether elections rely on the last known ELR, too. */
+  comparesLogs = false
   #suspects: Suspect[] = []
 
   constructor(topic: string, index: number) {
@@ -47,18 +48,18 @@ export class PartitionTruth {
 
   /** Who may be elected. */
   get candidates(): readonly number[] {
-    return this.image === null ? [] : [...this.image.isr, ...this.image.eligibleLeaderReplicas]
+    if (this.image === null) return []
+    const { isr, eligibleLeaderReplicas, lastKnownEligibleLeaders } = this.image
+    return [...isr, ...eligibleLeaderReplicas, ...(this.comparesLogs ? lastKnownEligibleLeaders : [])]
   }
 
   isCandidate(id: number): boolean {
-    const { image } = this
-    return image !== null && (image.isr.includes(id) || image.eligibleLeaderReplicas.includes(id))
+    return this.candidates.includes(id)
   }
 
   /** Notes what is wrong with a candidate, unless the next change shows that it is none any more. */
   suspect(id: number, violation: Violation): void {
-    const partitionEpoch = this.image?.partitionEpoch ?? -1
-    if (!this.#suspects.some((each) => each.id === id)) this.#suspects.push({ id, partitionEpoch, violation })
+    if (!this.#suspects.some((each) => each.id === id)) this.#suspects.push({ id, violation })
   }
 
   /** An unclean election that the topic allows: nothing that was committed need be there any more. */
@@ -76,10 +77,7 @@ export class PartitionTruth {
     if (!hasChanged) return
     const suspects = this.#suspects
     this.#suspects = []
-    for (const { id, partitionEpoch, violation } of suspects) {
-      const isNext = image?.partitionEpoch === partitionEpoch + 1
-      if (isNext && this.isCandidate(id)) throw violation
-    }
+    for (const { id, violation } of suspects) if (this.isCandidate(id)) throw violation
   }
 
   /** At rest nothing is behind any more. @throws Violation */

@@ -85,9 +85,9 @@ export class ClusterLoad {
   }
 
   /** S3: lets the world go on until every place has taken a record that was sent after this. */
-  async progressEverywhere(limitMs = PATIENCE_MS): Promise<void> {
+  async progressEverywhere(limitMs = PATIENCE_MS, places = this.#places): Promise<void> {
     const [producer] = this.#producers
-    await this.#cluster.run(Promise.all(this.#places.map((place) => producer!.prove(place))), limitMs)
+    await this.#cluster.run(Promise.all(places.map((place) => producer!.prove(place))), limitMs)
   }
 
   /**

@@ -39,6 +39,9 @@ export class SimCluster extends Cluster {
   /** By topic: the least `min.insync.replicas` that was seen or asked for. One that was asked for may be in force unseen. */
   readonly leastMinIsr = new Map<string, number>()
 
+  /** The machine whose disk a fault has damaged, until it holds everything again. */
+  damaged: Host | null = null
+
   constructor(options: SimClusterOptions = {}) {
     super({ eventsMax: EVENTS_MAX, ...options, settings: { ...SETTINGS, ...options.settings } })
   }

@@ -1,0 +1,58 @@
+/** A file system that reports the start and end of every operation that waits for the disk. Data plane: results are passed through. */
+import type { File, FileSystem } from '../../env/index.ts'
+
+/** Returns `operation` itself, so that watching changes no order of events. */
+export type Watch = <T>(operation: Promise<T>, path: string, isSync?: boolean) => Promise<T>
+
+export function watchFiles(files: FileSystem, watch: Watch): FileSystem {
+  return {
+    unsyncedBytesMax: files.unsyncedBytesMax,
+    openFilesMax: files.openFilesMax,
+    open: async (path, mode) => new WatchedFile(await watch(files.open(path, mode), path), path, watch),
+    stat: (path) => watch(files.stat(path), path),
+    list: (directory) => watch(files.list(directory), directory),
+    rename: (from, to) => watch(files.rename(from, to), from),
+    remove: (path) => watch(files.remove(path), path),
+    makeDirectory: (path) => watch(files.makeDirectory(path), path),
+    syncDirectory: (directory) => watch(files.syncDirectory(directory), directory, true),
+    space: (path) => watch(files.space(path), path),
+    lock: (directory) => files.lock(directory),
+  }
+}
+
+class WatchedFile implements File {
+  readonly #file: File
+  readonly #path: string
+  readonly #watch: Watch
+
+  constructor(file: File, path: string, watch: Watch) {
+    this.#file = file
+    this.#path = path
+    this.#watch = watch
+  }
+
+  read(position: number, length: number, memory?: Uint8Array): Promise<Uint8Array> {
+    return this.#watch(this.#file.read(position, length, memory), this.#path)
+  }
+
+  append(chunks: readonly Uint8Array[]): Promise<void> | undefined {
+    const written = this.#file.append(chunks)
+    return written === undefined ? undefined : this.#watch(written, this.#path)
+  }
+
+  truncate(size: number): Promise<void> {
+    return this.#watch(this.#file.truncate(size), this.#path)
+  }
+
+  sync(): Promise<void> {
+    return this.#watch(this.#file.sync(), this.#path, true)
+  }
+
+  size(): Promise<number> {
+    return this.#watch(this.#file.size(), this.#path)
+  }
+
+  close(): Promise<void> {
+    return this.#watch(this.#file.close(), this.#path)
+  }
+}

@@ -1,0 +1,86 @@
+/** What a broker must tell the controller about its replicas: which have failed, and where logs without a leader end. Control plane. */
+import { logDirectoryName } from '../../log/fs/file-names.ts'
+import type { LogManager } from '../../log/manager/log-manager.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { RequestOf } from '../../protocol/apis.ts'
+import { lastRecordEpoch } from '../../replication/follower-state.ts'
+import type { PartitionRegistry } from './partition-registry.ts'
+import {
+  comparesLogs,
+  hasSuccessor,
+  isCandidate,
+  isCountedOn,
+  isDamaged,
+  isLossAccepted,
+} from './replica-status.ts'
+
+export type FailedReplica = RequestOf<'ResignReplicas'>['partitions'][number]
+export type LogEnd = RequestOf<'ReportLogs'>['partitions'][number]
+
+export interface ReplicaSource {
+  readonly nodeId: number
+  readonly image: ClusterImage
+  readonly partitions: Pick<PartitionRegistry, 'partitions' | 'offline' | 'topicConfig'>
+  readonly logs: Pick<LogManager, 'quarantined'>
+}
+
+/** Replicas that cannot be used while the image counts on them. */
+export function* failedReplicas({
+  nodeId,
+  image,
+  partitions,
+  logs,
+}: ReplicaSource): IterableIterator<FailedReplica> {
+  for (const partition of partitions.partitions()) {
+    const { topicId, index: partitionId, isIncomplete } = partition
+    const state = image.topicsById.get(topicId)?.partitions[partitionId]
+    if (state === undefined) continue
+    const { leaderEpoch } = state
+    if (isIncomplete && isCountedOn(state, nodeId))
+      yield { topicId, partitionId, leaderEpoch, hasLog: true, isIncomplete }
+    // Without a successor, the readable part is still served.
+    else if (isDamaged(partition) && hasSuccessor(image, state, nodeId)) {
+      if (isCandidate(image, state, nodeId) || leaderEpoch <= partition.followedEpoch)
+        yield { topicId, partitionId, leaderEpoch, hasLog: false, isIncomplete }
+    }
+  }
+  for (const { topic: name, index: partitionId } of partitions.offline()) {
+    const topic = image.topicsByName.get(name)
+    const state = topic?.partitions[partitionId]
+    if (topic === undefined || state === undefined) continue
+    // Any other cause, such as a full disk, leaves the log as it was.
+    const isCorrupt = logs.quarantined.has(logDirectoryName(name, partitionId))
+    if (isCorrupt && isLossAccepted(image, state, nodeId, partitions.topicConfig(name))) continue
+    if (isCorrupt ? isCandidate(image, state, nodeId) : isCountedOn(state, nodeId)) {
+      const { leaderEpoch } = state
+      yield { topicId: topic.id, partitionId, leaderEpoch, hasLog: !isCorrupt, isIncomplete: isCorrupt }
+    }
+  }
+}
+
+/** The ends of the logs whose partitions have no leader. `isPartial`: some logs are still changing, and are left out. */
+export function findLogEnds({ image, partitions }: ReplicaSource): {
+  readonly ends: LogEnd[]
+  readonly isPartial: boolean
+} {
+  const ends: LogEnd[] = []
+  let isPartial = false
+  if (!comparesLogs(image)) return { ends, isPartial }
+  for (const partition of partitions.partitions()) {
+    const { topicId, index: partitionId, leaderEpoch, leaderId, stopped, log } = partition
+    if (leaderId !== null || stopped !== null || log.config.durability === 'memory') continue
+    if (!partition.isAtRest) isPartial = true
+    else
+      ends.push({
+        ...{
+          topicId,
+          partitionId,
+          leaderEpoch,
+          lastEpoch: lastRecordEpoch(log),
+          endOffset: log.logEndOffset,
+        },
+        ...{ isIncomplete: partition.isIncomplete, isSynced: log.config.durability === 'disk' },
+      })
+  }
+  return { ends, isPartial }
+}

@@ -1,0 +1,45 @@
+/**
+ * Decides from the heartbeats of all brokers whether one broker's disk is the exception. Pure.
+ *
+ * Invariant (faults.md D12): a broker is set back only while most brokers are better off. When all disks are slow, moving
+ * work would not help.
+ */
+import { liveBrokers } from '../metadata/cluster-image.ts'
+import type { BrokerImage, ClusterImage } from '../metadata/cluster-image.ts'
+
+/** What a broker reports of its disk. */
+export interface DiskCondition {
+  /** An operation has exceeded `log.disk.timeout.ms`. */
+  readonly isStalled: boolean
+  /** The typical duration of its slowest syncs over the last seconds. */
+  readonly syncMs: number
+}
+
+/** A disk is slow when its syncs take this long, and this many times as long as on the other brokers. */
+const SLOW_SYNC_MS = 250
+const SLOW_FACTOR = 10
+
+/** Whether the broker should be fenced because its disk has stalled. */
+export function isStalledAlone(
+  brokerId: number,
+  image: ClusterImage,
+  conditions: ReadonlyMap<number, DiskCondition>,
+): boolean {
+  const isStalled = (id: number): boolean => conditions.get(id)?.isStalled === true
+  if (!isStalled(brokerId)) return false
+  const stalledCount = [...image.brokers.keys()].filter(isStalled).length
+  return 2 * stalledCount <= image.brokers.size && liveBrokers(image).some(({ id }) => !isStalled(id))
+}
+
+/** Whether the broker's disk is far slower than the others. It must become twice as fast as the limit to count as normal again. */
+export function isFarSlower(broker: BrokerImage, conditions: ReadonlyMap<number, DiskCondition>): boolean {
+  const wasSlow = broker.isDiskSlow === true
+  const ownMs = conditions.get(broker.id)?.syncMs
+  const othersMs = [...conditions].flatMap(([id, { syncMs }]) => (id === broker.id ? [] : [syncMs]))
+  if (ownMs === undefined) return wasSlow
+  const margin = wasSlow ? 2 : 1
+  if (ownMs * margin < SLOW_SYNC_MS) return false
+  if (othersMs.length === 0) return wasSlow
+  const usualMs = othersMs.sort((a, b) => a - b)[othersMs.length >> 1]!
+  return ownMs * margin >= SLOW_FACTOR * usualMs
+}

@@ -1,0 +1,28 @@
+/**
+ * A sole voter that was restored from an old copy, or lost its disk, elects itself, because it needs no other vote. An observer
+ * that holds more reports this in its fetch. The voter then stops, and a file keeps it from starting with that log again: each
+ * start would add records, until the observers could no longer tell the two logs apart (docs/faults.md M10).
+ */
+import type { FileSystem } from '../env/index.ts'
+import { readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
+import { QuorumError } from './metadata-quorum.ts'
+
+/** In the metadata log's directory. It holds the error message. */
+export const STALE_MARKER = 'stale-metadata'
+
+export function staleVoterError(observerId: number): QuorumError {
+  return new QuorumError(
+    'QUORUM_LEADER_LOST_LOG',
+    `Cannot lead the metadata quorum: this node is its only voter, and node ${observerId} has committed metadata that it lacks, so its data directory is an old copy or was replaced`,
+  )
+}
+
+export function writeStaleMarker(files: FileSystem, directory: string, error: QuorumError): Promise<void> {
+  return writeAtomically(files, directory, STALE_MARKER, new TextEncoder().encode(error.message))
+}
+
+/** @throws {QuorumError} `QUORUM_LEADER_LOST_LOG` if an earlier start found this log stale. */
+export async function checkNotStale(files: FileSystem, directory: string): Promise<void> {
+  const content = await readWhole(files, `${directory}/${STALE_MARKER}`)
+  if (content !== null) throw new QuorumError('QUORUM_LEADER_LOST_LOG', new TextDecoder().decode(content))
+}
