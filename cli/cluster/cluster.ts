@@ -10,6 +10,7 @@ import type { Context } from '../context.ts'
 import { featuresCommand, upgradeCommand } from './features.ts'
 import { silentVoterIds } from './health.ts'
 import { counted } from '../terminal/format.ts'
+import { recoverQuorumCommand } from './quorum-recover.ts'
 import { addVoterCommand, removeVoterCommand } from './quorum-voters.ts'
 import {
   addOutputOption,
@@ -120,7 +121,7 @@ const QUORUM_COLUMNS: readonly Column<QuorumRow>[] = [
 
 function quorumCommand(context: Context): Command {
   const command = new Command('quorum')
-    .summary('show the metadata quorum, add or remove voters')
+    .summary('show the metadata quorum, add or remove voters, recover it')
     .description(
       'Show the leader, voters and observers of the metadata quorum, with the lag of each (in ' +
         'records) and the time since it last fetched and was last caught up.',
@@ -129,7 +130,10 @@ function quorumCommand(context: Context): Command {
   addConnectOptions(command).action((options: OutputOptions) =>
     withClient(context, options, (client) => showQuorum(context, client, options)),
   )
-  return command.addCommand(addVoterCommand(context)).addCommand(removeVoterCommand(context))
+  return command
+    .addCommand(addVoterCommand(context))
+    .addCommand(removeVoterCommand(context))
+    .addCommand(recoverQuorumCommand(context))
 }
 
 async function showQuorum(context: Context, client: Client, options: OutputOptions): Promise<void> {

@@ -2,16 +2,16 @@
 
 /** Invariants that some check sees to. A planted bug must violate each of them, or nobody knows whether the check works. */
 export const INVARIANTS: readonly string[] = [
-  ...numbered('R', 1, 19),
-  ...numbered('D', 1, 11),
+  ...numbered('R', 1, 21),
+  ...numbered('D', 1, 12),
   ...numbered('M', 1, 6),
-  ...numbered('M', 8, 12),
+  ...numbered('M', 8, 13),
   ...numbered('P', 1, 4),
   ...numbered('T', 1, 6),
   ...numbered('G', 1, 8),
   ...numbered('A', 1, 6),
   ...numbered('Q', 1, 6), // docs/share-design.md
-  ...['S1', 'S2', 'S3', 'S4', 'S6', 'S7', 'S8'],
+  ...['S1', 'S2', 'S3', 'S4', 'S6', 'S7', 'S8', 'S9'],
 ]
 
 /**

@@ -3,6 +3,7 @@
  *
  *   --list            the bugs, and who is to catch each
  *   --only <ids>      these alone, by commas
+ *   --tenth <0-9>     every tenth bug, from this one
  *   --jobs <count>    processes at once; default one for each core
  *   --search <count>  tries seeds 1 to count for each bug that random lives are to catch, and writes down where they did
  *
@@ -100,11 +101,16 @@ function parse(words: readonly string[]): Options | string {
       options = { ...options, bugs: PLANTED_BUGS.filter(({ id }) => ids.includes(id)) }
       continue
     }
+    if (word === '--tenth' && /^\d$/.test(value)) {
+      options = { ...options, bugs: PLANTED_BUGS.filter((_bug, at) => at % 10 === Number(value)) }
+      continue
+    }
     const count = Number(value)
     const isCount = Number.isInteger(count) && count > 0
     if (word === '--jobs' && isCount) options = { ...options, jobs: count }
     else if (word === '--search' && isCount) options = { ...options, searchCount: count }
-    else return `Unknown option ${word} ${value}: --planted takes --list, --only, --jobs and --search`
+    else
+      return `Unknown option ${word} ${value}: --planted takes --list, --only, --tenth, --jobs and --search`
   }
   return options
 }

@@ -2,6 +2,7 @@
 import type { PlantedBug } from '../planted-bug.ts'
 import { AUTHENTICATION_BUGS } from './authentication.ts'
 import { AUTHORIZATION_BUGS } from './authorization.ts'
+import { BAD_DISK_BUGS } from './bad-disks.ts'
 import { CLIENT_BUGS } from './clients.ts'
 import { CONTROLLER_BUGS } from './controller.ts'
 import { FAILOVER_BUGS } from './failover.ts'
@@ -30,6 +31,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...UPGRADE_BUGS,
   ...CONTROLLER_BUGS,
   ...FAILOVER_BUGS,
+  ...BAD_DISK_BUGS,
   ...GROUP_BUGS,
   ...SHARE_GROUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,

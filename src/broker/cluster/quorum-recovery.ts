@@ -1,0 +1,178 @@
+/**
+ * Rebuilds the metadata quorum offline from one surviving node, which becomes its only voter. Control plane.
+ *
+ * The new metadata replaces the log as a snapshot from a leader would (raft/snapshot-install.ts), so a crash leaves the old log or
+ * the new one. The epoch is written first; until the snapshot follows, the node cannot stand for election, and the recovery can
+ * be repeated.
+ */
+import { MetadataLoader } from '../../controller/metadata-loader.ts'
+import {
+  RECOVERY_OFFSET_STEP,
+  recoveredCandidates,
+  recoveredRecords,
+} from '../../controller/recovered-image.ts'
+import type { QuorumSurvivor } from '../../controller/recovered-image.ts'
+import { readWhole } from '../../log/fs/atomic-file.ts'
+import { META_PROPERTIES } from '../../log/fs/file-names.ts'
+import type { LogPorts } from '../../log/log-config.ts'
+import { parseMetaProperties } from '../../log/manager/meta-properties.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import { encodeMetadataRecord } from '../../metadata/records.ts'
+import { RECOVERY_EPOCH_STEP } from '../../raft/core-state.ts'
+import { committedBatches, scanVotersRecords } from '../../raft/log-reader.ts'
+import { hasNoPart, openMetadataLog } from '../../raft/metadata-log.ts'
+import type { OpenedMetadataLog } from '../../raft/metadata-log.ts'
+import { QuorumError } from '../../raft/metadata-quorum.ts'
+import { NO_STATE, writeQuorumState } from '../../raft/quorum-state.ts'
+import { snapshotBatches } from '../../raft/snapshot-file.ts'
+import { SnapshotReceiver } from '../../raft/snapshot-install.ts'
+import { STALE_MARKER } from '../../raft/stale-voter.ts'
+import { VoterSet } from '../../raft/voter-set.ts'
+import type { Voter } from '../../raft/voter-set.ts'
+
+const READ_BYTES = 1024 * 1024
+const EPOCH_MAX = 2 ** 31 - 1
+
+/** What a recovery from one data directory keeps, and what it may lose. */
+export interface QuorumRecoveryPlan {
+  readonly nodeId: number
+  /** The other voters. They lose their votes. */
+  readonly formerVoterIds: readonly number[]
+  /** Of the last metadata record here. Among several survivors, recover from the highest epoch, then the highest offset. */
+  readonly metadataEpoch: number
+  readonly metadataEndOffset: number
+  /** When that record was written, in ms since the Unix epoch; null if only a snapshot remains. Later changes are lost. */
+  readonly metadataTimestampMs: number | null
+  readonly partitionCount: number
+  /** Partitions of which this node is not known to hold every committed record. */
+  readonly partitionsAtRisk: readonly PartitionAtRisk[]
+}
+
+export interface PartitionAtRisk {
+  readonly topic: string
+  readonly partition: number
+  /** Whether this node has a replica that is out of sync. */
+  readonly hasReplica: boolean
+  /** The brokers that had every committed record. */
+  readonly completeOn: readonly number[]
+}
+
+/**
+ * @param directory - Absolute path of a stopped broker's data directory.
+ * @param isDryRun - Only plan. A torn end of the metadata log is still truncated, as by any start.
+ * @throws {FileError} `FILE_LOCKED` while a broker uses the directory. @throws {QuorumError | LogError | MetadataError}
+ */
+export async function recoverQuorum(
+  ports: LogPorts,
+  directory: string,
+  isDryRun: boolean,
+): Promise<QuorumRecoveryPlan> {
+  const { files } = ports
+  const content = await readWhole(files, `${directory}/${META_PROPERTIES}`)
+  const { nodeId = -1, directoryId = null } = (content && parseMetaProperties(content)) ?? {}
+  if (directoryId === null) throw cannotRecover(directory, `it has no valid ${META_PROPERTIES}`)
+  const lock = await files.lock(directory)
+  try {
+    if (await hasNoPart(files, directory)) throw cannotRecover(directory, 'it has no metadata')
+    const opened = await openMetadataLog(ports, { directory })
+    try {
+      const { image, timestampMs, voters } = await replay(opened)
+      if (image.brokers.size === 0) throw cannotRecover(directory, 'its metadata names no broker')
+      if (opened.state.leaderEpoch > EPOCH_MAX - 2 * RECOVERY_EPOCH_STEP)
+        throw cannotRecover(directory, 'the quorum epoch is exhausted')
+      const lostIds = voters.map(({ id }) => id).filter((id) => id !== nodeId)
+      const self = { ...voters.find(({ id }) => id === nodeId), id: nodeId, directoryId }
+      if (!isDryRun) await rewrite(ports, opened, image, self, { nodeId, lostIds })
+      return {
+        ...{ nodeId, formerVoterIds: lostIds, partitionCount: image.partitionCount },
+        ...{
+          metadataEpoch: image.epoch,
+          metadataEndOffset: image.endOffset,
+          metadataTimestampMs: timestampMs,
+        },
+        partitionsAtRisk: [...findAtRisk(image, { nodeId, lostIds })],
+      }
+    } finally {
+      await opened.log.close()
+    }
+  } finally {
+    await lock.release()
+  }
+}
+
+/** Replays the whole log. Its last records may be uncommitted, but they may also have been committed elsewhere. */
+async function replay({ log, snapshot }: OpenedMetadataLog): Promise<{
+  readonly image: ClusterImage
+  readonly timestampMs: number | null
+  readonly voters: readonly Voter[]
+}> {
+  const loader = new MetadataLoader()
+  if (snapshot !== null) loader.onSnapshot(snapshot)
+  const changes = await scanVotersRecords(log, loader.image.endOffset)
+  let timestampMs: number | null = null
+  while (loader.image.endOffset < log.logEndOffset) {
+    const offset = loader.image.endOffset
+    for (const batch of committedBatches(
+      await log.read(offset, log.logEndOffset, READ_BYTES, true),
+      offset,
+    )) {
+      loader.onCommit(batch)
+      timestampMs = batch.timestampMs
+    }
+  }
+  return { image: loader.image, timestampMs, voters: (changes.at(-1)?.set ?? snapshot?.voters)?.voters ?? [] }
+}
+
+async function rewrite(
+  { files, clock }: LogPorts,
+  { log, directory, state }: OpenedMetadataLog,
+  image: ClusterImage,
+  self: Voter,
+  survivor: QuorumSurvivor,
+): Promise<void> {
+  const id = {
+    endOffset: image.endOffset + RECOVERY_OFFSET_STEP,
+    epoch: state.leaderEpoch + RECOVERY_EPOCH_STEP,
+  }
+  await writeQuorumState(files, directory, { ...NO_STATE, leaderEpoch: id.epoch })
+  const records = Array.from(recoveredRecords(image, survivor), encodeMetadataRecord)
+  const layout = isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS) ? 'kafka' : 'legacy'
+  const receiver = new SnapshotReceiver(files, directory)
+  try {
+    let position = 0
+    for (const batch of snapshotBatches(
+      { ...id, records },
+      clock.wallTimeMs(),
+      new VoterSet([self]),
+      layout,
+    )) {
+      await receiver.write(id, position, batch)
+      position += batch.length
+    }
+    if ((await receiver.install(id, log)) === null)
+      throw cannotRecover(
+        directory,
+        'the new snapshot could not be read back; check the disk and repeat the command',
+      )
+  } finally {
+    await receiver.close()
+  }
+  await log.markComplete()
+  await files.remove(`${directory}/${STALE_MARKER}`)
+  await files.syncDirectory(directory)
+}
+
+function* findAtRisk(image: ClusterImage, survivor: QuorumSurvivor): IterableIterator<PartitionAtRisk> {
+  for (const { name: topic, partitions } of image.topicsByName.values()) {
+    for (const [partition, state] of partitions.entries()) {
+      const completeOn = recoveredCandidates(image, state, survivor)
+      if (!completeOn.includes(survivor.nodeId))
+        yield { topic, partition, hasReplica: state.replicas.includes(survivor.nodeId), completeOn }
+    }
+  }
+}
+
+function cannotRecover(directory: string, cause: string): QuorumError {
+  return new QuorumError('QUORUM_STATE_CORRUPT', `Cannot recover the quorum from ${directory}: ${cause}`)
+}

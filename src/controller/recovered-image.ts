@@ -1,0 +1,64 @@
+/**
+ * The metadata with which one surviving node continues after the quorum has lost its majority. Pure.
+ *
+ * Invariant (docs/faults.md M13): the lost voters may have committed changes that the survivor lacks. Every counter is therefore
+ * advanced far past any value that they can have issued, and no replica is assumed to be in sync.
+ */
+import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
+import { NO_LEADER } from '../metadata/partition-fold.ts'
+import type { MetadataRecordInput } from '../metadata/records.ts'
+import { snapshotRecords } from '../metadata/snapshot.ts'
+import { candidatesOf } from './partition-change.ts'
+
+/** Broker epochs are metadata offsets, so this advances them too. */
+export const RECOVERY_OFFSET_STEP = 1_000_000_000
+const PRODUCER_ID_STEP = 1_000_000_000
+const PARTITION_EPOCH_STEP = 1_000_000
+
+export interface QuorumSurvivor {
+  readonly nodeId: number
+  /** The other voters, whose replicas are presumed lost. */
+  readonly lostIds: readonly number[]
+}
+
+/** The snapshot of the recovered cluster, which ends at `image.endOffset + RECOVERY_OFFSET_STEP`. */
+export function* recoveredRecords(
+  image: ClusterImage,
+  survivor: QuorumSurvivor,
+): IterableIterator<MetadataRecordInput> {
+  const advanced = { ...image, nextProducerId: image.nextProducerId + PRODUCER_ID_STEP }
+  for (const record of snapshotRecords(advanced)) {
+    if (record.kind === 'registerBroker') {
+      yield {
+        ...record,
+        brokerEpoch: record.brokerEpoch + RECOVERY_OFFSET_STEP,
+        fenced: true,
+        isDiskSlow: false,
+      }
+    } else if (record.kind === 'partition') {
+      const partition = image.topicsById.get(record.topicId)!.partitions[record.partitionId!]!
+      yield {
+        ...record,
+        ...{ leader: NO_LEADER, isr: [], eligibleLeaderReplicas: null, leaderRecoveryState: 0 },
+        leaderEpoch: partition.leaderEpoch + PARTITION_EPOCH_STEP,
+        partitionEpoch: partition.partitionEpoch + PARTITION_EPOCH_STEP,
+        lastKnownElr: recoveredCandidates(image, partition, survivor),
+      }
+    } else yield record
+  }
+}
+
+/** The replicas from which the partition's next leader is elected. Where the survivor is one, it does not wait for lost voters. */
+export function recoveredCandidates(
+  image: ClusterImage,
+  partition: PartitionImage,
+  { nodeId, lostIds }: QuorumSurvivor,
+): readonly number[] {
+  const inSync = [...partition.isr, ...partition.eligibleLeaderReplicas]
+  // Below level 3 the last known ELR may hold stale replicas.
+  const isExact = isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
+  const candidates = isExact || inSync.length === 0 ? candidatesOf(partition) : inSync
+  if (!candidates.includes(nodeId)) return candidates
+  return [nodeId, ...candidates.filter((id) => id !== nodeId && !lostIds.includes(id))]
+}
