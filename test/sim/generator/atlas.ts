@@ -1,16 +1,14 @@
 /**
- * The fault atlas: whose disk may be damaged now, so that one good copy of everything stays (docs/faults.md F-ROT, F-DISK).
- *
- *   claimed ──► stopped ──► spare: nobody counts on it ──► damaged ──► whole again ──► given back
+ * The fault atlas: whose disk may be damaged now (docs/faults.md F-ROT, F-DISK). docs/simulation.md lists every precondition.
  *
  * Invariants:
- * - One machine at a time is not what it was: the next is damaged only when the last holds everything again, and votes again.
- *   The same claim keeps other changes of voters, and of how many must be in sync, away meanwhile.
- * - A stopped machine is spare when every partition it has a replica of is led by another, is in sync without it, and all other
- *   machines have at least its part of the metadata log and its epoch on their platters. So what goes with its disk is
- *   elsewhere, and whoever must decide knows that. The votes of the others are a majority, by all that any of them knows: so they
- *   can decide, and let its next disk vote.
+ * - One machine at a time is damaged: the next only when the last holds everything again, and votes again. The same claim keeps
+ *   changes of voters and of `min.insync.replicas` away meanwhile.
+ * - Where the promise of docs/recovery.md applies (`isPromised`), damage comes at any moment and with any other fault.
+ * - Elsewhere a record may have only one copy, so the machine must be spare: stopped, and counted on by no partition.
+ * - A voter's metadata is rolled back undetectably only when the others have all of it. No quorum can survive more.
  */
+import { candidatesOf } from '../../../src/controller/partition-change.ts'
 import { configsOf, TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.ts'
 import type { Inode } from '../../../src/env/sim/disk-image.ts'
 import { baseOffsetAt, batchSizeAt, lastOffsetAt, leaderEpochAt } from '../../../src/records/batch-header.ts'
@@ -26,6 +24,8 @@ export class Atlas {
   readonly #cluster: SimCluster
   #claimedBy: string | null = null
   #rotten: Host | null = null
+  /** The damage in progress was made under the promise. */
+  #isPromised = false
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster
@@ -41,6 +41,32 @@ export class Atlas {
   giveBack(): void {
     this.#claimedBy = null
     this.#rotten = null
+    this.#cluster.damaged = null
+  }
+
+  /** The disk of the machine that has claimed the atlas is damaged now, until it is given back. */
+  damages(host: Host, isPromised: boolean): void {
+    this.#cluster.damaged = host
+    this.#isPromised = isPromised
+  }
+
+  /** Whether every record that the machine holds was acknowledged by a second one, and the other voters are a majority. */
+  isPromised(host: Host): boolean {
+    const { hosts, hasImage, leastMinIsr } = this.#cluster
+    if (!hasImage || hosts.some((other) => !canDecideWithout(host.id, votersKnownTo(other)))) return false
+    for (const { name, partitions } of this.#cluster.image.topicsByName.values()) {
+      const minIsr = Math.min(this.#minIsr(name), leastMinIsr.get(name) ?? Infinity)
+      for (const partition of partitions)
+        if (partition.replicas.includes(host.id) && (minIsr < 2 || candidatesOf(partition).length < 2))
+          return false
+    }
+    return true
+  }
+
+  /** Whether a read error on this machine would make it a second one with a bad disk. */
+  isSecondDisk(host: Host): boolean {
+    const { damaged } = this.#cluster
+    return damaged !== null && damaged !== host
   }
 
   /** A log of the machine that has claimed it is rotten now, until it is given back. */
@@ -48,8 +74,9 @@ export class Atlas {
     this.#rotten = host
   }
 
-  get hasRot(): boolean {
-    return this.#rotten !== null
+  /** Whether a log is corrupt that may have no second copy. */
+  get hasUnpromisedRot(): boolean {
+    return this.#rotten !== null && !this.#isPromised
   }
 
   /** Whether a log of this machine is rotten: a copy of its disk would keep the rot for later, when nobody looks for it. */
@@ -58,12 +85,11 @@ export class Atlas {
   }
 
   /**
-   * Whether a machine is the last that has what another has rotten. If it lost its memory too, nobody could be elected who
-   * can be read: two faults too many for the number of replicas.
+   * Whether, outside the promise, a machine is the last that has what another has corrupt.
    */
   isNeeded(host: Host): boolean {
     const rotten = this.#rotten
-    if (rotten === null || host === rotten) return false
+    if (rotten === null || host === rotten || this.#isPromised) return false
     if (!this.#cluster.hasImage) return true
     for (const { partitions } of this.#cluster.image.topicsByName.values())
       for (const { replicas, isr } of partitions)
@@ -93,6 +119,12 @@ export class Atlas {
       for (const { replicas, isr, leader } of partitions)
         if (replicas.includes(host.id) && (leader === null || leader === host.id || isr.includes(host.id)))
           return false
+    return this.isMetadataSpare(host)
+  }
+
+  /** Whether all other machines have stored as much of the metadata log, and as high an epoch, as this one. */
+  isMetadataSpare(host: Host): boolean {
+    const { hosts } = this.#cluster
     const end = metadataEnd(host, 'live')
     const epoch = quorumEpoch(host, 'live')
     return hosts.every(
@@ -128,15 +160,6 @@ export class Atlas {
   #minIsr(topic: string): number {
     const own = configsOf(this.#cluster.image, { type: TOPIC_RESOURCE, name: topic }).get(MIN_ISR)
     return Number(own ?? this.#cluster.settings[MIN_ISR] ?? 1)
-  }
-
-  /**
-   * Whether all may lose their power now and this machine its disk as well: whatever is committed is on another, and those that are
-   * left can decide. All serve, so nobody's memory is being lost already.
-   */
-  isBacked(host: Host): boolean {
-    const { hosts } = this.#cluster
-    return this.hasHeirs(host) && hosts.every((other) => canDecideWithout(host.id, votersKnownTo(other)))
   }
 
   /** Whether others are in sync, and serve, wherever a machine is, so that they can do without it. */

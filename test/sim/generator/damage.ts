@@ -8,6 +8,7 @@
  *   rot that no broker has read yet                ──►  `millrace verify` finds it: the log is removed, and fetched anew; if it is
  *                                                       that of the metadata, an empty disk
  */
+import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import { DIRECTORY } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
@@ -47,20 +48,27 @@ export const DAMAGES: Readonly<Record<string, Fault>> = {
   rotCache: (world) =>
     damage(world, 'rot in what is derived', (host) => rot(host, world.random, cachesOf(host))),
   rotMetadata: (world) =>
-    damage(world, 'rot in metadata', (host) => rot(host, world.random, metadataFilesOf(host))),
+    damage(world, 'rot in metadata', (host) => rot(host, world.random, metadataFilesOf(host)), {
+      isOfMetadata: true,
+    }),
+  rotTail: (world) =>
+    damage(world, 'rot in the newest writes', (host) => rot(host, world.random, newestFilesOf(host))),
   rotLive: (world) => {
     const { random, scene } = world
     const host = random.chance(0.5) ? aLeader(world) : anyHost(world)
     const name = 'rot under a running broker'
-    if (!scene.atlas.hasHeirs(host) || !scene.atlas.claim(name)) return
+    const isPromised = scene.atlas.isPromised(host)
+    if (!(isPromised || scene.atlas.hasHeirs(host)) || !scene.atlas.claim(name)) return
     scene.work(name, async () => {
       try {
         const damages = rot(host, random, closedSegmentsOf(host))
         if (damages.length > 0) {
+          scene.atlas.damages(host, isPromised)
           scene.atlas.rots(host)
           scene.mark(`${name}: made`)
         }
         await repair(world, host, damages)
+        await scene.until(() => scene.atlas.isWhole(host), WHOLE_MS_MAX)
       } finally {
         scene.atlas.giveBack()
       }
@@ -80,10 +88,10 @@ export const DAMAGES: Readonly<Record<string, Fault>> = {
         world,
         'old disk',
         () => {
-          host.node.disk.restore(backup)
+          restoreOldCopy(world, host, backup)
           return []
         },
-        host,
+        { host },
       )
     world.cluster.simulation.schedule(world.random.between(100, 6000), 'an old copy comes back', restore)
   },
@@ -93,15 +101,21 @@ function damage(
   world: World,
   name: string,
   harm: (host: Host) => readonly Damage[],
-  host: Host = anyHost(world),
+  { host = world.random.chance(0.5) ? aLeader(world) : anyHost(world), isOfMetadata = false } = {},
 ): void {
   const { cluster, random, scene } = world
   if (scene.isOver || host.broker === null || host.isClosing || !scene.atlas.claim(name)) return
   scene.work(name, async () => {
     try {
+      const { atlas } = scene
       await scene.endLife(host, anyOf(random, ['close', 'crash', 'power cut'] as const))
-      const isSpare = (): boolean => scene.atlas.isSpare(host) && !scene.atlas.isEligible(host)
-      if (await scene.until(isSpare, SPARE_MS_MAX)) {
+      const mayDamage = (): boolean =>
+        atlas.isPromised(host)
+          ? !host.node.isUp && (!isOfMetadata || atlas.isMetadataSpare(host))
+          : atlas.isSpare(host) && !atlas.isEligible(host)
+      if (await scene.until(mayDamage, SPARE_MS_MAX)) {
+        if (!atlas.isSpare(host)) scene.mark('damage: to a replica that is counted on')
+        atlas.damages(host, atlas.isPromised(host))
         const damages = harm(host)
         if (damages.length > 0) scene.atlas.rots(host)
         scene.mark(`${name}: made`)
@@ -117,6 +131,19 @@ function damage(
       scene.atlas.giveBack()
     }
   })
+}
+
+/** Everything goes back to the copy. The metadata log and `meta.properties` do so only if the other machines have all of it. */
+export function restoreOldCopy({ scene }: World, host: Host, backup: DirectoryInode): void {
+  const { disk } = host.node
+  const present = scene.atlas.isMetadataSpare(host) ? undefined : disk.find(DIRECTORY)
+  disk.restore(backup)
+  const restored = disk.find(DIRECTORY)
+  if (present?.kind !== 'directory' || restored?.kind !== 'directory') return
+  for (const name of [METADATA_LOG, 'meta.properties']) {
+    const inode = present.live.get(name)
+    if (inode !== undefined) for (const names of [restored.live, restored.durable]) names.set(name, inode)
+  }
 }
 
 /** What is there of the damage is looked for after a while, if no broker has found it. */
@@ -237,6 +264,16 @@ function filesOf(host: Host): readonly string[] {
 
 export function segmentsOf(host: Host): readonly string[] {
   return filesOf(host).filter(isPartitionLog)
+}
+
+/** The journal and the last segment of each log: what lies past the recovery points. */
+export function newestFilesOf(host: Host): readonly string[] {
+  const closed = new Set(closedSegmentsOf(host))
+  return [...segmentsOf(host).filter((name) => !closed.has(name)), ...journalsOf(host)]
+}
+
+export function journalsOf(host: Host): readonly string[] {
+  return filesOf(host).filter((name) => name.endsWith('.journal'))
 }
 
 /** Those that are not written to any more, in logs that have several. */

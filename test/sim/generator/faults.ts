@@ -14,7 +14,7 @@ const PROCESS_FAULTS: Readonly<Record<string, Fault>> = {
   crash: (world) => die(world, anyHost(world), 'crash'),
   powerCut: (world) => die(world, anyHost(world), 'power cut'),
   blackout: (world) => {
-    if (!world.random.chance(0.2) || world.scene.atlas.hasRot) return
+    if (!world.random.chance(0.2) || world.scene.atlas.hasUnpromisedRot) return
     for (const host of world.cluster.hosts) die(world, host, 'power cut')
   },
   flicker: (world) => {

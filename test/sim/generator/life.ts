@@ -1,9 +1,10 @@
 /**
- * One random life of a whole cluster, a function of its seed alone. Three phases (docs/faults.md section 7):
+ * One random life of a whole cluster, a function of its seed alone. Its phases (docs/simulation.md):
  *
  *   storm       faults as the weather has them, while idempotent producers write with acks=all, consumers read, an operator
  *               creates and deletes topics, and members of a group come and go; what must hold always is checked throughout
  *   healing     no more faults: the cluster must become whole by itself within a bound (S3), and make progress
+ *   liveness    in every second run, one machine stays faulty and the others must serve (S9)
  *   verdict     every acknowledged record is there, once and in order (R1, P1), on all replicas alike (R16); the group has
  *               handled it, and has committed that (G1 to G4, G8); what the operator was told is so (M11)
  *
@@ -19,6 +20,7 @@ import { GROUP_SETTINGS } from '../support/group-members.ts'
 import { SimCluster } from '../support/sim-cluster.ts'
 import { DRAWN_KINDS, FAULTS } from './faults.ts'
 import { grow, votersSetting } from './growth.ts'
+import { proveLiveness } from './lasting-faults.ts'
 import { marksOf } from './marks.ts'
 import { Scene } from './scene.ts'
 import { createTransactionTopics, SimTransactions, TRANSACTION_SETTINGS } from './transactions.ts'
@@ -62,7 +64,7 @@ export interface LifeWatcher {
   phase(name: LifePhase): void
 }
 
-export const LIFE_PHASES = ['start', 'storm', 'healing', 'progress', 'verdict', 'end'] as const
+export const LIFE_PHASES = ['start', 'storm', 'healing', 'progress', 'liveness', 'verdict', 'end'] as const
 export type LifePhase = (typeof LIFE_PHASES)[number]
 
 export interface LifeOptions extends Cuts {
@@ -249,6 +251,12 @@ class Life {
       this.#enter('progress')
       await load.progressEverywhere()
       await scene.finish()
+      if (this.#seed % 2 === 0) {
+        this.#enter('liveness')
+        await cluster.untilWhole(HEALING_MS)
+        await proveLiveness(this.#world(scene, 'liveness'), load)
+        await cluster.untilWhole(HEALING_MS)
+      }
       this.#enter('verdict')
       await this.#transactions?.finish()
       await job?.finish()

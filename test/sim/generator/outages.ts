@@ -2,21 +2,30 @@
  * Outages of the whole cluster: all machines lose their power at about the same time and come back in any order, some much later
  * than others; and what one of them had on its disk is gone or damaged (docs/faults.md F-PWR, F-DISK, F-ROT).
  *
- * Whatever is committed was on two platters at least (atlas.ts), and no more than one is harmed: so nothing may be lost that was
- * acknowledged. Damage that no broker can tell from a torn write, above the recovery points, is not made: that may cost what it hits.
+ * Whatever is committed was on two disks at least (atlas.ts), and no more than one is harmed, anywhere: so nothing may be lost that
+ * was acknowledged.
  */
-import { parseOffsetCheckpoint } from '../../../src/log/manager/checkpoint-file.ts'
-import type { OffsetCheckpoint } from '../../../src/log/manager/checkpoint-file.ts'
-import { parseOffsetFileName, RECOVERY_POINT_CHECKPOINT } from '../../../src/log/fs/file-names.ts'
-import { DIRECTORY, SESSION_MS } from '../support/sim-cluster.ts'
+import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
+import { SESSION_MS } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
-import { comeBack, remove, repair, rot, segmentsOf, WHOLE_MS_MAX } from './damage.ts'
+import {
+  comeBack,
+  journalsOf,
+  newestFilesOf,
+  remove,
+  repair,
+  restoreOldCopy,
+  rot,
+  segmentsOf,
+  WHOLE_MS_MAX,
+} from './damage.ts'
 import type { Damage } from './damage.ts'
 import { anyOf } from './weather.ts'
 import { aLeader, anyHost, shuffled } from './world.ts'
 import type { Fault, World } from './world.ts'
 
-type Harm = (world: World, host: Host) => readonly Damage[]
+/** @param backup - A copy of the disk from shortly before the outage. */
+type Harm = (world: World, host: Host, backup: DirectoryInode) => readonly Damage[]
 
 const HARMS: Readonly<Record<string, Harm>> = {
   'a new disk': ({ cluster }, host) => {
@@ -24,17 +33,26 @@ const HARMS: Readonly<Record<string, Harm>> = {
     return []
   },
   'a log removed': ({ random }, host) => {
-    const logs = [...recoveryPoints(host)].flatMap(([log, offset]) => (offset > 0 ? [log] : []))
+    const logs = [...new Set(segmentsOf(host).map((path) => path.split('/')[0]!))]
     if (logs.length > 0) remove(host, anyOf(random, logs))
     return []
   },
   'a segment removed': ({ random }, host) => {
     // Not the one with which a log begins: it may have expired.
-    const segments = flushedSegments(host).filter((path, index, all) => isSameLog(path, all[index - 1]))
+    const segments = segmentsOf(host).filter((path, index, all) => isSameLog(path, all[index - 1]))
     if (segments.length > 0) remove(host, anyOf(random, segments))
     return []
   },
-  'rot in a segment': ({ random }, host) => rot(host, random, flushedSegments(host)),
+  'rot in a segment': ({ random }, host) => rot(host, random, segmentsOf(host)),
+  'rot in the newest writes': ({ random }, host) => rot(host, random, newestFilesOf(host)),
+  'the journal removed': (_world, host) => {
+    for (const path of journalsOf(host)) remove(host, path)
+    return []
+  },
+  'an old copy': (world, host, backup) => {
+    restoreOldCopy(world, host, backup)
+    return []
+  },
 }
 
 export const OUTAGES: Readonly<Record<string, Fault>> = {
@@ -42,14 +60,18 @@ export const OUTAGES: Readonly<Record<string, Fault>> = {
     const { random, scene } = world
     const host = random.chance(0.5) ? aLeader(world) : anyHost(world)
     const name = 'outage'
-    if (!scene.atlas.isBacked(host) || !scene.atlas.claim(name)) return
+    if (!scene.atlas.isPromised(host) || !scene.atlas.claim(name)) return
     scene.work(name, async () => {
       try {
+        const kind = anyOf(random, Object.keys(HARMS))
+        const backup = host.node.disk.backUp()
+        if (kind === 'an old copy') await scene.sleep(random.between(50, 1500))
+        if (scene.isOver || !scene.atlas.isPromised(host)) return
         await loseAll(world)
+        scene.atlas.damages(host, true)
         // Another volume, as the oracle sees it: what is missing there concerns nobody before the broker has registered with it.
         host.node.disk.restore(host.node.disk.backUp())
-        const kind = anyOf(random, Object.keys(HARMS))
-        const damages = HARMS[kind]!(world, host)
+        const damages = HARMS[kind]!(world, host, backup)
         if (damages.length > 0) scene.atlas.rots(host)
         scene.mark(`outage: ${kind}`)
         comeBackInTime(world)
@@ -85,22 +107,4 @@ function comeBackInTime(world: World): void {
   }
 }
 
-/** By the names of logs: what the broker knows to have been on its disk. */
-function recoveryPoints({ node }: Host): OffsetCheckpoint {
-  const content = node.disk.contents(`${DIRECTORY}/${RECOVERY_POINT_CHECKPOINT}`)
-  return (content && parseOffsetCheckpoint(content)) ?? new Map<string, number>()
-}
-
 const isSameLog = (path: string, other = ''): boolean => path.split('/')[0] === other.split('/')[0]
-
-/** Segments that lie below the recovery points of their logs as a whole. */
-function flushedSegments(host: Host): readonly string[] {
-  const points = recoveryPoints(host)
-  const segments = segmentsOf(host)
-  return segments.filter((path, index) => {
-    const [log] = path.split('/')
-    const [nextLog, next] = segments[index + 1]?.split('/') ?? []
-    const end = log === nextLog ? parseOffsetFileName(next!)!.offset : Infinity
-    return end <= (points.get(log!) ?? 0)
-  })
-}
