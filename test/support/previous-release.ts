@@ -1,4 +1,4 @@
-/** Builds the previous release from the repository's history, for upgrade tests. */
+/** Builds earlier releases from the repository's history, for upgrade tests. */
 import { execFile } from 'node:child_process'
 import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,21 +6,21 @@ import { promisify } from 'node:util'
 import { REPOSITORY } from './repository.ts'
 import { temporaryDirectory } from './temp-directory.ts'
 
-const PREVIOUS_RELEASE = '82460a9'
+/** The commit of each release, by the highest feature level that it supports. */
+const RELEASES = { 1: '82460a9', 2: '1c2432e' }
 
 const run = promisify(execFile)
 
 /**
- * Needs a full clone, and uses this checkout's dependencies. Set UPGRADE_FROM to a built checkout to skip the build.
+ * Needs a full clone, and uses this checkout's dependencies.
  *
  * @returns The path of its `millrace` command.
  */
-export async function buildPreviousRelease(): Promise<string> {
-  let directory = process.env['UPGRADE_FROM']
-  if (directory === undefined) {
-    directory = await extractRelease(PREVIOUS_RELEASE)
-    await run('npm', ['run', '--silent', 'compile'], { cwd: directory })
-  }
+export async function buildPreviousRelease(level: keyof typeof RELEASES = 1): Promise<string> {
+  const directory = await extractRelease(RELEASES[level])
+  await run('npm', ['run', '--silent', ...(level === 1 ? ['compile'] : ['build', '--', 'node'])], {
+    cwd: directory,
+  })
   return join(directory, 'dist/cli/main.js')
 }
 
