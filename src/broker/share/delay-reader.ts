@@ -18,8 +18,6 @@ import { batchesOf, hasRecordsToDeliver, loadCodecs, notBeforeOf } from './acqui
 import type { DeadLetterPorts } from './dead-letters.ts'
 
 const READ_BYTES = 65_536
-/** The pause after a span, as a multiple of the time that it took. Reading spans takes at most a third of the time. */
-const PAUSE_FACTOR = 2
 /** The pause after a span that could not be read to its end, in ms. */
 const RETRY_MS = 1000
 
@@ -39,6 +37,8 @@ export class DelayReader {
   #lastStartOffset = -1
   /** A span is being read, or the pause after it runs. */
   #isBusy = false
+  /** The time that decoding the present span took. The pause after it is as long, which leaves half the CPU to other work. */
+  #decodingMs = 0
   #isClosed = false
   #cancelPause: Cancel | null = null
 
@@ -64,7 +64,7 @@ export class DelayReader {
   async #run(span: DelaySpan): Promise<void> {
     const { clock, logger } = this.#ports
     const { groupId, partition, onChange } = this.#owner
-    const startMs = clock.monotonicMs()
+    this.#decodingMs = 0
     const isRead = await this.#promote(span).catch((error: unknown) => {
       if (!(error instanceof RecordError)) storageErrorOf(logger, error)
       else
@@ -79,18 +79,15 @@ export class DelayReader {
     })
     if (this.#isClosed) return
     if (isRead) onChange()
-    this.#cancelPause = clock.after(
-      isRead ? PAUSE_FACTOR * (clock.monotonicMs() - startMs) : RETRY_MS,
-      () => {
-        this.#isBusy = false
-        this.start()
-      },
-    )
+    this.#cancelPause = clock.after(isRead ? this.#decodingMs : RETRY_MS, () => {
+      this.#isBusy = false
+      this.start()
+    })
   }
 
   /** New records may join the span during the reads, so its end is taken again after each. */
   async #promote(span: DelaySpan): Promise<boolean> {
-    const { codecs } = this.#ports
+    const { clock, codecs } = this.#ports
     const { partition, window, read } = this.#owner
     const endOffset = (): number => Math.min(span.endOffset, window.nextOffset)
     let earliest: DelayedRecord[] = []
@@ -100,6 +97,7 @@ export class DelayReader {
       const slice = this.#isClosed ? null : await read(offset, READ_BYTES)
       if (slice === null || slice.endOffset <= offset) return false
       await loadCodecs(codecs, slice)
+      const startMs = clock.monotonicMs()
       const untilOffset = Math.min(slice.endOffset, endOffset())
       for (const batch of batchesOf(slice)) {
         if (!hasRecordsToDeliver(batch, slice)) continue
@@ -113,6 +111,7 @@ export class DelayReader {
         }
       }
       offset = untilOffset
+      this.#decodingMs += clock.monotonicMs() - startMs
     }
     if (!this.#isClosed) window.promote(span, earliestOf(earliest), waitingCount)
     return true

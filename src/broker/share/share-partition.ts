@@ -29,8 +29,10 @@ import type { StateChanges } from './state-writer.ts'
 const CHECK_INTERVAL_MS = 30_000
 /** Locks and delays that end this close together share one pass over the window, in ms. */
 const TIMER_STEP_MS = 10
-/** Reads for one fetch; records to redeliver may lie far apart. */
-const READS_MAX = 8
+/** Reads for one fetch; delayed records and those to redeliver may lie far apart. */
+const READS_MAX = 64
+/** The same while it has found nothing. */
+const EMPTY_READS_MAX = 8
 const READ_BYTES_MIN = 4096
 /** The size of the first read, before the size of the records is known. */
 const FIRST_READ_BYTES = 1_048_576
@@ -235,9 +237,10 @@ export class SharePartition {
     const acquisition = new Acquisition(this.#window, request, this.#options.config())
     try {
       let readCount = 0
-      while (readCount < READS_MAX && (await this.#readInto(acquisition, request, readCount))) readCount++
+      const readsMax = (): number => (acquisition.recordCount === 0 ? EMPTY_READS_MAX : READS_MAX)
+      while (readCount < readsMax() && (await this.#readInto(acquisition, request, readCount))) readCount++
       // All of it was skipped or delayed, and there is more.
-      if (readCount === READS_MAX && acquisition.recordCount === 0) this.#wake()
+      if (readCount === EMPTY_READS_MAX && acquisition.recordCount === 0) this.#wake()
     } catch (error) {
       // What earlier reads found is delivered, and the next fetch gets the error.
       if (acquisition.recordCount === 0) throw error

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { RejectError, silentLogger } from '../../../src/index.ts'
 import { Cluster, startBroker } from '../../../src/testing.ts'
-import { createQueue, gate } from './suite.ts'
+import { createQueue, gate, numbered } from './suite.ts'
 
 it(
   'acknowledges at the next leader a record that it acquired from one that crashed',
@@ -62,4 +62,17 @@ it('needs the documented permissions, and fails without them', { timeout: 90_000
   })
   await allow('WRITE', 'TOPIC', name)
   expect(await client.admin().redriveDeadLetters(name)).toBe(1)
+})
+
+it('lets timers run and acknowledges between handlers that never wait', { timeout: 90_000 }, async () => {
+  await using broker = await startBroker()
+  await using client = broker.client({ logger: silentLogger })
+  const jobs = await createQueue(client, numbered(200))
+  let [handledCount, countAtTimer] = [0, 0]
+  const handler = () => {
+    if (handledCount++ === 0) setTimeout(() => (countAtTimer = handledCount), 0)
+    for (const endMs = performance.now() + 2; performance.now() < endMs;);
+  }
+  await jobs.work(handler, { prefetch: 200 }).settle(200)
+  expect(countAtTimer).toBeLessThan(100)
 })
