@@ -183,9 +183,9 @@ function chosenOffsets(
       'CLIENT_BAD_ARGUMENT',
       `Cannot use only: ${show(value)}, expected an array of { partition, offset }`,
     )
-  if (!Array.isArray(only as unknown)) throw invalid(only)
-  for (const one of only) {
-    const { partition, offset } = Object(one) as typeof one
+  if (!Array.isArray(only)) throw invalid(only)
+  for (const one of only as readonly unknown[]) {
+    const { partition, offset } = Object(one) as QueueOffset
     if (!Number.isSafeInteger(partition) || !Number.isSafeInteger(offset)) throw invalid(one)
     const range = ranges.find((each) => each.partition === partition)
     if (

@@ -193,7 +193,7 @@ function reasonOf(thrown: unknown): string {
   try {
     const { name, message, cause } = toError(thrown)
     const head = name === 'Error' || name === 'RejectError' ? message : `${name}: ${message}`
-    const text = cause instanceof Error ? `${head} (cause: ${cause.message})` : String(head)
+    const text = head + (cause instanceof Error ? ` (cause: ${cause.message})` : '')
     return text.length <= REASON_LENGTH_MAX ? text : `${text.slice(0, REASON_LENGTH_MAX - 1)}…`
   } catch {
     return 'The handler threw a value that cannot be converted to text.'

@@ -71,7 +71,7 @@ export class StoredState {
   }
 
   replay(slot: number, { ranges, spans, ...head }: StateValue): void {
-    this.#spans = applySpans(slot === SNAPSHOT_SLOT ? new Map() : this.#spans, spans)
+    this.#spans = applySpans(slot === SNAPSHOT_SLOT ? new Map<number, DelaySpan>() : this.#spans, spans)
     if (slot === SNAPSHOT_SLOT) this.#ranges = new RecordRanges()
     for (const range of ranges) this.#ranges.set(range)
     this.#head = head
