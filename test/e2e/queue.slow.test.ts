@@ -120,7 +120,7 @@ describe('dead letters', { timeout: 90_000 }, () => {
   it('keeps dead letters whose redrive fails', async () => {
     const client = connect()
     const admin = client.admin()
-    const jobs = await failAll(client, ['x'.repeat(500)])
+    const jobs = await failAll(client, [Array.from({ length: 500 }, (_, at) => at ** 3).join()])
     await admin.alterConfigs([{ type: 'topic', name: jobs.name, set: { 'max.message.bytes': 200 } }])
     await expect(admin.redriveDeadLetters(jobs.name)).rejects.toMatchObject({ code: 'MESSAGE_TOO_LARGE' })
     expect(await admin.listDeadLetters(jobs.name)).toHaveLength(1)

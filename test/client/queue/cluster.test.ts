@@ -71,7 +71,7 @@ it('lets timers run and acknowledges between handlers that never wait', { timeou
   let [handledCount, countAtTimer] = [0, 0]
   const handler = () => {
     if (handledCount++ === 0) setTimeout(() => (countAtTimer = handledCount), 0)
-    for (const endMs = performance.now() + 2; performance.now() < endMs;);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2)
   }
   await jobs.work(handler, { prefetch: 200 }).settle(200)
   expect(countAtTimer).toBeLessThan(100)
