@@ -44,7 +44,7 @@ describe.each(['consumer', 'classic'])('under the %s protocol', (protocol) => {
     [
       'its loop was left',
       async (consumer) => {
-        for await (const _ of consumer) break
+        for await (const { value } of consumer) if (value === 'a') break
       },
     ],
     ['it never reads', (consumer) => consumer.ready()],
