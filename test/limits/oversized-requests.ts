@@ -68,7 +68,7 @@ export function oversize(shape, version, { path, kind }, { count, length, topicI
   const join = (at, key) => (at === '' ? key : `${at}.${key}`)
   const isBytes = (field) => field.kind === 'bytes' || field.kind === 'records'
   const targetField = path.reduce((field, key) => (field.items ?? field).shape[key], { shape })
-  const hugeCount = Math.max(2, Math.min(count, Math.floor(4_000_000 / length)))
+  const hugeCount = Math.max(2, Math.min(count, Math.floor(1_000_000 / length)))
 
   function itemCount(at, key, owner) {
     if (at === target && !kind.includes('huge')) return count

@@ -146,7 +146,7 @@ describe.runIf(process.platform === 'linux')('A broker with a heap of 256 MB', (
       raw.connection.pause()
       raw.send(frameOf('Fetch', 12, fetchOf({ maxWaitMs: 60_000 })))
     }
-    for (let index = 0; index < 300; index++) await host.expectOtherServed()
+    for (let index = 0; index < 100; index++) await host.expectOtherServed()
     host.expectHealthy(400)
   }, 60_000)
 

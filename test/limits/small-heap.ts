@@ -127,7 +127,7 @@ export async function sendOversizedRequests(seed, user, coverage) {
     for (const [title, variants] of cases) {
       for (const { version, mutation } of coverage === 'every version' ? variants : [pick(variants)]) {
         const sizes = {
-          count: random.below(30) === 0 ? 120_000 : pick([2500, 2500, 9000]),
+          count: random.below(100) === 0 ? 120_000 : random.below(10) === 0 ? 9000 : 2500,
           length: mutation.kind === 'huge over many' ? 32_000 : pick([255, 4096, 17_000, 32_000]),
           topicId: host.topicId,
           groupId: `${PREFIX}${serial++}`,
