@@ -291,9 +291,9 @@ export class PartitionRegistry {
       const partition = served.partitions[index]!
       const state = topic.partitions[index]!
       if (state.replicas.includes(nodeId)) {
-        if (typeof partition !== 'string') this.#update(partition, state, served)
-        if (typeof partition === 'string' || partition.stopped !== null || isDamaged(partition))
-          opening.push(index)
+        if (typeof partition !== 'string' && !this.#retireIfReplaceable(partition, state))
+          this.#update(partition, state, served)
+        if (typeof partition === 'string' || partition.stopped !== null) opening.push(index)
       } else if (before?.partitions[index]?.replicas.includes(nodeId) === true) {
         this.#retire(partition, 'NOT_LEADER_OR_FOLLOWER')
         served.partitions[index] = 'NOT_LEADER_OR_FOLLOWER'
@@ -357,10 +357,15 @@ export class PartitionRegistry {
     if (topic === null) return 'unchanged'
     const current = served.partitions[index]!
     const state = topic.partitions[index]!
-    if (typeof current !== 'string' && current.stopped === null) {
-      if (!isDamaged(current) || !this.#mayReplace(current, state)) return 'unchanged'
-      this.#retire(current, 'NOT_LEADER_OR_FOLLOWER')
-      if (!(await this.#logs.setDamagedAside(topic, index, served, current.log.damage!))) return 'failed'
+    if (typeof current !== 'string') {
+      if (current.stopped === null && !this.#retireIfReplaceable(current, state)) return 'unchanged'
+      const { damage, failure } = current.log
+      if (
+        damage !== null &&
+        failure === null &&
+        !(await this.#logs.setDamagedAside(topic, index, served, damage))
+      )
+        return 'failed'
     }
     const { nodeId, toLogConfig } = this.#options
     const log = await this.#logs.contained(topic.name, index, served, async () => {
@@ -372,13 +377,14 @@ export class PartitionRegistry {
   }
 
   /**
-   * As `ReplicaLogs.replaceDamaged`, for a log in which a read found corruption. A leader can add the replica to the ISR by
-   * what it reported in the same leader epoch, so that epoch must be over (docs/faults.md RP-10).
+   * Stops a partition in which a read found corruption, once its log may be replaced. A leader can add the replica to the ISR by
+   * what it reported in the same leader epoch, so that epoch must be over, and it must not follow the next (docs/faults.md RP-10).
    */
-  #mayReplace(partition: Partition, state: PartitionImage): boolean {
-    return (
-      isLedWithout(this.#image, state, this.#options.nodeId) && state.leaderEpoch > partition.followedEpoch
-    )
+  #retireIfReplaceable(partition: Partition, state: PartitionImage): boolean {
+    if (!isDamaged(partition) || state.leaderEpoch <= partition.followedEpoch) return false
+    if (!isLedWithout(this.#image, state, this.#options.nodeId)) return false
+    this.#retire(partition, 'NOT_LEADER_OR_FOLLOWER')
+    return true
   }
 
   /** A read found corruption: other replicas take over, if there are any. */
