@@ -56,6 +56,9 @@ const DEVIATIONS: Readonly<Record<string, string>> = {
 
 /** Tagged fields of ours: Kafka skips them. */
 const OWN_FIELDS: Readonly<Record<string, string>> = {
+  'BrokerHeartbeatRequest.openedMetadataOffset': 'Logs are created after their metadata is applied',
+  'BrokerHeartbeatRequest.isDiskStalled': 'The controller fences a broker whose disk hangs',
+  'BrokerHeartbeatRequest.diskSyncMs': 'The controller relieves a broker whose disk is slow',
   'FetchRequest.topics.partitions.durableOffset':
     'What a follower has made durable; between our brokers only',
   'FetchRequest.topics.partitions.isFull': 'Whether a follower finds no room; between our brokers only',
@@ -71,6 +74,11 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'Bytes that recovery or a truncation removed; Kafka deletes them',
   'DescribeLogDirsResponse.brokerVersion': 'The release of the broker, for `broker list`',
   'DescribeLogDirsResponse.brokerCommit': 'The commit that it was built from',
+  'ShareFetchRequest.workerState': 'Lets a worker wait for records without acquiring any',
+  'ShareFetchResponse.backlog': 'Whether more records are ready',
+  'ShareFetchRequest.topics.partitions.acknowledgementBatches.reason': 'Why records are released or rejected',
+  'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.reason':
+    'Why records are released or rejected',
   'ListGroupsRequest.brokerId':
     'Whose groups, where all brokers have one address; Kafka answers for the broker that is asked',
   'ShareFetchRequest.brokerId': 'The broker of the share session, where all brokers have one address',

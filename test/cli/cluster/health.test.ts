@@ -132,10 +132,12 @@ describe('judge()', () => {
     expect(findings[0]!.advice).toContain('Wait for broker 2 to catch up')
   })
 
-  it('names those who can lead a partition without a leader, and the last resort only where nobody can', () => {
+  it('names those who can lead a partition without a leader, and the last resort', () => {
     const eligible = judge(facts({ leader: null, isr: [], eligibleLeaderReplicas: [2, 3] }))
     expect(eligible.status).toBe('unavailable')
-    expect(eligible.findings[0]!.advice).toBe('Start brokers 2 or 3 to restore all committed records')
+    expect(eligible.findings[0]!.advice).toMatch(
+      /^Start brokers 2 or 3 to restore all committed records; as the last resort/,
+    )
     const [lost] = judge(facts({ leader: null, isr: [] })).findings
     expect(lost!.advice).toContain('millrace topic elect t --unclean')
   })

@@ -198,7 +198,7 @@ describe('A log that fails while its broker lives', () => {
     await damageAtRest(cluster, 2)
     await cluster.run(() => cluster.hosts.every(({ broker }) => broker !== null))
     await cluster.pass(2 * UPKEEP_MS)
-    expect(cluster.partition(TOPIC)).toMatchObject({ leader: 2, isr: [2] })
+    expect(cluster.partition(TOPIC)).toMatchObject({ leader: null, lastKnownEligibleLeaders: [2] })
     expect(cluster.host(2).broker!.unreadiness().join()).toMatch(/Partition orders-0 is offline: .+/)
     expect(cluster.said.some(({ fields }) => String(fields['event']).endsWith('quarantined'))).toBe(false)
   })

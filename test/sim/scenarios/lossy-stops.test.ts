@@ -99,10 +99,8 @@ describe('A topic acknowledged from memory', () => {
       expect(found, 'a beginning of what was acknowledged').toEqual(sent.slice(0, found.length))
       const flagged = states.filter(({ isRecovering }) => isRecovering)
       expect(flagged.length, 'what nobody can vouch for is flagged').toBeGreaterThan(0)
-      // Each that comes back without its memory passes the leadership on, until it was with everybody.
       const before = states[states.indexOf(flagged[0]!) - 1]!
-      const last = before.leader ?? before.lastKnownEligibleLeaders[0]
-      expect(last, 'nobody but the last leader').toBe(flagged[0]!.leader)
+      expect([...before.lastKnownEligibleLeaders].sort(), 'it waits for all three logs').toEqual([1, 2, 3])
       expect(cluster.partition(TOPIC).isRecovering).toBe(false)
     },
   )
