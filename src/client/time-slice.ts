@@ -20,7 +20,7 @@ export class TimeSlice {
   checkedAtMs = 0
   readonly #clock: Clock
   readonly #waiters = new Deque<() => void>()
-  #startMs: number
+  #startMs = 0
   #frozenCount = 0
   #callsUntilSample = 0
 

@@ -251,7 +251,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
           batches: (signal) => this.#engine.batches({ signal }),
           hold: (partition) => this.#hold(partition),
           unhold: (owned) => this.#unhold(owned),
-          begin: (owned, offset, nowMs) => this.#progress.begin(owned, offset, nowMs),
+          begin: (owned, offset, slice) => this.#progress.begin(owned, offset, slice),
           finish: (hand, nextOffset) => {
             this.#progress.finish(hand, nextOffset)
             this.#handled(hand.number)

@@ -62,7 +62,7 @@ export function groupLoop<T extends TopicPartition>(
   const give = (item: T): Given | null => {
     const [offset, nextOffset] = offsetsOf(item)
     const owned = progress.get(item)
-    const hand = owned === null ? null : progress.begin(owned, offset, ports.slice.checkedAtMs)
+    const hand = owned === null ? null : progress.begin(owned, offset, ports.slice)
     return hand === null ? null : { hand, offset, nextOffset, committed: hand.owned.committed }
   }
 

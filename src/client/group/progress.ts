@@ -13,6 +13,7 @@
 import type { Cancel, Clock } from '../../env/index.ts'
 import type { Origin } from '../consumer/assigned-partition.ts'
 import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TimeSlice } from '../time-slice.ts'
 import type { OwnedOffset, OwnedPartition } from './offsets.ts'
 
 /** A partition as its member has it. */
@@ -108,12 +109,16 @@ export class Progress {
     this.#wakeWaiters()
   }
 
-  /** Something that begins at `offset` goes to the application. Null: it must not, the partition is not owned any more. */
-  begin(owned: Owned, offset: number, nowMs = this.#clock.monotonicMs()): Hand | null {
+  /**
+   * Something that begins at `offset` goes to the application. Null: it must not, the partition is not owned any more.
+   *
+   * @param slice - One that the caller has just checked, which saves a clock reading.
+   */
+  begin(owned: Owned, offset: number, slice?: TimeSlice): Hand | null {
     if (owned.isLeaving || this.#isEnded) return null
     owned.done ??= offset
     owned.hand = ++this.#handNumber
-    owned.handSinceMs = nowMs
+    owned.handSinceMs = slice === undefined ? this.#clock.monotonicMs() : slice.checkedAtMs
     this.#cancelTimer ??= this.#clock.after(this.#limitMs, this.#check)
     return { owned, number: owned.hand }
   }

@@ -33,7 +33,7 @@ export interface WorkerPorts<K, V> {
   hold(partition: TopicPartition): Owned | null
   unhold(owned: Owned): void
   /** Null: the member has it no more, or has got it anew since. */
-  begin(owned: Owned, offset: number, nowMs?: number): Hand | null
+  begin(owned: Owned, offset: number, slice?: TimeSlice): Hand | null
   finish(hand: Hand, nextOffset: number): void
   release(hand: Hand): void
   seek(owned: Owned, to: StartPosition): void
@@ -76,14 +76,15 @@ export async function runWorkers<K, V>(
       await former
       ports.release(waiting)
     }
-    for (const [index, record] of records.entries()) {
+    for (let index = 0; index < records.length; index++) {
+      const record = records[index]!
       if (slice.isOver()) await slice.pause()
       if (isSought()) return
       if (stop.signal.aborted) {
         ports.seek(owned, record.offset)
         return
       }
-      const hand = ports.begin(owned, record.offset, slice.checkedAtMs)
+      const hand = ports.begin(owned, record.offset, slice)
       if (hand === null) return // it is another member's now
       try {
         const handled = handler(record, { signal: stop.signal })
