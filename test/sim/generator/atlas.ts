@@ -63,6 +63,11 @@ export class Atlas {
     return true
   }
 
+  /** Whether the damage in progress was made under the promise. */
+  get isUnderPromise(): boolean {
+    return this.#cluster.damaged !== null && this.#isPromised
+  }
+
   /** Whether a read error on this machine would make it a second one with a bad disk. */
   isSecondDisk(host: Host): boolean {
     const { damaged } = this.#cluster

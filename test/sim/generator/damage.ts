@@ -182,7 +182,8 @@ export async function comeBack(scene: Scene, host: Host): Promise<void> {
     if (host.broker !== null || code === null) break
     scene.mark(`refused to start: ${code}`)
     cluster.kill(host, 'crash')
-    if (await scene.until(() => scene.atlas.isSpare(host), SPARE_MS_MAX)) cluster.wipe(host)
+    const mayWipe = (): boolean => scene.atlas.isUnderPromise || scene.atlas.isSpare(host)
+    if (await scene.until(mayWipe, SPARE_MS_MAX)) cluster.wipe(host)
     if (!host.node.isUp) void cluster.revive(host)
   }
   await restoreVote(scene, host)
