@@ -203,7 +203,11 @@ async function corrupt(
 ): Promise<boolean> {
   await scene.isWhole()
   const isKilled = act.seed % 2 === 0
-  if (isKilled && act.damage !== 'bits') await scene.kill(nodeId)
+  const others = act.damage === 'tails' ? scene.nodeIds.filter((id) => id !== nodeId) : []
+  if (act.damage === 'tails') {
+    for (const id of scene.nodeIds) scene.broker(id).pause()
+    await Promise.all(scene.nodeIds.map((id) => scene.kill(id)))
+  } else if (isKilled && act.damage !== 'bits') await scene.kill(nodeId)
   else {
     scene.takeDown(nodeId)
     await scene.step(`a clean stop of broker ${nodeId}`, scene.broker(nodeId).stop())
@@ -212,7 +216,11 @@ async function corrupt(
   const saved = scene.savedCheckpoints(nodeId)
   const damaged = await damage(act.damage, { directory, topic: TOPIC, seed: act.seed, saved })
   if (act.damage === 'indexes') for (const { path } of damaged) scene.damagedCaches.add(path)
-  await scene.restart(nodeId)
+  const restarts = Promise.all(others.map((id) => scene.restart(id)))
+  // In every second outage the others must serve before the damaged broker returns (S9).
+  if (others.length > 0 && isKilled)
+    await restarts.then(() => scene.step(`writes without broker ${nodeId}`, scene.load.everywhere()))
+  await Promise.all([restarts, scene.restart(nodeId)])
   if (damaged.length === 0) return false
   tally.add('corruptions')
   tally.add('damaged files', damaged.length)

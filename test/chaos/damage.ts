@@ -5,6 +5,7 @@
  *                 here), cuts it there and takes the mark of the clean stop away, so that the start finds out and fetches the
  *                 log anew
  *   indexes       offset and time indexes, producer snapshots and epoch checkpoints cut, scrambled or gone (D5)
+ *   tails         the newest segments and the journal, with a bit flipped or shortened, during an outage of all brokers (R20)
  *   checkpoints   all checkpoints as they were some time ago; and bits flipped above the old recovery point, where the next start
  *                 cannot tell them from a write that a power cut tore (D2, D6)
  */
@@ -13,6 +14,7 @@ import { join } from 'node:path'
 import { Prng } from '../../src/env/sim/prng.ts'
 import { verifyDataDirectory } from '../../src/index.ts'
 import { parseOffsetCheckpoint } from '../../src/log/manager/checkpoint-file.ts'
+import { baseOffsetAt, BATCH_HEADER_BYTES, batchSizeAt } from '../../src/records/batch-header.ts'
 import type { Damage } from './plan.ts'
 
 const RECOVERY_POINTS = 'recovery-point-offset-checkpoint'
@@ -46,6 +48,8 @@ export async function damage(kind: Damage, options: DamageOptions): Promise<read
       return damageIndexes(random, options)
     case 'checkpoints':
       return damageCheckpoints(random, options)
+    case 'tails':
+      return damageTails(random, options)
   }
 }
 
@@ -126,6 +130,41 @@ function damageCheckpoints(random: Prng, { directory, topic, saved }: DamageOpti
     ...old.map((name) => ({ path: join(directory, name), how: 'as it was' })),
     ...flipped.map((path) => ({ path, how: `a bit at ${flipBit(path, random)}` })),
   ]
+}
+
+function damageTails(random: Prng, { directory, topic }: DamageOptions): DamagedFile[] {
+  const lastOf = (log: string): string =>
+    join(
+      log,
+      readdirSync(log)
+        .filter((name) => name.endsWith('.log'))
+        .sort()
+        .at(-1)!,
+    )
+  const journals = readdirSync(directory)
+    .filter((name) => name.endsWith('.journal'))
+    .map((name) => join(directory, name))
+  const files = [...logDirectories(directory, topic).map(lastOf), ...journals].filter(
+    (path) => statSync(path).size > 0,
+  )
+  const points = parseOffsetCheckpoint(readFileSync(join(directory, RECOVERY_POINTS)))
+  return someOf(random, files, FILES_MAX).map((path) => {
+    // A bit below the recovery point is found only by a read or the scrub; `bits` covers that.
+    const start = path.endsWith('.log') ? positionOf(path, points?.get(partitionOf(path)) ?? 0) : 0
+    const { size } = statSync(path)
+    if (start < size && random.chance(0.5)) return { path, how: `a bit at ${flipBit(path, random, start)}` }
+    truncateSync(path, random.below(size))
+    return { path, how: 'shortened' }
+  })
+}
+
+/** Where the first batch at or after an offset begins in a segment; its size if there is none. */
+function positionOf(path: string, offset: number): number {
+  const bytes = readFileSync(path)
+  let position = 0
+  while (position + BATCH_HEADER_BYTES <= bytes.length && baseOffsetAt(bytes, position) < offset)
+    position += batchSizeAt(bytes, position)
+  return Math.min(position, bytes.length)
 }
 
 /** Those that something follows. */

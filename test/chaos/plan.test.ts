@@ -76,7 +76,7 @@ describe('drawRounds()', () => {
   it('draws every form of every kind, and several faults at once', () => {
     const rounds = SEEDS.flatMap((seed) => draw(seed))
     const forms = new Set(actsOf(rounds).map((act) => JSON.stringify([act.kind, 'cut' in act && act.cut, 'fault' in act && act.fault, 'damage' in act && act.damage, 'times' in act && act.times]))) // prettier-ignore
-    expect(forms.size).toBe(2 + 1 + 1 + 1 + 5 + 4 + 5 + 3 + 2)
+    expect(forms.size).toBe(2 + 1 + 1 + 1 + 5 + 4 + 6 + 4 + 2)
     expect(rounds.some(({ acts }) => acts.length > 1)).toBe(true)
   })
 

@@ -43,9 +43,9 @@ export const CUTS = ['peers', 'all', 'clients', 'out', 'in'] as const
 /** From whom a broker is cut off; `out` and `in`: from other brokers, in what it sends or in what it is sent. */
 export type Cut = (typeof CUTS)[number]
 
-export type DiskFault = 'failing sync' | 'failing write' | 'no room' | 'slow sync' | 'full disk'
+export type DiskFault = 'failing sync' | 'failing write' | 'no room' | 'slow sync' | 'hung sync' | 'full disk'
 export type NetworkFault = 'reset' | 'delay' | 'slivers' | 'half-open'
-export type Damage = 'bits' | 'indexes' | 'checkpoints'
+export type Damage = 'bits' | 'indexes' | 'checkpoints' | 'tails'
 
 export type Act =
   | { readonly kind: 'kill'; readonly victim: Victim; readonly holdMs: number; readonly times: 1 | 2 }
@@ -144,16 +144,17 @@ function drawActs(random: Prng, { counts, means, brokers, sessionMs }: PlanOptio
   }
   const diskFaults: DiskFault[] = [
     ...(means.hasTracer
-      ? (['failing sync', 'failing write', 'no room', 'slow sync', 'slow sync'] as const)
+      ? (['failing sync', 'failing write', 'no room', 'slow sync', 'hung sync'] as const)
       : []),
     ...(means.hasDisks ? (['full disk'] as const) : []),
   ]
   for (let index = 0; diskFaults.length > 0 && index < counts.diskFaults; index++) {
     const fault = diskFaults[random.below(diskFaults.length)]!
-    acts.push({ kind: 'disk', victim: victim(), holdMs: 300 + holdMs(), fault })
+    const leastMs = fault === 'hung sync' ? 2 * sessionMs : 300
+    acts.push({ kind: 'disk', victim: victim(), holdMs: leastMs + holdMs(), fault })
   }
   for (let index = 0; index < counts.corruptions; index++) {
-    const damage = (['bits', 'indexes', 'checkpoints'] as const)[index % 3]!
+    const damage = (['tails', 'bits', 'tails', 'indexes', 'checkpoints'] as const)[index % 5]!
     acts.push({ kind: 'corruption', victim: victim(), damage, seed: random.below(2 ** 31) })
   }
   for (let left = means.hasDisks ? counts.powerCuts : 0; left > 0;) {

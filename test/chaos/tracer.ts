@@ -13,6 +13,8 @@ const SYNCS = 'fdatasync,fsync'
 const WRITES = 'pwritev,pwrite64'
 /** In µs. */
 const SLOW_SYNC_US = 300_000
+/** Longer than the disk timeout of the brokers. */
+const HUNG_SYNC_US = 2_000_000
 
 /** What strace is told, by the fault. */
 const INJECTIONS: Readonly<
@@ -22,6 +24,7 @@ const INJECTIONS: Readonly<
   'failing write': [WRITES, 'error=EIO'],
   'no room': [WRITES, 'error=ENOSPC'],
   'slow sync': [SYNCS, `delay_exit=${SLOW_SYNC_US}`],
+  'hung sync': [SYNCS, `delay_exit=${HUNG_SYNC_US}`],
 }
 
 /** Calls under way have ended after this long, in ms. */
