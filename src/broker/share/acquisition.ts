@@ -84,6 +84,8 @@ export class Acquisition {
   /** @param readOffset - Where the slice was read from. @param nowMs - Wall clock. */
   take(slice: LogSlice, readOffset: number, codecs: CodecSet, nowMs: number): void {
     const window = this.#window
+    // Suspects are delivered a few at a time, and cannot split much.
+    const endOffset = this.#request.takesSuspects ? Infinity : window.deliveryEndOffset
     this.#offset = readOffset
     for (const batch of batchesOf(slice)) {
       if (this.#isComplete()) return
@@ -100,7 +102,8 @@ export class Acquisition {
           window.admit(span.endOffset)
         }
       }
-      this.#lock(batch, span)
+      this.#lock(batch, { ...span, endOffset: Math.min(span.endOffset, endOffset) })
+      if (span.endOffset >= endOffset) return
     }
   }
 

@@ -20,13 +20,26 @@ import { cannotAcknowledge, runsOf } from './acknowledgements.ts'
 import type { Acknowledgement, AcknowledgementBatch, ShareFailure } from './acknowledgements.ts'
 import { DelaySpans } from './delay-spans.ts'
 import type { DelayedRecord, DelaySpan } from './delay-spans.ts'
-import { plainRange, RecordRanges, RecordState, sizeOf, withStorableReasons } from './record-ranges.ts'
+import {
+  isBackoff,
+  plainRange,
+  RecordRanges,
+  RecordState,
+  sizeOf,
+  withStorableReasons,
+} from './record-ranges.ts'
 import type { OffsetSpan, RecordRange } from './record-ranges.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED } = RecordState
 
-/** No new record is admitted while this many are delayed outside spans or await dead-lettering. It bounds a snapshot. */
+/**
+ * No new record is admitted while this many are delayed outside spans or await dead-lettering; a range in backoff counts as one.
+ * It bounds a snapshot.
+ */
 export const WAITING_RECORDS_MAX = 10_000
+/** With this many ranges, a backoff ends at a multiple of one of its `BACKOFF_STEPS`, so that neighbours merge. */
+const EXACT_BACKOFFS_MAX = 1000
+const BACKOFF_STEPS = 16
 /** With this many delayed records in ranges, further ones wait in delay spans. */
 const TRACKED_DELAYS_MAX = 2000
 /** Records that are not due yet and are taken from all spans together, so that a span is not read again for each record. */
@@ -107,7 +120,22 @@ export class DeliveryWindow {
   /** How many more records may wait. */
   get freeWaitingCount(): number {
     if (this.spans.isFull) return 0
-    return Math.max(0, WAITING_RECORDS_MAX - this.#ranges.count(DELAYED) - this.#ranges.deadLetterCount)
+    return Math.max(0, WAITING_RECORDS_MAX - this.#waitingCount())
+  }
+
+  /**
+   * No record from this offset on may be delivered now. Verdicts can split a range into one per record, so with many ranges only
+   * the oldest records are delivered.
+   */
+  get deliveryEndOffset(): number {
+    if (this.#ranges.all.length < WAITING_RECORDS_MAX) return Infinity
+    let leftCount = WAITING_RECORDS_MAX
+    for (const range of this.#ranges.all) {
+      if (range.state !== AVAILABLE && range.state !== ACQUIRED && !isBackoff(range)) continue
+      if (sizeOf(range) >= leftCount) return range.startOffset + leftCount
+      leftCount -= sizeOf(range)
+    }
+    return Infinity
   }
 
   /** The time until `expire` or `findDueSpan` may have work; Infinity if they have none. */
@@ -122,7 +150,8 @@ export class DeliveryWindow {
   findReadOffset(fromOffset: number): number | null {
     if (this.freeLockCount === 0) return null
     const available = this.#ranges.findFirst(AVAILABLE, fromOffset)
-    return available ?? (this.freeWaitingCount > 0 ? this.#nextOffset : null)
+    const offset = available ?? (this.freeWaitingCount > 0 ? this.#nextOffset : null)
+    return offset !== null && offset < this.deliveryEndOffset ? offset : null
   }
 
   /** Admits the records from `nextOffset` up to `endOffset`. @param notBeforeMs - Wall clock; 0 for no delay. */
@@ -347,11 +376,19 @@ export class DeliveryWindow {
   }
 
   #release(range: RecordRange, backoffMs: number, reason: string): void {
-    const { clock, config } = this.#ports
+    const { config } = this.#ports
     const available = availableAgain(range)
     if (range.deliveryCount >= config().deliveryCountLimit) this.#fail(range, EXHAUSTED, reason)
     else if (backoffMs === 0) this.#set(available)
-    else this.#set({ ...available, state: DELAYED, dueMs: Math.ceil(clock.monotonicMs() + backoffMs) })
+    else this.#backOff(available, backoffMs)
+  }
+
+  #backOff(range: RecordRange, backoffMs: number): void {
+    const stepMs = this.#ranges.all.length < EXACT_BACKOFFS_MAX ? 1 : Math.ceil(backoffMs / BACKOFF_STEPS)
+    const dueMs = Math.ceil((this.#ports.clock.monotonicMs() + backoffMs) / stepMs) * stepMs
+    this.#place({ ...range, state: DELAYED, dueMs })
+    // All of the merged range: parts that are converted to the wall clock separately would not merge in the stored state.
+    this.#changed.push(this.#ranges.at(range.startOffset))
   }
 
   #fail(range: RecordRange, state: number, reason: string): void {
@@ -361,8 +398,15 @@ export class DeliveryWindow {
   }
 
   #canPromote(): boolean {
-    const waitingCount = this.#ranges.count(DELAYED) + this.#ranges.deadLetterCount
-    return this.#ranges.count(AVAILABLE) < PROMOTED_RECORDS_MAX / 2 && waitingCount < WAITING_RECORDS_MAX
+    return (
+      this.#ranges.count(AVAILABLE) < PROMOTED_RECORDS_MAX / 2 && this.#waitingCount() < WAITING_RECORDS_MAX
+    )
+  }
+
+  /** A leader of the previous release has no `deliveryEndOffset`, so every record counts until the upgrade is finished. */
+  #waitingCount(): number {
+    const mergedCount = this.#ports.allowsSpans?.() === true ? this.#ranges.mergedBackoffCount : 0
+    return this.#ranges.count(DELAYED) - mergedCount + this.#ranges.deadLetterCount
   }
 
   #stored(range: RecordRange): RecordRange {

@@ -84,6 +84,7 @@ export class RecordRanges {
   /** Records by `kindOf`. */
   #counts = [0, 0, 0, 0, 0, 0, 0]
   #suspectCount = 0
+  #mergedBackoffCount = 0
   #reasonsLength = 0
 
   /** A live view: copy it before changing ranges in a loop. */
@@ -109,6 +110,11 @@ export class RecordRanges {
     return this.#suspectCount
   }
 
+  /** Records in retry backoff that are not the first of their range, and so take no memory. */
+  get mergedBackoffCount(): number {
+    return this.#mergedBackoffCount
+  }
+
   count(state: number): number {
     return this.#counts[state] ?? 0
   }
@@ -118,6 +124,7 @@ export class RecordRanges {
     copy.#ranges = [...this.#ranges]
     copy.#counts = [...this.#counts]
     copy.#suspectCount = this.#suspectCount
+    copy.#mergedBackoffCount = this.#mergedBackoffCount
     copy.#reasonsLength = this.#reasonsLength
     return copy
   }
@@ -136,6 +143,11 @@ export class RecordRanges {
       })
     }
     return found
+  }
+
+  /** The whole range that holds an unfinished offset. */
+  at(offset: number): RecordRange {
+    return this.#ranges[this.#indexAfter(offset)]!
   }
 
   /** The first offset from `fromOffset` on that is in the state, or null. */
@@ -168,6 +180,7 @@ export class RecordRanges {
   #tally(range: RecordRange, count: number): void {
     this.#counts[kindOf(range)]! += count
     if (range.isSuspect) this.#suspectCount += count
+    if (isBackoff(range)) this.#mergedBackoffCount += count - Math.sign(count)
     this.#reasonsLength += Math.sign(count) * range.reason.length
   }
 
@@ -186,6 +199,11 @@ export class RecordRanges {
 
 export function kindOf({ state, isSuspect }: RecordRange): number {
   return isSuspect && state === RecordState.AVAILABLE ? SUSPECT : state
+}
+
+/** Any other delay is a not-before time. */
+export function isBackoff({ state, deliveryCount }: RecordRange): boolean {
+  return state === RecordState.DELAYED && deliveryCount > 0
 }
 
 function append(ranges: RecordRange[], range: RecordRange): void {

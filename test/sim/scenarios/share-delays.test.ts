@@ -158,3 +158,20 @@ it.each([
   expect(await take(a, 10_000)).toEqual([])
   expect(await take(a, 12_000)).toEqual([0])
 })
+
+it('delivers a ready record behind 25,000 in retry backoff, and those again after a restart', async () => {
+  const cluster = await startShareCluster({ configs: { 'share.retry.backoff.ms': '120000' } })
+  const a = await RawMember.join(cluster, 'a')
+  for (let count = 0; count < 25; count++) {
+    await produce(cluster, 1000)
+    await a.fetch({ maxRecords: 1000 })
+    expect(await a.acknowledge([[count * 1000, count * 1000 + 999, RELEASE]])).toBe('NONE')
+  }
+  await cluster.restart(cluster.host(1), 'power cut')
+  await a.connect()
+  await produce(cluster, 1)
+  expect(await takeAll(a, 1000)).toEqual([25_000])
+  expect(await describeOffsets(cluster)).toMatchObject({ lag: 25_000, delayedCount: 25_000 })
+  await cluster.pass(120_000)
+  expect(await takeAll(await RawMember.join(cluster, 'b'), 1000)).toHaveLength(25_000)
+})

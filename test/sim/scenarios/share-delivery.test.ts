@@ -213,12 +213,12 @@ describe('delays', () => {
     expect(wallMs(cluster)).toBeGreaterThanOrEqual(dueMs)
   })
 
-  it('admits no more records while 10,000 are in backoff', async () => {
+  it('admits no more records while 10,000 separate ones are in backoff', async () => {
     const { cluster, a } = await start(0, { configs: { 'share.retry.backoff.ms': '5000' } })
-    for (let startOffset = 0; startOffset < 10_000; startOffset += 2000) {
+    for (let startOffset = 0; startOffset < 20_000; startOffset += 2000) {
       await produce(cluster, 2000)
       await a.fetch({ maxRecords: 2000 })
-      await a.acknowledge([[startOffset, startOffset + 1999, RELEASE]])
+      await a.acknowledge([[startOffset, startOffset + 1999, ...Array(1000).fill([RELEASE, ACCEPT]).flat()]])
     }
     await produce(cluster, 1)
     expect(await a.fetch()).toBe('')
