@@ -11,6 +11,7 @@ import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError, locationOf, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { TimeSlice } from '../time-slice.ts'
+import { errorOf, reasonOf } from './failure-reason.ts'
 import type { Lease } from './lease.ts'
 import type { QueueConfig, QueueRecord, RunConfig } from './queue-options.ts'
 import { RejectError } from './reject-error.ts'
@@ -53,10 +54,14 @@ export class HandlerPool<K, V> {
     this.#dispatch()
   }
 
-  /** Releases every record, now and from now on, and aborts the signals of running handlers. */
-  abandon(reason: Error): void {
+  /**
+   * Releases the records of running handlers and aborts their signals. Releases those that are added later too.
+   *
+   * @returns The leases whose handlers have not started.
+   */
+  abandon(reason: Error): Lease[] {
     this.#abandonedBy = reason
-    for (const lease of this.#waiting) lease.finish('release')
+    const unstarted = [...this.#waiting]
     this.#waiting.clear()
     for (const [lease, cancelTimeout] of this.#running) {
       cancelTimeout?.()
@@ -65,6 +70,7 @@ export class HandlerPool<K, V> {
     }
     this.#running.clear()
     this.#onProgress()
+    return unstarted
   }
 
   #dispatch(): void {
@@ -160,16 +166,16 @@ export class HandlerPool<K, V> {
     const { onError, group } = this.#config
     const { topic, partition, offset, deliveryCount } = record
     if (onError !== undefined) {
-      this.#call(() => onError(toError(thrown), record))
+      this.#call(() => onError(errorOf(thrown), record))
       return
     }
     const fields = { group, topic, partition, offset, deliveryCount }
-    // Also deferred: converting what was thrown can itself throw.
+    // Also deferred: reading what was thrown can itself throw.
     this.#call(() =>
       this.#cluster.ports.logger.warn('Cannot process a record of a queue', {
         event: 'client.handler_failed',
         ...fields,
-        error: toError(thrown),
+        error: errorOf(thrown),
       }),
     )
   }
@@ -185,18 +191,6 @@ export class HandlerPool<K, V> {
           error: toError(thrown),
         }),
       )
-  }
-}
-
-/** The text for the dead letter: name, message and cause, without the stack. */
-function reasonOf(thrown: unknown): string {
-  try {
-    const { name, message, cause } = toError(thrown)
-    const head = name === 'Error' || name === 'RejectError' ? message : `${name}: ${message}`
-    const text = head + (cause instanceof Error ? ` (cause: ${cause.message})` : '')
-    return text.length <= REASON_LENGTH_MAX ? text : `${text.slice(0, REASON_LENGTH_MAX - 1)}…`
-  } catch {
-    return 'The handler threw a value that cannot be converted to text.'
   }
 }
 

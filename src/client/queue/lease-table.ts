@@ -108,11 +108,15 @@ export class LeaseTable {
     for (const lease of this.#leases(keys)) if (lease.renewAtMs !== Infinity) lease.renewAtMs = 0
   }
 
-  confirm({ entries }: Acknowledgements, times: LockTimes): void {
+  /** A broker also confirms, without effect, a verdict for a record that it has finished after the lock expired. */
+  confirm({ entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
+    const overdue: Lease[] = []
     for (const { lease, type } of entries) {
       if (type === 'renew') Object.assign(lease, times, { isSuspect: false })
+      else if (lease.expiresAtMs <= nowMs) overdue.push(lease)
       else this.#settle(lease, OUTCOMES[type])
     }
+    if (overdue.length > 0) this.#lose(overdue, expired())
   }
 
   /** After a retriable error, the acknowledgements stay due. */
@@ -133,6 +137,11 @@ export class LeaseTable {
   expire(nowMs: number): void {
     const overdue = this.#leases().filter(({ expiresAtMs }) => expiresAtMs <= nowMs)
     if (overdue.length > 0) this.#lose(overdue, expired())
+  }
+
+  /** Forgets leases without a verdict. The broker takes their records back when the session ends. */
+  drop(leases: readonly Lease[]): void {
+    for (const lease of leases) this.#settle(lease, 'unconfirmed')
   }
 
   /** Gives up the leases of some partitions, or of all. */

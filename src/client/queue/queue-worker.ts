@@ -2,7 +2,8 @@
  * One call of `Queue.run`: a member of the share group, a session with each leader of its partitions, and the handlers.
  *
  * A drain handles the records that were acquired but not started instead of releasing them: a release counts as a delivery, so
- * it could dead-letter a record that no handler has seen.
+ * it could dead-letter a record that no handler has seen. If the drain times out, they end with the session, without a verdict. The
+ * broker then makes them suspects before their last delivery, and a suspect waits behind no other record.
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -162,7 +163,7 @@ export class QueueWorker<K, V> {
       const message = 'Cannot finish all records within drainTimeoutMs; releasing the rest'
       if (!this.#pool.isIdle)
         ports.logger.warn(message, { event: 'client.drain_timeout', group, drainTimeoutMs })
-      this.#pool.abandon(new ClientError('CLIENT_CLOSED', message))
+      this.#leases.drop(this.#pool.abandon(new ClientError('CLIENT_CLOSED', message)))
       cancelLast = closeTimer.start(() => this.#cutOff(), LAST_ACKNOWLEDGEMENT_MS)
     })
     // The iteration includes sessions that a change of leader adds meanwhile.

@@ -362,7 +362,7 @@ export class ShareSession {
     for (const [key, acknowledgements] of due) {
       const result = resultOf(key)
       if (result?.errorCode === 0) {
-        this.#leases.confirm(acknowledgements, times)
+        this.#leases.confirm(acknowledgements, times, cluster.ports.clock.monotonicMs())
         continue
       }
       const { partition } = acknowledgements
@@ -386,7 +386,7 @@ export class ShareSession {
   async #closeSession(connection: ReadyLink): Promise<void> {
     const { group, memberId } = this.#host
     this.#connection = null
-    // A failure is harmless: no record is held, and the broker drops the session with the connection.
+    // A failure is harmless: the broker drops the session, and any lock that is left, with the connection.
     await connection
       .request('ShareAcknowledge', {
         groupId: group,

@@ -36,7 +36,7 @@ describe('LeaseTable', () => {
     for (const lease of leases) lease.finish('accept')
     table.fail(due(), error)
     table.fail(due(), error)
-    table.confirm(due(), TIMES)
+    table.confirm(due(), TIMES, 0)
     expect(outcomes).toEqual(['0 unconfirmed', '1 accepted'])
   })
 
@@ -49,11 +49,18 @@ describe('LeaseTable', () => {
     expect([outcomes, table.count]).toEqual([['0 unconfirmed'], 0])
   })
 
+  it('does not report a verdict as confirmed after its lock has expired', () => {
+    const { table, leases, outcomes, due } = acquire([0])
+    leases[0].finish('accept')
+    table.confirm(due(), TIMES, 30)
+    expect(outcomes).toEqual(['0 unconfirmed'])
+  })
+
   it('sends the verdict of a handler that finished during a renewal', () => {
     const { table, leases, outcomes, due } = acquire([0])
     const renewal = due(10)
     leases[0].finish('accept')
-    table.confirm(renewal, TIMES)
+    table.confirm(renewal, TIMES, 10)
     expect([outcomes, ranges(due())]).toEqual([[], ['0-0:1']])
   })
 

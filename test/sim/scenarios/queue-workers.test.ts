@@ -191,6 +191,20 @@ describe('a queue that starts at the end', () => {
 })
 
 describe('dead letters', () => {
+  it('do not include prefetched jobs that wait behind a long one at every shutdown', async () => {
+    const { world, send, work, deadLetters } = await start({ brokers: 1, partitions: 1 })
+    await send(['long', ...numbered(2)])
+    const done = []
+    const handler = ({ value }) => (value === 'long' ? NEVER : done.push(value))
+    for (let count = 0; count < 6; count++) {
+      const { queue } = work(`worker-${count}`, handler, { concurrency: 1, prefetch: 4, drainTimeoutMs: 100 })
+      await world.clock.advance(2000)
+      await world.run(queue.close())
+    }
+    expect(valuesOf(await deadLetters())).toEqual(['long'])
+    expect(done.sort()).toEqual(numbered(2))
+  })
+
   it('carry the bounded error of the last delivery, also across a restart', async () => {
     const { world, admin, send, work, deadLetters } = await start({
       brokers: 1,
@@ -218,6 +232,29 @@ describe('dead letters', () => {
       'TypeError: attempt 2 (cause: refused)',
       `${'é'.repeat(1023)}…`,
     ])
+  })
+
+  it('describe plain objects, aggregates and chains of causes, and onError sees each', async () => {
+    const { send, work, deadLetters } = await start({ brokers: 1, partitions: 1, deliveryLimit: 2 })
+    const circular = { message: 'status 502' }
+    const refused = new AggregateError([new Error('refused ::1'), new Error('refused 127.0.0.1')])
+    const cases = [
+      [{ status: 500 }, '{"status":500}'],
+      [Object.assign(circular, { request: circular }), 'status 502'],
+      [Object.assign(Object.create(null), { code: 7 }), '{"code":7}'],
+      [new RangeError(), 'RangeError'],
+      [
+        new Error('no invoice', { cause: new TypeError('fetch failed', { cause: refused }) }),
+        'no invoice (cause: fetch failed (cause: refused ::1; refused 127.0.0.1))',
+      ],
+      [new Error('no user', { cause: 'timeout' }), 'no user (cause: timeout)'],
+    ]
+    await send(cases.map((_, index) => String(index)))
+    const reported = new Set()
+    const onError = (_, { offset }) => reported.add(offset)
+    work('a', ({ offset }) => Promise.reject(cases[offset][0]), { onError, concurrency: 1 })
+    expect((await deadLetters()).map(({ error }) => error)).toEqual(cases.map(([, reason]) => reason))
+    expect(reported.size).toBe(cases.length)
   })
 
   it.each([

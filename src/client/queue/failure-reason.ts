@@ -1,0 +1,39 @@
+/** Describes whatever a queue's handler has thrown. */
+import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
+
+/** Levels of causes and aggregated errors that are followed; they may form a cycle. */
+const DEPTH_MAX = 4
+const AGGREGATED_MAX = 3
+
+/** The text for the dead letter: name, message and causes, without the stack. */
+export function reasonOf(thrown: unknown): string {
+  try {
+    const name = thrown instanceof Error ? thrown.name : 'Error'
+    const parts = [name === 'Error' || name === 'RejectError' ? '' : name, textOf(thrown, DEPTH_MAX)]
+    const text = parts.filter((part) => part !== '').join(': ')
+    return text.length <= REASON_LENGTH_MAX ? text : `${text.slice(0, REASON_LENGTH_MAX - 1)}…`
+  } catch {
+    return 'The handler threw a value that cannot be converted to text.'
+  }
+}
+
+export function errorOf(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(reasonOf(thrown), { cause: thrown })
+}
+
+function textOf(thrown: unknown, depth: number): string {
+  if (typeof thrown !== 'object' || thrown === null) return String(thrown)
+  const { message, cause, errors } = thrown as Partial<AggregateError>
+  if (typeof message !== 'string') return jsonOf(thrown)
+  if (depth === 0) return message
+  // Node reports a failed connection to a host with several addresses as an AggregateError without a message.
+  const aggregated = message === '' && Array.isArray(errors) ? errors.slice(0, AGGREGATED_MAX) : [message]
+  const text = aggregated.map((each) => textOf(each, depth - 1)).join('; ')
+  return cause === undefined || cause === null ? text : `${text} (cause: ${textOf(cause, depth - 1)})`
+}
+
+/** Only the first level: nested objects may be circular, or hold a request with its credentials. */
+function jsonOf(thrown: object): string {
+  const fields = Object.entries(thrown).filter(([, value]) => /^(string|number|boolean)$/.test(typeof value))
+  return JSON.stringify(Object.fromEntries(fields))
+}
