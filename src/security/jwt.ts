@@ -39,8 +39,12 @@ export function parseKeySet(text: string): KeySet {
   } catch {
     throw new Error('the document is not a JSON Web Key Set')
   }
-  // A provider that is starting or misconfigured serves an empty set.
-  if (!keys.jwks().keys.some(({ kty, use = 'sig' }) => kty !== undefined && use === 'sig'))
+  // A provider that is starting or misconfigured serves a set without a public key.
+  if (
+    !keys
+      .jwks()
+      .keys.some(({ kty, n, x, use = 'sig' }) => kty !== undefined && Boolean(n ?? x) && use === 'sig')
+  )
     throw new Error('the key set has no signing key')
   return keys
 }

@@ -39,22 +39,55 @@ describe('Password checks', () => {
       }),
     )
     cryptography.pbkdf2.mockClear()
-    const check = (user, password, host = 'one') =>
+    const check = (user, password, host = 'one', { sessionUser, listed } = {}) =>
       store
-        .isPasswordValid(user, password, SCRAM_VARIANTS, { host, isAbandoned: () => false })
+        .isPasswordValid(
+          user,
+          password,
+          SCRAM_VARIANTS,
+          { host, isAbandoned: () => false, sessionUser },
+          listed,
+        )
         .catch((error) => error.message)
     return { simulation, run, check, stored, store, hashes: cryptography.pbkdf2 }
   }
 
   it('are rate-limited in a flood, which delays no valid login', async () => {
     const { simulation, run, check, hashes } = await start()
-    const flood = times(4000, (index) => check(index % 2 === 0 ? 'alice' : `user${index}`, 'wrong'))
+    const flood = times(4000, (index) => check(index % 2 === 0 ? 'alice' : `user${index}`, `wrong${index}`))
     await simulation.run(simulation.nowMs + 1000)
     expect(hashes.mock.calls.length).toBeLessThan(110)
     const startMs = simulation.nowMs
     expect(await run(Promise.all([check('bob', 'b'), check('alice', 'a', 'another')]))).toEqual([true, true])
     expect(simulation.nowMs - startMs).toBeLessThan(100)
     expect(await run(flood.at(-1))).toContain('sasl.failed.logins.per.second')
+  })
+
+  it.each([
+    ['was accepted before', 'alice', undefined],
+    ['is listed in JAAS', 'carol', 'a'],
+  ])('do not reveal the right guess early if it %s', async (_, user, listed) => {
+    const { simulation, run, check } = await start()
+    const guess = (password, sessionUser) => check(user, password, 'one', { listed, sessionUser })
+    expect(await run(guess('a'))).toBe(true)
+    const startMs = simulation.nowMs
+    times(50, (index) => guess(`wrong${index}`))
+    await simulation.run(startMs + 10)
+    const right = guess('a')
+    expect(await run(guess('a', user))).toBe(true)
+    expect(simulation.nowMs - startMs, 'a re-authentication').toBeLessThan(100)
+    expect(await run(right)).toBe(true)
+    expect(simulation.nowMs - startMs).toBeGreaterThanOrEqual(1000)
+  })
+
+  it('let a new password pass clients that repeat the old one', async () => {
+    const { simulation, run, check } = await start()
+    const startMs = simulation.nowMs
+    const stale = times(900, () => check('alice', 'old'))
+    await simulation.run(startMs + 10)
+    expect(await run(check('alice', 'a'))).toBe(true)
+    expect(new Set(await run(Promise.all(stale)))).toEqual(new Set([false]))
+    expect(simulation.nowMs - startMs).toBeLessThan(500)
   })
 
   it('hash a valid password once, until the credential changes', async () => {
@@ -152,9 +185,12 @@ describe('Tokens', () => {
     for (const index of [0, 1]) expect((await verify(index)).principal.name).toBe('app')
     await expect(verify(1, 'other')).rejects.toThrow('aud claim')
     await expect(verify(2)).rejects.toThrow('trusted key')
-    readUrl.mockResolvedValue('{"keys":[]}')
-    nowMs += 3_600_000
-    expect((await verify(1)).principal.name).toBe('app')
+    for (const useless of [[], [{ kty: 'RSA', kid: 'pending' }], [{ kty: 'oct', k: 'AA' }]]) {
+      readUrl.mockResolvedValue(JSON.stringify({ keys: useless }))
+      nowMs += 3_600_000
+      await expect(verify(2)).rejects.toThrow('unavailable')
+      expect((await verify(1)).principal.name).toBe('app')
+    }
   })
 })
 

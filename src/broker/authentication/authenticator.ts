@@ -6,12 +6,7 @@ import type { VerifiedToken } from '../../security/jwt.ts'
 import type { AuditLog } from '../../security/audit.ts'
 import { principalText } from '../../security/principal.ts'
 import type { Principal } from '../../security/principal.ts'
-import {
-  checkAuthorizationId,
-  invalidCredentials,
-  SaslError,
-  toBytes,
-} from '../../security/sasl/mechanism.ts'
+import { checkAuthorizationId, invalidCredentials, SaslError } from '../../security/sasl/mechanism.ts'
 import type { SaslMechanism } from '../../security/sasl/mechanism.ts'
 import { parseBearer, parsePlain } from '../../security/sasl/messages.ts'
 import { SCRAM, SCRAM_VARIANTS } from '../../security/sasl/scram.ts'
@@ -124,14 +119,10 @@ export class Authenticator {
   /** @throws {SaslError | SaslUnavailableError} */
   async verifyPassword(user: string, password: string, client: LoginClient): Promise<Principal> {
     const plainUsers = this.mechanisms.get('PLAIN')?.saslPlainUsers
-    const isListed = await cryptographyOf(this.ports).isEqual(
-      toBytes(password),
-      toBytes(plainUsers?.get(user) ?? ''),
-    )
-    if (isListed && password.length > 0) return { name: user }
     // A listener with a JAAS user list admits stored users only if SCRAM would admit them too.
     const variants = SCRAM_VARIANTS.filter(({ name }) => plainUsers?.size === 0 || this.mechanisms.has(name))
-    if (await this.#credentials.isPasswordValid(user, password, variants, client)) return { name: user }
+    if (await this.#credentials.isPasswordValid(user, password, variants, client, plainUsers?.get(user)))
+      return { name: user }
     throw invalidCredentials(user)
   }
 

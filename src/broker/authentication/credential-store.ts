@@ -7,7 +7,7 @@
 import { HASH_BYTES } from '../../env/crypto.ts'
 import type { Cryptography } from '../../env/crypto.ts'
 import type { ScramCredentialImage } from '../../metadata/security-image.ts'
-import { toBytes } from '../../security/sasl/mechanism.ts'
+import { toBase64, toBytes } from '../../security/sasl/mechanism.ts'
 import { deriveKeys, formatSalt, ITERATIONS_MIN, SCRAM, SCRAM_VARIANTS } from '../../security/sasl/scram.ts'
 import type { ScramVariant } from '../../security/sasl/scram.ts'
 import type { PasswordQueue } from './password-queue.ts'
@@ -22,6 +22,8 @@ export interface LoginClient {
   readonly host: string
   /** True if the client has gone, so that the hash can be skipped. */
   readonly isAbandoned: () => boolean
+  /** The user of the session that a re-authentication renews. */
+  readonly sessionUser?: string | undefined
 }
 
 export interface CredentialStoreOptions {
@@ -81,21 +83,26 @@ export class CredentialStore {
    *
    * Each user has a lane for each client address, so guesses at other names cannot delay a valid login. Every failure then
    * passes through the address's own lane, so that under load, too, an unknown user takes as long as a wrong password.
+   * Re-authentications have a lane of their own, which only a client that has logged in can enter.
    *
+   * @param listedPassword - The user's password in `sasl.jaas.config`, which is valid too.
    * @throws {SaslUnavailableError}
    */
   async isPasswordValid(
     user: string,
     password: string,
     variants: readonly ScramVariant[],
-    { host, isAbandoned }: LoginClient,
+    { host, isAbandoned, sessionUser }: LoginClient,
+    listedPassword = '',
   ): Promise<boolean> {
     const { cryptography, queue } = this.#options
     const findVariant = (): ScramVariant | undefined =>
       variants.find(({ code }) => this.#credentialsOf(user)?.has(code))
     const lane = `${host} ${user}`
     const proof = await cryptography.hmac('SHA-256', this.#saltKey, toBytes(`password ${password}`))
-    const wasVerified = async (): Promise<boolean> => {
+    const isKnown = async (): Promise<boolean> => {
+      if ((await cryptography.isEqual(toBytes(password), toBytes(listedPassword))) && password !== '')
+        return true
       const known = this.#verified.get(lane)
       const isSame = await cryptography.isEqual(proof, known?.proof ?? this.#saltKey)
       return (
@@ -105,7 +112,6 @@ export class CredentialStore {
       )
     }
     const verify = async (): Promise<boolean> => {
-      if (await wasVerified()) return true
       const found = findVariant()
       const variant = found ?? variants[0] ?? SCRAM['SCRAM-SHA-256']
       const credential = await (found === undefined ? this.#decoy(user, variant) : this.find(user, variant))
@@ -115,10 +121,11 @@ export class CredentialStore {
       this.#verified.set(lane, { credential, proof })
       return true
     }
-    if (await wasVerified()) return true
-    if (findVariant() === undefined) return queue.run(host, isAbandoned, verify)
-    if (await queue.run(lane, isAbandoned, verify)) return true
-    return queue.run(host, isAbandoned, () => Promise.resolve(false))
+    const check = { guess: `${toBase64(proof)} ${user}`, listener: this, isAbandoned, isKnown, verify }
+    if (findVariant() === undefined && listedPassword === '') return queue.run(host, check)
+    if (await queue.run(sessionUser === user ? `renewal:${lane}` : lane, check)) return true
+    const fail = (): Promise<boolean> => Promise.resolve(false)
+    return queue.run(host, { ...check, isKnown: fail, verify: fail })
   }
 
   #credentialsOf(user: string): UserCredentials | undefined {

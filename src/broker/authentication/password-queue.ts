@@ -2,7 +2,8 @@
  * Schedules the password hashes of a broker. One runs at a time, which leaves the rest of the thread pool to the disk.
  *
  * Checks wait in lanes, and the lanes take turns: a flood in one lane delays another by one hash. A lane pauses after a wrong
- * password, which limits both the guesses and the CPU that they take.
+ * password, which limits both the guesses and the CPU that they take. A check that needs no hash waits too: otherwise a quick
+ * success would identify the right guess among any number of waiting ones.
  */
 import { Deque } from '../../base/deque.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -15,10 +16,22 @@ const LANE_CHECKS_MAX = 1024
 const CHECKS_MAX = 4096
 const LANES_MAX = 4096
 
-interface Check {
-  readonly verify: () => Promise<boolean>
+export interface PasswordCheck {
+  /** Equal for checks of the same user and password. These fail together, so clients that repeat an old password cause one pause. */
+  readonly guess: string
+  /** Another listener may accept the same guess. */
+  readonly listener: object
+  /** True if the client has gone, so that the check can be skipped. */
   readonly isAbandoned: () => boolean
+  /** Whether the password is known to be valid without a hash. */
+  readonly isKnown: () => Promise<boolean>
+  readonly verify: () => Promise<boolean>
+}
+
+interface Waiting {
+  readonly check: PasswordCheck
   readonly resolve: (isValid: boolean | Promise<boolean>) => void
+  hasFailed: boolean
 }
 
 export class PasswordQueue {
@@ -26,7 +39,7 @@ export class PasswordQueue {
   readonly #pauseMs: number
   /** Holds at most the first check of each lane. */
   readonly #hashing = new SerialQueue(LANES_MAX)
-  readonly #lanes = new Map<string, Deque<Check>>()
+  readonly #lanes = new Map<string, Deque<Waiting>>()
   #waitingCount = 0
 
   /** @param failuresPerSecond - Of one lane. */
@@ -35,37 +48,39 @@ export class PasswordQueue {
     this.#pauseMs = 1000 / failuresPerSecond
   }
 
-  /**
-   * @param isAbandoned - True if the client has gone, so that the check can be skipped.
-   * @throws {SaslUnavailableError}
-   */
-  run(laneName: string, isAbandoned: () => boolean, verify: () => Promise<boolean>): Promise<boolean> {
+  /** @throws {SaslUnavailableError} */
+  run(laneName: string, check: PasswordCheck): Promise<boolean> {
     const known = this.#lanes.get(laneName)
     const isFull =
       known === undefined
         ? this.#lanes.size >= LANES_MAX
         : known.count >= (this.#waitingCount < CHECKS_MAX ? LANE_CHECKS_MAX : 1)
     if (isFull) throw new SaslUnavailableError('too many logins are waiting (sasl.failed.logins.per.second)')
-    const lane = known ?? new Deque<Check>()
-    const result = new Promise<boolean>((resolve) => lane.push({ verify, isAbandoned, resolve }))
+    const lane = known ?? new Deque<Waiting>()
+    const result = new Promise<boolean>((resolve) => lane.push({ check, resolve, hasFailed: false }))
     this.#waitingCount++
     if (known === undefined) void this.#drain(laneName, lane)
     return result
   }
 
-  async #drain(laneName: string, lane: Deque<Check>): Promise<void> {
+  async #drain(laneName: string, lane: Deque<Waiting>): Promise<void> {
     this.#lanes.set(laneName, lane)
-    for (let check = lane.shift(); check !== undefined; check = lane.shift()) {
+    for (let next = lane.shift(); next !== undefined; next = lane.shift()) {
+      const { check, resolve, hasFailed } = next
       this.#waitingCount--
-      if (check.isAbandoned()) {
-        check.resolve(false)
+      if (hasFailed || check.isAbandoned()) {
+        resolve(false)
         continue
       }
-      const result = this.#hashing.run(check.verify)
-      check.resolve(result)
+      const result = check.isKnown().then((isKnown) => isKnown || this.#hashing.run(check.verify))
+      resolve(result)
       // The caller gets the error.
-      if (!(await result.catch(() => false)))
-        await new Promise<void>((resolve) => this.#clock.after(this.#pauseMs, resolve))
+      const isValid = await result.catch(() => null)
+      if (isValid === true) continue
+      if (isValid === false)
+        for (const other of lane)
+          other.hasFailed ||= other.check.guess === check.guess && other.check.listener === check.listener
+      await new Promise<void>((resume) => this.#clock.after(this.#pauseMs, resume))
     }
     this.#lanes.delete(laneName)
   }

@@ -145,6 +145,7 @@ export class SaslGate {
       const step = this.#authenticator.begin(mechanism, {
         host: this.#options.host,
         isAbandoned: () => this.#isClosed(),
+        sessionUser: this.#principal?.name,
       })
       this.#state = { kind: 'challenged', step, isBare }
       exchange.respond(response('NONE'))
