@@ -13,6 +13,8 @@
  * Invariants:
  * - At most `forwardsPerNodeMax` channels to a node and `forwardsMax` in all; of those to a node at most
  *   `forwardsStandingMax` are held by requests that stand, so that those never keep out the others.
+ * - A restricted user's standing requests take at most `USER_SHARE` of the channels that other users leave, to each node and in
+ *   all. Its further ones wait in line, and other users pass them.
  * - A node that cannot be reached is tried by one channel at a time, after a pause that grows; who is in line meanwhile
  *   hears of each failure.
  */
@@ -25,6 +27,31 @@ import type { PeerLimits } from './peer-limits.ts'
 
 /** Whether a request waits for something to happen (Fetch), or is answered as soon as it can be. */
 export type ForwardKind = 'standing' | 'brief'
+
+/** High, because all visitors of a site often have one user name. */
+const USER_SHARE = 0.9
+
+/** Counts the channels that are leased for standing requests. A null user is not restricted. */
+class StandingCounts {
+  #total = 0
+  readonly #byUser = new Map<string | null, number>()
+
+  get total(): number {
+    return this.#total
+  }
+
+  add(user: string | null, change: 1 | -1): void {
+    const count = (this.#byUser.get(user) ?? 0) + change
+    if (count === 0) this.#byUser.delete(user)
+    else this.#byUser.set(user, count)
+    this.#total += change
+  }
+
+  isAtShare(user: string, countMax: number): boolean {
+    const count = this.#byUser.get(user) ?? 0
+    return count >= Math.max(1, Math.floor((countMax - this.#total + count) * USER_SHARE))
+  }
+}
 
 /** A channel that nobody else uses. */
 export interface ForwardLease {
@@ -51,6 +78,7 @@ interface Place extends ForwardWay {
   readonly node: Node
   state: 'leased' | 'idle' | 'gone'
   kind: ForwardKind
+  user: string | null
   /** Its first connection has not come about yet. */
   isOpening: boolean
   idleSinceMs: number
@@ -58,6 +86,7 @@ interface Place extends ForwardWay {
 
 interface Waiter {
   readonly kind: ForwardKind
+  readonly user: string | null
   readonly give: (place: Place) => void
   readonly fail: (why: string, cause?: unknown) => void
 }
@@ -72,7 +101,7 @@ interface Node {
   readonly line: Set<Waiter>
   /** Places that are opening, and those that are leased for requests that stand. */
   openingCount: number
-  standingCount: number
+  readonly standing: StandingCounts
   failureCount: number
   notBeforeMs: number
   cancelRetry: Cancel | null
@@ -83,6 +112,7 @@ export class ForwardChannels {
   readonly #limits: PeerLimits
   readonly #open: (nodeId: number, events: ForwardWayEvents) => ForwardWay
   readonly #nodes = new Map<number, Node>()
+  readonly #standing = new StandingCounts()
   #count = 0
   #cancelSweep: Cancel | null = null
   #isClosed = false
@@ -106,10 +136,16 @@ export class ForwardChannels {
   /**
    * A channel of one's own to a node; at once if there is an idle one or room for another.
    *
+   * @param user - The restricted user whose request it is, if any.
    * @throws {ChannelError} `CHANNEL_CLOSED` when the node cannot be reached, `CHANNEL_TIMED_OUT` after `forwardWaitMs`,
    *   `CHANNEL_ABORTED`; `wasSent` is false in each.
    */
-  acquire(nodeId: number, kind: ForwardKind, signal: AbortSignal): Promise<ForwardLease> {
+  acquire(
+    nodeId: number,
+    kind: ForwardKind,
+    signal: AbortSignal,
+    user: string | null = null,
+  ): Promise<ForwardLease> {
     const node = this.#nodeOf(nodeId)
     return new Promise((resolve, reject) => {
       const fail = (code: ChannelError['code'], why: string, cause?: unknown): void =>
@@ -118,7 +154,10 @@ export class ForwardChannels {
         fail('CHANNEL_CLOSED', 'this node is stopping')
         return
       }
-      const place = this.#hasOneInLine(node, kind) ? null : this.#take(node, kind)
+      const place =
+        this.#isAtShare(node, { kind, user }) || this.#hasOneInLine(node, kind)
+          ? null
+          : this.#take(node, kind, user)
       if (place !== null) {
         resolve(this.#leaseOf(place))
         return
@@ -131,6 +170,7 @@ export class ForwardChannels {
       }
       const waiter: Waiter = {
         kind,
+        user,
         give: (given) => settle(() => resolve(this.#leaseOf(given))),
         fail: (why, cause) => settle(() => fail('CHANNEL_CLOSED', why, cause)),
       }
@@ -159,7 +199,13 @@ export class ForwardChannels {
     if (node === undefined) {
       node = {
         ...{ id, places: new Set(), idle: [], line: new Set() },
-        ...{ openingCount: 0, standingCount: 0, failureCount: 0, notBeforeMs: -Infinity, cancelRetry: null },
+        ...{
+          openingCount: 0,
+          standing: new StandingCounts(),
+          failureCount: 0,
+          notBeforeMs: -Infinity,
+          cancelRetry: null,
+        },
       }
       this.#nodes.set(id, node)
     }
@@ -167,18 +213,31 @@ export class ForwardChannels {
   }
 
   #hasOneInLine(node: Node, kind: ForwardKind): boolean {
-    for (const waiter of node.line) if (waiter.kind === kind) return true
+    for (const waiter of node.line) if (waiter.kind === kind && !this.#isAtShare(node, waiter)) return true
     return false
   }
 
+  #isAtShare(node: Node, { kind, user }: Pick<Waiter, 'kind' | 'user'>): boolean {
+    if (kind === 'brief' || user === null) return false
+    const { forwardsStandingMax, forwardsMax } = this.#limits
+    return node.standing.isAtShare(user, forwardsStandingMax) || this.#standing.isAtShare(user, forwardsMax)
+  }
+
+  #countStanding({ kind, node, user }: Place, change: 1 | -1): void {
+    if (kind !== 'standing') return
+    node.standing.add(user, change)
+    this.#standing.add(user, change)
+  }
+
   /** A channel for the use of one, or null when there is none to be had now. */
-  #take(node: Node, kind: ForwardKind): Place | null {
-    if (kind === 'standing' && node.standingCount >= this.#limits.forwardsStandingMax) return null
+  #take(node: Node, kind: ForwardKind, user: string | null): Place | null {
+    if (kind === 'standing' && node.standing.total >= this.#limits.forwardsStandingMax) return null
     const place = node.idle.pop() ?? (this.#mayOpen(node) ? this.#add(node) : null)
     if (place === null) return null
     place.state = 'leased'
     place.kind = kind
-    if (kind === 'standing') node.standingCount++
+    place.user = user
+    this.#countStanding(place, 1)
     return place
   }
 
@@ -213,7 +272,15 @@ export class ForwardChannels {
         if (place.state === 'idle') this.#forget(place)
       },
     })
-    const place: Place = { ...way, node, state: 'leased', kind: 'brief', isOpening: true, idleSinceMs: 0 }
+    const place: Place = {
+      ...way,
+      node,
+      state: 'leased',
+      kind: 'brief',
+      user: null,
+      isOpening: true,
+      idleSinceMs: 0,
+    }
     node.places.add(place)
     node.openingCount++
     this.#count++
@@ -249,10 +316,13 @@ export class ForwardChannels {
       this.#forget(place)
       return
     }
-    if (place.kind === 'standing') place.node.standingCount--
+    this.#countStanding(place, -1)
     place.state = 'idle'
     place.idleSinceMs = this.#ports.clock.monotonicMs()
     place.node.idle.push(place)
+    // The user may wait for another node, at its share of all channels.
+    if (place.kind === 'standing' && place.user !== null)
+      for (const other of this.#nodes.values()) if (other !== place.node) this.#serve(other)
     this.#serve(place.node)
     this.#scheduleSweep()
   }
@@ -262,8 +332,8 @@ export class ForwardChannels {
     for (const kind of ['brief', 'standing'] as const) {
       for (const waiter of [...node.line]) {
         // `take` may make room by closing a channel, which serves others in line before it comes back.
-        if (waiter.kind !== kind || !node.line.has(waiter)) continue
-        const place = this.#take(node, kind)
+        if (waiter.kind !== kind || !node.line.has(waiter) || this.#isAtShare(node, waiter)) continue
+        const place = this.#take(node, kind, waiter.user)
         if (place === null) break
         waiter.give(place)
       }
@@ -274,7 +344,7 @@ export class ForwardChannels {
     if (place.state === 'gone') return
     const { node } = place
     if (place.state === 'idle') node.idle.splice(node.idle.indexOf(place), 1)
-    else if (place.kind === 'standing') node.standingCount--
+    else this.#countStanding(place, -1)
     place.state = 'gone'
     node.places.delete(place)
     this.#opened(place)

@@ -141,6 +141,23 @@ describe('ForwardChannels', () => {
     expect(await world.settled(standing)).toEqual(['has one', 'has one', 'has one'])
   })
 
+  it.each([
+    ['to a node', { forwardsStandingMax: 10 }, 2],
+    ['in all', { forwardsMax: 10 }, 3],
+  ])('leave other users some of the standing ones %s', async (_, limits, lastNodeId) => {
+    const world = new World(limits)
+    const poll = (user: string, nodeId = 2) =>
+      world.channels.acquire(nodeId, 'standing', new AbortController().signal, user)
+    const held = Array.from({ length: 9 }, () => poll('greedy'))
+    const more = [poll('greedy', lastNodeId), poll('modest', lastNodeId)]
+    expect(await world.settled(more)).toEqual(['in line', 'has one'])
+    world.up(...world.ways)
+    ;(await more[1]!).release()
+    expect(await world.settled(more)).toEqual(['in line', 'has one'])
+    ;(await held[0]!).release()
+    expect(await world.settled(more)).toEqual(['has one', 'has one'])
+  })
+
   it('open so many at once, and to a node that cannot be reached one at a time, after a pause', async () => {
     const world = new World({ forwardDialsMax: 2 })
     const all = [1, 2, 3, 4].map(() => world.acquire())

@@ -71,7 +71,12 @@ type ProducePassage = Passage<Extract<ClientRequest, { name: 'Produce' }>>
 export interface ForwardingPorts {
   readonly clock: Clock
   readonly services: BrokerServices
-  readonly acquire: (nodeId: number, kind: ForwardKind, signal: AbortSignal) => Promise<ForwardLease>
+  readonly acquire: (
+    nodeId: number,
+    kind: ForwardKind,
+    signal: AbortSignal,
+    user: string | null,
+  ) => Promise<ForwardLease>
   /** The broker that must answer; null: this one. */
   readonly answererOf: (request: ClientRequest, context: RequestContext) => number | null
   /** What to ask whom, where one broker cannot know all of it; null: one can. */
@@ -225,7 +230,7 @@ export class ForwardingClient {
       await responseBudgetAvailable(services, clock.monotonicMs() + waitMs)
     const answerBytesMax = isFetch ? answerRoom.take(request.body.maxBytes) : 0
     const isRestricted = services.authorizer.accessOf(context, request.name) !== null
-    const way = this.#wayTo(answerer, kind)
+    const way = this.#wayTo(answerer, kind, services.limits.userOf(context))
     way.inFlight++
     try {
       const { channel } = await way.lease
@@ -255,11 +260,11 @@ export class ForwardingClient {
     }
   }
 
-  #wayTo(nodeId: number, kind: ForwardKind): Way {
+  #wayTo(nodeId: number, kind: ForwardKind, user: string | null): Way {
     const known = this.#way
     if (known !== null && known.nodeId === nodeId && known.kind === kind) return known
     const giveUp = new AbortController()
-    const lease = this.#ports.acquire(nodeId, kind, giveUp.signal)
+    const lease = this.#ports.acquire(nodeId, kind, giveUp.signal, user)
     const way: Way = { nodeId, kind, giveUp, lease, granted: null, inFlight: 0 }
     lease.then(
       (granted) => {

@@ -44,7 +44,7 @@ export function forwardingBetween(services: BrokerServices, peers: Peers) {
     forwarding: new RequestForwarding({
       clock,
       services,
-      acquire: (nodeId, kind, signal) => peers.forwards.acquire(nodeId, kind, signal),
+      acquire: (nodeId, kind, signal, user) => peers.forwards.acquire(nodeId, kind, signal, user),
       answererOf: ({ name, header, body }, context) =>
         declarationOf(name).forwarding?.route(routeFor(context, name), body, header.apiVersion) ?? null,
       partsOf: ({ name, body }, context) =>
