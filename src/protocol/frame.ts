@@ -17,6 +17,7 @@
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
+import { DecodeError } from '../bytes/decode-error.ts'
 import { EncodeError } from '../bytes/encode-error.ts'
 import { apis, findApi } from './apis.ts'
 import type {
@@ -68,6 +69,23 @@ export type RequestFrame<Served extends ApiName = ClientApiName> =
     }[Served]
   | { readonly kind: 'unserved'; readonly name: ApiName | null; readonly header: RequestHeader }
 
+/** A client's request exceeds a limit on items, text or long names. Its header is valid, so it can get an error response. */
+export class RequestLimitError extends DecodeError {
+  readonly limit: string
+  readonly request: {
+    readonly name: ClientApiName
+    readonly header: RequestHeader
+    /** Null if decoding stopped at the limit. */
+    readonly body: RequestOf<ClientApiName> | null
+  }
+
+  constructor(limit: string, position: number, request: RequestLimitError['request']) {
+    super(`Cannot decode ${request.name} at byte ${position}: ${limit}`, position)
+    this.limit = limit
+    this.request = request
+  }
+}
+
 /**
  * Reads a request header; works for any API and version.
  *
@@ -118,11 +136,43 @@ function decodeFor(audience: Audience, frame: Uint8Array): RequestFrame<ApiName>
   if (api.audience === 'peer' && audience === 'client') return { kind: 'unserved', name, header }
   if (version < versions.first || version > versions.last) return { kind: 'unserved', name, header }
   const { request } = api as Api
-  const body = decodeMessage(request, version, reader)
+  let body: object
+  try {
+    body = decodeMessage(request, version, reader)
+  } catch (error) {
+    if (audience === 'peer') throw error
+    if (reader.itemsLeft < 0)
+      exceed(reader, `the request has too many items (over ${ITEMS_PER_REQUEST_MAX})`, name, header, null)
+    if (reader.textBytesLeft < 0)
+      exceed(
+        reader,
+        `the request has too much text (over ${TEXT_BYTES_PER_REQUEST_MAX} bytes)`,
+        name,
+        header,
+        null,
+      )
+    throw error
+  }
   const hasLongNames = audience === 'client' && reader.longestTextBytes > PLAIN_NAME_LENGTH_MAX
   if (hasLongNames && longNameCost(request.shape, body) > LONG_NAME_COST_MAX)
-    reader.fail(name, `names of over ${PLAIN_NAME_LENGTH_MAX} characters apply to too many items`)
+    exceed(
+      reader,
+      `names of over ${PLAIN_NAME_LENGTH_MAX} characters apply to too many items`,
+      name,
+      header,
+      body,
+    )
   return { kind: 'served', name, header, body } as RequestFrame<ApiName>
+}
+
+function exceed(
+  reader: ByteReader,
+  limit: string,
+  name: ApiName,
+  header: RequestHeader,
+  body: object | null,
+): never {
+  throw new RequestLimitError(limit, reader.position, { name, header, body } as RequestLimitError['request'])
 }
 
 /**

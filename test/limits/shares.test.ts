@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { namedOnce } from '../../src/broker/handlers/named-once.ts'
 import { SharedBudget } from '../../src/broker/limits/shared-budget.ts'
 import { TurnSlices } from '../../src/broker/limits/turn-slices.ts'
-import { encodeRequest } from '../../src/protocol/frame.ts'
+import { decodeResponse, encodeRequest } from '../../src/protocol/frame.ts'
 import {
   createTopics,
   errorsOf,
@@ -260,7 +260,10 @@ describe('Requests and responses', () => {
       calls[index].raw.send(frameOf('Fetch', 12, fetchOf(1000, { minBytes: 1, maxWaitMs: 5000 })))
       await cluster.pass(100)
     }
-    expect(calls.map(({ raw }) => raw.isClosed)).toEqual([false, false, false, true])
+    expect(calls.map(({ raw }) => raw.unreadCount)).toEqual([0, 0, 0, 1])
+    const rejection = decodeResponse('Fetch', 12, await calls[3].raw.receive()).body
+    expect(new Set(errorsOf(rejection))).toEqual(new Set(['REQUEST_TIMED_OUT']))
+    expect(errorsOf(await calls[3]('Fetch', fetchOf(5000), 12))).toContain('POLICY_VIOLATION')
     expect(limits()).toContain('memory.in.flight.max.bytes')
     for (const call of [alice, bob]) expect(errorsOf(await call('Metadata', { topics: [] }))).toEqual([])
     await cluster.pass(6000)
@@ -289,17 +292,17 @@ describe('Requests and responses', () => {
   })
 
   it('are not built beyond socket.response.max.bytes', async () => {
-    const { admin, connect, logged } = await start({ 'socket.response.max.bytes': '1048576' })
+    const { admin, limits } = await start({ 'socket.response.max.bytes': '1048576' })
     const describe = (count) => ({
       resources: times(count, (index) => ({ resourceType: 32, resourceName: `g${index}` })),
       includeDocumentation: true,
     })
     expect(errorsOf(await admin('DescribeConfigs', describe(10)))).toEqual([])
-    await expect(admin('DescribeConfigs', describe(2000))).rejects.toThrow('closed')
-    expect(logged('network.invalid_request')).toMatchObject([
-      { reason: expect.stringContaining('socket.response.max.bytes') },
-    ])
-    await connect('admin')
+    const { results } = await admin('DescribeConfigs', describe(2000))
+    expect(errorsOf(results)).toEqual(times(2000, () => 'POLICY_VIOLATION'))
+    for (const text of [results[0].errorMessage, limits()])
+      expect(text).toContain('socket.response.max.bytes')
+    expect(errorsOf(await admin('DescribeConfigs', describe(10)))).toEqual([])
   })
 
   it('may have a long name, but not for many items', async () => {
@@ -319,7 +322,17 @@ describe('Requests and responses', () => {
       'TOPIC_AUTHORIZATION_FAILED',
       'TOPIC_AUTHORIZATION_FAILED',
     ])
-    await expect(fetch(100)).rejects.toThrow('closed')
+    expect(new Set(errorsOf(await fetch(100)))).toEqual(new Set(['POLICY_VIOLATION']))
+    const metadata = await alice('Metadata', { topics: times(40, () => ({ name: 'x'.repeat(32_000) })) }, 9)
+    expect([metadata.brokers.length, ...new Set(errorsOf(metadata))]).toEqual([1, 'POLICY_VIOLATION'])
+  })
+
+  it('get an error for too many items, if the response has a field for it', async () => {
+    const { alice, limits } = await start({})
+    const names = times(250_001, () => '')
+    expect(errorsOf(await alice('ListGroups', { statesFilter: names }))).toEqual(['POLICY_VIOLATION'])
+    expect(limits()).toContain('over 250000')
+    await expect(alice('DescribeGroups', { groups: names })).rejects.toThrow('closed')
   })
 })
 

@@ -66,6 +66,6 @@ export const limitSettingsShape = {
     fallback: '67108864',
     update: 'read-only',
     documentation:
-      'Maximum response size, apart from fetched records. A larger response closes the connection.',
+      'Maximum response size, apart from fetched records. A larger response is replaced by an error.',
   }),
 } as const

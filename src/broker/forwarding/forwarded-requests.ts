@@ -3,17 +3,17 @@
  * itself. It has a client's rights and no more: requests of brokers are unserved inside (docs/faults.md X4).
  */
 import { DecodeError } from '../../bytes/decode-error.ts'
-import type { ApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { decodeRequest, encodeBoundedResponse } from '../../protocol/frame.ts'
+import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { decodeRequest } from '../../protocol/frame.ts'
 import { declarationOf } from '../handlers/index.ts'
 import { hasFailed } from '../handlers/produce.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import type { Clock } from '../../env/index.ts'
 import { serveRequest } from '../handlers/serve-request.ts'
 import { principalOf } from './forwarded-principal.ts'
-import { SizeLimitError } from '../../bytes/size-limit-error.ts'
 import { admitRequest } from '../limits/admit-request.ts'
-import { responseSizeMax, responseTooLarge } from '../limits/api-limits.ts'
+import { responseSizeMax } from '../limits/api-limits.ts'
+import { encodeOrReject } from '../limits/rejections.ts'
 
 type Answer = ResponseInputOf<'Forward'>
 type ClientConnection = RequestContext['connection']
@@ -48,18 +48,9 @@ export function answerForwarded(
     connection: client,
     channel: from.connection,
   }
-  const encode = (response: ResponseInputOf<ApiName>): Uint8Array[] | null => {
-    const sizeMax = responseSizeMax(name, frame.length, services.config)
-    try {
-      return encodeBoundedResponse(name, header.apiVersion, header.correlationId, response, sizeMax)
-    } catch (error) {
-      if (!(error instanceof SizeLimitError)) throw error
-      client.close(responseTooLarge(name, sizeMax))
-      return null
-    }
-  }
-  const answer = (response: ResponseInputOf<ApiName> | null): Answer => ({
-    answer: response === null ? null : encode(response),
+  const sizeMax = responseSizeMax(name, frame.length, services.config)
+  const answer = (response: ResponseInputOf<ClientApiName> | null): Answer => ({
+    answer: response && encodeOrReject(services, request, context, response, sizeMax),
     closeReason: client.closeReason,
     muteMs: Math.max(0, Math.round(client.mutedUntilMs - services.clock.monotonicMs())),
     hasFailed: response !== null && name === 'Produce' && hasFailed(response as ResponseInputOf<'Produce'>),

@@ -51,15 +51,9 @@ export async function handleMetadata(
   const topics = asksForAll
     ? [...image.topicsByName.values()].map((topic) => describe(services, image, topic))
     : wanted.map((topic) => describeWanted(services, image, topic, failures, context.apiVersion))
-  const brokers = liveBrokers(image).flatMap((broker) => {
-    const address = findClientAddress(services.config, context, broker)
-    return address === null ? [] : [{ nodeId: broker.id, ...address, rack: broker.rack }]
-  })
   return {
     throttleTimeMs: 0,
-    brokers,
-    clusterId: services.clusterId,
-    controllerId: services.controller.leaderId ?? services.config.nodeId,
+    ...clusterFields(services, context),
     topics: request.includeTopicAuthorizedOperations
       ? topics.map((topic) => ({ ...topic, topicAuthorizedOperations: TOPIC_OPERATIONS }))
       : topics,
@@ -68,6 +62,18 @@ export async function handleMetadata(
       : {}),
     errorCode: 0,
   }
+}
+
+export function clusterFields(
+  services: BrokerServices,
+  context: RequestContext,
+): Pick<Response, 'brokers' | 'clusterId' | 'controllerId'> {
+  const { clusterId, config, controller } = services
+  const brokers = liveBrokers(services.image()).flatMap((broker) => {
+    const address = findClientAddress(config, context, broker)
+    return address === null ? [] : [{ nodeId: broker.id, ...address, rack: broker.rack }]
+  })
+  return { brokers, clusterId, controllerId: controller.leaderId ?? config.nodeId }
 }
 
 export function asksForAllTopics({ topics }: Request, { apiVersion }: RequestContext): boolean {

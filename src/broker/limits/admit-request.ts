@@ -1,5 +1,5 @@
 /** The two steps that apply `ClientLimits` to a request: before anything else uses it, and after its authorization. */
-import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
+import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { countItems } from '../../protocol/schema/request-cost.ts'
 import type { WaitingAccount } from '../../rpc/server-channel.ts'
 import type { Served } from '../authorization/rule.ts'
@@ -7,6 +7,7 @@ import { declarationOf } from '../handlers/index.ts'
 import type { BrokerServices, Handler, RequestContext } from '../services.ts'
 import { limitsOf } from './api-limits.ts'
 import type { ClientLimits } from './client-limits.ts'
+import { busy, reject, requestTooLarge } from './rejections.ts'
 import { UNSENT_RETRY_MS } from './unsent-responses.ts'
 
 /** An array item: as decoded, as its result, and what lies between. */
@@ -20,11 +21,12 @@ const LIGHT_REQUEST_BYTES = 16 * 1024
 /** The pause of a connection whose user is close to a limit, or that would retry a rejected request at once. */
 const BACKOFF_MS = 20
 
+/** Null if the connection is closed instead. */
+type Rejection = ResponseInputOf<ClientApiName> | null
+
 /**
  * Charges a restricted user's request while it is in progress, and delays it while the user has unread responses or has had
  * its time in this turn.
- *
- * @returns Null if the connection is closed instead.
  */
 export function admitRequest<Result>(
   services: BrokerServices,
@@ -32,7 +34,7 @@ export function admitRequest<Result>(
   request: RequestOf<ClientApiName>,
   context: RequestContext,
   serve: () => Result | Promise<Result>,
-): Result | null | Promise<Result | null> {
+): Result | Rejection | Promise<Result | Rejection> {
   const { clock, limits } = services
   const user = limits.userOf(context)
   if (user === null) return serve()
@@ -41,15 +43,15 @@ export function admitRequest<Result>(
   const shareBytes = limits.requests.shareOf(user)
   if (usedBytes > shareBytes && bytes > LIGHT_REQUEST_BYTES) {
     const limit = `the user's requests would take ${usedBytes} bytes, and its share of memory.in.flight.max.bytes is ${shareBytes}`
-    limits.report(api, context, limit)
-    context.connection.close(`Cannot handle ${api}: ${limit}`)
-    return null
+    context.connection.mute(clock, BACKOFF_MS)
+    const failure = bytes > limits.requests.largestShare ? requestTooLarge(api, limit) : busy(api, limit)
+    return reject(services, api, request, context, failure)
   }
   // Pipelined requests must start in order, so only the ones after this one can be delayed.
   const isPipelined = declarationOf(api).pipelining !== 'none'
   if (isPipelined && usedBytes > shareBytes / 2) context.connection.mute(clock, BACKOFF_MS)
   else if (isPipelined && !limits.turns.take(user)) context.connection.mute(clock, 0)
-  const result = isPipelined ? serve() : whenDue(services, api, user, context, serve)
+  const result = isPipelined ? serve() : whenDue(services, api, request, user, context, serve)
   if (result instanceof Promise) {
     const release = (): void => limits.requests.add(user, -bytes)
     limits.requests.add(user, bytes)
@@ -115,16 +117,18 @@ function weigh(
 }
 
 function whenDue<Result>(
-  { clock, config, limits }: BrokerServices,
+  services: BrokerServices,
   api: ClientApiName,
+  request: RequestOf<ClientApiName>,
   user: string,
   context: RequestContext,
   serve: () => Result | Promise<Result>,
-): Result | Promise<Result | null> {
+): Result | Promise<Result | Rejection> {
+  const { clock, config, limits } = services
   const mustWait = (): boolean => limitsOf(api).response !== 'fixed' && limits.unsent.isFull(user)
   if (!mustWait() && limits.turns.take(user)) return serve()
   const deadlineMs = clock.monotonicMs() + config.sendStallMs
-  const wait = async (): Promise<Result | null> => {
+  const wait = async (): Promise<Result | Rejection> => {
     for (;;) {
       await new Promise<void>((resolve) =>
         mustWait() ? clock.after(UNSENT_RETRY_MS, resolve) : limits.turns.inNextTurn(resolve),
@@ -134,9 +138,7 @@ function whenDue<Result>(
       if (clock.monotonicMs() < deadlineMs) continue
       const limit =
         "the user's unread responses exceed its share of memory.in.flight.max.bytes, or it has too many requests waiting"
-      limits.report(api, context, limit)
-      context.connection.close(`Cannot handle ${api}: ${limit}`)
-      return null
+      return reject(services, api, request, context, busy(api, limit))
     }
   }
   return wait()

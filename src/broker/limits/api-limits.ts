@@ -230,10 +230,6 @@ export function responseSizeMax(api: ClientApiName, requestBytes: number, config
   }
 }
 
-export function responseTooLarge(api: string, sizeMax: number): string {
-  return `Cannot respond to ${api}: the response exceeds ${sizeMax} bytes (socket.response.max.bytes). Request fewer items`
-}
-
 function group(key: string, addsPart = false): RetainedItem[] {
   return [{ kind: 'group', key, addsPart }]
 }

@@ -19,6 +19,11 @@ export class SharedBudget {
     this.#fraction = userPercent / 100
   }
 
+  /** The share of a user while no one else holds anything. */
+  get largestShare(): number {
+    return Math.floor(this.limitBytes * this.#fraction)
+  }
+
   usedBy(owner: Owner): number {
     return this.#usedBy.get(owner) ?? 0
   }

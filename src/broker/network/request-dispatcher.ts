@@ -5,23 +5,17 @@
  *   of ApiVersions itself, so that the client can step down (KIP-511).
  * - Any other unknown API or version, and a frame that does not decode, closes the connection, as in Kafka: nothing
  *   can be said in a form the client is sure to understand.
- * - So does a request whose response would exceed the bound of its API.
+ * - A request or response beyond a bound gets an error, unless the response has no place for it (limits/rejections.ts).
  * - An unexpected throw of a handler is a defect: it is logged once with the request and closes the connection, so
  *   that the client tries again elsewhere or later. A broken invariant stops the broker.
  */
 import { AssertionError } from '../../base/assert.ts'
 import type { DurationHistogram } from '../../base/duration-histogram.ts'
 import { DecodeError } from '../../bytes/decode-error.ts'
-import { SizeLimitError } from '../../bytes/size-limit-error.ts'
 import { apis } from '../../protocol/apis.ts'
-import type { ApiName, ResponseInputOf } from '../../protocol/apis.ts'
+import type { ApiName, ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import {
-  decodePeerRequest,
-  decodeRequest,
-  encodeBoundedResponse,
-  encodeResponse,
-} from '../../protocol/frame.ts'
+import { decodePeerRequest, decodeRequest, encodeResponse, RequestLimitError } from '../../protocol/frame.ts'
 import type { RequestFrame, RequestHeader } from '../../protocol/frame.ts'
 import type { RequestPurpose } from '../../rpc/peers.ts'
 import type { Exchange } from '../../rpc/server-channel.ts'
@@ -30,7 +24,8 @@ import type { Answer } from '../forwarding/forwarding-client.ts'
 import { serveRequest } from '../handlers/serve-request.ts'
 import type { BrokerCounters } from '../http/metrics.ts'
 import { admitRequest, waitingAccount } from '../limits/admit-request.ts'
-import { responseSizeMax, responseTooLarge } from '../limits/api-limits.ts'
+import { responseSizeMax } from '../limits/api-limits.ts'
+import { encodeOrReject, reject, requestTooLarge } from '../limits/rejections.ts'
 import { answerPeer } from './peer-requests.ts'
 import type { RequestForwarding } from '../forwarding/request-forwarding.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
@@ -55,8 +50,8 @@ interface Call {
   readonly exchange: Exchange
   readonly name: ApiName
   readonly header: RequestHeader
-  /** Of the response. */
-  readonly sizeMax: number
+  /** Returns null if it has closed the connection instead. */
+  readonly encode: (response: ResponseInputOf<ApiName>) => Uint8Array[] | null
   /** The restricted user who is charged for the response, if any. */
   readonly user: string | null
 }
@@ -84,14 +79,14 @@ export class RequestDispatcher {
     principal: Principal = ANONYMOUS,
   ): void {
     const startMs = this.#services.clock.monotonicMs()
-    const request = this.#decode(exchange, decodeRequest)
-    if (request === null) return
-    const { header } = request
-    if (request.kind === 'unserved') {
-      this.#refuse(exchange, request)
+    const decoded = this.#decode(exchange, decodeWithinLimits)
+    if (decoded === null) return
+    if (!(decoded instanceof RequestLimitError) && decoded.kind === 'unserved') {
+      this.#refuse(exchange, decoded)
       return
     }
-    const { name, body } = request
+    const request = decoded instanceof RequestLimitError ? decoded.request : decoded
+    const { name, header } = request
     const { connection } = exchange.channel
     const context: RequestContext = {
       apiVersion: header.apiVersion,
@@ -107,18 +102,28 @@ export class RequestDispatcher {
       connection: exchange.channel,
       channel: exchange.channel,
     }
-    const here = (part: typeof body = body): Body | Promise<Body> =>
-      serveRequest(this.#services, name, part, context)
-    const forwarding = this.#forwarding
     const durations = this.#counters.requestDurations.histogramOf('client', name)
-    const serve = forwarding === null ? here : () => forwarding.handle(request, exchange, context, here)
     const { config, limits } = this.#services
     const sizeMax = responseSizeMax(name, exchange.frame.length, config)
     const user = limits.userOf(context)
     // ApiVersions precedes the login.
     if (user !== null && !exchange.channel.isRestricted && name !== 'ApiVersions')
       exchange.channel.restrict(waitingAccount(limits, user))
-    const call = { exchange, name, header, sizeMax, user }
+    const encode = (response: ResponseInputOf<ApiName>): Uint8Array[] | null =>
+      encodeOrReject(this.#services, request, context, response as ResponseInputOf<ClientApiName>, sizeMax)
+    const call = { exchange, name, header, encode, user }
+    if (decoded instanceof RequestLimitError) {
+      this.#counters.violationCount++
+      this.#run(call, durations, startMs, () =>
+        reject(this.#services, name, request.body, context, requestTooLarge(name, decoded.limit)),
+      )
+      return
+    }
+    const { body } = decoded
+    const here = (part: typeof body = body): Body | Promise<Body> =>
+      serveRequest(this.#services, name, part, context)
+    const forwarding = this.#forwarding
+    const serve = forwarding === null ? here : () => forwarding.handle(decoded, exchange, context, here)
     this.#run(call, durations, startMs, () =>
       admitRequest<Answer>(this.#services, name, body, context, serve),
     )
@@ -137,7 +142,9 @@ export class RequestDispatcher {
     const { name, body } = request
     const from = { nodeId: fromNodeId, purpose, apiVersion: header.apiVersion, connection: exchange.channel }
     const durations = this.#counters.requestDurations.histogramOf('peer', name)
-    this.#run({ exchange, name, header, sizeMax: Infinity, user: null }, durations, startMs, () => {
+    const encode = (response: ResponseInputOf<ApiName>): Uint8Array[] =>
+      encodeResponse(name, header.apiVersion, header.correlationId, response)
+    this.#run({ exchange, name, header, encode, user: null }, durations, startMs, () => {
       const answer = answerPeer(this.#services, this.#forwarded, name, body, from)
       if (answer === null)
         this.#violation(
@@ -202,17 +209,13 @@ export class RequestDispatcher {
   }
 
   #answer(call: Call, body: Answer): void {
-    const { exchange, name, header, sizeMax, user } = call
+    const { exchange, encode, user } = call
     try {
-      const frame =
-        body instanceof PassedAnswer
-          ? body.frame && [body.frame]
-          : body && encodeBoundedResponse(name, header.apiVersion, header.correlationId, body, sizeMax)
+      const frame = body instanceof PassedAnswer ? body.frame && [body.frame] : body && encode(body)
       if (user !== null && frame !== null) this.#services.limits.unsent.sent(user, exchange.channel, frame)
       exchange.respond(frame)
     } catch (error) {
-      if (error instanceof SizeLimitError) this.#violation(exchange, responseTooLarge(name, sizeMax))
-      else this.#failed(call, error)
+      this.#failed(call, error)
     }
   }
 
@@ -238,5 +241,14 @@ export class RequestDispatcher {
     })
     if (cause instanceof AssertionError) this.#onFatal(cause)
     exchange.channel.close(`Cannot handle ${name}: unexpected error`)
+  }
+}
+
+function decodeWithinLimits(frame: Uint8Array): RequestFrame | RequestLimitError {
+  try {
+    return decodeRequest(frame)
+  } catch (error) {
+    if (error instanceof RequestLimitError) return error
+    throw error
   }
 }

@@ -189,13 +189,13 @@ export function writeInt64Bound(writer: ByteWriter, bound: number | null): void 
 }
 
 function checkCount(reader: ByteReader, count: number, itemBytesMin: number): void {
-  if (count > 0 && (reader.itemsLeft -= count) < 0) reader.fail('an array', 'the message has too many items')
   if (count * itemBytesMin > reader.remaining) {
     reader.fail(
       'an array',
       `${count} items of ${itemBytesMin} bytes or more cannot be in the ${reader.remaining} bytes that remain`,
     )
   }
+  if (count > 0 && (reader.itemsLeft -= count) < 0) reader.fail('an array', 'the message has too many items')
 }
 
 function stringSize(text: string): number {
