@@ -262,7 +262,7 @@ describe('Requests and responses', () => {
     }
     expect(calls.map(({ raw }) => raw.unreadCount)).toEqual([0, 0, 0, 1])
     const rejection = decodeResponse('Fetch', 12, await calls[3].raw.receive()).body
-    expect(new Set(errorsOf(rejection))).toEqual(new Set(['REQUEST_TIMED_OUT']))
+    expect(new Set(errorsOf(rejection))).toEqual(new Set(['NOT_LEADER_OR_FOLLOWER']))
     expect(errorsOf(await calls[3]('Fetch', fetchOf(5000), 12))).toContain('POLICY_VIOLATION')
     expect(limits()).toContain('memory.in.flight.max.bytes')
     for (const call of [alice, bob]) expect(errorsOf(await call('Metadata', { topics: [] }))).toEqual([])

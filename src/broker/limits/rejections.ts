@@ -1,8 +1,9 @@
 /** The errors of requests that exceed a bound, and the responses that carry them (docs/limits.md). */
+import { SizeLimitError } from '../../bytes/size-limit-error.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorResponse } from '../../protocol/error-response.ts'
 import type { RequestFailure } from '../../protocol/error-response.ts'
-import { SizeLimitError } from '../../bytes/size-limit-error.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
 import { encodeBoundedResponse } from '../../protocol/frame.ts'
 import type { RequestHeader } from '../../protocol/frame.ts'
 import { clusterFields } from '../handlers/metadata.ts'
@@ -13,9 +14,20 @@ const READS = /^(Fetch|Metadata|FindCoordinator|OffsetFetch|OffsetForLeaderEpoch
 /** APIs of a group or transaction coordinator, whose clients take REQUEST_TIMED_OUT as fatal. */
 const COORDINATED = /Group|Heartbeat|Txn|Transactions|^Offset(Commit|Fetch|Delete)$|^InitProducerId$/
 
+/** Codes that clients retry silently. librdkafka passes REQUEST_TIMED_OUT in a Fetch to the application. */
+const RETRY_ERRORS: { readonly [K in ClientApiName]?: ErrorName } = {
+  Produce: 'NOT_LEADER_OR_FOLLOWER',
+  Fetch: 'NOT_LEADER_OR_FOLLOWER',
+  ListOffsets: 'NOT_LEADER_OR_FOLLOWER',
+  OffsetForLeaderEpoch: 'NOT_LEADER_OR_FOLLOWER',
+  Metadata: 'LEADER_NOT_AVAILABLE',
+  FindCoordinator: 'COORDINATOR_NOT_AVAILABLE',
+}
+
 /** The user's other requests or responses take its share, so a retry can succeed. */
 export function busy(api: ClientApiName, limit: string): RequestFailure {
-  const error = COORDINATED.test(api) ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'REQUEST_TIMED_OUT'
+  const error =
+    RETRY_ERRORS[api] ?? (COORDINATED.test(api) ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'REQUEST_TIMED_OUT')
   return { error, message: `Cannot handle ${api}: ${limit}. Retry later` }
 }
 

@@ -45,6 +45,7 @@ class Stage {
       ...{ overlapOf: () => 1, onRequest: () => undefined, onClose: () => undefined },
     })
     const services = {
+      limits: { userOf: () => null },
       authorizer: { accessOf: () => null },
       ...{ clock, responseBudget: budget, counters: { forwardedCount: 0 } },
     } as unknown as ForwardingPorts['services']
