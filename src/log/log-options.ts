@@ -68,6 +68,8 @@ export interface PartitionLogOptions {
   /** From the checkpoint: all below was synced. 0 when unknown: the whole log is checked. */
   readonly recoveryPoint: number
   readonly logStartOffset: number
+  /** Each change of `logStartOffset` was saved in a checkpoint, so the segments from there on must exist. */
+  readonly isLogStartSaved?: boolean | undefined
   /** From the checkpoint: compaction has judged all below. Default: nothing. */
   readonly cleanedEndOffset?: number
   /** From the checkpoint: see `timestamp-trust.ts`. Default: no header is trusted. */

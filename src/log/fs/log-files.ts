@@ -61,6 +61,22 @@ export async function listLogFiles(files: FileSystem, directory: string): Promis
   }
 }
 
+/**
+ * Whether a segment file is missing before the first one. Retention saves the log start offset before it removes a segment, except on
+ * a full disk, so the checkpoint alone is no proof: the segment's index must have been left behind too.
+ */
+export function hasLostFirstSegment(
+  { baseOffsets, leftovers }: LogFiles,
+  savedStartOffset: number,
+  recoveryPoint: number,
+): boolean {
+  if (savedStartOffset >= Math.min(baseOffsets[0] ?? 0, recoveryPoint)) return false
+  return leftovers.some((name) => {
+    const file = parseOffsetFileName(name)
+    return file?.suffix === OFFSET_INDEX_SUFFIX && file.offset <= savedStartOffset
+  })
+}
+
 /** The segments that are there, oldest first; none of their bytes is read. */
 export async function openSegments(
   ports: SegmentPorts,

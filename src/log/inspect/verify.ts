@@ -22,6 +22,7 @@ import {
   LOG_START_CHECKPOINT,
   LOG_SUFFIX,
   META_PROPERTIES,
+  METADATA_TOPIC,
   OFFSET_INDEX_SUFFIX,
   offsetFileName,
   parseLogDirectoryName,
@@ -33,7 +34,7 @@ import {
 } from '../fs/file-names.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import { LogError } from '../log-error.ts'
-import { listLogFiles } from '../fs/log-files.ts'
+import { hasLostFirstSegment, listLogFiles } from '../fs/log-files.ts'
 import { parseMetaProperties } from '../manager/meta-properties.ts'
 import { readTopicId } from '../partition-metadata.ts'
 import { decodeProducerSnapshot } from '../state/producer-snapshot.ts'
@@ -161,9 +162,18 @@ class LogVerifier {
   }
 
   async verify(topic: string, partition: number): Promise<VerifiedLog> {
-    const { baseOffsets: found, snapshots } = await listLogFiles(this.#files, this.#directory)
-    const baseOffsets = await this.#finishSwaps(found)
+    const found = await listLogFiles(this.#files, this.#directory)
+    const { snapshots } = found
+    const baseOffsets = await this.#finishSwaps(found.baseOffsets)
     const firstOffset = baseOffsets[0] ?? 0
+    const { startOffset: savedOffset, recoveryPoint } = this.#expected
+    if (
+      topic !== METADATA_TOPIC &&
+      hasLostFirstSegment({ ...found, baseOffsets }, savedOffset ?? 0, recoveryPoint ?? 0)
+    )
+      this.#faults.push(
+        damage(this.#directory, null, `The segment file before offset ${firstOffset} is missing`),
+      )
     this.#nextOffset = firstOffset
     await this.#readEpochs()
     let isSound = true

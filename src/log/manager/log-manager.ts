@@ -488,6 +488,7 @@ export class LogManager {
       config,
       recoveryPoint: marks.recoveryPoint,
       logStartOffset: marks.logStartOffset,
+      isLogStartSaved: true,
       cleanedEndOffset: marks.cleanedEndOffset,
       trustedFromOffset: marks.trustedFromOffset,
       wasClosedCleanly: marks.isClean,

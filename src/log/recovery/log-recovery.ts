@@ -28,7 +28,13 @@ import { entriesAfter, readSavedWrites, replayEntries, SAVED_JOURNAL } from '../
 import { type LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import type { LogConfig } from '../log-config.ts'
 import { isLost, LogError } from '../log-error.ts'
-import { createSegmentFile, listLogFiles, openSegments, removeLogFiles } from '../fs/log-files.ts'
+import {
+  createSegmentFile,
+  hasLostFirstSegment,
+  listLogFiles,
+  openSegments,
+  removeLogFiles,
+} from '../fs/log-files.ts'
 import type { LogSurroundings } from '../log-options.ts'
 import { loadSnapshot, replayEpochs, replayProducers, segmentIndexOf } from './log-replay.ts'
 import { encodeProducerSnapshot } from '../state/producer-snapshot.ts'
@@ -44,6 +50,7 @@ export interface RecoveryOptions {
   /** All below this offset was synced before the last stop. */
   readonly recoveryPoint: number
   readonly logStartOffset: number
+  readonly isLogStartSaved?: boolean | undefined
   readonly wasClosedCleanly: boolean
   readonly journaled?: JournaledWrites | undefined
   readonly isJournalDamaged?: boolean | undefined
@@ -96,6 +103,10 @@ async function recover(
   const logStartOffset = Math.max(options.logStartOffset, segments[0]?.baseOffset ?? 0)
   if (segments.length === 0 && recoveryPoint > logStartOffset) {
     throw corrupt(ports, `it has no segment, and offsets ${logStartOffset} to ${recoveryPoint} were flushed`)
+  }
+  if (options.isLogStartSaved === true && hasLostFirstSegment(found, options.logStartOffset, recoveryPoint)) {
+    const missing = `offsets ${options.logStartOffset} to ${logStartOffset}`
+    throw corrupt(ports, `the segment file for ${missing} is missing, and retention did not remove it`)
   }
   const savedEpochs = await readEpochCheckpoint(ports)
   const saved = found.hasSavedJournal ? await readSavedWrites(ports) : null
