@@ -60,6 +60,7 @@ function describe(plan: QuorumRecoveryPlan): string[] {
   return [
     `Node ${nodeId} becomes the only voter${formerVoterIds.length === 0 ? '' : `; former voters: ${formerVoterIds.join(', ')}`}.`,
     `Its metadata ends in epoch ${metadataEpoch} at offset ${metadataEndOffset}${time}.`,
+    ...(plan.isMetadataDamaged ? ['Its metadata is damaged, and may have reached further.'] : []),
     'Later changes to topics, configs, users and ACLs are lost, and so are records that only other brokers received since.',
     `By that metadata, it has every committed record of ${safeCount} of ${counted(plan.partitionCount, 'partition')}.`,
     ...partitionsAtRisk.slice(0, NAMED_MAX).map(describeRisk),

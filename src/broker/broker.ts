@@ -185,6 +185,7 @@ export class Broker {
           directory,
           nodeId: config.nodeId,
           snapshotBytes: config.metadataSnapshotBytes,
+          expectsMetadata: voterIds.length > 1 && logs.logs().length + logs.quarantined.size > 0,
           allowsKafkaVoters: (isNewLog) => features.allowsKafkaVoters(isNewLog),
           onDeviceFailed: (cause) => void logs.fail(cause),
           ...(peers === null ? {} : quorumOptions(config, logs, listeners.bound, peers)),

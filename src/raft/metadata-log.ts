@@ -8,6 +8,7 @@ import { LOG_SUFFIX, METADATA_TOPIC } from '../log/fs/file-names.ts'
 import { DEFAULT_LOG_CONFIG } from '../log/log-config.ts'
 import type { LogConfig, LogPorts } from '../log/log-config.ts'
 import { PartitionLog } from '../log/partition-log.ts'
+import { writeIncompleteMarker } from '../log/state/incomplete-marker.ts'
 import { QuorumError } from './metadata-quorum.ts'
 import { readRecoveryPoint } from './recovery-point.ts'
 import { NO_STATE, QUORUM_STATE_FILE, readQuorumState } from './quorum-state.ts'
@@ -34,6 +35,15 @@ export interface OpenedMetadataLog {
   readonly snapshots: readonly SnapshotId[]
 }
 
+export interface MetadataLogOptions {
+  readonly directory: string
+  readonly segmentBytes?: number
+  /** The data directory was part of a quorum with other nodes, so an empty log has lost its records. */
+  readonly expectsMetadata?: boolean
+  /** For a quorum recovery: keep the valid prefix of a corrupt log, and do without a valid `quorum-state`. */
+  readonly isSalvaged?: boolean
+}
+
 /**
  * Whether a node has never taken part in a quorum with its data directory, whatever it has tried: it has no record, no
  * snapshot, and has reached no epoch, so it has voted for nobody either.
@@ -56,13 +66,24 @@ export async function hasNoPart(files: FileSystem, dataDirectory: string): Promi
  */
 export async function openMetadataLog(
   ports: LogPorts,
-  options: { readonly directory: string; readonly segmentBytes?: number },
+  options: MetadataLogOptions,
 ): Promise<OpenedMetadataLog> {
   const { files, logger } = ports
   const directory = `${options.directory}/${METADATA_DIRECTORY}`
   await files.makeDirectory(directory)
   await files.syncDirectory(options.directory)
-  const state = await readQuorumState(files, directory)
+  if (options.expectsMetadata === true && (await hasNoPart(files, options.directory))) {
+    await writeIncompleteMarker(files, directory)
+    logger.error(
+      'Cannot find the metadata log of a data directory that has partitions; this node does not vote until it has fetched the log from a leader',
+      { event: 'raft.log_lost', directory },
+    )
+  }
+  const { isSalvaged = false } = options
+  const state = await readQuorumState(files, directory).catch((error: unknown) => {
+    if (isSalvaged && error instanceof QuorumError) return null
+    throw error
+  })
   const installing = await findInstall(files, directory)
   const snapshots = await listSnapshots(files, directory)
   const flushedOffset = Math.max(await readRecoveryPoint(files, directory), snapshots[0]?.endOffset ?? 0)
@@ -74,18 +95,18 @@ export async function openMetadataLog(
     config: logConfig(options.segmentBytes ?? SEGMENT_BYTES),
     // A snapshot holds committed records only: a log that ends before one has lost some, and is refused. Unless the
     // snapshot was about to take the log's place.
-    recoveryPoint: installing === null ? flushedOffset : 0,
+    recoveryPoint: installing === null && !isSalvaged ? flushedOffset : 0,
     // The log begins where its files begin: no snapshot's name, which may be wrong, decides what is removed.
     logStartOffset: 0,
     wasClosedCleanly: false,
   })
   try {
-    if (state === null && (log.logEndOffset > 0 || snapshots.length > 0)) {
+    if (state === null && !isSalvaged && (log.logEndOffset > 0 || snapshots.length > 0)) {
       const message = `Cannot start from ${directory}: there is metadata but no quorum-state, so its epochs are unknown`
       throw new QuorumError('QUORUM_STATE_CORRUPT', message)
     }
     // Durable before any record of the epoch is: a later one in the log is damage, and would win every election (ST-3).
-    if (state !== null && log.latestEpoch > state.leaderEpoch) {
+    if (state !== null && !isSalvaged && log.latestEpoch > state.leaderEpoch) {
       const message = `Cannot start from ${directory}: the log has the epoch ${log.latestEpoch}, but the latest epoch in quorum-state is ${state.leaderEpoch}`
       throw new QuorumError('QUORUM_LOG_CORRUPT', message)
     }

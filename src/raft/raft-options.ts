@@ -29,6 +29,8 @@ export interface RaftQuorumOptions extends SnapshotLimits {
    * @param isNewLog - Whether the metadata log was empty when it was opened.
    */
   readonly allowsKafkaVoters?: (isNewLog: boolean) => boolean
+  /** The data directory was part of a quorum with other nodes, so an empty metadata log has lost its records. */
+  readonly expectsMetadata?: boolean
   /** Segment size of the metadata log in bytes. */
   readonly segmentBytes?: number
 }

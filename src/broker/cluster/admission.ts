@@ -165,6 +165,9 @@ export class Admission {
     const what = isFounder
       ? `Waiting for the voters ${own}: a new cluster begins when all of them are up`
       : `Waiting for a majority of the voters ${own}`
+    // Every voter responds and none is elected: too many of them may have new disks.
+    if (!isFounder && found.length === 0)
+      found.push('if a majority has lost its data, see "millrace cluster quorum recover --help"')
     return [what, ...found]
   }
 

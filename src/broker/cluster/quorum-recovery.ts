@@ -15,6 +15,7 @@ import type { QuorumSurvivor } from '../../controller/recovered-image.ts'
 import { readWhole } from '../../log/fs/atomic-file.ts'
 import { META_PROPERTIES } from '../../log/fs/file-names.ts'
 import type { LogPorts } from '../../log/log-config.ts'
+import { LogError } from '../../log/log-error.ts'
 import { parseMetaProperties } from '../../log/manager/meta-properties.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
@@ -44,6 +45,8 @@ export interface QuorumRecoveryPlan {
   readonly metadataEndOffset: number
   /** When that record was written, in ms since the Unix epoch; null if only a snapshot remains. Later changes are lost. */
   readonly metadataTimestampMs: number | null
+  /** The node's own metadata was damaged, so it may end earlier than it did. */
+  readonly isMetadataDamaged: boolean
   readonly partitionCount: number
   /** Partitions of which this node is not known to hold every committed record. */
   readonly partitionsAtRisk: readonly PartitionAtRisk[]
@@ -60,7 +63,8 @@ export interface PartitionAtRisk {
 
 /**
  * @param directory - Absolute path of a stopped broker's data directory.
- * @param isDryRun - Only plan. A torn end of the metadata log is still truncated, as by any start.
+ * @param isDryRun - Only plan. A torn end of the metadata log is still truncated, as by any start. Damage that stops a start
+ *   is reported as an error; without a dry run, the metadata before it is used.
  * @throws {FileError} `FILE_LOCKED` while a broker uses the directory. @throws {QuorumError | LogError | MetadataError}
  */
 export async function recoverQuorum(
@@ -75,29 +79,59 @@ export async function recoverQuorum(
   const lock = await files.lock(directory)
   try {
     if (await hasNoPart(files, directory)) throw cannotRecover(directory, 'it has no metadata')
-    const opened = await openMetadataLog(ports, { directory })
+    const survivor = { directory, nodeId, directoryId }
     try {
-      const { image, timestampMs, voters } = await replay(opened)
-      if (image.brokers.size === 0) throw cannotRecover(directory, 'its metadata names no broker')
-      if (opened.state.leaderEpoch > EPOCH_MAX - 2 * RECOVERY_EPOCH_STEP)
-        throw cannotRecover(directory, 'the quorum epoch is exhausted')
-      const lostIds = voters.map(({ id }) => id).filter((id) => id !== nodeId)
-      const self = { ...voters.find(({ id }) => id === nodeId), id: nodeId, directoryId }
-      if (!isDryRun) await rewrite(ports, opened, image, self, { nodeId, lostIds })
-      return {
-        ...{ nodeId, formerVoterIds: lostIds, partitionCount: image.partitionCount },
-        ...{
-          metadataEpoch: image.epoch,
-          metadataEndOffset: image.endOffset,
-          metadataTimestampMs: timestampMs,
-        },
-        partitionsAtRisk: [...findAtRisk(image, { nodeId, lostIds })],
-      }
-    } finally {
-      await opened.log.close()
+      return await recoverFrom(ports, survivor, { isDryRun, isSalvaged: false })
+    } catch (error) {
+      if (!isSalvageable(error)) throw error
+      // Finding the valid prefix truncates the log, which a dry run must not do.
+      if (isDryRun)
+        throw cannotRecover(
+          directory,
+          `its metadata is damaged (${error.message}). Choose another survivor if there is one. Otherwise --yes continues with the metadata before the damage, and all later changes are lost`,
+        )
+      return await recoverFrom(ports, survivor, { isDryRun, isSalvaged: true })
     }
   } finally {
     await lock.release()
+  }
+}
+
+function isSalvageable(error: unknown): error is Error {
+  if (error instanceof RecoveryRefused) return false
+  if (error instanceof LogError) return error.code === 'LOG_CORRUPT'
+  return error instanceof QuorumError && ['QUORUM_LOG_CORRUPT', 'QUORUM_STATE_CORRUPT'].includes(error.code)
+}
+
+async function recoverFrom(
+  ports: LogPorts,
+  {
+    directory,
+    nodeId,
+    directoryId,
+  }: { readonly directory: string; readonly nodeId: number; readonly directoryId: string },
+  { isDryRun, isSalvaged }: { readonly isDryRun: boolean; readonly isSalvaged: boolean },
+): Promise<QuorumRecoveryPlan> {
+  const opened = await openMetadataLog(ports, { directory, isSalvaged })
+  try {
+    const isMetadataDamaged = isSalvaged || opened.log.isIncomplete
+    const { image, timestampMs, voters } = await replay(opened)
+    if (image.brokers.size === 0) throw cannotRecover(directory, 'its metadata names no broker')
+    if (opened.state.leaderEpoch > EPOCH_MAX - 2 * RECOVERY_EPOCH_STEP)
+      throw cannotRecover(directory, 'the quorum epoch is exhausted')
+    const lostIds = voters.map(({ id }) => id).filter((id) => id !== nodeId)
+    const self = { ...voters.find(({ id }) => id === nodeId), id: nodeId, directoryId }
+    if (!isDryRun) await rewrite(ports, opened, image, self, { nodeId, lostIds })
+    return {
+      ...{ nodeId, formerVoterIds: lostIds, partitionCount: image.partitionCount },
+      metadataEpoch: image.epoch,
+      metadataEndOffset: image.endOffset,
+      metadataTimestampMs: timestampMs,
+      isMetadataDamaged,
+      partitionsAtRisk: [...findAtRisk(image, { nodeId, lostIds })],
+    }
+  } finally {
+    await opened.log.close()
   }
 }
 
@@ -173,6 +207,9 @@ function* findAtRisk(image: ClusterImage, survivor: QuorumSurvivor): IterableIte
   }
 }
 
+/** A refusal of the recovery itself, as opposed to damage that it found. */
+class RecoveryRefused extends QuorumError {}
+
 function cannotRecover(directory: string, cause: string): QuorumError {
-  return new QuorumError('QUORUM_STATE_CORRUPT', `Cannot recover the quorum from ${directory}: ${cause}`)
+  return new RecoveryRefused('QUORUM_STATE_CORRUPT', `Cannot recover the quorum from ${directory}: ${cause}`)
 }

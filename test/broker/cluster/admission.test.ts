@@ -48,6 +48,16 @@ describe('what a node says that it waits for', () => {
     ])
   })
 
+  it('names the quorum recovery when no voter is out of reach and none leads', () => {
+    const view = viewOf()
+    const quorum = (): ReturnType<AdmissionView['quorum']> => ({ ...view.quorum(), isFounding: false })
+
+    expect(admissionOfNode1().obstacles({ ...view, quorum })).toEqual([
+      'Waiting for a majority of the voters 1, 2, 3',
+      expect.stringContaining('millrace cluster quorum recover'),
+    ])
+  })
+
   it('is the address of the node that leads, where neither settings nor other nodes say it', () => {
     const view = viewOf()
     const led = (): ReturnType<AdmissionView['quorum']> => ({ ...view.quorum(), namedLeaderId: 4 })

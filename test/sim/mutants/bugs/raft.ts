@@ -234,8 +234,8 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
   {
     id: 'epoch-beyond-quorum-state',
     file: 'src/raft/metadata-log.ts',
-    find: 'if (state !== null && log.latestEpoch > state.leaderEpoch) {',
-    replace: 'if (state !== null && log.latestEpoch < -1) {',
+    find: 'if (state !== null && !isSalvaged && log.latestEpoch > state.leaderEpoch) {',
+    replace: 'if (state !== null && !isSalvaged && log.latestEpoch < -1) {',
     what: 'a start believes an epoch in the metadata log that the node has never reached',
     breaks: ['M4', 'M11'],
     scenarios: ['ST-3'],
