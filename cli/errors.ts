@@ -333,10 +333,23 @@ export function describeError(thrown: unknown): Described {
   const error = plainestOf(thrown)
   const rule = ruleFor(codeOf(error.cause) === 'NETWORK_TLS_FAILED' ? 'NETWORK_TLS_FAILED' : codeOf(error))
   if (rule === null) return fault(error)
-  const { exitCode, advice = null } = rule
+  const { exitCode } = rule
+  const advice = adviceForCause(error) ?? rule.advice ?? null
   if (codeOf(error).startsWith('CONFIG_'))
     return { message: error.message, advice, exitCode, stack: null, isList: true }
   return { message: error.message, advice, exitCode, stack: null }
+}
+
+const CORRUPT_CODES = ['LOG_CORRUPT', 'QUORUM_LOG_CORRUPT', 'QUORUM_STATE_CORRUPT']
+
+/** Advice for the causes that need another remedy than the rest of their code. */
+function adviceForCause(error: Error): string | null {
+  const code = codeOf(error)
+  if (code === 'CLIENT_CANNOT_CONNECT' && error.message.endsWith('a request timed out'))
+    return 'A broker accepts connections but does not respond; it may be waiting for a majority of the voters. See its log and its /readyz'
+  if (CORRUPT_CODES.includes(code) && /^Cannot (?!recover).*__cluster_metadata-0/.test(error.message))
+    return 'If the other voters have a controller, move __cluster_metadata-0 out of the data directory and start again. Otherwise see `millrace cluster quorum recover --help`'
+  return null
 }
 
 /** A log or a quorum that fails says so, whatever the reason; where that is a directory that is gone, it says all there is to say. */

@@ -147,5 +147,6 @@ export function describeLoss(target: Target): string {
     safe.length === 0
       ? 'no replica is known to hold all committed records'
       : `start broker ${safe.join(' or ')} instead, and nothing is lost`
-  return `${name}: broker ${live.join(' or ')} would lead; every acknowledged record that it lacks is lost permanently (${saved})`
+  const leader = live.length === 1 ? `broker ${live[0]!}` : `the most complete of brokers ${live.join(', ')}`
+  return `${name}: ${leader} would lead; every acknowledged record that it lacks is lost permanently (${saved})`
 }

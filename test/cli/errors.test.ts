@@ -15,6 +15,20 @@ class CodedError extends Error {
 }
 
 describe('describeError()', () => {
+  it.each([
+    ['CLIENT_CANNOT_CONNECT', 'Cannot reach any of a:1: a request timed out', '/readyz'],
+    ['CLIENT_CANNOT_CONNECT', 'Cannot reach any of a:1: connection refused', 'millrace start'],
+    ['LOG_CORRUPT', 'Cannot open the log /d/__cluster_metadata-0: bad CRC', 'quorum recover'],
+    ['LOG_CORRUPT', 'Cannot open the log /d/orders-0: bad CRC', 'millrace verify'],
+    [
+      'QUORUM_STATE_CORRUPT',
+      'Cannot read /d/__cluster_metadata-0/quorum-state: it is not JSON',
+      'quorum recover',
+    ],
+  ])('advises by the cause of %s: %s', (code, message, advice) => {
+    expect(describeError(new CodedError(code, message)).advice).toContain(advice)
+  })
+
   it('keeps the message of a known error', () => {
     const error = Object.assign(new Error('Cannot lock /data: process 7 on here holds it'), {
       code: 'FILE_LOCKED',
