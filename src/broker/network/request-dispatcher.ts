@@ -13,7 +13,7 @@ import { AssertionError } from '../../base/assert.ts'
 import type { DurationHistogram } from '../../base/duration-histogram.ts'
 import { DecodeError } from '../../bytes/decode-error.ts'
 import { apis } from '../../protocol/apis.ts'
-import type { ApiName, ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
+import type { ApiName, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { decodePeerRequest, decodeRequest, encodeResponse, RequestLimitError } from '../../protocol/frame.ts'
 import type { RequestFrame, RequestHeader } from '../../protocol/frame.ts'
@@ -110,7 +110,7 @@ export class RequestDispatcher {
     if (user !== null && !exchange.channel.isRestricted && name !== 'ApiVersions')
       exchange.channel.restrict(waitingAccount(limits, user))
     const encode = (response: ResponseInputOf<ApiName>): Uint8Array[] | null =>
-      encodeOrReject(this.#services, request, context, response as ResponseInputOf<ClientApiName>, sizeMax)
+      encodeOrReject(this.#services, request, context, response, sizeMax)
     const call = { exchange, name, header, encode, user }
     if (decoded instanceof RequestLimitError) {
       this.#counters.violationCount++
