@@ -274,7 +274,9 @@ describe('produce and tail', () => {
       const produced = await runProcess(['produce', topic, '-b', bootstrap], input)
       expect(produced).toMatchObject({ code: 0, out: '' })
       expect(produced.err).toMatch(
-        new RegExp(`^note: stdin: keeping the CRs .*\\n5,004 records to ${topic} in `),
+        new RegExp(
+          `^note: stdin: keeping the CRs .*\\nnote: .*blank lines as empty records.*\\n5,004 records to ${topic} in `,
+        ),
       )
     }
     for (const bootstrap of [tcp, webSocket]) {
