@@ -93,6 +93,9 @@ async function validate(client: Client, levels: Readonly<Record<string, number>>
   try {
     await client.admin().updateFeatures(levels, { validateOnly: true })
   } catch (cause) {
+    // The controller of an older release names the levels that it supports, but not what to do.
+    if (cause instanceof Error && cause.message.includes('the controller supports'))
+      throw new CommandError(EXIT.failed, cause.message, FINISH_ROLLING, { cause })
     if (codeOf(cause) !== 'CLIENT_UNSUPPORTED_BY_BROKER') throw cause
     const message = 'Cannot upgrade the cluster: a broker still runs an older release'
     throw new CommandError(EXIT.failed, message, FINISH_ROLLING, { cause })
