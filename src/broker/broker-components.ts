@@ -181,9 +181,12 @@ export class BrokerComponents {
       logs,
       partitions: this.partitions,
       follower: this.follower,
-      renewLeaderEpochs: (partitions) => this.#callController('RenewLeaderEpochs', partitions),
-      resignReplicas: (partitions) => this.#callController('ResignReplicas', partitions),
-      reportLogs: (partitions) => this.#callController('ReportLogs', partitions),
+      renewLeaderEpochs: (partitions) =>
+        this.#callController('RenewLeaderEpochs', { partitions: [...partitions] }),
+      resignReplicas: (partitions) =>
+        this.#callController('ResignReplicas', { partitions: [...partitions], logEnds: [] }),
+      reportLogs: (logEnds) =>
+        this.#callController('ResignReplicas', { partitions: [], logEnds: [...logEnds] }),
       onDefect: fail,
     })
     this.scrapeSampler = new ScrapeSampler(env, {
@@ -301,16 +304,12 @@ export class BrokerComponents {
   }
 
   /** @returns The name of the controller's error. */
-  async #callController<A extends 'RenewLeaderEpochs' | 'ResignReplicas' | 'ReportLogs'>(
+  async #callController<A extends 'RenewLeaderEpochs' | 'ResignReplicas'>(
     api: A,
-    partitions: readonly RequestOf<A>['partitions'][number][],
+    fields: Omit<RequestOf<A>, 'brokerId' | 'brokerEpoch'>,
   ): Promise<string> {
     const { brokerEpoch } = this.membership
-    const request = {
-      brokerId: this.#config.nodeId,
-      brokerEpoch,
-      partitions: [...partitions],
-    } as RequestOf<A>
+    const request = { brokerId: this.#config.nodeId, brokerEpoch, ...fields } as RequestOf<A>
     return errorByCode((await this.gateway.call(api, request, CONTROLLER_MS)).errorCode).name
   }
 

@@ -297,7 +297,7 @@ export class Controller {
   }
 
   /** Stores where a broker's logs end for partitions without a leader, and elects leaders where the reports suffice. */
-  reportLogs(request: RequestOf<'ReportLogs'>): Promise<ErrorName> {
+  reportLogs(request: RequestOf<'ResignReplicas'>): Promise<ErrorName> {
     if (this.isActive) this.#reports.add(request, this.#decider.tip)
     return this.#decider.run(electByReports, request)
   }

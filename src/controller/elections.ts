@@ -128,7 +128,7 @@ export function electBack(brokerId: number, context: DecisionContext): MetadataR
 }
 
 /** Elects a leader for each partition without one whose reports now suffice. The reports are stored before this runs. */
-export const electByReports: Concern<RequestOf<'ReportLogs'>, ErrorName> = {
+export const electByReports: Concern<RequestOf<'ResignReplicas'>, ErrorName> = {
   decide({ brokerId, brokerEpoch }, context) {
     if (context.image.brokers.get(brokerId)?.epoch !== brokerEpoch)
       return { records: [], response: 'STALE_BROKER_EPOCH' }

@@ -18,9 +18,9 @@ export class LogReports {
   /** By topic id, partition and broker id. At most one for each replica of a partition without a leader. */
   readonly #topics = new Map<string, Map<number, Map<number, StoredReport>>>()
 
-  add({ brokerId, brokerEpoch, partitions }: RequestOf<'ReportLogs'>, image: ClusterImage): void {
+  add({ brokerId, brokerEpoch, logEnds }: RequestOf<'ResignReplicas'>, image: ClusterImage): void {
     if (image.brokers.get(brokerId)?.epoch !== brokerEpoch) return
-    for (const { topicId, partitionId, ...report } of partitions) {
+    for (const { topicId, partitionId, ...report } of logEnds) {
       const partition = image.topicsById.get(topicId)?.partitions[partitionId]
       if (partition?.leader !== null || partition.leaderEpoch !== report.leaderEpoch) continue
       if (!partition.replicas.includes(brokerId)) continue

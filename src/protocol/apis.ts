@@ -92,7 +92,6 @@ import {
 } from './messages/alter-user-scram-credentials.ts'
 import { ReadReplicaRequest, ReadReplicaResponse } from './messages/read-replica.ts'
 import { RenewLeaderEpochsRequest, RenewLeaderEpochsResponse } from './messages/renew-leader-epochs.ts'
-import { ReportLogsRequest, ReportLogsResponse } from './messages/report-logs.ts'
 import { ResignReplicasRequest, ResignReplicasResponse } from './messages/resign-replicas.ts'
 import { UnregisterBrokerRequest, UnregisterBrokerResponse } from './messages/unregister-broker.ts'
 import {
@@ -329,7 +328,6 @@ export const apis = {
   DrainBroker: api('DrainBroker', 1001, DrainBrokerRequest, DrainBrokerResponse),
   Forward: peerApi('Forward', 1002, ForwardRequest, ForwardResponse),
   ResignReplicas: peerApi('ResignReplicas', 1003, ResignReplicasRequest, ResignReplicasResponse),
-  ReportLogs: peerApi('ReportLogs', 1010, ReportLogsRequest, ReportLogsResponse),
   ReadReplica: peerApi('ReadReplica', 1006, ReadReplicaRequest, ReadReplicaResponse),
   OpenShareState: peerApi('OpenShareState', 1004, OpenShareStateRequest, OpenShareStateResponse),
   WriteShareState: peerApi('WriteShareState', 1005, WriteShareStateRequest, WriteShareStateResponse),

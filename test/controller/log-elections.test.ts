@@ -27,7 +27,8 @@ async function start(options: { level?: number; configs?: Record<string, string>
   const report = (brokerId: number, endOffset: number, rest = {}) =>
     controller.reportLogs({
       ...{ brokerId, brokerEpoch: epochOf(brokerId) },
-      partitions: [{ ...place(), lastEpoch: 0, endOffset, isIncomplete: false, isSynced: true, ...rest }],
+      partitions: [],
+      logEnds: [{ ...place(), lastEpoch: 0, endOffset, isIncomplete: false, isSynced: true, ...rest }],
     })
   /** All three restart uncleanly, after a silence. */
   const outage = async (disks: Record<number, string> = {}) => {

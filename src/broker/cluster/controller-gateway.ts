@@ -44,7 +44,6 @@ export type ControllerApi =
   | 'ListPartitionReassignments'
   | 'RemoveRaftVoter'
   | 'RenewLeaderEpochs'
-  | 'ReportLogs'
   | 'ResignReplicas'
   | 'UnregisterBroker'
   | 'UpdateFeatures'
@@ -82,7 +81,6 @@ const REPEATABLE: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'BrokerRegistration',
   'DescribeQuorum',
   'ListPartitionReassignments',
-  'ReportLogs',
   'UpdateFeatures',
 ])
 
@@ -93,7 +91,6 @@ export const OWN_REQUESTS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'BrokerHeartbeat',
   'BrokerRegistration',
   'RenewLeaderEpochs',
-  'ReportLogs',
   'ResignReplicas',
 ])
 

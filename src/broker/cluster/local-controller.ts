@@ -211,16 +211,12 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       errorMessage,
     }),
   },
-  ReportLogs: {
-    decide: async ({ controller }, request) => ({
-      throttleTimeMs: 0,
-      errorCode: errorCode(await controller.reportLogs(request)),
-    }),
-    refuse: (_request, error) => ({ throttleTimeMs: 0, errorCode: errorCode(error) }),
-  },
   ResignReplicas: {
     decide: async ({ controller }, request) => {
-      const { error, errorMessage } = await controller.resignReplicas(request)
+      const { error, errorMessage } =
+        request.logEnds.length > 0
+          ? { error: await controller.reportLogs(request), errorMessage: null }
+          : await controller.resignReplicas(request)
       return { throttleTimeMs: 0, errorCode: errorCode(error), errorMessage }
     },
     refuse: (_request, error, errorMessage) => ({

@@ -15,7 +15,7 @@ import {
 } from './replica-status.ts'
 
 export type FailedReplica = RequestOf<'ResignReplicas'>['partitions'][number]
-export type LogEnd = RequestOf<'ReportLogs'>['partitions'][number]
+export type LogEnd = RequestOf<'ResignReplicas'>['logEnds'][number]
 
 export interface ReplicaSource {
   readonly nodeId: number

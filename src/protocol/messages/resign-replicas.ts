@@ -22,6 +22,20 @@ export const ResignReplicasRequest = message(
         isIncomplete: bool({ tag: OWN_TAG_FIRST + 1, fallback: false }), // recovery found that synced data is missing
       }),
     ),
+    // From `millrace.version` 3: where the logs of partitions without a leader end, so that the controller can elect the
+    // most complete one. A request has either these or `partitions`.
+    logEnds: array(
+      struct({
+        topicId: uuid(),
+        partitionId: int32(),
+        leaderEpoch: int32(), // in which the partition has no leader
+        lastEpoch: int32(), // of the last valid batch; -1: none
+        endOffset: int64(),
+        isIncomplete: bool(),
+        isSynced: bool(),
+      }),
+      { tag: OWN_TAG_FIRST },
+    ),
   },
 )
 export type ResignReplicasRequest = Infer<typeof ResignReplicasRequest>
