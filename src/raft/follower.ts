@@ -170,7 +170,10 @@ export class Follower extends IdleRole {
   }
 
   #reportLoss(): void {
-    if (this.#hasLeaderLostRecords) return this.#pause()
+    if (this.#hasLeaderLostRecords) {
+      this.#pause()
+      return
+    }
     this.#hasLeaderLostRecords = true
     this.#state.effect({ kind: 'leaderStale', leaderId: this.leaderId })
   }
@@ -225,7 +228,10 @@ export class Follower extends IdleRole {
     const hasEnd =
       records.length >= batch.length && batch.every((byte, position) => byte === records[position])
     if (!isBehind && !hasEnd) {
-      if (voterId === this.leaderId) return this.#reportLoss()
+      if (voterId === this.leaderId) {
+        this.#reportLoss()
+        return
+      }
       const message = `Cannot follow node ${this.leaderId}: the local metadata belongs to a cluster whose only voter was node ${voterId}, and the leader's log does not contain it`
       throw new QuorumError(isOwn ? 'QUORUM_FOREIGN_LOG' : 'QUORUM_LEADER_LOST_LOG', message)
     }
@@ -239,7 +245,10 @@ export class Follower extends IdleRole {
   #truncate(epoch: number, leaderEndOffset: number): void {
     const state = this.#state
     const offset = Math.min(leaderEndOffset, state.log.endOffsetForEpoch(epoch).endOffset)
-    if (this.#isOfSoleVoter(offset)) return this.#reportLoss()
+    if (this.#isOfSoleVoter(offset)) {
+      this.#reportLoss()
+      return
+    }
     assert(
       offset < state.log.endOffset,
       `Cannot truncate a diverging log to offset ${offset}: it ends at ${state.log.endOffset}`,

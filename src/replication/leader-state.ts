@@ -244,7 +244,10 @@ export class LeaderState {
     )
     if (staying.length === committed.length && joining.length === 0 && !this.#isRecovering) {
       if (!this.#hasLastKnown || !this.#suffice(committed.length)) return
-      if (nowMs < this.#clearAtMs) return this.#later(this.#clearAtMs - nowMs, () => this.review())
+      if (nowMs < this.#clearAtMs) {
+        this.#later(this.#clearAtMs - nowMs, () => this.review())
+        return
+      }
     }
     if (this.#hasLastKnown) this.#clearAtMs = nowMs + REFUSED_PAUSE_MS
     const ids = [...staying, ...joining.map(({ brokerId }) => brokerId)]

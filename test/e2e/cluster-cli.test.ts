@@ -118,7 +118,11 @@ describe('with three brokers', () => {
       expect.arrayContaining(['under-replicated', 'broker-down']),
     )
     expect(findings.find(({ name }) => name === 'broker-down')!.message).toContain('Broker 3')
-    const rows = await stage.json<{ id: number; state: string; version: string | null }[]>(0, 'broker', 'list')
+    const rows = await stage.json<{ id: number; state: string; version: string | null }[]>(
+      0,
+      'broker',
+      'list',
+    )
     expect(rows.map(({ version }) => version)).toEqual([PACKAGE_VERSION, PACKAGE_VERSION, null])
     expect(rows.map(({ id, state }) => [id, state])).toEqual([
       [1, 'live'],
