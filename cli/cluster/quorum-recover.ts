@@ -47,7 +47,7 @@ async function recover(
 }
 
 const DRY_RUN = [
-  'Dry run: nothing was changed. If several nodes survive, choose the highest epoch, then the highest offset.',
+  'Dry run: the quorum is unchanged. If several nodes survive, choose the highest epoch, then the highest offset.',
   'Repeat with --yes to recover.',
 ]
 

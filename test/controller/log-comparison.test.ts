@@ -38,7 +38,7 @@ describe('findCompleteReplica', () => {
     expect(findCompleteReplica(among([1, 2, 3]), reports)).toBe(3)
   })
 
-  it('R21: elects nobody from incomplete logs alone', () => {
+  it('R21: elects no leader from incomplete logs alone', () => {
     const incomplete = [1, 2].map((id) => report(id, 1, 5, { isIncomplete: true }))
     expect(findCompleteReplica(among([1]), incomplete)).toBeNull()
     expect(findCompleteReplica(among([1, 2, 3]), incomplete)).toBeNull()

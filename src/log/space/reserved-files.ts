@@ -85,7 +85,7 @@ class RetryingFile implements File {
   /** Bounded by the callers, which await their writes. */
   readonly #changes = new SerialQueue(Infinity)
   #size: number
-  /** An append has failed for good, and the file may be longer than `#size` until it is truncated. */
+  /** An append has failed permanently, and the file may be longer than `#size` until it is truncated. */
   #isTorn = false
 
   private constructor(file: File, size: number, retry: Retry) {
