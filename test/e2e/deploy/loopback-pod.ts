@@ -35,6 +35,8 @@ export class LoopbackPod {
     for (const { name, value, valueFrom: { fieldRef, secretKeyRef } = {} } of this.#container.env) {
       if (fieldRef) this.#variables[name] = fields[fieldRef.fieldPath]
       else if (secretKeyRef) this.#variables[name] = secrets[secretKeyRef.name][secretKeyRef.key]
+      // The host's NODE_OPTIONS load the DNS records, so the container's must not replace them.
+      else if (name === 'NODE_OPTIONS') this.#variables[name] = `${hostVariables[name]} ${value}`
       else this.#variables[name] = this.#expand(value)
     }
     for (const { name, mountPath } of this.#container.volumeMounts) {

@@ -30,6 +30,7 @@ const CASES = {
     millrace_disk_usable_bytes: ['10x40', '20x40'],
     millrace_disk_size_bytes: ['100x40', '100x40'],
   },
+  DiskFailing: { millrace_disk_stalled: ['0x40', '0x40'], millrace_disk_slow: ['1x40', '0x40'] },
   SlowFsync: slowHistogram('millrace_fsync_duration_seconds', ''),
   SlowProduce: slowHistogram('millrace_request_duration_seconds', 'api="Produce",'),
   EventLoopStalled: { millrace_event_loop_delay_seconds_sum: ['0+50x40', '0+2x40'] },
