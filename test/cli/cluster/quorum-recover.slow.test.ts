@@ -7,11 +7,11 @@ import { ClusterProcesses, until } from '../../support/cluster-processes.ts'
 import { runCommand } from '../../support/run-command.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 
-/** Without the indexes, which any opening of the log rebuilds. */
+/** Without the indexes and producer snapshots, which opening the log derives from its records. */
 function readMetadataFiles(dataDirectory: string) {
   const directory = join(dataDirectory, '__cluster_metadata-0')
   return readdirSync(directory)
-    .filter((name) => !name.endsWith('index'))
+    .filter((name) => !name.endsWith('index') && !name.endsWith('.snapshot'))
     .map((name) => [name, readFileSync(join(directory, name), 'hex')])
 }
 
