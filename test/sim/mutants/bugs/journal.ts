@@ -165,7 +165,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     id: 'journal-of-unreadable-log-discarded',
     file: 'src/log/manager/log-loader.ts',
     find: 'await saveWrites(files, home.path, log, writes)',
-    replace: 'continue',
+    replace: 'void writes',
     what: 'startup discards the entries of a log that it cannot read',
     breaks: ['D1'],
     scenarios: ['ST-10'],
