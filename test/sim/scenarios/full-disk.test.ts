@@ -76,17 +76,21 @@ describe('A follower whose disk stays full', () => {
 })
 
 describe('A leader whose disk stays full', () => {
-  it('ST-8: lets another lead, which takes what producers send, and leads again when it has room', async () => {
-    const { cluster, load, leader } = await underLoad()
-    leader.node.disk.freeBytes = 0
-    await cluster.run(() => ![null, leader].includes(cluster.leader(TOPIC)), GIVING_UP_MS)
-    await load.progress(50)
-    leader.node.disk.freeBytes = PLENTY_BYTES
-    await cluster.untilWhole()
-    await cluster.run(() => cluster.leader(TOPIC) === leader)
-    await load.progress()
-    await load.finish()
-  })
+  // Without a reserve the broker cannot write metadata either, so only the controller can move its leaderships.
+  it.each([{}, NO_RESERVE])(
+    'ST-8: lets another lead, which takes what producers send, and leads again when it has room: %j',
+    async (settings) => {
+      const { cluster, load, leader } = await underLoad(3, 3, settings)
+      leader.node.disk.freeBytes = 0
+      await cluster.run(() => ![null, leader].includes(cluster.leader(TOPIC)), GIVING_UP_MS)
+      await load.progress(50)
+      leader.node.disk.freeBytes = PLENTY_BYTES
+      await cluster.untilWhole()
+      await cluster.run(() => cluster.leader(TOPIC) === leader)
+      await load.progress()
+      await load.finish()
+    },
+  )
 
   it('ST-8: lets another lead when it reaches its reserve, before any write fails', async () => {
     const { cluster, load, leader } = await underLoad(3, 3, { 'log.disk.reserve.bytes': String(2 ** 22) })
