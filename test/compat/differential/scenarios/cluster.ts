@@ -87,8 +87,10 @@ async function features(s) {
 async function logDirs(s) {
   const topic = await s.createTopic('t', { partitions: 2 })
   await produce(s, 'records', topic, batch(someRecords(3)))
+  // Millrace's own tagged fields, which Kafka's clients skip.
+  const ignore = ['brokerVersion', 'brokerCommit']
   const describe = (label, topics, direct = true) =>
-    s.compare(label, 'DescribeLogDirs', { topics }, { node: LEADER, direct })
+    s.compare(label, 'DescribeLogDirs', { topics }, { node: LEADER, direct, ignore })
   await describe('two partitions', [{ ...topic, partitions: [0, 1] }], false)
   await describe('unknown partition', [{ ...topic, partitions: [7] }])
   await describe('unknown topic', [{ ...s.unknownTopic, partitions: [0] }])
