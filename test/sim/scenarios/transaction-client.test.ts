@@ -1,5 +1,6 @@
 /** The transactional client under one fault at a time. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { Transaction } from '../../../src/client/transaction/transaction.ts'
 import { SESSION_MS, startJob } from '../support/transform-job.ts'
 
 const record = (value) => ({ topic: 'output', partition: 0, value })
@@ -62,6 +63,19 @@ describe.each(['auto', 1])('transaction protocol %s', (transactionProtocol) => {
     await world.clock.advance(delayMs + 1000)
     await world.run(job.feed(6))
     await job.expectExactOutput()
+  })
+
+  // A paused worker usually notices its removal first, so the test above need not reach the broker's check.
+  it('T1: sends its offsets with its member epoch, so that the broker can fence it', async () => {
+    const sendOffsets = vi.spyOn(Transaction.prototype, 'sendOffsets')
+    onTestFinished(() => sendOffsets.mockRestore())
+    await using job = await start()
+    void job.work('a')
+    await job.world.run(job.feed(6))
+    await job.expectExactOutput()
+    const calls = sendOffsets.mock.calls.filter(([, offsets]) => offsets.length > 0)
+    expect(calls).not.toEqual([])
+    for (const [member] of calls) expect(member.memberEpoch).toBeGreaterThan(0)
   })
 
   it("T1: waits for the previous owner's pending offsets", async () => {

@@ -32,7 +32,7 @@ export const TRANSACTION_CLIENT_BUGS: readonly PlantedBug[] = [
     what: 'a job sends offsets without its member epoch, so the broker cannot fence it',
     breaks: ['T1'],
     scenarios: ['TX-15'],
-    catcher: { test: { file: SCENARIOS, name: 'discards the output of a paused worker' } },
+    catcher: { test: { file: SCENARIOS, name: 'sends its offsets with its member epoch' } },
   },
   {
     id: 'member-reads-unstable-offsets',
