@@ -1,5 +1,5 @@
 // The web console: one script with the codecs inlined, so that an open page never needs the broker that served it again.
-// The file names are fixed; src/broker/http/console-page.ts lists them.
+// The file names are fixed; src/broker/network/console-page.ts lists them.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { defineConfig } from 'vite'

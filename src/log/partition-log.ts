@@ -42,7 +42,7 @@ import { LogTruncation, NO_SPACE_PAUSE_MS, type TruncationOptions } from './log-
 import { LogLookup } from './read/log-lookup.ts'
 import { LogReader } from './read/log-reader.ts'
 import { recoverLog, type RecoveredLog, type RecoveryCut } from './recovery/log-recovery.ts'
-import { emptySlice, type LogSlice } from './read/log-slice.ts'
+import { emptySlice, type LogSlice } from './log-slice.ts'
 import { claimDirectory } from './partition-metadata.ts'
 import { LogScrub } from './scrub/log-scrub.ts'
 import type { LogSpace } from './space/log-space.ts'

@@ -5,11 +5,7 @@
  */
 import type { Cancel, Clock, FileSystem, Logger } from '../env/index.ts'
 import { isLackOfRoom, readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
-import {
-  formatOffsetCheckpoint,
-  parseOffsetCheckpoint,
-  partitionKey,
-} from '../log/manager/checkpoint-file.ts'
+import { formatOffsetCheckpoint, parseOffsetCheckpoint, partitionKey } from '../log/fs/checkpoint-file.ts'
 import { METADATA_TOPIC, RECOVERY_POINT_CHECKPOINT } from '../log/fs/file-names.ts'
 
 const KEY = partitionKey(METADATA_TOPIC, 0)

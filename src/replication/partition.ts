@@ -33,7 +33,7 @@ import type { AppendResult, LogSlice, PartitionLog } from '../log/partition-log.
 import { readPastEmpty } from '../log/read/read-past-empty.ts'
 import { readStable } from '../log/read/read-stable.ts'
 import type { TransactionMarker } from '../log/state/producer-state.ts'
-import { hasMissedMarker } from '../log/transactions/missed-markers.ts'
+import { hasMissedMarker } from '../log/state/missed-markers.ts'
 import { type BatchHeader, readBatchHeader } from '../records/batch-header.ts'
 import { buildEndTransactionMarker } from '../records/control-batch.ts'
 import { FollowerState, isCutByLogStart } from './follower-state.ts'

@@ -7,7 +7,7 @@
  *   follower tells something else.
  * - `nextOffset` only goes back when the follower begins anew.
  */
-import type { LogSlice } from '../log/read/log-slice.ts'
+import type { LogSlice } from '../log/log-slice.ts'
 import type { RequestOf, ResponseInputOf } from '../protocol/apis.ts'
 import { errorCode } from '../protocol/errors.ts'
 import type { ErrorName } from '../protocol/errors.ts'

@@ -13,7 +13,7 @@ import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync,
 import { join } from 'node:path'
 import { Prng } from '../../src/env/sim/prng.ts'
 import { verifyDataDirectory } from '../../src/index.ts'
-import { parseOffsetCheckpoint } from '../../src/log/manager/checkpoint-file.ts'
+import { parseOffsetCheckpoint } from '../../src/log/fs/checkpoint-file.ts'
 import { baseOffsetAt, BATCH_HEADER_BYTES, batchSizeAt } from '../../src/records/batch-header.ts'
 import type { Damage } from './plan.ts'
 

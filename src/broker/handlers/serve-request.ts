@@ -3,8 +3,8 @@
  * log. Each step calls the next synchronously, so pipelined requests keep their order.
  */
 import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
-import { auditChanges, isAudited } from '../authorization/change-audit.ts'
-import type { Served } from '../authorization/rule.ts'
+import { auditChanges, isAudited } from './change-audit.ts'
+import type { Served } from './rule.ts'
 import { admitState } from '../limits/admit-request.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { declarationOf } from './index.ts'

@@ -13,7 +13,7 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { MILLRACE_VERSION, VersionLevel } from '../../metadata/features.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { PeerChannel } from '../../rpc/peer-channel.ts'
-import { isReported } from './group-metrics.ts'
+import { isReported } from '../coordinator/group-metrics.ts'
 
 /** Well below Prometheus' default scrape timeout of 10 s, so that one stalled broker does not hide the others. */
 const SAMPLE_TIMEOUT_MS = 2000

@@ -2,7 +2,7 @@
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { countItems } from '../../protocol/schema/request-cost.ts'
 import type { WaitingAccount } from '../../rpc/server-channel.ts'
-import type { Served } from '../authorization/rule.ts'
+import type { Served } from '../handlers/rule.ts'
 import { declarationOf } from '../handlers/index.ts'
 import type { BrokerServices, Handler, RequestContext } from '../services.ts'
 import { limitsOf } from './api-limits.ts'

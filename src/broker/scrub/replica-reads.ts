@@ -9,7 +9,7 @@ import type {
 import type { Partition } from '../../replication/partition.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import type { PeerChannel } from '../../rpc/peer-channel.ts'
-import { storageErrorOf } from '../handlers/storage-error.ts'
+import { storageErrorOf } from '../storage-error.ts'
 import type { BrokerServices } from '../services.ts'
 
 /** One read of a cold segment, in ms. A replica that takes longer is tried again with the next attempt. */

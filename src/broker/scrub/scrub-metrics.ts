@@ -1,6 +1,6 @@
 /** Metrics of the background scrub. They have no labels. */
-import { NO_LABELS, renderFamily } from '../http/metric-family.ts'
-import type { MetricFamily } from '../http/metric-family.ts'
+import { NO_LABELS, renderFamily } from '../metric-family.ts'
+import type { MetricFamily } from '../metric-family.ts'
 
 /** Totals since startup. */
 export class ScrubCounters {

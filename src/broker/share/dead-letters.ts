@@ -24,7 +24,7 @@ import { RecordError } from '../../records/record-error.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { isSamePrincipal } from '../../security/principal.ts'
 import type { Authorizer, Requester } from '../authorization/authorizer.ts'
-import { storageErrorOf } from '../handlers/storage-error.ts'
+import { storageErrorOf } from '../storage-error.ts'
 import { buildDeadLetters } from './dead-letter-batch.ts'
 import type { ShareLinks } from './share-links.ts'
 

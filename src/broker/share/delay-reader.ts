@@ -13,7 +13,7 @@ import type { LogSlice } from '../../log/partition-log.ts'
 import { RecordError } from '../../records/record-error.ts'
 import { readRecords } from '../../records/record-reader.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { storageErrorOf } from '../handlers/storage-error.ts'
+import { storageErrorOf } from '../storage-error.ts'
 import { batchesOf, hasRecordsToDeliver, loadCodecs, notBeforeOf } from './acquisition.ts'
 import type { DeadLetterPorts } from './dead-letters.ts'
 

@@ -3,7 +3,7 @@
  * coordinators. A share partition is loaded by the first request that needs it.
  */
 import type { ShareFailure } from '../../coordinator/share/acknowledgements.ts'
-import { NO_OFFSET } from '../../coordinator/share/stored-state.ts'
+import { NO_OFFSET } from '../../coordinator/groups/share/stored-state.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import { configsOf, GROUP_RESOURCE } from '../../metadata/cluster-image.ts'
 import { groupLayers } from '../../metadata/config-groups.ts'
@@ -17,7 +17,7 @@ import type { ErrorName } from '../../protocol/errors.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { Authorizer, Requester } from '../authorization/authorizer.ts'
-import { storageErrorOf } from '../handlers/storage-error.ts'
+import { storageErrorOf } from '../storage-error.ts'
 import type { DeadLetterPorts } from './dead-letters.ts'
 import { isTransient, ShareLinks } from './share-links.ts'
 import type { LinkParts } from './share-links.ts'

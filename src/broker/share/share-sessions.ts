@@ -4,7 +4,7 @@
  * A session ends when the member closes it or its connection ends; the member's locks are then released. The connection of a
  * forwarded session is on another broker, so such a session ends after a time without requests.
  */
-import { DeadlineQueue } from '../../coordinator/groups/classic/deadline-queue.ts'
+import { DeadlineQueue } from '../../coordinator/deadline-queue.ts'
 import type { ShareFailure } from '../../coordinator/share/acknowledgements.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ErrorName } from '../../protocol/errors.ts'

@@ -11,7 +11,7 @@
  */
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
-import type { ShareRecord } from '../share/share-group.ts'
+import type { ShareRecord } from './share/share-group.ts'
 import type { GroupContext } from './group-context.ts'
 import { ClassicGroup } from './classic/classic-group.ts'
 import { ConsumerGroup } from './consumer/consumer-group.ts'

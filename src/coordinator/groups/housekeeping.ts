@@ -14,7 +14,7 @@ import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import type { GroupContext } from './group-context.ts'
 import type { GroupRegistry } from './group-registry.ts'
 import type { OffsetStore } from './offset-store.ts'
-import type { RetentionClock } from './retention-clock.ts'
+import type { RetentionClock } from '../retention-clock.ts'
 
 /** Groups looked at in a turn: some ms of work if each has a hundred offsets. */
 const GROUPS_PER_TURN = 200

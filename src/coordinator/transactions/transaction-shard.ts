@@ -12,8 +12,8 @@
 import { assert } from '../../base/assert.ts'
 import type { Cancel } from '../../env/index.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
-import { DeadlineQueue } from '../groups/classic/deadline-queue.ts'
-import { RetentionClock } from '../groups/retention-clock.ts'
+import { DeadlineQueue } from '../deadline-queue.ts'
+import { RetentionClock } from '../retention-clock.ts'
 import { CoordinatorFailure } from '../shard-context.ts'
 import type { ShardContext } from '../shard-context.ts'
 import type {

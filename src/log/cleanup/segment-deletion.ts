@@ -3,7 +3,7 @@
  * only on the log's maintenance queue.
  */
 import { isLackOfRoom } from '../fs/atomic-file.ts'
-import { createSegmentFile, removeLogFiles } from '../fs/log-files.ts'
+import { createSegmentFile, removeLogFiles } from '../segment/log-files.ts'
 import type { LogCore } from '../log-core.ts'
 import { isLost } from '../log-error.ts'
 import { countExpiredSegments } from './retention.ts'

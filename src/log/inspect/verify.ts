@@ -13,8 +13,8 @@
 import type { FileSystem } from '../../env/index.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
 import { readWhole } from '../fs/atomic-file.ts'
-import { parseEpochCheckpoint, parseOffsetCheckpoint, partitionKey } from '../manager/checkpoint-file.ts'
-import type { OffsetCheckpoint } from '../manager/checkpoint-file.ts'
+import { parseEpochCheckpoint, parseOffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
+import type { OffsetCheckpoint } from '../fs/checkpoint-file.ts'
 import { dumpSegment } from './dump.ts'
 import {
   CLEAN_SHUTDOWN,
@@ -34,7 +34,7 @@ import {
 } from '../fs/file-names.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import { LogError } from '../log-error.ts'
-import { hasLostFirstSegment, listLogFiles } from '../fs/log-files.ts'
+import { hasLostFirstSegment, listLogFiles } from '../segment/log-files.ts'
 import { parseMetaProperties } from '../manager/meta-properties.ts'
 import { readTopicId } from '../partition-metadata.ts'
 import { decodeProducerSnapshot } from '../state/producer-snapshot.ts'

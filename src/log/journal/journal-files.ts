@@ -11,7 +11,7 @@
 import type { Clock, File, FileSystem } from '../../env/index.ts'
 import { isLackOfRoom } from '../fs/atomic-file.ts'
 import { JOURNAL_SUFFIX, offsetFileName } from '../fs/file-names.ts'
-import { forEachInParallel } from '../manager/parallel.ts'
+import { forEachInParallel } from '../fs/parallel.ts'
 import type { JournalMember } from './journal-member.ts'
 
 /** Segment syncs at a time. Node's thread pool has four threads, and a commit must not wait for one. */

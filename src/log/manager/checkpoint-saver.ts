@@ -4,7 +4,7 @@
  * Invariant: a write takes the values of the moment it begins, so whoever waits for one that had not begun when they asked
  * finds their own value on disk, and all who wait share one write. Control plane.
  */
-import type { OffsetCheckpoint } from './checkpoint-file.ts'
+import type { OffsetCheckpoint } from '../fs/checkpoint-file.ts'
 import type { CheckpointName, LogDirectory, OffsetEntry } from './log-directory.ts'
 
 export class CheckpointSaver {

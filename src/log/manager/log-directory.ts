@@ -16,7 +16,11 @@
  */
 import { FileError, type FileSystem, type Logger, type Random } from '../../env/index.ts'
 import { isLackOfRoom, readCache, readWhole, writeAtomically } from '../fs/atomic-file.ts'
-import { formatOffsetCheckpoint, type OffsetCheckpoint, parseOffsetCheckpoint } from './checkpoint-file.ts'
+import {
+  formatOffsetCheckpoint,
+  type OffsetCheckpoint,
+  parseOffsetCheckpoint,
+} from '../fs/checkpoint-file.ts'
 import type {
   CLEANER_CHECKPOINT,
   TIMESTAMP_CHECKPOINT,

@@ -1,5 +1,5 @@
 /** Finds and opens the logs of a data directory at startup, and quarantines those that are corrupt or missing. Control plane. */
-import { type OffsetCheckpoint, partitionKey } from './checkpoint-file.ts'
+import { type OffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
 import {
   CLEANER_CHECKPOINT,
   isDeletedDirectoryName,
@@ -12,7 +12,7 @@ import {
 import type { CheckpointName, LogDirectory } from './log-directory.ts'
 import type { LogMarks } from './checkpoint-offsets.ts'
 import { LogError } from '../log-error.ts'
-import { forEachInParallel } from './parallel.ts'
+import { forEachInParallel } from '../fs/parallel.ts'
 import type { LogManagerPorts } from './log-manager-options.ts'
 import { readTopicId } from '../partition-metadata.ts'
 import type { Quarantine } from './quarantine.ts'

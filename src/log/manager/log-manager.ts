@@ -16,7 +16,7 @@
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { FileError, type FileSystem } from '../../env/index.ts'
 import { findDeviceFailure, isDeviceFailure } from '../fs/atomic-file.ts'
-import { type OffsetCheckpoint, partitionKey } from './checkpoint-file.ts'
+import { type OffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
 import { CheckpointSaver } from './checkpoint-saver.ts'
 import {
   CLEANER_CHECKPOINT,
@@ -36,7 +36,7 @@ import { type CheckpointName, LogDirectory } from './log-directory.ts'
 import { type LogMarks, marksOf } from './checkpoint-offsets.ts'
 import { LogError } from '../log-error.ts'
 import { type LogShared, shareOn } from '../log-options.ts'
-import { forEachInParallel } from './parallel.ts'
+import { forEachInParallel } from '../fs/parallel.ts'
 import { LogUpkeep } from './maintenance.ts'
 import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-manager-options.ts'
 import { PartitionLog } from '../partition-log.ts'

@@ -8,7 +8,7 @@
  * it need not check: of a damaged one perhaps only the middle is missing, and it ends where it should. Control plane.
  */
 import { isUnreadable } from '../fs/atomic-file.ts'
-import { type OffsetCheckpoint, partitionKey } from './checkpoint-file.ts'
+import { type OffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
 import type { CheckpointName } from './log-directory.ts'
 import { isMovedAway, parseLogDirectoryName, RECOVERY_POINT_CHECKPOINT } from '../fs/file-names.ts'
 import { LogError } from '../log-error.ts'

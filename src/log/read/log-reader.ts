@@ -20,7 +20,7 @@ import {
 import { findBatchFault, findHeaderFault } from '../../records/batch-validator.ts'
 import { BATCH_BYTES_MAX } from '../segment/batch-scan.ts'
 import { corruptAt, isDamage, LogError } from '../log-error.ts'
-import { emptySlice, type LogSlice } from './log-slice.ts'
+import { emptySlice, type LogSlice } from '../log-slice.ts'
 import { segmentIndexOf } from '../recovery/log-replay.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { SegmentList } from '../segment/segment-list.ts'

@@ -8,7 +8,7 @@
  * Data plane: two header fields per batch; nothing is copied.
  */
 import { baseOffsetAt, batchSizeAt, recordCountAt } from '../../records/batch-header.ts'
-import type { LogSlice } from './log-slice.ts'
+import type { LogSlice } from '../log-slice.ts'
 
 /** The part of a log that is read here. */
 interface Readable {

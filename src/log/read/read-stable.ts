@@ -1,6 +1,6 @@
 /** Reads for `read_committed` consumers: the batches, and the aborted transactions that the consumer must skip. Data plane. */
 import type { PartitionLog } from '../partition-log.ts'
-import type { LogSlice } from './log-slice.ts'
+import type { LogSlice } from '../log-slice.ts'
 import { readPastEmpty } from './read-past-empty.ts'
 
 /** As `PartitionLog.read`, up to the last stable offset. The slice has `abortedTransactions` unless it is empty. */

@@ -7,7 +7,7 @@ import {
   readBatchHeader,
 } from '../../records/batch-header.ts'
 import { isFiller } from '../../records/batch-filter.ts'
-import type { EpochEntry } from '../manager/checkpoint-file.ts'
+import type { EpochEntry } from '../fs/checkpoint-file.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 
 /** The end of what is sound; `fault` says what follows, or is null at the very end of the log. */

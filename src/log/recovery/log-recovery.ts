@@ -21,7 +21,7 @@
  */
 import { BATCH_HEADER_BYTES, baseOffsetAt, leaderEpochAt } from '../../records/batch-header.ts'
 import { isLackOfRoom, readCache, writeAtomically } from '../fs/atomic-file.ts'
-import { parseEpochCheckpoint, type EpochEntry } from '../manager/checkpoint-file.ts'
+import { parseEpochCheckpoint, type EpochEntry } from '../fs/checkpoint-file.ts'
 import { EPOCH_CHECKPOINT, offsetFileName, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
 import type { JournaledWrites } from '../journal/journal-reader.ts'
 import { entriesAfter, readSavedWrites, replayEntries, SAVED_JOURNAL } from '../journal/journal-replay.ts'
@@ -34,7 +34,7 @@ import {
   listLogFiles,
   openSegments,
   removeLogFiles,
-} from '../fs/log-files.ts'
+} from '../segment/log-files.ts'
 import type { LogSurroundings } from '../log-options.ts'
 import { loadSnapshot, replayEpochs, replayProducers, segmentIndexOf } from './log-replay.ts'
 import { encodeProducerSnapshot } from '../state/producer-snapshot.ts'

@@ -7,7 +7,7 @@
 import { assert } from '../../base/assert.ts'
 import { baseOffsetAt, lastOffsetAt, leaderEpochAt, readBatchHeader } from '../../records/batch-header.ts'
 import { readCache } from '../fs/atomic-file.ts'
-import type { EpochEntry } from '../manager/checkpoint-file.ts'
+import type { EpochEntry } from '../fs/checkpoint-file.ts'
 import { offsetFileName, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import { corruptAt, LogError } from '../log-error.ts'

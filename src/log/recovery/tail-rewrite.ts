@@ -19,7 +19,7 @@
  */
 import type { FileError, FileSystem, Logger } from '../../env/index.ts'
 import { isUnreadable } from '../fs/atomic-file.ts'
-import type { OffsetCheckpoint } from '../manager/checkpoint-file.ts'
+import type { OffsetCheckpoint } from '../fs/checkpoint-file.ts'
 import {
   LOG_SUFFIX,
   METADATA_TOPIC,
@@ -30,7 +30,7 @@ import {
   TEMPORARY_SUFFIX,
   TIME_INDEX_SUFFIX,
 } from '../fs/file-names.ts'
-import { forEachInParallel } from '../manager/parallel.ts'
+import { forEachInParallel } from '../fs/parallel.ts'
 
 /** One read and write takes so much: memory is bounded by it and by how many logs are rewritten at once. */
 const STEP_BYTES = 2 ** 20

@@ -7,7 +7,7 @@
 import { crc32c } from '../../bytes/crc32c.ts'
 import { readCache } from '../fs/atomic-file.ts'
 import { offsetFileName, TRANSACTION_INDEX_SUFFIX } from '../fs/file-names.ts'
-import { type LogFiles, removeLogFiles } from '../fs/log-files.ts'
+import { type LogFiles, removeLogFiles } from '../segment/log-files.ts'
 import type { LogSurroundings } from '../log-options.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { ProducerState } from '../state/producer-state.ts'

@@ -7,7 +7,7 @@
  */
 import type { FileSystem } from '../../env/index.ts'
 import { writeAtomically } from '../fs/atomic-file.ts'
-import { formatEpochCheckpoint } from '../manager/checkpoint-file.ts'
+import { formatEpochCheckpoint } from '../fs/checkpoint-file.ts'
 import { EPOCH_CHECKPOINT } from '../fs/file-names.ts'
 import type { LeaderEpochCache } from './leader-epoch-cache.ts'
 

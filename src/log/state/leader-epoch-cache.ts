@@ -13,7 +13,7 @@
  * @see KIP-101 (epochs instead of the high watermark), KIP-279 (unequal histories), KIP-320 (consumers).
  */
 import { assert } from '../../base/assert.ts'
-import type { EpochEntry } from '../manager/checkpoint-file.ts'
+import type { EpochEntry } from '../fs/checkpoint-file.ts'
 
 /** No epoch yet. */
 export const NO_EPOCH = -1

@@ -12,8 +12,8 @@
  *
  * Data plane: one object per batch.
  */
-import type { LogSlice } from '../read/log-slice.ts'
-import { emptySlice } from '../read/log-slice.ts'
+import type { LogSlice } from '../log-slice.ts'
+import { emptySlice } from '../log-slice.ts'
 import type { Segment } from '../segment/segment.ts'
 import { TailBuffer } from './tail-buffer.ts'
 

@@ -1,6 +1,6 @@
 /** Group configs, broker loggers and cluster defaults through the config APIs. */
 import { expect, it } from 'vitest'
-import { handleIncrementalAlterConfigs } from '../../../src/broker/handlers/incremental-alter-configs.ts'
+import { handleIncrementalAlterConfigs } from '../../../src/broker/handlers/cluster/incremental-alter-configs.ts'
 import { lineLogger } from '../../../src/env/node/node-logger.ts'
 import { nameOf, SimBroker } from '../support/sim-broker.ts'
 

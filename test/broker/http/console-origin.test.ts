@@ -1,6 +1,6 @@
 /** Which origins count as the console's own. */
 import { expect, it } from 'vitest'
-import { isConsoleOrigin } from '../../../src/broker/http/console-origin.ts'
+import { isConsoleOrigin } from '../../../src/broker/network/console-origin.ts'
 
 it.each([
   ['https://b.example:9092', true],

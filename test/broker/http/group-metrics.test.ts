@@ -4,9 +4,9 @@ import {
   GROUP_NAME_LENGTH_MAX,
   GROUP_OFFSETS_MAX,
   groupFamilies,
-} from '../../../src/broker/http/group-metrics.ts'
-import type { GroupCensus } from '../../../src/broker/http/group-metrics.ts'
-import { renderFamily } from '../../../src/broker/http/metric-family.ts'
+} from '../../../src/broker/coordinator/group-metrics.ts'
+import type { GroupCensus } from '../../../src/broker/coordinator/group-metrics.ts'
+import { renderFamily } from '../../../src/broker/metric-family.ts'
 import { makeBatch, produceRequest } from '../support/batches.ts'
 import { SimBroker } from '../support/sim-broker.ts'
 

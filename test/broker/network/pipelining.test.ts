@@ -1,6 +1,6 @@
 /** What one connection may have under way together. */
 import { expect, it } from 'vitest'
-import { overlapOf, overlaps } from '../../../src/broker/network/pipelining.ts'
+import { overlapOf, overlaps } from '../../../src/broker/handlers/pipelining.ts'
 import { apis } from '../../../src/protocol/apis.ts'
 import type { ClientApiName } from '../../../src/protocol/apis.ts'
 

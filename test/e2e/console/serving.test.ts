@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { expect, it, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
-import { respondWithConsole } from '../../../src/broker/http/console-page.ts'
+import { respondWithConsole } from '../../../src/broker/network/console-page.ts'
 import { startBroker } from '../../../src/testing.ts'
 import { MAIN } from '../../support/broker-process.ts'
 import { LineProcess } from '../../support/child-process.ts'

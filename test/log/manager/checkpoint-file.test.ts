@@ -7,7 +7,7 @@ import {
   formatOffsetCheckpoint,
   parseEpochCheckpoint,
   parseOffsetCheckpoint,
-} from '../../../src/log/manager/checkpoint-file.ts'
+} from '../../../src/log/fs/checkpoint-file.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 
 const EPOCHS = [

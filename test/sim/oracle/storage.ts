@@ -7,7 +7,7 @@
  */
 import type { DirectoryInode, Inode } from '../../../src/env/sim/disk-image.ts'
 import type { SimNode } from '../../../src/env/sim/sim-node.ts'
-import { parseOffsetCheckpoint } from '../../../src/log/manager/checkpoint-file.ts'
+import { parseOffsetCheckpoint } from '../../../src/log/fs/checkpoint-file.ts'
 import {
   HIGH_WATERMARK_CHECKPOINT,
   LOG_START_CHECKPOINT,

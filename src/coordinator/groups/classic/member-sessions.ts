@@ -10,7 +10,7 @@ import type { JoinGroupResponse } from '../../../protocol/messages/join-group.ts
 import type { SyncGroupResponse } from '../../../protocol/messages/sync-group.ts'
 import { joinFault, syncFault } from './answers.ts'
 import type { ClassicMember } from './classic-member.ts'
-import { DeadlineQueue } from './deadline-queue.ts'
+import { DeadlineQueue } from '../../deadline-queue.ts'
 import type { MemberTable } from './member-table.ts'
 
 export class MemberSessions {

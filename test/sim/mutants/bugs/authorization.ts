@@ -34,7 +34,7 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'acl-denied-batch-appended',
-    file: 'src/broker/authorization/record-rules.ts',
+    file: 'src/broker/handlers/records/record-rules.ts',
     find: 'next({ ...request, topicData: allowed })',
     replace: 'next(request)',
     what: 'a denied batch gets its error and is appended anyway',
@@ -46,7 +46,7 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'acl-session-unchecked',
-    file: 'src/broker/handlers/fetch.ts',
+    file: 'src/broker/handlers/records/fetch.ts',
     find: "access?.check('READ', 'TOPIC', topicName) === false",
     replace: "each.highWatermark < 0 && access?.check('READ', 'TOPIC', topicName) === false",
     what: 'a fetch session is authorized only when it opens',

@@ -210,7 +210,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'produce-below-min-isr',
-    file: 'src/broker/handlers/produce.ts',
+    file: 'src/broker/handlers/records/produce.ts',
     find: "if (acks === -1 && partition.isUnderMinIsr) return failed(data.index, 'NOT_ENOUGH_REPLICAS')",
     replace: '',
     what: 'a record is appended, and then refused as if it had not been, while too few replicas are in sync',

@@ -154,7 +154,7 @@ export const LOG_TRANSACTION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'missed-marker-ignored',
-    file: 'src/log/transactions/missed-markers.ts',
+    file: 'src/log/state/missed-markers.ts',
     find: 'open.size > 0) return true',
     replace: 'open.size > 0) return false',
     what: 'a follower keeps aborted records whose marker the leader has compacted away',

@@ -427,7 +427,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'late-reader-of-a-removed-segment',
-    file: 'src/log/fs/log-files.ts',
+    file: 'src/log/segment/log-files.ts',
     find: `      await ports.files.remove(path)
       await ports.pool.retire(path)
 `,

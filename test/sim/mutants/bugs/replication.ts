@@ -19,7 +19,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'acknowledged-one-too-early',
-    file: 'src/broker/handlers/produce.ts',
+    file: 'src/broker/handlers/records/produce.ts',
     find: 'endOffset: result.lastOffset + 1,',
     replace: 'endOffset: result.lastOffset,',
     what: 'an acknowledgement waits for the offset of the last record to be the high watermark, not to be below it',

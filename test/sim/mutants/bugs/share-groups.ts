@@ -77,7 +77,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-confirmed-before-commit',
-    file: 'src/broker/handlers/share-acknowledge.ts',
+    file: 'src/broker/handlers/share/share-acknowledge.ts',
     find: 'const error = await outcome.commit()',
     replace: "const error = (outcome.commit(), 'NONE')",
     what: 'an acknowledgement is confirmed before it is stored',
@@ -87,7 +87,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-delivered-before-commit',
-    file: 'src/broker/handlers/share-fetch.ts',
+    file: 'src/broker/handlers/share/share-fetch.ts',
     find: "(await source.commit()) === 'NONE'",
     replace: '(source.commit(), true)',
     what: 'records are delivered before their locks are stored, so a replaced leader still delivers',
@@ -107,7 +107,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-owner-not-fenced',
-    file: 'src/coordinator/share/share-states.ts',
+    file: 'src/coordinator/groups/share/share-states.ts',
     find: 'state?.head.ownerId !== update.ownerId',
     replace: 'state === undefined',
     what: 'the coordinator accepts writes from a replaced owner',
@@ -117,7 +117,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-updates-share-a-key',
-    file: 'src/coordinator/share/stored-state.ts',
+    file: 'src/coordinator/groups/share/stored-state.ts',
     find: 'this.#record(this.#lastSlot + 1, value)',
     replace: 'this.#record(1, value)',
     what: 'all updates have one key, so compaction removes some that are needed',

@@ -1,0 +1,170 @@
+/**
+ * Writes one audit line for each item of an authorized administrative request. Fields are picked by name, so that config
+ * values and credentials never reach the log.
+ */
+import type { LogFields } from '../../env/index.ts'
+import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import { nameOfCode, Operation, PatternType, Permission, ResourceType } from '../../security/acl.ts'
+import type { Acl } from '../../security/acl.ts'
+import type { AuditLog } from '../../security/audit.ts'
+import { ANONYMOUS, principalText } from '../../security/principal.ts'
+import { entityKey } from '../../security/quota.ts'
+import type { Authorizer, Requester } from '../authorization/authorizer.ts'
+import type { Served } from './rule.ts'
+
+type Change = LogFields & { readonly errorCode: number | undefined }
+type ListChanges<K extends ApiName> = (request: RequestOf<K>, response: ResponseInputOf<K>) => Change[]
+
+interface TopicResult {
+  readonly name: string
+  readonly partitions: readonly { readonly partitionIndex: number; readonly errorCode: number }[]
+}
+
+const CHANGES: { readonly [K in ApiName]?: ListChanges<K> } = {
+  CreateTopics: (_, { topics }) => topics.map(topicChange),
+  DeleteTopics: (_, { responses }) => responses.map(topicChange),
+  CreatePartitions: (_, { results }) => results.map(topicChange),
+  DeleteRecords: (_, { topics }) => partitionChanges(topics),
+  DeleteGroups: (_, { results }) => results.map(({ groupId, errorCode }) => ({ groupId, errorCode })),
+  OffsetDelete: ({ groupId }, { topics, errorCode }) =>
+    errorCode === 0 ? partitionChanges(topics, { groupId }) : [{ groupId, errorCode }],
+  AlterShareGroupOffsets: ({ groupId }, { responses, errorCode }) =>
+    errorCode === 0
+      ? partitionChanges(
+          responses.map(({ topicName, partitions }) => ({ name: topicName, partitions })),
+          { groupId },
+        )
+      : [{ groupId, errorCode }],
+  DeleteShareGroupOffsets: ({ groupId }, { responses, errorCode }) =>
+    errorCode === 0
+      ? responses.map((result) => ({ groupId, topic: result.topicName, errorCode: result.errorCode }))
+      : [{ groupId, errorCode }],
+  AlterConfigs: configChanges,
+  IncrementalAlterConfigs: configChanges,
+  AlterPartitionReassignments: (_, { responses, errorCode }) =>
+    errorCode === 0 ? partitionChanges(responses) : [{ errorCode }],
+  WriteTxnMarkers: (_, { markers }) =>
+    markers.flatMap(({ producerId, topics }) => partitionChanges(topics, { producerId })),
+  ElectLeaders: ({ electionType }, { replicaElectionResults }) =>
+    replicaElectionResults.flatMap(({ topic, partitionResult }) =>
+      partitionResult.map(({ partitionId, errorCode }) => ({
+        topic,
+        partition: partitionId,
+        electionType,
+        errorCode,
+      })),
+    ),
+  AddRaftVoter: ({ voterId }, { errorCode }) => [{ voterId, errorCode }],
+  RemoveRaftVoter: ({ voterId }, { errorCode }) => [{ voterId, errorCode }],
+  UnregisterBroker: ({ brokerId }, { errorCode }) => [{ brokerId, errorCode }],
+  DrainBroker: ({ brokerId }, { errorCode }) => [{ brokerId, errorCode }],
+  UpdateFeatures: ({ featureUpdates }, { errorCode }) =>
+    featureUpdates.map(({ feature, maxVersionLevel }) => ({
+      feature,
+      featureLevel: maxVersionLevel,
+      errorCode,
+    })),
+  CreateAcls: ({ creations }, { results }) =>
+    creations.map((acl, index) =>
+      aclChange({ ...acl, patternType: acl.resourcePatternType }, results[index]?.errorCode),
+    ),
+  DeleteAcls: (_, { filterResults }) =>
+    filterResults.flatMap(({ matchingAcls, errorCode }) =>
+      errorCode === 0
+        ? matchingAcls.map((acl) =>
+            aclChange({ ...acl, patternType: acl.patternType ?? PatternType.LITERAL }, acl.errorCode),
+          )
+        : [{ errorCode }],
+    ),
+  AlterUserScramCredentials: ({ deletions }, { results }) => {
+    const deleted = new Set(deletions.map(({ name }) => name))
+    return results.map(({ user, errorCode }) => ({
+      user,
+      action: deleted.has(user) ? 'delete' : 'set',
+      errorCode,
+    }))
+  },
+  AlterClientQuotas: ({ entries }, response) =>
+    entries.map(({ entity, ops }, index) => ({
+      entity: entityKey(entity),
+      quotas: ops.map(({ key, value, remove }) => `${key}=${remove ? 'none' : value}`).join(','),
+      errorCode: response.entries[index]?.errorCode,
+    })),
+}
+
+/** Anonymous changes on a broker without an authorizer are not logged. */
+export function isAudited(
+  { authorizer }: { readonly authorizer: Authorizer },
+  { principal }: Requester,
+): boolean {
+  return authorizer.isEnabled || principal.name !== ANONYMOUS.name
+}
+
+/** Returns `served`, and logs its changes once it has completed. */
+export function auditChanges(
+  audit: AuditLog,
+  api: ClientApiName,
+  request: RequestOf<ClientApiName>,
+  { principal, clientHost, clientId }: Requester,
+  served: Served<ClientApiName>,
+): Served<ClientApiName> {
+  // The compiler cannot pair a name with its messages through a union.
+  const listChanges = CHANGES[api] as ListChanges<ClientApiName> | undefined
+  if (listChanges === undefined || ('validateOnly' in request && request.validateOnly)) return served
+  const requester = { principal: principalText(principal), host: clientHost.slice(1), clientId, api }
+  return Promise.resolve(served).then((response) => {
+    for (const { errorCode = 0, ...fields } of response === null ? [] : listChanges(request, response))
+      audit.write('change', { ...requester, ...fields, result: errorByCode(errorCode).name })
+    return response
+  })
+}
+
+function topicChange({
+  name,
+  errorCode,
+}: {
+  readonly name: string | null
+  readonly errorCode: number
+}): Change {
+  return { topic: name, errorCode }
+}
+
+function partitionChanges(topics: readonly TopicResult[], fields: LogFields = {}): Change[] {
+  return topics.flatMap(({ name, partitions }) =>
+    partitions.map(({ partitionIndex, errorCode }) => ({
+      ...fields,
+      topic: name,
+      partition: partitionIndex,
+      errorCode,
+    })),
+  )
+}
+
+function configChanges(
+  { resources }: RequestOf<'AlterConfigs'>,
+  { responses }: ResponseInputOf<'AlterConfigs'>,
+): Change[] {
+  const codes = new Map(
+    responses.map((each) => [`${each.resourceType} ${each.resourceName}`, each.errorCode]),
+  )
+  return resources.map(({ resourceType, resourceName, configs }) => ({
+    configResourceType: resourceType,
+    resourceName,
+    keys: configs.map(({ name }) => name).join(','),
+    errorCode: codes.get(`${resourceType} ${resourceName}`),
+  }))
+}
+
+function aclChange(acl: Acl, errorCode: number | undefined): Change {
+  return {
+    aclPrincipal: acl.principal,
+    aclHost: acl.host,
+    permission: nameOfCode(Permission, acl.permissionType),
+    operation: nameOfCode(Operation, acl.operation),
+    resourceType: nameOfCode(ResourceType, acl.resourceType),
+    patternType: nameOfCode(PatternType, acl.patternType),
+    resourceName: acl.resourceName,
+    errorCode,
+  }
+}

@@ -1,0 +1,34 @@
+/** DescribeAcls (API key 29), from this broker's metadata; CreateAcls (30) and DeleteAcls (31), through the controller. */
+import { outcomeOf, SUCCESS } from '../../../controller/concern.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { findFilterProblem, matchesFilter } from '../../../security/acl.ts'
+import type { BrokerServices, Handler } from '../../services.ts'
+import { askController } from '../controller-requests.ts'
+
+const DISABLED = 'No authorizer is configured on the broker. Set authorizer.class.name'
+
+export function handleDescribeAcls(
+  { authorizer, image }: BrokerServices,
+  filter: RequestOf<'DescribeAcls'>,
+): ResponseInputOf<'DescribeAcls'> {
+  if (!authorizer.isEnabled) return { ...outcomeOf('SECURITY_DISABLED', DISABLED), resources: [] }
+  const problem = findFilterProblem(filter)
+  if (problem !== null)
+    return { ...outcomeOf('INVALID_REQUEST', `Invalid ACL filter: ${problem}`), resources: [] }
+  const resources = [...image().acls.byPattern.values()].flatMap((pattern) => {
+    const acls = [...pattern.values()].flat().filter((acl) => matchesFilter(filter, acl))
+    if (acls[0] === undefined) return []
+    const { resourceType, resourceName, patternType } = acls[0]
+    return [{ resourceType, resourceName, patternType, acls }]
+  })
+  return { ...SUCCESS, resources }
+}
+
+/** Rejects changes without an authorizer: they would suggest a protection that does not exist. */
+export function changeAcls<A extends 'CreateAcls' | 'DeleteAcls'>(api: A): Handler<A> {
+  const handle = askController(api)
+  return (services, request, context) =>
+    services.authorizer.isEnabled
+      ? handle(services, request, context)
+      : services.controller.errorResponse(api, request, 'SECURITY_DISABLED', DISABLED)
+}

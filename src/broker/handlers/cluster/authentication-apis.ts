@@ -1,0 +1,43 @@
+/** The SASL and SCRAM credential APIs. Logins are handled before the dispatcher, in `authentication/sasl-gate.ts`. */
+import { outcomeOf, repeated, SUCCESS } from '../../../controller/concern.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import type { Handler } from '../../services.ts'
+import { anyBroker } from '../api-declaration.ts'
+import { askController } from '../controller-requests.ts'
+
+const describeUserScramCredentials: Handler<'DescribeUserScramCredentials'> = (services, { users }) => {
+  const stored = services.image().scramCredentials
+  const requested = (users ?? []).map(({ name }) => name)
+  const duplicates = repeated(requested)
+  const names = requested.length > 0 ? new Set(requested) : stored.keys()
+  const results = Array.from(names, (user) => {
+    const credentials = stored.get(user)
+    if (duplicates.has(user))
+      return {
+        user,
+        ...outcomeOf('DUPLICATE_RESOURCE', 'The request names the user twice'),
+        credentialInfos: [],
+      }
+    if (credentials === undefined)
+      return { user, ...outcomeOf('RESOURCE_NOT_FOUND', 'The user has no credentials'), credentialInfos: [] }
+    const credentialInfos = Array.from(credentials, ([mechanism, { iterations }]) => ({
+      mechanism,
+      iterations,
+    }))
+    return { user, ...SUCCESS, credentialInfos }
+  })
+  return { ...SUCCESS, results }
+}
+
+export const authenticationApis = {
+  SaslHandshake: anyBroker<'SaslHandshake'>(() => ({
+    errorCode: errorCode('ILLEGAL_SASL_STATE'),
+    mechanisms: [],
+  })),
+  SaslAuthenticate: anyBroker<'SaslAuthenticate'>(() => ({
+    ...outcomeOf('ILLEGAL_SASL_STATE', 'Cannot authenticate: no SASL exchange is in progress'),
+    authBytes: new Uint8Array(0),
+  })),
+  DescribeUserScramCredentials: anyBroker(describeUserScramCredentials),
+  AlterUserScramCredentials: anyBroker(askController('AlterUserScramCredentials')),
+}

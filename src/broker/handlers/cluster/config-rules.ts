@@ -1,0 +1,102 @@
+/** Authorization of the config APIs. Every resource type but topics and groups belongs to the cluster. */
+import type { Outcome } from '../../../controller/concern.ts'
+import { GROUP_RESOURCE, TOPIC_RESOURCE } from '../../../metadata/cluster-image.ts'
+import { DELETE_OPERATION, SET_OPERATION } from '../../../metadata/config-codes.ts'
+import { shareConfigShape } from '../../../metadata/config-share.ts'
+import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
+import type { OperationName } from '../../../security/acl.ts'
+import type { Access } from '../../authorization/authorizer.ts'
+import { CLUSTER_DENIED, GROUP_DENIED, perItem, TOPIC_DENIED } from '../rule.ts'
+import type { Call, Rules } from '../rule.ts'
+
+interface Resource {
+  readonly resourceType: number
+  readonly resourceName: string
+}
+
+export const configRules: Rules<'DescribeConfigs' | 'AlterConfigs' | 'IncrementalAlterConfigs'> = {
+  DescribeConfigs: async ({ access }, request, next) => ({
+    results: await perItem(
+      request.resources,
+      (resource) => deny(access, 'DESCRIBE_CONFIGS', resource),
+      async (resources) => (await next({ ...request, resources })).results,
+    ),
+  }),
+
+  AlterConfigs: async (call, request, next) => ({
+    responses: await perItem(
+      request.resources,
+      (resource) =>
+        deny(call.access, 'ALTER_CONFIGS', resource) ?? denyDeadLetterTopic(call.access, resource),
+      async (resources) =>
+        (await next({ ...request, resources: resources.map((each) => withSetter(call, each)) })).responses,
+    ),
+  }),
+
+  IncrementalAlterConfigs: async (call, request, next) => ({
+    responses: await perItem(
+      request.resources,
+      (resource) =>
+        deny(call.access, 'ALTER_CONFIGS', resource) ?? denyDeadLetterTopic(call.access, resource),
+      async (resources) =>
+        (await next({ ...request, resources: resources.map((each) => withSetter(call, each)) })).responses,
+    ),
+  }),
+}
+
+function deny(
+  access: Access,
+  operation: OperationName,
+  { resourceType, resourceName }: Resource,
+): (Resource & Outcome & { configs: never[] }) | null {
+  const result = { resourceType, resourceName, configs: [] }
+  if (resourceType === TOPIC_RESOURCE)
+    return access.check(operation, 'TOPIC', resourceName) ? null : { ...result, ...TOPIC_DENIED }
+  if (resourceType === GROUP_RESOURCE)
+    return access.check(operation, 'GROUP', resourceName) ? null : { ...result, ...GROUP_DENIED }
+  return access.check(operation, 'CLUSTER') ? null : { ...result, ...CLUSTER_DENIED }
+}
+
+interface Change extends Resource {
+  readonly configs: readonly {
+    readonly name: string
+    readonly value: string | null
+    readonly configOperation?: number
+  }[]
+}
+
+/** Naming a dead-letter topic makes the group's consumers write to it, so it takes the right to write to it. */
+function denyDeadLetterTopic(
+  access: Access,
+  { resourceType, resourceName, configs }: Change,
+): (Resource & Outcome) | null {
+  if (resourceType !== GROUP_RESOURCE) return null
+  const isDenied = configs.some(({ name, value, configOperation }) => {
+    const topic =
+      name === shareConfigShape.deadLetterTopic.name && configOperation !== DELETE_OPERATION
+        ? (value ?? '').trim()
+        : ''
+    return topic !== '' && !access.check('WRITE', 'TOPIC', topic)
+  })
+  if (!isDenied) return null
+  const errorMessage = 'Cannot set the dead-letter topic: WRITE on that topic is required'
+  return { resourceType, resourceName, ...TOPIC_DENIED, errorMessage }
+}
+
+/**
+ * A dead-letter topic receives records of topics that the group may read only later, so READ cannot be checked here. The user is
+ * stored with the setting, and the partition leader checks it before each copy. A restricted user cannot supply that entry.
+ */
+function withSetter<C extends Change>({ context, services }: Call, change: C): C {
+  if (change.resourceType !== GROUP_RESOURCE) return change
+  const { deadLetterTopic, copiesDeadLetters, deadLetterSetter } = shareConfigShape
+  const configs = change.configs.filter(({ name }) => name !== deadLetterSetter.name)
+  const isChoice = configs.some(
+    ({ name }) => name === deadLetterTopic.name || name === copiesDeadLetters.name,
+  )
+  if (isChoice && isVersionFinalized(services.image(), VersionLevel.QUEUE_STATE)) {
+    const value = JSON.stringify({ principal: context.principal, clientHost: context.clientHost })
+    configs.push({ name: deadLetterSetter.name, value, configOperation: SET_OPERATION })
+  }
+  return { ...change, configs }
+}

@@ -1,0 +1,46 @@
+/**
+ * DescribeCluster (API key 60): the brokers of the cluster and its id (KIP-700), fenced ones on request (KIP-1073).
+ * Controllers have no listeners of their own here, so only brokers can be asked for.
+ */
+import type {
+  DescribeClusterRequest,
+  DescribeClusterResponseInput,
+} from '../../../protocol/messages/describe-cluster.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import { findClientAddress } from '../../config/client-addresses.ts'
+import type { BrokerServices, RequestContext } from '../../services.ts'
+import { CLUSTER_OPERATIONS } from '../authorized-operations.ts'
+
+const BROKERS = 1
+const CONTROLLERS = 2
+
+export function handleDescribeCluster(
+  services: BrokerServices,
+  request: DescribeClusterRequest,
+  context: RequestContext,
+): DescribeClusterResponseInput {
+  const isForBrokers = request.endpointType === BROKERS
+  const brokers = [...services.image().brokers.values()].sort((a, b) => a.id - b.id)
+  const error =
+    request.endpointType === CONTROLLERS ? 'MISMATCHED_ENDPOINT_TYPE' : 'UNSUPPORTED_ENDPOINT_TYPE'
+  return {
+    errorCode: errorCode(isForBrokers ? 'NONE' : error),
+    errorMessage: isForBrokers
+      ? null
+      : `Cannot describe endpoint type ${request.endpointType}: this listener serves type ${BROKERS} (brokers)`,
+    endpointType: request.endpointType,
+    clusterId: services.clusterId,
+    controllerId: services.controller.leaderId ?? services.config.nodeId,
+    brokers: !isForBrokers
+      ? []
+      : brokers.flatMap((broker) => {
+          const { id, rack, isFenced } = broker
+          const address = findClientAddress(services.config, context, broker)
+          if (address === null || (isFenced && !request.includeFencedBrokers)) return []
+          return [{ brokerId: id, ...address, rack, isFenced }]
+        }),
+    ...(request.includeClusterAuthorizedOperations
+      ? { clusterAuthorizedOperations: CLUSTER_OPERATIONS }
+      : {}),
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * DescribeConfigs (API key 32): the settings in force of topics, groups, this broker and its loggers, with where each comes from.
+ *
+ * A sensitive value is never sent. A broker that is not this one cannot be asked about here: its static settings are
+ * known to itself only.
+ */
+import type {
+  DescribeConfigsRequest,
+  DescribeConfigsResponseInput,
+} from '../../../protocol/messages/describe-configs.ts'
+import {
+  ALL_BROKERS,
+  BROKER_RESOURCE,
+  configsOf,
+  GROUP_RESOURCE,
+  TOPIC_RESOURCE,
+} from '../../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import { describeConfig } from '../../../metadata/config-codes.ts'
+import { groupConfigs, groupLayers } from '../../../metadata/config-groups.ts'
+import { brokerLayers, explainConfig, topicLayers } from '../../../metadata/config-resolution.ts'
+import type { ConfigLayer } from '../../../metadata/config-resolution.ts'
+import { quote } from '../../../metadata/config-table.ts'
+import type { ConfigTable } from '../../../metadata/config-table.ts'
+import { topicConfigs } from '../../../metadata/topic-config.ts'
+import { findTopicNameProblem } from '../../../metadata/topic-name.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
+import { brokerTable } from '../../config/broker-config.ts'
+import { BROKER_LOGGER_RESOURCE, describeLoggers, findLogLevels } from '../../config/broker-loggers.ts'
+import type { BrokerServices } from '../../services.ts'
+
+type Request = DescribeConfigsRequest
+type ResourceRequest = Request['resources'][number]
+type ResourceResponse = DescribeConfigsResponseInput['results'][number]
+
+export function handleDescribeConfigs(
+  services: BrokerServices,
+  request: Request,
+): DescribeConfigsResponseInput {
+  const image = services.image()
+  return {
+    results: eachOnce(request.resources).map((resource) => describe(services, image, resource, request)),
+  }
+}
+
+/** Resources that are named several times are answered once, with all their settings (docs/faults.md X2). */
+function eachOnce(resources: readonly ResourceRequest[]): ResourceRequest[] {
+  const byName = new Map<string, ResourceRequest>()
+  for (const resource of resources) {
+    const name = `${resource.resourceType} ${resource.resourceName}`
+    byName.set(name, byName.has(name) ? { ...resource, configurationKeys: null } : resource)
+  }
+  return [...byName.values()]
+}
+
+function describe(
+  services: BrokerServices,
+  image: ClusterImage,
+  resource: ResourceRequest,
+  request: Request,
+): ResourceResponse {
+  const keys = resource.configurationKeys
+  const isRequested = ({ name }: { readonly name: string }): boolean =>
+    keys === null || keys.length === 0 || keys.includes(name)
+  if (resource.resourceType === BROKER_LOGGER_RESOURCE) {
+    const levels = findLogLevels(services.logger, services.config.nodeId, resource.resourceName)
+    if ('error' in levels) return answer(resource, levels.error, levels.message)
+    return { ...answer(resource, 'NONE', null), configs: describeLoggers(levels).filter(isRequested) }
+  }
+  const found = locate(services, image, resource)
+  if ('error' in found) return answer(resource, found.error, found.message)
+  const configs = found.table.definitions
+    .filter(isRequested)
+    .map((definition) => explainConfig(definition, found.layers))
+    .filter(({ source }) => !found.onlyDynamic || source === 'dynamic default broker')
+    .map((explained) =>
+      describeConfig(explained, {
+        withSynonyms: request.includeSynonyms,
+        withDocumentation: request.includeDocumentation,
+      }),
+    )
+  return { ...answer(resource, 'NONE', null), configs }
+}
+
+type Located =
+  | { readonly table: ConfigTable; readonly layers: readonly ConfigLayer[]; readonly onlyDynamic: boolean }
+  | { readonly error: ErrorName; readonly message: string }
+
+function locate(services: BrokerServices, image: ClusterImage, resource: ResourceRequest): Located {
+  const { resourceType, resourceName } = resource
+  const { nodeId, given } = services.config
+  if (resourceType === TOPIC_RESOURCE) {
+    if (!image.topicsByName.has(resourceName)) {
+      const problem = findTopicNameProblem(resourceName)
+      return {
+        error: problem === null ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'INVALID_TOPIC_EXCEPTION',
+        message: `Cannot describe configs of topic ${quote(resourceName)}: ${problem ?? 'it does not exist'}`,
+      }
+    }
+    return {
+      table: topicConfigs,
+      layers: topicLayers(resourceName, image, nodeId, given),
+      onlyDynamic: false,
+    }
+  }
+  if (resourceType === BROKER_RESOURCE) {
+    const isShared = resourceName === ALL_BROKERS
+    if (!isShared && resourceName !== String(nodeId)) {
+      const message = `Cannot describe configs of broker ${quote(resourceName)}: the request was sent to broker ${nodeId}`
+      return { error: 'INVALID_REQUEST', message }
+    }
+    const layers = brokerLayers(image, nodeId, given).filter(
+      ({ source }) => !isShared || source !== 'dynamic broker',
+    )
+    return { table: brokerTable, layers, onlyDynamic: isShared }
+  }
+  if (resourceType === GROUP_RESOURCE) {
+    if (resourceName === '')
+      return { error: 'INVALID_REQUEST', message: 'Cannot describe group configs: the group ID is empty' }
+    const entries = configsOf(image, { type: GROUP_RESOURCE, name: resourceName })
+    return { table: groupConfigs, layers: groupLayers(entries, given), onlyDynamic: false }
+  }
+  const message = `Cannot describe configs of resource type ${resourceType}: expected topic (2), broker (4), broker logger (8) or group (32)`
+  return { error: 'INVALID_REQUEST', message }
+}
+
+function answer(resource: ResourceRequest, error: ErrorName, errorMessage: string | null): ResourceResponse {
+  const { resourceType, resourceName } = resource
+  return { errorCode: errorCode(error), errorMessage, resourceType, resourceName, configs: [] }
+}

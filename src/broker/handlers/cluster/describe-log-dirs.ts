@@ -1,0 +1,84 @@
+/**
+ * DescribeLogDirs (API key 35): the data directory, what each partition takes of it, and the room that is left
+ * (KIP-827). A request that names another broker was not passed on to it: it is not there, or the client reaches it itself.
+ */
+import { COMMIT, PACKAGE_VERSION } from '../../../base/build-info.ts'
+import type {
+  DescribeLogDirsRequest,
+  DescribeLogDirsResponseInput,
+} from '../../../protocol/messages/describe-log-dirs.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import type { BrokerServices } from '../../services.ts'
+import type { ApiDeclaration } from '../api-declaration.ts'
+import { toBroker, toReplica } from '../routes.ts'
+
+/** Of a replica that has not heard from its leader yet (Kafka's INVALID_OFFSET_LAG). */
+const UNKNOWN_LAG = -1
+
+type TopicResponse = DescribeLogDirsResponseInput['results'][number]['topics'][number]
+
+export const describeLogDirsApi: ApiDeclaration<'DescribeLogDirs'> = {
+  handle: handleDescribeLogDirs,
+  pipelining: 'none',
+  forwarding: {
+    route(ports, { brokerId, topics }) {
+      if (brokerId >= 0) return toBroker(ports, brokerId)
+      const named = (topics ?? []).map(({ topic, partitions }) => ({ name: topic, indexes: partitions }))
+      return toReplica(ports, named)
+    },
+    errorResponse: () => ({ errorCode: errorCode('REQUEST_TIMED_OUT'), results: [] }),
+    maxWaitMs: () => 0,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
+
+async function handleDescribeLogDirs(
+  services: BrokerServices,
+  request: DescribeLogDirsRequest,
+): Promise<DescribeLogDirsResponseInput> {
+  const { brokerId } = request
+  if (brokerId >= 0 && brokerId !== services.config.nodeId)
+    return { errorCode: errorCode('BROKER_NOT_AVAILABLE'), results: [] }
+  if (services.isDiskStalled())
+    return {
+      results: [{ errorCode: errorCode('KAFKA_STORAGE_ERROR'), logDir: services.logs.directory, topics: [] }],
+    }
+  const wanted =
+    request.topics && new Map(request.topics.map(({ topic, partitions }) => [topic, new Set(partitions)]))
+  const topics = new Map<string, TopicResponse['partitions'][number][]>()
+  for (const { topic, index, log, lag } of services.partitions.partitions()) {
+    if (wanted !== null && wanted.get(topic)?.has(index) !== true) continue
+    const partitions = topics.get(topic) ?? []
+    topics.set(topic, partitions)
+    const offsetLag = lag ?? UNKNOWN_LAG
+    partitions.push({
+      partitionIndex: index,
+      partitionSize: log.sizeBytes,
+      offsetLag,
+      isFutureKey: false,
+      corruptSegments: log.scrub.faults.length,
+      isIncomplete: log.isIncomplete,
+    })
+  }
+  const { state: spaceState, ...space } = await services.logs.space()
+  const setAside = (await services.logs.listSetAside())
+    .filter(
+      ({ topic, partition }) => wanted === null || wanted.get(topic ?? '')?.has(partition ?? -1) === true,
+    )
+    .map((file) => ({ ...file, partitionIndex: file.partition ?? -1 }))
+  return {
+    brokerVersion: PACKAGE_VERSION,
+    brokerCommit: COMMIT,
+    results: [
+      {
+        errorCode: errorCode(services.logs.failure === null ? 'NONE' : 'KAFKA_STORAGE_ERROR'),
+        logDir: services.logs.directory,
+        topics: [...topics].map(([name, partitions]) => ({ name, partitions })),
+        ...space,
+        spaceState,
+        setAside,
+      },
+    ],
+  }
+}

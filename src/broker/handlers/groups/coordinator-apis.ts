@@ -1,0 +1,153 @@
+/**
+ * Declarations of the APIs that a group coordinator handles. Clients read COORDINATOR_NOT_AVAILABLE as "the outcome is
+ * unknown", so that is the error when a forwarded request gets no response.
+ */
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import { HANDLE_LOCALLY } from '../api-declaration.ts'
+import type { ApiDeclaration, Forwarding } from '../api-declaration.ts'
+import { byCoordinator, listGroupsFanOut } from '../fan-out.ts'
+import type { GroupFields } from '../fan-out.ts'
+import { refuseGroupRequest } from './group-refusals.ts'
+import type { GroupApi } from './group-refusals.ts'
+import { oneGroupHandlers } from './group-requests.ts'
+import { toBroker, toCoordinator } from '../routes.ts'
+import {
+  handleConsumerGroupDescribe,
+  handleDeleteGroups,
+  handleDescribeGroups,
+  handleListGroups,
+  handleOffsetFetch,
+} from './several-groups.ts'
+
+/** How long a SyncGroup may wait for the group leader, in ms: the clients' default rebalance timeout. */
+const SYNC_MS = 300_000
+
+export const coordinatorApis: { readonly [K in GroupApi | 'ListGroups']: ApiDeclaration<K> } = {
+  OffsetCommit: {
+    handle: oneGroupHandlers.OffsetCommit,
+    pipelining: 'group-writes',
+    forwarding: toOneCoordinator('OffsetCommit', oneGroup),
+  },
+  Heartbeat: {
+    handle: oneGroupHandlers.Heartbeat,
+    pipelining: 'group-writes',
+    forwarding: toOneCoordinator('Heartbeat', oneGroup),
+  },
+  ConsumerGroupHeartbeat: {
+    handle: oneGroupHandlers.ConsumerGroupHeartbeat,
+    pipelining: 'group-writes',
+    forwarding: toOneCoordinator('ConsumerGroupHeartbeat', oneGroup),
+  },
+  JoinGroup: {
+    handle: oneGroupHandlers.JoinGroup,
+    pipelining: 'none',
+    forwarding: {
+      ...toOneCoordinator('JoinGroup', oneGroup),
+      maxWaitMs: (request) => Math.max(request.sessionTimeoutMs, request.rebalanceTimeoutMs),
+      isLongPoll: true,
+    },
+  },
+  SyncGroup: {
+    handle: oneGroupHandlers.SyncGroup,
+    pipelining: 'none',
+    forwarding: { ...toOneCoordinator('SyncGroup', oneGroup), maxWaitMs: () => SYNC_MS, isLongPoll: true },
+  },
+  LeaveGroup: {
+    handle: oneGroupHandlers.LeaveGroup,
+    pipelining: 'none',
+    forwarding: toOneCoordinator('LeaveGroup', oneGroup),
+  },
+  OffsetDelete: {
+    handle: oneGroupHandlers.OffsetDelete,
+    pipelining: 'none',
+    forwarding: toOneCoordinator('OffsetDelete', oneGroup),
+  },
+  OffsetFetch: {
+    handle: handleOffsetFetch,
+    pipelining: 'none',
+    forwarding: toEachCoordinator('OffsetFetch', {
+      groupIds: ({ groupId, groups }) =>
+        groups.length > 0 ? groups.map((group) => group.groupId) : [groupId],
+      restrict: (request, isIncluded) => ({
+        ...request,
+        groups: request.groups.filter(({ groupId }) => isIncluded(groupId)),
+      }),
+      results: ({ groups }) => groups ?? [],
+      response: (groups) => ({ groups }),
+    }),
+  },
+  DescribeGroups: {
+    handle: handleDescribeGroups,
+    pipelining: 'none',
+    forwarding: toEachCoordinator('DescribeGroups', {
+      groupIds: ({ groups }) => groups,
+      restrict: (request, isIncluded) => ({ ...request, groups: request.groups.filter(isIncluded) }),
+      results: ({ groups }) => groups,
+      response: (groups) => ({ groups }),
+    }),
+  },
+  ConsumerGroupDescribe: {
+    handle: handleConsumerGroupDescribe,
+    pipelining: 'none',
+    forwarding: toEachCoordinator('ConsumerGroupDescribe', {
+      groupIds: ({ groupIds }) => groupIds,
+      restrict: (request, isIncluded) => ({ ...request, groupIds: request.groupIds.filter(isIncluded) }),
+      results: ({ groups }) => groups,
+      response: (groups) => ({ groups }),
+    }),
+  },
+  DeleteGroups: {
+    handle: handleDeleteGroups,
+    pipelining: 'none',
+    forwarding: toEachCoordinator('DeleteGroups', {
+      groupIds: ({ groupsNames }) => groupsNames,
+      restrict: (request, isIncluded) => ({
+        ...request,
+        groupsNames: request.groupsNames.filter(isIncluded),
+      }),
+      results: ({ results }) => results,
+      response: (results) => ({ results }),
+    }),
+  },
+  ListGroups: {
+    handle: handleListGroups,
+    pipelining: 'none',
+    forwarding: {
+      route: (ports, { brokerId }) => toBroker(ports, brokerId),
+      errorResponse: () => ({ errorCode: errorCode('COORDINATOR_NOT_AVAILABLE'), groups: [] }),
+      maxWaitMs: () => 0,
+      isLongPoll: false,
+      fanOut: listGroupsFanOut,
+    },
+  },
+}
+
+function oneGroup({ groupId }: { readonly groupId: string }): readonly string[] {
+  return [groupId]
+}
+
+function toOneCoordinator<K extends GroupApi>(
+  api: K,
+  groupIds: (request: RequestOf<K>) => readonly string[],
+): Forwarding<K> {
+  return {
+    route: (ports, request) => toCoordinator(ports, groupIds(request)),
+    errorResponse(request, { wasSent, context }) {
+      if (!wasSent) return HANDLE_LOCALLY
+      const response = refuseGroupRequest(api, request, 'COORDINATOR_NOT_AVAILABLE', context.apiVersion)
+      // The decoded and the encodable form of a message have the same fields.
+      return response as unknown as ResponseInputOf<K>
+    },
+    maxWaitMs: () => 0,
+    isLongPoll: false,
+    fanOut: null,
+  }
+}
+
+function toEachCoordinator<K extends GroupApi, Result extends { readonly groupId: string }>(
+  api: K,
+  fields: GroupFields<K, Result>,
+): Forwarding<K> {
+  return { ...toOneCoordinator(api, fields.groupIds), fanOut: byCoordinator(fields) }
+}

@@ -1,0 +1,166 @@
+/**
+ * A consumer's fetch session (KIP-227): the partitions it reads, where, and what it was told of each; so that its requests
+ * name only what changed, and so do the answers.
+ *
+ * Session ids can be guessed, and a session reveals topic names. So only the principal that opened a session can use or
+ * close it, and no client can use a follower's (docs/faults.md X4).
+ */
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
+import type { RequestContext } from '../../services.ts'
+import { namedOnce } from '../named-once.ts'
+import { FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION } from '../../../replication/fetch-sessions.ts'
+import type { FetchSession, FetchSessions } from '../../../replication/fetch-sessions.ts'
+import { isSamePrincipal } from '../../../security/principal.ts'
+import type { Principal } from '../../../security/principal.ts'
+import { TOPIC_NAME_LENGTH_MAX } from '../../../metadata/topic-name.ts'
+
+type Request = RequestOf<'Fetch'>
+type PartitionRequest = Request['topics'][number]['partitions'][number]
+type PartitionResponse = ResponseInputOf<'Fetch'>['responses'][number]['partitions'][number]
+
+/** One partition that a fetch wants. */
+export interface Wanted {
+  /** As the request named it: by name, or by id since version 13. */
+  readonly topic: string
+  readonly topicId: string
+  request: PartitionRequest
+  /** What the consumer was told last, or -1. */
+  highWatermark: number
+  logStartOffset: number
+}
+
+/** What a request is to be served with. */
+export interface OpenedFetch {
+  readonly wanted: readonly Wanted[]
+  /** 0: none. */
+  readonly sessionId: number
+  readonly session: ConsumerSession | null
+  /** The session goes on: partitions without news are left out of the answer. */
+  readonly isIncremental: boolean
+}
+
+/** Version from which there are sessions. */
+const SESSIONS_SINCE_VERSION = 7
+const NOT_TOLD = -1
+
+export class ConsumerSession implements FetchSession {
+  readonly isPrivileged = false
+  readonly #wanted = new Map<string, Wanted>()
+  readonly #owner: Principal
+
+  constructor(owner: Principal) {
+    this.#owner = owner
+  }
+
+  belongsTo(principal: Principal): boolean {
+    return isSamePrincipal(this.#owner, principal)
+  }
+
+  get size(): number {
+    return this.#wanted.size
+  }
+
+  get wanted(): readonly Wanted[] {
+    return [...this.#wanted.values()]
+  }
+
+  evicted(): void {
+    this.#wanted.clear()
+  }
+
+  update(request: Request): void {
+    for (const wanted of allOf(request)) {
+      const key = keyOf(wanted.topic, wanted.topicId, wanted.request.partition)
+      const known = this.#wanted.get(key)
+      if (known === undefined) this.#wanted.set(key, wanted)
+      else known.request = wanted.request
+    }
+    for (const { topic, topicId, partitions } of request.forgottenTopicsData)
+      for (const index of partitions) this.#wanted.delete(keyOf(topic, topicId, index))
+  }
+
+  /**
+   * Notes what the consumer is told.
+   *
+   * @returns Whether it is news. What had records goes to the end: the next answer begins with the others.
+   */
+  told(wanted: Wanted, answer: PartitionResponse, bytes: number): boolean {
+    const isNews = bytes > 0 || isNotable(answer) || hasMoved(wanted, answer)
+    wanted.highWatermark = answer.highWatermark
+    wanted.logStartOffset = answer.logStartOffset ?? NOT_TOLD
+    const key = keyOf(wanted.topic, wanted.topicId, wanted.request.partition)
+    if (bytes > 0 && this.#wanted.delete(key)) this.#wanted.set(key, wanted)
+    return isNews
+  }
+}
+
+/**
+ * Finds, begins or ends the session that a request names.
+ *
+ * @param mayKeep - Called with the updated session. If it returns false, it has ended the session.
+ */
+export function openFetch(
+  sessions: FetchSessions<FetchSession>,
+  request: Request,
+  { apiVersion, isForwarded, principal }: Pick<RequestContext, 'apiVersion' | 'isForwarded' | 'principal'>,
+  mayKeep: (sessionId: number, session: FetchSession) => boolean,
+): OpenedFetch | ErrorName {
+  const { sessionId, sessionEpoch } = request
+  // What was passed on has no connection that a session could go on with: it is served as if there were no room for one.
+  if (apiVersion < SESSIONS_SINCE_VERSION || isForwarded) return withoutSession(request)
+  const known = sessions.peek(sessionId)
+  const isOwn = known instanceof ConsumerSession && known.belongsTo(principal)
+  // A session would retain names that no topic can have.
+  const hasBadName = request.topics.some(({ topic }) => topic.length > TOPIC_NAME_LENGTH_MAX)
+  if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
+    if (isOwn) sessions.end(sessionId)
+    if (sessionEpoch === FINAL_EPOCH || hasBadName) return withoutSession(request)
+    const session = new ConsumerSession(principal)
+    session.update(request)
+    const id = sessions.begin(session)
+    const isKept = id !== NO_SESSION && mayKeep(id, session)
+    return { wanted: session.wanted, sessionId: isKept ? id : NO_SESSION, session, isIncremental: false }
+  }
+  if (!isOwn) return 'FETCH_SESSION_ID_NOT_FOUND'
+  const found = sessions.next(sessionId, sessionEpoch)
+  if (typeof found === 'string') return found
+  if (
+    hasBadName ||
+    !sessions.mayGrow(request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0))
+  ) {
+    // The consumer sends a full fetch, and is served without a session if there is still no room.
+    sessions.end(sessionId)
+    return 'FETCH_SESSION_ID_NOT_FOUND'
+  }
+  known.update(request)
+  if (!mayKeep(sessionId, known)) return 'FETCH_SESSION_ID_NOT_FOUND'
+  return { wanted: known.wanted, sessionId, session: known, isIncremental: true }
+}
+
+/** A partition that is named several times counts once, as in a session: each would be looked at whenever one moves. */
+function withoutSession(request: Request): OpenedFetch {
+  const wanted = namedOnce(allOf(request), (each) => keyOf(each.topic, each.topicId, each.request.partition))
+  return { wanted, sessionId: NO_SESSION, session: null, isIncremental: false }
+}
+
+function allOf(request: Request): Wanted[] {
+  const all: Wanted[] = []
+  for (const { topic, topicId, partitions } of request.topics)
+    for (const partition of partitions)
+      all.push({ topic, topicId, request: partition, highWatermark: NOT_TOLD, logStartOffset: NOT_TOLD })
+  return all
+}
+
+function keyOf(topic: string, topicId: string, index: number): string {
+  return `${topicId} ${topic} ${index}`
+}
+
+function isNotable(answer: PartitionResponse): boolean {
+  const { errorCode, divergingEpoch, preferredReadReplica } = answer
+  return errorCode !== 0 || (divergingEpoch?.epoch ?? -1) >= 0 || (preferredReadReplica ?? -1) >= 0
+}
+
+function hasMoved(wanted: Wanted, answer: PartitionResponse): boolean {
+  return answer.highWatermark !== wanted.highWatermark || answer.logStartOffset !== wanted.logStartOffset
+}

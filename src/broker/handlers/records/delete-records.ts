@@ -1,0 +1,98 @@
+/**
+ * DeleteRecords (API key 21): moves the log start offset of partitions forward (KIP-107). Offset -1 means the high
+ * watermark: everything committed goes. The answer waits until all in-sync replicas have done so, so that no later leader
+ * shows the records again. The space comes back as whole segments fall behind the new start. The broker's own topics are not
+ * for clients to delete from, nor are those that are only compacted: they are to keep the newest record of each key.
+ */
+import { isInternalTopic } from '../../../metadata/topic-name.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
+import type { BrokerServices } from '../../services.ts'
+import { storageErrorOf } from '../../storage-error.ts'
+import { HANDLE_LOCALLY } from '../api-declaration.ts'
+import type { ApiDeclaration } from '../api-declaration.ts'
+import { toLeader } from '../routes.ts'
+
+type Request = RequestOf<'DeleteRecords'>
+type Response = ResponseInputOf<'DeleteRecords'>
+type PartitionRequest = Request['topics'][number]['partitions'][number]
+type PartitionResponse = Response['topics'][number]['partitions'][number]
+
+const NONE = -1
+const HIGH_WATERMARK = -1
+
+export const deleteRecordsApi: ApiDeclaration<'DeleteRecords'> = {
+  handle: handleDeleteRecords,
+  pipelining: 'none',
+  forwarding: {
+    route: (ports, { topics }) =>
+      toLeader(
+        ports,
+        topics.map(({ name, partitions }) => ({
+          name,
+          indexes: partitions.map((each) => each.partitionIndex),
+        })),
+      ),
+    errorResponse(request, { wasSent }) {
+      if (!wasSent) return HANDLE_LOCALLY
+      const topics = request.topics.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map(({ partitionIndex }) => reply(partitionIndex, 'REQUEST_TIMED_OUT')),
+      }))
+      return { throttleTimeMs: 0, topics }
+    },
+    maxWaitMs: ({ timeoutMs }) => timeoutMs,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
+
+async function handleDeleteRecords(services: BrokerServices, request: Request): Promise<Response> {
+  const deadlineMs = services.clock.monotonicMs() + Math.max(0, request.timeoutMs)
+  const topics = Array.from(eachOnce(request), async ([name, partitions]) => ({
+    name,
+    partitions: await Promise.all(
+      Array.from(partitions.values(), (wanted) => deleteBefore(services, name, wanted, deadlineMs)),
+    ),
+  }))
+  return { throttleTimeMs: 0, topics: await Promise.all(topics) }
+}
+
+/** Of a partition that is named several times the last offset counts, as in Kafka: a log changes its start once at a time. */
+function eachOnce({ topics }: Request): ReadonlyMap<string, ReadonlyMap<number, PartitionRequest>> {
+  const byName = new Map<string, Map<number, PartitionRequest>>()
+  for (const { name, partitions } of topics) {
+    const wanted = byName.get(name) ?? new Map<number, PartitionRequest>()
+    byName.set(name, wanted)
+    for (const partition of partitions) wanted.set(partition.partitionIndex, partition)
+  }
+  return byName
+}
+
+async function deleteBefore(
+  services: BrokerServices,
+  topic: string,
+  wanted: PartitionRequest,
+  deadlineMs: number,
+): Promise<PartitionResponse> {
+  if (isInternalTopic(topic)) return reply(wanted.partitionIndex, 'INVALID_TOPIC_EXCEPTION')
+  const partition = services.partitions.lookup(topic, wanted.partitionIndex)
+  if (typeof partition === 'string') return reply(wanted.partitionIndex, partition)
+  if (!services.partitions.topicConfig(topic).cleanupPolicy.includes('delete'))
+    return reply(wanted.partitionIndex, 'POLICY_VIOLATION')
+  const offset = wanted.offset === HIGH_WATERMARK ? partition.highWatermark : wanted.offset
+  if (offset < 0 || offset > partition.highWatermark)
+    return reply(wanted.partitionIndex, 'OFFSET_OUT_OF_RANGE')
+  try {
+    const failure = await partition.deleteRecordsBefore(offset, deadlineMs)
+    if (failure !== null) return reply(wanted.partitionIndex, failure)
+    return reply(wanted.partitionIndex, 'NONE', partition.log.logStartOffset)
+  } catch (error) {
+    return reply(wanted.partitionIndex, storageErrorOf(services.logger, error))
+  }
+}
+
+function reply(partitionIndex: number, error: ErrorName, lowWatermark = NONE): PartitionResponse {
+  return { partitionIndex, lowWatermark, errorCode: errorCode(error) }
+}

@@ -1,0 +1,70 @@
+/**
+ * OffsetForLeaderEpoch (API key 23): where the records of an epoch end, so that a reader can see whether the log it
+ * read from is still the log it reads from (KIP-320). Answers the largest epoch at or below the one asked for.
+ *
+ * The end of the current epoch is that of the log, as Kafka has it, not the high watermark: a leader that has just been elected
+ * knows a lower one for a moment, and a reader beyond that would take committed records for lost. Nobody reads a record by it.
+ */
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
+import type { BrokerServices } from '../../services.ts'
+import { HANDLE_LOCALLY } from '../api-declaration.ts'
+import type { ApiDeclaration } from '../api-declaration.ts'
+import { toLeader } from '../routes.ts'
+
+type Request = RequestOf<'OffsetForLeaderEpoch'>
+type Response = ResponseInputOf<'OffsetForLeaderEpoch'>
+type EpochResponse = Response['topics'][number]['partitions'][number]
+
+const NONE = -1
+
+export const offsetForLeaderEpochApi: ApiDeclaration<'OffsetForLeaderEpoch'> = {
+  handle: handleOffsetForLeaderEpoch,
+  pipelining: 'none',
+  forwarding: {
+    route: (ports, { topics }) =>
+      toLeader(
+        ports,
+        topics.map(({ topic, partitions }) => ({
+          name: topic,
+          indexes: partitions.map((each) => each.partition),
+        })),
+      ),
+    errorResponse: () => HANDLE_LOCALLY,
+    maxWaitMs: () => 0,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
+
+function handleOffsetForLeaderEpoch(services: BrokerServices, request: Request): Response {
+  return {
+    throttleTimeMs: 0,
+    topics: request.topics.map((topic) => ({
+      topic: topic.topic,
+      partitions: topic.partitions.map((wanted) => answer(services, topic.topic, wanted)),
+    })),
+  }
+}
+
+function answer(
+  services: BrokerServices,
+  topic: string,
+  wanted: Request['topics'][number]['partitions'][number],
+): EpochResponse {
+  const partition = services.partitions.lookup(topic, wanted.partition)
+  if (typeof partition === 'string') return reply(wanted.partition, partition)
+  const fault = partition.checkEpoch(wanted.currentLeaderEpoch)
+  if (fault !== null) return reply(wanted.partition, fault)
+  // The current epoch has not ended: its end is where the next record goes.
+  const isCurrent = wanted.leaderEpoch === partition.leaderEpoch
+  const end = isCurrent
+    ? { epoch: partition.leaderEpoch, endOffset: partition.log.logEndOffset }
+    : partition.log.endOffsetForEpoch(wanted.leaderEpoch)
+  return reply(wanted.partition, 'NONE', end?.epoch, end?.endOffset)
+}
+
+function reply(partition: number, error: ErrorName, leaderEpoch = NONE, endOffset = NONE): EpochResponse {
+  return { errorCode: errorCode(error), partition, leaderEpoch, endOffset }
+}

@@ -1,0 +1,420 @@
+/**
+ * Produce (API key 0): appends one batch to each of the named partitions.
+ *
+ * Data plane. The batches stay slices of the request frame: checked, given offsets in place, handed to the log.
+ * An uncompressed batch is appended in the turn in which its request starts. A compressed one may have to wait for validation,
+ * and later batches of its connection then wait behind it. The response waits until the log is as safe as `acks` requires.
+ *
+ * acks=0: the exchange ends without an answer, but only once the batch is durable, so that its bytes keep counting
+ * against the request budget until then; an error closes the connection, as there is no other way to tell.
+ *
+ * Topics in which the broker keeps its own state are not for clients to write to: INVALID_TOPIC_EXCEPTION.
+ *
+ * A batch that opens a transaction in its partition first waits for the transaction coordinator.
+ */
+import type { RequestOf, ResponseInputOf, ResponseOf } from '../../../protocol/apis.ts'
+import { errorByCode, errorCode } from '../../../protocol/errors.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
+import { isTransactional, readBatchHeader } from '../../../records/batch-header.ts'
+import { upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
+import { isInternalTopic } from '../../../metadata/topic-name.ts'
+import { RECORD_ERRORS_MAX } from '../../../records/produce-rejection.ts'
+import type { Rejection } from '../../../records/produce-rejection.ts'
+import { checkFraming, checkHeader, finishBatch } from '../../../records/produced-header.ts'
+import type { RecordsJob, RecordsResult } from '../../../records/produced-records.ts'
+import type { Partition } from '../../../replication/partition.ts'
+import { recordsJob } from '../../produce/records-job.ts'
+import { TransactionalProduce } from '../../produce/transactional-produce.ts'
+import { chargeUntilWritten } from '../../produce/unwritten-batch.ts'
+import { growthOf } from '../../produce/validation-scheduler.ts'
+import type { BrokerServices, RequestContext } from '../../services.ts'
+import { LeaderHints, NO_HINT } from './leader-hints.ts'
+import { HANDLE_LOCALLY } from '../api-declaration.ts'
+import type { ApiDeclaration } from '../api-declaration.ts'
+import { toLeader } from '../routes.ts'
+
+type Request = RequestOf<'Produce'>
+type Response = ResponseOf<'Produce'>
+type PartitionData = Request['topicData'][number]['partitionData'][number]
+type PartitionResponse = Response['responses'][number]['partitionResponses'][number]
+
+/** Version from which topics are named by id (KIP-516). */
+const TOPIC_IDS_SINCE_VERSION = 13
+/** Version from which an answer has room for the right leader (KIP-951). */
+const HINTS_SINCE_VERSION = 10
+/** Version from which batches may be compressed with zstd (KIP-110). */
+const ZSTD_SINCE_VERSION = 7
+/** "The producer's timestamps stand", and "no such offset". */
+const NONE = -1
+/** Smaller batches do not watch for the end of their connection: that would cost more than their memory is worth. */
+const WATCHED_BYTES_MIN = 4096
+
+export const produceApi: ApiDeclaration<'Produce'> = {
+  handle: handleProduce,
+  pipelining: 'record-writes',
+  forwarding: {
+    route(ports, { topicData }, apiVersion) {
+      const topics = topicData.map(({ name, topicId, partitionData }) => ({
+        name,
+        topicId: apiVersion >= TOPIC_IDS_SINCE_VERSION ? topicId : undefined,
+        indexes: partitionData.map(({ index }) => index),
+      }))
+      return toLeader(ports, topics)
+    },
+    errorResponse: (request, { services, context, wasSent }) =>
+      wasSent ? refuseProduce(services, request, context, 'REQUEST_TIMED_OUT') : HANDLE_LOCALLY,
+    maxWaitMs: ({ timeoutMs }) => timeoutMs,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
+
+/** A request in progress. */
+interface Call {
+  readonly services: BrokerServices
+  readonly context: RequestContext
+  readonly acks: number
+  /** Monotonic. */
+  readonly deadlineMs: number
+  /** Null without a transactional id. */
+  readonly transaction: TransactionalProduce | null
+  recordErrorsLeft: number
+}
+
+/** One batch of a request. */
+interface Write {
+  readonly topic: Request['topicData'][number]
+  readonly data: PartitionData
+  /** Called once. */
+  readonly respond: (response: PartitionResponse) => void
+}
+
+function handleProduce(
+  services: BrokerServices,
+  request: Request,
+  context: RequestContext,
+): Response | null | Promise<Response | null> {
+  const { acks, transactionalId } = request
+  const refusal = refuse(services, request)
+  const deadlineMs = services.clock.monotonicMs() + Math.max(0, request.timeoutMs)
+  const transaction =
+    transactionalId === null
+      ? null
+      : new TransactionalProduce(services.transactions, transactionalId, context.apiVersion)
+  const call: Call = { services, context, acks, deadlineMs, transaction, recordErrorsLeft: RECORD_ERRORS_MAX }
+  const responses: Response['responses'] = []
+  let waitingCount = 0
+  let finish: (() => void) | null = null
+  /** Rejects if it or any step before it throws. */
+  let lastStep: Promise<void> | null = null
+  if (transaction !== null && refusal === null)
+    lastStep = services.appendOrder.run(context.channel, 0, () =>
+      transaction.verify(ledBatches(call, request)),
+    )
+
+  for (const topic of request.topicData) {
+    const partitionResponses = new Array<PartitionResponse>(topic.partitionData.length)
+    responses.push({ name: topic.name, topicId: topic.topicId, partitionResponses })
+    for (const [position, data] of topic.partitionData.entries()) {
+      waitingCount++
+      const respond = (response: PartitionResponse): void => {
+        partitionResponses[position] = response
+        if (--waitingCount === 0) finish?.()
+      }
+      if (refusal !== null) {
+        respond(failed(data.index, refusal.error, refusal.message))
+        continue
+      }
+      const step = (): Promise<void> | null => validateAndAppend(call, { topic, data, respond })
+      lastStep = services.appendOrder.run(context.channel, data.records?.length ?? 0, step)
+    }
+  }
+
+  const answer = (): Response | null => {
+    if (acks !== 0) {
+      return { responses, throttleTimeMs: 0, nodeEndpoints: addHints(services, responses, context) }
+    }
+    const fault = responses.flatMap((topic) => topic.partitionResponses).find((one) => one.errorCode !== 0)
+    if (fault !== undefined)
+      context.connection.close(`Produce with acks=0 failed: ${errorByCode(fault.errorCode).name}`)
+    return null
+  }
+  if (waitingCount === 0) return lastStep === null ? answer() : lastStep.then(answer)
+  return new Promise((resolve, reject) => {
+    finish = () => resolve(answer())
+    lastStep?.catch(reject)
+  })
+}
+
+function* ledBatches(call: Call, request: Request): IterableIterator<[Partition, Uint8Array]> {
+  for (const topic of request.topicData) {
+    for (const data of topic.partitionData) {
+      const partition = findLeader(call, { topic, data })
+      if (!('errorCode' in partition) && data.records !== null) yield [partition, data.records]
+    }
+  }
+}
+
+/** @returns Null if the batch has already been appended or rejected. */
+function validateAndAppend(call: Call, write: Write): Promise<void> | null {
+  const partition = findLeader(call, write)
+  const job = 'errorCode' in partition ? partition : checkBatch(call, partition, write.data)
+  if ('errorCode' in job) {
+    write.respond(job)
+    return null
+  }
+  const records = call.services.validation.validate(job)
+  if (!(records instanceof Promise)) {
+    conclude(call, write, partition, job, records)
+    return null
+  }
+  return records.then((result) => {
+    // Leadership or the ISR may have changed, or the topic may have been recreated with other rules.
+    const current = findLeader(call, write)
+    const isReplaced = current !== partition && !('errorCode' in current)
+    conclude(
+      call,
+      write,
+      isReplaced ? failed(write.data.index, 'NOT_LEADER_OR_FOLLOWER') : current,
+      job,
+      result,
+    )
+  })
+}
+
+/** The partition, if the batch may be appended to it now; otherwise the error. */
+function findLeader(
+  { services, context, acks }: Call,
+  { topic, data }: Pick<Write, 'topic' | 'data'>,
+): Partition | PartitionResponse {
+  // The client retries on another connection, and a late append would land behind its newer records. With acks=0 it does
+  // not retry, and may close as soon as it has sent.
+  if (acks !== 0 && context.connection.isEnding) return failed(data.index, 'NOT_LEADER_OR_FOLLOWER')
+  const topicName =
+    context.apiVersion >= TOPIC_IDS_SINCE_VERSION
+      ? services.partitions.findTopicName(topic.topicId)
+      : topic.name
+  if (topicName === undefined) return failed(data.index, 'UNKNOWN_TOPIC_ID')
+  if (isInternalTopic(topicName)) return failed(data.index, 'INVALID_TOPIC_EXCEPTION')
+  const partition = services.partitions.lookup(topicName, data.index)
+  if (typeof partition === 'string') return failed(data.index, partition)
+  // Before the append: what is rejected here is not in the log (KIP-966, docs/faults.md R13).
+  if (acks === -1 && partition.isUnderMinIsr) return failed(data.index, 'NOT_ENOUGH_REPLICAS')
+  return partition
+}
+
+/** Checks everything except the records. */
+function checkBatch(
+  call: Call,
+  partition: Partition,
+  { index, records: batch }: PartitionData,
+): RecordsJob | PartitionResponse {
+  const { services, context } = call
+  if (batch === null)
+    return failed(index, 'INVALID_RECORD', 'Cannot append the batch: the records field is null')
+  const configured = services.partitions.topicConfig(partition.topic)
+  const config = context.skipsSizeLimit === true ? { ...configured, maxMessageBytes: Infinity } : configured
+  const framing = checkFraming(batch, config.maxMessageBytes)
+  if (framing !== null) return failed(index, framing.error, framing.message)
+  const header = readBatchHeader(batch, 0)
+  if (call.transaction === null && isTransactional(header.attributes) && services.transactions.isEnabled) {
+    return failed(
+      index,
+      'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
+      'Cannot append the transactional batch: the request has no transactional id',
+    )
+  }
+  const rejection = checkHeader(header, context.apiVersion >= ZSTD_SINCE_VERSION)
+  if (rejection !== null) return rejected(call, partition, rejection)
+  if (isTransactional(header.attributes) && !services.transactions.isEnabled)
+    return failed(index, 'INVALID_TXN_STATE', transactionsDisabled(services))
+  return recordsJob(batch, header, config, services.clock.wallTimeMs())
+}
+
+/** Appends a batch whose records have been checked, and responds once it is acknowledged. */
+function conclude(
+  call: Call,
+  write: Write,
+  partition: Partition | PartitionResponse,
+  job: RecordsJob,
+  records: RecordsResult,
+): void {
+  const growthBytes = growthOf(job, records)
+  const respond = (response: PartitionResponse): void => {
+    call.services.validation.release(growthBytes)
+    write.respond(response)
+  }
+  if ('errorCode' in partition) {
+    respond(partition)
+    return
+  }
+  const { response, endOffset } = append(call, partition, job, records)
+  if (response.errorCode !== 0) {
+    respond(response)
+    return
+  }
+  const { connection } = call.context
+  const bytes = job.batch.length + growthBytes
+  const charge = chargeUntilWritten(call.services.appendOrder.budget, partition, endOffset, bytes)
+  const isWatched = bytes >= WATCHED_BYTES_MIN
+  if (connection.isEnding) charge()
+  else if (isWatched) connection.watchEnd(charge)
+  partition.whenAcked(endOffset, call.acks === -1 ? -1 : 1, call.deadlineMs, (failure) => {
+    if (isWatched) connection.unwatchEnd(charge)
+    if (failure === 'REQUEST_TIMED_OUT') charge()
+    if (failure !== null) fail(response, failure)
+    respond(response)
+  })
+}
+
+interface AppendOutcome {
+  /** Offset after the batch. */
+  readonly endOffset: number
+  readonly response: PartitionResponse
+}
+
+function append(call: Call, partition: Partition, job: RecordsJob, records: RecordsResult): AppendOutcome {
+  if (records.kind === 'invalid') return { endOffset: NONE, response: rejected(call, partition, records) }
+  const denied = call.transaction?.admit(partition, job.header) ?? null
+  if (denied !== null)
+    return { endOffset: NONE, response: failed(partition.index, denied.error, denied.message) }
+  const { clock, counters, limits } = call.services
+  const limit = limits.findAppendLimit(call.context, partition, job.header.producerId)
+  if (limit !== null) {
+    const message = `Cannot append the batch: ${limit}. Delete records, lower the retention or reuse producers`
+    return { endOffset: NONE, response: failed(partition.index, 'POLICY_VIOLATION', message) }
+  }
+  const { usesAppendTime } = job.rules
+  const { batch, header } = finishBatch(
+    job.batch,
+    job.header,
+    records,
+    usesAppendTime ? clock.wallTimeMs() : null,
+  )
+  const result = partition.appendAsLeader(batch, header)
+  if (result.kind === 'rejected') return { endOffset: NONE, response: rejected(call, partition, result) }
+  counters.producedBytes += job.batch.length
+  limits.chargeAppend(call.context, partition)
+  return {
+    endOffset: result.lastOffset + 1,
+    response: {
+      index: partition.index,
+      errorCode: 0,
+      baseOffset: result.baseOffset,
+      logAppendTimeMs: usesAppendTime ? result.appendTimeMs : NONE,
+      logStartOffset: partition.log.logStartOffset,
+      recordErrors: [],
+      errorMessage: null,
+      currentLeader: NO_HINT,
+    },
+  }
+}
+
+/** Errors that Kafka reports without the log start offset. */
+const WITHOUT_LOG_START: ReadonlySet<ErrorName> = new Set([
+  'KAFKA_STORAGE_ERROR',
+  'MESSAGE_TOO_LARGE',
+  'NOT_LEADER_OR_FOLLOWER',
+  'UNSUPPORTED_COMPRESSION_TYPE',
+])
+
+function rejected(
+  call: Call,
+  partition: Partition,
+  cause: Rejection | { readonly error: ErrorName; readonly message: string },
+): PartitionResponse {
+  const response = failed(partition.index, cause.error, cause.message)
+  if (!WITHOUT_LOG_START.has(cause.error)) response.logStartOffset = partition.log.logStartOffset
+  if ('recordErrors' in cause) response.recordErrors = cause.recordErrors.slice(0, call.recordErrorsLeft)
+  call.recordErrorsLeft -= response.recordErrors.length
+  return response
+}
+
+/** The answer that refuses every batch with an error after which the client tries again; nothing is appended here. */
+export function refuseProduce(
+  services: BrokerServices,
+  request: Request,
+  context: RequestContext,
+  error: ErrorName,
+): Response | null {
+  if (request.acks === 0) {
+    context.connection.close(`Produce with acks=0 failed: ${error}`)
+    return null
+  }
+  const responses = request.topicData.map(({ name, topicId, partitionData }) => ({
+    name,
+    topicId,
+    partitionResponses: partitionData.map(({ index }) => failed(index, error)),
+  }))
+  return { responses, throttleTimeMs: 0, nodeEndpoints: addHints(services, responses, context) }
+}
+
+/** Whether not every batch was taken. */
+export function hasFailed({ responses }: Pick<ResponseInputOf<'Produce'>, 'responses'>): boolean {
+  for (const { partitionResponses } of responses)
+    for (const response of partitionResponses) if (response.errorCode !== 0) return true
+  return false
+}
+
+/** Tells who asked the wrong broker which is the right one (KIP-951). */
+function addHints(
+  services: BrokerServices,
+  responses: Response['responses'],
+  context: RequestContext,
+): Response['nodeEndpoints'] {
+  if (context.apiVersion < HINTS_SINCE_VERSION || !hasFailed({ responses })) return []
+  const image = services.image()
+  const hints = new LeaderHints(services, context)
+  const byId = context.apiVersion >= TOPIC_IDS_SINCE_VERSION
+  for (const { name, topicId, partitionResponses } of responses) {
+    const topicName = byId ? image.topicsById.get(topicId)?.name : name
+    if (topicName === undefined) continue
+    for (const response of partitionResponses)
+      response.currentLeader = hints.hintFor(errorByCode(response.errorCode).name, topicName, response.index)
+  }
+  return hints.endpoints
+}
+
+/** What is wrong with the request as a whole, or null. */
+function refuse(services: BrokerServices, request: Request): { error: ErrorName; message: string } | null {
+  if (request.acks < -1 || request.acks > 1) {
+    return {
+      error: 'INVALID_REQUIRED_ACKS',
+      message: `Cannot produce with acks=${request.acks}: expected -1, 0 or 1`,
+    }
+  }
+  if (request.transactionalId === null) return null
+  if (!services.transactions.isEnabled)
+    return { error: 'INVALID_TXN_STATE', message: transactionsDisabled(services) }
+  // A failover could lose an acknowledged part of a transaction that then commits.
+  if (request.acks !== -1) {
+    return {
+      error: 'INVALID_REQUIRED_ACKS',
+      message: `Cannot produce in a transaction with acks=${request.acks}: set acks=all`,
+    }
+  }
+  return null
+}
+
+function transactionsDisabled({ image }: BrokerServices): string {
+  return `Cannot produce in a transaction: ${upgradeRequired(image(), VersionLevel.TRANSACTIONS)}`
+}
+
+function failed(index: number, error: ErrorName, message?: string): PartitionResponse {
+  return {
+    index,
+    errorCode: errorCode(error),
+    baseOffset: NONE,
+    logAppendTimeMs: NONE,
+    logStartOffset: NONE,
+    recordErrors: [],
+    errorMessage: message ?? null,
+    currentLeader: NO_HINT,
+  }
+}
+
+function fail(response: PartitionResponse, error: ErrorName): void {
+  response.errorCode = errorCode(error)
+  response.baseOffset = NONE
+  response.logAppendTimeMs = NONE
+}

@@ -1,0 +1,183 @@
+/** Declarations of the transaction APIs. A forwarded request without a response gets an error that clients retry. */
+import type { ClientApiName, RequestOf } from '../../../protocol/apis.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import { writeMarkers } from '../../transactions/marker-writes.ts'
+import { partitionResults } from '../../transactions/transaction-coordination.ts'
+import { HANDLE_LOCALLY } from '../api-declaration.ts'
+import type { ApiDeclaration, FanOut, Forwarding } from '../api-declaration.ts'
+import { byCoordinator } from '../fan-out.ts'
+import { handleInitProducerId, rejectInitProducerId } from './init-producer-id.ts'
+import { toCoordinator, toLeader } from '../routes.ts'
+import type { RoutePorts } from '../routes.ts'
+import {
+  failedDescription,
+  failedListing,
+  handleDescribeProducers,
+  handleDescribeTransactions,
+  handleListTransactions,
+} from './transaction-queries.ts'
+import {
+  BATCHED_ADD_VERSION,
+  handleAddOffsetsToTxn,
+  handleAddPartitionsToTxn,
+  handleEndTxn,
+  handleTxnOffsetCommit,
+  rejectTxnOffsetCommit,
+} from './transaction-requests.ts'
+
+type TransactionApi =
+  | 'InitProducerId'
+  | 'AddPartitionsToTxn'
+  | 'AddOffsetsToTxn'
+  | 'EndTxn'
+  | 'WriteTxnMarkers'
+  | 'TxnOffsetCommit'
+  | 'DescribeProducers'
+  | 'DescribeTransactions'
+  | 'ListTransactions'
+
+const UNAVAILABLE = 'COORDINATOR_NOT_AVAILABLE'
+
+/** Transactional ids are split among their coordinators just as groups are. */
+const describeFanOut: FanOut<'DescribeTransactions'> = byCoordinator({
+  groupIds: ({ transactionalIds }) => transactionalIds,
+  restrict: ({ transactionalIds }, isIncluded) => ({ transactionalIds: transactionalIds.filter(isIncluded) }),
+  results: ({ transactionStates }) =>
+    transactionStates.map((state) => ({ groupId: state.transactionalId, state })),
+  response: (results) => ({ transactionStates: results.map(({ state }) => state) }),
+})
+
+/** Lists the transactions of all brokers for a client that cannot query each. */
+const listFanOut: FanOut<'ListTransactions'> = {
+  split({ nodeId, image, hasSharedAddress }, request) {
+    if (!hasSharedAddress) return null
+    const live = [...image().brokers.values()].filter(({ id, isFenced }) => !isFenced || id === nodeId)
+    return live.map(({ id }) => ({ brokerId: id === nodeId ? null : id, request }))
+  },
+  merge(_request, lists) {
+    const failed = lists.find((list) => list.errorCode !== 0)
+    if (failed !== undefined) return failed
+    const byId = new Map(
+      lists.flatMap((list) => list.transactionStates.map((state) => [state.transactionalId, state])),
+    )
+    return {
+      errorCode: 0,
+      unknownStateFilters: lists[0]?.unknownStateFilters ?? [],
+      transactionStates: [...byId.values()],
+    }
+  },
+}
+
+export const transactionApis: { readonly [K in TransactionApi]: ApiDeclaration<K> } = {
+  InitProducerId: {
+    handle: handleInitProducerId,
+    pipelining: 'none',
+    forwarding: forward(byTransactionalId, () => rejectInitProducerId(UNAVAILABLE)),
+  },
+  AddPartitionsToTxn: {
+    handle: handleAddPartitionsToTxn,
+    pipelining: 'none',
+    forwarding: forward(
+      (ports, request) =>
+        byTransactionalId(
+          ports,
+          request.transactions[0] ?? { transactionalId: request.v3AndBelowTransactionalId },
+        ),
+      (request, { context }) =>
+        context.apiVersion >= BATCHED_ADD_VERSION
+          ? { errorCode: errorCode(UNAVAILABLE) }
+          : { resultsByTopicV3AndBelow: partitionResults(request.v3AndBelowTopics, () => UNAVAILABLE) },
+    ),
+  },
+  AddOffsetsToTxn: {
+    handle: handleAddOffsetsToTxn,
+    pipelining: 'none',
+    forwarding: forward(byTransactionalId, () => ({ errorCode: errorCode(UNAVAILABLE) })),
+  },
+  EndTxn: {
+    handle: handleEndTxn,
+    pipelining: 'none',
+    forwarding: forward(byTransactionalId, () => ({ errorCode: errorCode(UNAVAILABLE) })),
+  },
+  WriteTxnMarkers: {
+    handle: writeMarkers,
+    pipelining: 'none',
+    forwarding: forward(
+      (ports, { markers }) => byLeader(ports, { topics: markers.flatMap(({ topics }) => topics) }),
+      ({ markers }) => ({
+        markers: markers.map(({ producerId, topics }) => ({
+          producerId,
+          topics: topics.map(({ name, partitionIndexes }) => ({
+            name,
+            partitions: partitionIndexes.map((partitionIndex) => ({
+              partitionIndex,
+              errorCode: errorCode('REQUEST_TIMED_OUT'),
+            })),
+          })),
+        })),
+      }),
+    ),
+  },
+  TxnOffsetCommit: {
+    handle: handleTxnOffsetCommit,
+    pipelining: 'none',
+    forwarding: forward(
+      (ports, { groupId }) => toCoordinator(ports, [groupId]),
+      (request) => rejectTxnOffsetCommit(request, UNAVAILABLE),
+    ),
+  },
+  DescribeProducers: {
+    handle: handleDescribeProducers,
+    pipelining: 'none',
+    forwarding: forward(byLeader, () => HANDLE_LOCALLY),
+  },
+  DescribeTransactions: {
+    handle: handleDescribeTransactions,
+    pipelining: 'none',
+    forwarding: forward(
+      (ports, { transactionalIds }) => toCoordinator(forTransactions(ports), transactionalIds),
+      ({ transactionalIds }) => ({
+        transactionStates: transactionalIds.map((id) => failedDescription(id, UNAVAILABLE)),
+      }),
+      {
+        split: (ports, request) => describeFanOut.split(forTransactions(ports), request),
+        merge: describeFanOut.merge,
+      },
+    ),
+  },
+  ListTransactions: {
+    handle: handleListTransactions,
+    pipelining: 'none',
+    forwarding: forward(
+      () => null,
+      () => failedListing(UNAVAILABLE),
+      listFanOut,
+    ),
+  },
+}
+
+function forward<K extends ClientApiName>(
+  route: Forwarding<K>['route'],
+  errorResponse: Forwarding<K>['errorResponse'],
+  fanOut: FanOut<K> | null = null,
+): Forwarding<K> {
+  return { route, errorResponse, maxWaitMs: () => 0, isLongPoll: false, fanOut }
+}
+
+function forTransactions(ports: RoutePorts): RoutePorts {
+  return { ...ports, findCoordinator: ports.findTransactionCoordinator }
+}
+
+function byTransactionalId(
+  ports: RoutePorts,
+  { transactionalId }: { readonly transactionalId: string | null },
+): number | null {
+  return transactionalId === null ? null : toCoordinator(forTransactions(ports), [transactionalId])
+}
+
+function byLeader(ports: RoutePorts, { topics }: RequestOf<'DescribeProducers'>): number | null {
+  return toLeader(
+    ports,
+    topics.map(({ name, partitionIndexes }) => ({ name, indexes: partitionIndexes })),
+  )
+}

@@ -1,0 +1,77 @@
+/** A family of metrics in Prometheus' text format 0.0.4: what it is, and its samples. */
+import { DURATION_BOUNDS_MS } from '../base/duration-histogram.ts'
+import type { DurationHistogram } from '../base/duration-histogram.ts'
+
+export interface MetricFamily {
+  readonly name: string
+  readonly type: 'gauge' | 'counter' | 'histogram'
+  readonly help: string
+  readonly samples: readonly MetricSample[]
+}
+
+export interface MetricSample {
+  /** By `labelsOf`: made once for the samples of a thing, of which there may be ten thousand with seven each. */
+  readonly labels: string
+  readonly value: number
+  /** Appended to the family's name in a histogram. */
+  readonly suffix?: '_bucket' | '_sum' | '_count'
+}
+
+export type Labels = Readonly<Record<string, string | number>>
+
+/** For a family of one sample. */
+export const NO_LABELS = ''
+
+/**
+ * Controls other than the line feed, line separators, and marks that reorder text. Also a backslash that looks like the
+ * start of an escape: otherwise two different names could become the same series.
+ */
+const UNPRINTABLE =
+  /[\u0000-\u0009\u000b-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]|\\(?=u[\da-f]{4})/g
+
+export function labelsOf(labels: Labels): string {
+  const pairs = Object.entries(labels).map(([label, value]) => `${label}="${escapeLabel(value)}"`)
+  return pairs.length === 0 ? NO_LABELS : `{${pairs.join(',')}}`
+}
+
+/** A family of one sample without labels. */
+export function singleFamily(
+  name: string,
+  type: 'gauge' | 'counter',
+  help: string,
+  value: number,
+): MetricFamily {
+  return { name, type, help, samples: [{ labels: NO_LABELS, value }] }
+}
+
+/** The cumulative buckets, sum and count of a histogram, in seconds. */
+export function histogramSamples({ counts, sumMs }: DurationHistogram, labels: Labels = {}): MetricSample[] {
+  const samples: MetricSample[] = []
+  let total = 0
+  for (const [index, count] of counts.entries()) {
+    total += count
+    const boundMs = DURATION_BOUNDS_MS[index]
+    const le = boundMs === undefined ? '+Inf' : boundMs / 1000
+    samples.push({ suffix: '_bucket', labels: labelsOf({ ...labels, le }), value: total })
+  }
+  samples.push({ suffix: '_sum', labels: labelsOf(labels), value: sumMs / 1000 })
+  samples.push({ suffix: '_count', labels: labelsOf(labels), value: total })
+  return samples
+}
+
+export function renderFamily({ name, type, help, samples }: MetricFamily): string {
+  let text = `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`
+  for (const { suffix = '', labels, value } of samples) text += `${name}${suffix}${labels} ${value}\n`
+  return text
+}
+
+/**
+ * A group id can hold any character, and none may end a label or a line, or act on a terminal. The format has escapes
+ * only for the backslash, the quote and the line feed, so the others become the visible text `\uXXXX`.
+ */
+function escapeLabel(value: string | number): string {
+  if (typeof value === 'number') return String(value)
+  return value
+    .replace(UNPRINTABLE, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
+    .replace(/[\\"\n]/g, (character) => (character === '\n' ? '\\n' : `\\${character}`))
+}

@@ -1,0 +1,31 @@
+/**
+ * Recognizes the console's page by its Origin, so that it can connect to every broker without an entry in
+ * `websocket.origins`. An origin qualifies only if this cluster serves it: the port matters, and on a TLS listener so does
+ * the scheme, since a plain HTTP page could be forged and would get the visitor's client certificate.
+ */
+import { isLoopbackHost } from '../config/listener-spec.ts'
+import type { ClientAddress } from '../config/client-addresses.ts'
+
+const LOOPBACK_NAMES = ['localhost', '127.0.0.1', '[::1]']
+
+export interface ConsoleAddresses {
+  readonly usesTls: boolean
+  /** The request's Host header, already checked against DNS rebinding. */
+  readonly host: string
+  /** What the brokers advertise for this listener. */
+  readonly advertised: readonly ClientAddress[]
+}
+
+export function isConsoleOrigin(origin: string, { usesTls, host, advertised }: ConsoleAddresses): boolean {
+  const authorities = [host, ...advertised.flatMap(authoritiesOf)]
+  // A proxy may terminate TLS in front of a plaintext listener.
+  const schemes = usesTls ? ['https'] : ['http', 'https']
+  return schemes
+    .flatMap((scheme) => authorities.map((authority) => `${scheme}://${authority}`))
+    .some((url) => URL.canParse(url) && new URL(url).origin === origin)
+}
+
+function authoritiesOf({ host, port }: ClientAddress): string[] {
+  const names = [host.includes(':') ? `[${host}]` : host, ...(isLoopbackHost(host) ? LOOPBACK_NAMES : [])]
+  return names.map((name) => `${name}:${port}`)
+}
