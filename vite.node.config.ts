@@ -1,5 +1,5 @@
 // The bundles for Node, selected by mode: ES modules (the default), `commonjs` and `ws`.
-// docs/decisions/0008-few-files-for-node.md explains each.
+// docs/development/decisions/0008-few-files-for-node.md explains each.
 import { execFileSync } from 'node:child_process'
 import { chmodSync, existsSync } from 'node:fs'
 import { builtinModules } from 'node:module'

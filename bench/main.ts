@@ -130,7 +130,7 @@ program
   .command('report')
   .description('prints a report, or writes it between the markers of a document, with its pictures')
   .argument('<report>', 'a report')
-  .option('--write <document>', 'such as docs/performance.md')
+  .option('--write <document>', 'such as docs/reference/performance.md')
   .option('--note <text>', 'what a reader must know of this run, such as what else the machine was doing')
   .action((path: string, { write, note }: { readonly write?: string; readonly note?: string }) => {
     const report = readReport(path)

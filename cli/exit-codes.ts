@@ -1,6 +1,6 @@
 /**
  * What the process answers to its caller. Scripts rely on these numbers: they are part of the command's interface and
- * listed in docs/cli.md.
+ * listed in docs/reference/cli.md.
  */
 
 export const EXIT = {

@@ -1,4 +1,4 @@
-/** Layers, banned calls, dead files, sizes and stray markers (docs/style.md, the rules marked †). */
+/** Layers, banned calls, dead files, sizes and stray markers (docs/development/style.md, the rules marked †). */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -20,7 +20,7 @@ const files = new Map(
 )
 
 describe('the source tree', () => {
-  it('keeps the rules of docs/style.md', () => {
+  it('keeps the rules of docs/development/style.md', () => {
     const findings = checkArchitecture(files)
     expect(formatFindings(findings)).toBe('')
   })

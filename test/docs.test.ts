@@ -54,7 +54,7 @@ describe('the documents', () => {
   })
 
   it('define every invariant, fault and scenario ID that is cited', () => {
-    const defined = new Set(documents.get('docs/faults.md')!.match(/(?<=^\| )[A-Z][A-Z\d-]+/gm))
+    const defined = new Set(documents.get('docs/development/faults.md')!.match(/(?<=^\| )[A-Z][A-Z\d-]+/gm))
     const sources = ['src', 'cli', 'test'].flatMap((folder) =>
       readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
         .filter((name) => name.endsWith('.ts'))
@@ -74,7 +74,7 @@ describe('the documents', () => {
       purpose,
       inCode(mayImport),
     ])
-    const table = findTable(documents.get('docs/architecture.md')!, [
+    const table = findTable(documents.get('docs/development/architecture.md')!, [
       'layer',
       'folder',
       'what lives there',

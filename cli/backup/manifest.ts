@@ -1,5 +1,5 @@
 /**
- * The manifest of a backup, and the validation of one that was read from disk. docs/backup.md specifies the format.
+ * The manifest of a backup, and the validation of one that was read from disk. docs/operations/backup.md specifies the format.
  *
  * Invariant: no text of a manifest becomes part of a path. File names are derived from array indexes.
  */

@@ -1,5 +1,5 @@
 # Three brokers on one host, at localhost:9092, 9093 and 9094. Other containers use broker1:19092, and so on.
-# The profile `monitoring` adds Prometheus (localhost:9090) and Grafana (localhost:3000). See docs/deployment.md.
+# The profile `monitoring` adds Prometheus (localhost:9090) and Grafana (localhost:3000). See docs/operations/deployment.md.
 name: millrace
 
 x-broker: &broker

@@ -1,6 +1,6 @@
 /**
  * The growing, jittered pause between attempts: it doubles per failure up to a bound and is drawn uniformly from its
- * upper half, so that those who wait for the same thing do not come in step (docs/faults.md, NW-5).
+ * upper half, so that those who wait for the same thing do not come in step (docs/development/faults.md, NW-5).
  */
 
 /** Pauses double at most this often: past it the bound has been reached for any sensible pair of settings. */

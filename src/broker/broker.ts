@@ -10,7 +10,7 @@
  * - Every incarnation leads in epochs of its own: registration takes it out of the leaderships of the one before
  *   (controller/brokers.ts), so nothing that one promised and lost can be mistaken for this one's.
  * - A failed part stops the broker once and for all, with the reason in `stopped`; it never goes on half alive. A failed
- *   data directory is such a part (docs/faults.md D4): there is one, as in Kafka, where the last one to fail ends the broker.
+ *   data directory is such a part (docs/development/faults.md D4): there is one, as in Kafka, where the last one to fail ends the broker.
  */
 import type { Env, FileSystem } from '../env/index.ts'
 import { LogManager } from '../log/manager/log-manager.ts'

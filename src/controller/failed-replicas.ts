@@ -1,6 +1,6 @@
 /**
  * Replicas whose broker cannot use their log: it failed, is damaged, or could not be opened. The broker is alive and says so
- * itself; what fencing does for all of a broker's replicas is done for these alone (docs/faults.md ST-2, ST-7, D3).
+ * itself; what fencing does for all of a broker's replicas is done for these alone (docs/development/faults.md ST-2, ST-7, D3).
  *
  *   in sync, others are as well  ──► out of both sets; another leads
  *   the last that may lead       ──► stays what it is, offline: whoever else led would lack what was acknowledged
@@ -12,7 +12,7 @@
  * Invariants:
  * - A replica that was given up is in neither set: what its log still holds nobody knows. It comes back as any other does,
  *   by catching up, in a new leader epoch: what it told of the old log, or may be telling now, says nothing of the one that
- *   takes its place (docs/faults.md RP-10).
+ *   takes its place (docs/development/faults.md RP-10).
  * - Nothing is decided in an epoch that is over: the broker asks again, with the epoch that it knows then.
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'

@@ -1,5 +1,5 @@
 /**
- * A new leader epoch for partitions whose leader asks for one. A leader does so when its disk is full (docs/faults.md, "A full
+ * A new leader epoch for partitions whose leader asks for one. A leader does so when its disk is full (docs/development/faults.md, "A full
  * disk", ST-8) and it has undone appends that a follower may have read: in the old epoch it could not write other batches at their
  * offsets, while the start offset of a new one tells followers what to cut. Another that is in sync leads from then on, if there
  * is one: it has everything that was acknowledged, and probably room.

@@ -1,6 +1,6 @@
 /**
  * Elects a leader by comparing logs when no available replica is known to be complete (compare KIP-966's unclean
- * recovery). Pure. docs/replication.md has the safety argument.
+ * recovery). Pure. docs/development/replication.md has the safety argument.
  *
  * Invariants (faults.md R20):
  * - Every candidate has acknowledged every committed record. Only a fault of its own machine can have removed one.

@@ -1,7 +1,7 @@
 /**
  * The metadata with which one surviving node continues after the quorum has lost its majority. Pure.
  *
- * Invariant (docs/faults.md M13): the lost voters may have committed changes that the survivor lacks. Every counter is therefore
+ * Invariant (docs/development/faults.md M13): the lost voters may have committed changes that the survivor lacks. Every counter is therefore
  * advanced far past any value that they can have issued, and no replica is assumed to be in sync.
  */
 import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'

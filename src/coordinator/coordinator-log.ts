@@ -2,7 +2,7 @@
  * The port to the log of one shard: a partition of an internal topic, as its leader has it in one leader epoch. The broker
  * implements it over its replicas; tests over an array.
  *
- * Whoever holds one is the only one who appends to the partition in that epoch: clients may not (docs/faults.md X4). So the
+ * Whoever holds one is the only one who appends to the partition in that epoch: clients may not (docs/development/faults.md X4). So the
  * end of the log is always where the last append left it, or what was appended is gone.
  */
 import type { ErrorName } from '../protocol/errors.ts'

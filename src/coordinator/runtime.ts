@@ -6,7 +6,7 @@
  *                 ▲                  │ failed             │ still leader of this epoch
  *                 └──── back-off ────┴────────────────────┘      always with a new state, loaded from the log
  *
- * Invariants (docs/faults.md G5, G6, CG-1, CG-2, CG-3):
+ * Invariants (docs/development/faults.md G5, G6, CG-1, CG-2, CG-3):
  * - A shard answers only while this broker leads in its epoch and after the load was complete; until then the answer is
  *   COORDINATOR_LOAD_IN_PROGRESS, however often the load fails, and never that of an empty state.
  * - A state is never carried from one epoch into the next.

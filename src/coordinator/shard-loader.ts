@@ -2,7 +2,7 @@
  * Loads a shard: replays the log of its partition, from the start to the end that it has now, in bounded pieces with room for
  * other work between them.
  *
- * Invariants (docs/faults.md G6, CG-1):
+ * Invariants (docs/development/faults.md G6, CG-1):
  * - It is done only when the state has every record below the end of the log at the election, committed or not yet: this
  *   broker leads, so they are there to stay. Anything else is a failure, and a state that failed to load answers nobody.
  * - Nothing of the state holds on to what was read: values are copied out of the pieces.

@@ -6,7 +6,7 @@
  * Group commit: the writes between two rounds (append-rounds.ts) become one batch, which is in the log whole or not at all. So
  * a thousand members that commit in one turn cost one append and one round of replication.
  *
- * Invariants (docs/faults.md G4, G5, CG-2):
+ * Invariants (docs/development/faults.md G4, G5, CG-2):
  * - The state is the fold of the log and of the open batch. Should the batch not come into the log, or what was appended be
  *   undone (full disk), then the state is wrong: the writer ends, and the shard with it.
  * - What is refused is not replayed.

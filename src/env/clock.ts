@@ -6,7 +6,7 @@
  * - Tasks run one at a time, never inside the call that scheduled them.
  * - A delay of any length is honoured: adapters split delays past 2^31-1 ms (faults.md ND-5).
  *
- * @see docs/simulation.md for why everything else about time is banned.
+ * @see docs/development/simulation.md for why everything else about time is banned.
  */
 
 export interface Clock {

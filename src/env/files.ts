@@ -1,7 +1,7 @@
 /**
  * The file port: what a log needs of a disk, with the disk's weaknesses said out loud.
  *
- * What a caller may rely on, and no more (docs/faults.md):
+ * What a caller may rely on, and no more (docs/development/faults.md):
  * - Bytes survive a power cut once `sync` resolved after their `append`; before that any part of them may be
  *   there, torn at sector size, in any order.
  * - A created, renamed or removed name survives a power cut once `syncDirectory` of its directory resolved.

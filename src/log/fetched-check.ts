@@ -1,6 +1,6 @@
 /**
  * Do bytes that a leader sent continue a follower's log? They came over a network, so everything is checked again: CRCs
- * (docs/faults.md NW-3), offsets that join up (RP-19; compacted logs have fillers where records went), and epochs that
+ * (docs/development/faults.md NW-3), offsets that join up (RP-19; compacted logs have fillers where records went), and epochs that
  * never fall (R5). Data plane: one pass.
  */
 import { fillerBatch, isFiller, replacesMarker } from '../records/batch-filter.ts'

@@ -54,7 +54,7 @@ export interface LogConfig {
   readonly tailCacheBytes: number
   /** Ms without an append after which a producer's state is forgotten. */
   readonly producerIdExpirationMs: number
-  /** Producers whose state is kept; past it the longest silent are forgotten (docs/faults.md X25). */
+  /** Producers whose state is kept; past it the longest silent are forgotten (docs/development/faults.md X25). */
   readonly producerCountMax: number
 }
 

@@ -38,7 +38,7 @@ import { indexChecksums } from './transactions/transaction-index.ts'
 
 /** Operations that may wait for one another: retention, checkpoints, segment snapshots, a truncation. */
 const MAINTENANCE_WAITING_MAX = 10_000
-/** While so much waits, what the next start can make anew is not saved (docs/faults.md D5). */
+/** While so much waits, what the next start can make anew is not saved (docs/development/faults.md D5). */
 const SPARE_WAITING_MAX = 1_000
 
 export type LogState =
@@ -286,7 +286,7 @@ export class LogCore {
       error,
     })
     this.end(error)
-    // What a log has to read and cannot ends it, too, and only a start can have it fetched anew (docs/faults.md ST-10).
+    // What a log has to read and cannot ends it, too, and only a start can have it fetched anew (docs/development/faults.md ST-10).
     if (isDeviceFailure(cause) || isUnreadable(cause)) this.checkpoints.deviceFailed(cause)
     return error
   }

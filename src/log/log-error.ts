@@ -2,7 +2,7 @@
  * The errors of log operations. Codes are stable. A message about corrupt bytes names the file, the position and the expected value.
  *
  * - `LOG_OFFSET_OUT_OF_RANGE`: a read below the log start offset or above the log end offset.
- * - `LOG_CORRUPT`: flushed bytes are missing, invalid or unreadable. The log is left unchanged (docs/faults.md D3).
+ * - `LOG_CORRUPT`: flushed bytes are missing, invalid or unreadable. The log is left unchanged (docs/development/faults.md D3).
  * - `LOG_GONE`: the directory of a flushed log is missing.
  * - `LOG_BAD_BATCH`: fetched batches do not continue the follower's log. Nothing was appended.
  * - `LOG_NO_SPACE`: the disk is full or no file descriptor is available. Unwritten appends were rolled back.

@@ -5,7 +5,7 @@
  * Invariants:
  * - While the end of a log is cut it takes no appends (`cutting`), and no write or sync is under way.
  * - On disk, marks are lowered before bytes go, and bytes are gone for good before others take their place
- *   (docs/faults.md D2, D6).
+ *   (docs/development/faults.md D2, D6).
  * - Journal entries are revoked first, or a replay would restore the truncated batches.
  * - Every change that takes away bytes a reader may be reading raises `generation` (RP-20).
  */

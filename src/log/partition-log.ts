@@ -6,7 +6,7 @@
  *                                └──────── in the tail cache ────────┘
  *
  * Appends are synchronous: checks, offsets, epochs, producer state, indexes and the tail cache all move in one turn, so
- * there is no gap between check and append (docs/faults.md TX-3). Bytes follow through `LogWriter`.
+ * there is no gap between check and append (docs/development/faults.md TX-3). Bytes follow through `LogWriter`.
  *
  * Operations that take the log apart (truncation, undoing a write that found no room, deletion, checkpoints) run one at
  * a time on a queue. While one of them cuts the log's end, appends are refused; reads go on below the new end.
@@ -19,7 +19,7 @@
  *
  * Data plane: one object per batch.
  *
- * @see docs/formats.md for the files, docs/faults.md for the promises.
+ * @see docs/development/formats.md for the files, docs/development/faults.md for the promises.
  */
 import {
   assignOffsets,

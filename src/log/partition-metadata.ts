@@ -1,6 +1,6 @@
 /**
  * `partition.metadata`: the topic id that a log's directory belongs to. Written when the directory is made, before
- * anything else is in it; a directory of an earlier topic of the same name is refused (docs/faults.md RP-21).
+ * anything else is in it; a directory of an earlier topic of the same name is refused (docs/development/faults.md RP-21).
  */
 import type { FileSystem } from '../env/index.ts'
 import { readWhole, writeAtomically } from './fs/atomic-file.ts'

@@ -1,7 +1,7 @@
 /**
  * The language in which configuration is declared, and the only place that turns its text into values. A table lists
  * definitions by the property they become; from the table come the typed object, the checks of AlterConfigs, the
- * answers of DescribeConfigs and the tables of docs/configuration.md.
+ * answers of DescribeConfigs and the tables of docs/reference/configuration.md.
  *
  * Values arrive from clients, so nothing here loads, opens or runs what a value names (faults.md X9, X10): a value is
  * a number, a word of a list, or text within a bound; a key that is not in the table is refused.
@@ -35,7 +35,7 @@ export interface ConfigDefinition<T> {
   readonly type: ConfigType
   /** The default, as text that `parse` accepts. */
   readonly fallback: string
-  /** One or two full sentences for DescribeConfigs and docs/configuration.md. */
+  /** One or two full sentences for DescribeConfigs and docs/reference/configuration.md. */
   readonly documentation: string
   /** What is allowed, as the end of "it must be …". */
   readonly allowed: string

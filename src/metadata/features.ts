@@ -1,7 +1,7 @@
 /**
  * Feature levels: what every node must support before any node uses it. `millrace.version` plays the part of Kafka's
  * `metadata.version`. A node writes a new record, config value or file format only once the level that introduces it
- * is finalized, so that a cluster can be rolled back to the previous release until then. See docs/upgrade.md.
+ * is finalized, so that a cluster can be rolled back to the previous release until then. See docs/operations/upgrade.md.
  */
 
 /** Lowest and highest level, both included. */

@@ -1,6 +1,6 @@
 /**
  * Every setting a topic can have. One table: the typed `TopicConfig`, the checks of CreateTopics and AlterConfigs,
- * DescribeConfigs and docs/configuration.md all come from it.
+ * DescribeConfigs and docs/reference/configuration.md all come from it.
  *
  * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` is ours. Ranges
  * are Kafka's or wider. config-levels.ts decides which keys and values need a finalized upgrade.

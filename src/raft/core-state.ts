@@ -185,7 +185,7 @@ export class CoreState {
     this.voted = state.votedId < 0 ? null : { id: state.votedId, directoryId: state.votedDirectoryId }
   }
 
-  /** A log from before a quorum recovery names voters that no longer are (docs/faults.md M13). */
+  /** A log from before a quorum recovery names voters that no longer are (docs/development/faults.md M13). */
   get isVoter(): boolean {
     return (
       this.voters.latest.has(this.self) &&

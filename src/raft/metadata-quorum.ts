@@ -2,7 +2,7 @@
  * The port to the quorum that orders the metadata log. The controller and the brokers know this interface only; behind it
  * is `RaftQuorum`, with one voter or with several.
  *
- * To the quorum a record is bytes. What it promises (docs/faults.md M1-M11):
+ * To the quorum a record is bytes. What it promises (docs/development/faults.md M1-M11):
  * - One leader per epoch; the epoch of a new leader is above all before it and durable before it is used.
  * - `append` takes the records of one change as one batch: all of them are committed, or none.
  * - What is committed stays, in its order; the listener gets exactly the committed batches, in order, without gaps.

@@ -2,7 +2,7 @@
  * The port through which nodes of the quorum talk, and an adapter for nodes in one process.
  *
  * The port promises little: messages may be lost, late, repeated or out of order. What it must promise is that `fromId`
- * is who really sent it: a client must never pass for a voter (docs/faults.md X4, X12).
+ * is who really sent it: a client must never pass for a voter (docs/development/faults.md X4, X12).
  */
 import type { Clock } from '../env/index.ts'
 

@@ -20,7 +20,7 @@ export async function readRecoveryPoint(files: FileSystem, directory: string): P
 
 /**
  * Writes the point now and then. One that finds no room costs protection, not data, and is written later. Any other failure says
- * that nobody knows what the disk does: it is told, and ends the data directory (docs/faults.md D4).
+ * that nobody knows what the disk does: it is told, and ends the data directory (docs/development/faults.md D4).
  */
 export class RecoveryPoint {
   readonly #ports: { readonly clock: Clock; readonly files: FileSystem; readonly logger: Logger }

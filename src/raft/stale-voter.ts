@@ -1,7 +1,7 @@
 /**
  * A sole voter that was restored from an old copy, or lost its disk, elects itself, because it needs no other vote. An observer
  * that holds more reports this in its fetch. The voter then stops, and a file keeps it from starting with that log again: each
- * start would add records, until the observers could no longer tell the two logs apart (docs/faults.md M10).
+ * start would add records, until the observers could no longer tell the two logs apart (docs/development/faults.md M10).
  */
 import type { FileSystem } from '../env/index.ts'
 import { readWhole, writeAtomically } from '../log/fs/atomic-file.ts'

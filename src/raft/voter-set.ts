@@ -2,7 +2,7 @@
  * Who votes: sets of voters, and how the set changed along the log.
  *
  * A voter is a node and its disk (KIP-853): a node that lost its disk has another directory id and is a voter no more,
- * so it cannot vote as if it remembered (docs/faults.md MQ-6, M10). A directory id of all zeros is not known yet: the set
+ * so it cannot vote as if it remembered (docs/development/faults.md MQ-6, M10). A directory id of all zeros is not known yet: the set
  * came from a configuration that lists node ids only. The leader replaces it by the one it sees (`leader.ts`).
  *
  * With each voter goes where it listens, so that a node finds the others by its log alone. That is a hint and no part of who

@@ -23,7 +23,7 @@
  *
  * The CRC starts at the attributes, so the leader puts offset and epoch into a batch that it got from a producer
  * without touching the rest. The price: a flip in the first 17 bytes is not found by the CRC. Readers of a log check
- * those against the neighbours: offsets join up, epochs never go down (docs/faults.md, ST-3).
+ * those against the neighbours: offsets join up, epochs never go down (docs/development/faults.md, ST-3).
  *
  * A torn write leaves a batch whose length reaches past the end of the file, or whose CRC fails, or a zero-filled
  * tail; a zero length is below the least one, so zeros never pass for a batch.

@@ -2,7 +2,7 @@
  * Checks that bytes are a batch as some leader wrote it, for recovery, followers and consumers: the header and one pass of
  * CRC-32C. Data plane. What a producer may send is checked by produced-header.ts and produced-records.ts.
  *
- * @see KIP-98 (format), docs/faults.md ST-1, ST-3.
+ * @see KIP-98 (format), docs/development/faults.md ST-1, ST-3.
  */
 import { crc32c } from '../bytes/crc32c.ts'
 import {
@@ -54,7 +54,7 @@ export function findHeaderFault(bytes: Uint8Array, position: number, available: 
  * Checks a batch in a log or in an answer to a fetch: structure, then CRC.
  *
  * The first 17 bytes are outside the CRC. A caller that knows the neighbours must check that the base offset joins up
- * with the batch before and that the leader epoch has not gone down (docs/faults.md, ST-3).
+ * with the batch before and that the leader epoch has not gone down (docs/development/faults.md, ST-3).
  *
  * @param available - Bytes from `position` that are there, all of them in `bytes`.
  * @returns What is wrong, with the value found and the one wanted, or null for a sound batch.

@@ -2,7 +2,7 @@
  * The header of a batch that a producer sent: what is checked before the records are read (produced-records.ts), and what is
  * corrected afterwards. Base offset and leader epoch may hold anything, because the leader assigns both. Data plane.
  *
- * @see KIP-98 (format), KIP-32 (timestamps), docs/faults.md X24.
+ * @see KIP-98 (format), KIP-32 (timestamps), docs/development/faults.md X24.
  */
 import { sealCrc } from './batch-builder.ts'
 import {

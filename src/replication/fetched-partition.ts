@@ -6,7 +6,7 @@
  *      └────── behind log start ───► dropped, begun anew ───────────► fetching
  *
  * Each way back to fetching takes the partition out of the session and in again, and answers to requests from before
- * do not count any more (docs/faults.md RP-19).
+ * do not count any more (docs/development/faults.md RP-19).
  */
 import type { Cancel, Clock, Logger, Random } from '../env/index.ts'
 import { backoffMs } from '../base/backoff.ts'

@@ -2,7 +2,7 @@
  * A partition as a follower in one leader epoch: what it tells the leader of its log, and where it cuts when the logs have
  * parted.
  *
- * Invariants (docs/faults.md R4, R11, RP-1, RP-2):
+ * Invariants (docs/development/faults.md R4, R11, RP-1, RP-2):
  * - The log is cut where leader epochs say that it left the leader's log, never by a high watermark.
  * - Nothing of an epoch's leader is appended before that leader has found the follower's last epoch in its own log: every
  *   fetch names it, and the leader answers with records only if it agrees.
@@ -136,7 +136,7 @@ export class FollowerState {
   }
 
   /**
-   * Deletes what the leader has deleted (KIP-107), as far as it is committed here (docs/faults.md R12).
+   * Deletes what the leader has deleted (KIP-107), as far as it is committed here (docs/development/faults.md R12).
    *
    * @param saved - Called when the new log start survives a power cut.
    */
@@ -217,7 +217,7 @@ export class FollowerState {
     await this.#log.truncateFullyAndStartAt(logStartOffset)
   }
 
-  /** Drops everything and goes on where the leader's log begins (docs/faults.md RP-17). @throws {LogError} As `cut`. */
+  /** Drops everything and goes on where the leader's log begins (docs/development/faults.md RP-17). @throws {LogError} As `cut`. */
   async restartAt(logStartOffset: number): Promise<void> {
     this.#logger.warn(
       'Refetching a log: the log start offset of the leader is past the local log end offset',

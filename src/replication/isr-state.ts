@@ -4,7 +4,7 @@
  *
  * The leader proposes, the controller decides, and the answer may be late or lost. Until the outcome of a proposal is known
  * the controller may hold the old set or the new one, and may elect from either. So the leader counts both: the
- * *maximal ISR* is the committed set and everybody who was proposed (docs/faults.md R3, RP-6).
+ * *maximal ISR* is the committed set and everybody who was proposed (docs/development/faults.md R3, RP-6).
  *
  * When is a proposal dead? Not when its answer is lost, and not even when a repetition of it was refused: an earlier copy
  * may still be on its way. It is dead when every copy of it was certainly refused, or when the partition epoch has moved

@@ -3,7 +3,7 @@
  *
  * Changes of the in-sync set go through the controller, one at a time:
  * - A follower joins when its durable end, told in this epoch by its registered incarnation, has reached the high watermark
- *   and the start of the epoch (docs/faults.md R14, RP-5), and it has kept up for the lag time: who only just touches a
+ *   and the start of the epoch (docs/development/faults.md R14, RP-5), and it has kept up for the lag time: who only just touches a
  *   high watermark that cannot move would be thrown out at once (RP-15). Fenced ones and those about to stop stay out
  *   (KIP-841).
  * - A member leaves when it has not had everything for `replicaLagMsMax`; sooner if it says that it finds no room and the others
@@ -16,7 +16,7 @@
  *   enough, the leader proposes it unchanged, which clears that set.
  * - Lives as long as the leader epoch; every position in it was told in this epoch. The controller raises the epoch whenever
  *   a replica is taken away: so a follower that was, and that came back with an empty log, is not taken for what it was,
- *   and one that has not heard of it yet cannot join with a log that it is about to drop (docs/faults.md RP-10).
+ *   and one that has not heard of it yet cannot join with a log that it is about to drop (docs/development/faults.md RP-10).
  * - What comes back from the controller after the epoch has ended changes nothing.
  */
 import type { Cancel, Clock, Logger } from '../env/index.ts'

@@ -1,5 +1,5 @@
 /**
- * Tracks when a log that recovery found incomplete may lead again (docs/faults.md R21).
+ * Tracks when a log that recovery found incomplete may lead again (docs/development/faults.md R21).
  *
  * Invariant: it counts as complete only after the controller has seen the loss. Either the replica has left the ISR and the
  * ELR and was added again, or it was elected from outside both.

@@ -16,7 +16,7 @@
  * A log that a read found damaged is led, or follows, on until the cluster counts on others and another log takes its place: see
  * the registry of the broker.
  *
- * Invariants (docs/faults.md R7, R8, R12, R13):
+ * Invariants (docs/development/faults.md R7, R8, R12, R13):
  * - `log.logStartOffset <= highWatermark <= log.logEndOffset`. The high watermark never falls, unless a follower cuts
  *   below it after an unclean election.
  * - An acknowledgement is given only for offsets below the durable end (acks=1) or the high watermark (acks=all).
@@ -201,7 +201,7 @@ export class Partition {
    * Takes the state of a committed image, in the order of the metadata log. An older one changes nothing.
    *
    * @param minInsyncReplicas - Of the same image. Taken in the same turn: an in-sync set and the minimum of another image may
-   *   commit what the controller takes for uncommitted (docs/faults.md R2).
+   *   commit what the controller takes for uncommitted (docs/development/faults.md R2).
    * @returns A promise if the log is being cut: the role changes when that is done.
    */
   update(state: PartitionState, minInsyncReplicas: number): Promise<void> | undefined {
@@ -539,7 +539,7 @@ export class Partition {
     if (hasRisen) this.#waiters.wakeConsumers()
   }
 
-  /** The only place where the high watermark rises (docs/faults.md R7, R12). */
+  /** The only place where the high watermark rises (docs/development/faults.md R7, R12). */
   #raiseHighWatermark(offset: number): void {
     assert(offset > this.#highWatermark, 'The high watermark must not decrease')
     assert(offset <= this.log.durableEndOffset, 'The high watermark must not pass the durable end offset')
@@ -551,7 +551,7 @@ export class Partition {
 
   #isrChanged(): void {
     this.#advance()
-    // What waits for a commit that may not come is told so now: its records may yet be committed (docs/faults.md RP-7).
+    // What waits for a commit that may not come is told so now: its records may yet be committed (docs/development/faults.md RP-7).
     if (this.isUnderMinIsr) this.#waiters.commit.failAll('NOT_ENOUGH_REPLICAS_AFTER_APPEND')
     if (this.#role.kind === 'leader')
       this.#waiters.deletion.reached(this.#role.state.commonLogStart(this.#minInsyncReplicas))

@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - A position says what a fetch *in this leader epoch* told: what was told to an earlier leader, or to this one in an
- *   earlier epoch, counts for nothing, since the follower may have cut its log since then (docs/faults.md R7, RP-10).
+ *   earlier epoch, counts for nothing, since the follower may have cut its log since then (docs/development/faults.md R7, RP-10).
  * - `durableEndOffset <= endOffset`.
  *
  * Data plane: one object a follower, changed in place.

@@ -2,7 +2,7 @@
  * The followers that fetch from this broker, a session each.
  *
  * Who a follower is comes from its connection, which has proved it (rpc/peers.ts), never from the request: a client that
- * poses as a replica does not get here (docs/faults.md X4). Its incarnation comes with each request (KIP-903).
+ * poses as a replica does not get here (docs/development/faults.md X4). Its incarnation comes with each request (KIP-903).
  *
  * Invariants:
  * - A node has one session at most: a new one ends the old one, whose positions were told before it.

@@ -7,7 +7,7 @@
  * A firewall that rejects packets, or a proxy that restarts, produces the same evidence for a running node. A verdict may
  * therefore only start what a timeout would start later: an election or a fencing, both of which epochs make safe.
  *
- * Invariants (docs/faults.md R18, R19):
+ * Invariants (docs/development/faults.md R18, R19):
  * - A node counts as exited only while it has no connection. Silence is never evidence.
  * - An incarnation that reconnects after a verdict was suspected falsely. It gets no other verdict until it has lost no
  *   connection for `HOLD_DOWN_MS`, so an unstable link moves leaders once and not at every failure.

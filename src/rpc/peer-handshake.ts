@@ -6,7 +6,7 @@
  *   who gave one, so that nobody can collect proofs by asking for them.
  * - Without a secret nodes talk only over loopback, where who may connect may read the secret, too.
  * - Both ends check everything: a refusal of one is told to the other, in words that say what to do about it.
- * - Any frame that is not the one expected next ends the handshake (docs/faults.md X12).
+ * - Any frame that is not the one expected next ends the handshake (docs/development/faults.md X12).
  *
  * @see peer-messages.ts for the messages. @see peer-door.ts for who runs it, and within which time.
  */

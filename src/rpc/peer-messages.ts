@@ -46,7 +46,7 @@ const Hello = message('PeerHello', FIRST, {
   fromDirectoryId: uuid(),
   /** Names the life of the sender's process. */
   fromIncarnationId: uuid(),
-  /** Whom the sender wants to talk to: an address may have been given to somebody else (docs/faults.md NW-2). */
+  /** Whom the sender wants to talk to: an address may have been given to somebody else (docs/development/faults.md NW-2). */
   toNodeId: int32(),
   purpose: int8(),
   nonce: uuid(),

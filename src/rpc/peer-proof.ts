@@ -43,7 +43,7 @@ export function makeProof(
   return hmac(sha256, key, text)
 }
 
-/** Whether two proofs are the same; takes as long wherever they differ (docs/faults.md X8). */
+/** Whether two proofs are the same; takes as long wherever they differ (docs/development/faults.md X8). */
 export function isSameProof(proof: Uint8Array, wanted: Uint8Array): boolean {
   if (proof.length !== wanted.length) return false
   let difference = 0

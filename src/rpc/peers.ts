@@ -2,7 +2,7 @@
  * This node among the nodes of its cluster: frames of the metadata quorum, requests to other nodes and requests from
  * them, each over a WebSocket of subprotocol `millrace-peer` on which both ends have proven who they are
  * (peer-handshake.ts). Whoever has not cannot reach anything behind this class, and a client cannot even begin to
- * (docs/faults.md X4, X12).
+ * (docs/development/faults.md X4, X12).
  *
  * Requests that come from other nodes start as they arrive, and take effect in the turn in which they start; answers leave
  * in the order of the requests. So a fetch that waits for data does not keep a newer one from being seen.

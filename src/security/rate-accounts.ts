@@ -1,7 +1,7 @@
 /** Token buckets for client quotas. Usage is charged afterwards, so an account can go into debt. */
 import type { Clock } from '../env/index.ts'
 
-/** Clients choose their ids, so the number of accounts needs a bound (docs/faults.md X25). */
+/** Clients choose their ids, so the number of accounts needs a bound (docs/development/faults.md X25). */
 export const ACCOUNTS_MAX = 50_000
 const SWEEP_INTERVAL_MS = 10_000
 /** `throttle_time_ms` is an int32. */

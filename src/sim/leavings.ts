@@ -1,6 +1,6 @@
 /**
  * What a simulated machine still has open. A real process ends by itself when nothing holds it any more; what was closed and
- * holds it all the same is a leak (docs/faults.md S1).
+ * holds it all the same is a leak (docs/development/faults.md S1).
  */
 import type { SimNode } from '../env/sim/sim-node.ts'
 

@@ -216,7 +216,7 @@ export class SimCluster {
     return this.run(this.revive(host, settings))
   }
 
-  /** Nothing is left of the disk (docs/faults.md F-DISK). The machine must be off. */
+  /** Nothing is left of the disk (docs/development/faults.md F-DISK). The machine must be off. */
   wipe(host: Host): void {
     const { image } = host.node.disk
     image.replace(newDirectory(this.simulation.nowMs))

@@ -1,5 +1,5 @@
 /**
- * Hostile input on real sockets against a real broker with small limits (docs/faults.md section 6). The bounds that all
+ * Hostile input on real sockets against a real broker with small limits (docs/development/faults.md section 6). The bounds that all
  * share: at most 64 MiB more is held, the broker goes on serving others, nothing counts as a defect, and who attacks is
  * cut off by a deadline of the configuration.
  */

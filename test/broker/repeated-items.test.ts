@@ -1,6 +1,6 @@
 /**
  * Requests that name one thing many times, which costs their sender next to nothing: they cost the broker no more than if they
- * had named it once (docs/faults.md X2).
+ * had named it once (docs/development/faults.md X2).
  */
 import { beforeAll, describe, expect, it } from 'vitest'
 import { fetchRequest, makeBatch, produceRequest } from './support/batches.ts'

@@ -1,4 +1,4 @@
-/** What a broker finds when it starts: another in its directory, strange directories, damaged logs (docs/faults.md ST-2, ST-5, ST-13, ST-14). */
+/** What a broker finds when it starts: another in its directory, strange directories, damaged logs (docs/development/faults.md ST-2, ST-5, ST-13, ST-14). */
 import { describe, expect, it } from 'vitest'
 import { answerHttp } from '../../src/broker/http/http-endpoint.ts'
 import { fetchRequest, makeBatch, produceRequest, valuesOf } from './support/batches.ts'

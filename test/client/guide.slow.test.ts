@@ -1,4 +1,4 @@
-/** Runs the samples of docs/client.md in order with plain `node`. Only the broker's address is replaced. */
+/** Runs the samples of docs/applications/client.md in order with plain `node`. Only the broker's address is replaced. */
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ const root = join(import.meta.dirname, '../..')
 
 it('every sample of the client guide prints what its comment shows, and exits', async () => {
   await using broker = await startBroker()
-  const samples = findSamples(readFileSync(join(root, 'docs/client.md'), 'utf8'))
+  const samples = findSamples(readFileSync(join(root, 'docs/applications/client.md'), 'utf8'))
   expect(samples.length).toBeGreaterThan(0)
   for (const { text } of samples) {
     const program = text.replace('localhost:9092', broker.bootstrap)

@@ -1,4 +1,4 @@
-/** Replicas whose logs cannot be used: others lead, and the cluster counts on others (docs/faults.md ST-2, ST-7, R2, R15). */
+/** Replicas whose logs cannot be used: others lead, and the cluster counts on others (docs/development/faults.md ST-2, ST-7, R2, R15). */
 import { describe, expect, it } from 'vitest'
 import type { Controller } from '../../src/controller/controller.ts'
 import { errorByCode } from '../../src/protocol/errors.ts'

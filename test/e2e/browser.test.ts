@@ -13,7 +13,7 @@ import { storedCodecs } from '../support/stored-batches.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 const STRICT = "default-src 'none'; script-src 'self'; connect-src ws://127.0.0.1:*"
-/** What zstd needs, which is WebAssembly out of a `data:` URL (docs/decisions/0002-compression-libraries.md). */
+/** What zstd needs, which is WebAssembly out of a `data:` URL (docs/development/decisions/0002-compression-libraries.md). */
 const WITH_WEBASSEMBLY = `${STRICT.replace("'self'", "'self' 'wasm-unsafe-eval'")} data:`
 /** A page that an attacker's name leads to: it may do what it wants. */
 const LAX = "default-src * 'unsafe-inline' 'unsafe-eval'"

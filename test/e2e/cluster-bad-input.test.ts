@@ -1,7 +1,7 @@
 /**
  * What goes wrong when a cluster is set up by hand: each mistake is told in a sentence that says what was found, what was
  * wanted and what to do, on the node that makes it and, where another one sees it, there; and the cluster that is there
- * already takes no harm of it (docs/faults.md X12).
+ * already takes no harm of it (docs/development/faults.md X12).
  */
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'

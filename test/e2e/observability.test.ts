@@ -25,7 +25,7 @@ it('every file and directory sync is measured once', async () => {
   expect(monitor.syncDurations.counts.reduce((sum, count) => sum + count)).toBe(expected)
 })
 
-it('a broker reports a stalled event loop, syncs and disk space, and docs/metrics.md lists them', async () => {
+it('a broker reports a stalled event loop, syncs and disk space, and docs/reference/metrics.md lists them', async () => {
   const flags = flagsOf({ listeners: 'any://127.0.0.1:0', 'log.dir': temporaryDirectory('observed') })
   const broker = await startBroker({ flags, logLevel: 'silent' })
   onTestFinished(() => broker.close())
@@ -46,7 +46,7 @@ it('a broker reports a stalled event loop, syncs and disk space, and docs/metric
     'process_cpu_seconds_total',
   ])
     expect(samplesOf(text).get(name), name).toBeGreaterThan(0)
-  const page = readFileSync(join(REPOSITORY, 'docs/metrics.md'), 'utf8')
+  const page = readFileSync(join(REPOSITORY, 'docs/reference/metrics.md'), 'utf8')
   const names = Array.from(text.matchAll(/^# TYPE (\S+)/gm), ([, name]) => name)
   expect(names.filter((name) => !page.includes(`| \`${name}\``))).toEqual([])
 })

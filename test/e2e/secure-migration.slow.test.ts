@@ -1,4 +1,4 @@
-/** The procedures of docs/security.md under load: plaintext to TLS, SASL and ACLs, then a rotation of cluster.secret. */
+/** The procedures of docs/operations/security.md under load: plaintext to TLS, SASL and ACLs, then a rotation of cluster.secret. */
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { flagsOf } from '../../src/broker/config/broker-config.ts'

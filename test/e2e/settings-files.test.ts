@@ -1,5 +1,5 @@
 /**
- * A cluster by the settings files that docs/operations.md shows, with the addresses and directories of this machine: it starts,
+ * A cluster by the settings files that docs/operations/operations.md shows, with the addresses and directories of this machine: it starts,
  * is restarted one broker after another, and gets a new disk, each by the steps of that page.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import { runCommand } from '../support/run-command.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 const MAIN = join(REPOSITORY, 'dist/cli/main.js')
-const samples = findSamples(readFileSync(join(REPOSITORY, 'docs/operations.md'), 'utf8')).filter(
+const samples = findSamples(readFileSync(join(REPOSITORY, 'docs/operations/operations.md'), 'utf8')).filter(
   ({ language, text }) => language === 'properties' && text.includes('node.id'),
 )
 const directory = temporaryDirectory('settings-files')

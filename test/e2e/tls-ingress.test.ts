@@ -1,5 +1,5 @@
 /**
- * A cluster behind an ingress with TLS, as docs/operations.md describes it: one `wss://` URL, which is all that clients know. The
+ * A cluster behind an ingress with TLS, as docs/operations/operations.md describes it: one `wss://` URL, which is all that clients know. The
  * ingress is a real one in little: it ends TLS and spreads connections. The certificate is signed by nobody, so the command
  * runs in processes of its own, which are told to trust it.
  */

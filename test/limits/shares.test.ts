@@ -1,4 +1,4 @@
-/** A restricted user's share of each budget, on simulated brokers (docs/limits.md). */
+/** A restricted user's share of each budget, on simulated brokers (docs/reference/limits.md). */
 import { describe, expect, it } from 'vitest'
 import { namedOnce } from '../../src/broker/handlers/named-once.ts'
 import { SharedBudget } from '../../src/broker/limits/shared-budget.ts'

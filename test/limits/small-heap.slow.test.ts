@@ -1,4 +1,4 @@
-/** No request of a restricted user stalls a broker or fills its heap (docs/limits.md). */
+/** No request of a restricted user stalls a broker or fills its heap (docs/reference/limits.md). */
 import { describe, expect, it } from 'vitest'
 import { errorsOf, produce, produceBody, recordsOf } from '../authorization/support.ts'
 import { seedFromEnv } from '../support/seed.ts'

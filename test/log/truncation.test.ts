@@ -20,7 +20,7 @@ import {
 } from './support.ts'
 
 /**
- * A cut that finds no handle, or no room, at any of its steps is done again and leaves the same (docs/faults.md ST-8, ST-9, D2): what
+ * A cut that finds no handle, or no room, at any of its steps is done again and leaves the same (docs/development/faults.md ST-8, ST-9, D2): what
  * was cut is not in the way of what is appended next, neither at once nor after a power cut.
  */
 describe('Truncation retries', () => {
@@ -183,7 +183,7 @@ describe('Truncation retries', () => {
   })
 })
 
-/** Reads beside a log that begins anew (docs/faults.md RP-20). */
+/** Reads beside a log that begins anew (docs/development/faults.md RP-20). */
 describe('Full truncation', () => {
   /** Four batches a segment, and all reads go to the files. */
   const CONFIG = logConfig({ segmentBytes: 400, tailCacheBytes: 0 })
@@ -238,7 +238,7 @@ describe('Full truncation', () => {
   })
 })
 
-/** Records that a new leader has from the one before it, and that its own disk then finds no room for (docs/faults.md ST-8, R4). */
+/** Records that a new leader has from the one before it, and that its own disk then finds no room for (docs/development/faults.md ST-8, R4). */
 describe('Rollback of inherited records', () => {
   /** A batch as the leader of epoch 5 sends it to its followers. */
   function fetchedBatch(baseOffset: number): Uint8Array {

@@ -1,4 +1,4 @@
-/** The reference section of docs/configuration.md is generated from the definitions; UPDATE_DOCS=1 rewrites it. */
+/** The reference section of docs/reference/configuration.md is generated from the definitions; UPDATE_DOCS=1 rewrites it. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { brokerTable } from '../../src/broker/config/broker-config.ts'
@@ -13,7 +13,7 @@ import { topicDefaultDefinitions } from '../../src/metadata/broker-config.ts'
 import { groupConfigs } from '../../src/metadata/config-groups.ts'
 import { topicConfigs } from '../../src/metadata/topic-config.ts'
 
-const PATH = new URL('../../docs/configuration.md', import.meta.url)
+const PATH = new URL('../../docs/reference/configuration.md', import.meta.url)
 const MARKER = '<!-- Generated from here: UPDATE_DOCS=1 npx vitest run test/metadata/configuration-doc -->'
 
 const code = (names) => names.map((name) => `\`${name}\``).join(', ')
@@ -41,7 +41,7 @@ function settings(definitions) {
   return table(['Key', 'Default', 'Values', 'Description'], rows)
 }
 
-it('docs/configuration.md matches the definitions', () => {
+it('docs/reference/configuration.md matches the definitions', () => {
   const broker = brokerTable.definitions.filter(
     ({ name }) => !topicDefaultDefinitions.some((each) => each.name === name),
   )

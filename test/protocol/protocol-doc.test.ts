@@ -1,4 +1,4 @@
-/** docs/protocol.md says what the declarations say. */
+/** docs/development/protocol.md says what the declarations say. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
@@ -7,8 +7,8 @@ import { protocolDocument } from '../support/protocol-doc.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 
-test('docs/protocol.md is what the declarations generate (UPDATE_DOCS=1 writes it)', () => {
-  const path = join(ROOT, 'docs/protocol.md')
+test('docs/development/protocol.md is what the declarations generate (UPDATE_DOCS=1 writes it)', () => {
+  const path = join(ROOT, 'docs/development/protocol.md')
   const generated = protocolDocument()
   if (process.env['UPDATE_DOCS'] === '1') writeFileSync(path, generated)
   expect(readFileSync(path, 'utf8')).toBe(generated)

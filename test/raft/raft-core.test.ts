@@ -1,4 +1,4 @@
-/** The core without a driver: the quorum scenarios of docs/faults.md, each as the shortest story that shows it. */
+/** The core without a driver: the quorum scenarios of docs/development/faults.md, each as the shortest story that shows it. */
 import { describe, expect, it } from 'vitest'
 import { ZERO_UUID } from '../../src/bytes/uuid.ts'
 import { World } from './support/core-world.ts'

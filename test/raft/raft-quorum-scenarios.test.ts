@@ -1,4 +1,4 @@
-/** Named scenarios of docs/faults.md with the whole quorum: core, driver, log and simulated disk. */
+/** Named scenarios of docs/development/faults.md with the whole quorum: core, driver, log and simulated disk. */
 import { describe, expect, it } from 'vitest'
 import { Controller } from '../../src/controller/controller.ts'
 import { FileError } from '../../src/env/index.ts'

@@ -1,5 +1,5 @@
 /**
- * More named scenarios of replication (docs/faults.md section 3 and 5.1): what readers see over fail-overs, where logs are cut,
+ * More named scenarios of replication (docs/development/faults.md section 3 and 5.1): what readers see over fail-overs, where logs are cut,
  * metadata that comes late and all at once, and a set of in-sync replicas that flaps at its smallest size.
  */
 import { describe, expect, it, vi } from 'vitest'

@@ -1,4 +1,4 @@
-/** The cut rule of followers, for all pairs of short logs (docs/faults.md RP-2; KIP-279). */
+/** The cut rule of followers, for all pairs of short logs (docs/development/faults.md RP-2; KIP-279). */
 import { describe, expect, it } from 'vitest'
 import { LeaderEpochCache } from '../../src/log/state/leader-epoch-cache.ts'
 import { findCut, lastRecordEpoch } from '../../src/replication/follower-state.ts'

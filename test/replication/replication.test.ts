@@ -1,5 +1,5 @@
 /**
- * Named scenarios of replication (docs/faults.md 5.1): real logs, sessions and fetchers on nodes with simulated disks and
+ * Named scenarios of replication (docs/development/faults.md 5.1): real logs, sessions and fetchers on nodes with simulated disks and
  * links; an oracle plays the controller. The invariants hold after every event besides what a test says.
  */
 import { describe, expect, it } from 'vitest'

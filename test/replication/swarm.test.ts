@@ -1,5 +1,5 @@
 /**
- * Random lives of replicas: each seed draws which faults there are and how often (docs/faults.md F-KILL, F-PWR, F-PAUSE, F-PART,
+ * Random lives of replicas: each seed draws which faults there are and how often (docs/development/faults.md F-KILL, F-PWR, F-PAUSE, F-PART,
  * F-NET, F-FULL, F-SLOW), while producers work. After every event the invariants of replication hold; at the end the faults
  * stop, everybody must catch up (S3), be equal (R16), and hold all that was acknowledged, once (R1, P1).
  *

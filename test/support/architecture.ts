@@ -336,7 +336,7 @@ function checkPackage(path: string, specifier: string): string[] {
   if (CONSOLE_PACKAGES.includes(name) && under(path, ['src/console/'])) return []
   const doors = PEER_CLIENTS.includes(name) ? ['bench/peers/'] : PACKAGE_DOORS[name]
   if (doors === undefined)
-    return [`${name} is no dependency of ours; see docs/decisions/0001-dependencies.md`]
+    return [`${name} is no dependency of ours; see docs/development/decisions/0001-dependencies.md`]
   return under(path, doors) ? [] : [`${name} enters only by ${doors.join(', ')}; use what is exported there`]
 }
 

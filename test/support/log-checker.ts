@@ -6,7 +6,7 @@
  * goes into a `LogHistory` while it happens; reads are given at the end, in the order in which each reader saw its
  * records. Time and memory are linear in what was sent and read, but for one sort by offset.
  *
- * The faults are those of docs/faults.md, in the words of Jepsen's workload for this kind of system in brackets:
+ * The faults are those of docs/development/faults.md, in the words of Jepsen's workload for this kind of system in brackets:
  *
  *   lost            acknowledged, or shown to a reader, and missing in a final read below records that are there
  *                   (lost-write)

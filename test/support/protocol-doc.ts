@@ -1,4 +1,4 @@
-/** Makes docs/protocol.md from the declarations, so that the document cannot say what the code does not do. */
+/** Makes docs/development/protocol.md from the declarations, so that the document cannot say what the code does not do. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { apiList } from '../../src/protocol/apis.ts'
 import { errors } from '../../src/protocol/errors.ts'

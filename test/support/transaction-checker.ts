@@ -1,4 +1,4 @@
-/** Compares what transactional producers were told with what `read_committed` consumers read (docs/faults.md T1, T6). */
+/** Compares what transactional producers were told with what `read_committed` consumers read (docs/development/faults.md T1, T6). */
 
 export interface WrittenRecord {
   /** Unique; the record's value. */

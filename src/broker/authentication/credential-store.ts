@@ -2,7 +2,7 @@
  * Finds and checks the password credentials of one listener.
  *
  * An unknown user gets a decoy credential that no password matches. Its login therefore takes the same steps and the same
- * work as a wrong password (docs/faults.md X7).
+ * work as a wrong password (docs/development/faults.md X7).
  */
 import { HASH_BYTES } from '../../env/crypto.ts'
 import type { Cryptography } from '../../env/crypto.ts'

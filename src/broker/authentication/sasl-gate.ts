@@ -3,7 +3,7 @@
  *
  *   initial ─ SaslHandshake ─▶ challenged ⇄ verifying ─▶ authenticated ─ SaslHandshake v1 ─▶ challenged …
  *
- * Any failure leads to `closed`. Invariants (docs/faults.md):
+ * Any failure leads to `closed`. Invariants (docs/development/faults.md):
  * - A1: apart from ApiVersions before the first handshake, a request is dispatched only in an unexpired session.
  * - A2: a connection never changes its user or mechanism.
  * - A3: a connection that is not authenticated is bounded in time, request size and request count.

@@ -1,4 +1,4 @@
-/** Reads users from Java's JAAS syntax. The login module is only a name: nothing is loaded (docs/faults.md X9). */
+/** Reads users from Java's JAAS syntax. The login module is only a name: nothing is loaded (docs/development/faults.md X9). */
 
 const USER_PREFIX = 'user_'
 const QUOTED = String.raw`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`

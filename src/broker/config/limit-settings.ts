@@ -1,4 +1,4 @@
-/** Settings that bound what clients can make a broker hold (docs/limits.md). */
+/** Settings that bound what clients can make a broker hold (docs/reference/limits.md). */
 import { intConfig, longConfig } from '../../metadata/config-table.ts'
 import type { ConfigDefinition } from '../../metadata/config-table.ts'
 

@@ -54,7 +54,7 @@ function findTlsProblem(config: BrokerConfig, spec: ListenerSpec): string | null
   if (keystore === null) return 'it has no certificate. Set ssl.keystore.location'
   if (clientAuth === 'none') return null
   if (truststore === null) return 'ssl.client.auth needs the CAs of the clients. Set ssl.truststore.location'
-  // A browser presents its certificate on behalf of any page, like a cookie (docs/faults.md X16).
+  // A browser presents its certificate on behalf of any page, like a cookie (docs/development/faults.md X16).
   const acceptsAnyPage =
     config.origins.includes('*') && spec.protocol !== 'kafka' && spec.isController !== true
   return acceptsAnyPage && !usesSasl(spec)

@@ -6,7 +6,7 @@
  * reports the lag, with high watermarks that it gets from the other leaders for each scrape (scrape-sampler.ts).
  *
  * Names of groups come from clients: their number and length are bounded here, and what is left out is counted
- * (docs/faults.md X25).
+ * (docs/development/faults.md X25).
  */
 import type { CommittedPlace } from '../../coordinator/groups/offset-store.ts'
 import type { Partition } from '../../replication/partition.ts'

@@ -2,7 +2,7 @@
  * Puts a deadline on the operations of a data directory, and measures how long its syncs take. It cannot cancel an operation;
  * it reports the disk's condition, and the controller moves work away (controller/disk-conditions.ts).
  *
- * Invariants (docs/faults.md D12):
+ * Invariants (docs/development/faults.md D12):
  * - A pause of the process is no stall: an operation must still be pending at the check after the one that found it overdue.
  * - A disk that stalls repeatedly must work for longer each time before it counts as recovered.
  */

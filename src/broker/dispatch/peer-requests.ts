@@ -1,6 +1,6 @@
 /**
  * Requests of other nodes, by what their connection is for. The other end has proven which node it is (rpc/peers.ts); what
- * it says about itself beyond that is checked here or by whoever answers (docs/faults.md X4).
+ * it says about itself beyond that is checked here or by whoever answers (docs/development/faults.md X4).
  *
  *   control   what the other node asks of the active controller for itself; answered here or refused, never passed on
  *   admin     the same for what its clients ask

@@ -1,6 +1,6 @@
 /**
  * Requests of clients that another broker passes on to this one: answered here, whatever the answer, as if the client had come
- * itself. It has a client's rights and no more: requests of brokers are unserved inside (docs/faults.md X4).
+ * itself. It has a client's rights and no more: requests of brokers are unserved inside (docs/development/faults.md X4).
  */
 import { DecodeError } from '../../bytes/decode-error.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'

@@ -10,7 +10,7 @@
  *
  * Invariants:
  * - A request is passed on once at most: what another broker has passed on is answered here (forwarded-requests.ts).
- * - What one client waits for holds up no other, and what is passed on has the rights of a client alone (docs/faults.md X4).
+ * - What one client waits for holds up no other, and what is passed on has the rights of a client alone (docs/development/faults.md X4).
  */
 import type { Peers } from '../../rpc/peers.ts'
 import type { Exchange, ServerChannel } from '../../rpc/server-channel.ts'

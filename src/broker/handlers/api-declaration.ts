@@ -2,7 +2,7 @@
  * Everything the broker must know to serve one client API. All fields are required, and the table in `index.ts` needs an
  * entry for each API of the protocol, so an omission does not compile.
  *
- * @see docs/adding-an-api.md
+ * @see docs/development/adding-an-api.md
  */
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { BrokerServices, Handler, RequestContext } from '../services.ts'

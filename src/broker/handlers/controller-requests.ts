@@ -7,7 +7,7 @@
  * The answer to a change comes when it is committed and in effect on every live broker: who asks next finds it. A log that
  * the disk has no room for is no reason to refuse a topic: it is committed by then, its name taken and its id given, and
  * to undo that would need the room that is missing. Its partition has no leader in Metadata (LEADER_NOT_AVAILABLE) until
- * its log could be opened, which is tried every few seconds (docs/faults.md ST-8).
+ * its log could be opened, which is tried every few seconds (docs/development/faults.md ST-8).
  */
 import type { ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
 import type { ControllerApi } from '../cluster/controller-gateway.ts'

@@ -1,6 +1,6 @@
 /**
  * What a request names, each once. A name of one letter that comes 250,000 times costs its sender 750 KB, and would cost
- * this broker as many copies of all it knows of that name (docs/faults.md X2).
+ * this broker as many copies of all it knows of that name (docs/development/faults.md X2).
  */
 
 /** V8 hashes only the length of a string of 16,384 characters or more, so such keys would all collide. */

@@ -1,7 +1,7 @@
 /**
  * The authorization rule of every client API. An API without one does not compile.
  *
- * @see docs/authorization.md
+ * @see docs/operations/authorization.md
  */
 import type { ClientApiName } from '../../protocol/apis.ts'
 import { clusterRules } from './cluster/cluster-rules.ts'

@@ -2,7 +2,7 @@
  * What the broker counts, and its text for Prometheus. Topic metrics carry the names that kafka_exporter gives them,
  * so that existing dashboards work; the broker's own begin with `millrace_`.
  *
- * Labels come from the cluster image, so no client can make them many (docs/faults.md X25); those of groups are bounded in
+ * Labels come from the cluster image, so no client can make them many (docs/development/faults.md X25); those of groups are bounded in
  * group-metrics.ts.
  */
 import type { ProcessMonitor } from '../../env/process-monitor.ts'

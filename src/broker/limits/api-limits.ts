@@ -1,7 +1,7 @@
 /**
  * What each client API may cost. An API without an entry does not compile.
  *
- * @see docs/limits.md
+ * @see docs/reference/limits.md
  */
 import { outcomeOf } from '../../controller/concern.ts'
 import { clientApiList } from '../../protocol/apis.ts'

@@ -1,5 +1,5 @@
 /**
- * The budgets for what clients make a broker hold, with a share for each restricted user (docs/limits.md).
+ * The budgets for what clients make a broker hold, with a share for each restricted user (docs/reference/limits.md).
  *
  * Data plane: a Produce or Fetch of an unrestricted client is not accounted at all, and any other once per request.
  */

@@ -1,4 +1,4 @@
-/** The errors of requests that exceed a bound, and the responses that carry them (docs/limits.md). */
+/** The errors of requests that exceed a bound, and the responses that carry them (docs/reference/limits.md). */
 import { SizeLimitError } from '../../bytes/size-limit-error.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorResponse } from '../../protocol/error-response.ts'

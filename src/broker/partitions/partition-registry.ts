@@ -7,8 +7,8 @@
  * - `apply` runs for each delta in order and never waits for the disk. The disk work that it returns, and `reopen`, run one at a
  *   time in the same order (metadata-follower.ts), and read the newest image after every `await`.
  * - A partition is served only with a log whose topic id is that of the image: data of a deleted topic never comes
- *   back under a new one of the same name (docs/faults.md RP-21).
- * - A log directory dies only because a committed record deleted its topic or took the replica away (docs/faults.md ST-5).
+ *   back under a new one of the same name (docs/development/faults.md RP-21).
+ * - A log directory dies only because a committed record deleted its topic or took the replica away (docs/development/faults.md ST-5).
  */
 import { assert } from '../../base/assert.ts'
 import { FileError } from '../../env/index.ts'
@@ -132,7 +132,7 @@ export class PartitionRegistry {
     return typeof found === 'string' ? found : (found.stopped ?? found)
   }
 
-  /** The high watermark of a log: for its checkpoint, and the bound of retention (docs/faults.md R12). */
+  /** The high watermark of a log: for its checkpoint, and the bound of retention (docs/development/faults.md R12). */
   highWatermarkOf(log: PartitionLog): number {
     const found = this.#topics.get(log.topic)?.partitions[log.partition]
     if (found !== undefined && typeof found !== 'string' && found.log === log) return found.highWatermark
@@ -141,7 +141,7 @@ export class PartitionRegistry {
 
   /**
    * The name of the topic that is served here under an id. The image would not do: it may name a topic whose name is
-   * served for another one already (docs/faults.md RP-21).
+   * served for another one already (docs/development/faults.md RP-21).
    */
   findTopicName(topicId: string): string | undefined {
     return this.#namesById.get(topicId)
@@ -225,7 +225,7 @@ export class PartitionRegistry {
   }
 
   /**
-   * Tries again to open the logs that lacked disk space or a descriptor (docs/faults.md ST-8, ST-9), replaces corrupt logs that
+   * Tries again to open the logs that lacked disk space or a descriptor (docs/development/faults.md ST-8, ST-9), replaces corrupt logs that
    * the cluster no longer counts on (ST-2), and retries unreadable logs that cannot be replaced (ST-10).
    */
   async reopen(): Promise<void> {
@@ -378,7 +378,7 @@ export class PartitionRegistry {
 
   /**
    * Stops a partition in which a read found corruption, once its log may be replaced. A leader can add the replica to the ISR by
-   * what it reported in the same leader epoch, so that epoch must be over, and it must not follow the next (docs/faults.md RP-10).
+   * what it reported in the same leader epoch, so that epoch must be over, and it must not follow the next (docs/development/faults.md RP-10).
    */
   #retireIfReplaceable(partition: Partition, state: PartitionImage): boolean {
     if (!isDamaged(partition) || state.leaderEpoch <= partition.followedEpoch) return false

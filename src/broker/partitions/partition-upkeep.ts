@@ -1,6 +1,6 @@
 /**
  * What partitions need and could not have at once, tried again until they have it: logs that the disk had no room to open
- * (docs/faults.md ST-8, ST-9), new leader epochs for those that undid what a follower may have read, and others in the place of
+ * (docs/development/faults.md ST-8, ST-9), new leader epochs for those that undid what a follower may have read, and others in the place of
  * replicas whose logs cannot be used. It also reports the log ends of partitions without a leader until one is elected.
  *
  * Control plane. A try that fails is tried again; what cannot fail unless by a defect goes to `onDefect`.

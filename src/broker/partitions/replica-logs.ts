@@ -37,7 +37,7 @@ export class ReplicaLogs {
     // There is no other replica to copy from, so the log starts empty.
     if (isGone && topic.partitions[index]!.replicas.length === 1) await logs.setAside(topic.name, index)
     const log = await createLog(logs, topic, index, config)
-    // A log that failed stays so until the next start recovers it (docs/faults.md D4).
+    // A log that failed stays so until the next start recovers it (docs/development/faults.md D4).
     if (log.failure !== null) throw log.failure
     log.updateConfig(config)
     return log

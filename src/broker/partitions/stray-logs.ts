@@ -1,7 +1,7 @@
 /**
  * Logs in the data directory that belong to no partition of this broker. They are removed only if a committed record has deleted
  * their topic. The others are set aside and reported: a replica that was moved while the broker was down, or a topic that the
- * metadata does not know (docs/faults.md ST-5).
+ * metadata does not know (docs/development/faults.md ST-5).
  */
 import type { Logger } from '../../env/index.ts'
 import { isLackOfRoom } from '../../log/fs/atomic-file.ts'

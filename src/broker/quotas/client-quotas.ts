@@ -1,5 +1,5 @@
 /**
- * Enforces client quotas. A request is charged on the broker that handles it, whichever way it arrived (docs/faults.md X31).
+ * Enforces client quotas. A request is charged on the broker that handles it, whichever way it arrived (docs/development/faults.md X31).
  * A client over its quota gets its response at once, with `throttle_time_ms`, and its connection is muted for that long
  * (KIP-219).
  */

@@ -1,5 +1,5 @@
 /**
- * Verifies the segments of one replica and decides what to do about corruption (docs/faults.md D11). Control plane.
+ * Verifies the segments of one replica and decides what to do about corruption (docs/development/faults.md D11). Control plane.
  *
  *   another replica has the lost batches      ──►  the segment is repaired; leader and ISR do not change
  *   its batches differ, and its log is valid  ──►  the whole replica is fetched again, as after a failed read

@@ -1,6 +1,6 @@
 /**
  * Sends the markers of one decided transaction to the leaders of its partitions, and retries until each is committed or
- * the delivery is cancelled (docs/faults.md T2, TX-10). Leaders are served independently of each other.
+ * the delivery is cancelled (docs/development/faults.md T2, TX-10). Leaders are served independently of each other.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import type { BackoffOptions } from '../../base/backoff.ts'

@@ -1,6 +1,6 @@
 /**
  * Lets a write open a transaction in a partition only if the coordinator will send a marker there (KIP-890). Otherwise a
- * late write would hold back the last stable offset forever (docs/faults.md T3, TX-7, TX-8).
+ * late write would hold back the last stable offset forever (docs/development/faults.md T3, TX-7, TX-8).
  *
  * The marker can overtake the coordinator's confirmation. So a confirmation counts only while the partition has the same
  * leader epoch, and nothing new from that producer, as when it was requested.

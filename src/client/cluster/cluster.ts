@@ -297,7 +297,7 @@ export class Cluster {
   /**
    * Believes what an answer to a produce or fetch request said about a leader (KIP-951). True if that was news.
    *
-   * @param topicId - By which was asked: what leads a topic that had the name before says nothing of this one (docs/faults.md RP-21).
+   * @param topicId - By which was asked: what leads a topic that had the name before says nothing of this one (docs/development/faults.md RP-21).
    */
   learnLeader(
     { topic, topicId, partition }: TopicPartition & { readonly topicId: string },

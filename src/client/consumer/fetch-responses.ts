@@ -118,7 +118,7 @@ export class FetchResponses {
   #takeRecords(partition: AssignedPartition, one: PartitionAnswer): void {
     partition.failureCount = 0
     partition.unknownSinceMs = Infinity
-    // A new leader learns late how far its predecessor had come (docs/faults.md R7): what was committed once, is.
+    // A new leader learns late how far its predecessor had come (docs/development/faults.md R7): what was committed once, is.
     partition.highWatermark = Math.max(partition.highWatermark, one.highWatermark)
     partition.beyondEndSinceMs = Infinity
     if (one.divergingEpoch.endOffset >= 0) {

@@ -75,7 +75,7 @@ export function logCut(partition: AssignedPartition, endOffset: number, onOutOfR
   )
 }
 
-/** The topic was deleted, and another has its name: all of that is new to this consumer, whatever its offsets are (docs/faults.md RP-21). */
+/** The topic was deleted, and another has its name: all of that is new to this consumer, whatever its offsets are (docs/development/faults.md RP-21). */
 export function topicRemade(partition: AssignedPartition, onOutOfRange: OnOutOfRange, logger: Logger): void {
   partition.highWatermark = UNKNOWN
   if (onOutOfRange !== 'error') {

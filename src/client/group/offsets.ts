@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - One commit at a time, in the order in which they were asked for, each repeated until its outcome is known: an older one never
- *   comes after a newer one (docs/faults.md CG-8).
+ *   comes after a newer one (docs/development/faults.md CG-8).
  * - Every commit carries the member's epoch: one that the group has given up cannot commit (G3), and what it read before it was
  *   given up is not committed in a later life either.
  * - A partition that was given back meanwhile is left out: its next owner may have committed more (CG-8).

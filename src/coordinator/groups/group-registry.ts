@@ -5,7 +5,7 @@
  * A group is of one kind at a time. While it has members, it becomes one of the other kind in one batch of records
  * (consumer/conversion.ts). Once it is empty, members of the other one may join under its name; then a group of
  * each kind has it for a while, of which one is empty, and what the log has of that one is removed by housekeeping.ts, not
- * at once: until the new group is in the log, the old one says since when nobody has read (docs/faults.md G7).
+ * at once: until the new group is in the log, the old one says since when nobody has read (docs/development/faults.md G7).
  *
  * Invariant: of two groups of one name, at most one has members.
  */

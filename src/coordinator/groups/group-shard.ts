@@ -2,7 +2,7 @@
  * The state machine of one partition of `__consumer_offsets`, in one leader epoch: groups of all types and committed
  * offsets. One method for each request, about one group; requests about several are the handlers' to take apart.
  *
- * Invariants (docs/faults.md):
+ * Invariants (docs/development/faults.md):
  * - State changes by `replay` alone, of the log and of what is written alike.
  * - G3: what a member asks for is refused unless it is one, in the present generation or epoch.
  * - G4, G5: an answer that tells of state, or that something was written, leaves when all that was written before it is committed.

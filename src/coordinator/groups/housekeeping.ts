@@ -2,7 +2,7 @@
  * What a shard does by itself from time to time: forgets offsets that nobody needs any more, groups that have neither members
  * nor offsets, and what is left of groups whose name another one has taken.
  *
- * Invariants (docs/faults.md):
+ * Invariants (docs/development/faults.md):
  * - G7: offsets go only after the retention without a member that reads them (offset-store.ts), by a clock that jumps of the wall
  *   clock do not move forward (retention-clock.ts, CG-5).
  * - A group goes with, or after, the last of its offsets, never with a member.

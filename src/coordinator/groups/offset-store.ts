@@ -2,7 +2,7 @@
  * The committed offsets of all groups of a shard: decides what a request writes, and folds what was written. It answers
  * from the state as it stands; whoever sends the answer waits until that is committed (shard-context.ts).
  *
- * Invariants (docs/faults.md):
+ * Invariants (docs/development/faults.md):
  * - G4: what is told of a partition is what its last record says. Nothing else goes back, or away, but by a record.
  * - G7: nothing that a member of the group reads expires.
  * - CG-9: an offset answers only for the topic that it was committed for. A topic that was deleted, and one that was created

@@ -3,7 +3,7 @@
  * tools skip them. They need `millrace.version` 2. A broker of that level skips the tagged fields, which loses nothing
  * but delay spans; those need level 3.
  *
- * @see docs/share-design.md
+ * @see docs/development/share-design.md
  */
 import { delaySpans, recordRanges } from '../../protocol/messages/share-state.ts'
 import { array, int16, int32, int64, message, string, struct, uuid } from '../../protocol/schema/fields.ts'

@@ -2,7 +2,7 @@
  * The coordinator of one partition of `__transaction_state`, in one leader epoch. It stores the decisions of
  * transitions.ts, completes decided transactions, aborts those that time out and expires idle ids.
  *
- * Invariants (docs/faults.md):
+ * Invariants (docs/development/faults.md):
  * - T1: no marker is sent before the decision is committed, and no response, not even an error, reveals uncommitted state.
  * - T3: every open transaction has a deadline, and every decided one is being completed.
  * - T5: a decision is made and written in one turn.

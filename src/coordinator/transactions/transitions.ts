@@ -1,5 +1,5 @@
 /**
- * The state machine of one transactional id, as pure functions. See docs/transaction-design.md.
+ * The state machine of one transactional id, as pure functions. See docs/development/transaction-design.md.
  *
  * Invariant T5: the state moves only along `SUCCESSORS`, so a decision is final.
  */

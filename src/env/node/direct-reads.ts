@@ -14,7 +14,7 @@
  *
  * Data plane.
  *
- * @see docs/decisions/0009-reading-accepted-sockets.md
+ * @see docs/development/decisions/0009-reading-accepted-sockets.md
  */
 import { connect, Socket } from 'node:net'
 import type { OnReadOpts, SocketConstructorOpts, TcpNetConnectOpts } from 'node:net'

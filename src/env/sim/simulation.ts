@@ -1,6 +1,6 @@
 /**
  * The deterministic simulation: nodes, their disks, clocks and links under one scheduler with virtual time. A run
- * is a function of its seed (docs/simulation.md, faults.md 7).
+ * is a function of its seed (docs/development/simulation.md, faults.md 7).
  *
  * Loop: take the earliest event, set the virtual time, run it, let every promise chain it woke settle, do what was put off
  * to its end and let that settle, run the checks. Promise jobs have a fixed order, so what is nondeterministic in real life

@@ -6,7 +6,7 @@
  * - Offsets join up from the first base offset of the replaced segments to the last one's end, so that whatever follows
  *   the batches of a log (recovery, followers, `verify`) can tell a hole from a loss, here as everywhere.
  * - A filler spans offsets of one leader epoch only, so that the log still tells where each epoch began.
- * - Nothing is renamed here: a file named `.cleaned` is nobody's, and removed by the next start (docs/faults.md ST-12).
+ * - Nothing is renamed here: a file named `.cleaned` is nobody's, and removed by the next start (docs/development/faults.md ST-12).
  */
 import type { File, FileSystem } from '../../env/index.ts'
 import { lastOffsetAt, leaderEpochAt, maxTimestampAt, baseOffsetAt } from '../../records/batch-header.ts'

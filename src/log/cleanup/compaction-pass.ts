@@ -5,7 +5,7 @@
  *            and of the clean part the keys of tombstones whose time is over
  *   rewrite  all segments up to there, oldest first, a group of neighbours at a time, each swapped in when it is written
  *
- * What goes (docs/faults.md ST-17, T6):
+ * What goes (docs/development/faults.md ST-17, T6):
  * - A record for whose key the map has a higher offset. Only records that count for certain are noted: none of an
  *   aborted transaction, none at or above the plan's end, none of a batch that cannot be read.
  * - A tombstone whose horizon is past, if it is the newest of its key in the map of *this* pass: then every older record of

@@ -86,7 +86,7 @@ export async function deleteSegmentsBelowStart(core: LogCore): Promise<number> {
 /**
  * Whether a snapshot stands for all batches below `offset`, where the log will begin; if there is none, it is made. Without it
  * segments must stay: what their batches say of producers would go with them, and a producer's last batch, sent again after a crash,
- * would be appended a second time (docs/faults.md TX-5). A later one does not do: the log may be cut below it. A disk without room
+ * would be appended a second time (docs/development/faults.md TX-5). A later one does not do: the log may be cut below it. A disk without room
  * for a snapshot still gets back the segments below an older one: each segment began with one.
  */
 async function remembersProducersBelow(core: LogCore, offset: number): Promise<boolean> {

@@ -1,6 +1,6 @@
 /**
  * Puts a cleaned segment in the place of those it was made from, so that a crash at any step leaves the old ones or the new
- * one (docs/faults.md ST-12):
+ * one (docs/development/faults.md ST-12):
  *
  *   step                                      a start that finds this
  *   1  b.log.cleaned written and synced       drops it

@@ -74,7 +74,7 @@ export async function readWhole(files: FileSystem, path: string): Promise<Uint8A
   }
 }
 
-/** As `readWhole`, for what can be made anew from the log: what the device does not give counts as missing (docs/faults.md D5). */
+/** As `readWhole`, for what can be made anew from the log: what the device does not give counts as missing (docs/development/faults.md D5). */
 export async function readCache(files: FileSystem, path: string): Promise<Uint8Array | null> {
   try {
     return await readWhole(files, path)
@@ -107,7 +107,7 @@ export function findDeviceFailure(error: unknown): FileError | null {
 
 /**
  * Errors after which nobody knows what the disk did with what it was given: a failed write or sync, a name that could not
- * be changed. Final for the whole data directory (docs/faults.md D4).
+ * be changed. Final for the whole data directory (docs/development/faults.md D4).
  */
 export function isDeviceFailure(error: unknown): error is FileError {
   return error instanceof FileError && !isLackOfRoom(error) && !isUnreadable(error)

@@ -1,5 +1,5 @@
 /**
- * The file system of a data directory's logs: any number of handles over a bounded number of descriptors (docs/faults.md ST-9).
+ * The file system of a data directory's logs: any number of handles over a bounded number of descriptors (docs/development/faults.md ST-9).
  *
  * Because it knows every handle, it also closes those that would make a rename fail on Windows: handles of the replaced
  * file, and of files directly inside a renamed directory. Their later operations fail with `FILE_NOT_FOUND`.

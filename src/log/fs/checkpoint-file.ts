@@ -10,7 +10,7 @@
  * Lines end with LF; numbers are decimal. Written atomically, so never torn; but a flipped bit makes one number of another, and an
  * epoch that begins too early has replicas cut what is committed. Version 0, Kafka's and our first, has no checksum.
  * A file that is not sound to the last line counts as missing: all of these are caches or lower bounds of what the
- * log itself says (docs/faults.md D5, D6). Control plane.
+ * log itself says (docs/development/faults.md D5, D6). Control plane.
  */
 import { crc32c } from '../../bytes/crc32c.ts'
 import { isSafeTopicName } from './file-names.ts'

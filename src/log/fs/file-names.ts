@@ -48,7 +48,7 @@ export const INCOMPLETE_MARKER = '.millrace_incomplete'
 /** Kafka's name of the metadata log's topic. Its directory lies beside the others; the quorum opens it. */
 export const METADATA_TOPIC = '__cluster_metadata'
 
-/** Suffixes of files that no live log has, once its swaps are finished: removed when it is opened (docs/faults.md D7). */
+/** Suffixes of files that no live log has, once its swaps are finished: removed when it is opened (docs/development/faults.md D7). */
 export const LEFTOVER_SUFFIXES: readonly string[] = [
   TEMPORARY_SUFFIX,
   '.deleted',

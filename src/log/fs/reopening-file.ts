@@ -4,7 +4,7 @@
  * Invariants:
  * - Operations start in call order.
  * - Unsynced writes are synced before eviction: the kernel may not report a writeback error to a later descriptor. If that
- *   sync fails, so does every later operation (docs/faults.md D4).
+ *   sync fails, so does every later operation (docs/development/faults.md D4).
  * - A handle never reopens a name that now belongs to another file.
  *
  * Data plane: while the descriptor is open, a call passes straight through.

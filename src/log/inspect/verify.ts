@@ -4,7 +4,7 @@
  *
  * A fault is `damage` when something is wrong that was known to be safe or that a start would not put right by itself, and
  * `unfinished` when an unclean stop explains it: the end of a log, above its recovery point. The next start cuts it from the
- * first fault on, whichever segment has that, and nothing that was acknowledged by `disk` durability is among it (docs/faults.md
+ * first fault on, whichever segment has that, and nothing that was acknowledged by `disk` durability is among it (docs/development/faults.md
  * D1 to D3), unless the journal restores it. So is an index that does not fit its log after such a stop.
  *
  * Offsets of a log join up: compaction leaves fillers where records went. A replacement of segments that a stop has cut short

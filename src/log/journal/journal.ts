@@ -7,7 +7,7 @@
  *
  * Reads never use the journal. Only startup does, to extend segments that lost their unsynced end: `journal-replay.ts`.
  *
- * Invariants (docs/decisions/0010-write-ahead-journal.md):
+ * Invariants (docs/development/decisions/0010-write-ahead-journal.md):
  * - An entry is a copy of bytes that were written to a segment, so the journal can reject or drop any entry: the log then syncs
  *   the segment. A full journal or a full disk costs speed only.
  * - A log's entries are durably revoked before it is truncated or deleted.

@@ -1,5 +1,5 @@
 /**
- * What the checkpoints of a data directory say of its logs (docs/formats.md). A log in memory has no place in them: it is
+ * What the checkpoints of a data directory say of its logs (docs/development/formats.md). A log in memory has no place in them: it is
  * gone when they are read.
  */
 import {

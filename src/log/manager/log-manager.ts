@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - A log is found under its topic and partition, and in one directory named after both.
- * - The checkpoints on disk never say more than the logs do (docs/faults.md D6): a log lowers its mark on disk before it
+ * - The checkpoints on disk never say more than the logs do (docs/development/faults.md D6): a log lowers its mark on disk before it
  *   cuts, and raises it after what it stands for is synced. Writes of one checkpoint file run one at a time; a
  *   write takes the values of the moment it begins, so those who wait for one share it.
  * - A log that is corrupt or cannot be read does not keep others from opening. It is set down in `quarantined`, untouched (D3).

@@ -2,7 +2,7 @@
  * The logs of a data directory that could not be opened, and what the checkpoints said of them.
  *
  * Invariant: the checkpoints go on to say it for as long as the log is there. Without its recovery point the next start would take
- * what is missing or broken for what was never flushed, cut it off, and serve the rest (docs/faults.md D3).
+ * what is missing or broken for what was never flushed, cut it off, and serve the rest (docs/development/faults.md D3).
  *
  * All but that of high watermarks, which has a line for each log that was closed. By that a start after a clean stop knows which logs
  * it need not check: of a damaged one perhaps only the middle is missing, and it ends where it should. Control plane.

@@ -2,7 +2,7 @@
  * Reads batches that are no longer in the tail cache, from the segments' files.
  *
  * A batch from a file is checked before it is given away, CRC included: bytes that rotted on disk are never served
- * (docs/faults.md D3, ST-2). At 11 GB/s that is a tenth of what the read itself costs.
+ * (docs/development/faults.md D3, ST-2). At 11 GB/s that is a tenth of what the read itself costs.
  *
  * Races (RP-20). A read awaits, and the log may meanwhile be truncated, and other batches written to the same
  * positions; or its segments be deleted. Every such change raises `generation`. A read that finds another one when its

@@ -9,7 +9,7 @@
  *     was flushed, so must be there:              each batch checked; cut at the first fault
  *     seams between segments are looked at        and everything after it removed
  *
- * Invariants (docs/faults.md D2, D3, D5, D7):
+ * Invariants (docs/development/faults.md D2, D3, D5, D7):
  * - What is kept is a prefix of what was appended: CRC, offsets that join up, leader epochs that never fall and that the
  *   epoch checkpoint agrees with, which is durable before the first batch of an epoch is written (ST-3).
  * - Nothing below the recovery point is ever cut. If it is missing or wrong: `LOG_CORRUPT`, with every segment as it was.
@@ -319,7 +319,7 @@ async function removeSegmentsBelow(
 
 /**
  * The stop may have come before what the batches of the first `count` segments say of their producers was saved. It is
- * saved now, or a producer's last batch, sent again, would be appended a second time (docs/faults.md TX-5).
+ * saved now, or a producer's last batch, sent again, would be appended a second time (docs/development/faults.md TX-5).
  *
  * @returns How many of the segments may go: without room for a snapshot, those that an older one stands for.
  */

@@ -1,7 +1,7 @@
 /**
  * Brings to the disk what is perhaps in the page cache alone, and nowhere else for ever.
  *
- * After a failed sync a kernel may mark the lost pages clean (docs/faults.md ST-7): they are read as if all was well, and no
+ * After a failed sync a kernel may mark the lost pages clean (docs/development/faults.md ST-7): they are read as if all was well, and no
  * later sync writes them. A start that finds them must not take them for durable because a sync of its own succeeded. So when
  * the last life of the process ended without a proof that no write or sync had failed (`log-directory.ts`), every
  * segment that may hold such pages is read and written to a new file, which takes its place:
@@ -15,7 +15,7 @@
  * - It may be cut short at any step: the old file or the new one has the name, and the next start begins over.
  * - A log that the disk cannot read stays in doubt, alone: it is not to be opened, nor is the next start to trust the cache.
  *
- * See docs/decisions/0006-after-a-failed-sync.md. Control plane; runs before any log of the directory is open.
+ * See docs/development/decisions/0006-after-a-failed-sync.md. Control plane; runs before any log of the directory is open.
  */
 import type { FileError, FileSystem, Logger } from '../../env/index.ts'
 import { isUnreadable } from '../fs/atomic-file.ts'

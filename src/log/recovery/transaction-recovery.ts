@@ -1,5 +1,5 @@
 /**
- * Restores a log's producer state and aborted transactions at startup (docs/faults.md TX-16).
+ * Restores a log's producer state and aborted transactions at startup (docs/development/faults.md TX-16).
  *
  * Aborts above the newest producer snapshot come from replaying the log. Those below it come from the `.txnindex` files if
  * they match the snapshot's checksums. A range that does not match is replayed too.

@@ -3,7 +3,7 @@
  * caller can step over it. Control plane.
  *
  * Invariant: bytes are returned only if the log was not truncated and the segment not replaced since the cursor was created,
- * so a race with truncation, retention or compaction is never mistaken for corruption (docs/faults.md D11).
+ * so a race with truncation, retention or compaction is never mistaken for corruption (docs/development/faults.md D11).
  */
 import { FileError } from '../../env/index.ts'
 import {

@@ -1,6 +1,6 @@
 /**
  * Rewrites one corrupt segment from its own valid batches and, for each damaged one, a copy from another replica. The new file
- * replaces the old one through the swap of compaction, so a crash leaves one of them (docs/faults.md ST-12). Control plane.
+ * replaces the old one through the swap of compaction, so a crash leaves one of them (docs/development/faults.md ST-12). Control plane.
  *
  * Invariants (D11):
  * - The segment is replaced only when every batch of the new file is valid. No valid local batch is dropped.

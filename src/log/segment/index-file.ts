@@ -1,7 +1,7 @@
 /**
  * A sparse index of a segment: fixed-width entries in ascending order, the newest ones in memory until `flush`.
  *
- * Every index is a cache of its log (docs/faults.md D5): not synced with it, believed only where the log agrees, and
+ * Every index is a cache of its log (docs/development/faults.md D5): not synced with it, believed only where the log agrees, and
  * rebuilt from it otherwise. So a torn, short, overlong or scrambled file costs time, never a wrong answer.
  *
  * What is in memory is 8 or 12 bytes per `indexIntervalBytes` of log, at most `FLUSH_ENTRIES` of them in good times and

@@ -4,7 +4,7 @@
  * Invariants:
  * - `writtenBytes <= sizeBytes`: appended batches count at once, written ones when the write resolved.
  * - Only the last segment of a log grows. Batches lie end to end; the first begins at or above `baseOffset`.
- * - An index entry is believed only if the batch it points to says the same (docs/faults.md D5, ST-4).
+ * - An index entry is believed only if the batch it points to says the same (docs/development/faults.md D5, ST-4).
  *
  * Appends come in through `addBatch`, which is synchronous and touches no file; bytes are written by `LogWriter` and
  * read through the pool, on handles of their own.

@@ -2,7 +2,7 @@
  * A log's leader epochs and their file, `leader-epoch-checkpoint`.
  *
  * Invariant: the file names the epoch of a batch before the batch is written, so recovery can tell a new epoch from a
- * flipped bit (docs/faults.md ST-3). `PartitionLog` makes the writer wait for `save` when `isDirty`. The file may name
+ * flipped bit (docs/development/faults.md ST-3). `PartitionLog` makes the writer wait for `save` when `isDirty`. The file may name
  * epochs that begin at or above the log's end: those of leaders that wrote nothing, or whose batches were lost.
  */
 import type { FileSystem } from '../../env/index.ts'

@@ -88,7 +88,7 @@ export class LogOffsets {
     this.#cleanedEnd = Math.min(offset, this.#end)
   }
 
-  /** @returns Whether it moved. The caller must then save it before removing any bytes (docs/faults.md D6). */
+  /** @returns Whether it moved. The caller must then save it before removing any bytes (docs/development/faults.md D6). */
   lowerRecoveryPoint(offset: number): boolean {
     if (offset >= this.#recoveryPoint) return false
     this.#recoveryPoint = offset

@@ -1,5 +1,5 @@
 /**
- * Bounds the producer state of a broker's logs without forgetting a producer that may still retry (docs/faults.md TX-5, X25).
+ * Bounds the producer state of a broker's logs without forgetting a producer that may still retry (docs/development/faults.md TX-5, X25).
  *
  * Every log may remember `baseCount` producers. A log with more draws on a budget that all logs share. When a log or the budget
  * nears its limit, such logs forget the producers that have been idle for `RETRY_WINDOW_MS`. If that is not enough, leaders reject

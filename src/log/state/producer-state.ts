@@ -181,7 +181,7 @@ export class ProducerState {
     )
   }
 
-  /** Fences markers of an earlier transaction or coordinator (docs/faults.md T4). A repeated marker passes and ends nothing. */
+  /** Fences markers of an earlier transaction or coordinator (docs/development/faults.md T4). A repeated marker passes and ends nothing. */
   checkMarker({
     producerId,
     producerEpoch,

@@ -1,6 +1,6 @@
 /**
  * The offset from which a log's batch headers have a correct `maxTimestamp`. Below it, retention and lookups by time consult
- * `segment/timestamp-audit.ts` (docs/faults.md D10).
+ * `segment/timestamp-audit.ts` (docs/development/faults.md D10).
  *
  * It starts at Infinity, drops to the log end offset once only validated batches can arrive, and drops further as a background
  * audit finds segments correct, newest first. It describes the partition's offsets, so truncation does not change it.

@@ -2,7 +2,7 @@
  * The aborted transactions of one log, in the order of their markers. They are held in memory, so that a `read_committed`
  * fetch from the tail cache stays synchronous; `transaction-index.ts` stores them.
  *
- * Invariants (docs/faults.md T6):
+ * Invariants (docs/development/faults.md T6):
  * - Every aborted transaction that has a record in the log has an entry.
  * - Every entry has its marker in the log. A consumer skips the producer's batches until it reads that marker.
  */

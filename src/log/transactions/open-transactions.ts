@@ -1,6 +1,6 @@
 /**
  * The transactions of one partition that hold back its last stable offset: those without a marker, and those whose marker
- * is not yet below the high watermark (docs/faults.md T3). Part of the producer state. Data plane.
+ * is not yet below the high watermark (docs/development/faults.md T3). Part of the producer state. Data plane.
  */
 
 /** A transaction that was the oldest open one when its marker was appended. */

@@ -7,7 +7,7 @@
  * Invariants:
  * - Offsets are written in order, and `syncedEndOffset <= writtenEndOffset`. `syncedEndOffset` moves to what was
  *   written before the sync began, never to what was written or cut meanwhile: `cut` lowers the target of a sync
- *   under way, so a late completion says nothing about bytes that came after a truncation (docs/faults.md D8, RP-18).
+ *   under way, so a late completion says nothing about bytes that came after a truncation (docs/development/faults.md D8, RP-18).
  * - A sync covers, in this order, segments that were closed since the last, the active one, and the directory if a
  *   file was created in it: all of an offset's bytes, and the names that lead to them (D1, ST-6).
  * - With `disk` durability the journal may commit a write in place of a sync. Such writes are synced before the next segment is

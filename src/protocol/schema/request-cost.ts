@@ -1,4 +1,4 @@
-/** Measures a decoded request by its schema, so that no API can be left out (docs/limits.md). */
+/** Measures a decoded request by its schema, so that no API can be left out (docs/reference/limits.md). */
 import type { Field, Shape } from './fields.ts'
 
 /** Up to this length a name costs nothing extra. Topic and host names are shorter. */

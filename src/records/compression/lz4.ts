@@ -16,7 +16,7 @@
  * verifies each checksum that is there. Dictionaries are refused. Writing emits independent blocks of 64 KiB without
  * checksums (the batch has its CRC-32C): Kafka's Java client refuses linked blocks.
  *
- * Own code, because no maintained library in JavaScript reads frames (docs/decisions/0002-compression-libraries.md).
+ * Own code, because no maintained library in JavaScript reads frames (docs/development/decisions/0002-compression-libraries.md).
  *
  * @see The LZ4 frame format 1.6 and block format descriptions; KIP-57 for the header check.
  */

@@ -14,7 +14,7 @@
  * copy. Writing emits raw: every client reads it, librdkafka, Sarama and franz-go
  * write it too, and it has one size field where xerial has one for every 32 KiB.
  *
- * Own code, because no maintained library survives hostile input (docs/decisions/0002-compression-libraries.md).
+ * Own code, because no maintained library survives hostile input (docs/development/decisions/0002-compression-libraries.md).
  *
  * @see Snappy's format description; KIP-98 leaves the shape open.
  */

@@ -25,7 +25,7 @@ export function invalidCredentials(user: string): SaslError {
   return new SaslError('invalid user name or password', user)
 }
 
-/** A client may not act as another user (docs/faults.md X6). */
+/** A client may not act as another user (docs/development/faults.md X6). */
 export function checkAuthorizationId(authorizationId: string, user: string): void {
   if (authorizationId !== '' && authorizationId !== user)
     throw new SaslError('the authorization ID differs from the user name', user)

@@ -2,7 +2,7 @@
  * Random lives of coordinators: shards over real replicas on simulated nodes that crash, lose power, are cut off, paused, fenced,
  * and whose disks fill up, while leaders change. Clients commit ascending numbers, and ask for them, wherever they may.
  *
- * The state is a plain fold of commits, so what is tried here is what all coordinators stand on (docs/faults.md G4, G5, G6, CG-1,
+ * The state is a plain fold of commits, so what is tried here is what all coordinators stand on (docs/development/faults.md G4, G5, G6, CG-1,
  * CG-2, CG-3): what was acknowledged is there for every later coordinator, and none answers before it has all of it.
  *
  * SEED=… runs that one first seed; SIM_SEEDS=… says how many.

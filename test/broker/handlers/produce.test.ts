@@ -1,4 +1,4 @@
-/** Produce on a whole broker, in every version; see docs/faults.md TX-1 to TX-3, X24. */
+/** Produce on a whole broker, in every version; see docs/development/faults.md TX-1 to TX-3, X24. */
 import { beforeAll, describe, expect, it } from 'vitest'
 import { loadCodec } from '../../../src/records/compression/codec-set.ts'
 import type { Codec } from '../../../src/records/compression/codec.ts'

@@ -1,4 +1,4 @@
-/** docs/metrics.md lists exactly the metrics that a broker serves. UPDATE_DOCS=1 rewrites the table; then run prettier. */
+/** docs/reference/metrics.md lists exactly the metrics that a broker serves. UPDATE_DOCS=1 rewrites the table; then run prettier. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
@@ -6,10 +6,10 @@ import { LATEST_VERSION_LEVEL } from '../../../src/metadata/features.ts'
 import { SimCluster } from '../../sim/support/sim-cluster.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 
-const PAGE = join(REPOSITORY, 'docs/metrics.md')
+const PAGE = join(REPOSITORY, 'docs/reference/metrics.md')
 const TABLE = /^\| Metric .*\n(?:\|.*\n)*/m
 
-it('docs/metrics.md gives the type, labels and meaning of every metric', async () => {
+it('docs/reference/metrics.md gives the type, labels and meaning of every metric', async () => {
   const settings = {
     'default.replication.factor': '1',
     'min.insync.replicas': '1',

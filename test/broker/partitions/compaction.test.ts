@@ -1,4 +1,4 @@
-/** A compacted topic on a whole broker: what clients are given after the cleaner came by (docs/faults.md ST-17, R10). */
+/** A compacted topic on a whole broker: what clients are given after the cleaner came by (docs/development/faults.md ST-17, R10). */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { CodecSet } from '../../../src/records/compression/codec-set.ts'
 import { batchSizeAt } from '../../../src/records/batch-header.ts'

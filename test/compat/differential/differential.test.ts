@@ -1,4 +1,4 @@
-/** Runs every scenario against Apache Kafka and against Millrace, and compares the responses. See docs/kafka-differences.md. */
+/** Runs every scenario against Apache Kafka and against Millrace, and compares the responses. See docs/reference/kafka-differences.md. */
 import { readFileSync } from 'node:fs'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { clientApiList } from '../../../src/protocol/apis.ts'
@@ -27,8 +27,8 @@ it('has a scenario for every Kafka API that Millrace serves', () => {
   expect(KAFKA_APIS.filter((api) => !declared.includes(api))).toEqual([])
 })
 
-it('allows exactly the differences that docs/kafka-differences.md lists', () => {
-  const page = readFileSync(new URL('../../../docs/kafka-differences.md', import.meta.url), 'utf8')
+it('allows exactly the differences that docs/reference/kafka-differences.md lists', () => {
+  const page = readFileSync(new URL('../../../docs/reference/kafka-differences.md', import.meta.url), 'utf8')
   const rows = findTable(page, ['ID', 'Kafka', 'Millrace', 'Reason'])
   expect(rows.map(([id]) => id.replaceAll('`', '')).sort()).toEqual(Object.keys(DELIBERATE).sort())
   expect(rows.filter((cells) => cells.includes(''))).toEqual([])

@@ -1,4 +1,4 @@
-/** MirrorMaker 2, configured as in docs/migration.md, moves topics, configs and group offsets from Kafka to Millrace. */
+/** MirrorMaker 2, configured as in docs/operations/migration.md, moves topics, configs and group offsets from Kafka to Millrace. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
@@ -126,7 +126,7 @@ async function fill(source) {
 }
 
 function startMirrorMaker(kafka, millrace) {
-  const page = readFileSync(new URL('../../../docs/migration.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../docs/operations/migration.md', import.meta.url), 'utf8')
   const { text } = findSamples(page).find(({ language }) => language === 'properties')
   const file = join(temporaryDirectory('mirror-maker'), 'mm2.properties')
   const lines = text.split('\n').filter((line) => !line.includes('bootstrap.servers'))

@@ -1,5 +1,5 @@
 /**
- * Updates the result tables of docs/compatibility.md from a test run. Clients that did not run, or ran only some of their
+ * Updates the result tables of docs/reference/compatibility.md from a test run. Clients that did not run, or ran only some of their
  * tests, keep their rows. If `CI` is set, the results are compared with the page instead.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import type { Reporter, TestCase, TestModule } from 'vitest/node'
 import { findTable } from '../../support/markdown.ts'
 import { TABLES } from './capability-names.ts'
 
-const DOCUMENT = join(import.meta.dirname, '../../../docs/compatibility.md')
+const DOCUMENT = join(import.meta.dirname, '../../../docs/reference/compatibility.md')
 const REASONS_HEADER = ['client', 'not run', 'reason']
 const NOT_RUN = 'not run'
 
@@ -41,7 +41,7 @@ export class MatrixReporter implements Reporter {
     if (process.env['CI'] === undefined) {
       writeFileSync(DOCUMENT, document)
     } else if (stale.length > 0) {
-      console.error(`docs/compatibility.md is stale; run npm run compat:\n${stale.join('\n')}`)
+      console.error(`docs/reference/compatibility.md is stale; run npm run compat:\n${stale.join('\n')}`)
       process.exitCode = 1
     }
   }

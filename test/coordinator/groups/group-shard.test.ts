@@ -1,4 +1,4 @@
-/** A whole shard: groups of both protocols, offsets and their end, over a log (docs/faults.md G3 to G7, CG-1, CG-5, CG-9). */
+/** A whole shard: groups of both protocols, offsets and their end, over a log (docs/development/faults.md G3 to G7, CG-1, CG-5, CG-9). */
 import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import { seedFromEnv } from '../../support/seed.ts'

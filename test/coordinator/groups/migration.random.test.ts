@@ -1,7 +1,7 @@
 /**
  * Members of both protocols in one group, which goes to and fro between the two as they come and go, with lost answers, members
  * that die, stand still and come back, and coordinators that crash and are followed by one that reads what was left of the log.
- * After each event: G1 (docs/faults.md), nobody uses what another one does who has not been told to let go; at the end: G2, G8.
+ * After each event: G1 (docs/development/faults.md), nobody uses what another one does who has not been told to let go; at the end: G2, G8.
  */
 import { describe, expect, it } from 'vitest'
 import {

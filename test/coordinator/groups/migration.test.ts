@@ -1,4 +1,4 @@
-/** Groups that change their protocol while members are online (KIP-848), and G1 on the way (docs/faults.md). */
+/** Groups that change their protocol while members are online (KIP-848), and G1 on the way (docs/development/faults.md). */
 import { describe, expect, test } from 'vitest'
 import { writeAssignment } from '../../../src/coordinator/groups/classic/consumer-protocol.ts'
 import { idOf } from '../support/topics-image.ts'

@@ -91,7 +91,7 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect((await render({ replicas: 5 }))('StatefulSet').spec.template).toEqual(spec.template)
   })
 
-  it('limits memory as docs/limits.md computes it', async () => {
+  it('limits memory as docs/reference/limits.md computes it', async () => {
     const [{ env, resources }] = (await render())('StatefulSet').spec.template.spec.containers
     const heapMiB = Number(env.find(({ name }) => name === 'NODE_OPTIONS').value.split('=')[1])
     expect(Number.parseInt(resources.limits.memory) * 1024).toBeGreaterThanOrEqual(1.75 * heapMiB + 2122)

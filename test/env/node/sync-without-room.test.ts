@@ -1,6 +1,6 @@
 /**
  * A sync that fails for want of room, as on thin volumes and NFS. The system may have marked the pages clean that it could not write, so
- * this is a failed device like any other failed sync (docs/faults.md ST-7, D4), and no full disk, on which one tries again.
+ * this is a failed device like any other failed sync (docs/development/faults.md ST-7, D4), and no full disk, on which one tries again.
  */
 import type * as fs from 'node:fs'
 import { mkdtemp, open, rm } from 'node:fs/promises'

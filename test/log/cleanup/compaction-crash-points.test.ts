@@ -1,6 +1,6 @@
 /**
  * A stop before every disk operation of a pass of compaction, and of the recovery that finishes a swap: what comes back is the
- * old segments or the new ones (docs/faults.md ST-12, ST-17, D2, D7).
+ * old segments or the new ones (docs/development/faults.md ST-12, ST-17, D2, D7).
  */
 import { describe, expect, it } from 'vitest'
 import type { PowerCutModes } from '../../../src/env/sim/disk-image.ts'

@@ -1,6 +1,6 @@
 /**
  * What compaction must keep: a log of keyed records beside a list of everything that was appended, and the comparison of
- * the two (docs/faults.md ST-17, R9, T6, P2, R5, R10).
+ * the two (docs/development/faults.md ST-17, R9, T6, P2, R5, R10).
  */
 import { expect } from 'vitest'
 import type { Prng } from '../../../src/env/sim/prng.ts'

@@ -1,5 +1,5 @@
 /**
- * Compaction under faults: lives drawn from a seed against a model (docs/faults.md ST-12, ST-17, D2, D5, D7, P2, R5, R9, R10).
+ * Compaction under faults: lives drawn from a seed against a model (docs/development/faults.md ST-12, ST-17, D2, D5, D7, P2, R5, R9, R10).
  * COMPACTION_LIVES says how many.
  */
 import { describe, expect, it } from 'vitest'

@@ -1,4 +1,4 @@
-/** Compaction of one log: what goes, what stays, and when (docs/faults.md ST-17, R9, R10, T6, P2; KIP-534). */
+/** Compaction of one log: what goes, what stays, and when (docs/development/faults.md ST-17, R9, R10, T6, P2; KIP-534). */
 import { describe, expect, it } from 'vitest'
 import type { Env } from '../../../src/env/index.ts'
 import { Simulation } from '../../../src/env/sim/simulation.ts'

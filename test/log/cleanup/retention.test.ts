@@ -17,7 +17,7 @@ import {
 } from '../support.ts'
 import { keyedBatch } from './compaction-model.ts'
 
-/** Deletion of segments that is cut short, or is to make room (docs/faults.md D2, ST-8). */
+/** Deletion of segments that is cut short, or is to make room (docs/development/faults.md D2, ST-8). */
 describe('Segment deletion', () => {
   /** Three batches a segment. */
   const CONFIG = logConfig({ segmentBytes: 300, retentionMs: 1_000 })
@@ -139,7 +139,7 @@ describe('Segment deletion', () => {
   })
 })
 
-/** Retention by age after a start with a wall clock that is wrong, or after a long rest (docs/faults.md S8, ST-15, F-CLK). */
+/** Retention by age after a start with a wall clock that is wrong, or after a long rest (docs/development/faults.md S8, ST-15, F-CLK). */
 describe('Retention after a restart', () => {
   const YEARS_MS = 10 * 365 * 86_400_000
   const HOUR_MS = 3_600_000
@@ -197,7 +197,7 @@ describe('Retention after a restart', () => {
   })
 })
 
-/** Retention deletes nothing that was appended while it looked for what has expired (docs/faults.md R12, ST-15). */
+/** Retention deletes nothing that was appended while it looked for what has expired (docs/development/faults.md R12, ST-15). */
 describe('Retention during appends', () => {
   const HOUR_MS = 3_600_000
   /** Places at which records come, and the ms between them. */
@@ -222,7 +222,7 @@ describe('Retention during appends', () => {
   })
 })
 
-/** Logs that are compacted and lose old records as well: `cleanup.policy=compact,delete` (docs/faults.md ST-17). */
+/** Logs that are compacted and lose old records as well: `cleanup.policy=compact,delete` (docs/development/faults.md ST-17). */
 describe('Retention of compacted logs', () => {
   const DAY_MS = 86_400_000
   const DAYS = 40

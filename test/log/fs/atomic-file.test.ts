@@ -1,4 +1,4 @@
-/** Small files that are replaced whole, on a disk without room (docs/faults.md ST-8, D7). */
+/** Small files that are replaced whole, on a disk without room (docs/development/faults.md ST-8, D7). */
 import { expect, it } from 'vitest'
 import { writeAtomically } from '../../../src/log/fs/atomic-file.ts'
 import { writeSnapshot } from '../../../src/raft/snapshot-file.ts'

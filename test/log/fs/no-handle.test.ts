@@ -1,4 +1,4 @@
-/** A process that has no file handle left to sync a directory by (docs/faults.md ST-9, D1). */
+/** A process that has no file handle left to sync a directory by (docs/development/faults.md ST-9, D1). */
 import { expect, it } from 'vitest'
 import type { Env, FileSystem } from '../../../src/env/index.ts'
 import { FileError } from '../../../src/env/index.ts'

@@ -1,4 +1,4 @@
-/** Checkpoints as docs/formats.md shows them: whole, or as good as missing. */
+/** Checkpoints as docs/development/formats.md shows them: whole, or as good as missing. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -31,7 +31,7 @@ describe('A checkpoint', () => {
   })
 
   it('has the lines that the document shows', () => {
-    const document = readFileSync(join(REPOSITORY, 'docs/formats.md'), 'utf8')
+    const document = readFileSync(join(REPOSITORY, 'docs/development/formats.md'), 'utf8')
     for (const line of new TextDecoder().decode(formatOffsetCheckpoint(OFFSETS)).trim().split('\n'))
       expect(document).toContain(`\n${line} `)
   })

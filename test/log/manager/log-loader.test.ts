@@ -5,7 +5,7 @@ import { MemoryFileSystem } from '../../../src/env/memory/memory-file-system.ts'
 import { LogManager } from '../../../src/log/manager/log-manager.ts'
 import { TOPIC_ID, append, logConfig, simulate, whenDurable } from '../support.ts'
 
-/** A start that fails lets go of all that it had begun (docs/faults.md D4, S1). */
+/** A start that fails lets go of all that it had begun (docs/development/faults.md D4, S1). */
 describe('A failed start', () => {
   const LOGS = 6
   const CONFIG = logConfig({ segmentBytes: 300 })
@@ -45,7 +45,7 @@ describe('A failed start', () => {
   })
 })
 
-/** A log that could not be opened stays what it was, however often its broker starts (docs/faults.md D3). */
+/** A log that could not be opened stays what it was, however often its broker starts (docs/development/faults.md D3). */
 describe('Quarantined logs', () => {
   const CONFIG = logConfig({ segmentBytes: 400 })
   const open = (env: Env): Promise<LogManager> =>

@@ -11,7 +11,7 @@ import { keyedBatch } from '../cleanup/compaction-model.ts'
 import { TOPIC_ID, append, logConfig, openLog, readAll, simulate, whenDurable } from '../support.ts'
 
 /**
- * Reads that are under way while the files below them go (docs/faults.md RP-20, RP-21): whatever a read opens late, nobody else
+ * Reads that are under way while the files below them go (docs/development/faults.md RP-20, RP-21): whatever a read opens late, nobody else
  * ever reads by it, and it is closed with the log.
  */
 describe('File handles', () => {
@@ -102,7 +102,7 @@ describe('File handles', () => {
   })
 })
 
-/** What a read that is late remembers of a log that was compacted beside it (docs/faults.md RP-20). */
+/** What a read that is late remembers of a log that was compacted beside it (docs/development/faults.md RP-20). */
 describe('Cached positions', () => {
   const CONFIG = logConfig({
     ...{ segmentBytes: 1_000, tailCacheBytes: 0 },

@@ -5,7 +5,7 @@ import { DIRECTORY, append, makeBatch, openLog, simulate, whenDurable } from '..
 import { COMPACTED } from '../fixture.ts'
 import { TransactionFixture } from '../transactions/fixture.ts'
 
-/** The base offset lies outside the CRC: a read finds by its neighbours that it has rotted (docs/faults.md D3, ST-3). */
+/** The base offset lies outside the CRC: a read finds by its neighbours that it has rotted (docs/development/faults.md D3, ST-3). */
 describe('Base offsets', () => {
   const ROTTEN = 300
 
@@ -63,7 +63,7 @@ describe('Base offsets', () => {
   })
 })
 
-/** Leader epochs that rot in a running log: no CRC covers them (docs/faults.md D3, ST-2). */
+/** Leader epochs that rot in a running log: no CRC covers them (docs/development/faults.md D3, ST-2). */
 describe('Leader epochs', () => {
   /** Of the lowest byte of the leader epoch in a batch. */
   const EPOCH_POSITION = 15

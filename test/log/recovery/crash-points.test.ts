@@ -1,6 +1,6 @@
 /**
  * A crash and a power cut before every operation that a log's life makes on the disk, recovery included. After each, the
- * log that comes back must be what was promised (docs/faults.md D1-D3, D5-D7, P2; ST-1, ST-6, ST-12, ST-13).
+ * log that comes back must be what was promised (docs/development/faults.md D1-D3, D5-D7, P2; ST-1, ST-6, ST-12, ST-13).
  */
 import { describe, expect, it } from 'vitest'
 import type { Env } from '../../../src/env/index.ts'

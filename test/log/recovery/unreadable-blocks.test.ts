@@ -1,5 +1,5 @@
 /**
- * Blocks that the disk does not give (docs/faults.md ST-10): they concern the log they lie in, as rot does, and nobody takes what
+ * Blocks that the disk does not give (docs/development/faults.md ST-10): they concern the log they lie in, as rot does, and nobody takes what
  * cannot be read for what was never written.
  */
 import { describe, expect, it } from 'vitest'

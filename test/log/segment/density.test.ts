@@ -1,4 +1,4 @@
-/** Offsets in a log have no gaps, whatever it goes through short of compaction (docs/faults.md R10, R5). */
+/** Offsets in a log have no gaps, whatever it goes through short of compaction (docs/development/faults.md R10, R5). */
 import { expect, it } from 'vitest'
 import { assignOffsets, readBatchHeader } from '../../../src/records/batch-header.ts'
 import type { PartitionLog } from '../../../src/log/partition-log.ts'

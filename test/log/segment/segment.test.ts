@@ -15,7 +15,7 @@ import {
   whenDurable,
 } from '../support.ts'
 
-/** What is appended while a log that has expired as a whole begins a segment (docs/faults.md D1). */
+/** What is appended while a log that has expired as a whole begins a segment (docs/development/faults.md D1). */
 describe('Rolling', () => {
   /** Appends after retention has begun, one a millisecond, until one of these moments. */
   const LAST_MS_MAX = 25
@@ -74,7 +74,7 @@ describe('Rolling', () => {
   })
 })
 
-/** Segments that the writer lets go of while they are deleted, or while their indexes find no room (docs/faults.md D5). */
+/** Segments that the writer lets go of while they are deleted, or while their indexes find no room (docs/development/faults.md D5). */
 describe('Closing', () => {
   const PLACES = 60
   const STEP_MS = 0.25
@@ -123,7 +123,7 @@ describe('Closing', () => {
   })
 })
 
-/** Indexes that are made anew while others read by them (docs/faults.md D5). */
+/** Indexes that are made anew while others read by them (docs/development/faults.md D5). */
 describe('Index rebuilds', () => {
   const HOME = '/data/log'
   /** Ten batches a segment. */

@@ -1,4 +1,4 @@
-/** What the start after a failed sync makes of pages that the cache shows and the disk does not have (docs/faults.md ST-7, D1, D4). */
+/** What the start after a failed sync makes of pages that the cache shows and the disk does not have (docs/development/faults.md ST-7, D1, D4). */
 import { describe, expect, it } from 'vitest'
 import type { Env } from '../../../src/env/index.ts'
 import { MemoryFileSystem } from '../../../src/env/memory/memory-file-system.ts'

@@ -7,7 +7,7 @@ import { LogManager } from '../../../src/log/manager/log-manager.ts'
 import { batchSizeAt, leaderEpochAt } from '../../../src/records/batch-header.ts'
 import { TOPIC_ID, append, logConfig, openLog, readAll, simulate } from '../support.ts'
 
-/** A sync that ends after the log was cut, and what it may say then (docs/faults.md RP-18, D8). */
+/** A sync that ends after the log was cut, and what it may say then (docs/development/faults.md RP-18, D8). */
 describe('A sync that completes late', () => {
   const SYNC_MS = 2
 
@@ -76,7 +76,7 @@ describe('A sync that completes late', () => {
   })
 })
 
-/** A log whose disk takes seconds for a sync, while records keep coming (docs/faults.md F-SLOW). */
+/** A log whose disk takes seconds for a sync, while records keep coming (docs/development/faults.md F-SLOW). */
 describe('Slow syncs', () => {
   const APPENDS = 15_000
   const APPEND_MS = 0.2
@@ -129,7 +129,7 @@ describe('Continuous appends', () => {
   })
 })
 
-/** Saves of the epoch checkpoint that no batch waits for yet (docs/faults.md D4). */
+/** Saves of the epoch checkpoint that no batch waits for yet (docs/development/faults.md D4). */
 describe('Epoch checkpoint writes', () => {
   it('D4: one that fails ends the directory, also when nothing is appended in the new epoch', async () => {
     const { simulation, env } = simulate('failing save')

@@ -119,7 +119,7 @@ export class OracleController {
     return true
   }
 
-  /** Takes a follower away and puts it back, in one image (docs/faults.md RP-10). */
+  /** Takes a follower away and puts it back, in one image (docs/development/faults.md RP-10). */
   takeAwayAndPutBack(index: number, id: number): boolean {
     const partition = this.partitions[index]!
     const isr = partition.isr.filter((each) => each !== id)

@@ -1,5 +1,5 @@
 /**
- * What must hold after every event of a replication test (docs/faults.md section 3), and at its end. Knows what no replica
+ * What must hold after every event of a replication test (docs/development/faults.md section 3), and at its end. Knows what no replica
  * knows: everything that was ever committed, and how far each disk is.
  */
 import { expect } from 'vitest'

@@ -1,10 +1,10 @@
 /**
- * The fault atlas: whose disk may be damaged now (docs/faults.md F-ROT, F-DISK). docs/simulation.md lists every precondition.
+ * The fault atlas: whose disk may be damaged now (docs/development/faults.md F-ROT, F-DISK). docs/development/simulation.md lists every precondition.
  *
  * Invariants:
  * - One machine at a time is damaged: the next only when the last holds everything again, and votes again. The same claim keeps
  *   changes of voters and of `min.insync.replicas` away meanwhile.
- * - Where the promise of docs/recovery.md applies (`isPromised`), damage comes at any moment and with any other fault.
+ * - Where the promise of docs/operations/recovery.md applies (`isPromised`), damage comes at any moment and with any other fault.
  * - Elsewhere a record may have only one copy, so the machine must be spare: stopped, and counted on by no partition.
  * - A voter's metadata is rolled back undetectably only when the others have all of it. No quorum can survive more.
  */

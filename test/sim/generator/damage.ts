@@ -1,7 +1,7 @@
 /**
- * What is taken from a disk for good: rot, a lost disk, one restored from an old copy (docs/faults.md F-ROT, F-DISK, D3, D5, ST-2
+ * What is taken from a disk for good: rot, a lost disk, one restored from an old copy (docs/development/faults.md F-ROT, F-DISK, D3, D5, ST-2
  * to ST-5, ST-14, M10). On one machine at a time, so that good copies stay (atlas.ts); then whoever runs the cluster does what has
- * to be done by hand (docs/operations.md):
+ * to be done by hand (docs/operations/operations.md):
  *
  *   the broker refuses to start with its metadata  ──►  an empty disk in its place
  *   a disk without the id that its vote belongs to ──►  the vote is taken away and given anew

@@ -1,5 +1,5 @@
 /**
- * Disks that are slow, stuck, full, or fail an operation (docs/faults.md F-SLOW, F-FULL, F-EIO). A broker that has to stop for it is
+ * Disks that are slow, stuck, full, or fail an operation (docs/development/faults.md F-SLOW, F-FULL, F-EIO). A broker that has to stop for it is
  * started again every half second until its disk is well.
  */
 import type { DiskOperationKind } from '../../../src/env/sim/sim-disk.ts'

@@ -1,5 +1,5 @@
 /**
- * Somebody hostile on a machine of its own, who speaks the protocol as it likes (docs/faults.md F-CLI, X1 to X4, X19, X20, X24, X32):
+ * Somebody hostile on a machine of its own, who speaks the protocol as it likes (docs/development/faults.md F-CLI, X1 to X4, X19, X20, X24, X32):
  * nothing of it may be seen by anybody else. The cluster has no authentication yet, so whoever may connect may write: what it could
  * rightly write goes to a topic of its own, and its requests that could rightly change something name nothing else.
  */

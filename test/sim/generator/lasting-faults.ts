@@ -1,5 +1,5 @@
 /**
- * The liveness phase: one machine of a whole cluster stays faulty, and the others must accept writes without it (docs/faults.md S9).
+ * The liveness phase: one machine of a whole cluster stays faulty, and the others must accept writes without it (docs/development/faults.md S9).
  * That holds for partitions with enough replicas elsewhere, while the other voters are a majority.
  */
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'

@@ -1,5 +1,5 @@
 /**
- * One random life of a whole cluster, a function of its seed alone. Its phases (docs/simulation.md):
+ * One random life of a whole cluster, a function of its seed alone. Its phases (docs/development/simulation.md):
  *
  *   storm       faults as the weather has them, while idempotent producers write with acks=all, consumers read, an operator
  *               creates and deletes topics, and members of a group come and go; what must hold always is checked throughout

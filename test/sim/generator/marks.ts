@@ -1,5 +1,5 @@
 /**
- * Rare paths that lives must take (docs/faults.md section 7, marks): a swarm that never takes one does not test what it says. By
+ * Rare paths that lives must take (docs/development/faults.md section 7, marks): a swarm that never takes one does not test what it says. By
  * what the metadata tells, what nodes log, and how clients' requests end.
  */
 import type { Said } from '../support/sim-cluster.ts'

@@ -1,5 +1,5 @@
 /**
- * What whoever runs a cluster does to it while it is at work (docs/operations.md): brokers join and leave, votes and replicas move,
+ * What whoever runs a cluster does to it while it is at work (docs/operations/operations.md): brokers join and leave, votes and replicas move,
  * settings change. One thing at a time takes votes away or disks (atlas.ts), the rest goes on beside anything else.
  */
 import { ClientError } from '../../../src/client/client-error.ts'

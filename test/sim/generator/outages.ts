@@ -1,6 +1,6 @@
 /**
  * Outages of the whole cluster: all machines lose their power at about the same time and come back in any order, some much later
- * than others; and what one of them had on its disk is gone or damaged (docs/faults.md F-PWR, F-DISK, F-ROT).
+ * than others; and what one of them had on its disk is gone or damaged (docs/development/faults.md F-PWR, F-DISK, F-ROT).
  *
  * Whatever is committed was on two disks at least (atlas.ts), and no more than one is harmed, anywhere: so nothing may be lost that
  * was acknowledged.

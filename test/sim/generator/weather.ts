@@ -1,6 +1,6 @@
 /**
  * What a seed draws, all of it before the life begins: how large the cluster is, which kinds of faults there are at all and how
- * often (a swarm, docs/faults.md), and for each single fault its time, its kind and the name of its own stream of draws. So one
+ * often (a swarm, docs/development/faults.md), and for each single fault its time, its kind and the name of its own stream of draws. So one
  * fault can be left out, and the others stay what they were: that is what makes a failing life shrink.
  */
 import type { Prng } from '../../../src/env/sim/prng.ts'

@@ -1,6 +1,6 @@
 /**
  * A planted bug: a mistake that a good engineer could make, as a substitution of text in one file of the product. It is put in
- * when a process of the tests loads that module; the product has no switch for it (docs/faults.md section 7).
+ * when a process of the tests loads that module; the product has no switch for it (docs/development/faults.md section 7).
  */
 
 export interface PlantedBug {

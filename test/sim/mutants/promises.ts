@@ -1,4 +1,4 @@
-/** The names of what is promised, and of the scenarios that break it in others (docs/faults.md; the letters are explained there). */
+/** The names of what is promised, and of the scenarios that break it in others (docs/development/faults.md; the letters are explained there). */
 
 /** Invariants that some check sees to. A planted bug must violate each of them, or nobody knows whether the check works. */
 export const INVARIANTS: readonly string[] = [
@@ -10,7 +10,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('T', 1, 6),
   ...numbered('G', 1, 8),
   ...numbered('A', 1, 6),
-  ...numbered('Q', 1, 6), // docs/share-design.md
+  ...numbered('Q', 1, 6), // docs/development/share-design.md
   ...['S1', 'S2', 'S3', 'S4', 'S6', 'S7', 'S8', 'S9'],
 ]
 

@@ -1,5 +1,5 @@
 /**
- * S4 (docs/faults.md): no unhandled rejection, no broken assertion, and nothing that only a defect throws. A rejection that
+ * S4 (docs/development/faults.md): no unhandled rejection, no broken assertion, and nothing that only a defect throws. A rejection that
  * nobody took has no node, but it comes in the turn of the event that caused it; and what a broker caught, it has logged.
  * Nor does a broker end by itself, or fail to start, but for its own disk: what others lack it waits for.
  */

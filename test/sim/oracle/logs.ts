@@ -1,5 +1,5 @@
 /**
- * What must hold of the bytes of a log, on each replica's disk and between replicas (docs/faults.md section 3). Heavy: at
+ * What must hold of the bytes of a log, on each replica's disk and between replicas (docs/development/faults.md section 3). Heavy: at
  * checkpoints and at the end. Each batch is judged once, when it is first seen, and again after a cut.
  *
  *   R4    below its high watermark a replica holds what was committed there, batch for batch

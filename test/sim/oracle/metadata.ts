@@ -1,5 +1,5 @@
 /**
- * What must hold of the committed metadata whenever any broker has more of it (docs/faults.md section 3):
+ * What must hold of the committed metadata whenever any broker has more of it (docs/development/faults.md section 3):
  *
  *   M6    equal images at equal offsets, on whichever node, by replay or by snapshot
  *   M9    broker, leader and partition epochs rise, a broker's image never goes back, topic ids are never used again

@@ -1,6 +1,6 @@
 /**
  * The oracle of random lives: watches a whole cluster past its clients and says at once what does not hold, by the ID of the
- * invariant (docs/faults.md section 3; which are checked when, and which are not: docs/simulation.md).
+ * invariant (docs/development/faults.md section 3; which are checked when, and which are not: docs/development/simulation.md).
  *
  *   as it happens       each committed metadata batch (metadata.ts) and each rise of a high watermark (replicas.ts)
  *   after every event   what moved on the machine whose turn it was: replicas.ts, quorum.ts, defects.ts, and each

@@ -1,6 +1,6 @@
 /**
  * What must hold of the metadata quorum after every event, by the platters of its voters and by what brokers show of it
- * (docs/faults.md section 3):
+ * (docs/development/faults.md section 3):
  *
  *   M1   one leader an epoch, over all time
  *   M2   a voter's epoch never falls, it votes once in an epoch, and a leader has a majority of votes that are durable

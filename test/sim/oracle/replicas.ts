@@ -1,5 +1,5 @@
 /**
- * What must hold of every replica after every event, by what its broker shows of it (docs/faults.md section 3):
+ * What must hold of every replica after every event, by what its broker shows of it (docs/development/faults.md section 3):
  *
  *   R1    the leader in the newest leader epoch has everything that was ever committed
  *   R3    a leader counts everybody who could be elected: controller ISR and ELR lie within its maximal ISR

@@ -1,5 +1,5 @@
 /**
- * What must hold of a cluster at rest and after its end (docs/faults.md section 3):
+ * What must hold of a cluster at rest and after its end (docs/development/faults.md section 3):
  *
  *   S2   nobody waits for an answer any more once nothing is written
  *   S6   no election, no change of in-sync replicas, no rebalance while nothing happens

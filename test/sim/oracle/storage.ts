@@ -1,5 +1,5 @@
 /**
- * What must hold of the files beside a log, past the broker, by the disk alone (docs/faults.md section 3):
+ * What must hold of the files beside a log, past the broker, by the disk alone (docs/development/faults.md section 3):
  *
  *   D6   no checkpoint on the platter says more than its log has there: recovery point, high watermark
  *   D7   a broker that serves has removed what its earlier lives left half done

@@ -1,7 +1,7 @@
 /**
  * What is true of each partition, as nobody in the cluster knows it: the highest offset that any leader ever committed
  * (TrueHW), what is committed below it, who has written in which leader epoch, and the newest committed state that any broker
- * has seen. Kept by the oracle alone (docs/faults.md section 7.8).
+ * has seen. Kept by the oracle alone (docs/development/faults.md section 7.8).
  */
 import type { PartitionImage } from '../../../src/metadata/cluster-image.ts'
 import type { Violation } from './violation.ts'

@@ -1,4 +1,4 @@
-/** docs/simulation.md names the faults, marks and options that there are; UPDATE_DOCS=1 writes the lists anew. */
+/** docs/development/simulation.md names the faults, marks and options that there are; UPDATE_DOCS=1 writes the lists anew. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { FAULTS } from '../generator/faults.ts'
@@ -6,7 +6,7 @@ import { MARKS } from '../generator/marks.ts'
 import { parseOrder } from './options.ts'
 import { wrapText } from './wrap.ts'
 
-const PATH = new URL('../../../docs/simulation.md', import.meta.url)
+const PATH = new URL('../../../docs/development/simulation.md', import.meta.url)
 
 /** Puts a list between `<!-- name -->` and `<!-- /name -->`. */
 function fill(text: string, name: string, lines: readonly string[]): string {
@@ -17,7 +17,7 @@ function fill(text: string, name: string, lines: readonly string[]): string {
   return `${before}${begin}\n\n${lines.join('\n')}\n\n${end}${after}`
 }
 
-describe('docs/simulation.md', () => {
+describe('docs/development/simulation.md', () => {
   it('lists the faults and the marks that there are', () => {
     const text = readFileSync(PATH, 'utf8')
     const faults = wrapText(Object.keys(FAULTS).map((name) => `\`${name}\``).join(', '), 0) // prettier-ignore

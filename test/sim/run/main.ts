@@ -1,4 +1,4 @@
-/** `npm run sim`: lives of simulated clusters, many or one (docs/simulation.md). */
+/** `npm run sim`: lives of simulated clusters, many or one (docs/development/simulation.md). */
 import { fileURLToPath } from 'node:url'
 import type { SwarmOrder } from './options.ts'
 import { parseOrder } from './options.ts'

@@ -69,7 +69,7 @@ Examples:
   npm run sim -- --seed 42 --without 3,5-9     the same without some of its faults
   npm run sim -- --planted                     whether the checks find bugs that are put in
 
-More: docs/simulation.md`
+More: docs/development/simulation.md`
 
 export function parseOrder(words: readonly string[], cores = availableParallelism()): Order {
   let told = ''
@@ -89,7 +89,7 @@ export function parseOrder(words: readonly string[], cores = availableParallelis
 
 function makeProgram(tell: (text: string) => void): Command {
   return new Command('npm run sim --')
-    .description('Lives of simulated clusters under faults. See docs/simulation.md.')
+    .description('Lives of simulated clusters under faults. See docs/development/simulation.md.')
     .optionsGroup('Many lives:')
     .option('--seeds <count>', `how many lives, one for each seed (default ${SEEDS})`, whole(1, SEED_MAX))
     .option('--from <seed>', 'the first seed (default 1)', whole(0, SEED_MAX))

@@ -1,6 +1,6 @@
 /**
  * The whole broker dies before disk operations of its life, in every way, and comes back: what clients were promised
- * is there, once, and nothing else (docs/faults.md section 4, the crash-point rule; D1, D2, D6, D7, M11, P1, TX-1, TX-2,
+ * is there, once, and nothing else (docs/development/faults.md section 4, the crash-point rule; D1, D2, D6, D7, M11, P1, TX-1, TX-2,
  * ST-6, ST-12, ST-13, RP-21). The life makes some hundreds of disk operations; each test takes every few of them, from a
  * place that the seed draws, so that runs with other seeds reach the others: SEED=… SIM_STRIDE=1 takes them all.
  */

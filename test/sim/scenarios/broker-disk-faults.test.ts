@@ -1,4 +1,4 @@
-/** The whole broker on a disk that fails or is full (docs/faults.md ST-7, ST-8, ST-10, ST-11; R13, D4). */
+/** The whole broker on a disk that fails or is full (docs/development/faults.md ST-7, ST-8, ST-10, ST-11; R13, D4). */
 import { describe, expect, it, vi } from 'vitest'
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
 import { PartitionLog } from '../../../src/log/partition-log.ts'

@@ -1,6 +1,6 @@
 /**
  * What clients of a broker know of it: what was acknowledged, what was asked and not answered. A broker that comes back
- * is compared with it (docs/faults.md D1, D2, P1, P4, M9, M11, R9, R10, R12, R13).
+ * is compared with it (docs/development/faults.md D1, D2, P1, P4, M9, M11, R9, R10, R12, R13).
  *
  * Every record has a value of its own. Topics are followed by id, so that what belonged to a deleted one cannot hide.
  */

@@ -1,6 +1,6 @@
 /**
  * Random lives of the whole broker: each seed draws which faults there are and how often, then clients work on it while it
- * is killed, loses power, is stopped, runs out of disk and of patience (docs/faults.md section 3, 7.6). At the end the
+ * is killed, loses power, is stopped, runs out of disk and of patience (docs/development/faults.md section 3, 7.6). At the end the
  * faults stop and all that was promised must be there (R1 for one replica, D1, D2, M11, P1, P4; S3, S7).
  *
  * SEED=… runs that one first seed; SIM_SEEDS=… says how many, one after the other.

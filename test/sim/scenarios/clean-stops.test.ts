@@ -1,5 +1,5 @@
 /**
- * Clean stops (docs/faults.md S1): a broker that was closed lets go of everything, whatever was under way, so that its process ends.
+ * Clean stops (docs/development/faults.md S1): a broker that was closed lets go of everything, whatever was under way, so that its process ends.
  */
 import { expect, it } from 'vitest'
 import { SimCluster } from '../support/sim-cluster.ts'

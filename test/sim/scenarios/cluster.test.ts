@@ -1,5 +1,5 @@
 /**
- * A cluster of three brokers through each fault by itself (docs/faults.md section 4), under load, and what it refuses. What
+ * A cluster of three brokers through each fault by itself (docs/development/faults.md section 4), under load, and what it refuses. What
  * happens when faults come together is cluster-swarm.test.ts.
  */
 import { describe, expect, it } from 'vitest'

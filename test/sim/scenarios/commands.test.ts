@@ -1,5 +1,5 @@
 /**
- * Commands whose answers are lost between the broker that was asked and the controller that carried them out (docs/faults.md R13, M11,
+ * Commands whose answers are lost between the broker that was asked and the controller that carried them out (docs/development/faults.md R13, M11,
  * MQ-12): their outcome is unknown, and nobody does them again in the client's name.
  */
 import { expect, it } from 'vitest'

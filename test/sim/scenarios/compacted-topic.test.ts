@@ -1,5 +1,5 @@
 /**
- * A compacted topic with three replicas, each of which compacts for itself, while leaders die (docs/faults.md ST-17, R9): whoever
+ * A compacted topic with three replicas, each of which compacts for itself, while leaders die (docs/development/faults.md ST-17, R9): whoever
  * leads in the end, a reader from the beginning holds for every key what was acknowledged for it last.
  */
 import { describe, expect, it } from 'vitest'

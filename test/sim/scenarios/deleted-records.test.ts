@@ -1,4 +1,4 @@
-/** Records that were deleted on request (KIP-107) are gone for good: whoever leads next does not bring them back (docs/faults.md R12). */
+/** Records that were deleted on request (KIP-107) are gone for good: whoever leads next does not bring them back (docs/development/faults.md R12). */
 import { expect, it } from 'vitest'
 import { readAll } from '../support/cluster-clients.ts'
 import { SimCluster } from '../support/sim-cluster.ts'

@@ -1,4 +1,4 @@
-/** Failover on evidence that a process has exited, and what happens when the evidence is false (docs/faults.md R18, R19). */
+/** Failover on evidence that a process has exited, and what happens when the evidence is false (docs/development/faults.md R18, R19). */
 import { describe, expect, it } from 'vitest'
 import { HOLD_DOWN_MS } from '../../../src/rpc/exit-detector.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'

@@ -1,5 +1,5 @@
 /**
- * Logs that fail while their broker lives, and disks that fail as a whole (docs/faults.md ST-2, ST-7, ST-8, D3, D4): others lead, at
+ * Logs that fail while their broker lives, and disks that fail as a whole (docs/development/faults.md ST-2, ST-7, ST-8, D3, D4): others lead, at
  * once, and the replica comes back by itself as soon as its log can be used.
  */
 import { describe, expect, it } from 'vitest'

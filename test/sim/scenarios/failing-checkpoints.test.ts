@@ -1,4 +1,4 @@
-/** Failed writes beside the logs: they end the data directory as those of a log do (docs/faults.md D4, ST-7). */
+/** Failed writes beside the logs: they end the data directory as those of a log do (docs/development/faults.md D4, ST-7). */
 import { describe, expect, it } from 'vitest'
 import { NO_FAILURE } from '../../../src/log/fs/file-names.ts'
 import { HOME, SimBroker } from '../../broker/support/sim-broker.ts'

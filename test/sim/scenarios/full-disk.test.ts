@@ -1,5 +1,5 @@
 /**
- * A leader whose disk stays full (docs/faults.md "A full disk", ST-8): it gives its partitions to those who have room, and comes
+ * A leader whose disk stays full (docs/development/faults.md "A full disk", ST-8): it gives its partitions to those who have room, and comes
  * back when it has some again.
  */
 import { describe, expect, it } from 'vitest'

@@ -1,6 +1,6 @@
 /**
  * What a member of a group must not do to its group, nor the group to it, in circumstances that take a network to make
- * (docs/faults.md G1, G4, CG-7, CG-8, CG-9): the project's own consumer on simulated machines.
+ * (docs/development/faults.md G1, G4, CG-7, CG-8, CG-9): the project's own consumer on simulated machines.
  */
 import { describe, expect, it } from 'vitest'
 import { logName } from '../support/cluster-clients.ts'

@@ -1,6 +1,6 @@
 /**
  * Groups in a cluster of three: what was committed is told by every later coordinator, and by none before it knows all of it
- * (docs/faults.md G4, G5, CG-1, CG-2, CG-3). Raw clients ask every broker, whoever coordinates.
+ * (docs/development/faults.md G4, G5, CG-1, CG-2, CG-3). Raw clients ask every broker, whoever coordinates.
  */
 import { describe, expect, it } from 'vitest'
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'

@@ -1,5 +1,5 @@
 /**
- * Many members at once (docs/faults.md CG-10). They are bare heartbeats of the consumer protocol over a few connections: a
+ * Many members at once (docs/development/faults.md CG-10). They are bare heartbeats of the consumer protocol over a few connections: a
  * thousand clients would test the simulation. What they are given they have at once, and what they shall give up they are
  * rid of with the next heartbeat.
  */

@@ -1,5 +1,5 @@
 /**
- * Groups of the project's own consumers in a cluster of three (docs/faults.md G1 to G8, CG-3 to CG-8): members and coordinators
+ * Groups of the project's own consumers in a cluster of three (docs/development/faults.md G1 to G8, CG-3 to CG-8): members and coordinators
  * die, stand still, are cut off and come back, while records are written. What must hold always is judged by GroupHistory; what
  * must have become of it all, by GroupLoad at the end.
  */

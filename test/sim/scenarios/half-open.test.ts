@@ -1,5 +1,5 @@
 /**
- * A broker that falls silent without a word (half-open connections, docs/faults.md NW-1): a link is cut, nobody is told, and
+ * A broker that falls silent without a word (half-open connections, docs/development/faults.md NW-1): a link is cut, nobody is told, and
  * connections stay open. Clients have their default time-outs, half a minute for a request, and yet: what waited at a broker
  * that others took over from goes on soon after they did, and what other brokers do is not held up at all. In virtual time.
  */

@@ -1,5 +1,5 @@
 /**
- * Rot that a read of a running replica meets (docs/faults.md ST-2, D3): another in-sync replica leads, and the damaged one is
+ * Rot that a read of a running replica meets (docs/development/faults.md ST-2, D3): another in-sync replica leads, and the damaged one is
  * fetched anew; the last one in sync serves on what it can.
  */
 import { describe, expect, it } from 'vitest'

@@ -1,4 +1,4 @@
-/** An outage of all brokers together with one damaged disk (docs/faults.md R20, R21). */
+/** An outage of all brokers together with one damaged disk (docs/development/faults.md R20, R21). */
 import { describe, expect, it } from 'vitest'
 import { namesIn } from '../generator/atlas.ts'
 import { numbered, readIds, sendEach } from '../support/records.ts'

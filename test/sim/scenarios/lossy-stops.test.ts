@@ -1,5 +1,5 @@
 /**
- * Stops that take with them what was acknowledged (docs/faults.md RP-4, RP-11, RP-13): topics whose acknowledgements are not on
+ * Stops that take with them what was acknowledged (docs/development/faults.md RP-4, RP-11, RP-13): topics whose acknowledgements are not on
  * disks (`durability=os`), and elections that are unclean because somebody wanted them to be. What may be lost then, and that it
  * is never lost unseen.
  */

@@ -1,5 +1,5 @@
 /**
- * A consumer whose position its leader does not have (docs/faults.md R9, RP-21): nothing is skipped unseen, and nothing is said to be
+ * A consumer whose position its leader does not have (docs/development/faults.md R9, RP-21): nothing is skipped unseen, and nothing is said to be
  * gone that is there.
  */
 import { describe, expect, it } from 'vitest'

@@ -1,4 +1,4 @@
-/** A cluster in which one node alone can vote on the metadata, and loses its disk: the others have copies (docs/operations.md). */
+/** A cluster in which one node alone can vote on the metadata, and loses its disk: the others have copies (docs/operations/operations.md). */
 import { expect, it } from 'vitest'
 import { copyDurable } from '../../../src/env/sim/disk-image.ts'
 import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'

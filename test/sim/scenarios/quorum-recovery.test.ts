@@ -1,4 +1,4 @@
-/** Rebuilding the metadata quorum from one survivor (docs/faults.md M13). */
+/** Rebuilding the metadata quorum from one survivor (docs/development/faults.md M13). */
 import { expect, it } from 'vitest'
 import { recoverQuorum } from '../../../src/broker/cluster/quorum-recovery.ts'
 import { numbered, readIds, sendEach } from '../support/records.ts'

@@ -1,4 +1,4 @@
-/** The scrub under crashes and load (docs/faults.md D11, ST-12). */
+/** The scrub under crashes and load (docs/development/faults.md D11, ST-12). */
 import { expect, it } from 'vitest'
 import { runScrubFaults } from '../support/scrub-faults.ts'
 import { bytesOf, LOG, logged, scrubWorld, segmentsOf } from '../support/scrub-world.ts'

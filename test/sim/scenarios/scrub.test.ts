@@ -1,4 +1,4 @@
-/** The background scrub (docs/faults.md D11). */
+/** The background scrub (docs/development/faults.md D11). */
 import { describe, expect, it } from 'vitest'
 import { judge } from '../../../cli/cluster/health.ts'
 import { LogError } from '../../../src/log/log-error.ts'

@@ -1,4 +1,4 @@
-/** The invariants of share groups (docs/share-design.md) at the moments when a leader or a coordinator is replaced. */
+/** The invariants of share groups (docs/development/share-design.md) at the moments when a leader or a coordinator is replaced. */
 import { expect, it } from 'vitest'
 import {
   ACCEPT,

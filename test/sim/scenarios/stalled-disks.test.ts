@@ -1,4 +1,4 @@
-/** Disks that hang or are slow (docs/faults.md D12, S9). */
+/** Disks that hang or are slow (docs/development/faults.md D12, S9). */
 import { expect, it } from 'vitest'
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
 import { numbered, readIds, sendEach } from '../support/records.ts'

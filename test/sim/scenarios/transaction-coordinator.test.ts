@@ -1,4 +1,4 @@
-/** The transaction coordinator in a cluster of three, with late, repeated and invalid requests (docs/faults.md TX-6 to TX-17). */
+/** The transaction coordinator in a cluster of three, with late, repeated and invalid requests (docs/development/faults.md TX-6 to TX-17). */
 import { describe, expect, it } from 'vitest'
 import { MILLRACE_VERSION } from '../../../src/metadata/features.ts'
 import { buildEndTransactionMarker } from '../../../src/records/control-batch.ts'

@@ -1,5 +1,5 @@
 /**
- * Changing who votes on the metadata of a cluster that is at work (docs/faults.md MQ-6, MQ-7, M8; KIP-853): by the requests that
+ * Changing who votes on the metadata of a cluster that is at work (docs/development/faults.md MQ-6, MQ-7, M8; KIP-853): by the requests that
  * commands send, with the refusals that keep a majority.
  */
 import { describe, expect, it } from 'vitest'

@@ -72,7 +72,7 @@ export class SteadyProducer {
   readonly #everyMs: number
   /** Sends several batches to one place at a time. */
   readonly #isPipelined: boolean
-  /** Virtual ms by which each send that is under way must have its outcome (docs/faults.md S2), by id, oldest first. */
+  /** Virtual ms by which each send that is under way must have its outcome (docs/development/faults.md S2), by id, oldest first. */
   readonly #due = new Map<string, number>()
   readonly #deliveryMs: number
   #count = 0
@@ -105,7 +105,7 @@ export class SteadyProducer {
     return this.#due.size
   }
 
-  /** The send that should have had its outcome by now, or null (docs/faults.md S2). */
+  /** The send that should have had its outcome by now, or null (docs/development/faults.md S2). */
   get overdue(): string | null {
     const [oldest] = this.#due
     return oldest !== undefined && oldest[1] < this.#cluster.simulation.nowMs ? oldest[0] : null

@@ -1,6 +1,6 @@
 /**
  * Somebody who administers a cluster under faults: creates topics of ever new names and deletes some of them again, one command
- * after the other, and writes down what each answer promised (docs/faults.md M11, R13).
+ * after the other, and writes down what each answer promised (docs/development/faults.md M11, R13).
  *
  * The names are new and nobody else uses them. So an answer that one is taken, or is not there, tells that a command was carried
  * out twice, or that what was acknowledged was undone.

@@ -1,5 +1,5 @@
 /**
- * What the members of one group know together, judged as it happens (docs/faults.md section 3, Groups). Topics have records
+ * What the members of one group know together, judged as it happens (docs/development/faults.md section 3, Groups). Topics have records
  * without gaps, from offset 0, and members begin at the beginning; so a whole history of what was handled is one number
  * for each partition.
  *

@@ -1,6 +1,6 @@
 /**
  * A group at work on a cluster: members that come, go, die and stand still, and the verdict on what became of the records
- * (docs/faults.md section 3, Groups; what is judged as it happens: group-history.ts).
+ * (docs/development/faults.md section 3, Groups; what is judged as it happens: group-history.ts).
  */
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import { checkKept, STILL_MS } from '../oracle/rest.ts'

@@ -1,4 +1,4 @@
-/** What the members of a share group saw, and the invariants Q1 to Q6 of docs/share-design.md over it. Times are the simulator's. */
+/** What the members of a share group saw, and the invariants Q1 to Q6 of docs/development/share-design.md over it. Times are the simulator's. */
 
 export interface Delivery {
   readonly partition: number

@@ -44,7 +44,7 @@ export function handleDescribeConfigs(
   }
 }
 
-/** Resources that are named several times are answered once, with all their settings (docs/faults.md X2). */
+/** Resources that are named several times are answered once, with all their settings (docs/development/faults.md X2). */
 function eachOnce(resources: readonly ResourceRequest[]): ResourceRequest[] {
   const byName = new Map<string, ResourceRequest>()
   for (const resource of resources) {

@@ -3,7 +3,7 @@
  * name only what changed, and so do the answers.
  *
  * Session ids can be guessed, and a session reveals topic names. So only the principal that opened a session can use or
- * close it, and no client can use a follower's (docs/faults.md X4).
+ * close it, and no client can use a follower's (docs/development/faults.md X4).
  */
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'

@@ -198,7 +198,7 @@ function findLeader(
   if (isInternalTopic(topicName)) return failed(data.index, 'INVALID_TOPIC_EXCEPTION')
   const partition = services.partitions.lookup(topicName, data.index)
   if (typeof partition === 'string') return failed(data.index, partition)
-  // Before the append: what is rejected here is not in the log (KIP-966, docs/faults.md R13).
+  // Before the append: what is rejected here is not in the log (KIP-966, docs/development/faults.md R13).
   if (acks === -1 && partition.isUnderMinIsr) return failed(data.index, 'NOT_ENOUGH_REPLICAS')
   return partition
 }

@@ -67,7 +67,7 @@ export const recordRules: Rules<
   }),
 }
 
-/** A transactional batch needs an authorized transactional ID (docs/faults.md X5). The handler rejects a second batch. */
+/** A transactional batch needs an authorized transactional ID (docs/development/faults.md X5). The handler rejects a second batch. */
 function mayUseTransaction({ access }: Call, { transactionalId, topicData }: RequestOf<'Produce'>): boolean {
   if (transactionalId !== null) return access.check('WRITE', 'TRANSACTIONAL_ID', transactionalId)
   return !topicData.some(({ partitionData }) =>

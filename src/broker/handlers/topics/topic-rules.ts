@@ -1,6 +1,6 @@
 /**
  * Authorization of the APIs that describe, create and delete topics. A client without DESCRIBE gets the same response for a
- * topic name whether or not the topic exists (docs/faults.md X27).
+ * topic name whether or not the topic exists (docs/development/faults.md X27).
  */
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import { outcomeOf } from '../../../controller/concern.ts'

@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - Who is not in the group, speaks for an instance that another process has taken over, or names another generation is
- *   refused (docs/faults.md G3). Members are known by the id they were given, never by client id or address.
+ *   refused (docs/development/faults.md G3). Members are known by the id they were given, never by client id or address.
  * - Every request is answered, by the end of its round at the latest.
  * - An assignment is told only in the generation it was made for, and only when it is committed; in between a sync gets
  *   REBALANCE_IN_PROGRESS, never an empty assignment.

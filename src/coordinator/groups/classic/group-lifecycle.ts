@@ -12,7 +12,7 @@
  * Two things are written of a generation: that it begins, before any join is answered, and what its members are assigned,
  * before any sync is. The first record has no leader. Kafka does not write it, so that after a fail-over there the next
  * generation has a number that some members have been told already, for another set of members; here numbers never go back
- * or mean two things (docs/faults.md G1, G3). A coordinator that loads such a record asks everybody to join again.
+ * or mean two things (docs/development/faults.md G1, G3). A coordinator that loads such a record asks everybody to join again.
  *
  * Invariants:
  * - Only the methods of this class change the group. Callers get read-only views.

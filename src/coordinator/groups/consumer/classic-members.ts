@@ -8,7 +8,7 @@
  *
  * Invariants:
  * - What such a member was assigned changes by its own JoinGroup alone, and so does its epoch: it is the only request in which
- *   it says what it has. With an eager assignor that is nothing (docs/faults.md G1).
+ *   it says what it has. With an eager assignor that is nothing (docs/development/faults.md G1).
  * - Who was told to join again, or joined and has yet to sync, has its rebalance time-out for it, and is removed then.
  * - No request waits for other members.
  */

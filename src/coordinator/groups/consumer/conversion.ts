@@ -2,7 +2,7 @@
  * A group between the protocols while its members are online (KIP-848, "upgrade" and "downgrade"): the records that make a group
  * of the consumer protocol of a classic one, and the other way. Pure; each way is written as one batch with what brought it about.
  *
- * Invariants (docs/faults.md G1):
+ * Invariants (docs/development/faults.md G1):
  * - Upgrade: whatever a classic member may be using is its own in the new group, until it says itself, by joining again, that
  *   it has it no more. That is what it was assigned in the present generation, told or not, and what it said that it had when
  *   it last joined: with a cooperative assignor it keeps that until it is told otherwise.

@@ -1,5 +1,5 @@
 /**
- * Decides which clients may commit and fetch the offsets of a consumer-protocol group (docs/faults.md G3).
+ * Decides which clients may commit and fetch the offsets of a consumer-protocol group (docs/development/faults.md G3).
  *
  * A heartbeat can raise a member's epoch while its commit is in flight. Such a commit is still accepted if the member has
  * held every committed partition without interruption since that epoch (KIP-1251).

@@ -1,4 +1,4 @@
-/** Mistakes in share groups. The invariants are those of docs/share-design.md. */
+/** Mistakes in share groups. The invariants are those of docs/development/share-design.md. */
 import type { PlantedBug } from '../planted-bug.ts'
 
 const WINDOW = 'src/coordinator/share/delivery-window.ts'
