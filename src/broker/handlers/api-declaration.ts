@@ -7,8 +7,11 @@
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { BrokerServices, Handler, RequestContext } from '../services.ts'
 import type { RoutePorts } from './routes.ts'
+import type { Rule } from './rule.ts'
 
 export interface ApiDeclaration<K extends ClientApiName> {
+  /** Wraps `handle` for clients whose access is restricted. */
+  readonly authorize: Rule<K>
   readonly handle: Handler<K>
   /**
    * Consecutive requests of one connection with the same value, other than `none`, are in flight together. Their handlers
@@ -18,6 +21,8 @@ export interface ApiDeclaration<K extends ClientApiName> {
   /** How a WebSocket client's request reaches the broker that must handle it. Null: any broker can handle it. */
   readonly forwarding: Forwarding<K> | null
 }
+
+export type ApiDeclarations<Names extends ClientApiName> = { readonly [K in Names]: ApiDeclaration<K> }
 
 export interface Forwarding<K extends ClientApiName> {
   /** The broker that must handle the request. Null: this one, or no better one is known. */
@@ -62,6 +67,9 @@ export interface RequestPart<K extends ClientApiName = ClientApiName> {
 }
 
 /** Declares an API that any broker handles, from its own metadata or by calling the controller. */
-export function anyBroker<K extends ClientApiName>(handle: Handler<K>): ApiDeclaration<K> {
-  return { handle, pipelining: 'none', forwarding: null }
+export function anyBroker<K extends ClientApiName>(
+  authorize: Rule<K>,
+  handle: Handler<K>,
+): ApiDeclaration<K> {
+  return { authorize, handle, pipelining: 'none', forwarding: null }
 }

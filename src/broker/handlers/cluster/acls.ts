@@ -2,10 +2,19 @@
 import { outcomeOf, SUCCESS } from '../../../controller/concern.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { findFilterProblem, matchesFilter } from '../../../security/acl.ts'
-import type { BrokerServices, Handler } from '../../services.ts'
+import type { BrokerServices } from '../../services.ts'
 import { askController } from '../controller-requests.ts'
+import { anyBroker } from '../api-declaration.ts'
+import type { ApiDeclaration } from '../api-declaration.ts'
+import { CLUSTER_DENIED } from '../rule.ts'
+import { onCluster, onController } from './cluster-rules.ts'
 
 const DISABLED = 'No authorizer is configured on the broker. Set authorizer.class.name'
+
+export const describeAclsApi = anyBroker<'DescribeAcls'>(
+  onCluster('DESCRIBE', () => ({ ...CLUSTER_DENIED, resources: [] })),
+  handleDescribeAcls,
+)
 
 export function handleDescribeAcls(
   { authorizer, image }: BrokerServices,
@@ -25,10 +34,11 @@ export function handleDescribeAcls(
 }
 
 /** Rejects changes without an authorizer: they would suggest a protection that does not exist. */
-export function changeAcls<A extends 'CreateAcls' | 'DeleteAcls'>(api: A): Handler<A> {
+export function changeAclsApi<A extends 'CreateAcls' | 'DeleteAcls'>(api: A): ApiDeclaration<A> {
   const handle = askController(api)
-  return (services, request, context) =>
+  return anyBroker<A>(onController(api, 'ALTER'), (services, request, context) =>
     services.authorizer.isEnabled
       ? handle(services, request, context)
-      : services.controller.errorResponse(api, request, 'SECURITY_DISABLED', DISABLED)
+      : services.controller.errorResponse(api, request, 'SECURITY_DISABLED', DISABLED),
+  )
 }

@@ -10,6 +10,8 @@ import { derivedLevels, FEATURES } from '../../../metadata/features.ts'
 import { clientApiList } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
+import { anyBroker } from '../api-declaration.ts'
+import { unrestricted } from '../rule.ts'
 
 const SOFTWARE_SINCE_VERSION = 3
 const LEVEL_ZERO_SINCE_VERSION = 4
@@ -22,6 +24,8 @@ const ADVERTISED = clientApiList.map(({ key, advertised }) => ({
 }))
 
 const SUPPORTED = Array.from(FEATURES, ([name, { min, max }]) => ({ name, minVersion: min, maxVersion: max }))
+
+export const apiVersionsApi = anyBroker<'ApiVersions'>(unrestricted, handleApiVersions)
 
 export function handleApiVersions(
   services: BrokerServices,

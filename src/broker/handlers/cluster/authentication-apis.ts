@@ -3,7 +3,9 @@ import { outcomeOf, repeated, SUCCESS } from '../../../controller/concern.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { Handler } from '../../services.ts'
 import { anyBroker } from '../api-declaration.ts'
-import { askController } from '../controller-requests.ts'
+import { CLUSTER_DENIED, unrestricted } from '../rule.ts'
+import { onCluster } from './cluster-rules.ts'
+import { controllerApi } from './controller-apis.ts'
 
 const describeUserScramCredentials: Handler<'DescribeUserScramCredentials'> = (services, { users }) => {
   const stored = services.image().scramCredentials
@@ -30,14 +32,20 @@ const describeUserScramCredentials: Handler<'DescribeUserScramCredentials'> = (s
 }
 
 export const authenticationApis = {
-  SaslHandshake: anyBroker<'SaslHandshake'>(() => ({
+  SaslHandshake: anyBroker<'SaslHandshake'>(unrestricted, () => ({
     errorCode: errorCode('ILLEGAL_SASL_STATE'),
     mechanisms: [],
   })),
-  SaslAuthenticate: anyBroker<'SaslAuthenticate'>(() => ({
+  SaslAuthenticate: anyBroker<'SaslAuthenticate'>(unrestricted, () => ({
     ...outcomeOf('ILLEGAL_SASL_STATE', 'Cannot authenticate: no SASL exchange is in progress'),
     authBytes: new Uint8Array(0),
   })),
-  DescribeUserScramCredentials: anyBroker(describeUserScramCredentials),
-  AlterUserScramCredentials: anyBroker(askController('AlterUserScramCredentials')),
+  DescribeUserScramCredentials: anyBroker(
+    onCluster<'DescribeUserScramCredentials'>('DESCRIBE', ({ users }) => ({
+      ...CLUSTER_DENIED,
+      results: (users ?? []).map(({ name }) => ({ user: name, ...CLUSTER_DENIED, credentialInfos: [] })),
+    })),
+    describeUserScramCredentials,
+  ),
+  AlterUserScramCredentials: controllerApi('AlterUserScramCredentials', 'ALTER'),
 }

@@ -6,11 +6,22 @@ import { QuotaMatch } from '../../../protocol/messages/client-quotas.ts'
 import { CLIENT_ENTITY, USER_ENTITY } from '../../../security/quota.ts'
 import type { QuotaEntityParts } from '../../../security/quota.ts'
 import type { BrokerServices } from '../../services.ts'
+import { anyBroker } from '../api-declaration.ts'
+import { CLUSTER_DENIED } from '../rule.ts'
+import { onCluster } from './cluster-rules.ts'
 
 type Request = RequestOf<'DescribeClientQuotas'>
 
 /** Valid in a filter, although no such quota can be set. */
 const IP_ENTITY = 'ip'
+
+export const describeClientQuotasApi = anyBroker<'DescribeClientQuotas'>(
+  onCluster('DESCRIBE_CONFIGS', () => ({
+    ...CLUSTER_DENIED,
+    entries: null,
+  })),
+  handleDescribeClientQuotas,
+)
 
 export function handleDescribeClientQuotas(
   { image }: BrokerServices,

@@ -10,9 +10,17 @@ import { errorCode } from '../../../protocol/errors.ts'
 import { findClientAddress } from '../../config/client-addresses.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { CLUSTER_OPERATIONS } from '../authorized-operations.ts'
+import { anyBroker } from '../api-declaration.ts'
+import { clusterOperations } from './cluster-rules.ts'
 
 const BROKERS = 1
 const CONTROLLERS = 2
+
+export const describeClusterApi = anyBroker<'DescribeCluster'>(async ({ access }, request, next) => {
+  const response = await next(request)
+  if (!request.includeClusterAuthorizedOperations) return response
+  return { ...response, clusterAuthorizedOperations: clusterOperations(access) }
+}, handleDescribeCluster)
 
 export function handleDescribeCluster(
   services: BrokerServices,

@@ -29,10 +29,34 @@ import type { ErrorName } from '../../../protocol/errors.ts'
 import { brokerTable } from '../../config/broker-config.ts'
 import { BROKER_LOGGER_RESOURCE, describeLoggers, findLogLevels } from '../../config/broker-loggers.ts'
 import type { BrokerServices } from '../../services.ts'
+import type { ApiDeclaration } from '../api-declaration.ts'
+import { toConfiguredBroker } from '../routes.ts'
+import { configRules } from './config-rules.ts'
 
 type Request = DescribeConfigsRequest
 type ResourceRequest = Request['resources'][number]
 type ResourceResponse = DescribeConfigsResponseInput['results'][number]
+
+export const describeConfigsApi: ApiDeclaration<'DescribeConfigs'> = {
+  authorize: configRules.DescribeConfigs,
+  handle: handleDescribeConfigs,
+  pipelining: 'none',
+  forwarding: {
+    route: (ports, { resources }) => toConfiguredBroker(ports, resources),
+    errorResponse: ({ resources }) => ({
+      results: resources.map(({ resourceType, resourceName }) => ({
+        errorCode: errorCode('REQUEST_TIMED_OUT'),
+        errorMessage: 'Cannot describe configs: the broker that owns them did not respond',
+        resourceType,
+        resourceName,
+        configs: [],
+      })),
+    }),
+    maxWaitMs: () => 0,
+    isLongPoll: false,
+    fanOut: null,
+  },
+}
 
 export function handleDescribeConfigs(
   services: BrokerServices,

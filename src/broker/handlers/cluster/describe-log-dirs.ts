@@ -11,6 +11,8 @@ import { errorCode } from '../../../protocol/errors.ts'
 import type { BrokerServices } from '../../services.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toBroker, toReplica } from '../routes.ts'
+import { CLUSTER_DENIED } from '../rule.ts'
+import { onCluster } from './cluster-rules.ts'
 
 /** Of a replica that has not heard from its leader yet (Kafka's INVALID_OFFSET_LAG). */
 const UNKNOWN_LAG = -1
@@ -18,6 +20,7 @@ const UNKNOWN_LAG = -1
 type TopicResponse = DescribeLogDirsResponseInput['results'][number]['topics'][number]
 
 export const describeLogDirsApi: ApiDeclaration<'DescribeLogDirs'> = {
+  authorize: onCluster('DESCRIBE', () => ({ ...CLUSTER_DENIED, results: [] })),
   handle: handleDescribeLogDirs,
   pipelining: 'none',
   forwarding: {

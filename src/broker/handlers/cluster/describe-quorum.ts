@@ -6,6 +6,9 @@ import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/apis.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { askController } from '../controller-requests.ts'
+import { anyBroker } from '../api-declaration.ts'
+import { CLUSTER_DENIED } from '../rule.ts'
+import { onCluster } from './cluster-rules.ts'
 
 type Response = ResponseOf<'DescribeQuorum'>
 type ReplicaState = Response['topics'][number]['partitions'][number]['currentVoters'][number]
@@ -13,6 +16,15 @@ type ReplicaState = Response['topics'][number]['partitions'][number]['currentVot
 const DIRECTORIES_SINCE_VERSION = 2
 
 const ask = askController('DescribeQuorum')
+
+export const describeQuorumApi = anyBroker<'DescribeQuorum'>(
+  onCluster('DESCRIBE', () => ({
+    ...CLUSTER_DENIED,
+    topics: [],
+    nodes: [],
+  })),
+  handleDescribeQuorum,
+)
 
 export async function handleDescribeQuorum(
   services: BrokerServices,

@@ -6,10 +6,12 @@ import type { BrokerServices, RequestContext } from '../../services.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { askControllerToGrow } from '../controller-requests.ts'
 import { toConfiguredBroker } from '../routes.ts'
+import { configRules } from './config-rules.ts'
 
 const alterOnController = askControllerToGrow('IncrementalAlterConfigs')
 
 export const incrementalAlterConfigsApi: ApiDeclaration<'IncrementalAlterConfigs'> = {
+  authorize: configRules.IncrementalAlterConfigs,
   handle: handleIncrementalAlterConfigs,
   pipelining: 'none',
   forwarding: {

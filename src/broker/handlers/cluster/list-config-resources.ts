@@ -15,6 +15,9 @@ import {
 import { errorCode } from '../../../protocol/errors.ts'
 import { BROKER_LOGGER_RESOURCE } from '../../config/broker-loggers.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
+import { anyBroker } from '../api-declaration.ts'
+import { CLUSTER_DENIED } from '../rule.ts'
+import { onCluster } from './cluster-rules.ts'
 
 const CLIENT_METRICS_RESOURCE = 16
 const KNOWN_TYPES: readonly number[] = [
@@ -24,6 +27,14 @@ const KNOWN_TYPES: readonly number[] = [
   CLIENT_METRICS_RESOURCE,
   GROUP_RESOURCE,
 ]
+
+export const listConfigResourcesApi = anyBroker<'ListConfigResources'>(
+  onCluster('DESCRIBE_CONFIGS', () => ({
+    ...CLUSTER_DENIED,
+    configResources: [],
+  })),
+  handleListConfigResources,
+)
 
 export function handleListConfigResources(
   services: BrokerServices,

@@ -4,8 +4,8 @@
  */
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
-import { HANDLE_LOCALLY } from '../api-declaration.ts'
-import type { ApiDeclaration, Forwarding } from '../api-declaration.ts'
+import { anyBroker, HANDLE_LOCALLY } from '../api-declaration.ts'
+import type { ApiDeclarations, Forwarding } from '../api-declaration.ts'
 import { byCoordinator, listGroupsFanOut } from '../fan-out.ts'
 import type { GroupFields } from '../fan-out.ts'
 import { refuseGroupRequest } from './group-refusals.ts'
@@ -19,27 +19,34 @@ import {
   handleListGroups,
   handleOffsetFetch,
 } from './several-groups.ts'
+import { groupRules } from './group-rules.ts'
+import { handleFindCoordinator } from './find-coordinator.ts'
 
 /** How long a SyncGroup may wait for the group leader, in ms: the clients' default rebalance timeout. */
 const SYNC_MS = 300_000
 
-export const coordinatorApis: { readonly [K in GroupApi | 'ListGroups']: ApiDeclaration<K> } = {
+export const coordinatorApis: ApiDeclarations<GroupApi | 'ListGroups' | 'FindCoordinator'> = {
+  FindCoordinator: anyBroker(groupRules.FindCoordinator, handleFindCoordinator),
   OffsetCommit: {
+    authorize: groupRules.OffsetCommit,
     handle: oneGroupHandlers.OffsetCommit,
     pipelining: 'group-writes',
     forwarding: toOneCoordinator('OffsetCommit', oneGroup),
   },
   Heartbeat: {
+    authorize: groupRules.Heartbeat,
     handle: oneGroupHandlers.Heartbeat,
     pipelining: 'group-writes',
     forwarding: toOneCoordinator('Heartbeat', oneGroup),
   },
   ConsumerGroupHeartbeat: {
+    authorize: groupRules.ConsumerGroupHeartbeat,
     handle: oneGroupHandlers.ConsumerGroupHeartbeat,
     pipelining: 'group-writes',
     forwarding: toOneCoordinator('ConsumerGroupHeartbeat', oneGroup),
   },
   JoinGroup: {
+    authorize: groupRules.JoinGroup,
     handle: oneGroupHandlers.JoinGroup,
     pipelining: 'none',
     forwarding: {
@@ -49,21 +56,25 @@ export const coordinatorApis: { readonly [K in GroupApi | 'ListGroups']: ApiDecl
     },
   },
   SyncGroup: {
+    authorize: groupRules.SyncGroup,
     handle: oneGroupHandlers.SyncGroup,
     pipelining: 'none',
     forwarding: { ...toOneCoordinator('SyncGroup', oneGroup), maxWaitMs: () => SYNC_MS, isLongPoll: true },
   },
   LeaveGroup: {
+    authorize: groupRules.LeaveGroup,
     handle: oneGroupHandlers.LeaveGroup,
     pipelining: 'none',
     forwarding: toOneCoordinator('LeaveGroup', oneGroup),
   },
   OffsetDelete: {
+    authorize: groupRules.OffsetDelete,
     handle: oneGroupHandlers.OffsetDelete,
     pipelining: 'none',
     forwarding: toOneCoordinator('OffsetDelete', oneGroup),
   },
   OffsetFetch: {
+    authorize: groupRules.OffsetFetch,
     handle: handleOffsetFetch,
     pipelining: 'none',
     forwarding: toEachCoordinator('OffsetFetch', {
@@ -78,6 +89,7 @@ export const coordinatorApis: { readonly [K in GroupApi | 'ListGroups']: ApiDecl
     }),
   },
   DescribeGroups: {
+    authorize: groupRules.DescribeGroups,
     handle: handleDescribeGroups,
     pipelining: 'none',
     forwarding: toEachCoordinator('DescribeGroups', {
@@ -88,6 +100,7 @@ export const coordinatorApis: { readonly [K in GroupApi | 'ListGroups']: ApiDecl
     }),
   },
   ConsumerGroupDescribe: {
+    authorize: groupRules.ConsumerGroupDescribe,
     handle: handleConsumerGroupDescribe,
     pipelining: 'none',
     forwarding: toEachCoordinator('ConsumerGroupDescribe', {
@@ -98,6 +111,7 @@ export const coordinatorApis: { readonly [K in GroupApi | 'ListGroups']: ApiDecl
     }),
   },
   DeleteGroups: {
+    authorize: groupRules.DeleteGroups,
     handle: handleDeleteGroups,
     pipelining: 'none',
     forwarding: toEachCoordinator('DeleteGroups', {
@@ -111,6 +125,7 @@ export const coordinatorApis: { readonly [K in GroupApi | 'ListGroups']: ApiDecl
     }),
   },
   ListGroups: {
+    authorize: groupRules.ListGroups,
     handle: handleListGroups,
     pipelining: 'none',
     forwarding: {

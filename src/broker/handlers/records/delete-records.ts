@@ -13,6 +13,7 @@ import { storageErrorOf } from '../../storage-error.ts'
 import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
+import { failPartitions, perItem, TOPIC_DENIED } from '../rule.ts'
 
 type Request = RequestOf<'DeleteRecords'>
 type Response = ResponseInputOf<'DeleteRecords'>
@@ -23,6 +24,16 @@ const NONE = -1
 const HIGH_WATERMARK = -1
 
 export const deleteRecordsApi: ApiDeclaration<'DeleteRecords'> = {
+  authorize: async ({ access }, request, next) => ({
+    topics: await perItem(
+      request.topics,
+      (topic) =>
+        access.check('DELETE', 'TOPIC', topic.name)
+          ? null
+          : failPartitions(topic, { lowWatermark: -1, ...TOPIC_DENIED }),
+      async (topics) => (await next({ ...request, topics })).topics,
+    ),
+  }),
   handle: handleDeleteRecords,
   pipelining: 'none',
   forwarding: {

@@ -33,6 +33,7 @@ import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader, toReplica } from '../routes.ts'
 import { UNSENT_RETRY_MS } from '../../limits/unsent-responses.ts'
+import { unrestricted } from '../rule.ts'
 
 type Request = RequestOf<'Fetch'>
 type Response = ResponseInputOf<'Fetch'>
@@ -73,6 +74,8 @@ interface Target {
 }
 
 export const fetchApi: ApiDeclaration<'Fetch'> = {
+  // A session reads partitions that the request does not name, so the handler checks READ each time it resolves them.
+  authorize: unrestricted,
   handle: handleFetch,
   pipelining: 'none',
   forwarding: {

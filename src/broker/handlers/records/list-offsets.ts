@@ -17,6 +17,7 @@ import { storageErrorOf } from '../../storage-error.ts'
 import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
+import { failPartitions, perItem, TOPIC_DENIED } from '../rule.ts'
 
 type Request = RequestOf<'ListOffsets'>
 type Response = ResponseInputOf<'ListOffsets'>
@@ -46,6 +47,13 @@ const PLACES: ReadonlyMap<number, number> = new Map([
 ])
 
 export const listOffsetsApi: ApiDeclaration<'ListOffsets'> = {
+  authorize: async ({ access }, request, next) => ({
+    topics: await perItem(
+      request.topics,
+      (topic) => (access.check('DESCRIBE', 'TOPIC', topic.name) ? null : failPartitions(topic, TOPIC_DENIED)),
+      async (topics) => (await next({ ...request, topics })).topics,
+    ),
+  }),
   handle: handleListOffsets,
   pipelining: 'none',
   forwarding: {

@@ -12,6 +12,7 @@ import type { BrokerServices } from '../../services.ts'
 import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
+import { perItem, TOPIC_DENIED } from '../rule.ts'
 
 type Request = RequestOf<'OffsetForLeaderEpoch'>
 type Response = ResponseInputOf<'OffsetForLeaderEpoch'>
@@ -20,6 +21,16 @@ type EpochResponse = Response['topics'][number]['partitions'][number]
 const NONE = -1
 
 export const offsetForLeaderEpochApi: ApiDeclaration<'OffsetForLeaderEpoch'> = {
+  authorize: async ({ access }, request, next) => ({
+    topics: await perItem(
+      request.topics,
+      ({ topic, partitions }) =>
+        access.allows('CLUSTER_ACTION', 'CLUSTER') || access.check('DESCRIBE', 'TOPIC', topic)
+          ? null
+          : { topic, partitions: partitions.map(({ partition }) => ({ partition, ...TOPIC_DENIED })) },
+      async (topics) => (await next({ ...request, topics })).topics,
+    ),
+  }),
   handle: handleOffsetForLeaderEpoch,
   pipelining: 'none',
   forwarding: {

@@ -32,6 +32,7 @@ import { LeaderHints, NO_HINT } from './leader-hints.ts'
 import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
+import { authorizeProduce } from './produce-rule.ts'
 
 type Request = RequestOf<'Produce'>
 type Response = ResponseOf<'Produce'>
@@ -50,6 +51,7 @@ const NONE = -1
 const WATCHED_BYTES_MIN = 4096
 
 export const produceApi: ApiDeclaration<'Produce'> = {
+  authorize: authorizeProduce,
   handle: handleProduce,
   pipelining: 'record-writes',
   forwarding: {

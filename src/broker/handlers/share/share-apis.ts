@@ -3,7 +3,7 @@ import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import { COORDINATOR_WAIT_MS } from '../../share/state-writer.ts'
 import { HANDLE_LOCALLY } from '../api-declaration.ts'
-import type { ApiDeclaration, Forwarding } from '../api-declaration.ts'
+import type { ApiDeclarations, Forwarding } from '../api-declaration.ts'
 import { byCoordinator } from '../fan-out.ts'
 import { toBroker, toCoordinator, toLeader } from '../routes.ts'
 import type { RoutePorts } from '../routes.ts'
@@ -17,6 +17,7 @@ import {
   handleShareGroupHeartbeat,
   shareGroupFailures,
 } from './share-group-requests.ts'
+import { shareRules } from './share-rules.ts'
 
 export type ShareApi =
   | 'ShareGroupHeartbeat'
@@ -35,13 +36,15 @@ const SESSION_LOST = shareFailureResponse({
   message: 'Cannot reach the broker that has the share session: acknowledgements may or may not take effect',
 })
 
-export const shareApis: { readonly [K in ShareApi]: ApiDeclaration<K> } = {
+export const shareApis: ApiDeclarations<ShareApi> = {
   ShareGroupHeartbeat: {
+    authorize: shareRules.ShareGroupHeartbeat,
     handle: handleShareGroupHeartbeat,
     pipelining: 'group-writes',
     forwarding: toGroups(oneGroup, () => shareGroupFailures.heartbeat(NO_COORDINATOR)),
   },
   ShareGroupDescribe: {
+    authorize: shareRules.ShareGroupDescribe,
     handle: handleShareGroupDescribe,
     pipelining: 'none',
     forwarding: {
@@ -58,6 +61,7 @@ export const shareApis: { readonly [K in ShareApi]: ApiDeclaration<K> } = {
     },
   },
   DescribeShareGroupOffsets: {
+    authorize: shareRules.DescribeShareGroupOffsets,
     handle: handleDescribeShareGroupOffsets,
     pipelining: 'none',
     forwarding: {
@@ -75,16 +79,19 @@ export const shareApis: { readonly [K in ShareApi]: ApiDeclaration<K> } = {
     },
   },
   AlterShareGroupOffsets: {
+    authorize: shareRules.AlterShareGroupOffsets,
     handle: handleAlterShareGroupOffsets,
     pipelining: 'none',
     forwarding: toGroups(oneGroup, () => shareGroupFailures.changeOffsets(NO_COORDINATOR)),
   },
   DeleteShareGroupOffsets: {
+    authorize: shareRules.DeleteShareGroupOffsets,
     handle: handleDeleteShareGroupOffsets,
     pipelining: 'none',
     forwarding: toGroups(oneGroup, () => shareGroupFailures.changeOffsets(NO_COORDINATOR)),
   },
   ShareFetch: {
+    authorize: shareRules.ShareFetch,
     handle: handleShareFetch,
     pipelining: 'none',
     forwarding: {
@@ -96,6 +103,7 @@ export const shareApis: { readonly [K in ShareApi]: ApiDeclaration<K> } = {
     },
   },
   ShareAcknowledge: {
+    authorize: shareRules.ShareAcknowledge,
     handle: handleShareAcknowledge,
     pipelining: 'none',
     forwarding: {

@@ -4,7 +4,7 @@ import { errorCode } from '../../../protocol/errors.ts'
 import { writeMarkers } from '../../transactions/marker-writes.ts'
 import { partitionResults } from '../../transactions/transaction-coordination.ts'
 import { HANDLE_LOCALLY } from '../api-declaration.ts'
-import type { ApiDeclaration, FanOut, Forwarding } from '../api-declaration.ts'
+import type { ApiDeclarations, FanOut, Forwarding } from '../api-declaration.ts'
 import { byCoordinator } from '../fan-out.ts'
 import { handleInitProducerId, rejectInitProducerId } from './init-producer-id.ts'
 import { toCoordinator, toLeader } from '../routes.ts'
@@ -24,6 +24,7 @@ import {
   handleTxnOffsetCommit,
   rejectTxnOffsetCommit,
 } from './transaction-requests.ts'
+import { transactionRules } from './transaction-rules.ts'
 
 type TransactionApi =
   | 'InitProducerId'
@@ -68,13 +69,15 @@ const listFanOut: FanOut<'ListTransactions'> = {
   },
 }
 
-export const transactionApis: { readonly [K in TransactionApi]: ApiDeclaration<K> } = {
+export const transactionApis: ApiDeclarations<TransactionApi> = {
   InitProducerId: {
+    authorize: transactionRules.InitProducerId,
     handle: handleInitProducerId,
     pipelining: 'none',
     forwarding: forward(byTransactionalId, () => rejectInitProducerId(UNAVAILABLE)),
   },
   AddPartitionsToTxn: {
+    authorize: transactionRules.AddPartitionsToTxn,
     handle: handleAddPartitionsToTxn,
     pipelining: 'none',
     forwarding: forward(
@@ -90,16 +93,19 @@ export const transactionApis: { readonly [K in TransactionApi]: ApiDeclaration<K
     ),
   },
   AddOffsetsToTxn: {
+    authorize: transactionRules.AddOffsetsToTxn,
     handle: handleAddOffsetsToTxn,
     pipelining: 'none',
     forwarding: forward(byTransactionalId, () => ({ errorCode: errorCode(UNAVAILABLE) })),
   },
   EndTxn: {
+    authorize: transactionRules.EndTxn,
     handle: handleEndTxn,
     pipelining: 'none',
     forwarding: forward(byTransactionalId, () => ({ errorCode: errorCode(UNAVAILABLE) })),
   },
   WriteTxnMarkers: {
+    authorize: transactionRules.WriteTxnMarkers,
     handle: writeMarkers,
     pipelining: 'none',
     forwarding: forward(
@@ -119,6 +125,7 @@ export const transactionApis: { readonly [K in TransactionApi]: ApiDeclaration<K
     ),
   },
   TxnOffsetCommit: {
+    authorize: transactionRules.TxnOffsetCommit,
     handle: handleTxnOffsetCommit,
     pipelining: 'none',
     forwarding: forward(
@@ -127,11 +134,13 @@ export const transactionApis: { readonly [K in TransactionApi]: ApiDeclaration<K
     ),
   },
   DescribeProducers: {
+    authorize: transactionRules.DescribeProducers,
     handle: handleDescribeProducers,
     pipelining: 'none',
     forwarding: forward(byLeader, () => HANDLE_LOCALLY),
   },
   DescribeTransactions: {
+    authorize: transactionRules.DescribeTransactions,
     handle: handleDescribeTransactions,
     pipelining: 'none',
     forwarding: forward(
@@ -146,6 +155,7 @@ export const transactionApis: { readonly [K in TransactionApi]: ApiDeclaration<K
     ),
   },
   ListTransactions: {
+    authorize: transactionRules.ListTransactions,
     handle: handleListTransactions,
     pipelining: 'none',
     forwarding: forward(

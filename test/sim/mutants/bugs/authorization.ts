@@ -34,7 +34,7 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'acl-denied-batch-appended',
-    file: 'src/broker/handlers/records/record-rules.ts',
+    file: 'src/broker/handlers/records/produce-rule.ts',
     find: 'next({ ...request, topicData: allowed })',
     replace: 'next(request)',
     what: 'a denied batch gets its error and is appended anyway',
