@@ -14,6 +14,7 @@ import { nearestName } from './nearest.ts'
 import { ProfileStore } from './profile/profile-store.ts'
 import type { Profile } from './profile/profile-store.ts'
 import { Notices } from './terminal/notices.ts'
+import type { OutputFormat } from './terminal/output.ts'
 
 export const BOOTSTRAP_VARIABLE = 'MILLRACE_BOOTSTRAP'
 const BOOTSTRAP_DEFAULT = 'localhost:9092'
@@ -126,4 +127,8 @@ export async function findTopicMissing(client: Client, topic: string): Promise<C
     `Cannot find topic ${JSON.stringify(topic)}: it does not exist`,
     advice,
   )
+}
+
+export interface OutputOptions extends ConnectOptions {
+  readonly output?: OutputFormat
 }

@@ -27,12 +27,13 @@ export type {
   DeserializePolicy,
   StartPosition,
   TopicIdAssignment,
-  TopicPartition,
 } from './client/consumer/consumer-options.ts'
+export type { TopicPartition } from './client/cluster/topic-info.ts'
 export { GroupConsumer } from './client/group/group-consumer.ts'
 export type { PartitionLag, RunOptions } from './client/group/group-consumer.ts'
 export type { GroupConsumerOptions, GroupListener, Subscription } from './client/group/group-options.ts'
-export type { CommittedOffset, GroupMetadata, OffsetOptions, OffsetToCommit } from './client/group/offsets.ts'
+export type { CommittedOffset, OffsetOptions } from './client/group/offsets.ts'
+export type { GroupMetadata, OffsetToCommit } from './client/cluster/commit-types.ts'
 export type { RecordHandler } from './client/group/workers.ts'
 export { Queue } from './client/queue/queue.ts'
 export type {
@@ -42,8 +43,8 @@ export type {
   QueueRecord,
   QueueRunOptions,
 } from './client/queue/queue-options.ts'
-export { NOT_BEFORE_HEADER } from './client/queue/queue-settings.ts'
-export type { QueueSettings, QueueSettingsChange } from './client/queue/queue-settings.ts'
+export { NOT_BEFORE_HEADER } from './client/queue-settings.ts'
+export type { QueueSettings, QueueSettingsChange } from './client/queue-settings.ts'
 export { RejectError } from './client/queue/reject-error.ts'
 export type * from './client/admin/admin-queue-types.ts'
 export { keyPartitioner, murmur2 } from './client/producer/partitioner.ts'
@@ -60,10 +61,10 @@ export type {
 } from './client/producer/producer-options.ts'
 export type * from './client/admin/admin-transaction-types.ts'
 export type { TransformHandler, TransformOptions, TransformOutput } from './client/group/transform.ts'
-export { Transaction } from './client/transaction/transaction.ts'
-export type { TransactionState } from './client/transaction/transaction.ts'
-export { TransactionError } from './client/transaction/transaction-error.ts'
-export type { TransactionErrorKind } from './client/transaction/transaction-error.ts'
+export { Transaction } from './client/producer/transaction/transaction.ts'
+export type { TransactionState } from './client/producer/transaction/transaction.ts'
+export { TransactionError } from './client/producer/transaction/transaction-error.ts'
+export type { TransactionErrorKind } from './client/producer/transaction/transaction-error.ts'
 export { bytes, json, text } from './client/serde.ts'
 export type { Deserializer, Payload, Serde, Serializer } from './client/serde.ts'
 export type { SetUserOptions, UserDescription, UserOptions } from './client/admin/admin-users.ts'

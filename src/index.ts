@@ -16,7 +16,6 @@ export type { LocalSecurity } from './node/local-security.ts'
 export { BrokerError } from './broker/broker-error.ts'
 export { explainBrokerConfig, loadBrokerConfig } from './broker/config/broker-config.ts'
 export type { BrokerConfig, ConfigSources, ExplainedSetting } from './broker/config/broker-config.ts'
-export type { BoundListener } from './broker/network/listeners.ts'
 export { ConfigError } from './metadata/config-table.ts'
 export { FileError, NetworkError } from './env/index.ts'
 export { silentLogger } from './env/index.ts'
@@ -29,7 +28,12 @@ export { recoverMetadataQuorum } from './node/recover-quorum.ts'
 export type { PartitionAtRisk, QuorumRecoveryPlan } from './broker/cluster/quorum-recovery.ts'
 export type { BrokerOptions } from './broker/broker.ts'
 export type { BrokerView } from './broker/broker-view.ts'
-export type { ListenerSecurity, ListenerSpec, SecurityProtocol } from './broker/config/listener-spec.ts'
+export type {
+  ListenerSecurity,
+  ListenerSpec,
+  SecurityProtocol,
+  BoundListener,
+} from './broker/config/listener-spec.ts'
 export type { QuorumVoter } from './broker/config/quorum-voters.ts'
 export type { ClientAddress } from './broker/config/client-addresses.ts'
 export type { FileErrorCode, NetworkErrorCode } from './env/index.ts'

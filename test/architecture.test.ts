@@ -165,6 +165,22 @@ describe('the checks themselves', () => {
     expect(formatFindings(checkArchitecture(cycle))).toContain('import cycle across folders')
   })
 
+  it('find subfolders that import one another through different files', () => {
+    const importing = (target) => `${header}import type { A } from '${target}'\n`
+    const texts = new Map([
+      ['src/log/read/a.ts', importing('../write/deep/b.ts')],
+      ['src/log/read/c.ts', header],
+      ['src/log/write/deep/b.ts', header],
+      ['src/log/write/d.ts', importing('../fs/e.ts')],
+      ['src/log/fs/e.ts', header],
+    ])
+    expect(formatFindings(checkArchitecture(texts))).not.toContain('subfolders')
+    texts.set('src/log/fs/f.ts', importing('../read/c.ts'))
+    expect(formatFindings(checkArchitecture(texts))).toContain(
+      'subfolders import one another: src/log/fs -> src/log/read -> src/log/write -> src/log/fs',
+    )
+  })
+
   it('find files without a header and files that are never imported', () => {
     expect(findingsIn('src/log/segment.ts', 'export const a = 1\n')[0]).toContain('no header comment')
     expect(findingsIn('src/log/segment.ts', `#!/usr/bin/env node\n${header}`)).toEqual([])

@@ -1,6 +1,7 @@
 /** The HTML report of `millrace bench`: one file without scripts or external resources. Every text in it is escaped. */
 import { drawLatency, drawTimeline, escapeMarkup } from '../../bench/core/svg-charts.ts'
-import { counted, humanCount } from '../terminal/format.ts'
+import { counted } from '../terminal/format.ts'
+import { humanCount } from '../../src/base/human-count.ts'
 import { printable } from '../terminal/terminal.ts'
 import type { TestName } from './bench-options.ts'
 import { describeRun, RESULT_COLUMNS } from './bench-report.ts'

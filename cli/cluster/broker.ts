@@ -10,10 +10,7 @@ import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { addOutputOption, outputFormat, printFields, printRows } from '../terminal/output.ts'
 import type { Column, OutputFormat } from '../terminal/output.ts'
-
-export interface OutputOptions extends ConnectOptions {
-  readonly output?: OutputFormat
-}
+import type { OutputOptions } from '../connect.ts'
 
 export function brokerCommand(context: Context): Command {
   return new Command('broker')

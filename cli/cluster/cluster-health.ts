@@ -1,18 +1,21 @@
 /** `millrace cluster health`: is the cluster well, and what to do if not; for people and, by its exit code, for scripts. */
 import { Command } from 'commander'
-import type { Client, LogDirDescription } from '../../src/index.ts'
-import type { OutputOptions } from './broker.ts'
+import type { Client } from '../../src/index.ts'
+import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, describeError } from '../errors.ts'
 import type { ExitCode } from '../exit-codes.ts'
-import { judge } from './health.ts'
-import type { Finding, Health, HealthFacts, HealthStatus } from './health.ts'
+import { assessHealth } from '../../src/health/assess-health.ts'
+import type { Health, HealthFacts } from '../../src/health/assess-health.ts'
+import type { Finding, HealthStatus } from '../../src/health/finding.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, formatJson, jsonLine, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import type { Style } from '../terminal/terminal.ts'
-import { findStuckTransactions, STATE_TOPIC } from '../transaction/stuck-transactions.ts'
+import { findStuckTransactions, STATE_TOPIC } from '../../src/health/stuck-transactions.ts'
+import { printable } from '../terminal/terminal.ts'
+import { describeDisks } from '../../src/health/disk-findings.ts'
 
 /** What the process answers; 3 is, as for all commands, that no broker was reached. */
 const EXIT_CODES: Readonly<Record<HealthStatus, ExitCode>> = { healthy: 0, degraded: 1, unavailable: 2 }
@@ -23,7 +26,7 @@ const STYLES: Readonly<Record<HealthStatus, Style>> = {
   unavailable: 'red',
 }
 
-/** Time for the controller to answer, in ms: an election takes less, and whoever asks for health does not want to wait. */
+/** Time for the controller to answer, in ms: an election takes less, and a health check must be quick. */
 const CONTROLLER_TIMEOUT_MS = 4000
 
 /** No leader of the quorum answered. Whether any broker does, the questions after it find out. */
@@ -49,9 +52,10 @@ export function healthCommand(context: Context): Command {
       context,
       options,
       async (client) => {
-        const health = judge(await facts(context, client))
+        const health = assessHealth(await facts(context, client))
         context.exitCode = EXIT_CODES[health.status]
-        await show(context, health, options)
+        const findings = health.findings.map((one) => ({ ...one, message: printable(one.message) }))
+        await show(context, { ...health, findings }, options)
       },
       'nothing',
     ),
@@ -75,19 +79,10 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
   const minInsyncReplicas = new Map(
     described.map(({ name, configs }) => [name, Number(configs[0]?.value ?? 1)]),
   )
-  const stalledIds: number[] = []
-  const logDirs = await Promise.all(
-    cluster.brokers
-      .filter(({ isFenced }) => !isFenced)
-      .map(({ id }) =>
-        admin.describeLogDirs([id], options).catch((error: unknown): LogDirDescription[] => {
-          if (codeOf(error) === 'KAFKA_STORAGE_ERROR') stalledIds.push(id)
-          return []
-        }),
-      ),
-  )
+  const liveIds = cluster.brokers.filter(({ isFenced }) => !isFenced).map(({ id }) => id)
+  const disks = await describeDisks(admin, liveIds, options)
   const stuckTransactions = topics.some(({ name }) => name === STATE_TOPIC)
-    ? await findStuckTransactions(admin, topics, options).catch(async (error: unknown) => {
+    ? await findStuckTransactions(admin, topics, Date.now(), options).catch(async (error: unknown) => {
         await context.err.note(`Cannot check for stuck transactions: ${describeError(error).message}`)
         return undefined
       })
@@ -107,8 +102,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     minInsyncReplicas,
     quorum,
     reassignments,
-    logDirs: logDirs.flat(),
-    stalledIds: stalledIds.sort((a, b) => a - b),
+    ...disks,
     stuckTransactions,
     queues,
   }

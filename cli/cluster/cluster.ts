@@ -1,14 +1,14 @@
 /** `millrace cluster …`: the command tree of the family; describe and quorum. Voters are changed in quorum-voters.ts. */
 import { Command } from 'commander'
 import type { Client, QuorumDescription, QuorumReplica } from '../../src/index.ts'
-import type { OutputOptions } from './broker.ts'
+import type { OutputOptions } from '../connect.ts'
 import { healthCommand } from './cluster-health.ts'
 import { BROKER_COLUMNS, viewCluster } from './cluster-view.ts'
 import type { ClusterView } from './cluster-view.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { featuresCommand, upgradeCommand } from './features.ts'
-import { silentVoterIds } from './health.ts'
+import { unresponsiveVoterIds } from '../../src/health/assess-health.ts'
 import { counted } from '../terminal/format.ts'
 import { recoverQuorumCommand } from './quorum-recover.ts'
 import { addVoterCommand, removeVoterCommand } from './quorum-voters.ts'
@@ -162,7 +162,7 @@ async function showQuorum(context: Context, client: Client, options: OutputOptio
 function quorumRows(quorum: QuorumDescription): readonly QuorumRow[] {
   const { voters, observers, leaderId } = quorum
   const leader = voters.find(({ nodeId }) => nodeId === leaderId)
-  const silent = silentVoterIds(quorum)
+  const silent = unresponsiveVoterIds(quorum)
   const nowMs = leader?.lastFetchTimestamp ?? null
   const ago = (timestamp: number | null): number | null =>
     timestamp === null || nowMs === null ? null : Math.max(0, nowMs - timestamp)

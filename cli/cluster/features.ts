@@ -2,7 +2,7 @@
 import { Command, InvalidArgumentError } from 'commander'
 import type { Client, FeatureDescription } from '../../src/index.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import type { ConnectOptions, OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -10,7 +10,6 @@ import { canAsk, confirm } from '../terminal/confirm.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
-import type { OutputOptions } from './broker.ts'
 
 type Levels = ReadonlyMap<string, number>
 

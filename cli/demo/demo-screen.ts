@@ -11,7 +11,8 @@
  */
 import { RATE } from './demo-load.ts'
 import type { DemoBroker } from './demo-cluster.ts'
-import { humanCount, humanDuration } from '../terminal/format.ts'
+import { humanDuration } from '../terminal/format.ts'
+import { humanCount } from '../../src/base/human-count.ts'
 import { displayWidth, fit } from '../terminal/terminal.ts'
 import type { Terminal } from '../terminal/terminal.ts'
 

@@ -18,7 +18,8 @@ import { describeVerdict, isKept } from './demo-verdict.ts'
 import type { Verdict } from './demo-verdict.ts'
 import { CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { humanCount, humanDuration } from '../terminal/format.ts'
+import { humanDuration } from '../terminal/format.ts'
+import { humanCount } from '../../src/base/human-count.ts'
 import { onInterrupt } from '../interrupts.ts'
 
 const BROKERS = 3

@@ -5,7 +5,7 @@
 import { Command, Option } from 'commander'
 import type { Client, GroupMember, TopicPartition } from '../../src/index.ts'
 import { parseCount, parseDuration, parseShift, parseTime, parseTopicPartitions } from '../arguments.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
+import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient, withTopic } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
@@ -19,7 +19,8 @@ import {
   memberName,
   placeOf,
 } from './group-view.ts'
-import { counted, humanCount } from '../terminal/format.ts'
+import { counted } from '../terminal/format.ts'
+import { humanCount } from '../../src/base/human-count.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import { isChange, planSeek } from './seek-plan.ts'

@@ -1,10 +1,9 @@
 /** `millrace group …`: the command tree of the family, and listing and deletion. */
 import { Command, Option } from 'commander'
 import type { Client, GroupDescription, GroupListing } from '../../src/index.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import type { ConnectOptions, OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'

@@ -2,7 +2,7 @@
 import { Command, InvalidArgumentError } from 'commander'
 import type { DeadLetter } from '../../src/index.ts'
 import { parseWhole } from '../arguments.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
+import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'

@@ -1,7 +1,7 @@
 /** `millrace queue describe`: the partitions, workers and settings of queues. */
 import { Command } from 'commander'
 import type { GroupMember, QueueDescription, QueuePartition } from '../../src/index.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
+import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { shortList } from '../group/group-describe.ts'

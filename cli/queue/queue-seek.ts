@@ -2,7 +2,7 @@
 import { Command } from 'commander'
 import type { Client, OffsetSpec, QueueOffset } from '../../src/index.ts'
 import { parseTime } from '../arguments.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
+import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'

@@ -1,9 +1,8 @@
 /** `millrace queue …`: the command tree, and listing and deletion. */
 import { Command } from 'commander'
 import type { Client, QueueDescription } from '../../src/index.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
+import type { ConnectOptions, OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'

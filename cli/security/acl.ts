@@ -1,7 +1,7 @@
 /** `millrace acl`: add, list and remove ACLs. */
 import { Command } from 'commander'
 import type { AclBinding, AclFilter, Client } from '../../src/index.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
+import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'

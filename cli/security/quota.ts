@@ -2,7 +2,7 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import type { QuotaDescription, QuotaEntity, QuotaLimits } from '../../src/index.ts'
 import { parseSize } from '../arguments.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
+import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'

@@ -2,6 +2,7 @@
  * Numbers, times and sizes for people. Machines get exact numbers (output.ts decides who is who). Locale data is not
  * used: the same number looks the same on every system.
  */
+import { humanCount } from '../../src/base/human-count.ts'
 
 const SECOND_MS = 1000
 const MINUTE_MS = 60 * SECOND_MS
@@ -10,13 +11,6 @@ const DAY_MS = 24 * HOUR_MS
 
 /** The last moment that `Date` knows, in ms. */
 const DATE_MS_MAX = 8.64e15
-
-/** `1234567` as `1,234,567`. */
-export function humanCount(count: number): string {
-  const [whole, fraction] = String(count).split('.') as [string, string?]
-  const grouped = whole.replace(/\B(?=(\d{3})+$)/g, ',')
-  return fraction === undefined ? grouped : `${grouped}.${fraction}`
-}
 
 /** `1 record`, `2 records`: a count with its noun. */
 export function counted(count: number, noun: string, plural = `${noun}s`): string {

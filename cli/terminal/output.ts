@@ -10,7 +10,8 @@
  */
 import { Option } from 'commander'
 import type { Command } from 'commander'
-import { humanBytes, humanCount, humanDuration, isoTime } from './format.ts'
+import { humanBytes, humanDuration, isoTime } from './format.ts'
+import { humanCount } from '../../src/base/human-count.ts'
 import { displayWidth, fit, printable, printableJson } from './terminal.ts'
 import type { Style, Terminal } from './terminal.ts'
 

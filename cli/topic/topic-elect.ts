@@ -5,7 +5,7 @@
 import { Command, Option } from 'commander'
 import type { Client, ElectionResult, TopicDescription, TopicPartition } from '../../src/index.ts'
 import { parsePartitions } from '../arguments.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
+import type { OutputOptions } from '../connect.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { addConnectOptions, withClient, withTopic } from '../connect.ts'
 import type { Context } from '../context.ts'

@@ -5,7 +5,7 @@
 import { Command, Option } from 'commander'
 import type { Client, Reassignment, TopicDescription } from '../../src/index.ts'
 import { parseBrokerIds, parsePartitions, parseReplicationFactor } from '../arguments.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
+import type { OutputOptions } from '../connect.ts'
 import { getBroker, viewCluster } from '../cluster/cluster-view.ts'
 import { addConnectOptions, withClient, withTopic } from '../connect.ts'
 import type { Context } from '../context.ts'

@@ -14,7 +14,7 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { printable } from '../terminal/terminal.ts'
-import { findStuckTransactions } from './stuck-transactions.ts'
+import { findStuckTransactions } from '../../src/health/stuck-transactions.ts'
 
 interface Location {
   readonly topic: string
@@ -89,7 +89,7 @@ async function fence(client: Client, id: string): Promise<string> {
 async function abortHanging(client: Client, { topic, partition, startOffset }: Location): Promise<string> {
   const admin = client.admin()
   const topics = await withTopic(client, topic, () => admin.describeTopics([topic]))
-  const stuck = await findStuckTransactions(admin, topics)
+  const stuck = await findStuckTransactions(admin, topics, Date.now())
   const found = stuck.find((one) => one.partition === partition && one.transactionStartOffset === startOffset)
   const name = `the transaction at offset ${startOffset} of ${topic}-${partition}`
   if (found?.reason !== 'hanging') {

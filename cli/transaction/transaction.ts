@@ -1,14 +1,14 @@
 /** `millrace transaction …`: the command tree, and `list` and `describe`. */
 import { Command, Option } from 'commander'
 import type { TransactionDescription, TransactionListing } from '../../src/index.ts'
-import type { OutputOptions } from '../cluster/broker.ts'
+import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { placeOf } from '../group/group-view.ts'
 import { addOutputOption, outputFormat, printFields, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
-import { findStuckTransactions } from './stuck-transactions.ts'
-import type { StuckTransaction } from './stuck-transactions.ts'
+import { findStuckTransactions } from '../../src/health/stuck-transactions.ts'
+import type { StuckTransaction } from '../../src/health/stuck-transactions.ts'
 import { abortCommand } from './transaction-abort.ts'
 
 interface ListOptions extends OutputOptions {
@@ -68,7 +68,7 @@ function listCommand(context: Context): Command {
       const admin = client.admin()
       const format = outputFormat(options.output, out)
       if (options.stuck === true) {
-        const stuck = await findStuckTransactions(admin, await admin.describeTopics(null))
+        const stuck = await findStuckTransactions(admin, await admin.describeTopics(null), Date.now())
         await printRows(out, format, STUCK_COLUMNS, stuck, 'No transaction is stuck')
         return
       }

@@ -1,6 +1,7 @@
 /** The events and statistics of a client. */
 import type { ClientError } from './client-error.ts'
-import type { ConsumerRecord, TopicPartition } from './consumer/consumer-options.ts'
+import type { ConsumerRecord } from './consumer/consumer-options.ts'
+import type { TopicPartition } from './cluster/topic-info.ts'
 
 /** Event names and their payloads, for `client.on`. */
 export interface ClientEvents {

@@ -1,6 +1,5 @@
 /** The console's calculations and text conversions. */
 import { expect, it } from 'vitest'
-import { findProblems } from '../../src/console/cluster/health.ts'
 import { nextUsage } from '../../src/console/cluster/usage.ts'
 import { planReset } from '../../src/console/groups/reset-plan.ts'
 import { indentJson } from '../../src/console/records/json-tokens.ts'
@@ -38,20 +37,6 @@ it('derives rates from growth, and ignores what retention removes', () => {
   )
   expect(usage.recordRates.map(({ value }) => value)).toEqual([null, 100, 5])
   expect(usage.byteRates.map(({ value }) => value)).toEqual([null, 2000, 0])
-})
-
-it.each([
-  [{ leader: 1, isr: [1, 2, 3] }, []],
-  [{ leader: 1, isr: [1, 2] }, ['Degraded']],
-  [{ leader: 1, isr: [1] }, ['Unavailable']],
-  [{ leader: null, isr: [] }, ['Unavailable']],
-])('judges the partition %j as %j', (partition, statuses) => {
-  const findings = findProblems({
-    cluster: { controllerId: 1, brokers: [] },
-    partitions: [{ topic: 't', replicas: [1, 2, 3], ...partition }],
-    minInsyncReplicas: new Map([['t', 2]]),
-  })
-  expect(findings.map(({ status }) => status)).toEqual(statuses)
 })
 
 it.each([

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { findStuckTransactions } from '../../cli/transaction/stuck-transactions.ts'
-import { TransactionSession } from '../../src/client/transaction/transaction-session.ts'
+import { findStuckTransactions } from '../../src/health/stuck-transactions.ts'
+import { TransactionSession } from '../../src/client/producer/transaction/transaction-session.ts'
 import { silentLogger } from '../../src/index.ts'
 import { startBroker } from '../../src/testing.ts'
 import { runCommand } from '../support/run-command.ts'
@@ -88,7 +88,7 @@ it('does not report a transaction that ends during the check', async () => {
     await admin.fenceProducers(['billing'])
     return admin.listTransactions(options)
   })
-  expect(await findStuckTransactions(admin, await admin.describeTopics(null))).toEqual([])
+  expect(await findStuckTransactions(admin, await admin.describeTopics(null), Date.now())).toEqual([])
 })
 
 it('reads at the chosen isolation level', async () => {

@@ -204,6 +204,7 @@ export function checkArchitecture(texts: ReadonlyMap<string, string>): Finding[]
     ...checkDeadFiles(files),
     ...checkCycles(files),
     ...checkFolderCycles(files),
+    ...checkSubfolderLoops(files),
     ...checkSimulationLoop(files),
   ]
 }
@@ -412,6 +413,32 @@ function checkFolderCycles(files: readonly SourceText[]): Finding[] {
       return route === undefined ? [] : [{ path, line, message: `import cycle across folders: ${route}` }]
     }),
   )
+}
+
+/**
+ * Finds sibling folders, at any depth within a layer, that import one another directly or through other siblings. Imports of
+ * types count. Files directly in the parent folder may connect its subfolders.
+ */
+function checkSubfolderLoops(files: readonly SourceText[]): Finding[] {
+  const edges = files.filter(isSource).flatMap(({ path, imports }) =>
+    imports.flatMap(({ target, line }) => {
+      if (target === null || findFolder(target)?.folder !== findFolder(path)?.folder) return []
+      const [from, to] = [path, target].map((each) => posix.dirname(each).split('/')) as [string[], string[]]
+      const depth = from.findIndex((name, index) => name !== to[index]) + 1
+      if (depth === 0 || depth > to.length) return []
+      return [{ path, line, from: from.slice(0, depth).join('/'), to: to.slice(0, depth).join('/') }]
+    }),
+  )
+  const targets = new Map<string, Set<string>>()
+  for (const { from, to } of edges) targets.set(from, (targets.get(from) ?? new Set()).add(to))
+  return edges.flatMap(({ path, line, from, to }) => {
+    const routes = new Map([[to, `${from} -> ${to}`]])
+    for (const [folder, route] of routes)
+      for (const next of targets.get(folder) ?? [])
+        if (!routes.has(next)) routes.set(next, `${route} -> ${next}`)
+    const loop = routes.get(from)
+    return loop === undefined ? [] : [{ path, line, message: `subfolders import one another: ${loop}` }]
+  })
 }
 
 /** The simulation may yield to the real event loop in one place: its scheduler. */

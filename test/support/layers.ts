@@ -16,7 +16,7 @@ export interface Layer {
   readonly mayImport: readonly string[]
 }
 
-/** What nearly every layer stands on. */
+/** What nearly every layer depends on. */
 const BASE = ['base', 'bytes', 'env'] as const
 
 const ADAPTERS = ['env/node', 'env/memory', 'env/sim', 'env/browser'] as const
@@ -184,15 +184,21 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     level: 10,
+    folders: ['health'],
+    purpose: 'the rules that assess a cluster, shared by the command and the console',
+    mayImport: ['client.ts', 'base'],
+  },
+  {
+    level: 11,
     folders: ['console'],
     purpose: 'the web console, a page that every broker serves',
-    mayImport: ['browser.ts'],
+    mayImport: ['browser.ts', 'health'],
   },
   {
     level: null,
     folders: ['cli'],
     purpose: 'the `millrace` command',
-    mayImport: ['index.ts', 'base', 'bench/core'],
+    mayImport: ['index.ts', 'health', 'base', 'bench/core'],
   },
   {
     level: null,
@@ -252,7 +258,7 @@ export const NODE_FOLDERS: readonly string[] = ['src/env/node/', 'cli/', 'bench/
 
 /** Folders that also run in browsers, where `Buffer` does not exist. */
 export const BROWSER_FOLDERS: readonly string[] = [
-  ...['base', 'bytes', 'protocol', 'records', 'rpc', 'client', 'env/browser', 'console'].map(
+  ...['base', 'bytes', 'protocol', 'records', 'rpc', 'client', 'env/browser', 'health', 'console'].map(
     (name) => `src/${name}/`,
   ),
   ...['src/client.ts', 'src/browser.ts', 'src/protocol.ts'],

@@ -3,7 +3,7 @@ import { ClientError } from '../../src/client/client-error.ts'
 import type { Client } from '../../src/client/client.ts'
 import type { Producer } from '../../src/client/producer/producer.ts'
 import type { ProducerOptions } from '../../src/client/producer/producer-options.ts'
-import { TransactionError } from '../../src/client/transaction/transaction-error.ts'
+import { TransactionError } from '../../src/client/producer/transaction/transaction-error.ts'
 import type { Prng } from '../../src/env/sim/prng.ts'
 import type { WrittenRecord, WrittenTransaction } from './transaction-checker.ts'
 

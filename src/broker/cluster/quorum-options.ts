@@ -4,7 +4,7 @@ import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { RaftQuorumOptions } from '../../raft/raft-options.ts'
 import type { Peers } from '../../rpc/peers.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
-import type { BoundListener } from '../network/listeners.ts'
+import type { BoundListener } from '../config/listener-spec.ts'
 import { endpointsOf } from './registration.ts'
 
 export function quorumOptions(

@@ -6,10 +6,9 @@ import type { Random } from '../../env/index.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { SupportedFeature } from '../../metadata/features.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
-import { SECURITY_PROTOCOLS } from '../config/listener-spec.ts'
+import { SECURITY_PROTOCOLS, isEveryAddress } from '../config/listener-spec.ts'
 import type { Endpoint } from '../../raft/voter-set.ts'
-import { isEveryAddress } from '../network/listeners.ts'
-import type { BoundListener } from '../network/listeners.ts'
+import type { BoundListener } from '../config/listener-spec.ts'
 import type { MembershipOptions } from './membership.ts'
 
 /** Where other nodes find this one; a listener of which no other machine could tell where it is, is not among them. */

@@ -98,3 +98,18 @@ export function formatListenerSpec({ name, protocol, host, port }: ListenerSpec)
 function unbracketed(host: string): string {
   return host.startsWith('[') ? host.slice(1, -1) : host
 }
+
+/** A listener with the addresses that it really has. */
+export interface BoundListener extends ListenerSecurity {
+  /** Where it listens. */
+  readonly host: string
+  readonly port: number
+  /** What clients are told. */
+  readonly advertisedHost: string
+  readonly advertisedPort: number
+}
+
+/** Whether a listener takes connections to any address of its machine: it does not say then which that is. */
+export function isEveryAddress(host: string): boolean {
+  return host === '0.0.0.0' || host === '::'
+}

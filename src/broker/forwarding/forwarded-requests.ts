@@ -11,9 +11,9 @@ import type { BrokerServices, RequestContext } from '../services.ts'
 import type { Clock } from '../../env/index.ts'
 import { serveRequest } from '../handlers/serve-request.ts'
 import { principalOf } from './forwarded-principal.ts'
-import { admitRequest } from '../limits/admit-request.ts'
-import { responseSizeMax } from '../limits/api-limits.ts'
-import { encodeOrReject } from '../limits/rejections.ts'
+import { admitRequest } from '../handlers/admit-request.ts'
+import { responseSizeMax } from '../handlers/api-limits.ts'
+import { encodeOrReject } from '../handlers/rejections.ts'
 
 type Answer = ResponseInputOf<'Forward'>
 type ClientConnection = RequestContext['connection']

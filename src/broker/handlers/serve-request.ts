@@ -5,7 +5,7 @@
 import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
 import { auditChanges, isAudited } from './change-audit.ts'
 import type { Served } from './rule.ts'
-import { admitState } from '../limits/admit-request.ts'
+import { admitState } from './admit-request.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { declarationOf } from './index.ts'
 

@@ -13,7 +13,7 @@ import type { Principal } from '../../security/principal.ts'
 import type { Access } from '../authorization/authorizer.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { DERIVED } from '../config/limit-settings.ts'
-import { slotsPerUser } from './restricted-user.ts'
+import { slotsPerUser } from '../authorization/restricted-user.ts'
 
 /** The heap that an idle replica takes. */
 const PARTITION_BYTES = 16 * 1024

@@ -6,7 +6,7 @@ import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import type { ShareCoordination } from '../share/share-coordination.ts'
 import type { TransactionCoordination } from '../transactions/transaction-coordination.ts'
 import type { StateKind } from './ledger.ts'
-import { slotsPerUser } from './restricted-user.ts'
+import { slotsPerUser } from '../authorization/restricted-user.ts'
 
 export interface StateSources {
   readonly config: BrokerConfig

@@ -8,7 +8,7 @@
 import type { Clock, SocketLimits } from '../../env/index.ts'
 import type { ConnectionLimits } from '../../metadata/config-limits.ts'
 import { DERIVED } from '../config/limit-settings.ts'
-import { slotsPerUser } from '../limits/restricted-user.ts'
+import { slotsPerUser } from '../authorization/restricted-user.ts'
 
 /** For peers in their handshake: once authenticated, they no longer count. */
 const PEER_RESERVE = 64

@@ -32,7 +32,7 @@ import { PasswordQueue } from '../authentication/password-queue.ts'
 import { SaslGate } from '../authentication/sasl-gate.ts'
 import { isConsoleOrigin } from './console-origin.ts'
 import { respondWithConsole } from './console-page.ts'
-import { restrictedUser } from '../limits/restricted-user.ts'
+import { restrictedUser } from '../authorization/restricted-user.ts'
 import { overlapOf } from '../handlers/pipelining.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { lacksClusterSecret } from '../config/security-checks.ts'
@@ -41,16 +41,8 @@ import { clientHostOf } from '../config/client-addresses.ts'
 import { ConnectionQuota } from './connection-quota.ts'
 import { formatListenerSpec, portProtocols, usesSasl, usesTls } from '../config/listener-spec.ts'
 import type { ListenerSecurity, ListenerSpec } from '../config/listener-spec.ts'
-
-/** A listener with the addresses that it really has. */
-export interface BoundListener extends ListenerSecurity {
-  /** Where it listens. */
-  readonly host: string
-  readonly port: number
-  /** What clients are told. */
-  readonly advertisedHost: string
-  readonly advertisedPort: number
-}
+import { isEveryAddress } from '../config/listener-spec.ts'
+import type { BoundListener } from '../config/listener-spec.ts'
 
 export interface ListenersOptions {
   readonly config: BrokerConfig
@@ -416,9 +408,4 @@ function principalOf(tlsUser: string | null): Principal {
 /** An address that listens on every interface is no address to connect to. */
 function reachableHost(host: string): string {
   return isEveryAddress(host) ? 'localhost' : host
-}
-
-/** Whether a listener takes connections to any address of its machine: it does not say then which that is. */
-export function isEveryAddress(host: string): boolean {
-  return host === '0.0.0.0' || host === '::'
 }

@@ -115,16 +115,6 @@ export function idOrNull(topicId: string): string | null {
   return topicId === ZERO_UUID ? null : topicId
 }
 
-export function groupBy<T, Key>(items: readonly T[], keyOf: (item: T) => Key): Map<Key, T[]> {
-  const groups = new Map<Key, T[]>()
-  for (const item of items) {
-    const group = groups.get(keyOf(item))
-    if (group === undefined) groups.set(keyOf(item), [item])
-    else group.push(item)
-  }
-  return groups
-}
-
 export function countOrNull(count: number): number | null {
   return count < 0 ? null : count
 }

@@ -1,6 +1,6 @@
 /** What administration of brokers, replicas and the metadata quorum gives back. Absent is null; the wire's sentinels stay inside. */
 import type { ValidatingOptions } from './admin-types.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 
 export interface ClusterDescription {
   readonly clusterId: string

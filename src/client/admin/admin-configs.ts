@@ -1,13 +1,7 @@
 /** Administration of configurations: of topics and groups by any broker, of a broker by itself. Control plane. */
 import { checkList } from '../check-options.ts'
-import {
-  configEntry,
-  describeResource,
-  failuresOf,
-  groupBy,
-  RESOURCE_TYPES,
-  resourceTypeOf,
-} from './admin-answers.ts'
+import { configEntry, describeResource, failuresOf, RESOURCE_TYPES, resourceTypeOf } from './admin-answers.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type {
   AdminOptions,

@@ -1,6 +1,6 @@
 /** What administration of groups is given and gives back. Absent is null; the wire's sentinels stay inside. */
 import type { AdminOptions } from './admin-types.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { CommittedOffset } from '../group/offsets.ts'
 
 /** A group's protocol: classic, consumer (KIP-848), share (KIP-932), or one that this client does not know. */

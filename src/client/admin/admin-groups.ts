@@ -20,10 +20,10 @@ import { abortable, pause } from '../backoff.ts'
 import { checkList } from '../check-options.ts'
 import type { ItemFailure } from '../client-error.ts'
 import { brokerError, ClientError, throwFailures, toError } from '../client-error.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import { readClassicAssignment } from '../group/classic-assignment.ts'
-import { GroupCoordinator } from '../group/group-coordinator.ts'
-import type { CoordinatorKind } from '../group/group-coordinator.ts'
+import { GroupCoordinator } from '../cluster/group-coordinator.ts'
+import type { CoordinatorKind } from '../cluster/group-coordinator.ts'
 
 /** Groups that are asked about at a time: enough to keep every coordinator busy, few enough to hold up nothing else. */
 const GROUPS_AT_ONCE = 32

@@ -1,6 +1,7 @@
 /** The arguments and results of queue administration. */
-import type { ConsumerRecord, TopicPartition } from '../consumer/consumer-options.ts'
-import type { QueueSettings } from '../queue/queue-settings.ts'
+import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
+import type { QueueSettings } from '../queue-settings.ts'
 import type { GroupMember } from './admin-group-types.ts'
 import type { AdminOptions } from './admin-types.ts'
 

@@ -1,6 +1,7 @@
 /** Administration of records: which offsets there are, and deletion from the beginning; both by the leaders. Control plane. */
 import { checkPartitions, INT64_MAX } from '../check-options.ts'
-import { countOrNull, groupBy, timestampFor } from './admin-answers.ts'
+import { countOrNull, timestampFor } from './admin-answers.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { ANSWER_GRACE_MS } from './admin-requests.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type {
@@ -16,7 +17,7 @@ import type { BrokerLink } from '../cluster/broker-link.ts'
 import type { ItemFailure } from '../client-error.ts'
 import { brokerError, ClientError, throwFailures, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import { EARLIEST, LATEST, lookUpOffsets } from '../offset-lookup.ts'
 import type { OffsetAnswer, OffsetQuery } from '../offset-lookup.ts'
 import { hasPartition } from '../cluster/stale-metadata.ts'

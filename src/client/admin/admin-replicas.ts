@@ -1,7 +1,8 @@
 /** Administration of replicas: who leads, where they are, how far each is. Control plane. */
 import { checkPartitions } from '../check-options.ts'
 import { errorByCode } from '../../protocol/errors.ts'
-import { failuresOf, groupBy } from './admin-answers.ts'
+import { failuresOf } from './admin-answers.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { logDirsOf } from './admin-cluster.ts'
 import type {
   ElectionResult,
@@ -16,7 +17,7 @@ import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions, TopicDescription } from './admin-types.ts'
 import { settledBy } from '../backoff.ts'
 import { brokerError, throwFailures } from '../client-error.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 
 const ELECTION_TYPES = { preferred: 0, unclean: 1 } as const
 

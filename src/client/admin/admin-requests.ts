@@ -13,7 +13,7 @@ import type { BrokerLink, ReadyLink } from '../cluster/broker-link.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { awaitPartitions, tryRefresh } from '../cluster/stale-metadata.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 
 /** Room that the request's time-out leaves the answer to come back after the cluster's own time is over, in ms. */
 export const ANSWER_GRACE_MS = 5_000

@@ -1,5 +1,5 @@
 /** Types of the admin calls that inspect and abort transactions. */
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { AdminOptions } from './admin-types.ts'
 
 /** Options of `listTransactions`. */

@@ -1,5 +1,5 @@
 /** What administration is given and gives back. Absent in an answer is null; the wire's sentinels stay inside. */
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 
 /** Options of every admin call. */
 export interface AdminOptions {

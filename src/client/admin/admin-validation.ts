@@ -10,8 +10,8 @@ import type { ErrorName } from '../../protocol/errors.ts'
 import { checkPartitions, checkTopics, flag, INT64_MAX } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
-import type { OffsetToCommit } from '../group/offsets.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
+import type { OffsetToCommit } from '../cluster/commit-types.ts'
 import { describeCluster, describeQuorum } from './admin-cluster.ts'
 import type {
   BrokerDescription,

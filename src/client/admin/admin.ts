@@ -36,7 +36,7 @@ import type {
   QueueOffset,
   RedriveOptions,
 } from './admin-queue-types.ts'
-import type { QueueSettingsChange } from '../queue/queue-settings.ts'
+import type { QueueSettingsChange } from '../queue-settings.ts'
 import * as quorum from './admin-quorum.ts'
 import type { VoterOptions } from './admin-quorum.ts'
 import type {
@@ -85,8 +85,8 @@ import type {
 import * as transactions from './admin-transactions.ts'
 import * as validation from './admin-validation.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
-import type { OffsetToCommit } from '../group/offsets.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
+import type { OffsetToCommit } from '../cluster/commit-types.ts'
 
 /**
  * Manages topics, configurations, groups and brokers. Get it from `client.admin()`. A call with several items attempts

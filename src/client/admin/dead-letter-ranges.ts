@@ -7,7 +7,7 @@
  *   metadata := "handled:" gap "+" length ( "," gap "+" length )*     gap: from the committed offset, or from the previous run
  */
 import { ClientError } from '../client-error.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import { listGroupOffsets } from './admin-group-offsets.ts'
 import { listOffsetRanges } from './admin-records.ts'
 import type { AdminRequests } from './admin-requests.ts'

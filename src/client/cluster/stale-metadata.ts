@@ -2,7 +2,7 @@
 import { backoffMs } from '../../base/backoff.ts'
 import { abortable, pause, settledBy } from '../backoff.ts'
 import { ClientError } from '../client-error.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from './topic-info.ts'
 import type { Cluster } from './cluster.ts'
 
 /** How long brokers must keep reporting that a partition does not exist, in ms: one of them may lag behind the controller. */

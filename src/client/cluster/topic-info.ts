@@ -55,3 +55,9 @@ export function newestOf(known: TopicInfo | null, told: TopicInfo): TopicInfo {
 export function hasTopicId(topic: Pick<TopicInfo, 'topicId'>): boolean {
   return topic.topicId !== ZERO_UUID
 }
+
+/** Identifies a partition. */
+export interface TopicPartition {
+  readonly topic: string
+  readonly partition: number
+}

@@ -6,7 +6,8 @@
  */
 import { Deque } from '../../base/deque.ts'
 import type { ClientError, ErrorLocation } from '../client-error.ts'
-import type { StartPosition, TopicPartition } from './consumer-options.ts'
+import type { StartPosition } from './consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { FetchedChunk } from './fetched-chunk.ts'
 import { ReadSource } from './read-source.ts'
 

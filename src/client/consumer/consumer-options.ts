@@ -7,18 +7,13 @@ import { wholeNumber } from '../client-options.ts'
 import type { Deserializer } from '../serde.ts'
 import { bytes } from '../serde.ts'
 import type { Topics } from './topic-selection.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 
 /**
  * Where to read from: either end of the log, an offset, or the first record at or after a time (a `Date`, or ms since
  * the Unix epoch).
  */
 export type StartPosition = 'beginning' | 'end' | number | Date | { readonly timestamp: number | Date }
-
-/** Identifies a partition. */
-export interface TopicPartition {
-  readonly topic: string
-  readonly partition: number
-}
 
 /** A partition for `Consumer.assign`. */
 export interface Assignment extends TopicPartition {

@@ -25,8 +25,8 @@ import type {
   ConsumerRecord,
   StartPosition,
   TopicIdAssignment,
-  TopicPartition,
 } from './consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import { checkStart, consumerConfig } from './consumer-options.ts'
 import { Fetcher } from './fetcher.ts'
 import { batchLoop, recordLoop } from './consumer-loops.ts'

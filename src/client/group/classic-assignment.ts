@@ -14,8 +14,8 @@ import { ByteReader } from '../../bytes/byte-reader.ts'
 import { ByteWriter } from '../../bytes/byte-writer.ts'
 import { DecodeError } from '../../bytes/decode-error.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
-import { groupBy } from '../admin/admin-answers.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import { groupBy } from '../../base/group-by.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 
 export interface ClassicSubscription {
   readonly topics: ReadonlySet<string>

@@ -6,7 +6,7 @@
  * rejoins, and the next generation assigns it.
  */
 import { oneOf } from '../check-options.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { ClassicSubscription } from './classic-assignment.ts'
 
 export interface GroupMember extends ClassicSubscription {

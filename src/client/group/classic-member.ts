@@ -11,11 +11,11 @@
  */
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { groupBy } from '../admin/admin-answers.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { ReadyLink, RequestOptions } from '../cluster/broker-link.ts'
 import type { Purpose } from '../cluster/cluster.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import {
   readClassicAssignment,
   readClassicSubscription,
@@ -24,7 +24,7 @@ import {
 } from './classic-assignment.ts'
 import { assignPartitions, COOPERATIVE, keyOf, offeredAssignors } from './classic-assignors.ts'
 import { ClassicTopics } from './classic-topics.ts'
-import type { GroupCoordinator } from './group-coordinator.ts'
+import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import type { GroupConfig, SubscriptionFields } from './group-options.ts'
 import type { MembershipHost, TopicIdPartitions } from './membership.ts'
 

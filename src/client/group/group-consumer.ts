@@ -18,20 +18,17 @@ import type { Cluster } from '../cluster/cluster.ts'
 import { Consumer } from '../consumer/consumer.ts'
 import type { ReadOptions } from '../consumer/consumer.ts'
 import { checkStart } from '../consumer/consumer-options.ts'
-import type {
-  ConsumerBatch,
-  ConsumerRecord,
-  StartPosition,
-  TopicPartition,
-} from '../consumer/consumer-options.ts'
-import { GroupCoordinator } from './group-coordinator.ts'
+import type { ConsumerBatch, ConsumerRecord, StartPosition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
+import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { groupLoop } from './group-loop.ts'
 import { groupConfig, subscriptionFields } from './group-options.ts'
 import type { GroupConfig, GroupConsumerOptions, GroupListener, Subscription } from './group-options.ts'
 import { IdleTimer } from './idle-timer.ts'
 import { Membership } from './membership.ts'
 import { GroupOffsets, notAMember } from './offsets.ts'
-import type { CommittedOffset, GroupMetadata, OffsetOptions, OffsetToCommit } from './offsets.ts'
+import type { CommittedOffset, OffsetOptions } from './offsets.ts'
+import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
 import { PartitionBaseline } from './partition-baseline.ts'
 import { Progress } from './progress.ts'

@@ -5,7 +5,7 @@
  * has the partition then.
  */
 import { Turns } from '../consumer/consumer-loops.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { TimeSlice } from '../time-slice.ts'
 import type { Hand, Owned, Progress } from './progress.ts'
 

@@ -22,7 +22,7 @@ import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { ReadyLink } from '../cluster/broker-link.ts'
 import { isClassicOnly } from './classic-assignors.ts'
 import { ClassicMember } from './classic-member.ts'
-import type { GroupCoordinator } from './group-coordinator.ts'
+import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import type { GroupConfig, SubscriptionFields } from './group-options.ts'
 
 export interface TopicIdPartitions {

@@ -15,31 +15,17 @@ import type { Cancel } from '../../env/index.ts'
 import { errorByCode, errorCode as codeOf } from '../../protocol/errors.ts'
 import { abortable, settledBy } from '../backoff.ts'
 import { brokerError, ClientError } from '../client-error.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
-import type { GroupCoordinator } from './group-coordinator.ts'
-import { isRetriable } from './group-coordinator.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
+import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
+import { isRetriable } from '../cluster/group-coordinator.ts'
 import type { Membership } from './membership.ts'
 import type { Owned } from './progress.ts'
 import type { ErrorLocation } from '../client-error.ts'
+import type { OffsetToCommit } from '../cluster/commit-types.ts'
 
 /** A partition of the topic that had this id when it was assigned. */
 export interface OwnedPartition extends TopicPartition {
   readonly topicId: string
-}
-
-/** An offset to commit: that of the next record to read. */
-export interface OffsetToCommit extends TopicPartition {
-  readonly offset: number
-  /** Application text stored with the offset. Brokers accept 4,096 bytes by default. */
-  readonly metadata?: string
-}
-
-/** A member's identity at one moment, for `Transaction.sendOffsets`. */
-export interface GroupMetadata {
-  readonly group: string
-  readonly memberId: string
-  readonly memberEpoch: number
-  readonly instanceId: string | null
 }
 
 /** One of a partition as the member has it: of no other time that it had it, or will have it. */

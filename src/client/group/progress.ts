@@ -12,7 +12,7 @@
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 import type { Origin } from '../consumer/assigned-partition.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { TimeSlice } from '../time-slice.ts'
 import type { OwnedOffset, OwnedPartition } from './offsets.ts'
 

@@ -13,12 +13,13 @@
  * - Each step looks, after every wait, whether the member is still the one it was (`Membership.life`).
  */
 import { backoffMs } from '../../base/backoff.ts'
-import { groupBy } from '../admin/admin-answers.ts'
+import { groupBy } from '../../base/group-by.ts'
 import type { Origin } from '../consumer/assigned-partition.ts'
 import { pause } from '../backoff.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import type { TopicIdAssignment, TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicIdAssignment } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { GroupConfig, GroupListener } from './group-options.ts'
 import type { Membership, TopicIdPartitions } from './membership.ts'
 import type { CommittedOffset, GroupOffsets, OwnedPartition } from './offsets.ts'

@@ -10,12 +10,8 @@
  */
 import { onAbort } from '../../base/on-abort.ts'
 import { toError } from '../client-error.ts'
-import type {
-  ConsumerBatch,
-  ConsumerRecord,
-  StartPosition,
-  TopicPartition,
-} from '../consumer/consumer-options.ts'
+import type { ConsumerBatch, ConsumerRecord, StartPosition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { TimeSlice } from '../time-slice.ts'
 import type { Hand, Owned } from './progress.ts'
 

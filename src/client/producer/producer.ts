@@ -15,9 +15,9 @@ import { producerConfig } from './producer-options.ts'
 import type { Payload } from '../serde.ts'
 import { closedError, RecordAccumulator } from './record-accumulator.ts'
 import { isSendTraced, traceSend } from './send-tracing.ts'
-import { TransactionManager } from '../transaction/transaction-manager.ts'
-import { TransactionSession } from '../transaction/transaction-session.ts'
-import type { Transaction } from '../transaction/transaction.ts'
+import { TransactionManager } from './transaction/transaction-manager.ts'
+import { TransactionSession } from './transaction/transaction-session.ts'
+import type { Transaction } from './transaction/transaction.ts'
 
 /** Options of `send`, `sendAll` and `flush`. */
 export interface SendOptions {

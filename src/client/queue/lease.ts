@@ -8,7 +8,7 @@
  * Invariant: a lease is finished at most once and settled exactly once.
  */
 import type { ACKNOWLEDGE_TYPES } from '../../protocol/messages/share-acknowledge.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { QueueOutcome, QueueRecord } from './queue-options.ts'
 
 export interface SharePartition extends TopicPartition {

@@ -10,7 +10,7 @@ import { tracedHandler } from '../group/process-tracing.ts'
 import type { RecordHandler } from '../group/workers.ts'
 import { queueConfig, runConfig } from './queue-options.ts'
 import type { QueueConfig, QueueHandler, QueueOptions, QueueRunOptions, RunConfig } from './queue-options.ts'
-import { groupConfigsOf } from './queue-settings.ts'
+import { groupConfigsOf } from '../queue-settings.ts'
 import { QueueWorker } from './queue-worker.ts'
 
 /**

@@ -8,7 +8,7 @@ import { backoffMs } from '../../base/backoff.ts'
 import { pause } from '../backoff.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { GroupCoordinator } from '../group/group-coordinator.ts'
+import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import type { TopicIdPartitions } from '../group/membership.ts'
 
 const JOINING = 0

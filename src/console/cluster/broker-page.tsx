@@ -1,6 +1,6 @@
 /** One broker's settings. */
 import type { ReactNode } from 'react'
-import { ConfigPanel } from '../topics/config-panel.tsx'
+import { ConfigPanel } from '../ui/config-panel.tsx'
 import { Page } from '../ui/states.tsx'
 
 export function BrokerPage({ id }: { readonly id: number }): ReactNode {

@@ -9,12 +9,16 @@ import { Stat } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
 import { BrokersPanel } from './brokers-panel.tsx'
 import { hasProblem, partitionRows } from './partitions.ts'
-import { useCluster, useDisks, useTopics, useUsage } from './queries.ts'
+import { useDisks, useTopics, useUsage } from './queries.ts'
+import { useCluster } from '../session/use-cluster.ts'
 import { QuorumPanel } from './quorum-panel.tsx'
 import { ReplicaMap } from './replica-map.tsx'
 import { useFindings } from './use-findings.ts'
+import { statusOf } from '../../health/finding.ts'
 
 const TONES = { Healthy: 'good', Degraded: 'warn', Unavailable: 'bad', Unknown: 'neutral' } as const
+
+const STATUS_LABELS = { healthy: 'Healthy', degraded: 'Degraded', unavailable: 'Unavailable' } as const
 
 export function OverviewPage(): ReactNode {
   const cluster = useCluster()
@@ -47,9 +51,9 @@ interface Props {
 function Overview({ cluster, topics }: Props): ReactNode {
   const usage = useUsage('', topics).data
   const partitions = partitionRows(topics, usage)
-  const findings = useFindings(cluster, partitions)
+  const findings = useFindings(cluster, topics)
   const disks = [...(useDisks()?.values() ?? [])]
-  const status = useCluster().isError ? 'Unknown' : (findings[0]?.status ?? 'Healthy')
+  const status = useCluster().isError ? 'Unknown' : STATUS_LABELS[statusOf(findings)]
   const liveCount = cluster.brokers.filter(({ isFenced }) => !isFenced).length
   const problemCount = partitions.filter(hasProblem).length
   const internalCount = topics.filter(({ isInternal }) => isInternal).length
@@ -88,8 +92,10 @@ function Overview({ cluster, topics }: Props): ReactNode {
           py="sm"
           className="wrapping"
         >
-          {findings.map(({ message }) => (
-            <div key={message}>{visible(message)}</div>
+          {findings.map(({ message, advice }) => (
+            <div key={message}>
+              {visible(message)}. <span className="dimmed">{visible(advice)}.</span>
+            </div>
           ))}
         </Alert>
       )}

@@ -1,17 +1,16 @@
 /** Polls the cluster's state. The queries are separate, so that one that waits for a dead broker delays no other. */
 import { useQuery } from '@tanstack/react-query'
 import type { UseQueryResult } from '@tanstack/react-query'
-import type {
-  ClusterDescription,
-  LogDirDescription,
-  QuorumDescription,
-  TopicDescription,
-} from '../../browser.ts'
-import { isDenied } from '../session/errors.ts'
+import type { LogDirDescription, QuorumDescription, TopicDescription } from '../../browser.ts'
+import { isDenied } from '../errors.ts'
 import { DENIED_POLL_MS, READ, useSession } from '../session/session.ts'
 import { sumOf } from '../ui/format.ts'
 import { nextUsage } from './usage.ts'
 import type { Usage } from './usage.ts'
+import { useCluster } from '../session/use-cluster.ts'
+import { useMemo } from 'react'
+import { describeDisks } from '../../health/disk-findings.ts'
+import type { DiskFacts } from '../../health/disk-findings.ts'
 
 export interface Disk {
   readonly totalBytes: number | null
@@ -23,17 +22,6 @@ export interface Disk {
 
 const DISK_POLL_MS = 10_000
 
-/** Also serves as the heartbeat of the connection. */
-export function useCluster(): UseQueryResult<ClusterDescription> {
-  const { admin } = useSession()
-  return useQuery({
-    queryKey: ['cluster'],
-    queryFn: () => admin.describeCluster(READ),
-    staleTime: 1000,
-    retryOnMount: false,
-  })
-}
-
 export function useTopics(): UseQueryResult<TopicDescription[]> {
   const { admin } = useSession()
   return useQuery({ queryKey: ['topics'], queryFn: () => admin.describeTopics(null, READ) })
@@ -44,8 +32,14 @@ export function useQuorum(): UseQueryResult<QuorumDescription> {
   return useQuery({ queryKey: ['quorum'], queryFn: () => admin.describeQuorum(READ) })
 }
 
-/** By broker ID. A broker that does not respond or does not permit the request is absent. */
+/** By broker ID. */
 export function useDisks(): ReadonlyMap<number, Disk> | undefined {
+  const logDirs = useLogDirs()?.logDirs
+  return useMemo(() => logDirs && new Map(logDirs.map((one) => [one.brokerId, diskOf(one)])), [logDirs])
+}
+
+/** A broker that does not respond or does not permit the request is absent. */
+export function useLogDirs(): DiskFacts | undefined {
   const { admin } = useSession()
   const ids =
     useCluster()
@@ -55,11 +49,7 @@ export function useDisks(): ReadonlyMap<number, Disk> | undefined {
     queryKey: ['disks', ids],
     enabled: !useIsClusterHidden(),
     refetchInterval: DISK_POLL_MS,
-    queryFn: async () => {
-      const results = await Promise.allSettled(ids.map((id) => admin.describeLogDirs([id], READ)))
-      const directories = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
-      return new Map(directories.map((directory) => [directory.brokerId, diskOf(directory)]))
-    },
+    queryFn: () => describeDisks(admin, ids, READ),
   }).data
 }
 

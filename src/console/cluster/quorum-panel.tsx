@@ -6,7 +6,7 @@ import type { Column } from '../ui/data-table.tsx'
 import { formatCount, formatTime } from '../ui/format.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
 import { Status } from '../ui/text.tsx'
-import { isResponsive } from './health.ts'
+import { isResponsive } from '../../health/assess-health.ts'
 import { useQuorum } from './queries.ts'
 
 export function QuorumPanel(): ReactNode {

@@ -1,13 +1,14 @@
 /** The replica map and the same partitions as a table, with filters. */
 import { Switch } from '@mantine/core'
 import type { ReactNode } from 'react'
-import { useParameter } from '../shell/route.ts'
+import { useParameter } from '../route.ts'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { counted } from '../ui/format.ts'
 import { Loaded, Page, Panel } from '../ui/states.tsx'
 import { PartitionsTable } from './partitions-table.tsx'
 import { hasProblem, partitionRows } from './partitions.ts'
-import { useCluster, useTopics, useUsage } from './queries.ts'
+import { useTopics, useUsage } from './queries.ts'
+import { useCluster } from '../session/use-cluster.ts'
 import { ReplicaMap } from './replica-map.tsx'
 
 export function ReplicationPage(): ReactNode {

@@ -1,21 +1,25 @@
-/** Collects the facts that health.ts judges. */
+/** Polls the facts that the health rules need. A fact that the user may not see produces no finding. */
 import { keepPreviousData, useQuery } from '@tanstack/react-query'
-import type { ClusterDescription } from '../../browser.ts'
-import { deadLetterProblem } from '../queues/dead-letter-problem.ts'
-import { isDenied } from '../session/errors.ts'
+import type { ClusterDescription, TopicDescription } from '../../browser.ts'
+import { assessHealth } from '../../health/assess-health.ts'
+import type { Finding } from '../../health/finding.ts'
+import { findStuckTransactions, STATE_TOPIC } from '../../health/stuck-transactions.ts'
+import { isDenied } from '../errors.ts'
 import { READ, useSession } from '../session/session.ts'
-import { findProblems } from './health.ts'
-import type { Finding } from './health.ts'
 import { isUnderReplicated } from './partitions.ts'
-import type { PartitionRow } from './partitions.ts'
-import { useDisks, useQuorum } from './queries.ts'
+import { useLogDirs, useQuorum } from './queries.ts'
 
 const QUEUE_POLL_MS = 10_000
+/** This check describes the producers of every partition. */
+const TRANSACTION_POLL_MS = 60_000
 
-export function useFindings(cluster: ClusterDescription, partitions: readonly PartitionRow[]): Finding[] {
+export function useFindings(
+  cluster: ClusterDescription,
+  topics: readonly TopicDescription[],
+): readonly Finding[] {
   const { admin } = useSession()
   const quorum = useQuorum()
-  const names = [...new Set(partitions.filter(isUnderReplicated).map(({ topic }) => topic))]
+  const names = topics.filter(({ partitions }) => partitions.some(isUnderReplicated)).map(({ name }) => name)
   const minimums = useQuery({
     queryKey: ['min-insync-replicas', names],
     enabled: names.length > 0,
@@ -26,21 +30,31 @@ export function useFindings(cluster: ClusterDescription, partitions: readonly Pa
       return new Map(described.map(({ name, configs }) => [name, Number(configs[0]?.value ?? 1)]))
     },
   })
-  const queueProblems = useQuery({
-    queryKey: ['queue-problems'],
+  const reassignments = useQuery({
+    queryKey: ['health-reassignments'],
+    enabled: names.length > 0,
+    queryFn: () => admin.listPartitionReassignments(null, READ),
+  })
+  const queues = useQuery({
+    queryKey: ['health-queues'],
     refetchInterval: QUEUE_POLL_MS,
-    queryFn: async () =>
-      (await admin.describeQueues(null, READ)).flatMap((queue) => deadLetterProblem(queue) ?? []),
+    queryFn: () => admin.describeQueues(null, READ),
   })
-  const findings = findProblems({
+  const stuckTransactions = useQuery({
+    queryKey: ['health-transactions'],
+    enabled: topics.some(({ name }) => name === STATE_TOPIC),
+    refetchInterval: TRANSACTION_POLL_MS,
+    queryFn: () => findStuckTransactions(admin, topics, Date.now(), READ),
+  })
+  const hasNoController = cluster.controllerId === null || (quorum.isError && !isDenied(quorum.error))
+  return assessHealth({
     cluster,
-    partitions,
-    quorum: quorum.isError && !isDenied(quorum.error) ? null : quorum.data,
-    disks: useDisks(),
-    minInsyncReplicas: minimums.data,
-  })
-  return [
-    ...findings,
-    ...(queueProblems.data ?? []).map((message): Finding => ({ status: 'Degraded', message })),
-  ]
+    topics,
+    quorum: hasNoController ? null : quorum.data,
+    minInsyncReplicas: minimums.data ?? new Map(),
+    reassignments: names.length > 0 ? (reassignments.data ?? []) : [],
+    ...(useLogDirs() ?? { logDirs: [] }),
+    queues: queues.data,
+    stuckTransactions: stuckTransactions.data,
+  }).findings
 }

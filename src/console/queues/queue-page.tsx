@@ -16,7 +16,7 @@ import { Empty, ErrorAlert, Loaded, Page, Panel } from '../ui/states.tsx'
 import { Stat, StateBadge } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
 import { DiscardForm, RedriveForm } from './dead-letter-forms.tsx'
-import { deadLetterProblem } from './dead-letter-problem.ts'
+import { findDeadLetterFailures } from '../../health/queue-findings.ts'
 import { DeadLettersPanel } from './dead-letters-panel.tsx'
 
 interface QueueView {
@@ -71,7 +71,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
 }
 
 function Details({ queue, depths }: QueueView): ReactNode {
-  const problem = deadLetterProblem(queue)
+  const problem = findDeadLetterFailures([queue])[0]?.message ?? null
   return (
     <>
       <div className="stats">

@@ -8,7 +8,7 @@ import type { Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
 import { StateBadge, Status } from '../ui/text.tsx'
-import { deadLetterProblem } from './dead-letter-problem.ts'
+import { findDeadLetterFailures } from '../../health/queue-findings.ts'
 
 const COLUMNS: readonly Column<QueueDescription>[] = [
   nameColumn('Queue', ({ groupId }) => groupId, 'queues'),
@@ -16,7 +16,7 @@ const COLUMNS: readonly Column<QueueDescription>[] = [
     title: 'State',
     width: 'minmax(170px, 1fr)',
     cell: (queue) =>
-      deadLetterProblem(queue) === null ? (
+      findDeadLetterFailures([queue]).length === 0 ? (
         <StateBadge state={queue.state} />
       ) : (
         <Status tone="warn">Cannot dead-letter</Status>

@@ -3,7 +3,7 @@ import { QueryClient } from '@tanstack/react-query'
 import { createContext, useContext } from 'react'
 import { Client } from '../../browser.ts'
 import type { Admin, SaslOptions } from '../../browser.ts'
-import { isDenied } from './errors.ts'
+import { isDenied } from '../errors.ts'
 import type { Settings } from './settings.ts'
 
 export interface Session {

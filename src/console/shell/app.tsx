@@ -4,8 +4,8 @@ import { useState } from 'react'
 import type { ReactNode } from 'react'
 import { closeSession, openSession, SessionContext } from '../session/session.ts'
 import type { Settings } from '../session/settings.ts'
-import { SignIn } from '../session/sign-in.tsx'
-import { Notices } from './notices.tsx'
+import { SignIn } from './sign-in.tsx'
+import { Notices } from '../ui/notices.tsx'
 import { Shell } from './shell.tsx'
 
 export function App({ settings }: { readonly settings: Settings }): ReactNode {

@@ -4,7 +4,7 @@ import { useWindowEvent } from '@mantine/hooks'
 import { Keyboard } from 'lucide-react'
 import { useRef, useState } from 'react'
 import type { ReactNode } from 'react'
-import { navigate } from './route.ts'
+import { navigate } from '../route.ts'
 import { SECTIONS } from './sections.tsx'
 
 const LISTED = [

@@ -8,7 +8,7 @@ import type { LucideIcon } from 'lucide-react'
 import { createContext, useContext, useState } from 'react'
 import type { ReactNode } from 'react'
 import { useSession } from '../session/session.ts'
-import { NoticeContext } from '../shell/notices.tsx'
+import { NoticeContext } from './notices.tsx'
 import { visible } from './format.ts'
 import { ErrorAlert } from './states.tsx'
 

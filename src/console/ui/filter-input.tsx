@@ -2,7 +2,7 @@
 import { TextInput } from '@mantine/core'
 import { Search } from 'lucide-react'
 import type { ReactNode } from 'react'
-import { useParameter } from '../shell/route.ts'
+import { useParameter } from '../route.ts'
 
 export function FilterInput({ label }: { readonly label: string }): ReactNode {
   const [text, setText] = useParameter('q')

@@ -1,7 +1,7 @@
 /** Small pieces of text: names from the cluster, states and figures. */
 import { Badge } from '@mantine/core'
 import type { ReactNode } from 'react'
-import { hrefOf } from '../shell/route.ts'
+import { hrefOf } from '../route.ts'
 import { visible } from './format.ts'
 
 export type Tone = 'good' | 'warn' | 'bad' | 'neutral'

@@ -1,7 +1,7 @@
 /** What `cluster health` finds, and what it says to do. */
 import { describe, expect, it } from 'vitest'
-import { judge } from '../../../cli/cluster/health.ts'
-import type { HealthFacts } from '../../../cli/cluster/health.ts'
+import { assessHealth } from '../../../src/health/assess-health.ts'
+import type { HealthFacts } from '../../../src/health/assess-health.ts'
 import { describeLoss } from '../../../cli/topic/topic-elect.ts'
 
 const partition = {
@@ -40,17 +40,17 @@ function facts(
 }
 
 const found = (given: HealthFacts) => {
-  const { status, findings } = judge(given)
+  const { status, findings } = assessHealth(given)
   return [status, ...findings.map(({ name }) => name)]
 }
 
-describe('judge()', () => {
+describe('assessHealth()', () => {
   it('finds nothing where everything is in sync', () => {
     expect(found(facts())).toEqual(['healthy'])
   })
 
   it('calls a broker that is down, and the replicas it lacks, degraded, and says to start it', () => {
-    const health = judge(facts({ isr: [1, 2], offlineReplicas: [3] }, { down: [3] }))
+    const health = assessHealth(facts({ isr: [1, 2], offlineReplicas: [3] }, { down: [3] }))
     expect(health.status).toBe('degraded')
     expect(health.findings.map(({ name }) => name)).toEqual(['under-replicated', 'broker-down'])
     expect(health.findings[0]).toMatchObject({
@@ -62,7 +62,7 @@ describe('judge()', () => {
   })
 
   it('tells a replica that lags from one that is down', () => {
-    const [finding] = judge(facts({ isr: [1, 2] })).findings
+    const [finding] = assessHealth(facts({ isr: [1, 2] })).findings
     expect(finding!.advice).toContain('Wait for broker 3 to catch up')
   })
 
@@ -94,7 +94,7 @@ describe('judge()', () => {
           { brokerId: 3, path: '/d', usableBytes: 9e9, partitions, setAside: [{ ...file, ...change }] },
         ],
       })
-    expect(judge(given({})).findings).toMatchObject([
+    expect(assessHealth(given({})).findings).toMatchObject([
       {
         name: 'set-aside-records',
         message: expect.stringContaining('t-0 from offset 5'),
@@ -113,8 +113,8 @@ describe('judge()', () => {
     const dir = (brokerId: number, usableBytes: number) => ({ brokerId, path: `/d${brokerId}`, usableBytes })
     const one = { logDirs: [dir(1, 9e9), dir(2, 0)] }
     expect(found(facts({}, one))).toEqual(['degraded', 'disk-full'])
-    expect(judge(facts({}, one)).findings[0]!.message).toBe('No disk space is left in /d2 of broker 2')
-    const [finding] = judge(facts({ replicas: [2], isr: [2] }, one)).findings
+    expect(assessHealth(facts({}, one)).findings[0]!.message).toBe('No disk space is left in /d2 of broker 2')
+    const [finding] = assessHealth(facts({ replicas: [2], isr: [2] }, one)).findings
     expect(finding).toMatchObject({ status: 'unavailable', partitions: ['t-0'] })
     expect(finding!.message).toBe('No disk space is left in /d2 of broker 2: t-0 accepts no records')
   })
@@ -126,19 +126,19 @@ describe('judge()', () => {
   it('says to wait where only a move stands between a partition and min.insync.replicas', () => {
     const reassignments = [{ topic: 't', partition: 0, replicas: [1, 2], adding: [2], removing: [] }]
 
-    const { status, findings } = judge(facts({ replicas: [1, 2], isr: [1] }, { reassignments }))
+    const { status, findings } = assessHealth(facts({ replicas: [1, 2], isr: [1] }, { reassignments }))
 
     expect([status, findings.map(({ name }) => name)]).toEqual(['unavailable', ['below-min-isr']])
     expect(findings[0]!.advice).toContain('Wait for broker 2 to catch up')
   })
 
   it('names those who can lead a partition without a leader, and the last resort', () => {
-    const eligible = judge(facts({ leader: null, isr: [], eligibleLeaderReplicas: [2, 3] }))
+    const eligible = assessHealth(facts({ leader: null, isr: [], eligibleLeaderReplicas: [2, 3] }))
     expect(eligible.status).toBe('unavailable')
     expect(eligible.findings[0]!.advice).toMatch(
       /^Start brokers 2 or 3 to restore all committed records; as the last resort/,
     )
-    const [lost] = judge(facts({ leader: null, isr: [] })).findings
+    const [lost] = assessHealth(facts({ leader: null, isr: [] })).findings
     expect(lost!.advice).toContain('millrace topic elect t --unclean')
   })
 
@@ -149,7 +149,7 @@ describe('judge()', () => {
 
   it('sees voters that are silent, by the clock of their leader, and a quorum without a leader', () => {
     const quorum = { ...facts().quorum!, voters: [voter(1, 50_000), voter(2, 49_000), voter(3, 40_000)] }
-    const health = judge(facts({}, { quorum }))
+    const health = assessHealth(facts({}, { quorum }))
     expect(health.findings).toMatchObject([
       {
         name: 'voter-silent',
@@ -164,7 +164,7 @@ describe('judge()', () => {
     const voters = [voter(1, 50_000), voter(2, 49_900), voter(3, 48_000)]
     const quorum = { ...facts().quorum!, voters, observers: [voter(3, 49_900), voter(2, 20_000)] }
 
-    const { findings } = judge(facts({}, { quorum }))
+    const { findings } = assessHealth(facts({}, { quorum }))
 
     expect(findings.map(({ name }) => name)).toEqual(['voter-silent'])
     expect(findings[0]!.message).toContain('2 of 3 voters')

@@ -1,7 +1,8 @@
 /** The same rows as a table, as plain lines and as JSON; numbers for people and for machines. */
 import { Writable } from 'node:stream'
 import { describe, expect, it } from 'vitest'
-import { counted, humanBytes, humanCount, humanDuration, isoTime } from '../../../cli/terminal/format.ts'
+import { counted, humanBytes, humanDuration, isoTime } from '../../../cli/terminal/format.ts'
+import { humanCount } from '../../../src/base/human-count.ts'
 import { printFields, printRows } from '../../../cli/terminal/output.ts'
 import type { Column, OutputFormat } from '../../../cli/terminal/output.ts'
 import { Terminal } from '../../../cli/terminal/terminal.ts'

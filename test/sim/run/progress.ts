@@ -1,5 +1,6 @@
 /** How far a run is: one line that is written over on a terminal, a line now and then elsewhere. */
-import { humanCount, humanDuration } from '../../../cli/terminal/format.ts'
+import { humanDuration } from '../../../cli/terminal/format.ts'
+import { humanCount } from '../../../src/base/human-count.ts'
 import type { Tally } from './tally.ts'
 
 export interface ProgressOptions {

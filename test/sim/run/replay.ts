@@ -1,6 +1,7 @@
 /** One life, with what happens in it. */
 import { writeFileSync } from 'node:fs'
-import { counted, humanCount } from '../../../cli/terminal/format.ts'
+import { counted } from '../../../cli/terminal/format.ts'
+import { humanCount } from '../../../src/base/human-count.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import { FAULTS } from '../generator/faults.ts'
 import { drawWeather } from '../generator/weather.ts'

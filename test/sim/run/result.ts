@@ -1,5 +1,6 @@
 /** How a run ended, in words. */
-import { counted, humanCount } from '../../../cli/terminal/format.ts'
+import { counted } from '../../../cli/terminal/format.ts'
+import { humanCount } from '../../../src/base/human-count.ts'
 import type { SwarmOrder } from './options.ts'
 import type { SwarmResult } from './swarm.ts'
 

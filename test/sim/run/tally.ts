@@ -1,5 +1,6 @@
 /** The sums of a run, and how they are told at its end. */
-import { counted, humanCount, humanDuration } from '../../../cli/terminal/format.ts'
+import { counted, humanDuration } from '../../../cli/terminal/format.ts'
+import { humanCount } from '../../../src/base/human-count.ts'
 import { MarkCounts } from '../generator/marks.ts'
 import type { LifeSummary } from './lives.ts'
 import { wrapText } from './wrap.ts'

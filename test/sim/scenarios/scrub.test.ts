@@ -1,6 +1,6 @@
 /** The background scrub (docs/development/faults.md D11). */
 import { describe, expect, it } from 'vitest'
-import { judge } from '../../../cli/cluster/health.ts'
+import { assessHealth } from '../../../src/health/assess-health.ts'
 import { LogError } from '../../../src/log/log-error.ts'
 import { MILLRACE_VERSION } from '../../../src/metadata/features.ts'
 import {
@@ -31,7 +31,7 @@ async function findings(cluster, admin) {
     minInsyncReplicas: new Map(),
     reassignments: [],
   }
-  return judge(facts).findings.map(({ name, message }) => `${name}: ${message}`)
+  return assessHealth(facts).findings.map(({ name, message }) => `${name}: ${message}`)
 }
 
 describe('The scrub', () => {

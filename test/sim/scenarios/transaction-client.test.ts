@@ -1,6 +1,6 @@
 /** The transactional client under one fault at a time. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Transaction } from '../../../src/client/transaction/transaction.ts'
+import { Transaction } from '../../../src/client/producer/transaction/transaction.ts'
 import { SESSION_MS, startJob } from '../support/transform-job.ts'
 
 const record = (value) => ({ topic: 'output', partition: 0, value })

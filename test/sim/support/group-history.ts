@@ -10,7 +10,8 @@
  *        was handled: nothing is skipped, nothing comes back
  *   own  records are handled by their owners alone, in order, each once in the time that a member has the partition
  */
-import type { ConsumerRecord, TopicPartition } from '../../../src/client/consumer/consumer-options.ts'
+import type { ConsumerRecord } from '../../../src/client/consumer/consumer-options.ts'
+import type { TopicPartition } from '../../../src/client/cluster/topic-info.ts'
 import { logName } from './cluster-clients.ts'
 import type { SimCluster } from './sim-cluster.ts'
 

@@ -5,7 +5,8 @@
  */
 import { ClientError } from '../../../src/client/client-error.ts'
 import type { Client } from '../../../src/client/client.ts'
-import type { ConsumerRecord, TopicPartition } from '../../../src/client/consumer/consumer-options.ts'
+import type { ConsumerRecord } from '../../../src/client/consumer/consumer-options.ts'
+import type { TopicPartition } from '../../../src/client/cluster/topic-info.ts'
 import type { GroupConsumer } from '../../../src/client/group/group-consumer.ts'
 import type { GroupConsumerOptions } from '../../../src/client/group/group-options.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'

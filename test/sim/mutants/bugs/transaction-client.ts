@@ -46,7 +46,7 @@ export const TRANSACTION_CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'repeated-commit-keeps-epoch',
-    file: 'src/client/transaction/transaction-session.ts',
+    file: 'src/client/producer/transaction/transaction-session.ts',
     find: 'this.#inDoubt.size > 0',
     replace: 'false',
     what: 'a producer keeps its epoch while a copy of its EndTxn request may be in transit',
@@ -56,7 +56,7 @@ export const TRANSACTION_CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'fenced-retry-counts-as-abort',
-    file: 'src/client/transaction/transaction-session.ts',
+    file: 'src/client/producer/transaction/transaction-session.ts',
     find: "REJECTIONS.has(cause.code) && !this.#inDoubt.has('EndTxn')",
     replace: 'REJECTIONS.has(cause.code)',
     what: 'a producer reports a commit as failed because its retry was fenced',

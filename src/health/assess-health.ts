@@ -1,7 +1,7 @@
 /**
- * What is wrong with a cluster, in words, with what to do about it. Pure: facts in, findings out.
+ * The health rules of `millrace cluster health` and the console, as a pure function from facts to findings.
  *
- *   unavailable   some partition takes no records with acks=all, or nobody leads it, or nothing can be decided
+ *   unavailable   a partition has no leader or rejects acks=all, or no controller is active
  *   degraded      everything works, with fewer copies or votes than there should be; or a transaction is stuck or a segment corrupt
  */
 import type {
@@ -14,21 +14,23 @@ import type {
   QuorumReplica,
   Reassignment,
   TopicDescription,
-} from '../../src/index.ts'
-import { findDeadLetterFailures } from '../queue/queue-health.ts'
-import { findDiskProblems } from './disk-health.ts'
-import { counted } from '../terminal/format.ts'
-import type { StuckTransaction } from '../transaction/stuck-transactions.ts'
+} from '../client.ts'
+import { findDeadLetterFailures } from './queue-findings.ts'
+import { findDiskProblems } from './disk-findings.ts'
+import type { StuckTransaction } from './stuck-transactions.ts'
+import type { Finding, HealthStatus } from './finding.ts'
+import { humanCount } from '../base/human-count.ts'
+import { statusOf } from './finding.ts'
 
 export interface HealthFacts {
   readonly cluster: ClusterDescription
   readonly topics: readonly TopicDescription[]
   /** By topic. */
   readonly minInsyncReplicas: ReadonlyMap<string, number>
-  /** Null: no leader of the quorum answered. */
-  readonly quorum: QuorumDescription | null
+  /** Null: no quorum leader responded. Undefined: not known, or not permitted. */
+  readonly quorum: QuorumDescription | null | undefined
   readonly reassignments: readonly Reassignment[]
-  /** Of the brokers that have answered. */
+  /** Of the brokers that responded. */
   readonly logDirs: readonly (Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'> &
     Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside'>>)[]
   /** Brokers that report a stalled or failed disk. */
@@ -37,33 +39,6 @@ export interface HealthFacts {
   readonly stuckTransactions?: readonly StuckTransaction[] | undefined
   /** Absent if the brokers could not report them. */
   readonly queues?: readonly QueueDescription[] | undefined
-}
-
-export type HealthStatus = 'healthy' | 'degraded' | 'unavailable'
-
-/** Stable names, for scripts. */
-export type FindingName =
-  | 'no-controller'
-  | 'no-leader'
-  | 'below-min-isr'
-  | 'disk-full'
-  | 'under-replicated'
-  | 'broker-down'
-  | 'voter-silent'
-  | 'stuck-transaction'
-  | 'corrupt-segment'
-  | 'dead-letter-failure'
-  | 'disk-low'
-  | 'disk-stalled'
-  | 'set-aside-records'
-
-export interface Finding {
-  readonly status: Exclude<HealthStatus, 'healthy'>
-  readonly name: FindingName
-  readonly message: string
-  readonly advice: string
-  /** `topic-partition` of each that it is about. */
-  readonly partitions: readonly string[]
 }
 
 export interface Health {
@@ -78,10 +53,10 @@ export interface Health {
   readonly notes: readonly Omit<Finding, 'status' | 'name'>[]
 }
 
-/** A voter that the leader has not heard from for this long, in ms, is silent: several of its fetches have not come. */
-const VOTER_SILENT_MS = 5000
-/** With less room than this, in bytes, a disk is full: a batch of the greatest size that topics take by default does not fit. */
-const ROOM_BYTES_MIN = 1024 * 1024
+/** A voter is unresponsive after this long without a fetch; several are due in that time. */
+const VOTER_UNRESPONSIVE_MS = 5000
+/** A disk with less is full: a batch of the default maximum size does not fit. */
+const USABLE_BYTES_MIN = 1024 * 1024
 /** Partitions that a message names. */
 const NAMED_MAX = 4
 
@@ -90,11 +65,11 @@ interface Placed extends PartitionDescription {
   readonly topic: string
   /** What acks=all needs of this partition: never more than it has replicas (KIP-966). */
   readonly minInsyncReplicas: number
-  /** Replicas that an ongoing move is still making: they are not missing yet. */
+  /** Replicas that a reassignment is adding: they do not count as missing. */
   readonly adding: readonly number[]
 }
 
-export function judge(facts: HealthFacts): Health {
+export function assessHealth(facts: HealthFacts): Health {
   const { cluster, topics, quorum, reassignments } = facts
   const moving = new Map(reassignments.map((one) => [`${one.topic}-${one.partition}`, one.adding]))
   const partitions = topics.flatMap(({ name: topic, partitions: all }) =>
@@ -113,19 +88,14 @@ export function judge(facts: HealthFacts): Health {
     ...fullDisks(facts, partitions),
     ...underReplicated(partitions),
     ...down.map((broker) => brokerDown(broker, partitions)),
-    ...(quorum === null ? [] : silentVoters(quorum)),
+    ...(quorum ? unresponsiveVoters(quorum) : []),
     ...stuckTransactions(facts, partitions),
     ...findDeadLetterFailures(facts.queues ?? []),
     ...corruptSegments(facts, partitions),
     ...findDiskProblems(facts.logDirs, topics),
   ]
-  const status = findings.some((one) => one.status === 'unavailable')
-    ? 'unavailable'
-    : findings.length > 0
-      ? 'degraded'
-      : 'healthy'
   return {
-    status,
+    status: statusOf(findings),
     brokerCount: cluster.brokers.length,
     liveBrokerCount: cluster.brokers.length - down.length,
     partitionCount: partitions.length,
@@ -176,7 +146,7 @@ function noController(): Finding {
 function noLeader(partitions: readonly Placed[]): readonly Finding[] {
   const found = partitions.filter(({ leader }) => leader === null)
   if (found.length === 0) return []
-  const saviours = idsOf(
+  const complete = idsOf(
     found.flatMap(({ isr, eligibleLeaderReplicas }) => [...isr, ...eligibleLeaderReplicas]),
   )
   const last = idsOf(found.flatMap(({ lastKnownEligibleLeaders }) => lastKnownEligibleLeaders))
@@ -184,8 +154,8 @@ function noLeader(partitions: readonly Placed[]): readonly Finding[] {
   const topics = [...new Set(found.map(({ topic }) => topic))]
   const elect = `\`millrace topic elect ${topics.length === 1 ? topics[0]! : '--all-topics'} --unclean\``
   const advice =
-    saviours.length > 0
-      ? `Start ${brokers(saviours, 'or')} to restore all committed records; as the last resort, ${elect}`
+    complete.length > 0
+      ? `Start ${brokers(complete, 'or')} to restore all committed records; as the last resort, ${elect}`
       : absent.length > 0
         ? `Start ${brokers(absent, 'or')} (last known eligible leader); then, as the last resort, ${elect}`
         : `No replica is known to have every committed record. As the last resort, ${elect} loses what the new leader lacks`
@@ -210,7 +180,7 @@ function belowMinIsr(partitions: readonly Placed[]): readonly Finding[] {
       status: 'unavailable',
       name: 'below-min-isr',
       message: `${subject(found, 'has', 'have')} fewer in-sync replicas than min.insync.replicas: acks=all is rejected`,
-      // Those that a move is still making count here, too: they are what the partition waits for.
+      // Includes replicas that a reassignment is adding: the partition waits for them too.
       advice: adviceToJoin(found, outOfSync(found)),
       partitions: found.map(({ name }) => name),
     },
@@ -234,10 +204,10 @@ function underReplicated(partitions: readonly Placed[]): readonly Finding[] {
   ]
 }
 
-/** Only where nobody else who is in sync has room does that keep a partition from being written. */
+/** A partition rejects records only if all its in-sync replicas are on full disks. */
 function fullDisks({ logDirs, topics }: HealthFacts, partitions: readonly Placed[]): readonly Finding[] {
   const full = logDirs.filter(
-    ({ usableBytes, spaceState }) => spaceState === 'full' || (usableBytes ?? Infinity) < ROOM_BYTES_MIN,
+    ({ usableBytes, spaceState }) => spaceState === 'full' || (usableBytes ?? Infinity) < USABLE_BYTES_MIN,
   )
   if (full.length === 0) return []
   const ids = idsOf(full.map(({ brokerId }) => brokerId))
@@ -313,8 +283,7 @@ function adviceToJoin(found: readonly Placed[], ids: readonly number[]): string 
 
 function brokerDown({ id, host, port }: BrokerDescription, partitions: readonly Placed[]): Finding {
   const held = partitions.filter(({ replicas }) => replicas.includes(id))
-  const holds =
-    held.length === 0 ? 'it holds no replicas' : `it holds replicas of ${counted(held.length, 'partition')}`
+  const holds = held.length === 0 ? 'it holds no replicas' : `it holds replicas of ${partitionCount(held)}`
   return {
     status: 'degraded',
     name: 'broker-down',
@@ -324,9 +293,9 @@ function brokerDown({ id, host, port }: BrokerDescription, partitions: readonly 
   }
 }
 
-function silentVoters(quorum: QuorumDescription): readonly Finding[] {
+function unresponsiveVoters(quorum: QuorumDescription): readonly Finding[] {
   const { voters } = quorum
-  const silent = silentVoterIds(quorum)
+  const silent = unresponsiveVoterIds(quorum)
   if (silent.length === 0) return []
   const replaced = voters.filter((one) => isReplaced(one, quorum)).map(({ nodeId }) => nodeId)
   const gone = silent.filter((id) => !replaced.includes(id))
@@ -353,23 +322,23 @@ function silentVoters(quorum: QuorumDescription): readonly Finding[] {
   ]
 }
 
-/** Voters that the leader has not heard from lately, by the clock of the leader, or that have lost the disk they voted with. */
-export function silentVoterIds(quorum: QuorumDescription): readonly number[] {
-  const { voters, leaderId } = quorum
-  const nowMs = voters.find(({ nodeId }) => nodeId === leaderId)?.lastFetchTimestamp ?? null
-  if (nowMs === null) return []
-  return voters
-    .filter(
-      (one) => nowMs - (one.lastFetchTimestamp ?? -Infinity) > VOTER_SILENT_MS || isReplaced(one, quorum),
-    )
-    .map(({ nodeId }) => nodeId)
+/** Voters that have not fetched recently, by the leader's clock, or whose data directory was replaced. */
+export function unresponsiveVoterIds(quorum: QuorumDescription): readonly number[] {
+  return quorum.voters.filter((one) => !isResponsive(one, quorum)).map(({ nodeId }) => nodeId)
 }
 
-/** Whether the node has come back with another data directory, which has no vote: the old one will not be heard of again. */
+/** Of a voter or an observer. True if the leader does not report its clock. */
+export function isResponsive(node: QuorumReplica, quorum: QuorumDescription): boolean {
+  const nowMs = quorum.voters.find(({ nodeId }) => nodeId === quorum.leaderId)?.lastFetchTimestamp ?? null
+  if (nowMs === null) return true
+  return nowMs - (node.lastFetchTimestamp ?? -Infinity) <= VOTER_UNRESPONSIVE_MS && !isReplaced(node, quorum)
+}
+
+/** Whether the node has restarted with another data directory, which makes it an observer. */
 function isReplaced(voter: QuorumReplica, { observers }: QuorumDescription): boolean {
-  const heardOfMs = voter.lastFetchTimestamp ?? -Infinity
+  const fetchedAtMs = voter.lastFetchTimestamp ?? -Infinity
   return observers.some(
-    (one) => one.nodeId === voter.nodeId && (one.lastFetchTimestamp ?? -Infinity) > heardOfMs,
+    (one) => one.nodeId === voter.nodeId && (one.lastFetchTimestamp ?? -Infinity) > fetchedAtMs,
   )
 }
 
@@ -397,5 +366,9 @@ function subject(partitions: readonly Placed[], one: string, many: string): stri
   if (partitions.length === 1) return `${partitions[0]!.name} ${one}`
   const named = partitions.slice(0, NAMED_MAX).map(({ name }) => name)
   const rest = partitions.length > NAMED_MAX ? ', …' : ''
-  return `${counted(partitions.length, 'partition')} (${named.join(', ')}${rest}) ${many}`
+  return `${partitionCount(partitions)} (${named.join(', ')}${rest}) ${many}`
+}
+
+function partitionCount({ length }: readonly Placed[]): string {
+  return `${humanCount(length)} ${length === 1 ? 'partition' : 'partitions'}`
 }

@@ -1,5 +1,5 @@
 /** Classifies the failures of a transaction by what the application can do next. */
-import { ClientError, locationOf, toError } from '../client-error.ts'
+import { ClientError, locationOf, toError } from '../../client-error.ts'
 
 /**
  * - `abortable`: the transaction is not committed and never will be. After aborting it, the producer can begin another.

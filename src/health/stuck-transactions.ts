@@ -7,9 +7,9 @@ import type {
   AdminOptions,
   ProducerDescription,
   TopicDescription,
+  TopicPartition,
   TransactionDescription,
-} from '../../src/index.ts'
-import { placeOf } from '../group/group-view.ts'
+} from '../client.ts'
 
 export interface StuckTransaction extends ProducerDescription {
   /**
@@ -29,6 +29,7 @@ const OVERDUE_GRACE_MS = 60_000
 export async function findStuckTransactions(
   admin: Admin,
   topics: readonly TopicDescription[],
+  nowMs: number,
   options: AdminOptions = {},
 ): Promise<StuckTransaction[]> {
   const partitions = topics.flatMap(({ name, partitions: all }) =>
@@ -50,7 +51,7 @@ export async function findStuckTransactions(
   const byProducer = new Map(described.map((transaction) => [transaction.producerId, transaction]))
   const suspects = open.flatMap((producer) => {
     const transaction = byProducer.get(producer.producerId)
-    const reason = reasonOf(producer, transaction, isComplete)
+    const reason = reasonOf(producer, transaction, isComplete, nowMs)
     return reason === null
       ? []
       : [{ ...producer, reason, transactionalId: transaction?.transactionalId ?? null }]
@@ -66,11 +67,12 @@ function reasonOf(
   producer: ProducerDescription,
   transaction: TransactionDescription | undefined,
   isComplete: boolean,
+  nowMs: number,
 ): StuckTransaction['reason'] | null {
   if (transaction === undefined) return isComplete ? 'hanging' : 'no-coordinator'
   if (!transaction.partitions.some((partition) => placeOf(partition) === placeOf(producer))) return 'hanging'
   const deadline = (transaction.startTimestamp ?? Infinity) + transaction.timeoutMs + OVERDUE_GRACE_MS
-  return Date.now() > deadline ? 'overdue' : null
+  return nowMs > deadline ? 'overdue' : null
 }
 
 /** The leader epochs of the coordinators' partitions; null if one has no leader, or if the caller may not see them. */
@@ -78,6 +80,10 @@ async function coordinatorEpochs(admin: Admin, options: AdminOptions): Promise<s
   const topic = (await admin.describeTopics(null, options)).find(({ name }) => name === STATE_TOPIC)
   if (topic === undefined || topic.partitions.some(({ leader }) => leader === null)) return null
   return topic.partitions.map(({ leaderEpoch }) => leaderEpoch).join()
+}
+
+function placeOf({ topic, partition }: TopicPartition): string {
+  return `${topic}-${partition}`
 }
 
 function keyOf(producer: ProducerDescription): string {

@@ -8,12 +8,12 @@
  * Invariants: the commit request is sent only after every write has succeeded. A commit that may have taken effect is never
  * followed by an abort.
  */
-import { checkList, INT64_MAX, show } from '../check-options.ts'
-import { ClientError, toError } from '../client-error.ts'
-import { wholeNumber } from '../client-options.ts'
-import type { GroupMetadata, OffsetToCommit } from '../group/offsets.ts'
-import type { DeliveredRange, Delivery, ProducerRecord } from '../producer/producer-options.ts'
-import type { Payload } from '../serde.ts'
+import { checkList, INT64_MAX, show } from '../../check-options.ts'
+import { ClientError, toError } from '../../client-error.ts'
+import { wholeNumber } from '../../client-options.ts'
+import type { GroupMetadata, OffsetToCommit } from '../../cluster/commit-types.ts'
+import type { DeliveredRange, Delivery, ProducerRecord } from '../producer-options.ts'
+import type { Payload } from '../../serde.ts'
 import { TransactionError } from './transaction-error.ts'
 import type { TransactionSession } from './transaction-session.ts'
 import type { TransactionWrites } from './transaction-writes.ts'

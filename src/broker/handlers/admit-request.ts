@@ -2,13 +2,13 @@
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { countItems } from '../../protocol/schema/request-cost.ts'
 import type { WaitingAccount } from '../../rpc/server-channel.ts'
-import type { Served } from '../handlers/rule.ts'
-import { declarationOf } from '../handlers/index.ts'
+import type { Served } from './rule.ts'
+import { declarationOf } from './index.ts'
 import type { BrokerServices, Handler, RequestContext } from '../services.ts'
 import { limitsOf } from './api-limits.ts'
-import type { ClientLimits } from './client-limits.ts'
+import type { ClientLimits } from '../limits/client-limits.ts'
 import { busy, reject, requestTooLarge } from './rejections.ts'
-import { UNSENT_RETRY_MS } from './unsent-responses.ts'
+import { UNSENT_RETRY_MS } from '../limits/unsent-responses.ts'
 
 /** An array item: as decoded, as its result, and what lies between. */
 const ITEM_BYTES = 512

@@ -1,5 +1,5 @@
 /** Classifies the client's errors for display. */
-import { ClientError } from '../../browser.ts'
+import { ClientError } from '../browser.ts'
 
 export function codeOf(error: unknown): string | null {
   return error instanceof ClientError ? error.code : null

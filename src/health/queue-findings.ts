@@ -1,14 +1,6 @@
-/** The findings of `millrace cluster health` about queues. */
-import type { QueueDescription } from '../../src/index.ts'
-import { printable } from '../terminal/terminal.ts'
-
-interface Finding {
-  readonly status: 'degraded'
-  readonly name: 'dead-letter-failure'
-  readonly message: string
-  readonly advice: string
-  readonly partitions: readonly string[]
-}
+/** Health findings about queues. */
+import type { QueueDescription } from '../client.ts'
+import type { Finding } from './finding.ts'
 
 export function findDeadLetterFailures(queues: readonly QueueDescription[]): Finding[] {
   return queues.flatMap(({ groupId, partitions }): Finding[] => {
@@ -18,9 +10,7 @@ export function findDeadLetterFailures(queues: readonly QueueDescription[]): Fin
       {
         status: 'degraded',
         name: 'dead-letter-failure',
-        message: printable(
-          `Queue ${groupId} keeps records that it cannot dead-letter: ${failing[0]!.deadLetterError!}`,
-        ),
+        message: `Queue ${groupId} keeps records that it cannot dead-letter: ${failing[0]!.deadLetterError!}`,
         advice:
           'Create its dead-letter topic, allow its workers to write to it, or choose another with `millrace queue configure`',
         partitions: failing.map(({ topic, partition }) => `${topic}-${partition}`),

@@ -6,7 +6,7 @@ import type { RequestFailure } from '../../protocol/error-response.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { encodeBoundedResponse } from '../../protocol/frame.ts'
 import type { RequestHeader } from '../../protocol/frame.ts'
-import { clusterFields } from '../handlers/topics/metadata.ts'
+import { clusterFields } from './topics/metadata.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 
 /** APIs that change nothing. */

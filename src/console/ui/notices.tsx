@@ -2,7 +2,7 @@
 import { Notification } from '@mantine/core'
 import { createContext, useEffect, useState } from 'react'
 import type { ReactNode } from 'react'
-import { visible } from '../ui/format.ts'
+import { visible } from './format.ts'
 
 const SHOWN_MS = 6000
 

@@ -3,11 +3,11 @@ import { Alert, Button, NativeSelect, PasswordInput, Stack, Text, TextInput, Tit
 import { useState } from 'react'
 import type { ReactNode } from 'react'
 import type { SaslOptions } from '../../browser.ts'
-import { Logo } from '../shell/logo.tsx'
+import { Logo } from './logo.tsx'
 import { ErrorAlert } from '../ui/states.tsx'
-import { closeSession, openSession } from './session.ts'
-import type { Session } from './session.ts'
-import type { Mechanism, Settings } from './settings.ts'
+import { closeSession, openSession } from '../session/session.ts'
+import type { Session } from '../session/session.ts'
+import type { Mechanism, Settings } from '../session/settings.ts'
 
 /** In order of preference. */
 const MECHANISMS: readonly { readonly value: Mechanism; readonly label: string }[] = [

@@ -1,17 +1,34 @@
-/** The findings of `millrace cluster health` about low disk space and set-aside records. */
-import type { LogDirDescription, TopicDescription } from '../../src/index.ts'
-import { printable } from '../terminal/terminal.ts'
+/** Health findings about low disk space and set-aside records. */
+import { ClientError } from '../client.ts'
+import type { Admin, AdminOptions, LogDirDescription, TopicDescription } from '../client.ts'
+import type { Finding } from './finding.ts'
 
 type LogDir = Pick<LogDirDescription, 'brokerId' | 'path'> &
   Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside'>>
 type SetAsideFile = NonNullable<LogDir['setAside']>[number]
 
-interface Finding {
-  readonly status: 'degraded'
-  readonly name: 'disk-low' | 'set-aside-records'
-  readonly message: string
-  readonly advice: string
-  readonly partitions: readonly string[]
+export interface DiskFacts {
+  readonly logDirs: readonly LogDirDescription[]
+  /** Brokers that report a stalled or failed disk, in ascending order. */
+  readonly stalledIds: readonly number[]
+}
+
+/** Queries each broker separately, so that one that fails hides no other. */
+export async function describeDisks(
+  admin: Admin,
+  brokerIds: readonly number[],
+  options: AdminOptions,
+): Promise<DiskFacts> {
+  const stalledIds: number[] = []
+  const logDirs = await Promise.all(
+    brokerIds.map((id) =>
+      admin.describeLogDirs([id], options).catch((error: unknown): LogDirDescription[] => {
+        if (error instanceof ClientError && error.code === 'KAFKA_STORAGE_ERROR') stalledIds.push(id)
+        return []
+      }),
+    ),
+  )
+  return { logDirs: logDirs.flat(), stalledIds: stalledIds.sort((a, b) => a - b) }
 }
 
 export function findDiskProblems(logDirs: readonly LogDir[], topics: readonly TopicDescription[]): Finding[] {
@@ -26,7 +43,7 @@ function findLowDisks(logDirs: readonly LogDir[]): Finding[] {
     {
       status: 'degraded',
       name: 'disk-low',
-      message: printable(`Disk space is low in ${where}: records are rejected when only the reserve is left`),
+      message: `Disk space is low in ${where}: records are rejected when only the reserve is left`,
       advice:
         'Add disk space, delete topics, or reduce retention; `millrace broker list` shows the free space',
       partitions: [],
@@ -49,7 +66,7 @@ function findLostRecords(logDir: LogDir, topics: readonly TopicDescription[]): F
     {
       status: 'degraded',
       name: 'set-aside-records',
-      message: printable(`Broker ${brokerId} has set aside ${what}: ${first.path}${more}`),
+      message: `Broker ${brokerId} has set aside ${what}: ${first.path}${more}`,
       advice: `${read}, then move or delete the file to clear this finding`,
       partitions: [
         ...new Set(

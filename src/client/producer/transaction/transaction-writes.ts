@@ -5,9 +5,9 @@
  * - Any failed write fails the transaction, whether or not the application awaits it. No batch is sent after that.
  * - Under the older protocol, a batch is sent only after the coordinator has added its partition.
  */
-import type { GroupMetadata, OffsetToCommit } from '../group/offsets.ts'
-import type { PartitionQueue } from '../producer/partition-queue.ts'
-import type { SenderTransaction } from '../producer/produce-sender.ts'
+import type { GroupMetadata, OffsetToCommit } from '../../cluster/commit-types.ts'
+import type { PartitionQueue } from '../partition-queue.ts'
+import type { SenderTransaction } from '../produce-sender.ts'
 import type { TransactionError } from './transaction-error.ts'
 import type { TransactionSession } from './transaction-session.ts'
 

@@ -7,18 +7,18 @@
  * Invariant: a request that may still be in transit cannot affect a later transaction. The older protocol does not guarantee this,
  * so the session bumps the epoch itself after an abort or a repeated request.
  */
-import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
-import { errorCode } from '../../protocol/errors.ts'
-import { groupBy } from '../admin/admin-answers.ts'
-import { pause } from '../backoff.ts'
-import { brokerError, ClientError, locationOf } from '../client-error.ts'
-import { SOFTWARE } from '../cluster/broker-link.ts'
-import type { Cluster } from '../cluster/cluster.ts'
-import type { TopicPartition } from '../consumer/consumer-options.ts'
-import { GroupCoordinator } from '../group/group-coordinator.ts'
-import type { GroupMetadata, OffsetToCommit } from '../group/offsets.ts'
-import type { ProducerIdentity } from '../producer/producer-batch.ts'
-import type { TransactionConfig } from '../producer/producer-options.ts'
+import type { ApiName, RequestInputOf, ResponseOf } from '../../../protocol/apis.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import { groupBy } from '../../../base/group-by.ts'
+import { pause } from '../../backoff.ts'
+import { brokerError, ClientError, locationOf } from '../../client-error.ts'
+import { SOFTWARE } from '../../cluster/broker-link.ts'
+import type { Cluster } from '../../cluster/cluster.ts'
+import type { TopicPartition } from '../../cluster/topic-info.ts'
+import { GroupCoordinator } from '../../cluster/group-coordinator.ts'
+import type { GroupMetadata, OffsetToCommit } from '../../cluster/commit-types.ts'
+import type { ProducerIdentity } from '../producer-batch.ts'
+import type { TransactionConfig } from '../producer-options.ts'
 import { asClientError, TransactionError, uncommittedError } from './transaction-error.ts'
 
 /** The last request versions of the older protocol. */

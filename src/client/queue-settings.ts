@@ -1,7 +1,7 @@
 /** The settings of a queue, and the group configs that store them. */
-import { checkOptions, flag, oneOf, show } from '../check-options.ts'
-import { ClientError } from '../client-error.ts'
-import { wholeNumber } from '../client-options.ts'
+import { checkOptions, flag, oneOf, show } from './check-options.ts'
+import { ClientError } from './client-error.ts'
+import { wholeNumber } from './client-options.ts'
 
 /** The header that delays a record's first delivery in a queue with `delays`: ms since the Unix epoch, as decimal text. */
 export const NOT_BEFORE_HEADER = 'millrace-not-before'

@@ -3,8 +3,8 @@
  *
  * Invariant: a transaction begins only after the coordinator has confirmed the end of the previous one.
  */
-import { show } from '../check-options.ts'
-import { ClientError } from '../client-error.ts'
+import { show } from '../../check-options.ts'
+import { ClientError } from '../../client-error.ts'
 import { asClientError, TransactionError } from './transaction-error.ts'
 import type { TransactionSession } from './transaction-session.ts'
 import { TransactionWrites } from './transaction-writes.ts'

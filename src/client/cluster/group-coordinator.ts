@@ -7,11 +7,11 @@
 import { backoffMs } from '../../base/backoff.ts'
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
-import { askAnyBroker } from '../cluster/any-broker.ts'
+import { askAnyBroker } from './any-broker.ts'
 import { abortable, pause } from '../backoff.ts'
-import type { ReadyLink, RequestOptions } from '../cluster/broker-link.ts'
+import type { ReadyLink, RequestOptions } from './broker-link.ts'
 import { brokerError, ClientError } from '../client-error.ts'
-import type { Cluster, Purpose } from '../cluster/cluster.ts'
+import type { Cluster, Purpose } from './cluster.ts'
 
 /** Key types of FindCoordinator. */
 const KEY_TYPES = { group: 0, 'transactional ID': 1 } as const

@@ -9,15 +9,15 @@ import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/a
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { Shape } from '../../protocol/schema/fields.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
-import { refuseGroupRequest } from '../handlers/groups/group-refusals.ts'
-import type { GroupApi } from '../handlers/groups/group-refusals.ts'
-import { rejectInitProducerId } from '../handlers/transactions/init-producer-id.ts'
-import { shareFailureResponse } from '../handlers/share/share-acknowledge.ts'
-import { shareGroupFailures } from '../handlers/share/share-group-requests.ts'
-import { rejectTxnOffsetCommit } from '../handlers/transactions/transaction-requests.ts'
+import { refuseGroupRequest } from './groups/group-refusals.ts'
+import type { GroupApi } from './groups/group-refusals.ts'
+import { rejectInitProducerId } from './transactions/init-producer-id.ts'
+import { shareFailureResponse } from './share/share-acknowledge.ts'
+import { shareGroupFailures } from './share/share-group-requests.ts'
+import { rejectTxnOffsetCommit } from './transactions/transaction-requests.ts'
 import type { BrokerServices } from '../services.ts'
 import { CLOSE_EPOCH, OPEN_EPOCH, shareSessionKey } from '../share/share-sessions.ts'
-import type { StateKindName } from './state-kinds.ts'
+import type { StateKindName } from '../limits/state-kinds.ts'
 
 export interface ApiLimits<K extends ClientApiName> {
   /** What the size of the response depends on: nothing, the request's items, the broker's state, or also fetched records. */

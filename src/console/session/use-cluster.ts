@@ -1,0 +1,16 @@
+/** Polls the description of the cluster. */
+import { useQuery } from '@tanstack/react-query'
+import type { UseQueryResult } from '@tanstack/react-query'
+import type { ClusterDescription } from '../../browser.ts'
+import { READ, useSession } from './session.ts'
+
+/** Also serves as the heartbeat of the connection. */
+export function useCluster(): UseQueryResult<ClusterDescription> {
+  const { admin } = useSession()
+  return useQuery({
+    queryKey: ['cluster'],
+    queryFn: () => admin.describeCluster(READ),
+    staleTime: 1000,
+    retryOnMount: false,
+  })
+}
