@@ -385,7 +385,7 @@ export class Broker {
     const problem = votersProblem(this.#config, strangers.get(leaderId ?? -1) ?? voterIds)
     if (problem !== null)
       this.#env.logger.warn(problem, { event: 'broker.cluster_problem', nodeId: this.nodeId })
-    logs.startMaintenance()
+    logs.maintenance.start()
     upkeep.start()
     this.#components.scrubber.start()
     listeners.serve((exchange, listenerName, clientHost, principal) => {

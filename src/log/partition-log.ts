@@ -41,7 +41,7 @@ import { CUTTING, LogCore, type LogEvents } from './log-core.ts'
 import { LogTruncation, NO_SPACE_PAUSE_MS, type TruncationOptions } from './log-truncation.ts'
 import { LogLookup } from './read/log-lookup.ts'
 import { LogReader } from './read/log-reader.ts'
-import { recoverLog, type RecoveredLog, type RecoveryCut } from './recovery/log-recovery.ts'
+import { recoverLog, type RecoveredLog, type RecoveryTruncation } from './recovery/log-recovery.ts'
 import { emptySlice, type LogSlice } from './log-slice.ts'
 import { claimDirectory } from './partition-metadata.ts'
 import { LogScrub } from './scrub/log-scrub.ts'
@@ -50,13 +50,13 @@ import type { ProducerBudget } from './state/producer-budget.ts'
 import type { ProducerState } from './state/producer-state.ts'
 import { type CachedBatch, TailCacheBudget } from './write/tail-cache.ts'
 import type { TimestampedOffset } from './read/timestamp-lookup.ts'
-import { applyRetention, deleteSegmentsBelowStart, raiseLogStart } from './cleanup/segment-deletion.ts'
+import { applyRetention, deleteSegmentsBelowStart, advanceLogStart } from './cleanup/segment-deletion.ts'
 import { checkpointLog, closeLog, releaseLog } from './log-checkpoint.ts'
 import { removeIncompleteMarker } from './state/incomplete-marker.ts'
 import type { TimestampTrust } from './state/timestamp-trust.ts'
 import type { AbortedTransactions } from './transactions/aborted-transactions.ts'
 
-export type { AppendResult, LogError, LogSlice, PartitionLogOptions, RecoveryCut, TimestampedOffset }
+export type { AppendResult, LogError, LogSlice, PartitionLogOptions, RecoveryTruncation, TimestampedOffset }
 
 /** Bytes of written batches that a log keeps in memory while another broker leads, once it has a reader. */
 const FOLLOWER_CACHE_BYTES_MAX = 2 ** 20
@@ -78,7 +78,7 @@ export class PartitionLog implements LogEvents {
   readonly partition: number
   readonly topicId: string
   /** What recovery cut when the log was opened; null: nothing. */
-  readonly recoveryCut: RecoveryCut | null
+  readonly recoveryCut: RecoveryTruncation | null
   /** For the cleaner. */
   readonly compaction: LogCompaction
   /** For the background scrub. */
@@ -464,7 +464,7 @@ export class PartitionLog implements LogEvents {
    * @param offset - At most the high watermark.
    */
   async deleteRecordsBefore(offset: number): Promise<void> {
-    raiseLogStart(this.#core, offset)
+    advanceLogStart(this.#core, offset)
     // Also when it was raised before: who did may still wait for this, or may have waited in vain on a full disk.
     await this.#core.checkpoints.saveLogStart()
     await this.#core.maintain('Cannot delete records of', () => deleteSegmentsBelowStart(this.#core))

@@ -185,7 +185,7 @@ describe('A full disk', () => {
       await simulation.runUntil(log.checkpoint())
       if (log.recoveryPoint < log.logEndOffset) kept++
       node.disk.freeBytes = 1e9
-      await simulation.runUntil(manager.checkpoint())
+      await simulation.runUntil(manager.maintenance.checkpoint())
       node.powerCut({ data: 'zero-tail', names: 'kept' })
       const again = await simulation.runUntil(open(node.restart()))
       await simulation.runUntil(again.close())
@@ -265,7 +265,7 @@ describe('A full disk', () => {
     for (let index = 0; index < 8; index++) append(log)
     await simulation.runUntil(whenDurable(log, 8))
     await simulation.runUntil(log.checkpoint())
-    await simulation.runUntil(manager.checkpoint())
+    await simulation.runUntil(manager.maintenance.checkpoint())
     node.disk.freeBytes = 0
     let outcome = 'waits'
     log.truncateTo(3).then(

@@ -69,7 +69,7 @@ export class LogFixture {
 
   async compact() {
     await this.pass(100)
-    return this.run(this.manager.compact())
+    return this.run(this.manager.maintenance.compact())
   }
 
   async writeFile(path: string, text: string) {

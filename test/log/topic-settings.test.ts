@@ -21,7 +21,7 @@ it.each([
     'retention.ms': '1',
     'retention.bytes': '1',
   })
-  await host.run(host.broker.view.logs.applyRetention())
+  await host.run(host.broker.view.logs.maintenance.applyRetention())
   expect([log.logStartOffset, log.logEndOffset, log.config.isCompacted]).toEqual([startOffset, 3, false])
 })
 

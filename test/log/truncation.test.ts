@@ -105,7 +105,7 @@ describe('Truncation retries', () => {
     for (let index = 0; index < 12; index++) append(log, { valueBytes: 40 })
     await simulation.runUntil(whenDurable(log, 12))
     await simulation.runUntil(log.deleteRecordsBefore(from))
-    await simulation.runUntil(manager.checkpoint())
+    await simulation.runUntil(manager.maintenance.checkpoint())
 
     scarce.count = 0
     scarce.failing = [...failing]
@@ -157,7 +157,7 @@ describe('Truncation retries', () => {
       for (let index = 0; index < 12; index++) append(log, { valueBytes: 40 })
       await simulation.runUntil(whenDurable(log, 12))
       await simulation.runUntil(log.deleteRecordsBefore(from))
-      await simulation.runUntil(manager.checkpoint())
+      await simulation.runUntil(manager.maintenance.checkpoint())
 
       scarce.count = 0
       scarce.failing = [step]

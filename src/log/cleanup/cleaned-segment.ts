@@ -56,7 +56,7 @@ export class CleanedSegmentWriter {
   }
 
   /** Bytes that wait for `flush`. */
-  get waitingBytes(): number {
+  get bufferedBytes(): number {
     return this.#chunkBytes
   }
 

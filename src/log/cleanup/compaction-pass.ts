@@ -12,7 +12,7 @@
  *   the key goes in the same group, or went in an earlier one, whose swap is on the disk. It needs no belief in what an
  *   earlier pass did, so a cleaner checkpoint that lies costs room, and never brings a deleted key back.
  * - The records of aborted transactions.
- * - A transaction marker, `delete.retention.ms` after the last batch of its transaction: see `#judgeMarker`.
+ * - A transaction marker, `delete.retention.ms` after the last batch of its transaction: see `#cleanMarker`.
  *
  * What stays: other control batches; records without key (none can supersede them, and they were acknowledged); a
  * batch that cannot be read, and all tombstones behind it, since it may hold older records of their keys; the headers of a
@@ -62,7 +62,7 @@ const STEP_BYTES = 2 ** 21
 const DELETE_RETENTION_MS_MAX = 100 * 365 * 86_400_000
 
 /** What a pass is lent by its process. */
-export interface CompactionTools {
+export interface CompactionContext {
   readonly codecs: CodecSet
   /** Bytes that the map of keys may take. */
   readonly mapBytesMax: number
@@ -82,51 +82,51 @@ export interface CompactionResult {
 }
 
 /** The log was cut or closed, or somebody wants the cleaner to stop: nothing more is changed. */
-export class CompactionEnded extends Error {
-  override readonly name = 'CompactionEnded'
+export class CompactionAborted extends Error {
+  override readonly name = 'CompactionAborted'
 }
 
 export class CompactionPass {
   readonly #core: LogCore
   readonly #plan: CompactionPlan
-  readonly #tools: CompactionTools
+  readonly #context: CompactionContext
   readonly #nowMs: number
   readonly #isAborted: () => boolean
   readonly #transactions: CleanedTransactions
   #map: OffsetMap
   /** All dirty keys below are in the map. */
-  #notedEndOffset: number
+  #mapEndOffset: number
   #producers: ProducerState | null = null
-  #opaqueCount = 0
+  #unreadableCount = 0
 
   /** @param nowMs - Wall clock ms, as trusted for retention. @param isAborted - Asked after each step. */
   constructor(
     core: LogCore,
     plan: CompactionPlan,
-    tools: CompactionTools,
+    context: CompactionContext,
     nowMs: number,
     isAborted: () => boolean,
   ) {
     this.#core = core
     this.#plan = plan
-    this.#tools = tools
+    this.#context = context
     this.#nowMs = nowMs
     this.#isAborted = isAborted
     this.#transactions = new CleanedTransactions(core.aborted.overlapping(0, plan.endOffset))
-    this.#map = new OffsetMap(tools.mapBytesMax, 0, tools.hashKey)
-    this.#notedEndOffset = plan.endOffset
+    this.#map = new OffsetMap(context.mapBytesMax, 0, context.hashKey)
+    this.#mapEndOffset = plan.endOffset
   }
 
   /**
-   * @throws {CompactionEnded} @throws {LogError} `LOG_CORRUPT`, `LOG_NOT_CLEANABLE`, `LOG_FAILED`.
+   * @throws {CompactionAborted} @throws {LogError} `LOG_CORRUPT`, `LOG_NOT_CLEANABLE`, `LOG_FAILED`.
    * @throws {FileError} For lack of room, and of a read. The log is sound in every case, and partly compacted.
    */
   async run(): Promise<CompactionResult> {
-    await this.#noteKeys()
-    this.#producers = await this.#core.replayProducers(this.#notedEndOffset)
-    this.#check()
+    await this.#buildOffsetMap()
+    this.#producers = await this.#core.replayProducers(this.#mapEndOffset)
+    this.#throwIfAborted()
     const { config } = this.#core
-    const segments = this.#plan.segments.filter(({ baseOffset }) => baseOffset < this.#notedEndOffset)
+    const segments = this.#plan.segments.filter(({ baseOffset }) => baseOffset < this.#mapEndOffset)
     const endOffset = this.#plan.segments[segments.length]?.baseOffset ?? this.#plan.endOffset
     const limits = {
       bytesMax: Math.min(config.segmentBytes, SEGMENT_BYTES_MAX),
@@ -142,18 +142,18 @@ export class CompactionPass {
       bytesBefore += bytes
       bytesAfter += await this.#rewrite(group, bytes)
     }
-    this.#core.offsets.cleanedTo(this.#notedEndOffset)
+    this.#core.offsets.cleanedTo(this.#mapEndOffset)
     return {
-      cleanedEndOffset: this.#notedEndOffset,
+      cleanedEndOffset: this.#mapEndOffset,
       bytesBefore,
       bytesAfter,
-      opaqueCount: this.#opaqueCount,
+      opaqueCount: this.#unreadableCount,
     }
   }
 
-  async #noteKeys(): Promise<void> {
+  async #buildOffsetMap(): Promise<void> {
     const { segments, firstDirtyOffset, endOffset } = this.#plan
-    const { mapBytesMax, hashKey } = this.#tools
+    const { mapBytesMax, hashKey } = this.#context
     const clean = segments.filter(({ baseOffset }) => baseOffset < firstDirtyOffset)
     let expiredCount = 0
     for (const segment of clean) {
@@ -167,32 +167,33 @@ export class CompactionPass {
     for (const [index, segment] of segments.entries()) {
       const end = segments[index + 1]?.baseOffset ?? endOffset
       if (end <= firstDirtyOffset) continue
-      await this.#walk(segment, (batch) => this.#noteDirty(batch))
-      if (this.#notedEndOffset < endOffset) break
+      await this.#walk(segment, (batch) => this.#mapDirtyBatch(batch))
+      if (this.#mapEndOffset < endOffset) break
     }
     if (expiredCount === 0) return
     for (const segment of clean) {
       await this.#walk(segment, (batch) => {
-        if (lastOffsetAt(batch, 0) < firstDirtyOffset && this.#isExpired(batch, 0)) this.#noteExpired(batch)
+        if (lastOffsetAt(batch, 0) < firstDirtyOffset && this.#isExpired(batch, 0))
+          this.#mapExpiredTombstones(batch)
         return true
       })
     }
   }
 
-  /** @returns False when the map is full: `#notedEndOffset` is where. */
-  #noteDirty(batch: Uint8Array): boolean {
-    if (lastOffsetAt(batch, 0) < this.#plan.firstDirtyOffset || !this.#countsForCertain(batch)) return true
+  /** @returns False when the map is full: `#mapEndOffset` is where. */
+  #mapDirtyBatch(batch: Uint8Array): boolean {
+    if (lastOffsetAt(batch, 0) < this.#plan.firstDirtyOffset || !this.#isCommittedData(batch)) return true
     for (const { key, offset } of this.#keysOf(batch)) {
       if (offset < this.#plan.firstDirtyOffset || this.#map.put(key, offset)) continue
-      this.#notedEndOffset = offset
+      this.#mapEndOffset = offset
       return false
     }
     return true
   }
 
   /** Those that find no room stay until the next pass. */
-  #noteExpired(batch: Uint8Array): void {
-    if (!this.#countsForCertain(batch)) return
+  #mapExpiredTombstones(batch: Uint8Array): void {
+    if (!this.#isCommittedData(batch)) return
     for (const { key, offset, isTombstone } of this.#keysOf(batch))
       if (isTombstone) this.#map.put(key, offset)
   }
@@ -203,7 +204,7 @@ export class CompactionPass {
   ): { readonly key: Uint8Array; readonly offset: number; readonly isTombstone: boolean }[] {
     const found = []
     try {
-      const spans = new RecordSpans(batch, this.#tools.codecs)
+      const spans = new RecordSpans(batch, this.#context.codecs)
       while (spans.next()) {
         const { key, offset, isTombstone } = spans
         if (key !== null) found.push({ key, offset, isTombstone })
@@ -215,7 +216,7 @@ export class CompactionPass {
     return found
   }
 
-  #countsForCertain(batch: Uint8Array): boolean {
+  #isCommittedData(batch: Uint8Array): boolean {
     return !isControl(attributesAt(batch, 0)) && !this.#transactions.isAborted(batch)
   }
 
@@ -233,25 +234,26 @@ export class CompactionPass {
   async #rewrite(group: readonly Segment[], bytesBefore: number): Promise<number> {
     const { ports, config } = this.#core
     const { files } = ports
-    const writer = await this.#writing(() =>
+    const writer = await this.#guardWrite(() =>
       CleanedSegmentWriter.open(ports, group[0]!.baseOffset, config, ports.clock.monotonicMs()),
     )
     try {
       for (const segment of group) {
         await this.#walk(
           segment,
-          (batch) => this.#judge(batch, writer),
-          () => this.#writing(() => writer.flush()),
+          (batch) => this.#cleanBatch(batch, writer),
+          () => this.#guardWrite(() => writer.flush()),
         )
       }
       if (!writer.hasChanged && group.length === 1) {
-        await this.#writing(() => writer.discard(files))
+        await this.#guardWrite(() => writer.discard(files))
         return bytesBefore
       }
-      const cleaned = await this.#writing(() => writer.finish())
+      const cleaned = await this.#guardWrite(() => writer.finish())
       await this.#core.maintain('Cannot compact', async () => {
-        this.#check()
-        if (!group.every((segment) => this.#core.segments.all.includes(segment))) throw new CompactionEnded()
+        this.#throwIfAborted()
+        if (!group.every((segment) => this.#core.segments.all.includes(segment)))
+          throw new CompactionAborted()
         await replaceSegments(this.#core, group, cleaned, writer.emptyTransactions)
       })
       return cleaned.sizeBytes
@@ -263,9 +265,9 @@ export class CompactionPass {
   }
 
   /** @returns True: go on. */
-  #judge(batch: Uint8Array, writer: CleanedSegmentWriter): boolean {
+  #cleanBatch(batch: Uint8Array, writer: CleanedSegmentWriter): boolean {
     const header = readBatchHeader(batch)
-    if (isMarker(header.attributes)) this.#judgeMarker(batch, writer)
+    if (isMarker(header.attributes)) this.#cleanMarker(batch, writer)
     else if (isControl(header.attributes)) writer.add(batch.slice())
     else if (isFiller(header)) writer.drop(batch, replacesMarker(header))
     else if (header.recordCount === 0) this.#keepHeader(batch, writer)
@@ -286,10 +288,10 @@ export class CompactionPass {
    * An expired marker still stays if it carries the epoch of a live producer (P3), or if it lies inside another transaction,
    * where a follower could not detect its removal (`missed-markers.ts`).
    */
-  #judgeMarker(batch: Uint8Array, writer: CleanedSegmentWriter): void {
+  #cleanMarker(batch: Uint8Array, writer: CleanedSegmentWriter): void {
     const { producerId, baseOffset } = readBatchHeader(batch)
     const hasBatches = this.#transactions.end(producerId)
-    if (hasBatches || baseOffset >= this.#notedEndOffset) {
+    if (hasBatches || baseOffset >= this.#mapEndOffset) {
       writer.add(batch.slice())
       return
     }
@@ -301,31 +303,31 @@ export class CompactionPass {
       writer.drop(batch, true)
       return
     }
-    const stamped = filterBatch(batch, this.#tools.codecs, () => true, this.#horizonMs())
+    const stamped = filterBatch(batch, this.#context.codecs, () => true, this.#horizonMs())
     if (stamped.kind === 'rewritten') writer.hasChanged = true
     writer.add(stamped.kind === 'rewritten' ? stamped.batch : batch.slice())
   }
 
   #filter(batch: Uint8Array): ReturnType<typeof filterBatch> {
-    const isCertain = this.#countsForCertain(batch)
-    const mayForget = isCertain && this.#opaqueCount === 0 && this.#isExpired(batch, 0)
-    const isJudged = lastOffsetAt(batch, 0) < this.#notedEndOffset
-    if (!isCertain) return { kind: isJudged ? 'empty' : 'whole' }
-    const horizonMs = isJudged ? this.#horizonMs() : null
+    const isCommitted = this.#isCommittedData(batch)
+    const mayDropTombstones = isCommitted && this.#unreadableCount === 0 && this.#isExpired(batch, 0)
+    const isMapped = lastOffsetAt(batch, 0) < this.#mapEndOffset
+    if (!isCommitted) return { kind: isMapped ? 'empty' : 'whole' }
+    const horizonMs = isMapped ? this.#horizonMs() : null
     try {
       return filterBatch(
         batch,
-        this.#tools.codecs,
+        this.#context.codecs,
         ({ key, offset, isTombstone }) => {
-          if (key === null || offset >= this.#notedEndOffset) return true
+          if (key === null || offset >= this.#mapEndOffset) return true
           const newestOffset = this.#map.get(key)
-          return newestOffset <= offset && !(isTombstone && mayForget && newestOffset === offset)
+          return newestOffset <= offset && !(isTombstone && mayDropTombstones && newestOffset === offset)
         },
         horizonMs,
       )
     } catch (error) {
       if (!(error instanceof RecordError)) throw error
-      this.#opaqueCount++
+      this.#unreadableCount++
       return { kind: 'whole' }
     }
   }
@@ -352,7 +354,7 @@ export class CompactionPass {
     visit: (batch: Uint8Array) => boolean,
     flush: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
-    const { codecs } = this.#tools
+    const { codecs } = this.#context
     const endPosition = segment.writtenBytes
     let position = 0
     let nextOffset = segment.baseOffset
@@ -369,7 +371,7 @@ export class CompactionPass {
         seen.isEnded = !visit(bytes.subarray(at, at + batchSizeAt(bytes, at)))
         return !seen.isEnded
       })
-      this.#check()
+      this.#throwIfAborted()
       if (scan.fault !== null) throw corruptAt(segment.path, scan.position, scan.fault)
       position = scan.position
       if (seen.missing !== null) await codecs.load(seen.missing)
@@ -390,17 +392,17 @@ export class CompactionPass {
   }
 
   async #step(bytes: number): Promise<void> {
-    await this.#tools.pause(bytes)
-    this.#check()
+    await this.#context.pause(bytes)
+    this.#throwIfAborted()
   }
 
-  #check(): void {
-    const isCut = this.#core.segments.cutCount !== this.#plan.cutCount
-    if (isCut || this.#isAborted() || this.#core.state.kind !== 'open') throw new CompactionEnded()
+  #throwIfAborted(): void {
+    const wasTruncated = this.#core.segments.cutCount !== this.#plan.cutCount
+    if (wasTruncated || this.#isAborted() || this.#core.state.kind !== 'open') throw new CompactionAborted()
   }
 
   /** What the disk did with a write that failed nobody knows, whichever file it was for (D4). */
-  async #writing<T>(task: () => Promise<T>): Promise<T> {
+  async #guardWrite<T>(task: () => Promise<T>): Promise<T> {
     try {
       return await task()
     } catch (error) {

@@ -10,15 +10,15 @@
  */
 import { FileError } from '../../env/index.ts'
 import {
-  CompactionEnded,
+  CompactionAborted,
   CompactionPass,
   type CompactionResult,
-  type CompactionTools,
+  type CompactionContext,
 } from './compaction-pass.ts'
 import { type CompactionPlan, planCompaction } from './compaction-plan.ts'
 import type { LogCore } from '../log-core.ts'
 import { isDamage, type LogError } from '../log-error.ts'
-import { beginSegment } from './segment-deletion.ts'
+import { rollSegment } from './segment-deletion.ts'
 import { segmentMsMax } from '../segment/segment.ts'
 
 export class LogCompaction {
@@ -63,21 +63,25 @@ export class LogCompaction {
     const active = segments.active
     const isWaiting = active.sizeBytes > 0 && config.maxCompactionLagMs < Infinity
     if (isWaiting && ports.clock.monotonicMs() - active.openedMs > segmentMsMax(config)) {
-      await this.#core.maintain('Cannot roll a segment of', () => beginSegment(this.#core, highWatermark))
+      await this.#core.maintain('Cannot roll a segment of', () => rollSegment(this.#core, highWatermark))
     }
     return planCompaction(this.#core, nowMs, highWatermark)
   }
 
   /** @returns Null if it ended early: the log was cut or closed, or `abort` was called. @throws As `CompactionPass.run`. */
-  async run(plan: CompactionPlan, nowMs: number, tools: CompactionTools): Promise<CompactionResult | null> {
+  async run(
+    plan: CompactionPlan,
+    nowMs: number,
+    context: CompactionContext,
+  ): Promise<CompactionResult | null> {
     if (this.#running !== null || this.#isAborted) return null
-    const pass = new CompactionPass(this.#core, plan, tools, nowMs, () => this.#isAborted)
+    const pass = new CompactionPass(this.#core, plan, context, nowMs, () => this.#isAborted)
     const running = pass.run()
     this.#running = running.catch(() => undefined) // told to who waits below
     try {
       return await running
     } catch (error) {
-      if (error instanceof CompactionEnded) return null
+      if (error instanceof CompactionAborted) return null
       // A log that is cut or loses segments beside the pass gives it bytes and names that are not what they were.
       if (plan.cutCount !== this.#core.segments.cutCount || !this.#core.isOpen()) return null
       if (error instanceof FileError && error.code === 'FILE_NOT_FOUND') return null

@@ -86,7 +86,7 @@ export class LogCleaner {
         if (!plan.isOverdue && plan.dirtyRatio <= log.config.minCleanableDirtyRatio) continue
         if (best === null || rank(plan) > rank(best.plan)) best = { log, plan }
       } catch (error) {
-        this.#failed(log, error)
+        this.#handleFailure(log, error)
       }
     }
     return best
@@ -101,7 +101,7 @@ export class LogCleaner {
       const result = await log.compaction.run(plan, this.#options.nowMs(), {
         codecs: this.#codecs,
         mapBytesMax: this.#options.mapBytesMax,
-        hashKey: this.#drawKey(),
+        hashKey: this.#randomHashKey(),
         pause: (bytes) => this.#pause(bytes),
       })
       if (result === null) return null
@@ -116,16 +116,16 @@ export class LogCleaner {
       }
       return result.cleanedEndOffset < plan.endOffset
     } catch (error) {
-      this.#failed(log, error)
+      this.#handleFailure(log, error)
       return null
     }
   }
 
-  #failed(log: PartitionLog, error: unknown): void {
-    const isFinal = error instanceof LogError && error.code !== 'LOG_BUSY' && log.failure === null
-    if (isFinal) this.#uncleanable.add(log)
+  #handleFailure(log: PartitionLog, error: unknown): void {
+    const isPermanent = error instanceof LogError && error.code !== 'LOG_BUSY' && log.failure === null
+    if (isPermanent) this.#uncleanable.add(log)
     const fields = { directory: log.directory, error: error as Error }
-    if (isFinal)
+    if (isPermanent)
       this.#ports.logger.error('Cannot compact a log; skipping it until the next startup', {
         event: 'log.compaction_failed',
         ...fields,
@@ -142,7 +142,7 @@ export class LogCleaner {
       })
   }
 
-  #drawKey(): SipKey {
+  #randomHashKey(): SipKey {
     const { random } = this.#ports
     const word = () => random.below(2 ** 16) * 2 ** 16 + random.below(2 ** 16)
     return [word(), word(), word(), word()]

@@ -24,7 +24,7 @@ const LOAD_MAX = 0.75
 const TWO_TO_32 = 0x1_0000_0000
 
 /** Smallest map, in bytes: below it no pass would get anywhere. */
-export const OFFSET_MAP_BYTES_MIN = 4096
+const OFFSET_MAP_BYTES_MIN = 4096
 
 export class OffsetMap {
   readonly #slotCount: number
@@ -45,11 +45,6 @@ export class OffsetMap {
     this.#keysMax = Math.max(1, Math.floor(this.#slotCount * LOAD_MAX))
     this.#slots = new Uint32Array(this.#slotCount * SLOT_WORDS)
     this.#hash = new SipHash(hashKey)
-  }
-
-  /** Keys that it holds. */
-  get count(): number {
-    return this.#count
   }
 
   /** Notes that `key` has a record at `offset`. @returns False if it has no room for one more key. */

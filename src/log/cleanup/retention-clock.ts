@@ -26,10 +26,10 @@ export class RetentionClock {
   /** When the wall clock was first seen ahead, in monotonic ms; null while it is not. */
   #aheadSinceMs: number | null = null
 
-  /** @param lastLivedMs - When the last life is known to have been, in ms since the epoch; null: there is no trace of one. */
-  constructor(clock: Clock, lastLivedMs: number | null = null) {
+  /** @param lastCheckpointMs - When the last life is known to have been, in ms since the epoch; null: there is no trace of one. */
+  constructor(clock: Clock, lastCheckpointMs: number | null = null) {
     this.#clock = clock
-    this.#offsetMs = Math.min(clock.wallTimeMs(), lastLivedMs ?? Infinity) - clock.monotonicMs()
+    this.#offsetMs = Math.min(clock.wallTimeMs(), lastCheckpointMs ?? Infinity) - clock.monotonicMs()
   }
 
   /** Ms since the epoch. Ask at least every few minutes: what happened in between is seen as one jump. */

@@ -7,9 +7,9 @@ import { createSegmentFile, removeLogFiles } from '../segment/log-files.ts'
 import type { LogCore } from '../log-core.ts'
 import { isLost } from '../log-error.ts'
 import { countExpiredSegments } from './retention.ts'
-import { insist } from './segment-swap.ts'
+import { retryWhileFull } from './segment-swap.ts'
 
-export function raiseLogStart(core: LogCore, offset: number): boolean {
+export function advanceLogStart(core: LogCore, offset: number): boolean {
   if (core.state.kind === 'closed' || !core.offsets.advanceStart(offset)) return false
   core.epochs.truncateFromStart(core.offsets.start)
   return true
@@ -30,8 +30,8 @@ async function deleteExpiredSegments(core: LogCore, nowMs: number, highWatermark
   const segments = core.segments.all
   if (state.kind !== 'open') return 0
   const count = await countExpiredSegments(core, nowMs, highWatermark)
-  if (count === segments.length && !(await beginSegment(core, highWatermark))) return 0
-  if (count > 0 && raiseLogStart(core, segments[count]!.baseOffset)) {
+  if (count === segments.length && !(await rollSegment(core, highWatermark))) return 0
+  if (count > 0 && advanceLogStart(core, segments[count]!.baseOffset)) {
     try {
       await checkpoints.saveLogStart()
     } catch (error) {
@@ -43,7 +43,7 @@ async function deleteExpiredSegments(core: LogCore, nowMs: number, highWatermark
 }
 
 /** An empty active segment for a log that has expired as a whole; false if it is not committed as a whole any more. */
-export async function beginSegment(core: LogCore, highWatermark: number): Promise<boolean> {
+export async function rollSegment(core: LogCore, highWatermark: number): Promise<boolean> {
   await core.writer.drain()
   await core.writer.syncJournaled()
   if (core.state.kind !== 'open' || core.offsets.end > highWatermark) return false
@@ -64,14 +64,14 @@ export async function deleteSegmentsBelowStart(core: LogCore): Promise<number> {
     if (core.segments.all[count]!.appendFile !== null) break
     count++
   }
-  while (count > 0 && !(await remembersProducersBelow(core, core.segments.all[count]!.baseOffset))) count--
+  while (count > 0 && !(await ensureSnapshotAt(core, core.segments.all[count]!.baseOffset))) count--
   // Re-read: meanwhile the log may have failed. Segments come and go on this queue alone, but for new ones at the end.
   if (count === 0 || !core.isOpen()) return 0
   // Each for good before the next one goes: of several a power cut could bring back one and not the one behind it. Where no log start
   // is written down, as of the metadata log, the next start would take that for a hole.
   for (let removedCount = 0; removedCount < count; removedCount++) {
     const removed = [core.segments.removeFirst()]
-    await insist(core, () => removeLogFiles(core.ports, removed, []))
+    await retryWhileFull(core, () => removeLogFiles(core.ports, removed, []))
   }
   const firstOffset = core.segments.first.baseOffset
   core.removeAborted((markerOffset) => markerOffset < firstOffset)
@@ -89,7 +89,7 @@ export async function deleteSegmentsBelowStart(core: LogCore): Promise<number> {
  * would be appended a second time (docs/development/faults.md TX-5). A later one does not do: the log may be cut below it. A disk without room
  * for a snapshot still gets back the segments below an older one: each segment began with one.
  */
-async function remembersProducersBelow(core: LogCore, offset: number): Promise<boolean> {
+async function ensureSnapshotAt(core: LogCore, offset: number): Promise<boolean> {
   const { producers, snapshots, ports } = core
   if (producers.count === 0 || snapshots.has(offset)) return true
   let state

@@ -23,8 +23,8 @@ import type { LogCore } from '../log-core.ts'
 import type { Segment } from '../segment/segment.ts'
 
 /** Tries of a step for which there is no room, or no file handle, and the ms between them: half a minute. */
-const TRIES_MAX = 120
-const TRY_AGAIN_MS = 250
+const ATTEMPTS_MAX = 120
+const RETRY_BACKOFF_MS = 250
 
 /**
  * Steps 2 to 4, alone on the log's maintenance queue.
@@ -47,18 +47,18 @@ export async function replaceSegments(
   core.cache.evictBelow(cleaned.endOffset)
   await files.rename(logPath + CLEANED_SUFFIX, swapPath)
   try {
-    await insist(core, () => files.syncDirectory(directory))
+    await retryWhileFull(core, () => files.syncDirectory(directory))
     cleaned.path = swapPath
     core.segments.replace(old, cleaned)
     core.removeAborted((markerOffset) => emptyTransactions.has(markerOffset))
-    const gone = old.flatMap(({ paths }) => paths).filter((path) => path !== logPath)
-    for (const path of gone.reverse()) {
-      await insist(core, () => files.remove(path))
+    const obsolete = old.flatMap(({ paths }) => paths).filter((path) => path !== logPath)
+    for (const path of obsolete.reverse()) {
+      await retryWhileFull(core, () => files.remove(path))
       await pool.retire(path)
     }
-    await insist(core, () => files.syncDirectory(directory))
+    await retryWhileFull(core, () => files.syncDirectory(directory))
     // Pinned, so that no reader opens the swap name in the moment in which it is gone.
-    await insist(core, () =>
+    await retryWhileFull(core, () =>
       pool.withFile(swapPath, async () => {
         if (cleaned.path === swapPath) await files.rename(swapPath, logPath)
         const retired = pool.retire(logPath)
@@ -67,7 +67,7 @@ export async function replaceSegments(
       }),
     )
     await pool.retire(swapPath)
-    await insist(core, () => files.syncDirectory(directory))
+    await retryWhileFull(core, () => files.syncDirectory(directory))
   } catch (error) {
     // The files are of two kinds now, and only a start can tell what is what.
     throw core.fail('Cannot compact', error)
@@ -85,14 +85,14 @@ export async function replaceSegments(
 }
 
 /** What has begun must end: a disk without room, or a process without handles, is given some time. */
-export async function insist(core: LogCore, step: () => Promise<void>): Promise<void> {
-  for (let tries = 1; ; tries++) {
+export async function retryWhileFull(core: LogCore, step: () => Promise<void>): Promise<void> {
+  for (let attempts = 1; ; attempts++) {
     try {
       await step()
       return
     } catch (error) {
-      if (!isLackOfRoom(error) || tries === TRIES_MAX) throw error
-      await new Promise<void>((resolve) => core.ports.clock.after(TRY_AGAIN_MS, resolve))
+      if (!isLackOfRoom(error) || attempts === ATTEMPTS_MAX) throw error
+      await new Promise<void>((resolve) => core.ports.clock.after(RETRY_BACKOFF_MS, resolve))
     }
   }
 }

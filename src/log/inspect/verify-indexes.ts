@@ -54,7 +54,7 @@ class EntryCursor {
   }
 
   /** Bytes after the last whole entry. */
-  get looseBytes(): number {
+  get trailingBytes(): number {
     return this.#sizeBytes % this.#entryBytes
   }
 
@@ -115,9 +115,9 @@ export class IndexChecker {
       if (found !== null) return found
       if ((await cursor.current()) !== null)
         return faultAt(cursor, 'The entry points past the end of the log')
-      return cursor.looseBytes === 0
+      return cursor.trailingBytes === 0
         ? null
-        : faultAt(cursor, `The file ends in ${cursor.looseBytes} bytes of an entry`)
+        : faultAt(cursor, `The file ends in ${cursor.trailingBytes} bytes of an entry`)
     }
     const faults = [await check(this.#offsets, this.#offsetFault), await check(this.#times, this.#timeFault)]
     return faults.filter((fault) => fault !== null)

@@ -31,12 +31,12 @@ export async function verifyJournal(
 /** Adds a fault if the journal holds records that the log's segments lack. @param home - The data directory. */
 export async function withJournalFaults(
   files: FileSystem,
-  home: string,
+  dataDirectory: string,
   journal: JournalContents,
   log: VerifiedLog,
 ): Promise<VerifiedLog> {
   const name = `${log.topic}-${log.partition}`
-  const path = `${home}/${name}`
+  const path = `${dataDirectory}/${name}`
   const faults = [...log.faults]
   const hasSaved = (await files.stat(`${path}/${SAVED_JOURNAL}`)) !== null
   const saved = hasSaved ? await verifyJournal(files, path, [SAVED_JOURNAL], faults) : NO_JOURNAL

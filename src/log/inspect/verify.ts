@@ -176,13 +176,13 @@ class LogVerifier {
       )
     this.#nextOffset = firstOffset
     await this.#readEpochs()
-    let isSound = true
+    let isValid = true
     for (const baseOffset of baseOffsets) {
-      if (isSound) isSound = await this.#verifySegment(baseOffset)
+      if (isValid) isValid = await this.#verifySegment(baseOffset)
       else this.#sizeBytes += (await this.#files.stat(this.#path(baseOffset, LOG_SUFFIX)))?.size ?? 0
     }
     const startOffset = Math.max(firstOffset, this.#expected.startOffset ?? 0)
-    if (isSound) this.#verifyEnd(startOffset)
+    if (isValid) this.#verifyEnd(startOffset)
     const topicId = await readTopicId(this.#files, this.#directory)
     if (topicId === null) {
       const fault = 'The file is missing or corrupt, so the topic ID is unknown'
@@ -232,7 +232,7 @@ class LogVerifier {
           this.#faults.push({ severity, path, position: item.position, fault: fault! })
           return false
         }
-        this.#take(item.header)
+        this.#countBatch(item.header)
         this.#transactions.follow(item.header, item.marker)
         // The indexes beside a swap are those of the segment that it replaces.
         if (swap === undefined) await indexes.follow(item.position, item.header)
@@ -265,7 +265,7 @@ class LogVerifier {
     }
   }
 
-  #take(header: BatchHeader): void {
+  #countBatch(header: BatchHeader): void {
     this.#nextOffset = header.baseOffset + header.lastOffsetDelta + 1
     this.#epoch = header.leaderEpoch
     this.#batchCount++

@@ -10,11 +10,11 @@ import {
   TIMESTAMP_CHECKPOINT,
 } from '../fs/file-names.ts'
 import type { JournaledWrites } from '../journal/journal-reader.ts'
-import type { CheckpointName } from './log-directory.ts'
+import type { CheckpointName, OffsetEntry } from './log-directory.ts'
 import type { PartitionLog } from '../partition-log.ts'
 
 /** What they say of a log that is opened. */
-export interface LogMarks {
+export interface LogStartupState {
   readonly recoveryPoint: number
   readonly logStartOffset: number
   readonly cleanedEndOffset: number
@@ -25,28 +25,22 @@ export interface LogMarks {
   readonly isSalvaged?: boolean
 }
 
-export interface LogMark {
-  readonly topic: string
-  readonly partition: number
-  readonly offset: number
-}
-
 /** The lines of one checkpoint, as they are now. */
-export function* marksOf(
+export function* entriesOf(
   name: CheckpointName,
   logs: Iterable<PartitionLog>,
   highWatermarkOf: (log: PartitionLog) => number,
-): Iterable<LogMark> {
+): Iterable<OffsetEntry> {
   for (const log of logs) {
     if (log.config.durability === 'memory') continue
     const { topic, partition } = log
     if (name === CLEANER_CHECKPOINT && log.compaction.cleanedEndOffset === 0) continue
     if (name === TIMESTAMP_CHECKPOINT && log.timestamps.trustedFromOffset === Infinity) continue
-    yield { topic, partition, offset: markOf(name, log, highWatermarkOf) }
+    yield { topic, partition, offset: offsetOf(name, log, highWatermarkOf) }
   }
 }
 
-function markOf(
+function offsetOf(
   name: CheckpointName,
   log: PartitionLog,
   highWatermarkOf: (log: PartitionLog) => number,

@@ -8,15 +8,15 @@ import type { OffsetCheckpoint } from '../fs/checkpoint-file.ts'
 import type { CheckpointName, LogDirectory, OffsetEntry } from './log-directory.ts'
 
 export class CheckpointSaver {
-  readonly #home: LogDirectory
+  readonly #dataDirectory: LogDirectory
   readonly #entries: (name: CheckpointName) => Iterable<OffsetEntry>
   readonly #saves = new Map<CheckpointName, { running: Promise<void> | null; next: Promise<void> | null }>()
   /** Reads in progress. The first write waits for them, because Windows cannot replace an open file. */
   readonly #reads = new Map<CheckpointName, Promise<OffsetCheckpoint>>()
 
   /** @param entries - The present values for a checkpoint. */
-  constructor(home: LogDirectory, entries: (name: CheckpointName) => Iterable<OffsetEntry>) {
-    this.#home = home
+  constructor(dataDirectory: LogDirectory, entries: (name: CheckpointName) => Iterable<OffsetEntry>) {
+    this.#dataDirectory = dataDirectory
     this.#entries = entries
   }
 
@@ -24,7 +24,8 @@ export class CheckpointSaver {
   async mayExist(name: CheckpointName): Promise<boolean> {
     if (this.#saves.has(name)) return true
     const read =
-      this.#reads.get(name) ?? this.#home.readCheckpoint(name).finally(() => this.#reads.delete(name))
+      this.#reads.get(name) ??
+      this.#dataDirectory.readCheckpoint(name).finally(() => this.#reads.delete(name))
     this.#reads.set(name, read)
     return (await read).size > 0
   }
@@ -37,7 +38,7 @@ export class CheckpointSaver {
       await (save.running ?? this.#reads.get(name))?.catch(() => undefined) // told to who waited for that one
       save.running = save.next
       save.next = null
-      await this.#home.writeCheckpoint(name, this.#entries(name))
+      await this.#dataDirectory.writeCheckpoint(name, this.#entries(name))
     })()
     await save.next
   }

@@ -58,7 +58,7 @@ export type CheckpointName =
   | typeof TIMESTAMP_CHECKPOINT
 
 /** Bytes of a clean mark, at most; a longer file is none of ours and Kafka's. */
-const CLEAN_MARK_BYTES_MAX = 256
+const CLEAN_MARKER_BYTES_MAX = 256
 
 export class LogDirectory {
   readonly path: string
@@ -70,15 +70,15 @@ export class LogDirectory {
    * Whether what files show is on the disk once they are synced. If not, pages may be in the cache that a failed sync has
    * marked clean: `tail-rewrite.ts`.
    */
-  readonly trustsCache: boolean
+  readonly trustsPageCache: boolean
   /** When the last life wrote down how far it was, by its wall clock; null if it never did. */
-  readonly lastLivedMs: number | null
+  readonly lastCheckpointMs: number | null
   /** The file system treats names that differ only in case as one name. */
   readonly isCaseInsensitive: boolean
   readonly #files: FileSystem
   readonly #logger: Logger
-  #hasMark: boolean
-  #distrusting: Promise<void> | null = null
+  #hasNoFailureMarker: boolean
+  #markerRemoval: Promise<void> | null = null
   readonly #lock: { release(): Promise<void> }
   #meta: MetaProperties & { readonly clusterId: string }
 
@@ -87,19 +87,19 @@ export class LogDirectory {
     path: string,
     lock: { release(): Promise<void> },
     meta: MetaProperties & { readonly clusterId: string },
-    { cleanMark, hasMark, lastLivedMs, isCaseInsensitive }: FoundMarks,
+    { cleanMarker, hasNoFailureMarker, lastCheckpointMs, isCaseInsensitive }: DirectoryState,
   ) {
     this.#files = files
     this.#logger = logger
-    this.#hasMark = hasMark
-    this.trustsCache = hasMark
-    this.lastLivedMs = lastLivedMs
+    this.#hasNoFailureMarker = hasNoFailureMarker
+    this.trustsPageCache = hasNoFailureMarker
+    this.lastCheckpointMs = lastCheckpointMs
     this.isCaseInsensitive = isCaseInsensitive
     this.path = path
     this.#lock = lock
     this.#meta = meta
-    this.wasClosedCleanly = cleanMark !== null
-    this.cleanBrokerEpoch = cleanMark?.brokerEpoch ?? NO_BROKER_EPOCH
+    this.wasClosedCleanly = cleanMarker !== null
+    this.cleanBrokerEpoch = cleanMarker?.brokerEpoch ?? NO_BROKER_EPOCH
   }
 
   /**
@@ -116,8 +116,11 @@ export class LogDirectory {
     const lock = await files.lock(path)
     try {
       const meta = await claim(ports, options)
-      const cleanMark = await readCleanMark(files, `${path}/${CLEAN_SHUTDOWN}`)
-      const lastLivedMs = await newestOf(files, path, [RECOVERY_POINT_CHECKPOINT, CLEAN_SHUTDOWN])
+      const cleanMarker = await readCleanShutdownMarker(files, `${path}/${CLEAN_SHUTDOWN}`)
+      const lastCheckpointMs = await latestModifiedMs(files, path, [
+        RECOVERY_POINT_CHECKPOINT,
+        CLEAN_SHUTDOWN,
+      ])
       await files.remove(`${path}/${CLEAN_SHUTDOWN}`)
       const names = await files.list(path)
       const probe = META_PROPERTIES.toUpperCase()
@@ -126,8 +129,13 @@ export class LogDirectory {
         if (isLeftoverName(name)) await files.remove(`${path}/${name}`)
       }
       await files.syncDirectory(path)
-      const hasMark = (await files.stat(`${path}/${NO_FAILURE}`)) !== null
-      return new LogDirectory(ports, path, lock, meta, { cleanMark, hasMark, lastLivedMs, isCaseInsensitive })
+      const hasNoFailureMarker = (await files.stat(`${path}/${NO_FAILURE}`)) !== null
+      return new LogDirectory(ports, path, lock, meta, {
+        cleanMarker,
+        hasNoFailureMarker,
+        lastCheckpointMs,
+        isCaseInsensitive,
+      })
     } catch (error) {
       await lock.release()
       throw error
@@ -141,9 +149,11 @@ export class LogDirectory {
    * @param found - Names of the logs that are here.
    * @param recoveryPoints - What the last stop wrote down of each.
    */
-  noteLostLogs(found: readonly string[], recoveryPoints: OffsetCheckpoint): void {
-    const isHere = new Set(found)
-    const lost = [...recoveryPoints].flatMap(([log, offset]) => (offset > 0 && !isHere.has(log) ? [log] : []))
+  checkForMissingLogs(found: readonly string[], recoveryPoints: OffsetCheckpoint): void {
+    const present = new Set(found)
+    const lost = [...recoveryPoints].flatMap(([log, offset]) =>
+      offset > 0 && !present.has(log) ? [log] : [],
+    )
     if (this.cleanBrokerEpoch === NO_BROKER_EPOCH || lost.length === 0) return
     this.cleanBrokerEpoch = NO_BROKER_EPOCH
     this.#logger.warn(
@@ -179,32 +189,32 @@ export class LogDirectory {
   }
 
   /** Says that all logs are closed and the checkpoints final. Nothing may be written after it. */
-  async markClean(brokerEpoch: number): Promise<void> {
+  async writeCleanShutdownMarker(brokerEpoch: number): Promise<void> {
     const mark = new TextEncoder().encode(JSON.stringify({ version: 0, brokerEpoch }))
     await writeAtomically(this.#files, this.path, CLEAN_SHUTDOWN, mark)
   }
 
   /**
-   * Says that all that files show is on the disk, or will be once they are synced, until `distrust`. Without room for the mark
+   * Says that all that files show is on the disk, or will be once they are synced, until `recordFailure`. Without room for the mark
    * it is not said: that costs the next start time.
    *
    * @throws {FileError} But for lack of room.
    */
-  async trust(): Promise<void> {
-    if (this.#hasMark || this.#isDistrusted()) return
+  async writeNoFailureMarker(): Promise<void> {
+    if (this.#hasNoFailureMarker || this.#hasRecordedFailure()) return
     try {
       await writeAtomically(this.#files, this.path, NO_FAILURE, new Uint8Array(0))
-      this.#hasMark = true
+      this.#hasNoFailureMarker = true
     } catch (error) {
       if (!isLackOfRoom(error)) throw error
     }
     // Re-read: something may have failed meanwhile, before there was a mark to remove.
-    if (this.#isDistrusted()) await this.#files.remove(`${this.path}/${NO_FAILURE}`)
+    if (this.#hasRecordedFailure()) await this.#files.remove(`${this.path}/${NO_FAILURE}`)
   }
 
   /** A write or sync has failed: from now on the next start must not believe what it reads. Done by `release`. */
-  distrust(): void {
-    this.#distrusting ??= this.#files.remove(`${this.path}/${NO_FAILURE}`).catch((error: unknown) => {
+  recordFailure(): void {
+    this.#markerRemoval ??= this.#files.remove(`${this.path}/${NO_FAILURE}`).catch((error: unknown) => {
       // There is no next start on a directory that is gone, and the mark of another that came in its place stays.
       if (error instanceof FileError && error.code === 'FILE_LOCK_LOST') return
       this.#logger.error(
@@ -215,12 +225,12 @@ export class LogDirectory {
   }
 
   /** A method, so that the compiler does not take it for unchanged by a wait. */
-  #isDistrusted(): boolean {
-    return this.#distrusting !== null
+  #hasRecordedFailure(): boolean {
+    return this.#markerRemoval !== null
   }
 
   async release(): Promise<void> {
-    await this.#distrusting
+    await this.#markerRemoval
     await this.#lock.release()
   }
 }
@@ -235,15 +245,19 @@ async function makeDirectory(files: FileSystem, path: string): Promise<void> {
 }
 
 /** What the last life left behind. */
-interface FoundMarks {
-  readonly cleanMark: CleanMark | null
-  readonly hasMark: boolean
+interface DirectoryState {
+  readonly cleanMarker: CleanShutdownMarker | null
+  readonly hasNoFailureMarker: boolean
   readonly isCaseInsensitive: boolean
-  readonly lastLivedMs: number | null
+  readonly lastCheckpointMs: number | null
 }
 
 /** When the last of some files was written, in ms since the epoch; null if there is none. */
-async function newestOf(files: FileSystem, path: string, names: readonly string[]): Promise<number | null> {
+async function latestModifiedMs(
+  files: FileSystem,
+  path: string,
+  names: readonly string[],
+): Promise<number | null> {
   const times: number[] = []
   for (const name of names) {
     const found = await files.stat(`${path}/${name}`)
@@ -306,27 +320,29 @@ function findMismatch(
   return mismatch(path, 'cluster', found.clusterId, clusterId)
 }
 
-function mismatch(path: string, what: string, found: string | number, wanted: string | number): LogError {
+function mismatch(path: string, what: string, found: string | number, expected: string | number): LogError {
   return new LogError(
     'LOG_DIRECTORY_MISMATCH',
-    `Cannot open the data directory ${path}: it belongs to ${what} ${found}, and this is ${what} ${wanted}`,
+    `Cannot open the data directory ${path}: it belongs to ${what} ${found}, and this is ${what} ${expected}`,
   )
 }
 
 /** What `.kafka_cleanshutdown` holds; the fields are Kafka's (KIP-966). */
-interface CleanMark {
+interface CleanShutdownMarker {
   readonly brokerEpoch: number
 }
 
 const NO_BROKER_EPOCH = -1
 
 /** A mark that is there says that the stop was clean, also when the epoch in it cannot be read. */
-async function readCleanMark(files: FileSystem, path: string): Promise<CleanMark | null> {
+async function readCleanShutdownMarker(files: FileSystem, path: string): Promise<CleanShutdownMarker | null> {
   const found = await files.stat(path)
   if (found === null) return null
-  const content = found.size > CLEAN_MARK_BYTES_MAX ? null : await readWhole(files, path)
+  const content = found.size > CLEAN_MARKER_BYTES_MAX ? null : await readWhole(files, path)
   try {
-    const { brokerEpoch } = JSON.parse(new TextDecoder().decode(content ?? undefined)) as Partial<CleanMark>
+    const { brokerEpoch } = JSON.parse(
+      new TextDecoder().decode(content ?? undefined),
+    ) as Partial<CleanShutdownMarker>
     return { brokerEpoch: Number.isSafeInteger(brokerEpoch) ? brokerEpoch! : NO_BROKER_EPOCH }
   } catch {
     return { brokerEpoch: NO_BROKER_EPOCH }

@@ -10,7 +10,7 @@ import {
   TIMESTAMP_CHECKPOINT,
 } from '../fs/file-names.ts'
 import type { CheckpointName, LogDirectory } from './log-directory.ts'
-import type { LogMarks } from './checkpoint-offsets.ts'
+import type { LogStartupState } from './checkpoint-offsets.ts'
 import { LogError } from '../log-error.ts'
 import { forEachInParallel } from '../fs/parallel.ts'
 import type { LogManagerPorts } from './log-manager-options.ts'
@@ -30,19 +30,19 @@ const RETRY_MS_MAX = 600_000
 
 /** The parts of `LogManager` that loading uses. */
 export interface LoaderHost {
-  readonly home: LogDirectory
+  readonly dataDirectory: LogDirectory
   readonly quarantine: Quarantine
   readonly setAside: SetAsideStore
   /** Filled by `open`. */
   readonly logs: ReadonlyMap<string, unknown>
   readonly highWatermarks: OffsetCheckpoint
-  open(topic: string, partition: number, topicId: string, marks: LogMarks): Promise<unknown>
+  open(topic: string, partition: number, topicId: string, startup: LogStartupState): Promise<unknown>
   removeTree(directory: string): Promise<void>
 }
 
 export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promise<void> {
   const { clock, files, logger } = ports
-  const path = host.home.path
+  const path = host.dataDirectory.path
   const found = new Map<CheckpointName, OffsetCheckpoint>()
   for (const name of [
     RECOVERY_POINT_CHECKPOINT,
@@ -50,7 +50,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
     CLEANER_CHECKPOINT,
     TIMESTAMP_CHECKPOINT,
   ] as const)
-    found.set(name, await host.home.readCheckpoint(name))
+    found.set(name, await host.dataDirectory.readCheckpoint(name))
   const recoveryPoints = found.get(RECOVERY_POINT_CHECKPOINT)!
   const names = await files.list(path)
   for (const name of names.filter(isDeletedDirectoryName)) await host.removeTree(`${path}/${name}`)
@@ -65,27 +65,30 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
   })
   const logs = [...logNames].sort().flatMap((name) => parseLogDirectoryName(name) ?? [])
   const keys = logs.map(({ topic, partition }) => partitionKey(topic, partition))
-  const doubts = host.home.trustsCache ? [] : await rewriteTails(ports, path, keys, recoveryPoints)
-  if (doubts.length > 0) host.home.distrust() // Nor is the next start to believe them.
-  const own = logs.filter(({ topic }) => topic !== METADATA_TOPIC) // The metadata quorum opens that itself.
-  if (own.length > 0 && !host.home.wasClosedCleanly)
+  const unreadableLogs = host.dataDirectory.trustsPageCache
+    ? []
+    : await rewriteTails(ports, path, keys, recoveryPoints)
+  if (unreadableLogs.length > 0) host.dataDirectory.recordFailure() // Nor is the next start to believe them.
+  const partitionLogs = logs.filter(({ topic }) => topic !== METADATA_TOPIC) // The metadata quorum opens that itself.
+  if (partitionLogs.length > 0 && !host.dataDirectory.wasClosedCleanly)
     logger.info('The last shutdown was unclean; recovering logs from their recovery points', {
       event: 'log.unclean_shutdown',
       directory: path,
-      logs: own.length,
+      logs: partitionLogs.length,
     })
   const load = async (
     topic: string,
     partition: number,
     retries: number,
-    extra: Partial<LogMarks> = {},
+    extra: Partial<LogStartupState> = {},
   ): Promise<void> => {
     const key = partitionKey(topic, partition)
     let topicId: string | null = null
     try {
-      let doubt = doubts.find((each) => each.key === key)
-      if (doubt !== undefined && retries > 0) [doubt] = await rewriteTails(ports, path, [key], recoveryPoints)
-      if (doubt !== undefined) throw doubt.error
+      let unreadable = unreadableLogs.find((each) => each.key === key)
+      if (unreadable !== undefined && retries > 0)
+        [unreadable] = await rewriteTails(ports, path, [key], recoveryPoints)
+      if (unreadable !== undefined) throw unreadable.error
       topicId = await readTopicId(files, `${path}/${key}`)
       if (topicId === null)
         throw new LogError(
@@ -97,7 +100,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         logStartOffset: found.get(LOG_START_CHECKPOINT)!.get(key) ?? 0,
         cleanedEndOffset: found.get(CLEANER_CHECKPOINT)!.get(key) ?? 0,
         trustedFromOffset: found.get(TIMESTAMP_CHECKPOINT)!.get(key) ?? Infinity,
-        isClean: retries === 0 && host.home.wasClosedCleanly && host.highWatermarks.has(key), // see `quarantine.ts`
+        isClean: retries === 0 && host.dataDirectory.wasClosedCleanly && host.highWatermarks.has(key), // see `quarantine.ts`
         ...extra,
       })
     } catch (error) {
@@ -127,15 +130,18 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         ...damage,
       },
     )
-  await forEachInParallel(own, ({ topic, partition }) =>
+  await forEachInParallel(partitionLogs, ({ topic, partition }) =>
     load(topic, partition, 0, {
       journaled: journal.logs.get(partitionKey(topic, partition)),
       isJournalDamaged: journal.damage.length > 0,
     }),
   )
   await emptyJournal(ports, host, journal)
-  host.home.noteLostLogs([...host.logs.keys(), ...host.quarantine.errors.keys()], recoveryPoints)
-  for (const error of host.quarantine.addGone(path, names, host.logs, found))
+  host.dataDirectory.checkForMissingLogs(
+    [...host.logs.keys(), ...host.quarantine.errors.keys()],
+    recoveryPoints,
+  )
+  for (const error of host.quarantine.addMissing(path, names, host.logs, found))
     logger.error('Cannot find a log that was flushed; another replica must lead', {
       event: 'log.lost',
       error,
@@ -145,19 +151,20 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
 /** Every log that opened has replayed and synced its entries. The others get a copy of theirs. */
 async function emptyJournal(
   ports: LogManagerPorts,
-  { home, logs, quarantine, setAside }: LoaderHost,
+  { dataDirectory, logs, quarantine, setAside }: LoaderHost,
   journal: JournalContents,
 ): Promise<void> {
   const { files, logger } = ports
   const damagedPaths = new Set(journal.damage.map(({ path }) => path))
   if (damagedPaths.size > 0)
-    for (const log of quarantine.errors.keys()) await writeIncompleteMarker(files, `${home.path}/${log}`)
+    for (const log of quarantine.errors.keys())
+      await writeIncompleteMarker(files, `${dataDirectory.path}/${log}`)
   const save = async (log: string, writes: JournaledWrites): Promise<void> => {
     try {
-      await saveWrites(files, home.path, log, writes)
+      await saveWrites(files, dataDirectory.path, log, writes)
     } catch (error) {
       if (!isUnreadable(error)) throw error
-      await writeIncompleteMarker(files, `${home.path}/${log}`)
+      await writeIncompleteMarker(files, `${dataDirectory.path}/${log}`)
       for (const { path } of writes.entries) damagedPaths.add(path)
     }
   }
@@ -174,5 +181,5 @@ async function emptyJournal(
         log,
       })
   }
-  await removeJournalFiles(ports, setAside, home.path, journal, damagedPaths)
+  await removeJournalFiles(ports, setAside, dataDirectory.path, journal, damagedPaths)
 }

@@ -33,11 +33,11 @@ import {
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../log-config.ts'
 import { LogChanges } from './log-changes.ts'
 import { type CheckpointName, LogDirectory } from './log-directory.ts'
-import { type LogMarks, marksOf } from './checkpoint-offsets.ts'
+import { type LogStartupState, entriesOf } from './checkpoint-offsets.ts'
 import { LogError } from '../log-error.ts'
 import { type LogShared, shareOn } from '../log-options.ts'
 import { forEachInParallel } from '../fs/parallel.ts'
-import { LogUpkeep } from './maintenance.ts'
+import { LogMaintenance } from './maintenance.ts'
 import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-manager-options.ts'
 import { PartitionLog } from '../partition-log.ts'
 import { Quarantine } from './quarantine.ts'
@@ -67,9 +67,10 @@ export interface SetAsideRecords extends SetAsideFile {
 }
 
 export class LogManager {
+  readonly dataDirectory: LogDirectory
+  readonly maintenance: LogMaintenance
   readonly #ports: LogManagerPorts
   readonly #options: LogManagerOptions
-  readonly #home: LogDirectory
   readonly #reserve: DiskReserve
   readonly #producerBudget: ProducerBudget
   readonly #journal: Journal
@@ -89,8 +90,7 @@ export class LogManager {
    * The checkpoints on disk may hold marks of logs that are gone: those of a life that ended before it wrote them anew, or of
    * a full disk. A new log of such a name would be taken for a damaged old one, so none is created before they are dropped.
    */
-  #hasStaleMarks = true
-  readonly #upkeep: LogUpkeep
+  #hasStaleCheckpoints = true
   #failure: LogError | null = null
   #isClosed = false
 
@@ -103,34 +103,34 @@ export class LogManager {
   private constructor(
     ports: LogManagerPorts,
     options: LogManagerOptions,
-    home: LogDirectory,
+    dataDirectory: LogDirectory,
     reserve: DiskReserve,
     highWatermarks: OffsetCheckpoint,
   ) {
     this.#ports = { ...ports, files: new BoundedFileSystem(ports.files, (cause) => void this.fail(cause)) }
     this.#options = options
-    this.#home = home
+    this.dataDirectory = dataDirectory
     this.#reserve = reserve
     reserve.onFull = () => {
       this.#journal.releaseSpace()
-      for (const removal of this.#delayedRemovals) this.#upkeep.once(0, removal)
+      for (const removal of this.#delayedRemovals) this.maintenance.once(0, removal)
     }
     this.#producerBudget = new ProducerBudget(ports, options.producerLimits)
-    this.#checkpoints = new CheckpointSaver(home, (name) => [
-      ...marksOf(name, this.#logs.values(), (log) => this.#highWatermarkOf(log)),
-      ...this.#quarantine.marksOf(name),
+    this.#checkpoints = new CheckpointSaver(dataDirectory, (name) => [
+      ...entriesOf(name, this.#logs.values(), (log) => this.#highWatermarkOf(log)),
+      ...this.#quarantine.entriesOf(name),
     ])
     this.#highWatermarks = new Map(highWatermarks)
     const cacheBudget = new TailCacheBudget(options.tailCacheBytes ?? DEFAULTS.tailCacheBytes)
     this.#journal = new Journal(this.#ports, options.journal ?? DEFAULTS.journal, {
-      directory: home.path,
-      announce: () => home.markJournal(true),
-      failed: (cause) => void this.fail(asFileError(cause, home.path)),
+      directory: dataDirectory.path,
+      announce: () => dataDirectory.markJournal(true),
+      failed: (cause) => void this.fail(asFileError(cause, dataDirectory.path)),
     })
     this.#shared = { ...shareOn(this.#ports.files, OPEN_FILES_MAX, cacheBudget), journal: this.#journal }
     this.#memoryShared = shareOn(options.memoryFiles, OPEN_FILES_MAX, cacheBudget)
-    this.#upkeep = new LogUpkeep(ports, options, {
-      lastLivedMs: home.lastLivedMs,
+    this.maintenance = new LogMaintenance(ports, options, {
+      lastCheckpointMs: dataDirectory.lastCheckpointMs,
       reserve,
       producerBudget: this.#producerBudget,
       logs: () => this.logs(),
@@ -146,64 +146,59 @@ export class LogManager {
    *
    * @throws {LogError} `LOG_DIRECTORY_MISMATCH`. @throws {FileError} `FILE_LOCKED`, and what the port throws.
    */
-  static async open(given: LogManagerPorts, options: LogManagerOptions): Promise<LogManager> {
+  static async open(basePorts: LogManagerPorts, options: LogManagerOptions): Promise<LogManager> {
     const { directory: path, nodeId } = options
     const { clusterId = null, isUnused } = options
-    const reserve = new DiskReserve(given, path, options.reserveBytes ?? 0)
+    const reserve = new DiskReserve(basePorts, path, options.reserveBytes ?? 0)
     let isRecovering = true
     const files = hasReserve(options)
-      ? withReserve(given.files, reserve.file, path, () => isRecovering)
-      : given.files
-    const ports = { ...given, files }
-    const home = await LogDirectory.open(ports, { path, nodeId, clusterId, isUnused })
+      ? withReserve(basePorts.files, reserve.file, path, () => isRecovering)
+      : basePorts.files
+    const ports = { ...basePorts, files }
+    const dataDirectory = await LogDirectory.open(ports, { path, nodeId, clusterId, isUnused })
     let manager: LogManager | null = null
     try {
       manager = new LogManager(
         ports,
         options,
-        home,
+        dataDirectory,
         reserve,
-        await home.readCheckpoint(HIGH_WATERMARK_CHECKPOINT),
+        await dataDirectory.readCheckpoint(HIGH_WATERMARK_CHECKPOINT),
       )
       await manager.#openAll()
-      if (hasReserve(options)) await manager.#upkeep.maintainReserve()
+      if (hasReserve(options)) await manager.maintenance.maintainReserve()
       if (manager.#failure !== null) throw manager.#failure
-      await home.trust()
+      await dataDirectory.writeNoFailureMarker()
       isRecovering = false
       return manager
     } catch (error) {
-      if (isDeviceFailure(error)) home.distrust()
-      await (manager === null ? home.release() : manager.abandon())
+      if (isDeviceFailure(error)) dataDirectory.recordFailure()
+      await (manager === null ? dataDirectory.release() : manager.abandon())
       throw error
     }
   }
 
   /** Absolute path of the data directory. */
   get directory(): string {
-    return this.#home.path
+    return this.dataDirectory.path
   }
 
   get directoryId(): string {
-    return this.#home.directoryId
+    return this.dataDirectory.directoryId
   }
 
   /** Whether topics whose names differ only in case would share directories here. */
   get isCaseInsensitive(): boolean {
-    return this.#home.isCaseInsensitive
+    return this.dataDirectory.isCaseInsensitive
   }
 
   get clusterId(): string {
-    return this.#home.clusterId
-  }
-
-  /** Whether the last stop was clean: what a broker tells the controller of its unflushed past. */
-  get wasClosedCleanly(): boolean {
-    return this.#home.wasClosedCleanly
+    return this.dataDirectory.clusterId
   }
 
   /** Epoch of the broker that stopped cleanly last; -1 if the last stop was not clean. */
   get cleanBrokerEpoch(): number {
-    return this.#home.cleanBrokerEpoch
+    return this.dataDirectory.cleanBrokerEpoch
   }
 
   /** `LOG_DIRECTORY_FAILED` once the directory is out of service; null while it is sound. */
@@ -265,7 +260,7 @@ export class LogManager {
       const key = partitionKey(topic, partition)
       const existing = this.#logs.get(key)
       if (existing?.topicId === topicId) return existing
-      const directory = `${this.#home.path}/${logDirectoryName(topic, partition)}`
+      const directory = `${this.dataDirectory.path}/${logDirectoryName(topic, partition)}`
       if (existing !== undefined) {
         throw new LogError(
           'LOG_WRONG_TOPIC',
@@ -274,10 +269,10 @@ export class LogManager {
       }
       const quarantine = this.#quarantine.errors.get(key)
       if (quarantine !== undefined) throw quarantine
-      const conflict = await findNameConflict(this.#filesFor(config), this.#home.path, key)
+      const conflict = await findNameConflict(this.#filesFor(config), this.dataDirectory.path, key)
       if (conflict !== null)
         throw new LogError('LOG_DIRECTORY_MISMATCH', `Cannot create the log ${directory}: ${conflict}`)
-      if (this.#hasStaleMarks) await this.#dropMarks()
+      if (this.#hasStaleCheckpoints) await this.#rewriteCheckpoints()
       return this.#open(topic, partition, topicId, config, {
         recoveryPoint: 0,
         logStartOffset: 0,
@@ -319,7 +314,7 @@ export class LogManager {
       await salvage()
       if (!this.#logs.has(key)) return false
       // Until the old recovery point is gone, a restart quarantines the log again.
-      await this.#dropMarks()
+      await this.#rewriteCheckpoints()
       return true
     })
   }
@@ -334,13 +329,13 @@ export class LogManager {
     const { directory, config } = await this.#change(async () => {
       const config = this.get(topic, partition)?.config ?? DEFAULT_LOG_CONFIG
       const name = deletedDirectoryName(topic, partition, uniqueDigits(this.#ports.random))
-      return { directory: await this.#moveAway(topic, partition, name), config }
+      return { directory: await this.#renameLog(topic, partition, name), config }
     })
     if (directory === null) return
     try {
       // A second step, so that concurrent removals share one write of the checkpoints. `close` writes them itself.
       await this.#change(async () => {
-        if (this.#hasStaleMarks && !this.#isClosed) await this.#dropMarks()
+        if (this.#hasStaleCheckpoints && !this.#isClosed) await this.#rewriteCheckpoints()
       })
     } finally {
       const removal = (): Promise<void> =>
@@ -350,7 +345,7 @@ export class LogManager {
           this.#reserve.measureSoon()
         })
       this.#delayedRemovals.add(removal)
-      this.#upkeep.once(this.#reserve.state === 'ok' ? (delayMs ?? config.fileDeleteDelayMs) : 0, removal)
+      this.maintenance.once(this.#reserve.state === 'ok' ? (delayMs ?? config.fileDeleteDelayMs) : 0, removal)
     }
   }
 
@@ -366,33 +361,13 @@ export class LogManager {
   /** Takes a log out of service and keeps its files under another name, for an operator to look at. */
   setAside(topic: string, partition: number): Promise<void> {
     return this.#change(async () => {
-      await this.#moveAway(
+      await this.#renameLog(
         topic,
         partition,
         strayDirectoryName(topic, partition, uniqueDigits(this.#ports.random)),
       )
-      await this.#dropMarks()
+      await this.#rewriteCheckpoints()
     })
-  }
-
-  /** Begins the periodic work: retention, compaction, checkpoints, expiry of producers. Once. */
-  startMaintenance(): void {
-    this.#upkeep.start()
-  }
-
-  /** Lets every log delete what has expired. @returns Segments deleted. */
-  applyRetention(): Promise<number> {
-    return this.#upkeep.applyRetention()
-  }
-
-  /** Compacts the logs that are dirty enough. @returns Passes made. */
-  compact(): Promise<number> {
-    return this.#upkeep.compact()
-  }
-
-  /** Moves every log's recovery point to its end and writes all checkpoints. */
-  checkpoint(): Promise<void> {
-    return this.#upkeep.checkpoint()
   }
 
   /**
@@ -404,7 +379,7 @@ export class LogManager {
    */
   async close(brokerEpoch = -1): Promise<void> {
     if (this.#isClosed) return
-    await this.#endWork()
+    await this.#stopBackgroundWork()
     const faults: unknown[] = []
     const attempt = async (work: () => Promise<void>): Promise<void> => {
       try {
@@ -416,16 +391,16 @@ export class LogManager {
     try {
       await attempt(() => this.#journal.close())
       await forEachInParallel(this.logs(), (log) => attempt(() => log.close()))
-      await this.#upkeep.idle()
+      await this.maintenance.idle()
       for (const name of CHECKPOINTS) await attempt(() => this.#save(name))
-      await attempt(() => this.#upkeep.saveTimestampTrust())
+      await attempt(() => this.maintenance.saveTimestampTrust())
       // A quarantined log may hold journal entries of its own.
       if (faults.length === 0 && this.quarantined.size === 0)
-        await attempt(() => this.#home.markJournal(false))
-      if (faults.length === 0) await attempt(() => this.#home.markClean(brokerEpoch))
+        await attempt(() => this.dataDirectory.markJournal(false))
+      if (faults.length === 0) await attempt(() => this.dataDirectory.writeCleanShutdownMarker(brokerEpoch))
     } finally {
       await this.#reserve.file.stop()
-      await this.#home.release()
+      await this.dataDirectory.release()
     }
     if (faults.length === 0) return
     const [cause] = faults
@@ -440,32 +415,38 @@ export class LogManager {
   /** Lets go of all logs and of the directory, and saves nothing: for a stop after a failure. */
   async abandon(): Promise<void> {
     if (this.#isClosed) return
-    await this.#endWork()
+    await this.#stopBackgroundWork()
     try {
       await this.#reserve.file.stop()
       await this.#journal.stop()
-      await this.#upkeep.forEach(this.logs(), (log) => log.abandon())
-      await this.#upkeep.idle()
+      await this.maintenance.forEach(this.logs(), (log) => log.abandon())
+      await this.maintenance.idle()
     } finally {
-      await this.#home.release()
+      await this.dataDirectory.release()
     }
   }
 
-  async #endWork(): Promise<void> {
+  async #stopBackgroundWork(): Promise<void> {
     this.#isClosed = true
-    this.#upkeep.stop()
+    this.maintenance.stop()
     await this.#changes.idle()
   }
 
   #openAll(): Promise<void> {
     return loadLogs(this.#ports, {
-      home: this.#home,
+      dataDirectory: this.dataDirectory,
       quarantine: this.#quarantine,
       setAside: this.#shared.setAside,
       logs: this.#logs,
       highWatermarks: this.#highWatermarks,
-      open: (topic, partition, topicId, marks) =>
-        this.#open(topic, partition, topicId, this.#options.configFor?.(topic) ?? DEFAULT_LOG_CONFIG, marks),
+      open: (topic, partition, topicId, startup) =>
+        this.#open(
+          topic,
+          partition,
+          topicId,
+          this.#options.configFor?.(topic) ?? DEFAULT_LOG_CONFIG,
+          startup,
+        ),
       removeTree: (directory) => this.#removeTree(this.#ports.files, directory),
     })
   }
@@ -475,26 +456,26 @@ export class LogManager {
     partition: number,
     topicId: string,
     config: LogConfig,
-    marks: LogMarks,
+    startup: LogStartupState,
   ): Promise<PartitionLog> {
     const { clock, logger } = this.#ports
     const ports = { clock, logger, files: this.#filesFor(config) }
     const isInternal = this.#options.isInternalTopic?.(topic) === true
     const log = await PartitionLog.open(ports, {
-      directory: `${this.#home.path}/${logDirectoryName(topic, partition)}`,
+      directory: `${this.dataDirectory.path}/${logDirectoryName(topic, partition)}`,
       topic,
       partition,
       topicId,
       config,
-      recoveryPoint: marks.recoveryPoint,
-      logStartOffset: marks.logStartOffset,
+      recoveryPoint: startup.recoveryPoint,
+      logStartOffset: startup.logStartOffset,
       isLogStartSaved: true,
-      cleanedEndOffset: marks.cleanedEndOffset,
-      trustedFromOffset: marks.trustedFromOffset,
-      wasClosedCleanly: marks.isClean,
-      journaled: marks.journaled,
-      isJournalDamaged: marks.isJournalDamaged,
-      isSalvaged: marks.isSalvaged,
+      cleanedEndOffset: startup.cleanedEndOffset,
+      trustedFromOffset: startup.trustedFromOffset,
+      wasClosedCleanly: startup.isClean,
+      journaled: startup.journaled,
+      isJournalDamaged: startup.isJournalDamaged,
+      isSalvaged: startup.isSalvaged,
       shared: config.durability === 'memory' ? this.#memoryShared : this.#shared,
       space: config.durability === 'memory' ? undefined : new LogSpace(clock, this.#reserve, isInternal),
       producerBudget: this.#producerBudget,
@@ -516,32 +497,33 @@ export class LogManager {
   }
 
   /** @returns The new path, or null when there was nothing. */
-  async #moveAway(topic: string, partition: number, name: string): Promise<string | null> {
+  async #renameLog(topic: string, partition: number, name: string): Promise<string | null> {
     const key = partitionKey(topic, partition)
     const log = this.#logs.get(key)
     const files = log === undefined ? this.#ports.files : this.#filesFor(log.config)
-    const from = `${this.#home.path}/${logDirectoryName(topic, partition)}`
-    const to = `${this.#home.path}/${name}`
+    const from = `${this.dataDirectory.path}/${logDirectoryName(topic, partition)}`
+    const to = `${this.dataDirectory.path}/${name}`
     this.#logs.delete(key)
     this.#quarantine.delete(key)
     this.#highWatermarks.delete(key)
     await log?.abandon()
     if ((await files.stat(from)) === null) return null
-    if (log === undefined && (await findNameConflict(files, this.#home.path, key)) !== null) return null
+    if (log === undefined && (await findNameConflict(files, this.dataDirectory.path, key)) !== null)
+      return null
     await files.rename(from, to)
     this.#shared.setAside.forget(from)
-    this.#hasStaleMarks = true
-    await files.syncDirectory(this.#home.path)
+    this.#hasStaleCheckpoints = true
+    await files.syncDirectory(this.dataDirectory.path)
     return to
   }
 
   /** A later log of a name must not inherit the marks of an earlier one. */
-  async #dropMarks(): Promise<void> {
+  async #rewriteCheckpoints(): Promise<void> {
     for (const name of CHECKPOINTS) await this.#save(name)
     // Only room hangs on this one, so it is written where there is something in it to forget.
     if (await this.#checkpoints.mayExist(CLEANER_CHECKPOINT)) await this.#save(CLEANER_CHECKPOINT)
     if (await this.#checkpoints.mayExist(TIMESTAMP_CHECKPOINT)) await this.#save(TIMESTAMP_CHECKPOINT)
-    this.#hasStaleMarks = false
+    this.#hasStaleCheckpoints = false
   }
 
   /** Runs a creation or deletion after those before it. */
@@ -565,13 +547,13 @@ export class LogManager {
 
   /** If the device is to blame for an error, the next start must not believe what it reads. */
   noteFailure(error: unknown): void {
-    if (findDeviceFailure(error) !== null) this.#home.distrust()
+    if (findDeviceFailure(error) !== null) this.dataDirectory.recordFailure()
   }
 
   /** Takes the directory out of service: a write or sync in it failed, also of what others keep there. */
   fail(cause: FileError): LogError {
     if (this.#failure !== null) return this.#failure
-    this.#home.distrust()
+    this.dataDirectory.recordFailure()
     const message = `The data directory ${this.directory} has failed: ${cause.message}`
     const error = new LogError('LOG_DIRECTORY_FAILED', message, { cause })
     this.#failure = error
@@ -599,7 +581,7 @@ export class LogManager {
   async #removeTree(files: FileSystem, directory: string): Promise<void> {
     try {
       await removeTree(files, directory)
-      await this.#guarded(() => files.syncDirectory(this.#home.path))
+      await this.#guarded(() => files.syncDirectory(this.dataDirectory.path))
     } catch (error) {
       this.#ports.logger.warn('Cannot remove a deleted log; retrying at the next startup', {
         event: 'log.removal_failed',

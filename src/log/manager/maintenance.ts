@@ -32,9 +32,9 @@ const PRODUCER_TRIM_MS = 5_000
 const BACKGROUND_CHECKPOINTS_MAX = 2
 
 /** The directory's side of the work. */
-export interface UpkeepHost {
+export interface MaintenanceHost {
   /** When the last life on the directory is known to have been, in ms since the epoch; null: nobody knows of one. */
-  readonly lastLivedMs: number | null
+  readonly lastCheckpointMs: number | null
   readonly reserve: DiskReserve
   readonly producerBudget: ProducerBudget
   readonly logs: () => readonly PartitionLog[]
@@ -47,10 +47,10 @@ export interface UpkeepHost {
   readonly fail: (cause: FileError) => void
 }
 
-export class LogUpkeep {
+export class LogMaintenance {
   readonly #ports: LogManagerPorts
   readonly #options: LogManagerOptions
-  readonly #host: UpkeepHost
+  readonly #host: MaintenanceHost
   readonly #periodic: PeriodicWork
   readonly #clock: RetentionClock
   readonly #cleaner: LogCleaner
@@ -59,18 +59,18 @@ export class LogUpkeep {
   #cleaning: Promise<number> | null = null
   #isTrustUnsaved = false
 
-  constructor(ports: LogManagerPorts, options: LogManagerOptions, host: UpkeepHost) {
+  constructor(ports: LogManagerPorts, options: LogManagerOptions, host: MaintenanceHost) {
     this.#ports = ports
     this.#options = options
     this.#host = host
     this.#periodic = new PeriodicWork(ports)
-    this.#clock = new RetentionClock(ports.clock, host.lastLivedMs)
+    this.#clock = new RetentionClock(ports.clock, host.lastCheckpointMs)
     this.#cleaner = new LogCleaner(ports, {
       mapBytesMax: options.cleanerMapBytes ?? DEFAULTS.cleanerMapBytes,
       bytesPerSecond: options.cleanerBytesPerSecond ?? Infinity,
       nowMs: () => this.#clock.nowMs(),
       highWatermarkOf: host.highWatermarkOf,
-      saveHighWatermarks: () => this.#saveMarks(),
+      saveHighWatermarks: () => this.#saveRecoveryCheckpoints(),
     })
   }
 
@@ -179,31 +179,28 @@ export class LogUpkeep {
     }
   }
 
-  /** See `LogManager`. */
-  async checkpoint(): Promise<void> {
-    await this.forEach(this.#host.logs(), (log) => log.checkpoint())
-    await this.#host.drainJournal()
-    await this.#saveMarks()
-    await this.saveTimestampTrust()
-  }
-
   /** The other logs keep the recovery points that they have. */
-  async #checkpointDueLogs(): Promise<void> {
+  #checkpointDueLogs(): Promise<void> {
     const logs = this.#host.logs().filter((log) => !log.isInBurst)
     const due = this.#rotation.select(logs)
+    // Draining the journal would sync every deferred log.
+    return this.checkpoint(due, due.length === logs.length)
+  }
+
+  /** Advances the recovery point of each log to its end offset, and writes the checkpoint files. */
+  async checkpoint(due = this.#host.logs(), drainsJournal = true): Promise<void> {
     const isDurable = (log: PartitionLog): boolean => log.config.durability === 'disk'
     await this.forEach(
       due.filter((log) => !isDurable(log)),
       (log) => log.checkpoint(),
     )
     await this.forEach(due.filter(isDurable), (log) => log.checkpoint(), BACKGROUND_CHECKPOINTS_MAX)
-    // Otherwise it would sync every deferred log.
-    if (due.length === logs.length) await this.#host.drainJournal()
-    await this.#saveMarks()
+    if (drainsJournal) await this.#host.drainJournal()
+    await this.#saveRecoveryCheckpoints()
     await this.saveTimestampTrust()
   }
 
-  async #saveMarks(): Promise<void> {
+  async #saveRecoveryCheckpoints(): Promise<void> {
     await this.#host.save(RECOVERY_POINT_CHECKPOINT)
     await this.#host.save(HIGH_WATERMARK_CHECKPOINT)
   }

@@ -9,10 +9,9 @@
  */
 import { isUnreadable } from '../fs/atomic-file.ts'
 import { type OffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
-import type { CheckpointName } from './log-directory.ts'
+import type { CheckpointName, OffsetEntry } from './log-directory.ts'
 import { isMovedAway, parseLogDirectoryName, RECOVERY_POINT_CHECKPOINT } from '../fs/file-names.ts'
 import { LogError } from '../log-error.ts'
-import type { LogMark } from './checkpoint-offsets.ts'
 
 interface OpenRetry {
   /** On the monotonic clock. */
@@ -29,7 +28,7 @@ export class Quarantine {
   readonly salvages = new Map<string, () => Promise<void>>()
   /** Of the logs whose `partition.metadata` could be read. */
   readonly topicIds = new Map<string, string>()
-  readonly #marks = new Map<string, ReadonlyMap<CheckpointName, LogMark>>()
+  readonly #entries = new Map<string, ReadonlyMap<CheckpointName, OffsetEntry>>()
 
   /**
    * @param error - What opening the log failed with. @param found - The checkpoints as the start found them, but that of high watermarks.
@@ -46,14 +45,14 @@ export class Quarantine {
       ? new LogError('LOG_CORRUPT', `Cannot open the log ${key}: ${error.message}`, { cause: error })
       : error
     if (!(fault instanceof LogError)) throw error
-    const marks = new Map<CheckpointName, LogMark>()
+    const entries = new Map<CheckpointName, OffsetEntry>()
     for (const [name, checkpoint] of found) {
       const offset = checkpoint.get(key)
-      if (offset !== undefined) marks.set(name, { topic, partition, offset })
+      if (offset !== undefined) entries.set(name, { topic, partition, offset })
     }
     this.errors.set(key, fault)
     this.retries.delete(key)
-    this.#marks.set(key, marks)
+    this.#entries.set(key, entries)
     return fault
   }
 
@@ -63,15 +62,15 @@ export class Quarantine {
    *
    * @param names - Of all that is in the data directory. @param here - The logs that could be opened.
    */
-  addGone(
+  addMissing(
     directory: string,
     names: readonly string[],
-    here: ReadonlyMap<string, unknown>,
+    opened: ReadonlyMap<string, unknown>,
     found: ReadonlyMap<CheckpointName, OffsetCheckpoint>,
   ): readonly LogError[] {
     const errors: LogError[] = []
     for (const [key, offset] of found.get(RECOVERY_POINT_CHECKPOINT)!) {
-      if (offset === 0 || here.has(key) || this.errors.has(key)) continue
+      if (offset === 0 || opened.has(key) || this.errors.has(key)) continue
       const { topic, partition } = parseLogDirectoryName(key)!
       if (names.some((name) => isMovedAway(name, topic, partition))) continue
       const message = `Cannot open the log ${directory}/${key}: its directory is missing, although everything below ${offset} was flushed`
@@ -88,14 +87,14 @@ export class Quarantine {
     this.retries.delete(key)
     this.salvages.delete(key)
     this.topicIds.delete(key)
-    this.#marks.delete(key)
+    this.#entries.delete(key)
   }
 
   /** Its lines of one checkpoint. */
-  *marksOf(name: CheckpointName): Iterable<LogMark> {
-    for (const marks of this.#marks.values()) {
-      const mark = marks.get(name)
-      if (mark !== undefined) yield mark
+  *entriesOf(name: CheckpointName): Iterable<OffsetEntry> {
+    for (const entries of this.#entries.values()) {
+      const entry = entries.get(name)
+      if (entry !== undefined) yield entry
     }
   }
 }

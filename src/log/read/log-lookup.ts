@@ -22,12 +22,12 @@ export class LogLookup {
 
   /** See `PartitionLog`. */
   offsetForTimestamp(timestampMs: number, endOffset: number): Promise<TimestampedOffset | null> {
-    return this.#stable(() => findTimestamp(this.#scope(endOffset), timestampMs))
+    return this.#retryIfChanged(() => findTimestamp(this.#scope(endOffset), timestampMs))
   }
 
   /** See `PartitionLog`. */
   offsetOfMaxTimestamp(endOffset: number): Promise<TimestampedOffset | null> {
-    return this.#stable(() => findMaxTimestamp(this.#scope(endOffset)))
+    return this.#retryIfChanged(() => findMaxTimestamp(this.#scope(endOffset)))
   }
 
   #scope(endOffset: number): LookupScope {
@@ -42,7 +42,7 @@ export class LogLookup {
   }
 
   /** Runs a lookup again if the log was cut beside it. */
-  async #stable<T>(lookup: () => Promise<T>): Promise<T> {
+  async #retryIfChanged<T>(lookup: () => Promise<T>): Promise<T> {
     for (;;) {
       if (this.#core.state.kind === 'closed') throw closedError(this.#core.directory)
       const generation = this.#core.segments.generation

@@ -34,7 +34,7 @@ const READ_BYTES_MIN = 16 * 2 ** 10
 const READ_BYTES_MAX = 4 * 2 ** 20
 
 /** Places remembered: more than the consumers and followers that usually lag on one partition. */
-const PLACES_MAX = 64
+const LOCATIONS_MAX = 64
 
 /** Times that a read begins anew before it gives up: each needs a truncation or deletion beside it. */
 const ATTEMPTS_MAX = 16
@@ -47,7 +47,7 @@ export interface ReadableLog {
 }
 
 /** Where a batch begins. */
-interface Place {
+interface BatchLocation {
   readonly segment: Segment
   readonly position: number
 }
@@ -56,8 +56,8 @@ export class LogReader {
   readonly #log: ReadableLog
   readonly #onDamage: (error: LogError) => void
   /** Offset to where its batch begins. */
-  readonly #places = new Map<number, Place>()
-  #placesGeneration = 0
+  readonly #locations = new Map<number, BatchLocation>()
+  #locationsGeneration = 0
 
   /** @param onDamage - Told each `LOG_CORRUPT` that a read ends with. */
   constructor(log: ReadableLog, onDamage: (error: LogError) => void) {
@@ -83,9 +83,9 @@ export class LogReader {
         throw this.#outOfRange(startOffset)
       if (startOffset >= limit) return emptySlice(startOffset)
       try {
-        const { slice, place } = await this.#read(startOffset, limit, bytesMax, atLeastOneBatch)
+        const { slice, location } = await this.#read(startOffset, limit, bytesMax, atLeastOneBatch)
         if (generation !== this.#log.segments.generation) continue
-        if (place !== null) this.#remember(slice.endOffset, place)
+        if (location !== null) this.#cacheLocation(slice.endOffset, location)
         return slice
       } catch (error) {
         if (generation !== this.#log.segments.generation) continue
@@ -104,23 +104,24 @@ export class LogReader {
     limit: number,
     bytesMax: number,
     atLeastOneBatch: boolean,
-  ): Promise<{ readonly slice: LogSlice; readonly place: Place | null }> {
+  ): Promise<{ readonly slice: LogSlice; readonly location: BatchLocation | null }> {
     const chunks: Uint8Array[] = []
     let bytes = 0
     let firstOffset = startOffset
     let nextOffset = startOffset
-    const place = this.#findPlace(startOffset)
+    const location = this.#findLocation(startOffset)
     const segments = this.#log.segments.all
-    let index = place === undefined ? segmentIndexOf(segments, startOffset) : segments.indexOf(place.segment)
-    let position = place?.position ?? -1
+    let index =
+      location === undefined ? segmentIndexOf(segments, startOffset) : segments.indexOf(location.segment)
+    let position = location?.position ?? -1
     /** Where the batch at `position` must begin; -1 if that is not known. */
-    let baseOffset = place === undefined ? -1 : startOffset
+    let baseOffset = location === undefined ? -1 : startOffset
     for (; index < segments.length && nextOffset < limit; index++) {
       const segment = segments[index]!
       if (position < 0)
         position = segment.baseOffset >= nextOffset ? 0 : await segment.positionBelow(nextOffset)
       while (position < segment.writtenBytes && nextOffset < limit) {
-        const canBeOne = atLeastOneBatch && bytes === 0
+        const allowsOversized = atLeastOneBatch && bytes === 0
         const step = await readStep(
           segment,
           position,
@@ -128,7 +129,7 @@ export class LogReader {
           nextOffset,
           limit,
           bytesMax - bytes,
-          canBeOne,
+          allowsOversized,
         )
         baseOffset = step.baseOffset
         if (step.bytes === 0) {
@@ -154,18 +155,18 @@ export class LogReader {
   }
 
   /** Only what a read found that nothing was cut or replaced beside: the next one would believe it. */
-  #remember(endOffset: number, place: Place): void {
-    this.#places.delete(endOffset)
-    this.#places.set(endOffset, place)
-    if (this.#places.size > PLACES_MAX) this.#places.delete(this.#places.keys().next().value!)
+  #cacheLocation(endOffset: number, location: BatchLocation): void {
+    this.#locations.delete(endOffset)
+    this.#locations.set(endOffset, location)
+    if (this.#locations.size > LOCATIONS_MAX) this.#locations.delete(this.#locations.keys().next().value!)
   }
 
-  #findPlace(offset: number): Place | undefined {
-    if (this.#placesGeneration !== this.#log.segments.generation) {
-      this.#placesGeneration = this.#log.segments.generation
-      this.#places.clear()
+  #findLocation(offset: number): BatchLocation | undefined {
+    if (this.#locationsGeneration !== this.#log.segments.generation) {
+      this.#locationsGeneration = this.#log.segments.generation
+      this.#locations.clear()
     }
-    return this.#places.get(offset)
+    return this.#locations.get(offset)
   }
 
   #outOfRange(offset: number): LogError {
@@ -185,10 +186,10 @@ function finish(
   endOffset: number,
   segment: Segment | null,
   position: number,
-): { readonly slice: LogSlice; readonly place: Place | null } {
-  if (bytes === 0) return { slice: emptySlice(startOffset), place: null }
-  const place = segment !== null && position < segment.writtenBytes ? { segment, position } : null
-  return { slice: { chunks, bytes, startOffset, endOffset }, place }
+): { readonly slice: LogSlice; readonly location: BatchLocation | null } {
+  if (bytes === 0) return { slice: emptySlice(startOffset), location: null }
+  const location = segment !== null && position < segment.writtenBytes ? { segment, position } : null
+  return { slice: { chunks, bytes, startOffset, endOffset }, location }
 }
 
 interface ReadStep {
@@ -216,7 +217,7 @@ async function readStep(
   startOffset: number,
   limit: number,
   bytesMax: number,
-  canBeOne: boolean,
+  allowsOversized: boolean,
 ): Promise<ReadStep> {
   const left = segment.writtenBytes - position
   const read = (bytes: number) => segment.read(position, Math.min(left, bytes + BATCH_HEADER_BYTES))
@@ -238,15 +239,18 @@ async function readStep(
     const lastOffset = lastOffsetAt(buffer, at)
     // No CRC covers it, but offsets join up: it is that at which the one before ended, and none is missing before the first.
     if (nextOffset < 0 ? baseOffset > startOffset : baseOffset !== nextOffset) {
-      const wanted = nextOffset < 0 ? `${startOffset} or less` : nextOffset
-      throw corruptAt(segment.path, position + at, `Base offset is ${baseOffset}: expected ${wanted}`)
+      const expected = nextOffset < 0 ? `${startOffset} or less` : nextOffset
+      throw corruptAt(segment.path, position + at, `Base offset is ${baseOffset}: expected ${expected}`)
     }
     if (lastOffset < startOffset) {
       nextOffset = lastOffset + 1
       at += size // perhaps past the buffer: the next step begins there
       continue
     }
-    if (lastOffset >= limit || (size > bytesMax - (first < 0 ? 0 : at - first) && !(canBeOne && first < 0))) {
+    if (
+      lastOffset >= limit ||
+      (size > bytesMax - (first < 0 ? 0 : at - first) && !(allowsOversized && first < 0))
+    ) {
       isFull = true
       break
     }

@@ -31,14 +31,18 @@ export function readPastEmpty(
   const slice = log.read(startOffset, endOffset, bytesMax, atLeastOneBatch)
   if (slice instanceof Promise) {
     return slice.then((read) =>
-      hasRecord(read) ? withoutEmpty(read) : goOn(log, read, endOffset, bytesMax, atLeastOneBatch),
+      hasRecord(read)
+        ? withoutEmpty(read)
+        : readToNextRecord(log, read, endOffset, bytesMax, atLeastOneBatch),
     )
   }
-  return hasRecord(slice) ? withoutEmpty(slice) : goOn(log, slice, endOffset, bytesMax, atLeastOneBatch)
+  return hasRecord(slice)
+    ? withoutEmpty(slice)
+    : readToNextRecord(log, slice, endOffset, bytesMax, atLeastOneBatch)
 }
 
 /** The next slice with a record; `empty`, which has none, if there is no such slice. */
-async function goOn(
+async function readToNextRecord(
   log: Readable,
   empty: LogSlice,
   endOffset: number,

@@ -3,7 +3,7 @@
  *
  * Segments whose largest timestamp is too old are skipped, the time index says where to begin in the others, and
  * headers are walked from there to the first batch that qualifies. That one is read, and inflated if it is compressed, since
- * a producer may put minutes into one batch; one that grows beyond `INFLATED_BYTES_MAX` counts as a whole. Control plane.
+ * a producer may put minutes into one batch; one that grows beyond `DECOMPRESSED_BYTES_MAX` counts as a whole. Control plane.
  *
  * @see KIP-33, KIP-79 (lookup), KIP-734 (largest timestamp).
  */
@@ -25,7 +25,7 @@ import type { CachedBatch } from '../write/tail-cache.ts'
 import type { Understated } from '../segment/timestamp-audit.ts'
 
 /** What a lookup inflates at most, in bytes, since nothing else runs meanwhile. A batch of 1 MiB of text seldom grows to so much. */
-const INFLATED_BYTES_MAX = 16 * 1024 * 1024
+const DECOMPRESSED_BYTES_MAX = 16 * 1024 * 1024
 
 export interface TimestampedOffset {
   readonly offset: number
@@ -84,7 +84,7 @@ async function findBatch(scope: LookupScope, timestampMs: number): Promise<Uint8
   return null
 }
 
-interface BatchPlace {
+interface BatchLocation {
   readonly position: number
   readonly size: number
   readonly baseOffset: number
@@ -94,22 +94,22 @@ async function findByHeader(
   segment: Segment,
   startOffset: number,
   timestampMs: number,
-): Promise<BatchPlace | null> {
+): Promise<BatchLocation | null> {
   if (segment.maxTimestampMs < timestampMs) return null
-  let place: BatchPlace | null = null
+  let location: BatchLocation | null = null
   await segment.walk(await segment.positionBefore(timestampMs), (bytes, at, position) => {
     if (lastOffsetAt(bytes, at) < startOffset || maxTimestampAt(bytes, at) < timestampMs) return true
-    place = { position, size: batchSizeAt(bytes, at), baseOffset: baseOffsetAt(bytes, at) }
+    location = { position, size: batchSizeAt(bytes, at), baseOffset: baseOffsetAt(bytes, at) }
     return false
   })
-  return place
+  return location
 }
 
 async function findUnderstated(
   scope: LookupScope,
   { audit }: Segment,
   timestampMs: number,
-): Promise<BatchPlace | null> {
+): Promise<BatchLocation | null> {
   const matches = (found: Understated): boolean =>
     found.timestampMs >= timestampMs &&
     found.lastOffset >= scope.startOffset &&
@@ -125,7 +125,7 @@ async function findUnderstated(
 /** The first record of the scope that has the largest timestamp of all, or null if none has one. */
 export async function findMaxTimestamp(scope: LookupScope): Promise<TimestampedOffset | null> {
   let largest = -1
-  const note = (lastOffset: number, timestampMs: number) => {
+  const track = (lastOffset: number, timestampMs: number) => {
     if (lastOffset >= scope.startOffset && lastOffset < scope.endOffset)
       largest = Math.max(largest, timestampMs)
   }
@@ -135,15 +135,15 @@ export async function findMaxTimestamp(scope: LookupScope): Promise<TimestampedO
       if (span.lastOffset < scope.startOffset || span.baseOffset >= scope.endOffset) continue
       const isInside = span.baseOffset >= scope.startOffset && span.lastOffset < scope.endOffset
       for (const found of isInside ? [span] : await segment.audit.batchesOf(span))
-        note(found.lastOffset, found.timestampMs)
+        track(found.lastOffset, found.timestampMs)
     }
     const isWhole = segment.baseOffset >= scope.startOffset && segment.endOffset <= scope.endOffset
     if (isWhole && segment.writtenBytes === segment.sizeBytes)
-      note(segment.endOffset - 1, segment.maxTimestampMs)
+      track(segment.endOffset - 1, segment.maxTimestampMs)
     else
-      await segment.walk(0, (bytes, at) => (note(lastOffsetAt(bytes, at), maxTimestampAt(bytes, at)), true))
+      await segment.walk(0, (bytes, at) => (track(lastOffsetAt(bytes, at), maxTimestampAt(bytes, at)), true))
   }
-  for (const batch of scope.unwritten) note(batch.endOffset - 1, maxTimestampAt(batch.bytes, batch.start))
+  for (const batch of scope.unwritten) track(batch.endOffset - 1, maxTimestampAt(batch.bytes, batch.start))
   if (largest < 0) return null
   const found = await findTimestamp(scope, largest)
   const batch = found === null ? await findBatch(scope, largest) : null
@@ -159,19 +159,19 @@ async function findInBatch(
   batch: Uint8Array,
   timestampMs: number,
   startOffset: number,
-  wantsYoungest = false,
+  findsLatest = false,
 ): Promise<TimestampedOffset | null> {
   const leaderEpoch = leaderEpochAt(batch, 0)
   const codecs = new CodecSet()
   try {
     const missing = codecs.findMissing(attributesAt(batch, 0))
     if (missing !== null) await codecs.load(missing)
-    const options = { checksCrc: false, sizeMax: INFLATED_BYTES_MAX }
+    const options = { checksCrc: false, sizeMax: DECOMPRESSED_BYTES_MAX }
     let found: TimestampedOffset | null = null
     for (const { offset, timestamp } of decodeRecords(batch, codecs, options)) {
       if (offset < startOffset || timestamp < timestampMs || timestamp <= (found?.timestamp ?? -1)) continue
       found = { offset, timestamp, leaderEpoch }
-      if (!wantsYoungest) break
+      if (!findsLatest) break
     }
     if (found !== null || baseOffsetAt(batch, 0) < startOffset) return found
   } catch (error) {

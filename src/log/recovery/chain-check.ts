@@ -11,7 +11,7 @@ import type { EpochEntry } from '../fs/checkpoint-file.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 
 /** The end of what is sound; `fault` says what follows, or is null at the very end of the log. */
-export interface SoundEnd {
+export interface ValidEnd {
   readonly segmentIndex: number
   readonly position: number
   readonly offset: number
@@ -36,7 +36,7 @@ export class ChainCheck {
   #isBeforeStart = false
   #suspect: { readonly epoch: number; readonly fault: string } | null = null
   /** After the last batch that is beyond doubt. */
-  #sound: { segmentIndex: number; position: number; offset: number }
+  #valid: { segmentIndex: number; position: number; offset: number }
 
   constructor(
     startOffset: number,
@@ -46,7 +46,7 @@ export class ChainCheck {
     this.#startOffset = startOffset
     this.#saved = savedEpochs && new LeaderEpochCache(savedEpochs)
     this.#nextOffset = startOffset
-    this.#sound = known
+    this.#valid = known
   }
 
   /** @returns False at the first batch that does not continue the chain; `fault` then says why. */
@@ -57,26 +57,26 @@ export class ChainCheck {
     const endPosition = position + batchSizeAt(bytes, at)
     if (lastOffset < this.#startOffset) {
       this.#epoch = epoch
-      this.#sound = { segmentIndex, position: endPosition, offset: lastOffset + 1 }
+      this.#valid = { segmentIndex, position: endPosition, offset: lastOffset + 1 }
       this.#isBeforeStart = true
       return true
     }
     // Compaction may have put one filler in the place of batches on both sides of the start.
     if (baseOffset < this.#startOffset && this.#nextOffset === this.#startOffset) {
-      const isPlaceKnown = this.#isBeforeStart || position === 0
-      const beginsWell = !isPlaceKnown || baseOffset === this.#sound.offset
-      if (beginsWell && isFiller(readBatchHeader(bytes, at))) this.#nextOffset = baseOffset
+      const isBaseOffsetKnown = this.#isBeforeStart || position === 0
+      const isContiguous = !isBaseOffsetKnown || baseOffset === this.#valid.offset
+      if (isContiguous && isFiller(readBatchHeader(bytes, at))) this.#nextOffset = baseOffset
     }
     this.fault = this.#findFault(baseOffset, epoch)
     if (this.fault !== null) return false
     this.#epoch = epoch
     this.#nextOffset = lastOffset + 1
     if (this.#suspect === null)
-      this.#sound = { segmentIndex, position: endPosition, offset: this.#nextOffset }
+      this.#valid = { segmentIndex, position: endPosition, offset: this.#nextOffset }
     return true
   }
 
-  findSeamFault(baseOffset: number): string | null {
+  findBoundaryFault(baseOffset: number): string | null {
     return baseOffset === this.#nextOffset
       ? null
       : `Next segment begins at offset ${baseOffset}: expected ${this.#nextOffset}`
@@ -84,19 +84,19 @@ export class ChainCheck {
 
   /** A segment was walked to its end. */
   reached(segmentIndex: number, position: number): void {
-    if (this.#suspect === null) this.#sound = { ...this.#sound, segmentIndex, position }
+    if (this.#suspect === null) this.#valid = { ...this.#valid, segmentIndex, position }
   }
 
   endBefore(
     fault: string,
-    place: { readonly segmentIndex: number; readonly position: number } | null = null,
-  ): SoundEnd {
-    if (this.#suspect !== null) return { ...this.#sound, fault: this.#suspect.fault }
-    return { ...this.#sound, ...place, fault }
+    location: { readonly segmentIndex: number; readonly position: number } | null = null,
+  ): ValidEnd {
+    if (this.#suspect !== null) return { ...this.#valid, fault: this.#suspect.fault }
+    return { ...this.#valid, ...location, fault }
   }
 
-  end(): SoundEnd {
-    return { ...this.#sound, fault: this.#suspect?.fault ?? null }
+  end(): ValidEnd {
+    return { ...this.#valid, fault: this.#suspect?.fault ?? null }
   }
 
   #findFault(baseOffset: number, epoch: number): string | null {
@@ -108,7 +108,7 @@ export class ChainCheck {
       this.#saved = null
     }
     const saved = this.#saved?.epochAt(baseOffset) ?? epoch
-    if (saved !== epoch && !isForgotten(this.#saved, saved)) {
+    if (saved !== epoch && !isBeforeFirstEpoch(this.#saved, saved)) {
       this.#suspect = { epoch, fault: `Leader epoch is ${epoch}: the epoch checkpoint says ${saved}` }
     }
     return null
@@ -119,6 +119,6 @@ export class ChainCheck {
  * Deleted records share a segment with the first that is kept; the checkpoint, which begins at the log start, no longer
  * names the epochs they were written in.
  */
-export function isForgotten(epochs: LeaderEpochCache | null, savedEpoch: number): boolean {
+export function isBeforeFirstEpoch(epochs: LeaderEpochCache | null, savedEpoch: number): boolean {
   return savedEpoch === NO_EPOCH && epochs !== null && epochs.entries.length > 0
 }

@@ -25,7 +25,7 @@ import { hasZeroSector, nextSectorStart } from '../fs/torn-write.ts'
 import { BATCH_BYTES_MAX, scanBatches } from '../segment/batch-scan.ts'
 import { findNextBatch } from '../segment/batch-search.ts'
 import type { Segment } from '../segment/segment.ts'
-import type { SoundEnd } from './chain-check.ts'
+import type { ValidEnd } from './chain-check.ts'
 
 /** Base offset, length, leader epoch and magic. The magic is never zero. */
 const PREFIX_BYTES = 17
@@ -43,7 +43,7 @@ export interface InvalidTail {
 export async function examineTail(
   pool: Pick<PooledDirectory, 'withFile'>,
   segments: readonly Pick<Segment, 'path' | 'writtenBytes'>[],
-  end: SoundEnd,
+  end: ValidEnd,
 ): Promise<InvalidTail> {
   const last = { endOffset: end.offset, leaderEpoch: NO_LEADER_EPOCH }
   const segment = segments[end.segmentIndex]!
@@ -87,26 +87,26 @@ async function walkValid(
 /** @param next - The position of the next valid batch in this file. */
 async function mayBeTorn(
   file: File,
-  { position, offset }: SoundEnd,
+  { position, offset }: ValidEnd,
   next: number | null,
   fileBytes: number,
 ): Promise<boolean> {
   if (fileBytes - position < BATCH_HEADER_BYTES) return true
   const header = await file.read(position, BATCH_HEADER_BYTES)
   const batchEnd = position + batchSizeAt(header, 0)
-  const stretchEnd = next ?? fileBytes
+  const invalidEnd = next ?? fileBytes
   const isExpected = magicAt(header, 0) === MAGIC && baseOffsetAt(header, 0) === offset
   // The first sector holds an intact prefix, so it was written.
-  if (isExpected && batchEnd === stretchEnd) return hasZeroSector(file, nextSectorStart(position), batchEnd)
+  if (isExpected && batchEnd === invalidEnd) return hasZeroSector(file, nextSectorStart(position), batchEnd)
   if (await hasZeroSector(file, position, position + PREFIX_BYTES)) return true
-  if (isExpected && batchEnd > stretchEnd) {
+  if (isExpected && batchEnd > invalidEnd) {
     // Either the length has changed, or the batch is unfinished and `next` lies inside one of its values.
-    if (await hasCrc(file, position, stretchEnd, crcAt(header, 0))) return false
+    if (await hasCrc(file, position, invalidEnd, crcAt(header, 0))) return false
     return batchEnd > fileBytes || hasZeroSector(file, position, batchEnd)
   }
-  const hasSize = batchEnd >= position + BATCH_HEADER_BYTES && batchEnd < stretchEnd
+  const hasSize = batchEnd >= position + BATCH_HEADER_BYTES && batchEnd < invalidEnd
   if (hasSize && (await hasZeroSector(file, position, batchEnd))) return true
-  return hasZeroSector(file, position, stretchEnd)
+  return hasZeroSector(file, position, invalidEnd)
 }
 
 async function hasCrc(file: File, position: number, endPosition: number, crc: number): Promise<boolean> {

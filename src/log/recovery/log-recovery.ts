@@ -41,8 +41,8 @@ import { encodeProducerSnapshot } from '../state/producer-snapshot.ts'
 import { Segment } from '../segment/segment.ts'
 import { finishSwaps } from './unfinished-swaps.ts'
 import { activeSegmentAgeMs } from '../segment/segment-age.ts'
-import { ChainCheck, isForgotten, type SoundEnd } from './chain-check.ts'
-import { settleLoss } from './synced-loss.ts'
+import { ChainCheck, isBeforeFirstEpoch, type ValidEnd } from './chain-check.ts'
+import { handleSyncedLoss } from './synced-loss.ts'
 import { type RecoveredTransactions, recoverTransactions } from './transaction-recovery.ts'
 
 export interface RecoveryOptions {
@@ -58,7 +58,7 @@ export interface RecoveryOptions {
 }
 
 /** What recovery took away, and why. */
-export interface RecoveryCut {
+export interface RecoveryTruncation {
   readonly path: string
   readonly position: number
   /** Bytes that went, of this file and of all later ones. */
@@ -79,7 +79,7 @@ export interface RecoveredLog {
   /** Offsets of the snapshot files that are there. */
   readonly snapshots: number[]
   /** Null when nothing was cut. */
-  readonly cut: RecoveryCut | null
+  readonly cut: RecoveryTruncation | null
   /** See `PartitionLog.isIncomplete`. */
   readonly isIncomplete: boolean
 }
@@ -116,9 +116,9 @@ async function recover(
     journaled === undefined &&
     segments.length > 0 &&
     (await endsAt(ports, segments, recoveryPoint))
-  let end: SoundEnd | null = null
+  let end: ValidEnd | null = null
   if (!isClean && segments.length > 0) {
-    end = await findSoundEnd(ports, segments, savedEpochs, { ...options, logStartOffset })
+    end = await findValidEnd(ports, segments, savedEpochs, { ...options, logStartOffset })
     if (end.offset < recoveryPoint) {
       const where = `${segments[end.segmentIndex]!.path} position ${end.position}`
       throw corrupt(
@@ -130,7 +130,7 @@ async function recover(
   // Everything above only read, but for swaps that had begun. From here on files change.
   const own = journaled?.topicId === ports.topicId ? journaled : undefined
   const entries = isReplayed || end === null || own === undefined ? [] : entriesAfter(own, end.offset)
-  const hasLoss = await settleLoss(ports, segments, end, {
+  const hasLoss = await handleSyncedLoss(ports, segments, end, {
     journaled: own,
     replayed: entries,
     isJournalDamaged: !isReplayed && options.isJournalDamaged === true,
@@ -138,7 +138,7 @@ async function recover(
     isSalvaged: options.isSalvaged === true,
   })
   if (end !== null && entries.length > 0) {
-    await cutAt(ports, segments, end)
+    await truncateAt(ports, segments, end)
     await replayEntries(ports, segments.at(-1)!.path, end.offset, entries)
     return recover(ports, options, true)
   }
@@ -147,7 +147,7 @@ async function recover(
   const trustedOffset = Math.max(recoveryPoint, keptOffset)
   const untrusted = isClean ? [] : found.snapshots.filter((offset) => offset > trustedOffset)
   await removeLogFiles(ports, [], untrusted, found.leftovers)
-  const cut = end === null ? null : await cutAt(ports, segments, end)
+  const cut = end === null ? null : await truncateAt(ports, segments, end)
   const snapshots = found.snapshots.filter((offset) => !untrusted.includes(offset))
   await removeSegmentsBelow(ports, segments, snapshots, logStartOffset, config)
   if (segments.length === 0) {
@@ -210,17 +210,17 @@ async function endsAt(
 }
 
 /** Checks all from the recovery point on. Reads only. */
-async function findSoundEnd(
+async function findValidEnd(
   ports: LogSurroundings,
   segments: readonly Segment[],
   savedEpochs: readonly EpochEntry[] | null,
   options: RecoveryOptions,
-): Promise<SoundEnd> {
+): Promise<ValidEnd> {
   // Of segments below the log start a power cut may have brought back some and not others: their deletion was under way.
   const keptOffset = segments[countBelow(segments, options.logStartOffset)]!.baseOffset
   const startOffset = Math.max(options.recoveryPoint, keptOffset)
   const firstIndex = segmentIndexOf(segments, startOffset)
-  await checkSeams(ports, segments, firstIndex, options)
+  await checkSegmentBoundaries(ports, segments, firstIndex, options)
   const first = segments[firstIndex]!
   let position = await first.probeBelow(startOffset)
   const known = { segmentIndex: firstIndex, position, offset: first.baseOffset }
@@ -228,7 +228,7 @@ async function findSoundEnd(
   for (let index = firstIndex; index < segments.length; index++) {
     const segment = segments[index]!
     if (index > firstIndex) {
-      const fault = chain.findSeamFault(segment.baseOffset)
+      const fault = chain.findBoundaryFault(segment.baseOffset)
       if (fault !== null) return chain.endBefore(fault)
     }
     const scan = await segment.scan(position, true, (bytes, at, where) =>
@@ -244,7 +244,7 @@ async function findSoundEnd(
 }
 
 /** Closed segments below the recovery point must end where the next one begins; those below the log start may be gone. */
-async function checkSeams(
+async function checkSegmentBoundaries(
   ports: LogSurroundings,
   segments: readonly Segment[],
   endIndex: number,
@@ -265,11 +265,11 @@ async function checkSeams(
 }
 
 /** Removes all after `end`, last segment first, so that a crash in between leaves a prefix. */
-async function cutAt(
+async function truncateAt(
   ports: LogSurroundings,
   segments: Segment[],
-  end: SoundEnd,
-): Promise<RecoveryCut | null> {
+  end: ValidEnd,
+): Promise<RecoveryTruncation | null> {
   if (end.fault === null) return null
   const segment = segments[end.segmentIndex]!
   const later = segments.splice(end.segmentIndex + 1)
@@ -313,8 +313,8 @@ async function removeSegmentsBelow(
     return
   }
   if (count === 0) return
-  const forgettableCount = await rememberProducers(ports, segments, count, snapshots, config.producerCountMax)
-  await removeLogFiles(ports, segments.splice(0, forgettableCount), [])
+  const deletableCount = await snapshotProducers(ports, segments, count, snapshots, config.producerCountMax)
+  await removeLogFiles(ports, segments.splice(0, deletableCount), [])
 }
 
 /**
@@ -323,7 +323,7 @@ async function removeSegmentsBelow(
  *
  * @returns How many of the segments may go: without room for a snapshot, those that an older one stands for.
  */
-async function rememberProducers(
+async function snapshotProducers(
   ports: LogSurroundings,
   segments: readonly Segment[],
   count: number,
@@ -405,12 +405,12 @@ async function recoverEpochs(
   const firstOffset = segments[0]!.baseOffset
   if (saved !== null) {
     const epochs = await replayEpochs(segments, saved, Math.max(checkedOffset, firstOffset), logEndOffset)
-    if (await agreesWithEnd(segments, epochs)) {
-      const knowsBeginning = logEndOffset === logStartOffset || epochs.epochAt(logStartOffset) !== NO_EPOCH
+    if (await matchesFirstBatches(segments, epochs)) {
+      const coversLogStart = logEndOffset === logStartOffset || epochs.epochAt(logStartOffset) !== NO_EPOCH
       // Records that were deleted are back, since the log start was not kept: that of the metadata log is nowhere but in its
       // files, and segments go as a whole. Their epochs are in their batches. A leader that did not know of them would tell
       // followers which have just those epochs that nothing of their logs is right.
-      return knowsBeginning ? epochs : replayEpochs(segments, [], firstOffset, logEndOffset)
+      return coversLogStart ? epochs : replayEpochs(segments, [], firstOffset, logEndOffset)
     }
   }
   if (logEndOffset > firstOffset) {
@@ -423,12 +423,12 @@ async function recoverEpochs(
 }
 
 /** Does the checkpoint name the epoch of every segment's first batch? */
-async function agreesWithEnd(segments: readonly Segment[], epochs: LeaderEpochCache): Promise<boolean> {
+async function matchesFirstBatches(segments: readonly Segment[], epochs: LeaderEpochCache): Promise<boolean> {
   for (const segment of segments) {
     if (segment.writtenBytes < BATCH_HEADER_BYTES) continue
     const header = await segment.read(0, BATCH_HEADER_BYTES)
     const saved = epochs.epochAt(baseOffsetAt(header, 0))
-    if (saved !== leaderEpochAt(header, 0) && !isForgotten(epochs, saved)) return false
+    if (saved !== leaderEpochAt(header, 0) && !isBeforeFirstEpoch(epochs, saved)) return false
   }
   return true
 }

@@ -36,7 +36,7 @@ export function segmentIndexOf(segments: readonly Segment[], offset: number): nu
  * @throws {LogError} `LOG_CORRUPT` where offsets do not join up: no CRC covers them, and with one that has rotted what comes after
  *   would be passed over.
  */
-export async function walkBatches(
+async function walkBatches(
   segments: readonly Segment[],
   startOffset: number,
   endOffset: number,
@@ -49,9 +49,9 @@ export async function walkBatches(
     const startPosition = segment.baseOffset < startOffset ? await segment.probeBelow(startOffset) : 0
     await segment.walk(startPosition, (bytes, at, position) => {
       const baseOffset = baseOffsetAt(bytes, at)
-      const wanted = nextOffset ?? Math.max(startOffset, segment.baseOffset)
-      if (nextOffset === null ? baseOffset > wanted : baseOffset !== wanted)
-        throw corruptAt(segment.path, position, `Base offset is ${baseOffset}: expected ${wanted}`)
+      const expected = nextOffset ?? Math.max(startOffset, segment.baseOffset)
+      if (nextOffset === null ? baseOffset > expected : baseOffset !== expected)
+        throw corruptAt(segment.path, position, `Base offset is ${baseOffset}: expected ${expected}`)
       nextOffset = lastOffsetAt(bytes, at) + 1
       if (baseOffset >= endOffset) return false
       if (nextOffset > startOffset) visit(bytes, at)
@@ -193,7 +193,7 @@ export async function replayEpochs(
   const epochs = new LeaderEpochCache(known)
   const first = segmentIndexOf(segments, startOffset)
   let last = NO_EPOCH
-  const saw = ({ path }: Segment, epoch: number, offset: number): void => {
+  const assign = ({ path }: Segment, epoch: number, offset: number): void => {
     if (epoch < last)
       throw new LogError(
         'LOG_CORRUPT',
@@ -206,13 +206,18 @@ export async function replayEpochs(
   for (let index = first; index < segments.length; index++) {
     const segment = segments[index]!
     const next = segments[index + 1]
-    const beginsIn = await firstEpochOf(segment)
-    if (next !== undefined && beginsIn !== null && index > first && beginsIn === (await firstEpochOf(next))) {
-      saw(segment, beginsIn, segment.baseOffset)
+    const firstEpoch = await firstEpochOf(segment)
+    if (
+      next !== undefined &&
+      firstEpoch !== null &&
+      index > first &&
+      firstEpoch === (await firstEpochOf(next))
+    ) {
+      assign(segment, firstEpoch, segment.baseOffset)
       continue
     }
     await walkBatches([segment], Math.max(startOffset, segment.baseOffset), endOffset, (bytes, at) => {
-      saw(segment, leaderEpochAt(bytes, at), baseOffsetAt(bytes, at))
+      assign(segment, leaderEpochAt(bytes, at), baseOffsetAt(bytes, at))
     })
   }
   return epochs

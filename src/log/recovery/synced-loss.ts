@@ -8,7 +8,7 @@ import type { LogSurroundings } from '../log-options.ts'
 import type { Segment } from '../segment/segment.ts'
 import { rangesFrom } from '../set-aside/segment-ranges.ts'
 import { writeIncompleteMarker } from '../state/incomplete-marker.ts'
-import type { SoundEnd } from './chain-check.ts'
+import type { ValidEnd } from './chain-check.ts'
 import { examineTail } from './invalid-tail.ts'
 
 export interface LossEvidence {
@@ -26,10 +26,10 @@ export interface LossEvidence {
  * @returns Whether the log was marked incomplete.
  * @throws {LogError} `LOG_CORRUPT` if lost records cannot be set aside. No segment has changed then.
  */
-export async function settleLoss(
+export async function handleSyncedLoss(
   ports: LogSurroundings,
   segments: readonly Segment[],
-  end: SoundEnd | null,
+  end: ValidEnd | null,
   evidence: LossEvidence,
 ): Promise<boolean> {
   const { directory } = ports
@@ -71,7 +71,7 @@ export async function settleLoss(
 /** Whether a damaged part of the journal may have held records beyond `endOffset`. */
 function mayMissEntries(
   segments: readonly Segment[],
-  end: SoundEnd,
+  end: ValidEnd,
   endOffset: number,
   { journaled }: LossEvidence,
 ): boolean {

@@ -36,7 +36,7 @@ import { forEachInParallel } from '../fs/parallel.ts'
 const STEP_BYTES = 2 ** 20
 
 /** A log that may show what is not on the disk. */
-interface Doubt {
+interface UnreadableLog {
   readonly key: string
   readonly error: FileError
 }
@@ -53,21 +53,21 @@ export async function rewriteTails(
   path: string,
   keys: readonly string[],
   recoveryPoints: OffsetCheckpoint,
-): Promise<readonly Doubt[]> {
-  const doubts: Doubt[] = []
+): Promise<readonly UnreadableLog[]> {
+  const unreadableLogs: UnreadableLog[] = []
   let bytes = 0
   let count = 0
   await forEachInParallel(keys, async (key) => {
     const directory = `${path}/${key}`
     try {
       const names = await ports.files.list(directory)
-      for (const baseOffset of doubtfulSegments(names, recoveryPoints.get(key) ?? 0)) {
+      for (const baseOffset of segmentsFromRecoveryPoint(names, recoveryPoints.get(key) ?? 0)) {
         bytes += await rewrite(ports.files, directory, baseOffset)
         count++
       }
     } catch (error) {
       if (!isUnreadable(error) || parseLogDirectoryName(key)?.topic === METADATA_TOPIC) throw error
-      doubts.push({ key, error })
+      unreadableLogs.push({ key, error })
     }
     await ports.files.syncDirectory(directory)
   })
@@ -76,14 +76,14 @@ export async function rewriteTails(
       'Rewrote the ends of logs: a write or sync may have failed before the restart, and a later sync would not repair it',
       { event: 'log.tails_rewritten', segments: count, bytes },
     )
-  return doubts
+  return unreadableLogs
 }
 
 /**
  * Base offsets of the segments that may reach above the recovery point. The one that ends just there counts: its indexes are
  * synced after the next one has begun.
  */
-function doubtfulSegments(names: readonly string[], recoveryPoint: number): readonly number[] {
+function segmentsFromRecoveryPoint(names: readonly string[], recoveryPoint: number): readonly number[] {
   const offsets = names.flatMap((name) => {
     const file = parseOffsetFileName(name)
     return file?.suffix === LOG_SUFFIX ? [file.offset] : []

@@ -57,7 +57,7 @@ export async function findUnfinishedSwaps(files: FileSystem, directory: string):
 export async function finishSwaps(files: FileSystem, directory: string): Promise<void> {
   const swaps = await findUnfinishedSwaps(files, directory)
   for (const { baseOffset, endOffset, name } of swaps) {
-    const gone = (await files.list(directory)).filter((other) => {
+    const obsolete = (await files.list(directory)).filter((other) => {
       const parsed = parseOffsetFileName(other)
       if (parsed === null) return false
       const isIndex = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX].includes(
@@ -68,7 +68,7 @@ export async function finishSwaps(files: FileSystem, directory: string): Promise
         parsed.offset > baseOffset && parsed.offset < endOffset && (isIndex || parsed.suffix === LOG_SUFFIX)
       )
     })
-    for (const other of gone.reverse()) await files.remove(`${directory}/${other}`)
+    for (const other of obsolete.reverse()) await files.remove(`${directory}/${other}`)
     await files.syncDirectory(directory)
     await files.rename(`${directory}/${name}`, `${directory}/${offsetFileName(baseOffset, LOG_SUFFIX)}`)
     await files.syncDirectory(directory)

@@ -67,8 +67,9 @@ export class SegmentCursor {
   /** @throws {ScrubInterrupted} */
   check(): void {
     const { segments } = this.#core
-    const isCut = segments.cutCount !== this.#cutCount
-    if (isCut || !this.#core.isOpen() || !segments.all.includes(this.segment)) throw new ScrubInterrupted()
+    const wasTruncated = segments.cutCount !== this.#cutCount
+    if (wasTruncated || !this.#core.isOpen() || !segments.all.includes(this.segment))
+      throw new ScrubInterrupted()
   }
 
   /** Moves to the batch that holds `offset`, or to the first invalid header on the way. Skipped records are not verified. */

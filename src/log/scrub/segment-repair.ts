@@ -20,7 +20,7 @@ import {
 import { findBatchFault } from '../../records/batch-validator.ts'
 import { RecordError } from '../../records/record-error.ts'
 import { CleanedSegmentWriter } from '../cleanup/cleaned-segment.ts'
-import { beginSegment } from '../cleanup/segment-deletion.ts'
+import { rollSegment } from '../cleanup/segment-deletion.ts'
 import { replaceSegments } from '../cleanup/segment-swap.ts'
 import { isDeviceFailure } from '../fs/atomic-file.ts'
 import { checkpointLog } from '../log-checkpoint.ts'
@@ -77,13 +77,13 @@ export class SegmentRepair {
 
     const { ports, config } = this.#core
     const cursor = this.#openCursor()
-    const writer = await this.#writing(() =>
+    const writer = await this.#guardWrite(() =>
       CleanedSegmentWriter.open(ports, this.#segment.baseOffset, config, ports.clock.monotonicMs()),
     )
     try {
       const result = await this.#rewrite(cursor, writer)
       if (result.kind !== 'repaired') return result
-      const repaired = await this.#writing(() => writer.finish())
+      const repaired = await this.#guardWrite(() => writer.finish())
       await this.#core.maintain('Cannot repair a segment of', async () => {
         cursor.check()
         await replaceSegments(this.#core, [this.#segment], repaired, new Set())
@@ -109,7 +109,7 @@ export class SegmentRepair {
   async #closeSegment(): Promise<void> {
     const core = this.#core
     await core.maintain('Cannot repair a segment of', async () => {
-      if (core.isOpen() && core.segments.active === this.#segment) await beginSegment(core, Infinity)
+      if (core.isOpen() && core.segments.active === this.#segment) await rollSegment(core, Infinity)
       await checkpointLog(core)
     })
     const { endOffset } = this.#openCursor()
@@ -131,7 +131,7 @@ export class SegmentRepair {
       }
       writer.add(batch)
       cursor.advance(batch)
-      if (writer.waitingBytes >= SCRUB_READ_BYTES) await this.#writing(() => writer.flush())
+      if (writer.bufferedBytes >= SCRUB_READ_BYTES) await this.#guardWrite(() => writer.flush())
     }
     return { kind: 'repaired', batchCount }
   }
@@ -172,7 +172,7 @@ export class SegmentRepair {
   }
 
   /** A failed write leaves the device in an unknown state, whichever file it was for (D4). */
-  async #writing<T>(task: () => Promise<T>): Promise<T> {
+  async #guardWrite<T>(task: () => Promise<T>): Promise<T> {
     try {
       return await task()
     } catch (error) {

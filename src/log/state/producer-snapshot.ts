@@ -32,7 +32,7 @@ const TRAILER_HEADER_BYTES = 12
 const EARLIER_HEADER_BYTES = 9
 const BATCH_BYTES = 24
 /** Least and largest integer of a file that is a safe number. */
-const SAFE = (value: bigint): number | null =>
+const toSafeNumber = (value: bigint): number | null =>
   value >= -1n && value <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(value) : null
 
 /** Which snapshot it is. */
@@ -103,13 +103,13 @@ export function encodeProducerSnapshot(
 }
 
 /**
- * @param identity - Which snapshot it must be; null: any, as for a dump.
+ * @param identity - The snapshot that the file must hold.
  * @param nowMs - Monotonic ms from which the producers' expiry counts.
  * @returns Null for bytes that are not exactly a snapshot; never throws, never takes more memory than a few times its input.
  */
 export function decodeProducerSnapshot(
   bytes: Uint8Array,
-  identity: SnapshotIdentity | null,
+  identity: SnapshotIdentity,
   countMax: number,
   nowMs: number,
 ): ProducerSnapshot | null {
@@ -126,15 +126,15 @@ export function decodeProducerSnapshot(
   let position = trailerPosition
   if (hasTrailer) {
     if (position + TRAILER_HEADER_BYTES > bytes.length) return null
-    if (identity !== null && !isOf(view, position, identity)) return null
+    if (!hasIdentity(view, position, identity)) return null
     position += TRAILER_HEADER_BYTES
   }
   for (let index = 0; index < count; index++) {
     const at = ENTRIES_POSITION + index * ENTRY_BYTES
-    const producerId = SAFE(view.getBigInt64(at))
-    const lastOffset = SAFE(view.getBigInt64(at + 14))
-    const timestampMs = SAFE(view.getBigInt64(at + 26))
-    const transactionFirstOffset = SAFE(view.getBigInt64(at + 38))
+    const producerId = toSafeNumber(view.getBigInt64(at))
+    const lastOffset = toSafeNumber(view.getBigInt64(at + 14))
+    const timestampMs = toSafeNumber(view.getBigInt64(at + 26))
+    const transactionFirstOffset = toSafeNumber(view.getBigInt64(at + 38))
     if (producerId === null || lastOffset === null || timestampMs === null || transactionFirstOffset === null)
       return null
     const entry = new ProducerEntry(producerId, view.getInt16(at + 8), nowMs)
@@ -145,15 +145,15 @@ export function decodeProducerSnapshot(
     if (transactionFirstOffset >= 0) openOffsets.push(transactionFirstOffset)
     if (hasTrailer) {
       if (position + EARLIER_HEADER_BYTES > bytes.length) return null
-      const lastWrittenOffset = SAFE(view.getBigInt64(position))
+      const lastWrittenOffset = toSafeNumber(view.getBigInt64(position))
       const earlierCount = view.getUint8(position + 8)
       position += EARLIER_HEADER_BYTES
       if (lastWrittenOffset === null || earlierCount >= BATCHES_KEPT) return null
       if (position + earlierCount * BATCH_BYTES > bytes.length) return null
       entry.lastOffset = lastWrittenOffset
       for (let batch = 0; batch < earlierCount; batch++, position += BATCH_BYTES) {
-        const batchLastOffset = SAFE(view.getBigInt64(position + 4))
-        const batchTimestampMs = SAFE(view.getBigInt64(position + 16))
+        const batchLastOffset = toSafeNumber(view.getBigInt64(position + 4))
+        const batchTimestampMs = toSafeNumber(view.getBigInt64(position + 16))
         if (batchLastOffset === null || batchTimestampMs === null) return null
         entry.push(view.getInt32(position), batchLastOffset, view.getInt32(position + 12), batchTimestampMs)
       }
@@ -172,7 +172,7 @@ function ownerOf({ topicId, partition }: SnapshotIdentity): number {
   return crc32c(new TextEncoder().encode(`${topicId}-${partition}`))
 }
 
-function isOf(view: DataView, position: number, identity: SnapshotIdentity): boolean {
+function hasIdentity(view: DataView, position: number, identity: SnapshotIdentity): boolean {
   return (
     view.getBigInt64(position) === BigInt(identity.offset) &&
     view.getUint32(position + 8) === ownerOf(identity)

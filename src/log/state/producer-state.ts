@@ -54,7 +54,7 @@ export type ProducerCheck =
     }
   | { readonly kind: 'refused'; readonly error: SequenceError; readonly message: string }
 
-export interface RememberedBatch {
+export interface BatchMetadata {
   readonly lastSequence: number
   readonly lastOffset: number
   /** Last offset minus base offset, which is also the sequences' distance. */
@@ -95,7 +95,7 @@ export class ProducerEntry {
     return this.count === 0 ? -1 : this.lastSequenceAt(this.count - 1)
   }
 
-  batchAt(index: number): RememberedBatch {
+  batchAt(index: number): BatchMetadata {
     const at = index * 4
     return {
       lastSequence: this.#fields[at]!,
@@ -166,7 +166,7 @@ export class ProducerState {
     const entry = this.#entries.get(header.producerId)
     if (entry === undefined) return NEW
     if (header.producerEpoch < entry.epoch) {
-      return refused(
+      return rejected(
         'INVALID_PRODUCER_EPOCH',
         `Cannot append a batch of producer ${header.producerId}: epoch is ${header.producerEpoch}, expected ${entry.epoch} or more`,
       )
@@ -175,7 +175,7 @@ export class ProducerState {
     if (isControl(header.attributes) || header.baseSequence === NO_SEQUENCE) return NEW
     const check = this.#checkSequence(header, entry)
     if (check !== NEW || entry.transactionFirstOffset < 0 || isTransactional(header.attributes)) return check
-    return refused(
+    return rejected(
       'INVALID_TXN_STATE',
       `Cannot append a non-transactional batch of producer ${header.producerId}: its transaction from offset ${entry.transactionFirstOffset} is open`,
     )
@@ -193,13 +193,13 @@ export class ProducerState {
     const mustBump = transactionVersion >= 2 && entry.transactionFirstOffset >= 0 && entry.epoch < EPOCH_MAX
     const epochMin = mustBump ? entry.epoch + 1 : entry.epoch
     if (producerEpoch < epochMin) {
-      return refused(
+      return rejected(
         'INVALID_PRODUCER_EPOCH',
         `Cannot append a marker of producer ${producerId}: epoch is ${producerEpoch}, expected ${epochMin} or more`,
       )
     }
     if (coordinatorEpoch >= entry.coordinatorEpoch) return NEW
-    return refused(
+    return rejected(
       'TRANSACTION_COORDINATOR_FENCED',
       `Cannot append a marker of producer ${producerId}: coordinator epoch is ${coordinatorEpoch}, expected ${entry.coordinatorEpoch} or more`,
     )
@@ -209,7 +209,7 @@ export class ProducerState {
     if (header.producerEpoch > entry.epoch) {
       return header.baseSequence === 0
         ? NEW
-        : refused(
+        : rejected(
             'OUT_OF_ORDER_SEQUENCE_NUMBER',
             `Cannot append the first batch of epoch ${header.producerEpoch} of producer ${header.producerId}: sequence is ${header.baseSequence}, expected 0`,
           )
@@ -221,7 +221,7 @@ export class ProducerState {
       const { lastOffset, offsetDelta, timestampMs } = entry.batchAt(index)
       return { kind: 'duplicate', baseOffset: lastOffset - offsetDelta, lastOffset, timestampMs }
     }
-    return refused(
+    return rejected(
       'OUT_OF_ORDER_SEQUENCE_NUMBER',
       `Cannot append a batch of producer ${header.producerId}: sequence is ${header.baseSequence}, expected ${expected}`,
     )
@@ -331,6 +331,6 @@ function lastSequenceOf({ baseSequence, lastOffsetDelta }: BatchHeader): number 
     : baseSequence + lastOffsetDelta
 }
 
-function refused(error: SequenceError, message: string): ProducerCheck {
+function rejected(error: SequenceError, message: string): ProducerCheck {
   return { kind: 'refused', error, message }
 }

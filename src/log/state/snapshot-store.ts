@@ -56,11 +56,11 @@ export class SnapshotStore {
     return true
   }
 
-  /** Takes out the offsets that `isGone` names; the files are the caller's to remove. */
-  take(isGone: (offset: number) => boolean): number[] {
-    const gone = [...this.#offsets].filter(isGone)
-    for (const offset of gone) this.#offsets.delete(offset)
-    return gone
+  /** Takes out the offsets that `isRemoved` names; the files are the caller's to remove. */
+  take(isRemoved: (offset: number) => boolean): number[] {
+    const removed = [...this.#offsets].filter(isRemoved)
+    for (const offset of removed) this.#offsets.delete(offset)
+    return removed
   }
 
   /** Removes snapshots between segments that no recovery will ask for. @param baseOffsets - Of the segments. */

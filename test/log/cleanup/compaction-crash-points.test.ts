@@ -25,9 +25,9 @@ describe('A log whose compaction is cut short', () => {
       for (; ; operation++) {
         const life = await grown(`${SEED} ${name} ${operation}`)
         life.model.judgedEndOffset = life.log.logEndOffset
-        if (!(await crashWhile(life, () => life.manager.compact(), operation, modes))) break
+        if (!(await crashWhile(life, () => life.manager.maintenance.compact(), operation, modes))) break
         await life.run(async () => {
-          await life.manager.compact()
+          await life.manager.maintenance.compact()
           await life.check()
           await life.manager.close()
           await life.open()
@@ -47,7 +47,7 @@ describe('A log whose compaction is cut short', () => {
         if (number - first === operation) node.powerCut()
       }
       const state = { isDone: false }
-      void life.manager.compact().then(() => (state.isDone = true))
+      void life.manager.maintenance.compact().then(() => (state.isDone = true))
       await life.simulation.runUntil(() => state.isDone || !node.isUp)
       if (state.isDone) break
       for (let step = 1; !state.isDone; step++) {
@@ -82,10 +82,10 @@ async function grown(seed: string): Promise<Life> {
       life.log.startEpoch(life.log.latestEpoch + 1, life.log.logEndOffset)
       await life.settle()
       life.highWatermark = life.log.logEndOffset
-      if (round === 0) await life.manager.compact()
+      if (round === 0) await life.manager.maintenance.compact()
       await life.sleep(600)
     }
-    await life.manager.checkpoint()
+    await life.manager.maintenance.checkpoint()
     // So that a pass makes one segment of several, and there are old ones to remove.
     life.log.updateConfig({ ...life.config, segmentBytes: 2_500 })
   })

@@ -46,7 +46,7 @@ async function live(seed: string): Promise<{ passes: number; crashes: number }> 
     } else if (deed === 8) {
       await life.run(async () => {
         await life.settle()
-        await life.manager.checkpoint()
+        await life.manager.maintenance.checkpoint()
       })
     } else {
       await life.run(() => life.settle())
@@ -55,13 +55,13 @@ async function live(seed: string): Promise<{ passes: number; crashes: number }> 
       life.highWatermark = reached?.endOffset ?? 0
       life.model.judgedEndOffset = Math.max(life.model.judgedEndOffset, life.highWatermark)
       if (deed === 9) {
-        passes += await life.run(() => life.manager.compact())
+        passes += await life.run(() => life.manager.maintenance.compact())
         await life.run(() => life.check())
       } else if (deed === 10) {
         crashes++
         await crashWhile(
           life,
-          () => life.manager.compact(),
+          () => life.manager.maintenance.compact(),
           draw.below(60),
           draw.below(3) === 0 ? null : drawCut(draw),
         )

@@ -69,7 +69,7 @@ async function withCompacted(
         clean: async () => {
           await whenDurable(log, log.logEndOffset)
           await new Promise<void>((resolve) => env.clock.after(50, resolve)) // closed segments are let go
-          return manager.compact()
+          return manager.maintenance.compact()
         },
         sleep: (ms) => new Promise<void>((resolve) => env.clock.after(ms, resolve)),
         keys: async () =>
@@ -262,7 +262,7 @@ describe('A compacted log', () => {
             scene.model.append(log, [{ key: 'f', value: 'x'.repeat(80) }])
           await whenDurable(log, log.logEndOffset)
           await scene.sleep(50)
-          await manager.compact()
+          await manager.maintenance.compact()
           await scene.model.check(log, CODECS)
         }
         await manager.close()
@@ -462,7 +462,7 @@ describe('Beside compaction', () => {
       await scene.sleep(50)
       scene.model.judgedEndOffset = scene.log.logEndOffset
       const state = { isDone: false }
-      const cleaning = scene.manager.compact().finally(() => (state.isDone = true))
+      const cleaning = scene.manager.maintenance.compact().finally(() => (state.isDone = true))
       let reads = 0
       while (!state.isDone) {
         await scene.model.check(scene.log, CODECS)
@@ -503,7 +503,7 @@ describe('Beside compaction', () => {
             disk.onOperation = (number) => {
               if (number - first === step && begun.length === 0) begun.push(deed(scene))
             }
-            await scene.manager.compact()
+            await scene.manager.maintenance.compact()
             disk.onOperation = () => undefined
             await Promise.all(begun)
             if (name === 'delete') expect(await readRecords(scene.log, CODECS)).not.toEqual([])

@@ -56,10 +56,10 @@ describe('Segment deletion', () => {
       append(log, { producerId: 1, baseSequence: sequence, timestampMs: 1 })
     await simulation.runUntil(whenDurable(log, 20))
     disk.freeBytes = 0
-    await simulation.runUntil(manager.applyRetention())
+    await simulation.runUntil(manager.maintenance.applyRetention())
     expect(disk.freeBytes).toBeGreaterThan(0)
     // What had to be kept for its producers, since there was no room to remember them elsewhere.
-    await simulation.runUntil(manager.applyRetention())
+    await simulation.runUntil(manager.maintenance.applyRetention())
     expect(log.segmentCount).toBe(1)
     expect(append(log, { producerId: 1, baseSequence: 20 })).toMatchObject({
       kind: 'appended',
@@ -163,12 +163,12 @@ describe('Retention after a restart', () => {
     const log = await simulation.runUntil(first.create('orders', 0, TOPIC_ID, CONFIG))
     for (let index = 0; index < 20; index++) append(log, { timestampMs: env.clock.wallTimeMs() })
     await simulation.runUntil(whenDurable(log, 20))
-    await simulation.runUntil(end === 'clean' ? first.close() : first.checkpoint())
+    await simulation.runUntil(end === 'clean' ? first.close() : first.maintenance.checkpoint())
     node.crash()
     const next = node.restart()
     node.time.jumpWall(aheadMs)
     const manager = await simulation.runUntil(open(next))
-    manager.startMaintenance()
+    manager.maintenance.start()
     return { simulation, node, log: manager.get('orders', 0)! }
   }
 
@@ -246,7 +246,7 @@ describe('Retention of compacted logs', () => {
       }
       await simulation.runUntil(whenDurable(log, log.logEndOffset))
       await simulation.run(simulation.nowMs + 50)
-      await simulation.runUntil(manager.compact())
+      await simulation.runUntil(manager.maintenance.compact())
       await simulation.runUntil(log.applyRetention(day * DAY_MS, log.logEndOffset))
     }
     const oldestDay = log.logStartOffset / 4

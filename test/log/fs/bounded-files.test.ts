@@ -25,7 +25,7 @@ it.each(['disk', 'os'])('D1 ST-9: 20 logs share 8 descriptors with durability %s
     await f.pass(1000)
     expect(f.manager.logs().map((log) => log.durableEndOffset)).toEqual(Array(20).fill(round))
   }
-  if (durability === 'os') await f.run(f.manager.checkpoint())
+  if (durability === 'os') await f.run(f.manager.maintenance.checkpoint())
   const before = await contents()
   await f.restart('power cut')
   expect(await contents()).toEqual(before)
@@ -68,7 +68,7 @@ it.each([Infinity, 8])(
     const readers = Array.from({ length: 6 }, async (_, offset) => {
       while (isReading) expect((await f.log.read(offset, 7, 1, true)).endOffset).toBe(offset + 1)
     })
-    expect(await f.run(f.manager.compact())).toBe(1)
+    expect(await f.run(f.manager.maintenance.compact())).toBe(1)
     isReading = false
     await f.run(Promise.all(readers))
     // Without this file the next start replaces the last segments by copies.

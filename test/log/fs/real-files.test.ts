@@ -42,7 +42,7 @@ describe('A log on a real file system', () => {
     const bytes = await readAll(log)
     await manager.close()
     manager = await open()
-    expect(manager.wasClosedCleanly).toBe(true)
+    expect(manager.dataDirectory.wasClosedCleanly).toBe(true)
     const again = manager.get('orders', 0)!
     expect(Buffer.compare(await readAll(again), bytes)).toBe(0)
     expect(again.producers().find(1)?.lastSequence).toBe(349)

@@ -179,7 +179,7 @@ describe('verifyDirectory()', () => {
         const log = await simulation.runUntil(manager.create('orders', 0, TOPIC_ID, config))
         for (let index = 0; index < BATCHES; index++) append(log)
         await simulation.runUntil(whenDurable(log, BATCHES))
-        await simulation.runUntil(manager.checkpoint())
+        await simulation.runUntil(manager.maintenance.checkpoint())
         node.disk.latency = { ...USUAL_LATENCY, sync: [10_000, 10_000] }
         for (let index = 0; index < 3 * BATCHES; index++) append(log)
         await simulation.run(simulation.nowMs + 1_000)

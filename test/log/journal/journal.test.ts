@@ -86,7 +86,7 @@ describe('Group commit', () => {
   it('is empty after a checkpoint and after a clean stop, and only then lets older releases in', async () => {
     const fixture = await started()
     await fixture.run(fixture.round())
-    await fixture.run(fixture.manager.checkpoint())
+    await fixture.run(fixture.manager.maintenance.checkpoint())
     expect(fixture.journalFiles()).toEqual([])
     await fixture.run(fixture.round())
     expect(fixture.journalFiles()).toHaveLength(1)
@@ -96,7 +96,7 @@ describe('Group commit', () => {
     expect(fixture.journalFiles()).toEqual([])
     expect(textOf(fixture, 'meta.properties')).toContain('version=1')
     await fixture.check()
-    expect(fixture.manager.wasClosedCleanly).toBe(true)
+    expect(fixture.manager.dataDirectory.wasClosedCleanly).toBe(true)
   })
 
   it('D1 ST-8: acknowledges nothing that found no space in the journal before the segment is synced', async () => {
@@ -216,7 +216,7 @@ describe('Replay', () => {
     const fixture = await started(config)
     await fixture.run(fixture.round(6))
     await fixture.run(fixture.sleep(100))
-    expect(await fixture.run(fixture.manager.compact())).toBeGreaterThan(0)
+    expect(await fixture.run(fixture.manager.maintenance.compact())).toBeGreaterThan(0)
     await fixture.run(fixture.round())
     expect(fixture.journalFiles()).toHaveLength(1)
     await fixture.checkAfterPowerCut()

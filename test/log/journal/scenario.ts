@@ -18,7 +18,7 @@ export const appends: Scenario = async (fixture) => {
     await fixture.sleep(0.4)
   }
   await fixture.settle()
-  await fixture.manager.checkpoint()
+  await fixture.manager.maintenance.checkpoint()
   await fixture.round(2)
   await fixture.manager.close()
 }

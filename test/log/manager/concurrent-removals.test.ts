@@ -6,7 +6,7 @@ it('D6: concurrent removals write each checkpoint once, and leave no offsets beh
   const fixture = await new LogFixture({ fileDeleteDelayMs: 0 }).open()
   await fixture.append(makeBatch())
   for (const partition of [1, 2, 3]) await fixture.create('orders', partition)
-  await fixture.run(fixture.manager.checkpoint())
+  await fixture.run(fixture.manager.maintenance.checkpoint())
   let writes = 0
   fixture.node.disk.onOperation = (_number, kind, path) => {
     if (kind === 'create' && path.includes('recovery-point')) writes++

@@ -19,7 +19,7 @@ class SmallVolume extends LogFixture {
     const { disk, env } = this.node
     env.files.space = () => Promise.resolve({ totalBytes: VOLUME_BYTES, usableBytes: disk.freeBytes })
     await super.open()
-    this.manager.startMaintenance()
+    this.manager.maintenance.start()
     return this
   }
 
@@ -98,7 +98,10 @@ describe('ST-8: the disk reserve', () => {
     for (const how of ['power cut', 'clean stop'] as const) {
       disk.freeBytes = 0
       await fixture.restart(how)
-      expect([fixture.manager.wasClosedCleanly, fixture.log.logEndOffset]).toEqual([how === 'clean stop', 1])
+      expect([fixture.manager.dataDirectory.wasClosedCleanly, fixture.log.logEndOffset]).toEqual([
+        how === 'clean stop',
+        1,
+      ])
       expect(append(fixture.log)).toMatchObject({ error: 'KAFKA_STORAGE_ERROR' })
     }
     expect(fixture.reserveFileBytes).toBeLessThan(MIB / 2)
@@ -114,7 +117,7 @@ describe('ST-8: the disk reserve', () => {
     for (let partition = 0; partition < 40; partition++) append(await fixture.create('many', partition))
     await fixture.pass(100)
     fixture.node.disk.freeBytes = 0
-    await fixture.run(fixture.manager.checkpoint())
+    await fixture.run(fixture.manager.maintenance.checkpoint())
     expect(fixture.manager.logs().filter((log) => log.recoveryPoint === 1)).toHaveLength(40)
     expect(fixture.reserveFileBytes).toBeGreaterThan(MIB / 2 - 40_000)
   })

@@ -66,7 +66,7 @@ describe('Quarantined logs', () => {
     const log = await simulation.runUntil(first.create('orders', 0, TOPIC_ID, CONFIG))
     for (let count = 0; count < 16; count++) append(log)
     await simulation.runUntil(whenDurable(log, 16))
-    await simulation.runUntil(first.checkpoint())
+    await simulation.runUntil(first.maintenance.checkpoint())
     node.crash()
     // Committed records are missing.
     const path = `/data/log/orders-0/${offset.toString().padStart(20, '0')}.log`
@@ -77,7 +77,7 @@ describe('Quarantined logs', () => {
       const manager = await simulation.runUntil(open(node.restart()))
       expect([...manager.quarantined.keys()], `start ${start}`).toEqual(['orders-0'])
       expect(node.disk.contents(path)!.length).toBe(sizeBytes)
-      await simulation.runUntil(manager.checkpoint())
+      await simulation.runUntil(manager.maintenance.checkpoint())
       if (stop === 'clean') await simulation.runUntil(manager.close())
       node.crash()
     }

@@ -81,7 +81,7 @@ describe('A data directory', () => {
         const manager = await open(env, { checkpointMs: 10 })
         const log = await manager.create('topic', 0, TOPIC_ID, logConfig())
         append(log)
-        manager.startMaintenance()
+        manager.maintenance.start()
         // In the middle of writing a checkpoint.
         await new Promise<void>((resolve) => {
           disk.onOperation = (_number, _kind, path) => {
@@ -99,11 +99,13 @@ describe('A data directory', () => {
   it('ST-13: says that it was closed cleanly only right after a clean close', async () => {
     const { simulation, env } = simulate('clean')
     const manager = await simulation.runUntil(open(env))
-    expect(manager.wasClosedCleanly).toBe(false)
+    expect(manager.dataDirectory.wasClosedCleanly).toBe(false)
     await simulation.runUntil(manager.close())
-    expect((await simulation.runUntil(open(env))).wasClosedCleanly).toBe(true)
+    expect((await simulation.runUntil(open(env))).dataDirectory.wasClosedCleanly).toBe(true)
     simulation.node('a').powerCut({ names: 'lost' })
-    expect((await simulation.runUntil(open(simulation.node('a').restart()))).wasClosedCleanly).toBe(false)
+    expect(
+      (await simulation.runUntil(open(simulation.node('a').restart()))).dataDirectory.wasClosedCleanly,
+    ).toBe(false)
   })
 
   it('RP-12: was not closed cleanly, as far as the cluster is concerned, if a log is missing that was there then', async () => {
@@ -129,7 +131,7 @@ describe('A data directory', () => {
       await take('taken')
       manager = await open(env)
       expect(manager.cleanBrokerEpoch).toBe(-1)
-      expect(manager.wasClosedCleanly).toBe(true)
+      expect(manager.dataDirectory.wasClosedCleanly).toBe(true)
       expect([...manager.logs()].map(({ topic }) => topic)).toEqual(['kept'])
       // It goes on to say so until another log is in its place.
       expect(manager.quarantined.get('taken-0')).toMatchObject({ code: 'LOG_GONE' })
@@ -157,7 +159,7 @@ describe('A data directory', () => {
       const log = await simulation.runUntil(manager.create('t'.repeat(240), 0, TOPIC_ID, logConfig()))
       append(log)
       await simulation.runUntil(whenDurable(log, 1))
-      await simulation.runUntil(manager.checkpoint())
+      await simulation.runUntil(manager.maintenance.checkpoint())
       let isOff = false
       node.disk.onOperation = (_number, _kind, path) => {
         if (!path.endsWith('.tmp')) return // the checkpoints, which are to forget it
@@ -276,7 +278,7 @@ describe('A data directory', () => {
         }
       })
       append(a)
-      const begun = manager.checkpoint().catch(() => undefined)
+      const begun = manager.maintenance.checkpoint().catch(() => undefined)
       await failed
       await begun
       expect(told.sort()).toEqual(['LOG_DIRECTORY_FAILED', 'a', 'b'])
@@ -292,11 +294,11 @@ describe('A data directory', () => {
         () => a.deleteRecordsBefore(1),
       ])
         await expect(work()).rejects.toMatchObject({ code: 'LOG_DIRECTORY_FAILED' })
-      await manager.checkpoint().catch(() => undefined)
+      await manager.maintenance.checkpoint().catch(() => undefined)
       expect(simulation.node('a').disk.operationCount).toBe(operationCount)
       await expect(manager.close()).rejects.toMatchObject({ code: 'LOG_NOT_CLOSED_CLEANLY' })
       const again = await open(env)
-      expect(again.wasClosedCleanly).toBe(false)
+      expect(again.dataDirectory.wasClosedCleanly).toBe(false)
       expect(again.get('b', 0)?.logEndOffset).toBe(1)
       await again.close()
     })
@@ -319,7 +321,7 @@ describe('A data directory', () => {
       })
       disk.freeBytes = volume
       const again = await open(env)
-      expect(again.wasClosedCleanly).toBe(false)
+      expect(again.dataDirectory.wasClosedCleanly).toBe(false)
       expect(again.logs().map(({ logEndOffset }) => logEndOffset)).toEqual([1, 1])
       await again.close()
     })
@@ -361,7 +363,7 @@ describe('A data directory', () => {
         for (let count = 0; count < 5; count++) append(log)
         await whenDurable(log, log.logEndOffset)
         highWatermark = log.logEndOffset
-        await manager.checkpoint()
+        await manager.maintenance.checkpoint()
         log.onCut = () => (highWatermark = Math.min(highWatermark, log.durableEndOffset))
         await log.truncateTo(2)
         for (let count = 0; count < 5; count++) append(log)
@@ -386,7 +388,7 @@ describe('A data directory', () => {
       await whenDurable(log, 20)
       expect((await readAll(log)).length).toBe(log.sizeBytes)
       expect((await env.files.list(HOME)).filter((name) => name.startsWith('orders'))).toEqual([])
-      await manager.checkpoint()
+      await manager.maintenance.checkpoint()
       await manager.close()
       expect((await open(env)).logs()).toEqual([])
     })
@@ -399,7 +401,7 @@ describe('A data directory', () => {
       const log = await manager.create('orders', 0, TOPIC_ID, config)
       for (let index = 0; index < 20; index++) append(log, { timestampMs: env.clock.wallTimeMs() })
       await whenDurable(log, 20)
-      manager.startMaintenance()
+      manager.maintenance.start()
       simulation.node('a').time.jumpWall(10 * 365 * 86_400_000)
       await new Promise<void>((resolve) => env.clock.after(600_000, resolve))
       expect(log.logStartOffset).toBe(0)
@@ -416,7 +418,7 @@ describe('A data directory', () => {
       const manager = await open(env, { checkpointMs: 5_000 })
       const settled = await manager.create('orders', 0, TOPIC_ID, logConfig())
       const burst = await manager.create('events', 0, OTHER_TOPIC_ID, logConfig({ durability: 'os' }))
-      manager.startMaintenance()
+      manager.maintenance.start()
       const after = async (ms: number): Promise<number[]> => {
         await new Promise<void>((resolve) => env.clock.after(ms, resolve))
         return [settled.recoveryPoint, burst.recoveryPoint]

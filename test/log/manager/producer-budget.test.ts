@@ -25,7 +25,7 @@ it('TX-5: recognizes a retry after 12,000 other producers, also after a power cu
 it('S1 TX-5: rejects new producers at the limit of a log until others have been idle for the retry window', async () => {
   const fixture = await new LogFixture({}, { producerLimits }).open()
   const { log, manager } = fixture
-  manager.startMaintenance()
+  manager.maintenance.start()
   expect(appendFrom(log, 0, 50)).toBe(30)
   await fixture.pass(RETRY_WINDOW_MS - 10_000)
   expect(append(log, { producerId: 99 })).toMatchObject({ error: 'KAFKA_STORAGE_ERROR' })
@@ -42,7 +42,7 @@ it('S1 TX-5: rejects new producers at the limit of a log until others have been 
 it('S1: shares a budget between logs, beyond what each may always have', async () => {
   const fixture = await new LogFixture({}, { producerLimits }).open()
   const logs = [fixture.log, await fixture.create('b', 0), await fixture.create('c', 0)]
-  fixture.manager.startMaintenance()
+  fixture.manager.maintenance.start()
   expect(logs.map((log) => appendFrom(log, 0, 25))).toEqual([25, 20, 10])
   await fixture.pass(RETRY_WINDOW_MS + 10_000)
   expect(logs.map((log) => log.producerCount)).toEqual([0, 0, 10])
@@ -50,7 +50,7 @@ it('S1: shares a budget between logs, beyond what each may always have', async (
 
 it('keeps idle producers while no limit is near', async () => {
   const fixture = await new LogFixture({}, { producerLimits }).open()
-  fixture.manager.startMaintenance()
+  fixture.manager.maintenance.start()
   appendFrom(fixture.log, 0, 20)
   await fixture.pass(2 * RETRY_WINDOW_MS)
   expect(fixture.log.producerCount).toBe(20)

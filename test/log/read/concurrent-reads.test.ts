@@ -130,7 +130,7 @@ describe('Cached positions', () => {
           await whenDurable(log, RECORDS)
           await pass(env, 50)
           disk.latency = { ...USUAL_LATENCY, read: [0.005, 20] }
-          const compacted = manager.compact()
+          const compacted = manager.maintenance.compact()
           await pass(env, place * STEP_MS)
           // Readers at all places of the first segments, some of them late, and again from where those ended.
           const readOn = async (offset: number): Promise<void> => {

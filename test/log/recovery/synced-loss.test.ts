@@ -134,7 +134,7 @@ describe('A segment past the recovery point', () => {
     await reopen(fixture)
     await fixture.run(fixture.manager.close())
     const log = await reopen(fixture)
-    expect([fixture.manager.wasClosedCleanly, log.isIncomplete]).toEqual([true, true])
+    expect([fixture.manager.dataDirectory.wasClosedCleanly, log.isIncomplete]).toEqual([true, true])
     log.appendAsFollower(Buffer.concat(fixture.models[0].batches.slice(2).map(({ bytes }) => bytes)))
     fixture.node.disk.latency = { ...fixture.node.disk.latency, sync: [50, 50] }
     await fixture.run(log.markComplete())
@@ -190,7 +190,7 @@ describe('A segment past the recovery point', () => {
 it('A log that is corrupt below its recovery point is quarantined, and can be salvaged', async () => {
   const fixture = await crashed(6)
   await reopen(fixture)
-  await fixture.run(fixture.manager.checkpoint())
+  await fixture.run(fixture.manager.maintenance.checkpoint())
   fixture.node.powerCut(LOSE_ALL)
   fixture.node.disk.cutOff(SEGMENT, 3 * BATCH_BYTES + 10)
   expect(await reopen(fixture)).toBeUndefined()

@@ -32,7 +32,7 @@ async function twoLogs(seed: string, topics = ['good', 'bad']) {
     const log = await simulation.runUntil(manager.create(topic, 0, TOPIC_ID, CONFIG))
     for (let index = 0; index < COUNT; index++) {
       append(log, { producerId: 1, baseSequence: index })
-      if (index === COUNT / 2) await simulation.runUntil(manager.checkpoint())
+      if (index === COUNT / 2) await simulation.runUntil(manager.maintenance.checkpoint())
     }
     await simulation.runUntil(whenDurable(log, COUNT))
   }

@@ -75,7 +75,7 @@ it('remembers across restarts which offsets need no audit', async () => {
     { segmentBytes: 1, retentionMs: -1 },
     { receivesValidatedBatches: () => isValidated },
   ).open()
-  f.manager.startMaintenance()
+  f.manager.maintenance.start()
   await f.append(stored([10], 10), stored([20], -1), stored([30], 30))
   await f.pass(70_000)
   expect(f.log.timestamps.trustedFromOffset).toBe(Infinity)

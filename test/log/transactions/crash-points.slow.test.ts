@@ -14,14 +14,14 @@ const STEPS = [FIRST, SECOND, THIRD].join(' ').split(' ')
 async function work(fixture: TransactionFixture) {
   const { manager, log } = fixture
   fixture.enqueue(`${FIRST} 4:a=no 4:abort`)
-  await manager.checkpoint()
+  await manager.maintenance.checkpoint()
   await log.truncateTo(FIRST.split(' ').length)
   for (const steps of [SECOND, THIRD]) {
     fixture.enqueue(steps)
-    await manager.checkpoint()
+    await manager.maintenance.checkpoint()
     log.expireProducers()
     log.updateConfig({ ...log.config, segmentBytes: 2000 })
-    await manager.compact()
+    await manager.maintenance.compact()
     log.updateConfig(fixture.config)
   }
 }

@@ -29,7 +29,7 @@ describe('The last stable offset', () => {
 
   it('T3 T6: returns to a transaction whose marker is truncated', async () => {
     const fixture = await open('a=1 1:a=2 1:abort')
-    await fixture.run(fixture.manager.checkpoint())
+    await fixture.run(fixture.manager.maintenance.checkpoint())
     await fixture.run(fixture.log.truncateTo(2))
     expect(await fixture.read()).toBe('a=1')
     await fixture.write('1:commit')

@@ -33,7 +33,7 @@ async function untilFailedSync(seed: string, failing: (path: string) => boolean)
   for (let index = 0; index < 7; index++) {
     append(log, { timestampMs: index })
     await simulation.runUntil(whenDurable(log, log.logEndOffset))
-    if (index === 3) await simulation.runUntil(manager.checkpoint())
+    if (index === 3) await simulation.runUntil(manager.maintenance.checkpoint())
   }
   const failed = new Promise<void>((resolve) => (manager.onDirectoryFailed = () => resolve()))
   const bytes = await simulation.runUntil(readAll(log))

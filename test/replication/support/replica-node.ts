@@ -100,7 +100,7 @@ export class NodeLife {
       checkpointMs: settings.checkpointMs,
     })
     life = new NodeLife(node, id, ports, () => logs)
-    logs.startMaintenance()
+    logs.maintenance.start()
     return life
   }
 

@@ -40,7 +40,7 @@ async function loseOldestSegment(replicas: number[], how: 'close' | 'power cut')
     await sendEach(cluster, 'orders', [id])
     await cluster.pass(400)
   }
-  await cluster.run(cluster.hosts[0].broker.view.logs.checkpoint())
+  await cluster.run(cluster.hosts[0].broker.view.logs.maintenance.checkpoint())
   if (how === 'power cut') killAll(cluster)
   else for (const host of cluster.hosts.toReversed()) await cluster.run(cluster.end(host, 'close'))
   await remove(cluster, cluster.hosts[0], `${DIRECTORY}/orders-0`, FIRST_SEGMENT)

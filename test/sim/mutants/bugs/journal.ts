@@ -164,7 +164,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     id: 'journal-of-unreadable-log-discarded',
     file: 'src/log/manager/log-loader.ts',
-    find: 'await saveWrites(files, home.path, log, writes)',
+    find: 'await saveWrites(files, dataDirectory.path, log, writes)',
     replace: 'void writes',
     what: 'startup discards the entries of a log that it cannot read',
     breaks: ['D1'],

@@ -169,8 +169,8 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'deletions-forgotten-at-once',
     file: 'src/log/cleanup/compaction-pass.ts',
-    find: 'const mayForget = isCertain && this.#opaqueCount === 0 && this.#isExpired(batch, 0)',
-    replace: 'const mayForget = isCertain && this.#opaqueCount === 0',
+    find: 'const mayDropTombstones = isCommitted && this.#unreadableCount === 0 && this.#isExpired(batch, 0)',
+    replace: 'const mayDropTombstones = isCommitted && this.#unreadableCount === 0',
     what: 'compaction drops a tombstone before readers had delete.retention.ms to see it',
     breaks: ['R9'],
     scenarios: ['ST-17'],
@@ -184,8 +184,8 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'newest-values-compacted-away',
     file: 'src/log/cleanup/compaction-pass.ts',
-    find: 'return newestOffset <= offset && !(isTombstone && mayForget && newestOffset === offset)',
-    replace: 'return newestOffset < offset && !(isTombstone && mayForget && newestOffset === offset)',
+    find: 'return newestOffset <= offset && !(isTombstone && mayDropTombstones && newestOffset === offset)',
+    replace: 'return newestOffset < offset && !(isTombstone && mayDropTombstones && newestOffset === offset)',
     what: 'compaction takes the newest record of a key for superseded by itself',
     breaks: ['R9'],
     scenarios: ['ST-17'],

@@ -131,7 +131,7 @@ export const LOG_TRANSACTION_BUGS: readonly PlantedBug[] = [
   {
     id: 'aborted-records-supersede',
     file: 'src/log/cleanup/compaction-pass.ts',
-    find: 'this.#plan.firstDirtyOffset || !this.#countsForCertain(batch)',
+    find: 'this.#plan.firstDirtyOffset || !this.#isCommittedData(batch)',
     replace: 'this.#plan.firstDirtyOffset || isControl(attributesAt(batch, 0))',
     what: 'compaction lets an aborted record replace a committed one',
     breaks: ['T1', 'T6', 'R16'],

@@ -66,7 +66,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   {
     id: 'clean-mark-of-what-is-gone',
     file: 'src/log/manager/log-loader.ts',
-    find: '    host.home.noteLostLogs([...host.logs.keys(), ...host.quarantine.errors.keys()], recoveryPoints)\n',
+    find: '    host.dataDirectory.checkForMissingLogs([...host.logs.keys(), ...host.quarantine.errors.keys()], recoveryPoints)\n',
     replace: '',
     what: 'a broker whose log somebody has removed counts as one that stopped cleanly, and may be elected without it',
     breaks: ['R2'],
@@ -271,8 +271,8 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   {
     id: 'epoch-of-a-batch-unchecked',
     file: 'src/log/recovery/chain-check.ts',
-    find: 'if (saved !== epoch && !isForgotten(this.#saved, saved)) {',
-    replace: 'if (saved > epoch && !isForgotten(this.#saved, saved)) {',
+    find: 'if (saved !== epoch && !isBeforeFirstEpoch(this.#saved, saved)) {',
+    replace: 'if (saved > epoch && !isBeforeFirstEpoch(this.#saved, saved)) {',
     what: 'recovery believes a leader epoch, which no checksum covers, that no leader has begun',
     breaks: ['D2', 'R5'],
     scenarios: ['ST-3'],
