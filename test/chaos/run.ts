@@ -141,7 +141,7 @@ class Life {
       }
       if (missed.length > 0)
         throw new Error(
-          `These acts had no effect, tried ${TRIES_MAX} times: ${missed.map(nameOf).join(', ')}`,
+          `These faults had no effect, tried ${TRIES_MAX} times: ${missed.map(nameOf).join(', ')}`,
         )
     }
     await scene.isWhole()

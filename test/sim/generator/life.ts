@@ -64,7 +64,7 @@ export interface LifeWatcher {
   phase(name: LifePhase): void
 }
 
-export const LIFE_PHASES = ['start', 'storm', 'healing', 'progress', 'liveness', 'verdict', 'end'] as const
+export const LIFE_PHASES = ['start', 'faults', 'healing', 'progress', 'liveness', 'verdict', 'end'] as const
 export type LifePhase = (typeof LIFE_PHASES)[number]
 
 export interface LifeOptions extends Cuts {
@@ -156,7 +156,7 @@ export async function runLife(seed: number, options: LifeOptions = {}): Promise<
 export function formatFailure({ seed, weather, cluster, failure }: LifeReport): string {
   const { acts, ...climate } = weather
   return [
-    `npm run sim -- --seed ${seed} fails after ${acts.length} acts in ${JSON.stringify(climate)}`,
+    `npm run sim -- --seed ${seed} fails after ${acts.length} faults in ${JSON.stringify(climate)}`,
     cluster.tail(),
     cluster.describe(),
     failure,
@@ -241,7 +241,7 @@ class Life {
     cluster.restartMs = 500
     const scene = new Scene(cluster, places)
     try {
-      this.#enter('storm')
+      this.#enter('faults')
       await this.#storm(scene, check)
       operator?.stop()
       group.stop()

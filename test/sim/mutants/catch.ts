@@ -91,7 +91,7 @@ export async function runLives(order: LivesOrder): Promise<LifeLine[]> {
   const isWhole = lines.length === order.seeds.length || lines.some(({ failure }) => failure !== null)
   if (!isWhole || isTimeUp) {
     const why = isTimeUp ? 'it took too long' : stderr.slice(-2000)
-    throw new Error(`Lived with ${order.planted?.file ?? 'no bug'}: ${lines.length} lives, then ${why}`)
+    throw new Error(`Cannot run with ${order.planted?.file ?? 'no bug'}: ${lines.length} runs, then ${why}`)
   }
   return lines
 }

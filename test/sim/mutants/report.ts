@@ -19,7 +19,7 @@ export interface PlantedRun {
 }
 
 export function describeBug({ id, file, what, breaks, scenarios, catcher }: PlantedBug): string {
-  const lives = `random lives${catcher.hasGroup === true ? ' with a group' : ''}`
+  const lives = `random runs${catcher.hasGroup === true ? ' with a group' : ''}`
   const by = catcher.test === null ? lives : `${lives}, or “${catcher.test.name}” of ${catcher.test.file}`
   return `${id}\n    ${what}\n    ${file}; breaks ${[...breaks, ...scenarios].join(', ')}; caught by ${by}`
 }
@@ -31,7 +31,7 @@ export function describeOutcome(
 ): string {
   const seconds = `${(ms / 1000).toFixed(1)} s`
   const shift = firstSeed === null || firstSeed === seed ? '' : `, known was ${firstSeed}`
-  const lives = `${seedCount} ${seedCount === 1 ? 'life' : 'lives'}`
+  const lives = `${seedCount} ${seedCount === 1 ? 'run' : 'runs'}`
   const how =
     seed !== null
       ? `in ${lives} (seed ${seed}${shift})`
@@ -52,12 +52,12 @@ export function describeRun({ bugs, outcomes, known, broken, errorCount, ms }: P
   const reached = new Set(caught.flatMap(({ bug }) => bug.scenarios))
   const lines = [
     '',
-    `${caught.length} of ${bugs.length} planted bugs caught in ${Math.round(ms / 1000)} s: ${byLives.length} by random lives, ${caught.length - byLives.length} by tests of one scenario`,
+    `${caught.length} of ${bugs.length} mutants caught in ${Math.round(ms / 1000)} s: ${byLives.length} by random runs, ${caught.length - byLives.length} by tests of one scenario`,
     `${expected.length} of ${caught.length} by a message that names what was broken`,
-    `Seeds that lives need from the first on: median ${seeds[Math.floor(seeds.length / 2)] ?? 0}, most ${seeds.at(-1) ?? 0}`,
+    `Seeds needed to catch one: median ${seeds[Math.floor(seeds.length / 2)] ?? 0}, most ${seeds.at(-1) ?? 0}`,
     `Invariants that no caught bug breaks, so that their checks are untested: ${listed(INVARIANTS, violated)}`,
     `Scenarios of the first fifteen without a caught bug: ${listed(TOP_SCENARIOS, reached)}`,
-    `Not planted, since they do not exist yet or are measured elsewhere: ${UNPLANTED.join(', ')}`,
+    `No mutant, since they do not exist yet or are measured elsewhere: ${UNPLANTED.join(', ')}`,
   ]
   if (errorCount > 0) lines.push(`${errorCount} could not be tried`)
   for (const { bug } of outcomes.filter(({ message }) => message === null))

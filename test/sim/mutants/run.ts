@@ -97,7 +97,7 @@ function parse(words: readonly string[]): Options | string {
     if (word === '--only') {
       const ids = value.split(',')
       const unknown = ids.find((id) => !PLANTED_BUGS.some((bug) => bug.id === id))
-      if (unknown !== undefined) return `No planted bug is named ${unknown}: see --planted --list`
+      if (unknown !== undefined) return `No mutant is named ${unknown}: see --planted --list`
       options = { ...options, bugs: PLANTED_BUGS.filter(({ id }) => ids.includes(id)) }
       continue
     }

@@ -48,8 +48,7 @@ export class DefectRule {
 
   /** @throws Violation */
   check(): void {
-    if (this.#rejections.length > 0)
-      fail('S4', `a rejection that nobody handles: ${stackOf(this.#rejections[0])}`)
+    if (this.#rejections.length > 0) fail('S4', `an unhandled rejection: ${stackOf(this.#rejections[0])}`)
     for (; this.#seen < this.#said.length; this.#seen++) {
       const { node, level, message, fields } = this.#said[this.#seen]!
       if (level !== 'error' && level !== 'warn') continue

@@ -216,7 +216,7 @@ export class MetadataRules {
     const isLast = known.includes(leader)
     if (isLast && isPromisedOnDisk(image, topic)) return
     if (isLast || allowsUnclean(image, topic)) truth.forget()
-    else fail('R15', `unclean election of ${leader} in ${name}, where ${known.join() || 'nobody'} led last`)
+    else fail('R15', `unclean election of ${leader} in ${name}, where ${known.join() || 'no node'} led last`)
   }
 
   /** R14, as far as metadata show it. */

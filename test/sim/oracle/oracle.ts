@@ -242,7 +242,7 @@ export class Oracle {
       if (holders.length < this.#minIsr(truth))
         fail(
           'R13',
-          `${log} was acknowledged at ${offset}, which is on the platters of ${holders.map(({ name }) => name).join() || 'nobody'}`,
+          `${log} was acknowledged at ${offset}, which is durable on ${holders.map(({ name }) => name).join() || 'no node'}`,
         )
     }
   }

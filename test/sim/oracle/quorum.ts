@@ -170,7 +170,7 @@ export class QuorumRules {
     if (granting.length < majorityOf(length))
       fail(
         'M2',
-        `${life} leads epoch ${leaderEpoch} by the durable votes of ${granting.map(([voter]) => voter).join() || 'nobody'}, of ${length} voters`,
+        `${life} leads epoch ${leaderEpoch} by the durable votes of ${granting.map(([voter]) => voter).join() || 'no node'}, of ${length} voters`,
       )
   }
 
@@ -193,7 +193,7 @@ export class QuorumRules {
     if (!sets.some(isByMajority))
       fail(
         'M5',
-        `${self.life} takes ${highWatermark} for committed, which is on the platters of ${holders.join() || 'nobody'}; voters are ${voters.map(({ id }) => id).join()}`,
+        `${self.life} takes ${highWatermark} for committed, which is durable on ${holders.join() || 'no node'}; voters are ${voters.map(({ id }) => id).join()}`,
       )
     if (role !== 'leader') return
     const own = self.platter.reaches(highWatermark) ? self.platter : self.live.look()

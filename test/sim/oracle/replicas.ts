@@ -195,7 +195,7 @@ export class ReplicaRules {
     const where = whereOf(life, truth)
     const minIsr = this.#around.minIsr(truth)
     if (state.isr.length < minIsr)
-      fail('R7', `${where} commits ${highWatermark} with ${state.isr.join()} in sync, wanted are ${minIsr}`)
+      fail('R7', `${where} commits ${highWatermark} with ${state.isr.join()} in sync, expected ${minIsr}`)
     const lacking = state.maximalIsr.find((id) => {
       const reported = id === life.id ? log.durableEndOffset : (state.position(id)?.durableEndOffset ?? -1)
       return reported < highWatermark
@@ -212,17 +212,17 @@ export class ReplicaRules {
       if (holders.length < minIsr)
         fail(
           'D1',
-          `${where} commits ${highWatermark}, which is on the platters of ${holders.join() || 'nobody'}, wanted are ${minIsr}`,
+          `${where} commits ${highWatermark}, which is durable on ${holders.join() || 'no node'}, expected ${minIsr}`,
         )
       if (!holders.includes(life.id))
-        fail('D1', `${where} commits ${highWatermark}, which is not on its own platter`)
+        fail('D1', `${where} commits ${highWatermark}, which is not durable on its own disk`)
       for (const id of truth.candidates)
         if (!holders.includes(id))
           truth.suspect(
             id,
             new Violation(
               state.isr.includes(id) ? 'D1' : 'R20',
-              `${where} commits ${highWatermark}, which is not on the platter of b${id}`,
+              `${where} commits ${highWatermark}, which is not durable on b${id}`,
             ),
           )
     }
@@ -243,7 +243,7 @@ export class ReplicaRules {
   #checkCut(life: Life, { log }: ReplicaLike, { truth, logEndOffset }: Seen): void {
     if (log.logEndOffset >= truth.trueHighWatermark || !truth.isCandidate(life.id)) return
     if (this.#around.isDamaged(life.id)) return
-    const what = `${whereOf(life, truth)} is cut from ${logEndOffset} to ${log.logEndOffset}; committed is ${truth.trueHighWatermark}`
+    const what = `${whereOf(life, truth)} is truncated from ${logEndOffset} to ${log.logEndOffset}; committed is ${truth.trueHighWatermark}`
     truth.suspect(life.id, new Violation('R11', what))
   }
 }

@@ -68,7 +68,7 @@ export function checkNobodyWaits(
     if (waitingCount > 0)
       fail(
         'S2',
-        `${waitingCount} batches of ${topic}-${index} wait at ${name} for an answer, and nobody writes`,
+        `${waitingCount} batches of ${topic}-${index} wait at ${name} for a response, and no producer is active`,
       )
 }
 

@@ -74,7 +74,7 @@ export function checkCheckpoints(
       if (platter === null || platter.reaches(offset) || !platter.exists) continue
       fail(
         'D6',
-        `${name} of ${node.name} says ${offset} for ${log}, whose log on the platter ends at ${platter.endOffset}`,
+        `${name} of ${node.name} says ${offset} for ${log}, whose durable log ends at ${platter.endOffset}`,
       )
     }
   }
@@ -136,7 +136,7 @@ export class LeftoverRule {
     for (const { path, inode } of leftovers(this.#node, this.#directory)) {
       const log = path.split('/').at(-2)!
       if (this.#found.has(inode) && !isQuarantined(log))
-        fail('D7', `${path} of ${this.#node.name} is of an earlier life, and its broker serves`)
+        fail('D7', `${path} of ${this.#node.name} is from an earlier incarnation, and its broker serves`)
     }
     this.#found = new Set()
   }

@@ -38,7 +38,7 @@ describe('docs/development/simulation.md', () => {
     // Those of other commands are on lines that name these.
     const ours = text.replace(/^.*npm run chaos.*$/gm, '')
     for (const option of ours.match(/--[a-z][a-z-]+/g) ?? []) expect(known).toContain(option)
-    const { 1: ofOne = '' } = /One life:([\s\S]*?)Both:/.exec(help.text) ?? []
+    const { 1: ofOne = '' } = /One run:([\s\S]*?)Both:/.exec(help.text) ?? []
     const options = ofOne.match(/--[a-z][a-z-]+/g) ?? []
     expect(options.length).toBeGreaterThan(5)
     for (const option of options) expect(text).toContain(option)

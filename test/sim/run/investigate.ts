@@ -33,7 +33,7 @@ export async function investigate(
     return [
       ...head,
       `  compare   ${commandFor(task)} --trace FILE, more than once`,
-      `  A second time ${now}. The life is not a function of its seed (S7), or not of it alone.`,
+      `  A second time ${now}. The run is not a function of its seed (S7), or not of it alone.`,
     ].join('\n')
   }
   const { story } = again
@@ -56,7 +56,7 @@ export async function investigate(
   )
   const smallest = { ...task, ...cuts }
   const last = await live({ ...smallest, wantsTimeline: true })
-  const effort = `${actsLeft.length} of ${counted(again.actCount, 'act')} left after ${counted(tries, 'life', 'lives')} in ${humanDuration(now() - startMs)}${isDone ? '' : ', when time was up'}`
+  const effort = `${actsLeft.length} of ${counted(again.actCount, 'fault')} left after ${counted(tries, 'run', 'runs')} in ${humanDuration(now() - startMs)}${isDone ? '' : ', when time was up'}`
   const lines = last.timeline ?? []
   const shown = lines.slice(-TIMELINE_LINES)
   return [
@@ -77,7 +77,7 @@ export async function investigate(
 /** One line for a life that failed. */
 export function headline({ seed, failure, phase }: LifeSummary): string {
   const [first = ''] = (failure ?? '').split('\n')
-  return wrapText(`Seed ${seed} FAILED in its ${phase}: ${first}`, 4).join('\n')
+  return wrapText(`Seed ${seed} FAILED in phase ${phase}: ${first}`, 4).join('\n')
 }
 
 function indented(text: string): string[] {

@@ -62,7 +62,7 @@ export async function liveHere(task: LifeTask, options: OneLifeOptions = {}): Pr
 
 function describeStrays(): string {
   const [first] = strays
-  return `S4: nobody took ${first instanceof Error ? (first.stack ?? first.message) : String(first)}`
+  return `S4: uncaught ${first instanceof Error ? (first.stack ?? first.message) : String(first)}`
 }
 
 function storyOf({ weather, lived, actsDone, stormAtMs, cluster }: LifeReport, { stormMs }: LifeTask): Story {

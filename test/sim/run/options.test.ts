@@ -48,30 +48,30 @@ describe('npm run sim', () => {
       '--seed 5 --groups 1 --storm-ms 0',
     ]) {
       const order = parse(line)
-      if (order.kind !== 'replay') throw new Error('One life')
+      if (order.kind !== 'replay') throw new Error('One run')
       expect(commandFor(order.task)).toBe(`npm run sim -- ${line}`)
     }
   })
 
   it.each([
-    ['--seeds 0', '--seeds <count>', 'Wanted a whole number from 1'],
-    ['--seeds many', "'many' is invalid", 'Wanted a whole number'],
-    ['--seeds 1.5', "'1.5' is invalid", 'Wanted a whole number'],
-    ['--seed x12', "'x12' is invalid", 'Wanted a whole number'],
-    ['--seed -3', 'Wanted a whole number', '--seed <seed>'],
+    ['--seeds 0', '--seeds <count>', 'Expected a whole number from 1'],
+    ['--seeds many', "'many' is invalid", 'Expected a whole number'],
+    ['--seeds 1.5', "'1.5' is invalid", 'Expected a whole number'],
+    ['--seed x12', "'x12' is invalid", 'Expected a whole number'],
+    ['--seed -3', 'Expected a whole number', '--seed <seed>'],
     ['--seed', 'argument missing', '--seed <seed>'],
     ['--sed 4', "Unknown option '--sed'", '--seed'],
     ['--seeeds 4', 'Did you mean --seeds?', "'--seeeds'"],
     ['17', 'Too many arguments', 'See npm run sim -- --help'],
-    ['--jobs 0', '--jobs <count>', 'Wanted a whole number from 1 to 256'],
-    ['--groups 2', '--groups <chance>', 'Wanted a number from 0 to 1'],
-    ['--minutes 0', '--minutes <count>', 'Wanted a number greater than 0'],
-    ['--seed 1 --without 3,x', '--without <acts>', 'got "x"'],
-    ['--seed 1 --without 9-3', '--without <acts>', 'a range goes up'],
-    ['--seed 1 --seeds 4', '--seeds is for many lives', '--seed names one'],
-    ['--without 3', '--without is for one life', 'name it by --seed'],
-    ['--no-group', '--no-group is for one life', 'name it by --seed'],
-    ['--storm-ms 30', '--storm-ms is for one life', 'name it by --seed'],
+    ['--jobs 0', '--jobs <count>', 'Expected a whole number from 1 to 256'],
+    ['--groups 2', '--groups <chance>', 'Expected a number from 0 to 1'],
+    ['--minutes 0', '--minutes <count>', 'Expected a number greater than 0'],
+    ['--seed 1 --without 3,x', '--without <faults>', 'got "x"'],
+    ['--seed 1 --without 9-3', '--without <faults>', 'a range goes up'],
+    ['--seed 1 --seeds 4', '--seeds is for many runs', '--seed names one'],
+    ['--without 3', '--without is for one run', 'name it by --seed'],
+    ['--no-group', '--no-group is for one run', 'name it by --seed'],
+    ['--storm-ms 30', '--storm-ms is for one run', 'name it by --seed'],
   ])('says what is wrong with %j', (line, first, second) => {
     expect(complaint(line)).toContain(first)
     expect(complaint(line)).toContain(second)

@@ -63,11 +63,11 @@ const OF_MANY = ['seeds', 'from', 'jobs', 'minutes', 'twice'] as const
 
 const EXAMPLES = `
 Examples:
-  npm run sim                                  ${SEEDS} lives of clusters, on all cores
+  npm run sim                                  ${SEEDS} runs, on all cores
   npm run sim -- --seeds 2000 --minutes 10     as many of 2,000 as ten minutes allow
-  npm run sim -- --seed 42                     one of them, with what happens in it
+  npm run sim -- --seed 42                     one run, with its timeline
   npm run sim -- --seed 42 --without 3,5-9     the same without some of its faults
-  npm run sim -- --planted                     whether the checks find bugs that are put in
+  npm run sim -- --planted                     check that every mutant is caught
 
 More: docs/development/simulation.md`
 
@@ -89,26 +89,26 @@ export function parseOrder(words: readonly string[], cores = availableParallelis
 
 function makeProgram(tell: (text: string) => void): Command {
   return new Command('npm run sim --')
-    .description('Lives of simulated clusters under faults. See docs/development/simulation.md.')
-    .optionsGroup('Many lives:')
-    .option('--seeds <count>', `how many lives, one for each seed (default ${SEEDS})`, whole(1, SEED_MAX))
+    .description('Runs simulated clusters under faults. See docs/development/simulation.md.')
+    .optionsGroup('Many runs:')
+    .option('--seeds <count>', `number of runs, one per seed (default ${SEEDS})`, whole(1, SEED_MAX))
     .option('--from <seed>', 'the first seed (default 1)', whole(0, SEED_MAX))
     .option('--jobs <count>', 'processes at once (default one for each core)', whole(1, JOBS_MAX))
-    .option('--minutes <count>', 'begin no life after so many minutes', minutes)
-    .option('--twice <count>', 'so many of the first lives twice: both must be the same', whole(0, SEED_MAX))
-    .optionsGroup('One life:')
-    .option('--seed <seed>', 'this life, with what happens in it', whole(0, SEED_MAX))
-    .option('--without <acts>', 'without these acts, such as 3,5,8-12', acts)
-    .option('--producers <count>', 'only so many producers', whole(1, 100))
-    .option('--consumers <count>', 'only so many consumers', whole(0, 100))
+    .option('--minutes <count>', 'start no run after this many minutes', minutes)
+    .option('--twice <count>', 'run this many seeds twice and compare their traces', whole(0, SEED_MAX))
+    .optionsGroup('One run:')
+    .option('--seed <seed>', 'run this seed and print its timeline', whole(0, SEED_MAX))
+    .option('--without <faults>', 'omit these faults, such as 3,5,8-12', acts)
+    .option('--producers <count>', 'limit the number of producers', whole(1, 100))
+    .option('--consumers <count>', 'limit the number of consumers', whole(0, 100))
     .option('--no-group', 'no group')
-    .option('--no-operator', 'nobody who makes and deletes topics')
-    .option('--storm-ms <ms>', 'faults for so long only, in virtual ms', whole(0, 3_600_000))
+    .option('--no-operator', 'no client that creates and deletes topics')
+    .option('--storm-ms <ms>', 'limit the fault phase, in virtual ms', whole(0, 3_600_000))
     .option('--trace <file>', 'write every event to this file')
     .optionsGroup('Both:')
-    .option('--groups <chance>', 'how many of all lives have a group, from 0 to 1 (default 0.2)', chance)
-    .option('-v, --verbose', 'all that is logged; of many lives, how often')
-    .option('--planted', 'whether the checks find bugs that are put in')
+    .option('--groups <chance>', 'share of runs that have a group, from 0 to 1 (default 0.2)', chance)
+    .option('-v, --verbose', 'print all log lines; for many runs, all coverage counts')
+    .option('--planted', 'check that every mutant is caught')
     .helpOption('-h, --help', 'show this help')
     .addHelpText('after', EXAMPLES)
     .allowExcessArguments(false)
@@ -123,13 +123,13 @@ function toOrder(parsed: Parsed, cores: number): Order {
     names.find((name) => parsed[name] !== undefined)
   if (seed === undefined) {
     const stray = given(OF_ONE) ?? (!parsed.group ? 'no-group' : !parsed.operator ? 'no-operator' : undefined)
-    if (stray !== undefined) throw new RangeError(`${flag(stray)} is for one life: name it by --seed`)
+    if (stray !== undefined) throw new RangeError(`${flag(stray)} is for one run: name it by --seed`)
     const { seeds, minutes = null, from = 1, jobs = cores, twice = 0 } = parsed
     const order = { from, jobs, groupChance, minutes, twice, isVerbose: parsed.verbose ?? false }
     return { kind: 'swarm', seeds: seeds ?? (minutes === null ? SEEDS : null), ...order }
   }
   const stray = given(OF_MANY)
-  if (stray !== undefined) throw new RangeError(`${flag(stray)} is for many lives: --seed names one`)
+  if (stray !== undefined) throw new RangeError(`${flag(stray)} is for many runs: --seed names one`)
   const { without, producers, consumers, stormMs } = parsed
   const task: LifeTask = {
     seed,
@@ -152,7 +152,7 @@ function whole(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text)
     if (!/^\d+$/.test(text) || value < min || value > max)
-      throw new InvalidArgumentError(`Wanted a whole number from ${min} to ${max}.`)
+      throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}.`)
     return value
   }
 }
@@ -160,14 +160,14 @@ function whole(min: number, max: number): (text: string) => number {
 function chance(text: string): number {
   const value = Number(text)
   if (text.trim() === '' || !(value >= 0 && value <= 1))
-    throw new InvalidArgumentError('Wanted a number from 0 to 1.')
+    throw new InvalidArgumentError('Expected a number from 0 to 1.')
   return value
 }
 
 function minutes(text: string): number {
   const value = Number(text)
   if (text.trim() === '' || !(value > 0 && value < Infinity))
-    throw new InvalidArgumentError('Wanted a number greater than 0.')
+    throw new InvalidArgumentError('Expected a number greater than 0.')
   return value
 }
 

@@ -9,11 +9,11 @@ import type { PoolOptions } from './pool.ts'
 
 /** Stands for the process that runs lives: by its seed a life goes well, its process dies, or it never ends. */
 const SOURCE = `
-let lives = 0
+let runs = 0
 process.on('message', ({ seed }) => {
   if (seed === 13) process.exit(7)
   if (seed === 14) process.kill(process.pid, 'SIGKILL')
-  if (seed !== 15) process.send({ seed, failure: null, pid: process.pid, lives: ++lives })
+  if (seed !== 15) process.send({ seed, failure: null, pid: process.pid, runs: ++runs })
 })
 process.on('disconnect', () => process.exit())`
 const WORKER = join(temporaryDirectory('pool'), 'worker.mjs')
@@ -48,9 +48,9 @@ describe('LifePool', () => {
   })
 
   it.each([
-    [13, 'S4: the process of the life ended with code 7'],
-    [14, 'S4: the process of the life ended with SIGKILL'],
-  ])('calls a life failed whose process dies, and goes on: %i', async (seed, failure) => {
+    [13, 'S4: the process of the run ended with code 7'],
+    [14, 'S4: the process of the run ended with SIGKILL'],
+  ])('calls a run failed whose process dies, and goes on: %i', async (seed, failure) => {
     const { live } = start({ jobs: 1 })
     const [first, lost, next] = await Promise.all([live(1), live(seed), live(2)])
     expect(first.failure).toBeNull()
@@ -61,7 +61,7 @@ describe('LifePool', () => {
   it('calls a life failed that does not end, and goes on', async () => {
     const { live } = start({ jobs: 1, lifeMsMax: 5000 })
     const [lost, next] = await Promise.all([live(15), live(2)])
-    expect(lost.failure).toBe('S5: the life has not ended within 5 s of real time')
+    expect(lost.failure).toBe('S5: the run has not ended within 5 s of real time')
     expect(next.failure).toBeNull()
   })
 

@@ -81,7 +81,7 @@ export class LifePool {
       worker.lives++
       worker.timer = setTimeout(() => {
         const seconds = this.#options.lifeMsMax / 1000
-        this.#retire(worker, `S5: the life has not ended within ${seconds} s of real time`)
+        this.#retire(worker, `S5: the run has not ended within ${seconds} s of real time`)
       }, this.#options.lifeMsMax)
       worker.process.send(job.task)
     }
@@ -96,9 +96,9 @@ export class LifePool {
     const worker = new Worker(child)
     this.#all.add(worker)
     child.on('message', (summary: LifeSummary) => this.#finish(worker, summary))
-    child.on('error', (error) => this.#retire(worker, `S4: the process of the life failed: ${error.message}`))
+    child.on('error', (error) => this.#retire(worker, `S4: the process of the run failed: ${error.message}`))
     child.on('exit', (code, signal) =>
-      this.#retire(worker, `S4: the process of the life ended with ${signal ?? `code ${code}`}`),
+      this.#retire(worker, `S4: the process of the run ended with ${signal ?? `code ${code}`}`),
     )
     return worker
   }

@@ -29,8 +29,8 @@ describe('Progress', () => {
     progress.clear()
     progress.clear()
     expect(written).toEqual([
-      '\r\x1b[2K1 of 10 lives, none failed, 0.02 h simulated, 120× real time, 4.5 s left',
-      '\r\x1b[2K2 of 10 lives, none failed, 0.03 h simulated, 120× real time, 4 s left',
+      '\r\x1b[2K1 of 10 runs, none failed, 0.02 h simulated, 120× real time, 4.5 s left',
+      '\r\x1b[2K2 of 10 runs, none failed, 0.03 h simulated, 120× real time, 4 s left',
       '\r\x1b[2K',
     ])
   })
@@ -45,8 +45,8 @@ describe('Progress', () => {
     const { written, live } = shown(false)
     for (let count = 0; count < 10; count++) live(4000)
     expect(written).toEqual([
-      '4 of 10 lives, none failed, 0.07 h simulated, 15× real time, 24 s left\n',
-      '8 of 10 lives, none failed, 0.13 h simulated, 15× real time, 8 s left\n',
+      '4 of 10 runs, none failed, 0.07 h simulated, 15× real time, 24 s left\n',
+      '8 of 10 runs, none failed, 0.13 h simulated, 15× real time, 8 s left\n',
     ])
   })
 

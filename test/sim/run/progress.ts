@@ -49,7 +49,7 @@ export class Progress {
 export function describeProgress(tally: Tally, seeds: number | null, realMs: number): string {
   const { lives, failed, virtualMs } = tally
   const parts = [
-    seeds === null ? `${humanCount(lives)} lives` : `${humanCount(lives)} of ${humanCount(seeds)} lives`,
+    seeds === null ? `${humanCount(lives)} runs` : `${humanCount(lives)} of ${humanCount(seeds)} runs`,
   ]
   parts.push(failed === 0 ? 'none failed' : `${humanCount(failed)} FAILED`)
   parts.push(`${(virtualMs / 3_600_000).toFixed(2)} h simulated`)

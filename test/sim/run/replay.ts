@@ -36,7 +36,7 @@ export async function replay(order: ReplayOrder, print: (line: string) => void):
     `${(virtualMs / 1000).toFixed(1)} s simulated in ${(cpuMs / 1000).toFixed(1)} s of a core; ${humanCount(events)} events with hash ${hash}; ${counted(ackedCount, 'record')} acknowledged`,
   )
   if (tracePath !== null) print(`Every event: ${tracePath}`)
-  const verdict = failure === null ? 'The life went well' : `FAILED in its ${phase}: ${failure}`
+  const verdict = failure === null ? 'The run passed' : `FAILED in phase ${phase}: ${failure}`
   printWrapped(verdict)
   return failure === null
 }

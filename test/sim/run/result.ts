@@ -18,25 +18,23 @@ export function describeResult(order: SwarmOrder, result: SwarmResult): string {
     '',
   ]
   if (comparedCount > 0)
-    lines.push(`  ${counted(comparedCount, 'seed')} twice, with equal traces unless it is said above`)
+    lines.push(`  ${counted(comparedCount, 'seed')} twice, with equal traces unless reported above`)
   for (const name of missingMarks) lines.push(`  NEVER, or too seldom for a run of this length: ${name}`)
   const wanted = order.seeds === null ? '' : ` of ${humanCount(order.seeds)}`
   const ended = endings[result.endedBy ?? 'all']
-  lines.push(
-    `${verdictOf(result)}: ${humanCount(tally.lives)}${wanted} lives from seed ${order.from}${ended}`,
-  )
+  lines.push(`${verdictOf(result)}: ${humanCount(tally.lives)}${wanted} runs from seed ${order.from}${ended}`)
   return lines.join('\n')
 }
 
 function verdictOf(result: SwarmResult): string {
   if (result.tally.failed > 0) return `${humanCount(result.tally.failed)} FAILED`
   if (result.endedBy === 'interrupt') return 'None has failed'
-  return isWell(result) ? 'All went well' : 'FAILED'
+  return isWell(result) ? 'All passed' : 'FAILED'
 }
 
 const endings = {
   all: '',
   interrupt: ', then it was interrupted',
   time: ', then time was up',
-  failures: ', then there were failures enough',
+  failures: ', then the failure limit was reached',
 } as const

@@ -23,7 +23,7 @@ export function aLife(seed: number, changes: Partial<LifeSummary> = {}): LifeSum
 export function aFailure(seed: number, failure: string, changes: Partial<LifeSummary> = {}): LifeSummary {
   return aLife(seed, {
     failure,
-    phase: 'storm',
+    phase: 'faults',
     story: {
       weather: `weather of ${seed}`,
       acts: Array.from({ length: 20 }, (_, index) => index),

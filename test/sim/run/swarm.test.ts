@@ -59,7 +59,7 @@ describe('A run of lives', () => {
     expect(text).toContain('at most 900 ms (seed 9)')
     expect(text).toContain('900 acknowledged and checked')
     expect(text).toContain('180: crash 180')
-    expect(text).toMatch(/All went well: 9 of 9 lives from seed 1$/)
+    expect(text).toMatch(/All passed: 9 of 9 runs from seed 1$/)
   })
 
   it('fails with a life that fails, and goes on after it', async () => {
@@ -68,7 +68,7 @@ describe('A run of lives', () => {
     })
     expect(new Set(seeds).size).toBe(9)
     expect(isWell(result)).toBe(false)
-    expect(text).toMatch(/1 FAILED: 9 of 9 lives from seed 1$/)
+    expect(text).toMatch(/1 FAILED: 9 of 9 runs from seed 1$/)
   })
 
   it('prints how to live it again whole and small, its weather, what happened, and what was violated', async () => {
@@ -83,10 +83,10 @@ describe('A run of lives', () => {
         return { ...failure, story: { ...failure.story!, acts } }
       },
     })
-    expect(printed).toContain('Seed 3 FAILED in its storm: R2: t0-0 lacks 7 records')
+    expect(printed).toContain('Seed 3 FAILED in phase faults: R2: t0-0 lacks 7 records')
     expect(printed).toContain('whole     npm run sim -- --seed 3\n')
     expect(printed).toContain('smallest  npm run sim -- --seed 3 --without 0-3,5-8,10-19 --producers 1')
-    expect(printed).toContain('2 of 20 acts left after')
+    expect(printed).toContain('2 of 20 faults left after')
     expect(printed).toContain('weather of 3')
     expect(printed).toContain('    1.000  b1        dies')
     expect(printed).toContain('state of it all')
@@ -128,7 +128,7 @@ describe('A run of lives', () => {
     })
     expect(result.comparedCount).toBe(3)
     expect(result.tally.failed).toBe(1)
-    expect(printed).toContain('S7: the same seed gave two lives')
+    expect(printed).toContain('S7: the same seed gave two runs')
     expect(text).toContain('3 seeds twice')
   })
 
@@ -140,7 +140,7 @@ describe('A run of lives', () => {
     })
     expect(result.endedBy).toBe('failures')
     expect(Math.max(...seeds)).toBe(3)
-    expect(text).toMatch(/3 FAILED: 3 of 1,000 lives from seed 1, then there were failures enough$/)
+    expect(text).toMatch(/3 FAILED: 3 of 1,000 runs from seed 1, then the failure limit was reached$/)
   })
 
   it('begins no life when the minutes are over, and says so', async () => {
@@ -151,7 +151,7 @@ describe('A run of lives', () => {
     expect(result.endedBy).toBe('time')
     expect(result.tally.lives).toBe(6)
     expect(isWell(result)).toBe(true)
-    expect(text).toMatch(/All went well: 6 of 1,000 lives from seed 1, then time was up$/)
+    expect(text).toMatch(/All passed: 6 of 1,000 runs from seed 1, then time was up$/)
   })
 
   it('tells what it has seen when it is interrupted, and does not call that well', async () => {
@@ -166,7 +166,7 @@ describe('A run of lives', () => {
     })
     expect(result.tally.lives).toBe(4)
     expect(isWell(result)).toBe(false)
-    expect(text).toMatch(/None has failed: 4 of 9 lives from seed 1, then it was interrupted$/)
+    expect(text).toMatch(/None has failed: 4 of 9 runs from seed 1, then it was interrupted$/)
   })
 
   it('fails when a path was never taken that a run of this length must have taken', async () => {
@@ -179,7 +179,7 @@ describe('A run of lives', () => {
     const { result, text } = await run({ live: ({ seed }) => aLife(seed, { marks: lacking }), order })
     expect(isWell(result)).toBe(false)
     expect(text).toContain(`NEVER, or too seldom for a run of this length: ${name}`)
-    expect(text).toMatch(/FAILED: 100 of 100 lives from seed 1$/)
+    expect(text).toMatch(/FAILED: 100 of 100 runs from seed 1$/)
   })
 
   it('does not ask for paths of groups where there are none', async () => {
@@ -199,12 +199,12 @@ describe('The symptom of a failure', () => {
     ['R2: t0-0 lacks 7 records', 'R2'],
     ['lost-write: t0-0: p0:17 is not there', 'lost-write'],
     ['duplicate: t0-0: p0:17 is there twice', 'duplicate'],
-    ['Cannot finish seed 7: the goal is not met by 61234.5 ms', 'storm: the goal is not met by # ms'],
+    ['Cannot finish seed 7: the goal is not met by 61234.5 ms', 'faults: the goal is not met by # ms'],
     [
       'm2 ended with Cannot reach any of b1:9092, b2:9092: no answer',
-      'storm: m# ended with Cannot reach any of',
+      'faults: m# ended with Cannot reach any of',
     ],
   ])('of %j is %j', (failure, symptom) => {
-    expect(symptomOf({ failure, phase: 'storm' })).toBe(symptom)
+    expect(symptomOf({ failure, phase: 'faults' })).toBe(symptom)
   })
 })

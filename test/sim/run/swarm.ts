@@ -135,5 +135,5 @@ class Swarm {
 
 function describeDifference(first: LifeSummary, second: LifeSummary): string {
   const what = (life: LifeSummary): string => `${life.events} events with hash ${life.hash}`
-  return `S7: the same seed gave two lives: ${what(first)}, then ${what(second)}`
+  return `S7: the same seed gave two runs: ${what(first)}, then ${what(second)}`
 }

@@ -47,7 +47,7 @@ export class Tally {
     const { lives } = this
     const rows: [string, string][] = [
       [
-        'lives',
+        'runs',
         `${humanCount(lives)} in ${humanDuration(realMs)} by ${counted(jobs, 'process', 'processes')}`,
       ],
     ]
@@ -57,7 +57,7 @@ export class Tally {
           'simulated',
           `${hours(this.virtualMs)}; ${times(this.virtualMs, this.cpuMs)} real time a core, ${times(this.virtualMs, realMs)} in all`,
         ],
-        ['a life', this.#describeLife()],
+        ['a run', this.#describeLife()],
         ['cost of one', this.#describeCosts()],
         ['events', humanCount(this.events)],
         ['records', `${humanCount(this.acked)} acknowledged and checked`],

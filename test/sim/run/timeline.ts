@@ -69,11 +69,11 @@ export class Timeline implements LifeWatcher {
   }
 
   act({ index, fault }: Act): void {
-    this.#show('act', `#${index} ${fault}`)
+    this.#show('fault', `#${index} ${fault}`)
   }
 
   phase(name: LifePhase): void {
-    this.#show('life', `--- ${name} ---`)
+    this.#show('run', `--- ${name} ---`)
   }
 
   /** Shows what was held back. */
@@ -101,7 +101,7 @@ export class Timeline implements LifeWatcher {
     this.#nodes.set(name, { generation, isUp, isPaused })
     if (old === undefined) return
     if (old.isUp && (!isUp || generation > old.generation)) this.#show(name, 'dies')
-    if (generation > old.generation) this.#show(name, `is started again, life ${generation}`)
+    if (generation > old.generation) this.#show(name, `restarts, incarnation ${generation}`)
     else if (isUp && isPaused !== old.isPaused) this.#show(name, isPaused ? 'stands still' : 'goes on')
   }
 

@@ -15,7 +15,7 @@ export function describeWeather(weather: Weather): string {
   return [
     `cluster    ${brokers} brokers${founders < brokers ? `, of which ${founders} votes at first` : ''}; ${counted(topics, 'topic')} of ${counted(partitions, 'partition')}, ${counted(replicationFactor, 'replica')}, min.insync.replicas ${minIsr}`,
     `clients    ${clients.join('; ')}`,
-    `faults     ${counted(weather.acts.length, 'act')}, one every ${weather.everyMs.join(' to ')} ms: ${kinds.join(', ')}`,
+    `faults     ${counted(weather.acts.length, 'fault')}, one every ${weather.everyMs.join(' to ')} ms: ${kinds.join(', ')}`,
     `settings   ${Object.entries(weather.settings)
       .map(([name, value]) => `${name}=${value}`)
       .join(' ')}`,
