@@ -69,6 +69,16 @@ install_kafka() {
     missing "Apache Kafka ($1)" "see $cache/kafka.log"
 }
 
+# Kafka's message definitions, which test/support/kafka-definitions.ts compares ours with.
+extract_definitions() {
+  local jar
+  rm -rf "$cache/kafka-messages"
+  for jar in "$cache"/kafka/libs/kafka-{clients,group-coordinator,transaction-coordinator,share-coordinator}-[0-9]*.jar; do
+    mkdir -p "$cache/kafka-messages" && (cd "$cache/kafka-messages" && quietly 60 kafka jar xf "$jar" common/message) ||
+      { rm -rf "$cache/kafka-messages"; missing "Kafka's message definitions" "see $cache/kafka.log"; return; }
+  done
+}
+
 install_go() {
   command -v go >/dev/null || { missing 'the Go clients' 'no go'; return; }
   mkdir -p "$cache/go"
@@ -106,7 +116,7 @@ install_node &
 install_debian &
 install_python &
 # One after the other: both write to Maven's local repository.
-{ install_java; install_kafka kafka kafka/pom.xml; install_kafka kafka-3.9 kafka/pom-3.9.xml; } &
+{ install_java; install_kafka kafka kafka/pom.xml; extract_definitions; install_kafka kafka-3.9 kafka/pom-3.9.xml; } &
 install_go &
 wait
 

@@ -2,8 +2,8 @@
  * Compares our declarations with Kafka's definitions: fields and their order, types, versions, nullability, tags, defaults,
  * flexible versions. Guards against slips of transcription.
  *
- * KAFKA_MESSAGES_DIR names a folder with Kafka's JSON files, which are not part of this project. To check facts is all that
- * they serve for.
+ * KAFKA_MESSAGES_DIR names the folder into which test/compat/install.sh extracts Kafka's JSON files from its jars
+ * (`kafka-messages/common/message` in its directory). They are not part of this project.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -189,18 +189,9 @@ function decimal(text: string): string {
 }
 
 function readDefinition(name: string): KafkaMessage {
-  for (const folder of ['', 'rpc', 'coordinator']) {
-    let text: string
-    try {
-      text = readFileSync(join(KAFKA_MESSAGES_DIR!, folder, `${name}.json`), 'utf8')
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') continue
-      throw error
-    }
-    const lines = text.split('\n').map((line) => line.replace(/^\s*\/\/.*$/, '').replace(/\s\/\/ .*$/, ''))
-    return JSON.parse(lines.join('\n')) as KafkaMessage
-  }
-  throw new Error(`No definition of ${name} in ${KAFKA_MESSAGES_DIR!}`)
+  const text = readFileSync(join(KAFKA_MESSAGES_DIR!, `${name}.json`), 'utf8')
+  const lines = text.split('\n').map((line) => line.replace(/^\s*\/\/.*$/, '').replace(/\s\/\/ .*$/, ''))
+  return JSON.parse(lines.join('\n')) as KafkaMessage
 }
 
 function versionsOf({ versions }: { versions: VersionRange }): number[] {
