@@ -36,13 +36,6 @@ export function isUuidText(text: string): boolean {
   return (valueAt(text, TEXT_LENGTH - 1) & 0x0f) === 0
 }
 
-/** The 16 bytes of a UUID given as text. @throws {EncodeError} `ENCODE_FAILED` when it is no UUID. */
-export function uuidFromText(text: string): Uint8Array {
-  const bytes = new Uint8Array(UUID_BYTES)
-  writeUuid(bytes, 0, text)
-  return bytes
-}
-
 /**
  * Writes the 16 bytes of a UUID at `position`; the caller has made room.
  *

@@ -98,12 +98,6 @@ export function readUvarint(bytes: Uint8Array, position: number, end: number): n
   return value >>> 0
 }
 
-/** Reads a zig-zag varint that ends before `end`. @throws {DecodeError} when malformed or over 32 bits. */
-export function readVarint(bytes: Uint8Array, position: number, end: number): number {
-  const value = readUvarint(bytes, position, end)
-  return (value >>> 1) ^ -(value & 1)
-}
-
 /** Reads a zig-zag varlong that ends before `end`. @throws {DecodeError} when malformed or no safe integer. */
 export function readVarlong(bytes: Uint8Array, position: number, end: number): number {
   const first = position < end ? bytes[position]! : 0x80

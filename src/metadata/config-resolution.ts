@@ -84,11 +84,6 @@ export function resolveTopicConfig(layers: readonly ConfigLayer[]): TopicConfig 
   return resolveConfigs(topicConfigs.shape, layers)
 }
 
-/** As `resolveTopicConfig`, for a topic's own settings over the built-in defaults. */
-export function parseTopicConfig(entries: ConfigEntries): TopicConfig {
-  return resolveTopicConfig([{ source: 'dynamic topic', entries }])
-}
-
 /**
  * Whether a topic is in memory, by its own settings: defaults cannot say so (broker-config.ts), and it never changes
  * (controller/configs.ts), so all nodes agree on it for as long as there is the topic.

@@ -6,7 +6,6 @@
  * The order is one for equal images, whatever their history, so equal images have equal snapshots, and a hash of the
  * snapshot is a hash of the image (faults.md M6). The file the records go into is raft/snapshot-file.ts's affair.
  */
-import { crc32c } from '../bytes/crc32c.ts'
 import type { BrokerImage, ClusterImage, PartitionImage } from './cluster-image.ts'
 import { EMPTY_IMAGE, resourceOfKey } from './cluster-image.ts'
 import { ImageBuilder } from './image-builder.ts'
@@ -88,17 +87,6 @@ export function decodeSnapshot(
     onRecord?.(record)
   }
   return builder.finish(endOffset, epoch).image
-}
-
-/** Equal for equal images, on any node, by replay or from a snapshot (M6). Not proof against forgery. */
-export function imageHash(image: ClusterImage): string {
-  let crc = 0
-  let size = 0
-  for (const bytes of encodeSnapshot(image)) {
-    crc = crc32c(bytes, 0, bytes.length, crc)
-    size += bytes.length
-  }
-  return `${(crc >>> 0).toString(16).padStart(8, '0')}-${size}@${image.endOffset}`
 }
 
 /** Entries by key in code unit order: the same on every machine, unlike a locale's. */

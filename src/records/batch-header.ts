@@ -202,16 +202,6 @@ export function setCrcAt(bytes: Uint8Array, position: number, crc: number): void
   setInt32At(bytes, position + CRC_POSITION, crc)
 }
 
-/** Writes the attributes. Leaves the CRC stale. */
-export function setAttributesAt(bytes: Uint8Array, position: number, attributes: number): void {
-  setInt16At(bytes, position + ATTRIBUTES_POSITION, attributes)
-}
-
-/** Writes the largest timestamp. Leaves the CRC stale. */
-export function setMaxTimestampAt(bytes: Uint8Array, position: number, timestampMs: number): void {
-  setInt64At(bytes, position + MAX_TIMESTAMP_POSITION, timestampMs)
-}
-
 /** Writes the producer's identity. Leaves the CRC stale. */
 export function setProducerFieldsAt(
   bytes: Uint8Array,

@@ -2,8 +2,14 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { EncodeError } from '../../src/bytes/encode-error.ts'
-import { isUuidText, uuidFromText, uuidToText, ZERO_UUID } from '../../src/bytes/uuid.ts'
+import { isUuidText, uuidToText, writeUuid, ZERO_UUID } from '../../src/bytes/uuid.ts'
 import { seedFromEnv } from '../support/seed.ts'
+
+function uuidFromText(text) {
+  const bytes = new Uint8Array(16)
+  writeUuid(bytes, 0, text)
+  return bytes
+}
 
 const seed = seedFromEnv('uuid')
 

@@ -5,7 +5,6 @@ import { ByteReader } from '../../src/bytes/byte-reader.ts'
 import { DecodeError } from '../../src/bytes/decode-error.ts'
 import {
   readUvarint,
-  readVarint,
   readVarlong,
   uvarintSize,
   varintEnd,
@@ -31,7 +30,7 @@ const FORMS = [
     name: 'varint',
     size: varintSize,
     write: writeVarint,
-    read: readVarint,
+    read: (bytes, position, end) => new ByteReader(bytes.subarray(position, end)).varint(),
     values: fc.integer(),
     edges: [0, -1, 1, 63, -64, 64, -65, 8191, -8192, 2 ** 31 - 1, -(2 ** 31)],
   },

@@ -10,13 +10,3 @@ const CLIENTS = [
 
 for (const { name, variable, protocol } of CLIENTS)
   testClient({ name, protocol, ...librdkafkaClient(variable) })
-
-// Its install script downloads a binary from GitHub, or builds with headers of nodejs.org: no registry of packages has either.
-// The librdkafka in it is the one that runs above.
-testClient({
-  name: '@confluentinc/kafka-javascript',
-  missing: 'its install script needs GitHub or nodejs.org; librdkafka itself runs by its binding for Python',
-  open: () => {
-    throw new Error('Cannot open @confluentinc/kafka-javascript: it is not installed')
-  },
-})

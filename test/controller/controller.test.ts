@@ -1,6 +1,6 @@
 /** The driver: what is answered when, and what is left after an append that was undone. */
 import { describe, expect, it } from 'vitest'
-import { imageHash } from '../../src/metadata/snapshot.ts'
+import { imageHash } from '../support/image-hash.ts'
 import { create, nameOf, settle, startController, topicRequest } from './support.ts'
 
 describe('Controller', () => {

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { MetadataLoader } from '../../src/controller/metadata-loader.ts'
 import { encodeMetadataRecord, type MetadataRecordInput } from '../../src/metadata/records.ts'
-import { imageHash } from '../../src/metadata/snapshot.ts'
+import { imageHash } from '../support/image-hash.ts'
 
 const idOf = (index: number): string => `${String(index).padStart(21, 'x')}A`
 

@@ -8,7 +8,8 @@ import { compareImages } from '../../src/metadata/image-delta.ts'
 import { MetadataError } from '../../src/metadata/metadata-error.ts'
 import { decodeMetadataRecord, encodeMetadataRecord } from '../../src/metadata/records.ts'
 import type { MetadataRecordInput } from '../../src/metadata/records.ts'
-import { decodeSnapshot, encodeSnapshot, imageHash } from '../../src/metadata/snapshot.ts'
+import { decodeSnapshot, encodeSnapshot } from '../../src/metadata/snapshot.ts'
+import { imageHash } from '../support/image-hash.ts'
 
 const seed = Number(process.env['SEED'] ?? 1)
 

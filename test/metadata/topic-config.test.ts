@@ -2,12 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { brokerConfigs } from '../../src/metadata/broker-config.ts'
 import { describeConfig } from '../../src/metadata/config-codes.ts'
-import {
-  checkTopicConfig,
-  explainConfig,
-  parseTopicConfig,
-  resolveTopicConfig,
-} from '../../src/metadata/config-resolution.ts'
+import { checkTopicConfig, explainConfig, resolveTopicConfig } from '../../src/metadata/config-resolution.ts'
 import type { ConfigLayer } from '../../src/metadata/config-resolution.ts'
 import { CONFIG_VALUE_LENGTH_MAX, ConfigError } from '../../src/metadata/config-table.ts'
 import { topicConfigs } from '../../src/metadata/topic-config.ts'
@@ -29,7 +24,7 @@ const layer = (source: ConfigLayer['source'], entries: Record<string, string>): 
 
 describe('defaults', () => {
   it('are Kafka’s, and an acknowledgement is durable unless said otherwise', () => {
-    expect(parseTopicConfig(new Map())).toMatchObject({
+    expect(resolveTopicConfig([])).toMatchObject({
       durability: 'disk',
       cleanupPolicy: ['delete'],
       retentionMs: 604_800_000,

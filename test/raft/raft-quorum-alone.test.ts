@@ -6,7 +6,7 @@ import type { SimNode } from '../../src/env/sim/sim-node.ts'
 import type { Env } from '../../src/env/index.ts'
 import { clusterConfigShape } from '../../src/metadata/broker-config.ts'
 import { resolveConfigs } from '../../src/metadata/config-resolution.ts'
-import { imageHash } from '../../src/metadata/snapshot.ts'
+import { imageHash } from '../support/image-hash.ts'
 import { RaftQuorum } from '../../src/raft/raft-quorum.ts'
 import { batchSizeAt } from '../../src/records/batch-header.ts'
 

@@ -4,7 +4,7 @@
  * v1 says whether to answer before the change is committed; not served: here an answer means that it is.
  */
 import { array, int16, int32, message, string, struct, uint16, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const AddRaftVoterRequest = message(
   'AddRaftVoterRequest',
@@ -18,7 +18,6 @@ export const AddRaftVoterRequest = message(
   },
 )
 export type AddRaftVoterRequest = Infer<typeof AddRaftVoterRequest>
-export type AddRaftVoterRequestInput = InferInput<typeof AddRaftVoterRequest>
 
 export const AddRaftVoterResponse = message(
   'AddRaftVoterResponse',
@@ -30,4 +29,3 @@ export const AddRaftVoterResponse = message(
   },
 )
 export type AddRaftVoterResponse = Infer<typeof AddRaftVoterResponse>
-export type AddRaftVoterResponseInput = InferInput<typeof AddRaftVoterResponse>

@@ -2,7 +2,7 @@
  * AllocateProducerIds (API key 67): a broker takes a block of producer ids (KIP-730). Between brokers only.
  */
 import { int16, int32, int64, message } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const AllocateProducerIdsRequest = message(
   'AllocateProducerIdsRequest',
@@ -13,7 +13,6 @@ export const AllocateProducerIdsRequest = message(
   },
 )
 export type AllocateProducerIdsRequest = Infer<typeof AllocateProducerIdsRequest>
-export type AllocateProducerIdsRequestInput = InferInput<typeof AllocateProducerIdsRequest>
 
 export const AllocateProducerIdsResponse = message(
   'AllocateProducerIdsResponse',
@@ -26,4 +25,3 @@ export const AllocateProducerIdsResponse = message(
   },
 )
 export type AllocateProducerIdsResponse = Infer<typeof AllocateProducerIdsResponse>
-export type AllocateProducerIdsResponseInput = InferInput<typeof AllocateProducerIdsResponse>

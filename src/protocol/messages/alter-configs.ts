@@ -4,7 +4,7 @@
  * v1 throttles after the answer (KIP-219) · v2 flexible (KIP-482)
  */
 import { array, bool, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const AlterConfigsRequest = message(
   'AlterConfigsRequest',
@@ -26,7 +26,6 @@ export const AlterConfigsRequest = message(
   },
 )
 export type AlterConfigsRequest = Infer<typeof AlterConfigsRequest>
-export type AlterConfigsRequestInput = InferInput<typeof AlterConfigsRequest>
 
 export const AlterConfigsResponse = message(
   'AlterConfigsResponse',
@@ -44,4 +43,3 @@ export const AlterConfigsResponse = message(
   },
 )
 export type AlterConfigsResponse = Infer<typeof AlterConfigsResponse>
-export type AlterConfigsResponseInput = InferInput<typeof AlterConfigsResponse>

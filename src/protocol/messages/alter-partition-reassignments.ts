@@ -4,7 +4,7 @@
  * v1 says whether the number of replicas may change (KIP-860)
  */
 import { array, bool, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const AlterPartitionReassignmentsRequest = message(
   'AlterPartitionReassignmentsRequest',
@@ -26,7 +26,6 @@ export const AlterPartitionReassignmentsRequest = message(
   },
 )
 export type AlterPartitionReassignmentsRequest = Infer<typeof AlterPartitionReassignmentsRequest>
-export type AlterPartitionReassignmentsRequestInput = InferInput<typeof AlterPartitionReassignmentsRequest>
 
 export const AlterPartitionReassignmentsResponse = message(
   'AlterPartitionReassignmentsResponse',
@@ -51,4 +50,3 @@ export const AlterPartitionReassignmentsResponse = message(
   },
 )
 export type AlterPartitionReassignmentsResponse = Infer<typeof AlterPartitionReassignmentsResponse>
-export type AlterPartitionReassignmentsResponseInput = InferInput<typeof AlterPartitionReassignmentsResponse>

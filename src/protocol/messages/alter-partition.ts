@@ -7,7 +7,7 @@
  * RP-9).
  */
 import { array, int16, int32, int64, int8, message, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const AlterPartitionRequest = message(
   'AlterPartitionRequest',
@@ -38,7 +38,6 @@ export const AlterPartitionRequest = message(
   },
 )
 export type AlterPartitionRequest = Infer<typeof AlterPartitionRequest>
-export type AlterPartitionRequestInput = InferInput<typeof AlterPartitionRequest>
 
 export const AlterPartitionResponse = message(
   'AlterPartitionResponse',
@@ -65,4 +64,3 @@ export const AlterPartitionResponse = message(
   },
 )
 export type AlterPartitionResponse = Infer<typeof AlterPartitionResponse>
-export type AlterPartitionResponseInput = InferInput<typeof AlterPartitionResponse>

@@ -2,7 +2,7 @@
  * AlterShareGroupOffsets (API key 91): sets the start offsets of a share group without members (KIP-932).
  */
 import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const AlterShareGroupOffsetsRequest = message(
   'AlterShareGroupOffsetsRequest',
@@ -18,7 +18,6 @@ export const AlterShareGroupOffsetsRequest = message(
   },
 )
 export type AlterShareGroupOffsetsRequest = Infer<typeof AlterShareGroupOffsetsRequest>
-export type AlterShareGroupOffsetsRequestInput = InferInput<typeof AlterShareGroupOffsetsRequest>
 
 export const AlterShareGroupOffsetsResponse = message(
   'AlterShareGroupOffsetsResponse',
@@ -43,4 +42,3 @@ export const AlterShareGroupOffsetsResponse = message(
   },
 )
 export type AlterShareGroupOffsetsResponse = Infer<typeof AlterShareGroupOffsetsResponse>
-export type AlterShareGroupOffsetsResponseInput = InferInput<typeof AlterShareGroupOffsetsResponse>

@@ -2,7 +2,7 @@
  * AlterUserScramCredentials (API key 51): sets and deletes SCRAM credentials (KIP-554). The client salts the password.
  */
 import { array, bytes, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const AlterUserScramCredentialsRequest = message(
   'AlterUserScramCredentialsRequest',
@@ -21,7 +21,6 @@ export const AlterUserScramCredentialsRequest = message(
   },
 )
 export type AlterUserScramCredentialsRequest = Infer<typeof AlterUserScramCredentialsRequest>
-export type AlterUserScramCredentialsRequestInput = InferInput<typeof AlterUserScramCredentialsRequest>
 
 export const AlterUserScramCredentialsResponse = message(
   'AlterUserScramCredentialsResponse',
@@ -32,4 +31,3 @@ export const AlterUserScramCredentialsResponse = message(
   },
 )
 export type AlterUserScramCredentialsResponse = Infer<typeof AlterUserScramCredentialsResponse>
-export type AlterUserScramCredentialsResponseInput = InferInput<typeof AlterUserScramCredentialsResponse>

@@ -18,7 +18,6 @@ export const ApiVersionsRequest = message(
   },
 )
 export type ApiVersionsRequest = Infer<typeof ApiVersionsRequest>
-export type ApiVersionsRequestInput = InferInput<typeof ApiVersionsRequest>
 
 export const ApiVersionsResponse = message(
   'ApiVersionsResponse',

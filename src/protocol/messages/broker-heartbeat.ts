@@ -7,7 +7,7 @@
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int64, message, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const BrokerHeartbeatRequest = message(
   'BrokerHeartbeatRequest',
@@ -26,7 +26,6 @@ export const BrokerHeartbeatRequest = message(
   },
 )
 export type BrokerHeartbeatRequest = Infer<typeof BrokerHeartbeatRequest>
-export type BrokerHeartbeatRequestInput = InferInput<typeof BrokerHeartbeatRequest>
 
 export const BrokerHeartbeatResponse = message(
   'BrokerHeartbeatResponse',
@@ -40,4 +39,3 @@ export const BrokerHeartbeatResponse = message(
   },
 )
 export type BrokerHeartbeatResponse = Infer<typeof BrokerHeartbeatResponse>
-export type BrokerHeartbeatResponseInput = InferInput<typeof BrokerHeartbeatResponse>

@@ -5,7 +5,7 @@
  * 4 is the only one here: all brokers of a cluster speak it.
  */
 import { array, bool, int16, int32, int64, message, string, struct, uint16, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const BrokerRegistrationRequest = message(
   'BrokerRegistrationRequest',
@@ -36,7 +36,6 @@ export const BrokerRegistrationRequest = message(
   },
 )
 export type BrokerRegistrationRequest = Infer<typeof BrokerRegistrationRequest>
-export type BrokerRegistrationRequestInput = InferInput<typeof BrokerRegistrationRequest>
 
 export const BrokerRegistrationResponse = message(
   'BrokerRegistrationResponse',
@@ -48,4 +47,3 @@ export const BrokerRegistrationResponse = message(
   },
 )
 export type BrokerRegistrationResponse = Infer<typeof BrokerRegistrationResponse>
-export type BrokerRegistrationResponseInput = InferInput<typeof BrokerRegistrationResponse>

@@ -19,7 +19,6 @@ export const ConsumerGroupDescribeRequest = message(
   },
 )
 export type ConsumerGroupDescribeRequest = Infer<typeof ConsumerGroupDescribeRequest>
-export type ConsumerGroupDescribeRequestInput = InferInput<typeof ConsumerGroupDescribeRequest>
 
 export const ConsumerGroupDescribeResponse = message(
   'ConsumerGroupDescribeResponse',

@@ -27,7 +27,6 @@ export const ConsumerGroupHeartbeatRequest = message(
   },
 )
 export type ConsumerGroupHeartbeatRequest = Infer<typeof ConsumerGroupHeartbeatRequest>
-export type ConsumerGroupHeartbeatRequestInput = InferInput<typeof ConsumerGroupHeartbeatRequest>
 
 export const ConsumerGroupHeartbeatResponse = message(
   'ConsumerGroupHeartbeatResponse',

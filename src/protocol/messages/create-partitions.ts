@@ -4,7 +4,7 @@
  * v1 throttles after the answer (KIP-219) · v2 flexible (KIP-482) · v3 THROTTLING_QUOTA_EXCEEDED (KIP-599)
  */
 import { array, bool, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const CreatePartitionsRequest = message(
   'CreatePartitionsRequest',
@@ -27,7 +27,6 @@ export const CreatePartitionsRequest = message(
   },
 )
 export type CreatePartitionsRequest = Infer<typeof CreatePartitionsRequest>
-export type CreatePartitionsRequestInput = InferInput<typeof CreatePartitionsRequest>
 
 export const CreatePartitionsResponse = message(
   'CreatePartitionsResponse',
@@ -44,4 +43,3 @@ export const CreatePartitionsResponse = message(
   },
 )
 export type CreatePartitionsResponse = Infer<typeof CreatePartitionsResponse>
-export type CreatePartitionsResponseInput = InferInput<typeof CreatePartitionsResponse>

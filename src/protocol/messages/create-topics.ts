@@ -7,7 +7,7 @@
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { array, bool, int16, int32, int8, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const CreateTopicsRequest = message(
   'CreateTopicsRequest',
@@ -37,7 +37,6 @@ export const CreateTopicsRequest = message(
   },
 )
 export type CreateTopicsRequest = Infer<typeof CreateTopicsRequest>
-export type CreateTopicsRequestInput = InferInput<typeof CreateTopicsRequest>
 
 export const CreateTopicsResponse = message(
   'CreateTopicsResponse',
@@ -68,4 +67,3 @@ export const CreateTopicsResponse = message(
   },
 )
 export type CreateTopicsResponse = Infer<typeof CreateTopicsResponse>
-export type CreateTopicsResponseInput = InferInput<typeof CreateTopicsResponse>

@@ -4,7 +4,7 @@
  * v1 throttles after the answer (KIP-219) · v2 flexible (KIP-482)
  */
 import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const DeleteGroupsRequest = message(
   'DeleteGroupsRequest',
@@ -14,7 +14,6 @@ export const DeleteGroupsRequest = message(
   },
 )
 export type DeleteGroupsRequest = Infer<typeof DeleteGroupsRequest>
-export type DeleteGroupsRequestInput = InferInput<typeof DeleteGroupsRequest>
 
 export const DeleteGroupsResponse = message(
   'DeleteGroupsResponse',
@@ -25,4 +24,3 @@ export const DeleteGroupsResponse = message(
   },
 )
 export type DeleteGroupsResponse = Infer<typeof DeleteGroupsResponse>
-export type DeleteGroupsResponseInput = InferInput<typeof DeleteGroupsResponse>

@@ -4,7 +4,7 @@
  * v1 throttles after the answer (KIP-219) · v2 flexible (KIP-482)
  */
 import { array, int16, int32, int64, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const DeleteRecordsRequest = message(
   'DeleteRecordsRequest',
@@ -25,7 +25,6 @@ export const DeleteRecordsRequest = message(
   },
 )
 export type DeleteRecordsRequest = Infer<typeof DeleteRecordsRequest>
-export type DeleteRecordsRequestInput = InferInput<typeof DeleteRecordsRequest>
 
 export const DeleteRecordsResponse = message(
   'DeleteRecordsResponse',
@@ -47,4 +46,3 @@ export const DeleteRecordsResponse = message(
   },
 )
 export type DeleteRecordsResponse = Infer<typeof DeleteRecordsResponse>
-export type DeleteRecordsResponseInput = InferInput<typeof DeleteRecordsResponse>

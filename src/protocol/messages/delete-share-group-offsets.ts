@@ -2,7 +2,7 @@
  * DeleteShareGroupOffsets (API key 92): deletes the state of topics from a share group without members (KIP-932).
  */
 import { array, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const DeleteShareGroupOffsetsRequest = message(
   'DeleteShareGroupOffsetsRequest',
@@ -13,7 +13,6 @@ export const DeleteShareGroupOffsetsRequest = message(
   },
 )
 export type DeleteShareGroupOffsetsRequest = Infer<typeof DeleteShareGroupOffsetsRequest>
-export type DeleteShareGroupOffsetsRequestInput = InferInput<typeof DeleteShareGroupOffsetsRequest>
 
 export const DeleteShareGroupOffsetsResponse = message(
   'DeleteShareGroupOffsetsResponse',
@@ -33,4 +32,3 @@ export const DeleteShareGroupOffsetsResponse = message(
   },
 )
 export type DeleteShareGroupOffsetsResponse = Infer<typeof DeleteShareGroupOffsetsResponse>
-export type DeleteShareGroupOffsetsResponseInput = InferInput<typeof DeleteShareGroupOffsetsResponse>

@@ -6,7 +6,7 @@
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { array, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const DeleteTopicsRequest = message(
   'DeleteTopicsRequest',
@@ -24,7 +24,6 @@ export const DeleteTopicsRequest = message(
   },
 )
 export type DeleteTopicsRequest = Infer<typeof DeleteTopicsRequest>
-export type DeleteTopicsRequestInput = InferInput<typeof DeleteTopicsRequest>
 
 export const DeleteTopicsResponse = message(
   'DeleteTopicsResponse',
@@ -42,4 +41,3 @@ export const DeleteTopicsResponse = message(
   },
 )
 export type DeleteTopicsResponse = Infer<typeof DeleteTopicsResponse>
-export type DeleteTopicsResponseInput = InferInput<typeof DeleteTopicsResponse>

@@ -17,7 +17,6 @@ export const DescribeClusterRequest = message(
   },
 )
 export type DescribeClusterRequest = Infer<typeof DescribeClusterRequest>
-export type DescribeClusterRequestInput = InferInput<typeof DescribeClusterRequest>
 
 export const DescribeClusterResponse = message(
   'DescribeClusterResponse',

@@ -23,7 +23,6 @@ export const DescribeConfigsRequest = message(
   },
 )
 export type DescribeConfigsRequest = Infer<typeof DescribeConfigsRequest>
-export type DescribeConfigsRequestInput = InferInput<typeof DescribeConfigsRequest>
 
 export const DescribeConfigsResponse = message(
   'DescribeConfigsResponse',

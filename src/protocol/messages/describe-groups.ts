@@ -5,7 +5,7 @@
  * (KIP-345) · v5 flexible (KIP-482) · v6 GROUP_ID_NOT_FOUND for what is no group, error message (KIP-1043)
  */
 import { array, bool, bytes, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const DescribeGroupsRequest = message(
   'DescribeGroupsRequest',
@@ -16,7 +16,6 @@ export const DescribeGroupsRequest = message(
   },
 )
 export type DescribeGroupsRequest = Infer<typeof DescribeGroupsRequest>
-export type DescribeGroupsRequestInput = InferInput<typeof DescribeGroupsRequest>
 
 export const DescribeGroupsResponse = message(
   'DescribeGroupsResponse',
@@ -48,4 +47,3 @@ export const DescribeGroupsResponse = message(
   },
 )
 export type DescribeGroupsResponse = Infer<typeof DescribeGroupsResponse>
-export type DescribeGroupsResponseInput = InferInput<typeof DescribeGroupsResponse>

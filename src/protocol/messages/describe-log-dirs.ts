@@ -24,7 +24,6 @@ export const DescribeLogDirsRequest = message(
   },
 )
 export type DescribeLogDirsRequest = Infer<typeof DescribeLogDirsRequest>
-export type DescribeLogDirsRequestInput = InferInput<typeof DescribeLogDirsRequest>
 
 export const DescribeLogDirsResponse = message(
   'DescribeLogDirsResponse',

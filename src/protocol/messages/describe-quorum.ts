@@ -4,7 +4,7 @@
  * v1 times of the last fetches (KIP-836) · v2 messages, directory ids and addresses of nodes (KIP-853)
  */
 import { array, int16, int32, int64, message, string, struct, uint16, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const DescribeQuorumRequest = message(
   'DescribeQuorumRequest',
@@ -19,7 +19,6 @@ export const DescribeQuorumRequest = message(
   },
 )
 export type DescribeQuorumRequest = Infer<typeof DescribeQuorumRequest>
-export type DescribeQuorumRequestInput = InferInput<typeof DescribeQuorumRequest>
 
 /** Times in wall clock ms of the leader; -1 where it does not know. */
 const replicaState = struct({
@@ -70,4 +69,3 @@ export const DescribeQuorumResponse = message(
   },
 )
 export type DescribeQuorumResponse = Infer<typeof DescribeQuorumResponse>
-export type DescribeQuorumResponseInput = InferInput<typeof DescribeQuorumResponse>

@@ -5,7 +5,7 @@
  */
 import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const DescribeShareGroupOffsetsRequest = message(
   'DescribeShareGroupOffsetsRequest',
@@ -20,7 +20,6 @@ export const DescribeShareGroupOffsetsRequest = message(
   },
 )
 export type DescribeShareGroupOffsetsRequest = Infer<typeof DescribeShareGroupOffsetsRequest>
-export type DescribeShareGroupOffsetsRequestInput = InferInput<typeof DescribeShareGroupOffsetsRequest>
 
 export const DescribeShareGroupOffsetsResponse = message(
   'DescribeShareGroupOffsetsResponse',
@@ -65,4 +64,3 @@ export const DescribeShareGroupOffsetsResponse = message(
   },
 )
 export type DescribeShareGroupOffsetsResponse = Infer<typeof DescribeShareGroupOffsetsResponse>
-export type DescribeShareGroupOffsetsResponseInput = InferInput<typeof DescribeShareGroupOffsetsResponse>

@@ -25,7 +25,6 @@ export const DescribeTopicPartitionsRequest = message(
   },
 )
 export type DescribeTopicPartitionsRequest = Infer<typeof DescribeTopicPartitionsRequest>
-export type DescribeTopicPartitionsRequestInput = InferInput<typeof DescribeTopicPartitionsRequest>
 
 export const DescribeTopicPartitionsResponse = message(
   'DescribeTopicPartitionsResponse',

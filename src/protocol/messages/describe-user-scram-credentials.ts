@@ -2,7 +2,7 @@
  * DescribeUserScramCredentials (API key 50): lists the mechanisms and iteration counts of users (KIP-554).
  */
 import { array, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const DescribeUserScramCredentialsRequest = message(
   'DescribeUserScramCredentialsRequest',
@@ -12,7 +12,6 @@ export const DescribeUserScramCredentialsRequest = message(
   },
 )
 export type DescribeUserScramCredentialsRequest = Infer<typeof DescribeUserScramCredentialsRequest>
-export type DescribeUserScramCredentialsRequestInput = InferInput<typeof DescribeUserScramCredentialsRequest>
 
 export const DescribeUserScramCredentialsResponse = message(
   'DescribeUserScramCredentialsResponse',
@@ -32,6 +31,3 @@ export const DescribeUserScramCredentialsResponse = message(
   },
 )
 export type DescribeUserScramCredentialsResponse = Infer<typeof DescribeUserScramCredentialsResponse>
-export type DescribeUserScramCredentialsResponseInput = InferInput<
-  typeof DescribeUserScramCredentialsResponse
->

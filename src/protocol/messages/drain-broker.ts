@@ -3,7 +3,7 @@
  * again until nothing is left there, and the broker can be stopped and unregistered.
  */
 import { int16, int32, message, string } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const DrainBrokerRequest = message(
   'DrainBrokerRequest',
@@ -11,7 +11,6 @@ export const DrainBrokerRequest = message(
   { brokerId: int32() },
 )
 export type DrainBrokerRequest = Infer<typeof DrainBrokerRequest>
-export type DrainBrokerRequestInput = InferInput<typeof DrainBrokerRequest>
 
 export const DrainBrokerResponse = message(
   'DrainBrokerResponse',
@@ -26,4 +25,3 @@ export const DrainBrokerResponse = message(
   },
 )
 export type DrainBrokerResponse = Infer<typeof DrainBrokerResponse>
-export type DrainBrokerResponseInput = InferInput<typeof DrainBrokerResponse>

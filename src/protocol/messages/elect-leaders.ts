@@ -5,7 +5,7 @@
  * v1 kinds of election (KIP-460) · v2 flexible (KIP-482)
  */
 import { array, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const ElectLeadersRequest = message(
   'ElectLeadersRequest',
@@ -23,7 +23,6 @@ export const ElectLeadersRequest = message(
   },
 )
 export type ElectLeadersRequest = Infer<typeof ElectLeadersRequest>
-export type ElectLeadersRequestInput = InferInput<typeof ElectLeadersRequest>
 
 export const ElectLeadersResponse = message(
   'ElectLeadersResponse',
@@ -46,4 +45,3 @@ export const ElectLeadersResponse = message(
   },
 )
 export type ElectLeadersResponse = Infer<typeof ElectLeadersResponse>
-export type ElectLeadersResponseInput = InferInput<typeof ElectLeadersResponse>

@@ -28,7 +28,7 @@ import {
   uuid,
 } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const FetchRequest = message(
   'FetchRequest',
@@ -81,7 +81,6 @@ export const FetchRequest = message(
   },
 )
 export type FetchRequest = Infer<typeof FetchRequest>
-export type FetchRequestInput = InferInput<typeof FetchRequest>
 
 export const FetchResponse = message(
   'FetchResponse',
@@ -147,4 +146,3 @@ export const FetchResponse = message(
   },
 )
 export type FetchResponse = Infer<typeof FetchResponse>
-export type FetchResponseInput = InferInput<typeof FetchResponse>

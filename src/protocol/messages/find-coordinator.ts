@@ -5,7 +5,7 @@
  * v4 several keys at once (KIP-699) · v5 TRANSACTION_ABORTABLE (KIP-890) · v6 share groups (KIP-932)
  */
 import { array, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const FindCoordinatorRequest = message(
   'FindCoordinatorRequest',
@@ -17,7 +17,6 @@ export const FindCoordinatorRequest = message(
   },
 )
 export type FindCoordinatorRequest = Infer<typeof FindCoordinatorRequest>
-export type FindCoordinatorRequestInput = InferInput<typeof FindCoordinatorRequest>
 
 export const FindCoordinatorResponse = message(
   'FindCoordinatorResponse',
@@ -44,4 +43,3 @@ export const FindCoordinatorResponse = message(
   },
 )
 export type FindCoordinatorResponse = Infer<typeof FindCoordinatorResponse>
-export type FindCoordinatorResponseInput = InferInput<typeof FindCoordinatorResponse>

@@ -8,7 +8,7 @@
  * v1 the client's principal and throttle time
  */
 import { array, bool, int32, int8, message, records, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const ForwardRequest = message(
   'ForwardRequest',
@@ -31,7 +31,6 @@ export const ForwardRequest = message(
   },
 )
 export type ForwardRequest = Infer<typeof ForwardRequest>
-export type ForwardRequestInput = InferInput<typeof ForwardRequest>
 
 export const ForwardResponse = message(
   'ForwardResponse',
@@ -44,4 +43,3 @@ export const ForwardResponse = message(
   },
 )
 export type ForwardResponse = Infer<typeof ForwardResponse>
-export type ForwardResponseInput = InferInput<typeof ForwardResponse>

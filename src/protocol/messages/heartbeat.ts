@@ -4,7 +4,7 @@
  * v1 throttle time (KIP-124) · v2 throttles after the answer (KIP-219) · v3 static members (KIP-345) · v4 flexible (KIP-482)
  */
 import { int16, int32, message, string } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const HeartbeatRequest = message(
   'HeartbeatRequest',
@@ -17,7 +17,6 @@ export const HeartbeatRequest = message(
   },
 )
 export type HeartbeatRequest = Infer<typeof HeartbeatRequest>
-export type HeartbeatRequestInput = InferInput<typeof HeartbeatRequest>
 
 export const HeartbeatResponse = message(
   'HeartbeatResponse',
@@ -29,4 +28,3 @@ export const HeartbeatResponse = message(
   },
 )
 export type HeartbeatResponse = Infer<typeof HeartbeatResponse>
-export type HeartbeatResponseInput = InferInput<typeof HeartbeatResponse>

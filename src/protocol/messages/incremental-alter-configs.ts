@@ -4,7 +4,7 @@
  * v1 flexible (KIP-482)
  */
 import { array, bool, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const IncrementalAlterConfigsRequest = message(
   'IncrementalAlterConfigsRequest',
@@ -27,7 +27,6 @@ export const IncrementalAlterConfigsRequest = message(
   },
 )
 export type IncrementalAlterConfigsRequest = Infer<typeof IncrementalAlterConfigsRequest>
-export type IncrementalAlterConfigsRequestInput = InferInput<typeof IncrementalAlterConfigsRequest>
 
 export const IncrementalAlterConfigsResponse = message(
   'IncrementalAlterConfigsResponse',
@@ -45,4 +44,3 @@ export const IncrementalAlterConfigsResponse = message(
   },
 )
 export type IncrementalAlterConfigsResponse = Infer<typeof IncrementalAlterConfigsResponse>
-export type IncrementalAlterConfigsResponseInput = InferInput<typeof IncrementalAlterConfigsResponse>

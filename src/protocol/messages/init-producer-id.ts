@@ -5,7 +5,7 @@
  * (KIP-360) · v4 PRODUCER_FENCED (KIP-588) · v5 TRANSACTION_ABORTABLE (KIP-890)
  */
 import { int16, int32, int64, message, string } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const InitProducerIdRequest = message(
   'InitProducerIdRequest',
@@ -18,7 +18,6 @@ export const InitProducerIdRequest = message(
   },
 )
 export type InitProducerIdRequest = Infer<typeof InitProducerIdRequest>
-export type InitProducerIdRequestInput = InferInput<typeof InitProducerIdRequest>
 
 export const InitProducerIdResponse = message(
   'InitProducerIdResponse',
@@ -31,4 +30,3 @@ export const InitProducerIdResponse = message(
   },
 )
 export type InitProducerIdResponse = Infer<typeof InitProducerIdResponse>
-export type InitProducerIdResponseInput = InferInput<typeof InitProducerIdResponse>

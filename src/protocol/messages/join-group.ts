@@ -7,7 +7,7 @@
  * v8 reason (KIP-800) · v9 a leader that comes back may be told not to assign (KIP-814)
  */
 import { array, bool, bytes, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const JoinGroupRequest = message(
   'JoinGroupRequest',
@@ -24,7 +24,6 @@ export const JoinGroupRequest = message(
   },
 )
 export type JoinGroupRequest = Infer<typeof JoinGroupRequest>
-export type JoinGroupRequestInput = InferInput<typeof JoinGroupRequest>
 
 export const JoinGroupResponse = message(
   'JoinGroupResponse',
@@ -50,4 +49,3 @@ export const JoinGroupResponse = message(
   },
 )
 export type JoinGroupResponse = Infer<typeof JoinGroupResponse>
-export type JoinGroupResponseInput = InferInput<typeof JoinGroupResponse>

@@ -5,7 +5,7 @@
  * (KIP-345) · v4 flexible (KIP-482) · v5 reason (KIP-800)
  */
 import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const LeaveGroupRequest = message(
   'LeaveGroupRequest',
@@ -24,7 +24,6 @@ export const LeaveGroupRequest = message(
   },
 )
 export type LeaveGroupRequest = Infer<typeof LeaveGroupRequest>
-export type LeaveGroupRequestInput = InferInput<typeof LeaveGroupRequest>
 
 export const LeaveGroupResponse = message(
   'LeaveGroupResponse',
@@ -44,4 +43,3 @@ export const LeaveGroupResponse = message(
   },
 )
 export type LeaveGroupResponse = Infer<typeof LeaveGroupResponse>
-export type LeaveGroupResponseInput = InferInput<typeof LeaveGroupResponse>

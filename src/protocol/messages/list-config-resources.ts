@@ -14,7 +14,6 @@ export const ListConfigResourcesRequest = message(
   },
 )
 export type ListConfigResourcesRequest = Infer<typeof ListConfigResourcesRequest>
-export type ListConfigResourcesRequestInput = InferInput<typeof ListConfigResourcesRequest>
 
 export const ListConfigResourcesResponse = message(
   'ListConfigResourcesResponse',

@@ -6,7 +6,7 @@
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const ListGroupsRequest = message(
   'ListGroupsRequest',
@@ -19,7 +19,6 @@ export const ListGroupsRequest = message(
   },
 )
 export type ListGroupsRequest = Infer<typeof ListGroupsRequest>
-export type ListGroupsRequestInput = InferInput<typeof ListGroupsRequest>
 
 export const ListGroupsResponse = message(
   'ListGroupsResponse',
@@ -39,4 +38,3 @@ export const ListGroupsResponse = message(
   },
 )
 export type ListGroupsResponse = Infer<typeof ListGroupsResponse>
-export type ListGroupsResponseInput = InferInput<typeof ListGroupsResponse>

@@ -7,7 +7,7 @@
  * (KIP-1005) · v10 timeout for remote lookups (KIP-1075) · v11 earliest offset not yet uploaded, as -6 (KIP-1023)
  */
 import { array, int16, int32, int64, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const ListOffsetsRequest = message(
   'ListOffsetsRequest',
@@ -31,7 +31,6 @@ export const ListOffsetsRequest = message(
   },
 )
 export type ListOffsetsRequest = Infer<typeof ListOffsetsRequest>
-export type ListOffsetsRequestInput = InferInput<typeof ListOffsetsRequest>
 
 export const ListOffsetsResponse = message(
   'ListOffsetsResponse',
@@ -55,4 +54,3 @@ export const ListOffsetsResponse = message(
   },
 )
 export type ListOffsetsResponse = Infer<typeof ListOffsetsResponse>
-export type ListOffsetsResponseInput = InferInput<typeof ListOffsetsResponse>

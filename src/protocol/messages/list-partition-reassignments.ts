@@ -2,7 +2,7 @@
  * ListPartitionReassignments (API key 46): which partitions are moving to other brokers (KIP-455).
  */
 import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const ListPartitionReassignmentsRequest = message(
   'ListPartitionReassignmentsRequest',
@@ -19,7 +19,6 @@ export const ListPartitionReassignmentsRequest = message(
   },
 )
 export type ListPartitionReassignmentsRequest = Infer<typeof ListPartitionReassignmentsRequest>
-export type ListPartitionReassignmentsRequestInput = InferInput<typeof ListPartitionReassignmentsRequest>
 
 export const ListPartitionReassignmentsResponse = message(
   'ListPartitionReassignmentsResponse',
@@ -44,4 +43,3 @@ export const ListPartitionReassignmentsResponse = message(
   },
 )
 export type ListPartitionReassignmentsResponse = Infer<typeof ListPartitionReassignmentsResponse>
-export type ListPartitionReassignmentsResponseInput = InferInput<typeof ListPartitionReassignmentsResponse>

@@ -9,7 +9,7 @@
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { array, bool, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 /** Authorized operations that nobody asked for: the smallest int32. */
 export const OPERATIONS_NOT_ASKED = -2147483648
@@ -31,7 +31,6 @@ export const MetadataRequest = message(
   },
 )
 export type MetadataRequest = Infer<typeof MetadataRequest>
-export type MetadataRequestInput = InferInput<typeof MetadataRequest>
 
 export const MetadataResponse = message(
   'MetadataResponse',
@@ -73,4 +72,3 @@ export const MetadataResponse = message(
   },
 )
 export type MetadataResponse = Infer<typeof MetadataResponse>
-export type MetadataResponseInput = InferInput<typeof MetadataResponse>

@@ -7,7 +7,7 @@
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const OffsetCommitRequest = message(
   'OffsetCommitRequest',
@@ -35,7 +35,6 @@ export const OffsetCommitRequest = message(
   },
 )
 export type OffsetCommitRequest = Infer<typeof OffsetCommitRequest>
-export type OffsetCommitRequestInput = InferInput<typeof OffsetCommitRequest>
 
 export const OffsetCommitResponse = message(
   'OffsetCommitResponse',
@@ -53,4 +52,3 @@ export const OffsetCommitResponse = message(
   },
 )
 export type OffsetCommitResponse = Infer<typeof OffsetCommitResponse>
-export type OffsetCommitResponseInput = InferInput<typeof OffsetCommitResponse>

@@ -4,7 +4,7 @@
  * Never flexible.
  */
 import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const OffsetDeleteRequest = message(
   'OffsetDeleteRequest',
@@ -15,7 +15,6 @@ export const OffsetDeleteRequest = message(
   },
 )
 export type OffsetDeleteRequest = Infer<typeof OffsetDeleteRequest>
-export type OffsetDeleteRequestInput = InferInput<typeof OffsetDeleteRequest>
 
 export const OffsetDeleteResponse = message(
   'OffsetDeleteResponse',
@@ -29,4 +28,3 @@ export const OffsetDeleteResponse = message(
   },
 )
 export type OffsetDeleteResponse = Infer<typeof OffsetDeleteResponse>
-export type OffsetDeleteResponseInput = InferInput<typeof OffsetDeleteResponse>

@@ -7,7 +7,7 @@
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { array, bool, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const OffsetFetchRequest = message(
   'OffsetFetchRequest',
@@ -40,7 +40,6 @@ export const OffsetFetchRequest = message(
   },
 )
 export type OffsetFetchRequest = Infer<typeof OffsetFetchRequest>
-export type OffsetFetchRequestInput = InferInput<typeof OffsetFetchRequest>
 
 export const OffsetFetchResponse = message(
   'OffsetFetchResponse',
@@ -89,4 +88,3 @@ export const OffsetFetchResponse = message(
   },
 )
 export type OffsetFetchResponse = Infer<typeof OffsetFetchResponse>
-export type OffsetFetchResponseInput = InferInput<typeof OffsetFetchResponse>

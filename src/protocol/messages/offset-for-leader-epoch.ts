@@ -5,7 +5,7 @@
  * v2 current leader epoch for fencing (KIP-320) · v3 replica id (KIP-320) · v4 flexible (KIP-482)
  */
 import { array, int16, int32, int64, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const OffsetForLeaderEpochRequest = message(
   'OffsetForLeaderEpochRequest',
@@ -27,7 +27,6 @@ export const OffsetForLeaderEpochRequest = message(
   },
 )
 export type OffsetForLeaderEpochRequest = Infer<typeof OffsetForLeaderEpochRequest>
-export type OffsetForLeaderEpochRequestInput = InferInput<typeof OffsetForLeaderEpochRequest>
 
 export const OffsetForLeaderEpochResponse = message(
   'OffsetForLeaderEpochResponse',
@@ -50,4 +49,3 @@ export const OffsetForLeaderEpochResponse = message(
   },
 )
 export type OffsetForLeaderEpochResponse = Infer<typeof OffsetForLeaderEpochResponse>
-export type OffsetForLeaderEpochResponseInput = InferInput<typeof OffsetForLeaderEpochResponse>

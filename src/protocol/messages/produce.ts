@@ -10,7 +10,7 @@
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { array, int16, int32, int64, message, records, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const ProduceRequest = message(
   'ProduceRequest',
@@ -34,7 +34,6 @@ export const ProduceRequest = message(
   },
 )
 export type ProduceRequest = Infer<typeof ProduceRequest>
-export type ProduceRequestInput = InferInput<typeof ProduceRequest>
 
 export const ProduceResponse = message(
   'ProduceResponse',
@@ -83,4 +82,3 @@ export const ProduceResponse = message(
   },
 )
 export type ProduceResponse = Infer<typeof ProduceResponse>
-export type ProduceResponseInput = InferInput<typeof ProduceResponse>

@@ -16,7 +16,6 @@ export const ReadReplicaRequest = message(
   },
 )
 export type ReadReplicaRequest = Infer<typeof ReadReplicaRequest>
-export type ReadReplicaRequestInput = InferInput<typeof ReadReplicaRequest>
 
 export const ReadReplicaResponse = message(
   'ReadReplicaResponse',

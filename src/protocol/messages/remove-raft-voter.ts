@@ -1,6 +1,6 @@
 /** RemoveRaftVoter (API key 81): takes the vote in the metadata quorum from a node and its disk (KIP-853). */
 import { int16, int32, message, string, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const RemoveRaftVoterRequest = message(
   'RemoveRaftVoterRequest',
@@ -8,7 +8,6 @@ export const RemoveRaftVoterRequest = message(
   { clusterId: string({ nullable: '0+' }), voterId: int32(), voterDirectoryId: uuid() },
 )
 export type RemoveRaftVoterRequest = Infer<typeof RemoveRaftVoterRequest>
-export type RemoveRaftVoterRequestInput = InferInput<typeof RemoveRaftVoterRequest>
 
 export const RemoveRaftVoterResponse = message(
   'RemoveRaftVoterResponse',
@@ -20,4 +19,3 @@ export const RemoveRaftVoterResponse = message(
   },
 )
 export type RemoveRaftVoterResponse = Infer<typeof RemoveRaftVoterResponse>
-export type RemoveRaftVoterResponseInput = InferInput<typeof RemoveRaftVoterResponse>

@@ -3,7 +3,7 @@
  * to undo appends that a follower may have read. Between brokers only.
  */
 import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const RenewLeaderEpochsRequest = message(
   'RenewLeaderEpochsRequest',
@@ -15,7 +15,6 @@ export const RenewLeaderEpochsRequest = message(
   },
 )
 export type RenewLeaderEpochsRequest = Infer<typeof RenewLeaderEpochsRequest>
-export type RenewLeaderEpochsRequestInput = InferInput<typeof RenewLeaderEpochsRequest>
 
 export const RenewLeaderEpochsResponse = message(
   'RenewLeaderEpochsResponse',
@@ -23,4 +22,3 @@ export const RenewLeaderEpochsResponse = message(
   { throttleTimeMs: int32(), errorCode: int16(), errorMessage: string({ nullable: '0+' }) },
 )
 export type RenewLeaderEpochsResponse = Infer<typeof RenewLeaderEpochsResponse>
-export type RenewLeaderEpochsResponseInput = InferInput<typeof RenewLeaderEpochsResponse>

@@ -5,7 +5,7 @@
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const ResignReplicasRequest = message(
   'ResignReplicasRequest',
@@ -39,7 +39,6 @@ export const ResignReplicasRequest = message(
   },
 )
 export type ResignReplicasRequest = Infer<typeof ResignReplicasRequest>
-export type ResignReplicasRequestInput = InferInput<typeof ResignReplicasRequest>
 
 export const ResignReplicasResponse = message(
   'ResignReplicasResponse',
@@ -47,4 +46,3 @@ export const ResignReplicasResponse = message(
   { throttleTimeMs: int32(), errorCode: int16(), errorMessage: string({ nullable: '0+' }) },
 )
 export type ResignReplicasResponse = Infer<typeof ResignReplicasResponse>
-export type ResignReplicasResponseInput = InferInput<typeof ResignReplicasResponse>

@@ -4,7 +4,7 @@
  * v1 session lifetime (KIP-368) · v2 flexible (KIP-482)
  */
 import { bytes, int16, int64, message, string } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const SaslAuthenticateRequest = message(
   'SaslAuthenticateRequest',
@@ -14,7 +14,6 @@ export const SaslAuthenticateRequest = message(
   },
 )
 export type SaslAuthenticateRequest = Infer<typeof SaslAuthenticateRequest>
-export type SaslAuthenticateRequestInput = InferInput<typeof SaslAuthenticateRequest>
 
 export const SaslAuthenticateResponse = message(
   'SaslAuthenticateResponse',
@@ -27,4 +26,3 @@ export const SaslAuthenticateResponse = message(
   },
 )
 export type SaslAuthenticateResponse = Infer<typeof SaslAuthenticateResponse>
-export type SaslAuthenticateResponseInput = InferInput<typeof SaslAuthenticateResponse>

@@ -4,7 +4,7 @@
  * After v0 the SASL messages are bare frames · after v1 they travel in SaslAuthenticate (KIP-152)
  */
 import { array, int16, message, string } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const SaslHandshakeRequest = message(
   'SaslHandshakeRequest',
@@ -14,7 +14,6 @@ export const SaslHandshakeRequest = message(
   },
 )
 export type SaslHandshakeRequest = Infer<typeof SaslHandshakeRequest>
-export type SaslHandshakeRequestInput = InferInput<typeof SaslHandshakeRequest>
 
 export const SaslHandshakeResponse = message(
   'SaslHandshakeResponse',
@@ -25,4 +24,3 @@ export const SaslHandshakeResponse = message(
   },
 )
 export type SaslHandshakeResponse = Infer<typeof SaslHandshakeResponse>
-export type SaslHandshakeResponseInput = InferInput<typeof SaslHandshakeResponse>

@@ -6,7 +6,7 @@
  */
 import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 /** Values of `acknowledgeTypes`. A gap is an acquired offset that holds no record. */
 export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
@@ -56,7 +56,6 @@ export const ShareAcknowledgeRequest = message(
   },
 )
 export type ShareAcknowledgeRequest = Infer<typeof ShareAcknowledgeRequest>
-export type ShareAcknowledgeRequestInput = InferInput<typeof ShareAcknowledgeRequest>
 
 export const ShareAcknowledgeResponse = message(
   'ShareAcknowledgeResponse',
@@ -83,4 +82,3 @@ export const ShareAcknowledgeResponse = message(
   },
 )
 export type ShareAcknowledgeResponse = Infer<typeof ShareAcknowledgeResponse>
-export type ShareAcknowledgeResponseInput = InferInput<typeof ShareAcknowledgeResponse>

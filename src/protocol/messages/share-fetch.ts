@@ -18,7 +18,7 @@ import {
   uuid,
 } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 import { acknowledgementBatches, currentLeader, nodeEndpoints } from './share-acknowledge.ts'
 
 /** Values of `shareAcquireMode`: whether `maxRecords` may be exceeded to acquire whole batches. */
@@ -60,7 +60,6 @@ export const ShareFetchRequest = message(
   },
 )
 export type ShareFetchRequest = Infer<typeof ShareFetchRequest>
-export type ShareFetchRequestInput = InferInput<typeof ShareFetchRequest>
 
 export const ShareFetchResponse = message(
   'ShareFetchResponse',
@@ -94,4 +93,3 @@ export const ShareFetchResponse = message(
   },
 )
 export type ShareFetchResponse = Infer<typeof ShareFetchResponse>
-export type ShareFetchResponseInput = InferInput<typeof ShareFetchResponse>

@@ -4,7 +4,7 @@
  * v1 the first stable version
  */
 import { array, bool, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const ShareGroupDescribeRequest = message(
   'ShareGroupDescribeRequest',
@@ -15,7 +15,6 @@ export const ShareGroupDescribeRequest = message(
   },
 )
 export type ShareGroupDescribeRequest = Infer<typeof ShareGroupDescribeRequest>
-export type ShareGroupDescribeRequestInput = InferInput<typeof ShareGroupDescribeRequest>
 
 export const ShareGroupDescribeResponse = message(
   'ShareGroupDescribeResponse',
@@ -52,4 +51,3 @@ export const ShareGroupDescribeResponse = message(
   },
 )
 export type ShareGroupDescribeResponse = Infer<typeof ShareGroupDescribeResponse>
-export type ShareGroupDescribeResponseInput = InferInput<typeof ShareGroupDescribeResponse>

@@ -4,7 +4,7 @@
  * v1 the first stable version
  */
 import { array, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const ShareGroupHeartbeatRequest = message(
   'ShareGroupHeartbeatRequest',
@@ -19,7 +19,6 @@ export const ShareGroupHeartbeatRequest = message(
   },
 )
 export type ShareGroupHeartbeatRequest = Infer<typeof ShareGroupHeartbeatRequest>
-export type ShareGroupHeartbeatRequestInput = InferInput<typeof ShareGroupHeartbeatRequest>
 
 export const ShareGroupHeartbeatResponse = message(
   'ShareGroupHeartbeatResponse',
@@ -39,4 +38,3 @@ export const ShareGroupHeartbeatResponse = message(
   },
 )
 export type ShareGroupHeartbeatResponse = Infer<typeof ShareGroupHeartbeatResponse>
-export type ShareGroupHeartbeatResponseInput = InferInput<typeof ShareGroupHeartbeatResponse>

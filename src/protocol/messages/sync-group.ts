@@ -5,7 +5,7 @@
  * v5 protocol type and name (KIP-559)
  */
 import { array, bytes, int16, int32, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const SyncGroupRequest = message(
   'SyncGroupRequest',
@@ -21,7 +21,6 @@ export const SyncGroupRequest = message(
   },
 )
 export type SyncGroupRequest = Infer<typeof SyncGroupRequest>
-export type SyncGroupRequestInput = InferInput<typeof SyncGroupRequest>
 
 export const SyncGroupResponse = message(
   'SyncGroupResponse',
@@ -36,4 +35,3 @@ export const SyncGroupResponse = message(
   },
 )
 export type SyncGroupResponse = Infer<typeof SyncGroupResponse>
-export type SyncGroupResponseInput = InferInput<typeof SyncGroupResponse>

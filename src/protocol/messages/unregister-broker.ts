@@ -2,7 +2,7 @@
  * UnregisterBroker (API key 64): removes a broker that is gone for good (KIP-631).
  */
 import { int16, int32, message, string } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const UnregisterBrokerRequest = message(
   'UnregisterBrokerRequest',
@@ -10,7 +10,6 @@ export const UnregisterBrokerRequest = message(
   { brokerId: int32() },
 )
 export type UnregisterBrokerRequest = Infer<typeof UnregisterBrokerRequest>
-export type UnregisterBrokerRequestInput = InferInput<typeof UnregisterBrokerRequest>
 
 export const UnregisterBrokerResponse = message(
   'UnregisterBrokerResponse',
@@ -22,4 +21,3 @@ export const UnregisterBrokerResponse = message(
   },
 )
 export type UnregisterBrokerResponse = Infer<typeof UnregisterBrokerResponse>
-export type UnregisterBrokerResponseInput = InferInput<typeof UnregisterBrokerResponse>

@@ -4,7 +4,7 @@
  * v1 upgrade type, validate only (KIP-778) · v2 no result per feature: all updates succeed or none does (KIP-1022)
  */
 import { array, bool, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
-import type { Infer, InferInput } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
 
 export const UpdateFeaturesRequest = message(
   'UpdateFeaturesRequest',
@@ -23,7 +23,6 @@ export const UpdateFeaturesRequest = message(
   },
 )
 export type UpdateFeaturesRequest = Infer<typeof UpdateFeaturesRequest>
-export type UpdateFeaturesRequestInput = InferInput<typeof UpdateFeaturesRequest>
 
 export const UpdateFeaturesResponse = message(
   'UpdateFeaturesResponse',
@@ -39,4 +38,3 @@ export const UpdateFeaturesResponse = message(
   },
 )
 export type UpdateFeaturesResponse = Infer<typeof UpdateFeaturesResponse>
-export type UpdateFeaturesResponseInput = InferInput<typeof UpdateFeaturesResponse>

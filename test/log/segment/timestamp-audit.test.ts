@@ -1,7 +1,7 @@
 /** Stored batches whose header understates the largest record timestamp. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { sealCrc } from '../../../src/records/batch-builder.ts'
-import { setMaxTimestampAt } from '../../../src/records/batch-header.ts'
+import { setMaxTimestampAt } from '../../records/support/header-writes.ts'
 import { RecordSpans } from '../../../src/records/record-span.ts'
 import { keyedBatch, loadCodecs } from '../cleanup/compaction-model.ts'
 import { COMPACTED, LogFixture } from '../fixture.ts'

@@ -4,12 +4,8 @@
  *
  * @see KIP-32.
  */
-import {
-  attributesAt,
-  attributesOf,
-  setAttributesAt,
-  setMaxTimestampAt,
-} from '../../../src/records/batch-header.ts'
+import { attributesAt, attributesOf } from '../../../src/records/batch-header.ts'
+import { setAttributesAt, setMaxTimestampAt } from './header-writes.ts'
 import { sealCrc } from '../../../src/records/batch-builder.ts'
 
 /**

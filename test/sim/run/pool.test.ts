@@ -9,11 +9,11 @@ import type { PoolOptions } from './pool.ts'
 
 /** Stands for the process that runs lives: by its seed a life goes well, its process dies, or it never ends. */
 const SOURCE = `
-let runs = 0
+let lives = 0
 process.on('message', ({ seed }) => {
   if (seed === 13) process.exit(7)
   if (seed === 14) process.kill(process.pid, 'SIGKILL')
-  if (seed !== 15) process.send({ seed, failure: null, pid: process.pid, runs: ++runs })
+  if (seed !== 15) process.send({ seed, failure: null, pid: process.pid, lives: ++lives })
 })
 process.on('disconnect', () => process.exit())`
 const WORKER = join(temporaryDirectory('pool'), 'worker.mjs')

@@ -1,6 +1,6 @@
 /** Snapshots of the metadata in a whole cluster, taken as often as the setting says. */
 import { describe, expect, it } from 'vitest'
-import { imageHash } from '../../../src/metadata/snapshot.ts'
+import { imageHash } from '../../support/image-hash.ts'
 import { SimCluster, type Said } from '../support/sim-cluster.ts'
 
 const WRITTEN = 'raft.snapshot_written'

@@ -112,11 +112,6 @@ export class GroupState {
     return this.#classicCount
   }
 
-  /** Whether the group has members, and all of them speak the classic protocol. */
-  get isAllClassic(): boolean {
-    return this.#classicCount > 0 && this.#classicCount === this.#members.size
-  }
-
   /** How many of the members that speak the classic protocol offer a strategy. */
   supportersOf(protocolName: string): number {
     return this.#supporters.get(protocolName) ?? 0
