@@ -13,23 +13,7 @@ const ALONE = [
 /** These need no build. */
 const FIRST = ['test/architecture.test.ts']
 /** Sweeps and tests with many processes: `npm run test:slow`, a step of .ci/run. */
-const SLOW = [
-  'test/**/*.slow.test.ts',
-  'test/**/*{swarm,crash-points}.test.ts',
-  'test/e2e/{browser,cluster}*.test.ts',
-  'test/e2e/{bench,kill,main-job,power-cut,settings-files,start-brokers,testing-package,tls-ingress}.test.ts',
-  'test/sim/scenarios/{broker-crash,full-disk,gateway,group-crowd,group-members}.test.ts',
-  'test/sim/run/{pool,timeline}.test.ts',
-  'test/docs.test.ts',
-  'test/e2e/{cli,kafkajs,kcat,librdkafka,lost-directory}.test.ts',
-  'test/chaos/verdict.test.ts',
-  'test/broker/partitions/many-*.test.ts',
-  'test/raft/raft-{quorum,over-peers}.test.ts',
-  'test/**/*random.test.ts',
-  'test/broker/hostile.test.ts',
-  'test/protocol/fuzz.test.ts',
-  'test/replication/divergence.test.ts',
-]
+const SLOW = ['test/**/*.slow.test.ts']
 const LONG = ['test/**/*.long.test.ts']
 const COMPAT = ['test/compat/**/*.test.ts']
 /** They put something else in the place of what the product loads. */

@@ -233,7 +233,9 @@ describe('the checks themselves', () => {
 
   it('let end-to-end tests use real time but no fixed port', () => {
     const code = 'await sleep(5)\nconst t = Date.now()\n'
-    expect(checkArchitecture(new Map([['test/e2e/kill.test.ts', code]]))).toEqual([])
-    expect(checkArchitecture(new Map([['test/e2e/kill.test.ts', 'start({ port: 9092 })']]))).toHaveLength(1)
+    expect(checkArchitecture(new Map([['test/e2e/kill.slow.test.ts', code]]))).toEqual([])
+    expect(
+      checkArchitecture(new Map([['test/e2e/kill.slow.test.ts', 'start({ port: 9092 })']])),
+    ).toHaveLength(1)
   })
 })

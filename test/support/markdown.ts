@@ -1,5 +1,5 @@
 /**
- * Reads the project's documents for `test/docs.test.ts`: fenced samples, links, anchors and tables, each with its line.
+ * Reads the project's documents for `test/docs.slow.test.ts`: fenced samples, links, anchors and tables, each with its line.
  */
 import GithubSlugger from 'github-slugger'
 import MarkdownIt from 'markdown-it'

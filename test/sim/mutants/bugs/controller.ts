@@ -248,7 +248,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-8'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/full-disk.test.ts',
+        file: 'test/sim/scenarios/full-disk.slow.test.ts',
         name: 'ST-8: lets another lead, which takes what producers send, and leads again when it has room',
       },
     },
@@ -262,7 +262,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     breaks: ['S7'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/replication/swarm.test.ts', name: 'S7: do the same with the same seed' },
+      test: { file: 'test/replication/swarm.slow.test.ts', name: 'S7: do the same with the same seed' },
     },
   },
   {
@@ -275,7 +275,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-8'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/full-disk.test.ts',
+        file: 'test/sim/scenarios/full-disk.slow.test.ts',
         name: 'ST-8 S4: a broker that begins while the controller’s disk is full does not give up',
       },
     },

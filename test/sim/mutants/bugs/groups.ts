@@ -75,7 +75,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/coordinator/groups/consumer/consumer-group.random.test.ts',
+        file: 'test/coordinator/groups/consumer/consumer-group.random.slow.test.ts',
         name: 'G1, G2, G3, G8: keeps its promises after each event, and settles',
       },
     },
@@ -108,7 +108,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/sim/scenarios/group-members.test.ts',
+        file: 'test/sim/scenarios/group-members.slow.test.ts',
         name: 'CG-4, G3: refuses what one that stood still past its session commits when it goes on',
       },
     },
@@ -124,7 +124,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/coordinator/groups/consumer/consumer-group.random.test.ts',
+        file: 'test/coordinator/groups/consumer/consumer-group.random.slow.test.ts',
         name: 'G1, G2, G3, G8: keeps its promises after each event, and settles',
       },
     },
@@ -140,7 +140,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/coordinator/groups/consumer/consumer-group.random.test.ts',
+        file: 'test/coordinator/groups/consumer/consumer-group.random.slow.test.ts',
         name: 'G1, G2, G3, G8: keeps its promises after each event, and settles',
       },
     },
@@ -157,7 +157,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/sim/scenarios/group-members.test.ts',
+        file: 'test/sim/scenarios/group-members.slow.test.ts',
         name: 'G2, G8: finds out the dead although their coordinator died with them',
       },
     },

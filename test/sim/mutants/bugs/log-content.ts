@@ -42,7 +42,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
     scenarios: ['TX-1', 'TX-5'],
     catcher: {
       test: {
-        file: 'test/log/recovery/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.slow.test.ts',
         name: 'D1 D2 D6 D7 P2 TX-5: is what was promised after kill -9',
       },
     },
@@ -57,7 +57,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
     breaks: ['P1', 'P2'],
     scenarios: ['TX-1'],
     catcher: {
-      test: { file: 'test/replication/swarm.test.ts', name: 'keep their promises (R1-R4' },
+      test: { file: 'test/replication/swarm.slow.test.ts', name: 'keep their promises (R1-R4' },
     },
   },
   {
@@ -146,7 +146,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
     scenarios: ['TX-5'],
     catcher: {
       test: {
-        file: 'test/log/recovery/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.slow.test.ts',
         name: 'D1 D2 D6 D7 P2 TX-5: is what was promised after kill -9',
       },
     },

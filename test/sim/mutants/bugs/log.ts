@@ -16,7 +16,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-13'],
     catcher: {
       test: {
-        file: 'test/log/recovery/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.slow.test.ts',
         name: 'D1 D2 D6 D7 P2 ST-6: is what was promised after a power cut that loses all that was not synced',
       },
     },
@@ -31,7 +31,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/log/recovery/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.slow.test.ts',
         name: 'D1 D2 D6 D7 P2 ST-6: is what was promised after a power cut that loses all that was not synced',
       },
     },
@@ -46,7 +46,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-4'],
     catcher: {
       test: {
-        file: 'test/log/recovery/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.slow.test.ts',
         name: 'D5: has whole indexes, also of a segment that ended at the recovery point when the power was cut',
       },
     },
@@ -103,7 +103,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-6'],
     catcher: {
       test: {
-        file: 'test/log/recovery/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.slow.test.ts',
         name: 'D1 D2 D6 D7 P2 ST-6: is what was promised after a power cut that loses all that was not synced',
       },
     },
@@ -118,7 +118,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-6', 'MQ-1'],
     catcher: {
       test: {
-        file: 'test/raft/raft-quorum.test.ts',
+        file: 'test/raft/raft-quorum.slow.test.ts',
         name: 'M1, M2, M3, M4, M5, M6, M11 hold after every event',
       },
     },
@@ -218,7 +218,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/log/recovery/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.slow.test.ts',
         name: 'D1 D2 D6 D7 P2 TX-5: is what was promised after kill -9',
       },
     },
@@ -293,7 +293,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-12'],
     catcher: {
       test: {
-        file: 'test/log/recovery/crash-points.test.ts',
+        file: 'test/log/recovery/crash-points.slow.test.ts',
         name: 'D1 D2 D6 D7 P2 TX-5: is what was promised after kill -9',
       },
     },

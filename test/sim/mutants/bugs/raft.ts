@@ -14,7 +14,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     scenarios: ['MQ-1'],
     catcher: {
       test: {
-        file: 'test/raft/raft-quorum.test.ts',
+        file: 'test/raft/raft-quorum.slow.test.ts',
         name: 'M1, M2, M3, M4, M5, M6, M11 hold after every event',
       },
     },
@@ -138,7 +138,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/raft/raft-quorum.test.ts',
+        file: 'test/raft/raft-quorum.slow.test.ts',
         name: 'M1, M2, M3, M4, M5, M6, M11 hold after every event',
       },
     },

@@ -86,7 +86,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-2', 'MQ-13'],
     catcher: {
       test: {
-        file: 'test/replication/divergence.test.ts',
+        file: 'test/replication/divergence.slow.test.ts',
         name: 'RP-2 R4: of two old tails at the same offsets the leader’s stays',
       },
     },
@@ -103,7 +103,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-3', 'MQ-13'],
     catcher: {
       test: {
-        file: 'test/replication/divergence.test.ts',
+        file: 'test/replication/divergence.slow.test.ts',
         name: 'MQ-13: leaderships that went away and came back in one image are epochs all the same',
       },
     },
@@ -209,7 +209,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     breaks: ['R12', 'R7', 'D6'],
     scenarios: ['RP-22'],
     catcher: {
-      test: { file: 'test/replication/swarm.test.ts', name: 'keep their promises (R1-R4' },
+      test: { file: 'test/replication/swarm.slow.test.ts', name: 'keep their promises (R1-R4' },
     },
   },
   {
@@ -294,7 +294,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-8'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/full-disk.test.ts',
+        file: 'test/sim/scenarios/full-disk.slow.test.ts',
         name: 'ST-8 S3: takes records again soon after there is room, also if the controller had none to write down its new epoch',
       },
     },
