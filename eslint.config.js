@@ -53,10 +53,10 @@ export default tseslint.config(
     },
   },
   {
-    files: ['*.config.ts', '**/*.{js,mjs,cjs}', 'examples/**'],
+    files: ['**/*.config.ts', '**/*.{js,mjs,cjs}', 'examples/**'],
     extends: [tseslint.configs.disableTypeChecked],
   },
-  { files: ['*.config.ts'], rules: { 'no-restricted-syntax': 'off' } },
+  { files: ['**/*.config.ts'], rules: { 'no-restricted-syntax': 'off' } },
   {
     files: ['src/env/node/**', 'cli/**', 'bench/**', 'examples/**', 'scripts/**', 'test/**'],
     rules: { 'no-console': 'off' },

@@ -10,29 +10,17 @@ import { hashSources, readStamp, writeStamp } from './build-stamp.js'
 
 process.chdir(join(import.meta.dirname, '..'))
 
-const SOURCES = [
-  'src',
-  'cli',
-  'bench',
-  'scripts',
-  'package.json',
-  'package-lock.json',
-  'tsconfig.json',
-  'tsconfig.build.json',
-  'vite.node.config.ts',
-  'vite.browser.config.ts',
-  'vite.console.config.ts',
-]
+const SOURCES = ['src', 'cli', 'bench', 'scripts', 'package.json', 'package-lock.json', 'tsconfig.json']
 const COMMAND = join('dist', 'cli', 'main.js')
 
 /** In execution order: the compiler also writes COMMAND, which the `node` step replaces with the bundled command. */
 const STEPS = {
   modules: { outputs: ['dist/src', 'dist/cli', 'dist/bench'], except: COMMAND, run: compile },
-  node: { outputs: ['dist/lib', COMMAND], run: () => bundle('vite.node.config.ts') },
-  browser: { outputs: ['dist/browser'], run: () => bundle('vite.browser.config.ts') },
-  console: { outputs: ['dist/console'], run: () => bundle('vite.console.config.ts') },
-  commonjs: { outputs: ['dist/cjs'], run: () => bundle('vite.node.config.ts', 'commonjs') },
-  ws: { outputs: ['dist/ws'], run: () => bundle('vite.node.config.ts', 'ws') },
+  node: { outputs: ['dist/lib', COMMAND], run: () => bundle('scripts/vite.node.config.ts') },
+  browser: { outputs: ['dist/browser'], run: () => bundle('scripts/vite.browser.config.ts') },
+  console: { outputs: ['dist/console'], run: () => bundle('scripts/vite.console.config.ts') },
+  commonjs: { outputs: ['dist/cjs'], run: () => bundle('scripts/vite.node.config.ts', 'commonjs') },
+  ws: { outputs: ['dist/ws'], run: () => bundle('scripts/vite.node.config.ts', 'ws') },
 }
 
 /** @param {{ isIntact: boolean }} stamp */
@@ -40,7 +28,7 @@ function compile({ isIntact }) {
   // An incremental compilation does not notice missing or edited output files.
   if (!isIntact) rmSync('dist/.tsbuildinfo', { force: true })
   const tsc = createRequire(import.meta.url).resolve('typescript/bin/tsc')
-  const { status } = spawnSync(process.execPath, [tsc, '-p', 'tsconfig.build.json', '--noCheck'], {
+  const { status } = spawnSync(process.execPath, [tsc, '-p', 'scripts/tsconfig.build.json', '--noCheck'], {
     stdio: 'inherit',
   })
   if (status !== 0) process.exit(1)

@@ -1,6 +1,6 @@
 /**
  * Millrace for browsers: the client over WebSocket, bound to what a page or a worker has. Bundled without
- * dependencies (vite.browser.config.ts); it runs under a Content-Security-Policy without `unsafe-eval`.
+ * dependencies (scripts/vite.browser.config.ts); it runs under a Content-Security-Policy without `unsafe-eval`.
  */
 // Closing by `await using` is in no library that a page's project has by default: its types would not compile without.
 /// <reference lib="esnext.disposable" preserve="true" />

@@ -1,6 +1,6 @@
 /** Which build this is. A test keeps the version equal to that of package.json. */
 
-/** Defined by the bundler (vite.node.config.ts). */
+/** Defined by the bundler (scripts/vite.node.config.ts). */
 declare const BUILD_COMMIT: string | undefined
 
 export const PACKAGE_VERSION = '0.2.0'

@@ -25,7 +25,7 @@ beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'millrace-browser-'))
   await build({
     root: ROOT,
-    configFile: join(ROOT, 'vite.browser.config.ts'),
+    configFile: join(ROOT, 'scripts/vite.browser.config.ts'),
     logLevel: 'error',
     build: { outDir: directory },
   })

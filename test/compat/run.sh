@@ -13,4 +13,4 @@ cache=${COMPAT_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/millrace-compat}
 # shellcheck source=/dev/null
 . "$cache/environment"
 export COMPATIBILITY=1
-exec npx vitest run -c vitest.compat.config.ts "$@"
+exec npx vitest run -c test/compat/vitest.config.ts "$@"

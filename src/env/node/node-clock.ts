@@ -24,7 +24,7 @@ const SETTLED = Promise.resolve()
 
 /**
  * Jest gives each test a copy of `process`, and its fake timers replace `nextTick` there, possibly before this module
- * loads. The main context has the real function. The build binds the other timers (vite.node.config.ts).
+ * loads. The main context has the real function. The build binds the other timers (scripts/vite.node.config.ts).
  */
 const nextTick = runInThisContext('process.nextTick') as (task: () => void) => void
 

@@ -2,7 +2,7 @@
  * The form of the engine on this platform: compiled, or interpreted where the host was started without the right to compile
  * strings (`--disallow-code-generation-from-strings`), which only trying can tell.
  *
- * In the browser's build `engine-interpreted.ts` stands in place of this file (vite.browser.config.ts): there trying counts as a
+ * In the browser's build `engine-interpreted.ts` stands in place of this file (scripts/vite.browser.config.ts): there trying counts as a
  * violation of the page's Content-Security-Policy and is reported as one, whatever is done about the exception.
  */
 import { compileCodec } from './compile.ts'

@@ -105,7 +105,12 @@ async function runTest(
   const reportPath = `${directory}/${bug.id}.json`
   rmSync(reportPath, { force: true })
   const pattern = name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
-  const flags = ['--config', 'vitest.planted.config.ts', '--reporter=json', `--outputFile=${reportPath}`]
+  const flags = [
+    '--config',
+    'test/sim/mutants/vitest.config.ts',
+    '--reporter=json',
+    `--outputFile=${reportPath}`,
+  ]
   const { stderr } = await run(
     ['node_modules/vitest/vitest.mjs', 'run', file, '-t', pattern, ...flags],
     { PLANTED_FILE: bug.file, PLANTED_SOURCE: sourcePath },

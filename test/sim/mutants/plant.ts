@@ -1,4 +1,4 @@
-/** Runs before the one test that is to catch a planted bug, and puts that in its place (vitest.planted.config.ts). */
+/** Runs before the one test that is to catch a planted bug, and puts that in its place (./vitest.config.ts). */
 import { readFileSync } from 'node:fs'
 import { register } from 'node:module'
 import { join } from 'node:path'

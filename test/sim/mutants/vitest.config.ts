@@ -3,7 +3,7 @@
  * (test/sim/mutants/catch.ts).
  */
 import { defineConfig } from 'vitest/config'
-import { BUILT, fromBuild } from './test/support/from-build.ts'
+import { BUILT, fromBuild } from '../../support/from-build.ts'
 
 export default defineConfig({
   plugins: [fromBuild('build')],

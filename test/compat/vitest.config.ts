@@ -1,6 +1,6 @@
 // The compatibility matrix (npm run compat): tests of clients of others, and the reporter that makes a table of them.
 import { configDefaults, defineConfig } from 'vitest/config'
-import { MatrixReporter } from './test/compat/support/matrix.ts'
+import { MatrixReporter } from './support/matrix.ts'
 
 // Where .ci/run wants a report in JSON.
 const jsonFile = process.env['COMPAT_JSON']

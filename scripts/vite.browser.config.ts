@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { defineConfig } from 'vite'
 
 /** Pages may forbid to compile strings, and report even the attempt: their bundle is built without what would. */
-const INTERPRETED = join(import.meta.dirname, 'src/protocol/schema/engine-interpreted.ts')
+const INTERPRETED = join(import.meta.dirname, '../src/protocol/schema/engine-interpreted.ts')
 
 export default defineConfig({
   publicDir: false,

@@ -6,11 +6,11 @@ import { defineConfig } from 'vite'
 import type { Plugin } from 'vite'
 
 /** The page's policy forbids compiling strings. */
-const INTERPRETED = join(import.meta.dirname, 'src/protocol/schema/engine-interpreted.ts')
+const INTERPRETED = join(import.meta.dirname, '../src/protocol/schema/engine-interpreted.ts')
 
 /** Files that no module imports. */
 const COPIED = {
-  'millrace-console.svg': new URL('src/console/logo.svg', import.meta.url),
+  'millrace-console.svg': new URL('../src/console/logo.svg', import.meta.url),
   'LICENSE-Inter.txt': new URL(import.meta.resolve('@fontsource-variable/inter/LICENSE')),
 }
 
