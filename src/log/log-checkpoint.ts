@@ -43,9 +43,9 @@ export async function closeLog(core: LogCore): Promise<void> {
     // While a cut waits for room the files are longer than the log.
     const { state } = core
     const { recoveryPoint, end: logEndOffset } = core.offsets
-    if (state.kind === 'cutting' || recoveryPoint !== logEndOffset) {
-      const what = `its state from offset ${recoveryPoint} could not be saved`
-      throw new LogError('LOG_FAILED', `Cannot close ${core.directory}: ${what}`)
+    if (state.kind === 'truncating' || recoveryPoint !== logEndOffset) {
+      const message = `its state from offset ${recoveryPoint} could not be saved`
+      throw new LogError('LOG_FAILED', `Cannot close ${core.directory}: ${message}`)
     }
   } finally {
     await releaseLog(core)
@@ -54,7 +54,7 @@ export async function closeLog(core: LogCore): Promise<void> {
 
 /** Closes all files without saving anything. */
 export async function releaseLog(core: LogCore): Promise<void> {
-  await core.writer.end()
+  await core.writer.close()
   await core.epochs.settle()
   for (const segment of core.segments.all) {
     await segment.appendFile?.close()

@@ -11,14 +11,14 @@
 import { SerialQueue } from '../base/serial-queue.ts'
 import type { FileError } from '../env/index.ts'
 import type { BatchHeader } from '../records/batch-header.ts'
-import { isDeviceFailure, isLackOfRoom, isUnreadable } from './fs/atomic-file.ts'
+import { isDeviceFailure, isResourceExhausted, isUnreadable } from './fs/atomic-file.ts'
 import { EpochStore } from './state/epoch-store.ts'
 import type { LogConfig } from './log-config.ts'
 import { closedError, LogError } from './log-error.ts'
 import {
   NO_CHECKPOINTS,
   type LogCheckpoints,
-  type LogSurroundings,
+  type LogDependencies,
   type PartitionLogOptions,
 } from './log-options.ts'
 import type { RecoveredLog } from './recovery/log-recovery.ts'
@@ -39,17 +39,17 @@ import { indexChecksums } from './transactions/transaction-index.ts'
 /** Operations that may wait for one another: retention, checkpoints, segment snapshots, a truncation. */
 const MAINTENANCE_WAITING_MAX = 10_000
 /** While so much waits, what the next start can make anew is not saved (docs/development/faults.md D5). */
-const SPARE_WAITING_MAX = 1_000
+const SNAPSHOT_QUEUE_DEPTH_MAX = 1_000
 
 export type LogState =
   | { readonly kind: 'open' }
   /** The end is being cut: no appends. */
-  | { readonly kind: 'cutting' }
+  | { readonly kind: 'truncating' }
   | { readonly kind: 'failed'; readonly error: LogError }
   | { readonly kind: 'closed' }
 
 export const OPEN: LogState = { kind: 'open' }
-export const CUTTING: LogState = { kind: 'cutting' }
+export const CUTTING: LogState = { kind: 'truncating' }
 
 /** What a log tells its owner. See `PartitionLog`. */
 export interface LogEvents {
@@ -60,7 +60,7 @@ export interface LogEvents {
 }
 
 export class LogCore {
-  readonly ports: LogSurroundings
+  readonly ports: LogDependencies
   readonly checkpoints: LogCheckpoints
   config: LogConfig
   state: LogState = OPEN
@@ -76,16 +76,16 @@ export class LogCore {
   readonly snapshots: SnapshotStore
   readonly cache: TailCache
   readonly writer: LogWriter
-  /** Leaders of this epoch or an older one may not append: see `LogTruncation.undo`. */
+  /** Leaders of this epoch or an older one may not append: see `LogTruncation.rollBack`. */
   fencedEpoch = -1
   rollback: { readonly fromOffset: number; readonly error: LogError } | null = null
   refusesUntilMs = 0
   /** New index entries wait for their turn to be written: once is enough, however many writes come until then. */
-  #isFlushDue = false
+  #isIndexFlushQueued = false
   readonly #events: LogEvents
 
   constructor(
-    ports: LogSurroundings,
+    ports: LogDependencies,
     options: PartitionLogOptions,
     recovered: RecoveredLog,
     events: LogEvents,
@@ -111,7 +111,7 @@ export class LogCore {
     this.cache = new TailCache(ports.cacheBudget, options.config.tailCacheBytes, recovered.logEndOffset)
     const host = {
       written: (endOffset: number) => this.#written(endOffset),
-      synced: () => this.followWriter(),
+      synced: () => this.updateDurableEnd(),
       noSpace,
       failed: (error: unknown) => void this.fail('Cannot write to', error),
     }
@@ -135,11 +135,11 @@ export class LogCore {
   }
 
   /** The ends have just gone back; nobody may see them before the owner has. */
-  wasCut(): void {
+  notifyTruncated(): void {
     this.#events.onCut()
   }
 
-  rolledBack(fromOffset: number, error: LogError): void {
+  notifyRolledBack(fromOffset: number, error: LogError): void {
     this.#events.onRolledBack(fromOffset, error)
   }
 
@@ -193,33 +193,33 @@ export class LogCore {
     const segment = Segment.fresh(this.ports, baseOffset, this.config, nowMs)
     this.segments.roll(segment)
     // A writer that begins segments faster than the disk takes this must not fill the queue with it.
-    if (this.maintenance.depth >= SPARE_WAITING_MAX) return segment
+    if (this.maintenance.depth >= SNAPSHOT_QUEUE_DEPTH_MAX) return segment
     const snapshot = this.snapshotAt(baseOffset)
-    const { cutCount } = this.segments
-    this.later('Cannot save the producer state of', async () => {
-      if (cutCount === this.segments.cutCount) await this.snapshots.write(baseOffset, snapshot)
+    const { truncationCount } = this.segments
+    this.maintainInBackground('Cannot save the producer state of', async () => {
+      if (truncationCount === this.segments.truncationCount) await this.snapshots.write(baseOffset, snapshot)
     })
     return segment
   }
 
   #written(endOffset: number): void {
     this.cache.written(endOffset)
-    this.followWriter()
+    this.updateDurableEnd()
     const active = this.segments.active
-    if (this.#isFlushDue || !active.offsetIndex.needsFlush) return
-    this.#isFlushDue = true
-    this.later('Cannot write the index of', async () => {
-      this.#isFlushDue = false
+    if (this.#isIndexFlushQueued || !active.offsetIndex.needsFlush) return
+    this.#isIndexFlushQueued = true
+    this.maintainInBackground('Cannot write the index of', async () => {
+      this.#isIndexFlushQueued = false
       await this.flushIndexes(active, false)
     })
   }
 
   /** Advances the durable end offset to the writer's, which is ahead of the log end while a truncation is in progress. */
-  followWriter(): void {
-    this.raiseDurable(Math.min(this.writer.durableEndOffset, this.offsets.end))
+  updateDurableEnd(): void {
+    this.advanceDurableEnd(Math.min(this.writer.durableEndOffset, this.offsets.end))
   }
 
-  raiseDurable(endOffset: number): void {
+  advanceDurableEnd(endOffset: number): void {
     if (this.state.kind === 'failed' || !this.offsets.advanceDurableEnd(endOffset)) return
     this.#events.onDurable(endOffset)
   }
@@ -246,7 +246,7 @@ export class LogCore {
       await segment.flushIndexes(syncs)
       return true
     } catch (error) {
-      if (!isLackOfRoom(error)) throw error
+      if (!isResourceExhausted(error)) throw error
       const fields = { path: segment.path, error }
       this.ports.logger.warn('Cannot write segment indexes; keeping them in memory until the next attempt', {
         event: 'log.index_write_failed',
@@ -262,37 +262,37 @@ export class LogCore {
   }
 
   /** Queues work that nobody waits for. */
-  later(what: string, task: () => Promise<void>): void {
-    this.maintenance.run(task).catch((error: unknown) => this.fail(what, error))
+  maintainInBackground(message: string, task: () => Promise<void>): void {
+    this.maintenance.run(task).catch((error: unknown) => this.fail(message, error))
   }
 
   /** Runs work on the log's files, after all that was queued before. Anything but lack of room ends the log (D4). */
-  maintain<T>(what: string, task: () => Promise<T>): Promise<T> {
+  maintain<T>(message: string, task: () => Promise<T>): Promise<T> {
     return this.maintenance.run(async () => {
       try {
         return await task()
       } catch (error) {
-        throw isDeviceFailure(error) ? this.fail(what, error) : error
+        throw isDeviceFailure(error) ? this.fail(message, error) : error
       }
     })
   }
 
-  fail(what: string, cause: unknown): LogError {
+  fail(message: string, cause: unknown): LogError {
     if (this.state.kind === 'failed') return this.state.error
-    const error = new LogError('LOG_FAILED', `${what} ${this.directory}: ${String(cause)}`, { cause })
+    const error = new LogError('LOG_FAILED', `${message} ${this.directory}: ${String(cause)}`, { cause })
     if (this.state.kind === 'closed') return error
     this.ports.logger.error('Cannot use a log; it rejects appends until the next startup', {
       event: 'log.failed',
       error,
     })
-    this.end(error)
+    this.markFailed(error)
     // What a log has to read and cannot ends it, too, and only a start can have it fetched anew (docs/development/faults.md ST-10).
     if (isDeviceFailure(cause) || isUnreadable(cause)) this.checkpoints.deviceFailed(cause)
     return error
   }
 
   /** Nothing is appended any more, and nothing that was not durable will be acknowledged. */
-  end(error: LogError): void {
+  markFailed(error: LogError): void {
     if (this.state.kind === 'failed' || this.state.kind === 'closed') return
     this.state = { kind: 'failed', error }
     this.writer.stop()

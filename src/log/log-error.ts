@@ -48,7 +48,7 @@ export function isDamage(error: unknown): error is LogError {
 }
 
 /** What was to be read has rotted, or the disk does not give it. */
-export function isLost(error: unknown): boolean {
+export function isCorruptOrUnreadable(error: unknown): boolean {
   return isDamage(error) || isUnreadable(error)
 }
 

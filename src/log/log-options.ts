@@ -7,7 +7,7 @@ import type { LogConfig, LogPorts } from './log-config.ts'
 import { SetAsideStore } from './set-aside/set-aside-store.ts'
 import type { LogSpace } from './space/log-space.ts'
 import type { ProducerBudget } from './state/producer-budget.ts'
-import { SyncDebtBudget } from './write/flush-policy.ts'
+import { UnsyncedBudget } from './write/flush-policy.ts'
 import type { TailCacheBudget } from './write/tail-cache.ts'
 
 /**
@@ -34,23 +34,32 @@ export const NO_CHECKPOINTS: LogCheckpoints = {
 export interface LogShared {
   readonly pool: FilePool
   readonly cacheBudget: TailCacheBudget
-  readonly debtBudget: SyncDebtBudget
+  readonly unsyncedBudget: UnsyncedBudget
   readonly setAside: SetAsideStore
   /** Absent: every log syncs its own segments. */
   readonly journal?: Journal
 }
 
 /** @param openFilesMax - Handles of cold segments and indexes kept open. */
-export function shareOn(files: FileSystem, openFilesMax: number, cacheBudget: TailCacheBudget): LogShared {
-  const debtBudget = new SyncDebtBudget(files.unsyncedBytesMax)
-  return { pool: new FilePool(files, openFilesMax), cacheBudget, debtBudget, setAside: new SetAsideStore() }
+export function createLogShared(
+  files: FileSystem,
+  openFilesMax: number,
+  cacheBudget: TailCacheBudget,
+): LogShared {
+  const unsyncedBudget = new UnsyncedBudget(files.unsyncedBytesMax)
+  return {
+    pool: new FilePool(files, openFilesMax),
+    cacheBudget,
+    unsyncedBudget,
+    setAside: new SetAsideStore(),
+  }
 }
 
 /** Everything a log stands on. */
-export interface LogSurroundings extends LogPorts {
+export interface LogDependencies extends LogPorts {
   readonly pool: PooledDirectory
   readonly cacheBudget: TailCacheBudget
-  readonly debtBudget: SyncDebtBudget
+  readonly unsyncedBudget: UnsyncedBudget
   readonly setAside: SetAsideStore
   readonly journal?: Journal
   readonly directory: string

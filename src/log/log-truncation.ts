@@ -3,16 +3,16 @@
  * maintenance queue and rereads the log's state after every `await`.
  *
  * Invariants:
- * - While the end of a log is cut it takes no appends (`cutting`), and no write or sync is under way.
+ * - While the end of a log is cut it takes no appends (`truncating`), and no write or sync is under way.
  * - On disk, marks are lowered before bytes go, and bytes are gone for good before others take their place
  *   (docs/development/faults.md D2, D6).
  * - Journal entries are revoked first, or a replay would restore the truncated batches.
  * - Every change that takes away bytes a reader may be reading raises `generation` (RP-20).
  */
 import type { FileError } from '../env/index.ts'
-import { isLackOfRoom } from './fs/atomic-file.ts'
+import { isResourceExhausted } from './fs/atomic-file.ts'
 import { CUTTING, type LogCore, OPEN } from './log-core.ts'
-import { isLost, LogError } from './log-error.ts'
+import { isCorruptOrUnreadable, LogError } from './log-error.ts'
 import { createSegmentFile, removeLogFiles } from './segment/log-files.ts'
 import { findBoundary, segmentIndexOf } from './recovery/log-replay.ts'
 import { rangesFrom } from './set-aside/segment-ranges.ts'
@@ -22,7 +22,7 @@ import { Segment } from './segment/segment.ts'
 export const NO_SPACE_PAUSE_MS = 250
 
 /** How often a log says that it finds no room, in ms: whoever looks at the last lines is to find it. */
-const NO_SPACE_TOLD_MS = 60_000
+const NO_SPACE_LOG_INTERVAL_MS = 60_000
 
 export interface TruncationOptions {
   /**
@@ -35,16 +35,19 @@ export interface TruncationOptions {
 export class LogTruncation {
   readonly #core: LogCore
   /** When it was said last that there is no room, on the monotonic clock. */
-  #toldNoSpaceAtMs = -Infinity
+  #noSpaceLoggedAtMs = -Infinity
   // What a cut that found no room has left to do, and the next one takes up:
   /** The recovery point went down, and the checkpoint on disk may not have. */
   #mustSaveRecoveryPoint = false
   /** Cut off in memory, and perhaps still on disk, or named there. */
-  #doomed: { readonly segments: Segment[]; readonly snapshots: number[] } = { segments: [], snapshots: [] }
+  #pendingRemoval: { readonly segments: Segment[]; readonly snapshots: number[] } = {
+    segments: [],
+    snapshots: [],
+  }
   /** All goes, and the log begins at another offset. */
   #isRestarting = false
   /** It is to be tried again. */
-  #isCutDue = false
+  #isRetryPending = false
 
   constructor(core: LogCore) {
     this.#core = core
@@ -70,7 +73,7 @@ export class LogTruncation {
    * Interleavings: a truncation may be waiting for the writer to drain. It then goes on with what is written, and this
    * undoing finds nothing left to cut but still reports. A checkpoint under way sees the generation change and gives up.
    */
-  undo(error: FileError): void {
+  rollBack(error: FileError): void {
     const fromOffset = this.#core.writer.writtenEndOffset
     if (this.#core.offsets.exposedEnd > fromOffset)
       this.#core.fencedEpoch = this.#core.epochs.cache.latestEpoch
@@ -80,15 +83,15 @@ export class LogTruncation {
     this.#core.segments.beginTruncation()
     this.#core.offsets.rollBackTo(fromOffset)
     this.#core.cache.truncate(fromOffset)
-    this.#tellNoSpace(error)
-    this.#undoLater()
+    this.#logNoSpace(error)
+    this.#scheduleRollback()
   }
 
-  #tellNoSpace(error: FileError): void {
+  #logNoSpace(error: FileError): void {
     const { clock, logger } = this.#core.ports
     const nowMs = clock.monotonicMs()
-    if (nowMs - this.#toldNoSpaceAtMs < NO_SPACE_TOLD_MS) return
-    this.#toldNoSpaceAtMs = nowMs
+    if (nowMs - this.#noSpaceLoggedAtMs < NO_SPACE_LOG_INTERVAL_MS) return
+    this.#noSpaceLoggedAtMs = nowMs
     logger.warn('Cannot write to a log: the disk is full; records are rejected until space is freed', {
       event: 'log.disk_full',
       error,
@@ -99,44 +102,44 @@ export class LogTruncation {
    * A cut opens files, and a process that has no handle left has none for that either (ST-9). Until it has, the log stays as
    * it is: it takes no appends, and nobody is told anything that may yet turn out otherwise.
    */
-  #undoLater(): void {
-    this.#core.later('Cannot roll back a write to', async () => {
+  #scheduleRollback(): void {
+    this.#core.maintainInBackground('Cannot roll back a write to', async () => {
       const { rollback, state, ports } = this.#core
       if (rollback === null || state.kind === 'failed' || state.kind === 'closed') return
       this.#core.rollback = null
       try {
         // Nothing is left of it in a log that begins anew.
-        await this.cutting(
-          () => (this.#isRestarting ? Promise.resolve() : this.cutAt(rollback.fromOffset, true)),
+        await this.#withAppendsSuspended(
+          () => (this.#isRestarting ? Promise.resolve() : this.#truncateAt(rollback.fromOffset, true)),
           true,
         )
       } catch (error) {
-        if (!isLackOfRoom(error)) throw error
+        if (!isResourceExhausted(error)) throw error
         this.#core.rollback = rollback
-        ports.clock.after(NO_SPACE_PAUSE_MS, () => this.#undoLater())
+        ports.clock.after(NO_SPACE_PAUSE_MS, () => this.#scheduleRollback())
         return
       }
       this.#core.refusesUntilMs = ports.clock.monotonicMs() + NO_SPACE_PAUSE_MS
-      this.#core.rolledBack(rollback.fromOffset, rollback.error)
+      this.#core.notifyRolledBack(rollback.fromOffset, rollback.error)
     })
   }
 
   /**
-   * Runs `cut` while appends are refused. A failure leaves the file in an unknown state, so it ends the log.
+   * Runs `truncate` while appends are refused. A failure leaves the file in an unknown state, so it ends the log.
    *
-   * @param mayTryAgain - Lack of room is thrown on, with appends refused as before: `cut` will be run again.
+   * @param mayRetry - Lack of room is thrown on, with appends refused as before: `truncate` will be run again.
    */
-  async cutting(cut: () => Promise<void>, mayTryAgain = false): Promise<void> {
+  async #withAppendsSuspended(truncate: () => Promise<void>, mayRetry = false): Promise<void> {
     if (this.#core.state.kind === 'open') this.#core.state = CUTTING
     try {
-      await cut()
+      await truncate()
     } catch (error) {
-      if (mayTryAgain && isLackOfRoom(error)) throw error
+      if (mayRetry && isResourceExhausted(error)) throw error
       throw this.#core.fail('Cannot truncate', error)
     }
     // Re-read: it may have failed meanwhile, or a write found no room, whose undoing is next in the queue.
-    const isOver = this.#core.rollback === null && !this.#isCutDue
-    if (this.#core.state.kind === 'cutting' && isOver) this.#core.state = OPEN
+    const isOver = this.#core.rollback === null && !this.#isRetryPending
+    if (this.#core.state.kind === 'truncating' && isOver) this.#core.state = OPEN
   }
 
   /**
@@ -147,13 +150,13 @@ export class LogTruncation {
    * Whatever step finds no room or no handle, it can be run again, and does then what is not done: nothing is appended before
    * all of it is.
    */
-  async cutAt(offset: number, keepsEpochAt: boolean): Promise<void> {
+  async #truncateAt(offset: number, keepsEpochAt: boolean): Promise<void> {
     this.#core.writer.stop()
     await this.#core.writer.settle()
     await this.#core.writer.leaveJournal()
     if (this.#core.state.kind === 'failed') throw this.#core.state.error
-    const wanted = Math.min(offset, this.#core.writer.writtenEndOffset)
-    const boundary = await findBoundary(this.#core.segments.all, wanted, this.#core.writer.writtenEndOffset)
+    const target = Math.min(offset, this.#core.writer.writtenEndOffset)
+    const boundary = await findBoundary(this.#core.segments.all, target, this.#core.writer.writtenEndOffset)
     const { index, position } = boundary
     // The log start lies within the batch that goes, and with it all that can be read.
     if (boundary.offset < this.#core.offsets.start) return this.#restartAt(this.#core.offsets.start)
@@ -161,28 +164,28 @@ export class LogTruncation {
     if (this.#core.offsets.lowerRecoveryPoint(boundary.offset)) this.#mustSaveRecoveryPoint = true
     this.#core.offsets.truncateTo(boundary.offset)
     this.#core.cache.truncate(boundary.offset)
-    this.#core.wasCut()
+    this.#core.notifyTruncated()
     if (this.#mustSaveRecoveryPoint) await this.#core.checkpoints.saveRecoveryPoint()
     this.#mustSaveRecoveryPoint = false
     this.#core.epochs.truncateFromEnd(boundary.offset, keepsEpochAt)
-    const { segments, snapshots } = this.#doomed
+    const { segments, snapshots } = this.#pendingRemoval
     segments.push(...this.#core.segments.truncate(index, position))
     const last = this.#core.segments.active
-    this.#core.writer.cut(boundary.offset, (segment) => !segments.includes(segment))
+    this.#core.writer.truncate(boundary.offset, (segment) => !segments.includes(segment))
     snapshots.push(...this.#core.snapshots.take((candidate) => candidate > boundary.offset))
     await removeLogFiles(this.#core.ports, segments, snapshots)
-    this.#doomed = { segments: [], snapshots: [] }
+    this.#pendingRemoval = { segments: [], snapshots: [] }
     await last.truncateIndexes(boundary.offset)
-    if (last.mayBeTorn) await this.#cutFile(last)
-    await this.#core.writer.syncKept()
+    if (last.mayBeTorn) await this.#truncateFile(last)
+    await this.#core.writer.syncRemaining()
     this.#core.producers = await this.#core.replayProducers(boundary.offset)
     // Not earlier: only the replayed state hides the records of a transaction that has lost its marker.
     this.#core.removeAborted((markerOffset) => markerOffset >= boundary.offset)
     this.#core.writer.resume(boundary.offset)
-    this.#core.raiseDurable(boundary.offset)
+    this.#core.advanceDurableEnd(boundary.offset)
   }
 
-  async #cutFile(segment: Segment): Promise<void> {
+  async #truncateFile(segment: Segment): Promise<void> {
     segment.appendFile ??= await this.#core.ports.files.open(segment.path, 'append')
     await segment.appendFile.truncate(segment.writtenBytes)
     await segment.appendFile.sync()
@@ -192,22 +195,22 @@ export class LogTruncation {
   /**
    * Cuts the log as a follower does. Until a cut that found no room is done the log takes no appends.
    *
-   * @param tries - From 1; then with the same offset, until it is done.
+   * @param attempt - From 1; then with the same offset, until it is done.
    * @param isLast - No room is final now.
    * @returns False if there was no room.
    */
-  async truncate(offset: number, tries: number, isLast: boolean, preserves: boolean): Promise<boolean> {
+  async truncate(offset: number, attempt: number, isLast: boolean, preserve: boolean): Promise<boolean> {
     this.#core.assertUsable()
-    const isFirst = tries === 1
+    const isFirst = attempt === 1
     if (isFirst && offset >= this.#core.offsets.end) return true
     const logStartOffset = this.#core.offsets.start
     // Nothing that can be read is left: the log begins anew, so that it does not end below its start.
     if (this.#isRestarting || offset < logStartOffset)
-      return this.restart(Math.min(offset, logStartOffset), isLast, preserves && isFirst)
-    return this.#tried(isLast, async () => {
+      return this.restart(Math.min(offset, logStartOffset), isLast, preserve && isFirst)
+    return this.#attempt(isLast, async () => {
       if (isFirst) await this.#core.writer.drain()
-      if (isFirst && preserves) await this.#preserve(offset)
-      await this.cutAt(offset, false)
+      if (isFirst && preserve) await this.#preserve(offset)
+      await this.#truncateAt(offset, false)
     })
   }
 
@@ -217,10 +220,10 @@ export class LogTruncation {
    *
    * @param isLast - No room is final now. @returns False if there was none; then with the same offset again, until it is done.
    */
-  restart(offset: number, isLast: boolean, preserves: boolean): Promise<boolean> {
+  restart(offset: number, isLast: boolean, preserve: boolean): Promise<boolean> {
     this.#core.assertUsable()
-    return this.#tried(isLast, async () => {
-      if (preserves) await this.#preserve(this.#core.offsets.start)
+    return this.#attempt(isLast, async () => {
+      if (preserve) await this.#preserve(this.#core.offsets.start)
       await this.#restartAt(offset)
     })
   }
@@ -234,7 +237,7 @@ export class LogTruncation {
     const endOffset = this.#core.writtenEndOffset
     if (offset >= endOffset) return
     const start = await findBoundary(segments, offset, endOffset).catch((error: unknown) => {
-      if (!isLost(error) && !isLackOfRoom(error)) throw error
+      if (!isCorruptOrUnreadable(error) && !isResourceExhausted(error)) throw error
       // The copy starts with the whole segment instead.
       const index = segmentIndexOf(segments, offset)
       return { index, position: 0, offset: segments[index]!.baseOffset }
@@ -246,21 +249,21 @@ export class LogTruncation {
   }
 
   /** @returns False if the cut found no room, and may be tried again. */
-  async #tried(isLast: boolean, cut: () => Promise<void>): Promise<boolean> {
-    this.#isCutDue = true
+  async #attempt(isLast: boolean, truncate: () => Promise<void>): Promise<boolean> {
+    this.#isRetryPending = true
     try {
-      await this.cutting(async () => {
-        await cut()
-        this.#isCutDue = false
+      await this.#withAppendsSuspended(async () => {
+        await truncate()
+        this.#isRetryPending = false
       }, !isLast)
       return true
     } catch (error) {
-      if (!isLast && isLackOfRoom(error)) return false
+      if (!isLast && isResourceExhausted(error)) return false
       throw error
     }
   }
 
-  /** As `cutAt` it can be run again. A crash in between leaves a part that is sound. */
+  /** As `#truncateAt` it can be run again. A crash in between leaves a part that is sound. */
   async #restartAt(offset: number): Promise<void> {
     this.#isRestarting = true
     this.#core.writer.stop()
@@ -270,11 +273,11 @@ export class LogTruncation {
     this.#core.offsets.lowerRecoveryPoint(Math.min(this.#core.segments.first.baseOffset, offset))
     await this.#core.checkpoints.saveRecoveryPoint()
     // Before the log start moves: recovery believes snapshots below it, and these may tell of batches that were cut.
-    const { segments, snapshots } = this.#doomed
+    const { segments, snapshots } = this.#pendingRemoval
     snapshots.push(...this.#core.snapshots.take(() => true))
     await removeLogFiles(this.#core.ports, [], snapshots)
     this.#core.offsets.restartAt(offset)
-    this.#core.wasCut()
+    this.#core.notifyTruncated()
     this.#core.cache.clear(offset)
     this.#core.epochs.truncateFromEnd(offset, true)
     this.#core.epochs.restart(offset)
@@ -282,10 +285,10 @@ export class LogTruncation {
     const { ports, config } = this.#core
     const segment = Segment.fresh(ports, offset, config, ports.clock.monotonicMs())
     segments.push(...this.#core.segments.reset(segment))
-    this.#core.writer.cut(offset, () => false)
+    this.#core.writer.truncate(offset, () => false)
     await removeLogFiles(ports, segments, [])
     await createSegmentFile(ports, segment)
-    this.#doomed = { segments: [], snapshots: [] }
+    this.#pendingRemoval = { segments: [], snapshots: [] }
     this.#core.producers = await this.#core.replayProducers(offset)
     this.#core.removeAborted(() => true)
     this.#core.writer.resume(offset)

@@ -13,7 +13,7 @@
  *
  * Failures:
  * - Disk full, or no file handle left: what was appended and not yet written is undone, on disk for good, and then
- *   `onRolledBack` tells from which offset. Everything at or above that offset failed; nothing below did. See `LogTruncation.undo`.
+ *   `onRolledBack` tells from which offset. Everything at or above that offset failed; nothing below did. See `LogTruncation.rollBack`.
  * - Any other failed write, or a failed sync: `onFailed`, once. Nothing is ever appended again, here and in all logs of
  *   the directory (D4).
  *
@@ -36,7 +36,7 @@ import { LogCompaction } from './cleanup/compaction.ts'
 import { continuedFrom, findFetchedFault } from './fetched-check.ts'
 import type { LogConfig, LogPorts } from './log-config.ts'
 import { closedError, LogError } from './log-error.ts'
-import { type LogSurroundings, type PartitionLogOptions, shareOn } from './log-options.ts'
+import { type LogDependencies, type PartitionLogOptions, createLogShared } from './log-options.ts'
 import { CUTTING, LogCore, type LogEvents } from './log-core.ts'
 import { LogTruncation, NO_SPACE_PAUSE_MS, type TruncationOptions } from './log-truncation.ts'
 import { LogLookup } from './read/log-lookup.ts'
@@ -65,13 +65,13 @@ const OWN_OPEN_FILES_MAX = 16
 const OWN_CACHE_BYTES_MAX = 2 ** 26
 
 /** Tries of a follower's cut for which there is no room: half a minute. */
-const CUT_TRIES_MAX = 120
+const TRUNCATION_ATTEMPTS_MAX = 120
 
 /** Batches up to this size are copied together when written: see `gather` in `log-writer.ts`. */
 const COPIED_BYTES_MAX = 4096
 
 /** Larger ones too, if they are less than this part of the buffer they would keep alive. */
-const COPIED_SHARE = 16
+const RETAINED_RATIO_MAX = 16
 
 export class PartitionLog implements LogEvents {
   readonly topic: string
@@ -110,7 +110,7 @@ export class PartitionLog implements LogEvents {
   readonly #space: LogSpace | undefined
   readonly #producerBudget: ProducerBudget | undefined
 
-  private constructor(ports: LogSurroundings, options: PartitionLogOptions, recovered: RecoveredLog) {
+  private constructor(ports: LogDependencies, options: PartitionLogOptions, recovered: RecoveredLog) {
     this.topic = options.topic
     this.partition = options.partition
     this.topicId = options.topicId
@@ -118,9 +118,9 @@ export class PartitionLog implements LogEvents {
     this.#isIncomplete = recovered.isIncomplete
     this.#space = options.space
     this.#producerBudget = options.producerBudget
-    this.#core = new LogCore(ports, options, recovered, this, (error) => this.#truncation.undo(error))
+    this.#core = new LogCore(ports, options, recovered, this, (error) => this.#truncation.rollBack(error))
     this.#truncation = new LogTruncation(this.#core)
-    const damaged = (error: LogError): void => this.#damaged(error)
+    const damaged = (error: LogError): void => this.#markDamaged(error)
     this.#reader = new LogReader(this.#core, damaged)
     this.#lookup = new LogLookup(this.#core, damaged)
     this.compaction = new LogCompaction(this.#core, damaged)
@@ -138,7 +138,7 @@ export class PartitionLog implements LogEvents {
    */
   static async open(ports: LogPorts, options: PartitionLogOptions): Promise<PartitionLog> {
     const ownBudget = new TailCacheBudget(OWN_CACHE_BYTES_MAX)
-    const shared = options.shared ?? shareOn(ports.files, OWN_OPEN_FILES_MAX, ownBudget)
+    const shared = options.shared ?? createLogShared(ports.files, OWN_OPEN_FILES_MAX, ownBudget)
     const { clock, files, logger } = ports
     const { directory, topicId, partition } = options
     const pool = shared.pool.within(directory)
@@ -299,21 +299,21 @@ export class PartitionLog implements LogEvents {
    * @param header - The header of `batch`.
    */
   appendAsLeader(batch: Uint8Array, header: BatchHeader, leaderEpoch: number): AppendResult {
-    const refusal = this.#findRefusal(leaderEpoch)
-    if (refusal !== null) return refusal
+    const rejection = this.#findRejection(leaderEpoch)
+    if (rejection !== null) return rejection
     const check = this.#core.producers.check(header)
     if (check.kind === 'refused') return { kind: 'rejected', error: check.error, message: check.message }
     if (check.kind === 'duplicate') {
       const { baseOffset, lastOffset, timestampMs } = check
       return { kind: 'duplicate', baseOffset, lastOffset, appendTimeMs: timestampMs }
     }
-    const limit = isControl(header.attributes) ? null : this.#findLimit(header, batch.length)
+    const limit = isControl(header.attributes) ? null : this.#findExceededLimit(header, batch.length)
     if (limit !== null) return storageError(limit)
     const baseOffset = this.#core.offsets.end
     const lastOffset = baseOffset + header.lastOffsetDelta
     if (lastOffset >= Number.MAX_SAFE_INTEGER) return storageError('the log has no offsets left')
     assignOffsets(batch, 0, baseOffset, leaderEpoch)
-    const isCopied = isPoorTenant(batch.length, batch)
+    const isCopied = shouldCopy(batch.length, batch)
     this.#core.append(batch, 0, batch.length, baseOffset, lastOffset, header, leaderEpoch, isCopied)
     const appendTimeMs = isLogAppendTime(header.attributes) ? header.maxTimestamp : -1
     return { kind: 'appended', baseOffset, lastOffset, appendTimeMs }
@@ -351,7 +351,7 @@ export class PartitionLog implements LogEvents {
         'LOG_BAD_BATCH',
         `Cannot append to ${this.directory}: invalid batch from the leader: ${fault}`,
       )
-    const isCopied = this.#keepsBatches() && isPoorTenant(batches.length, batches)
+    const isCopied = this.#cachesBatches() && shouldCopy(batches.length, batches)
     for (let at = 0; at < batches.length;) {
       const size = batchSizeAt(batches, at)
       const header = readBatchHeader(batches, at)
@@ -393,9 +393,9 @@ export class PartitionLog implements LogEvents {
         `Cannot read offset ${startOffset}: the offset range is ${this.#core.offsets.start} to ${this.#core.offsets.end}`,
       )
     }
-    if (!this.#keepsBatches()) {
+    if (!this.#cachesBatches()) {
       this.#hasReader = true
-      this.#shareCache()
+      this.#resizeCache()
     }
     const limit = Math.min(endOffset, readableEnd)
     if (startOffset >= limit) return emptySlice(startOffset)
@@ -439,20 +439,24 @@ export class PartitionLog implements LogEvents {
    * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`.
    */
   truncateTo(offset: number, { preserve = false }: TruncationOptions = {}): Promise<void> {
-    return this.#cutInTime((tries, isLast) => this.#truncation.truncate(offset, tries, isLast, preserve))
+    return this.#truncateWithRetries((attempt, isLast) =>
+      this.#truncation.truncate(offset, attempt, isLast, preserve),
+    )
   }
 
   /** As `truncateTo`: drops everything and goes on at `offset`, as a follower whose leader's log begins past its own. Epochs stay. */
   truncateFullyAndStartAt(offset: number, { preserve = false }: TruncationOptions = {}): Promise<void> {
-    return this.#cutInTime((tries, isLast) =>
-      this.#truncation.restart(offset, isLast, preserve && tries === 1),
+    return this.#truncateWithRetries((attempt, isLast) =>
+      this.#truncation.restart(offset, isLast, preserve && attempt === 1),
     )
   }
 
-  async #cutInTime(cut: (tries: number, isLast: boolean) => Promise<boolean>): Promise<void> {
-    for (let tries = 1; ; tries++) {
-      const isLast = tries === CUT_TRIES_MAX
-      if (await this.#core.maintenance.run(() => cut(tries, isLast))) return
+  async #truncateWithRetries(
+    truncate: (attempt: number, isLast: boolean) => Promise<boolean>,
+  ): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      const isLast = attempt === TRUNCATION_ATTEMPTS_MAX
+      if (await this.#core.maintenance.run(() => truncate(attempt, isLast))) return
       await new Promise<void>((resolve) => this.#core.ports.clock.after(NO_SPACE_PAUSE_MS, resolve))
     }
   }
@@ -494,22 +498,22 @@ export class PartitionLog implements LogEvents {
   set isFollowing(isFollowing: boolean) {
     if (isFollowing && !this.#isFollowing) this.#hasReader = false
     this.#isFollowing = isFollowing
-    this.#shareCache()
+    this.#resizeCache()
   }
 
-  #damaged(error: LogError): void {
+  #markDamaged(error: LogError): void {
     if (this.#damage !== null || this.#core.state.kind === 'closed') return
     this.#damage = error
     this.onDamaged()
   }
 
   /** Most followers have no reader. Caching would cost each of them a copy of every batch, and its memory. */
-  #keepsBatches(): boolean {
+  #cachesBatches(): boolean {
     return !this.#isFollowing || this.#hasReader
   }
 
-  #shareCache(): void {
-    const tailCacheBytes = this.#keepsBatches() ? this.#core.config.tailCacheBytes : 0
+  #resizeCache(): void {
+    const tailCacheBytes = this.#cachesBatches() ? this.#core.config.tailCacheBytes : 0
     this.#core.cache.bytesMax = this.#isFollowing
       ? Math.min(tailCacheBytes, FOLLOWER_CACHE_BYTES_MAX)
       : tailCacheBytes
@@ -523,10 +527,10 @@ export class PartitionLog implements LogEvents {
   /** Takes a new configuration. Its `durability` is `memory` if and only if that of the log is: its files stay where they are. */
   updateConfig(config: LogConfig): void {
     this.#core.config = config
-    this.#shareCache()
+    this.#resizeCache()
     this.#core.producers.countMax = config.producerCountMax
     this.#core.writer.configure(config)
-    this.#core.followWriter()
+    this.#core.updateDurableEnd()
   }
 
   /** Whether a checkpoint is better left for later: see `flush-policy.ts`. */
@@ -546,7 +550,7 @@ export class PartitionLog implements LogEvents {
 
   /** Takes the log out of service, since the directory it is in has failed (D4). What is durable can still be read. */
   fail(error: LogError): void {
-    this.#core.end(error)
+    this.#core.markFailed(error)
   }
 
   /** Writes and syncs everything, and lets go of all files. @throws {LogError} `LOG_FAILED` if that did not work. */
@@ -564,7 +568,7 @@ export class PartitionLog implements LogEvents {
   }
 
   /** Why the broker has no disk space or memory for a batch, or null. */
-  #findLimit({ producerId, baseSequence }: BatchHeader, size: number): string | null {
+  #findExceededLimit({ producerId, baseSequence }: BatchHeader, size: number): string | null {
     if (this.#space?.admits(size) === false) return 'the disk is full'
     const { producers } = this.#core
     if (producerId < 0 || baseSequence < 0 || producers.find(producerId) !== undefined) return null
@@ -572,7 +576,7 @@ export class PartitionLog implements LogEvents {
     return isAdmitted ? null : 'too many idempotent producers have written recently'
   }
 
-  #findRefusal(leaderEpoch: number): AppendResult | null {
+  #findRejection(leaderEpoch: number): AppendResult | null {
     if (
       this.#core.state.kind === 'open' &&
       leaderEpoch >= this.#core.epochs.cache.latestEpoch &&
@@ -593,14 +597,14 @@ export class PartitionLog implements LogEvents {
 }
 
 /** Would keeping a batch of `size` keep alive much more than that? See `tail-cache.ts`. */
-function isPoorTenant(size: number, bytes: Uint8Array): boolean {
-  return size <= COPIED_BYTES_MAX || size * COPIED_SHARE < bytes.buffer.byteLength
+function shouldCopy(size: number, bytes: Uint8Array): boolean {
+  return size <= COPIED_BYTES_MAX || size * RETAINED_RATIO_MAX < bytes.buffer.byteLength
 }
 
 function firstEpochOf(batches: Uint8Array): number {
   return batches.length < BATCH_HEADER_BYTES ? Infinity : leaderEpochAt(batches, 0)
 }
 
-function storageError(found: string): AppendResult {
-  return { kind: 'rejected', error: 'KAFKA_STORAGE_ERROR', message: `Cannot append a batch: ${found}` }
+function storageError(reason: string): AppendResult {
+  return { kind: 'rejected', error: 'KAFKA_STORAGE_ERROR', message: `Cannot append a batch: ${reason}` }
 }

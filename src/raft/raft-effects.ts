@@ -4,7 +4,7 @@
  */
 import { assertNever } from '../base/assert.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
-import { isLackOfRoom } from '../log/fs/atomic-file.ts'
+import { isResourceExhausted } from '../log/fs/atomic-file.ts'
 import { LogError } from '../log/log-error.ts'
 import type { LogPorts } from '../log/log-config.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
@@ -241,7 +241,7 @@ export class RaftEffects {
     try {
       await this.#receiver.write(effect.id, effect.position, effect.chunk)
     } catch (error) {
-      if (!isLackOfRoom(error)) throw error
+      if (!isResourceExhausted(error)) throw error
       await this.#receiver.giveUp()
       this.#host.step({ kind: 'snapshotRefused' })
       return
@@ -274,7 +274,7 @@ export class RaftEffects {
       try {
         await answer()
       } catch (error) {
-        if (!isLackOfRoom(error)) throw error
+        if (!isResourceExhausted(error)) throw error
         this.#ports.logger.warn(
           'Cannot read the metadata log for a follower: no file descriptor is available',
           { event: 'raft.read_failed', error },

@@ -15,7 +15,7 @@
 import { assert } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { Cancel, FileError } from '../env/index.ts'
-import { findDeviceFailure, isLackOfRoom } from '../log/fs/atomic-file.ts'
+import { findDeviceFailure, isResourceExhausted } from '../log/fs/atomic-file.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { readBatchHeader } from '../records/batch-header.ts'
 import { dataBatch } from './batches.ts'
@@ -462,7 +462,7 @@ export class RaftQuorum implements MetadataQuorum {
         return true
       } catch (error) {
         const isAlone = this.#core.state.peers.length === 0
-        if (!isLackOfRoom(error) || isAlone || this.#isClosing) {
+        if (!isResourceExhausted(error) || isAlone || this.#isClosing) {
           this.#fail('its epoch could not be written', error)
           return false
         }

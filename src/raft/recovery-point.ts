@@ -4,7 +4,7 @@
  * The file lags behind the log by a second or less; without it (or if it is damaged) the point is 0.
  */
 import type { Cancel, Clock, FileSystem, Logger } from '../env/index.ts'
-import { isLackOfRoom, readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
+import { isResourceExhausted, readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
 import { formatOffsetCheckpoint, parseOffsetCheckpoint, partitionKey } from '../log/fs/checkpoint-file.ts'
 import { METADATA_TOPIC, RECOVERY_POINT_CHECKPOINT } from '../log/fs/file-names.ts'
 
@@ -73,7 +73,7 @@ export class RecoveryPoint {
       await writeAtomically(this.#ports.files, this.#directory, RECOVERY_POINT_CHECKPOINT, content)
       this.#savedOffset = offset
     } catch (error) {
-      if (isLackOfRoom(error))
+      if (isResourceExhausted(error))
         this.#ports.logger.warn('Cannot write the metadata recovery point: the disk is full', {
           event: 'raft.recovery_point_disk_full',
           offset,

@@ -13,7 +13,7 @@
  */
 import { FileError } from '../env/index.ts'
 import type { File, FileSystem } from '../env/index.ts'
-import { isLackOfRoom } from '../log/fs/atomic-file.ts'
+import { isResourceExhausted } from '../log/fs/atomic-file.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { QuorumError } from './metadata-quorum.ts'
 import { readSnapshot, snapshotFileName } from './snapshot-file.ts'
@@ -68,7 +68,7 @@ export class SnapshotReceiver {
       mark = await this.#files.open(path + MARK_SUFFIX, 'append')
     } catch (error) {
       // The leader's file is damaged, or changed while it was sent; or this process has no file handle left.
-      if (error instanceof QuorumError || isLackOfRoom(error)) return null
+      if (error instanceof QuorumError || isResourceExhausted(error)) return null
       throw error
     }
     await mark.close()

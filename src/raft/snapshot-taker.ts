@@ -5,7 +5,7 @@
  * same state; when neither does, the node refuses to start: damage is never taken for emptiness (ST-5, KAFKA-14240).
  */
 import type { LogPorts } from '../log/log-config.ts'
-import { isLackOfRoom } from '../log/fs/atomic-file.ts'
+import { isResourceExhausted } from '../log/fs/atomic-file.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import type { QuorumListener, QuorumSnapshot } from './metadata-quorum.ts'
 import { listSnapshots, snapshotFileName, writeSnapshot } from './snapshot-file.ts'
@@ -109,7 +109,7 @@ export class SnapshotTaker {
         endOffset,
       })
     } catch (error) {
-      if (isLackOfRoom(error)) {
+      if (isResourceExhausted(error)) {
         logger.warn('Cannot write a metadata snapshot; retrying later', {
           event: 'raft.snapshot_write_failed',
           error,

@@ -4,7 +4,7 @@
  * metadata does not know (docs/development/faults.md ST-5).
  */
 import type { Logger } from '../../env/index.ts'
-import { isLackOfRoom } from '../../log/fs/atomic-file.ts'
+import { isResourceExhausted } from '../../log/fs/atomic-file.ts'
 import { parseLogDirectoryName } from '../../log/fs/file-names.ts'
 import type { LogConfig } from '../../log/log-config.ts'
 import { LogError } from '../../log/log-error.ts'
@@ -30,7 +30,7 @@ export async function removeDeletedLogs(
     })
     // On a full disk only the checkpoints stay behind, and the files are removed all the same.
     await logs.remove(topic, partition, 0).catch((error: unknown) => {
-      if (!isLackOfRoom(error)) throw error
+      if (!isResourceExhausted(error)) throw error
     })
   }
   while (deleted.length > 0) await Promise.all(deleted.splice(0, REMOVALS_MAX).map(remove))

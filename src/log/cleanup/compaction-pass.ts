@@ -397,7 +397,7 @@ export class CompactionPass {
   }
 
   #throwIfAborted(): void {
-    const wasTruncated = this.#core.segments.cutCount !== this.#plan.cutCount
+    const wasTruncated = this.#core.segments.truncationCount !== this.#plan.truncationCount
     if (wasTruncated || this.#isAborted() || this.#core.state.kind !== 'open') throw new CompactionAborted()
   }
 

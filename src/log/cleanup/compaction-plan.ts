@@ -24,8 +24,8 @@ export interface CompactionPlan {
   readonly dirtyRatio: number
   /** A record has waited for `max.compaction.lag.ms`. */
   readonly isOverdue: boolean
-  /** `SegmentList.cutCount` when it was made. */
-  readonly cutCount: number
+  /** `SegmentList.truncationCount` when it was made. */
+  readonly truncationCount: number
 }
 
 /**
@@ -38,7 +38,7 @@ export async function planCompaction(
   highWatermark: number,
 ): Promise<CompactionPlan | null> {
   const { config } = core
-  const { cutCount } = core.segments
+  const { truncationCount } = core.segments
   const all = [...core.segments.all]
   const boundOffset = core.producers.transactions.stableOffset(
     Math.min(highWatermark, core.offsets.durableEnd),
@@ -61,14 +61,14 @@ export async function planCompaction(
   const { maxCompactionLagMs } = config
   const isOverdue =
     maxCompactionLagMs < Infinity && nowMs - (await oldestMs(core, dirty[0]!, nowMs)) > maxCompactionLagMs
-  if (core.segments.cutCount !== cutCount) return null
+  if (core.segments.truncationCount !== truncationCount) return null
   return {
     segments,
     firstDirtyOffset,
     endOffset,
     dirtyRatio: sum(dirty) / sum(segments),
     isOverdue,
-    cutCount,
+    truncationCount,
   }
 }
 

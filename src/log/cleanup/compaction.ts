@@ -83,7 +83,7 @@ export class LogCompaction {
     } catch (error) {
       if (error instanceof CompactionAborted) return null
       // A log that is cut or loses segments beside the pass gives it bytes and names that are not what they were.
-      if (plan.cutCount !== this.#core.segments.cutCount || !this.#core.isOpen()) return null
+      if (plan.truncationCount !== this.#core.segments.truncationCount || !this.#core.isOpen()) return null
       if (error instanceof FileError && error.code === 'FILE_NOT_FOUND') return null
       if (isDamage(error)) this.#onDamage(error)
       throw error

@@ -7,7 +7,7 @@
  */
 import type { SipKey } from '../../bytes/siphash.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
-import { isLackOfRoom } from '../fs/atomic-file.ts'
+import { isResourceExhausted } from '../fs/atomic-file.ts'
 import type { CompactionPlan } from './compaction-plan.ts'
 import { LogError } from '../log-error.ts'
 import type { Random } from '../../env/index.ts'
@@ -130,7 +130,7 @@ export class LogCleaner {
         event: 'log.compaction_failed',
         ...fields,
       })
-    else if (isLackOfRoom(error))
+    else if (isResourceExhausted(error))
       this.#ports.logger.warn('Cannot compact a log: the disk is full; retrying later', {
         event: 'log.compaction_disk_full',
         ...fields,

@@ -8,7 +8,7 @@
  *
  * Compaction is the second way for records to go: `compaction-plan.ts`.
  */
-import { isLost } from '../log-error.ts'
+import { isCorruptOrUnreadable } from '../log-error.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogCore } from '../log-core.ts'
 import { NO_TIMESTAMP } from '../../records/batch-header.ts'
@@ -69,7 +69,7 @@ export async function isOlderThan(
     return true
   } catch (error) {
     // An unreadable segment must not block the deletion of later ones forever.
-    if (!isLost(error)) throw error
+    if (!isCorruptOrUnreadable(error)) throw error
     return isOld(NO_TIMESTAMP)
   }
 }

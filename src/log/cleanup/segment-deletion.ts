@@ -2,10 +2,10 @@
  * Advances the log start offset and deletes the segments below it, for retention and DeleteRecords. Files change
  * only on the log's maintenance queue.
  */
-import { isLackOfRoom } from '../fs/atomic-file.ts'
+import { isResourceExhausted } from '../fs/atomic-file.ts'
 import { createSegmentFile, removeLogFiles } from '../segment/log-files.ts'
 import type { LogCore } from '../log-core.ts'
-import { isLost } from '../log-error.ts'
+import { isCorruptOrUnreadable } from '../log-error.ts'
 import { countExpiredSegments } from './retention.ts'
 import { retryWhileFull } from './segment-swap.ts'
 
@@ -36,7 +36,7 @@ async function deleteExpiredSegments(core: LogCore, nowMs: number, highWatermark
       await checkpoints.saveLogStart()
     } catch (error) {
       // It is what goes now that makes room. The log begins with its first file then, also for a start.
-      if (!isLackOfRoom(error)) throw error
+      if (!isResourceExhausted(error)) throw error
     }
   }
   return deleteSegmentsBelowStart(core) // Also what a full disk kept back before.
@@ -97,7 +97,7 @@ async function ensureSnapshotAt(core: LogCore, offset: number): Promise<boolean>
     state = await core.replayProducers(offset)
   } catch (error) {
     const fields = { directory: ports.directory, offset, error: error as Error }
-    if (isLackOfRoom(error)) {
+    if (isResourceExhausted(error)) {
       ports.logger.warn(
         'Cannot read segments before deletion: no file descriptor is available; keeping them',
         { event: 'log.deletion_postponed', ...fields },
@@ -105,7 +105,7 @@ async function ensureSnapshotAt(core: LogCore, offset: number): Promise<boolean>
       return false
     }
     // One that cannot be read must not stay for ever, nor all that came after it.
-    if (!isLost(error)) throw error
+    if (!isCorruptOrUnreadable(error)) throw error
     ports.logger.warn('Cannot read segments before deletion; their producer state may be lost', {
       event: 'log.deletion_read_failed',
       ...fields,

@@ -17,7 +17,7 @@
  *
  * @see Kafka has the same names and steps, so either finishes what the other began.
  */
-import { isLackOfRoom } from '../fs/atomic-file.ts'
+import { isResourceExhausted } from '../fs/atomic-file.ts'
 import { CLEANED_SUFFIX, SWAP_SUFFIX } from '../fs/file-names.ts'
 import type { LogCore } from '../log-core.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -75,7 +75,7 @@ export async function replaceSegments(
   try {
     await cleaned.flushIndexes(true)
   } catch (error) {
-    if (!isLackOfRoom(error)) throw error
+    if (!isResourceExhausted(error)) throw error
     core.ports.logger.warn('Cannot write the indexes of a cleaned segment; keeping them in memory', {
       event: 'log.cleaned_index_write_failed',
       path: logPath,
@@ -91,7 +91,7 @@ export async function retryWhileFull(core: LogCore, step: () => Promise<void>): 
       await step()
       return
     } catch (error) {
-      if (!isLackOfRoom(error) || attempts === ATTEMPTS_MAX) throw error
+      if (!isResourceExhausted(error) || attempts === ATTEMPTS_MAX) throw error
       await new Promise<void>((resolve) => core.ports.clock.after(RETRY_BACKOFF_MS, resolve))
     }
   }

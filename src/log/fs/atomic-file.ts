@@ -28,7 +28,7 @@ export async function writeAtomically(
 ): Promise<void> {
   const path = `${directory}/${name}`
   const temporaryPath = path + TEMPORARY_SUFFIX
-  const file = await createAnew(files, temporaryPath)
+  const file = await createReplacing(files, temporaryPath)
   try {
     try {
       if (content instanceof Uint8Array) await file.append([content])
@@ -40,14 +40,14 @@ export async function writeAtomically(
     await files.rename(temporaryPath, path)
   } catch (error) {
     // A full disk has no room for what is of no use. One that has failed is left alone.
-    if (isLackOfRoom(error) || isUnreadable(error)) await files.remove(temporaryPath)
+    if (isResourceExhausted(error) || isUnreadable(error)) await files.remove(temporaryPath)
     throw error
   }
   await files.syncDirectory(directory)
 }
 
 /** What is left of a write that was cut short makes way; usually there is nothing, so that is not looked for first. */
-async function createAnew(files: FileSystem, path: string): Promise<File> {
+async function createReplacing(files: FileSystem, path: string): Promise<File> {
   try {
     return await files.open(path, 'create')
   } catch (error) {
@@ -90,7 +90,7 @@ export function isUnreadable(error: unknown): error is FileError {
 }
 
 /** Errors after which the disk is as good as before: nothing that was there is in doubt, and the next try may do. */
-export function isLackOfRoom(error: unknown): error is FileError {
+export function isResourceExhausted(error: unknown): error is FileError {
   return error instanceof FileError && (error.code === 'FILE_NO_SPACE' || error.code === 'FILE_TOO_MANY_OPEN')
 }
 
@@ -110,5 +110,5 @@ export function findDeviceFailure(error: unknown): FileError | null {
  * be changed. Final for the whole data directory (docs/development/faults.md D4).
  */
 export function isDeviceFailure(error: unknown): error is FileError {
-  return error instanceof FileError && !isLackOfRoom(error) && !isUnreadable(error)
+  return error instanceof FileError && !isResourceExhausted(error) && !isUnreadable(error)
 }

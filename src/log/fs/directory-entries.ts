@@ -32,16 +32,16 @@ export async function classifyEntry(files: FileSystem, path: string): Promise<En
 /** Why the entry `name` cannot be the directory of the log of that name; null if it can, or does not exist. */
 export async function findNameConflict(
   files: FileSystem,
-  home: string,
+  dataDirectory: string,
   name: string,
 ): Promise<string | null> {
-  if ((await files.stat(`${home}/${name}`)) === null) return null
-  const names = await files.list(home)
+  if ((await files.stat(`${dataDirectory}/${name}`)) === null) return null
+  const names = await files.list(dataDirectory)
   if (!names.includes(name)) {
     const other = names.find((each) => each.toLowerCase() === name.toLowerCase()) ?? name
     return `${other} exists and the file system ignores case. Use another topic name or a case-sensitive volume`
   }
-  const kind = await classifyEntry(files, `${home}/${name}`)
+  const kind = await classifyEntry(files, `${dataDirectory}/${name}`)
   if (kind === 'inaccessible')
     return 'it exists and access is denied. Correct its permissions and restart the broker'
   if (kind === 'foreign') return 'it exists and is not a log directory. Move it away and restart the broker'

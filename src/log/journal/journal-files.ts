@@ -9,7 +9,7 @@
  * Data plane.
  */
 import type { Clock, File, FileSystem } from '../../env/index.ts'
-import { isLackOfRoom } from '../fs/atomic-file.ts'
+import { isResourceExhausted } from '../fs/atomic-file.ts'
 import { JOURNAL_SUFFIX, offsetFileName } from '../fs/file-names.ts'
 import { forEachInParallel } from '../fs/parallel.ts'
 import type { JournalMember } from './journal-member.ts'
@@ -17,7 +17,7 @@ import type { JournalMember } from './journal-member.ts'
 /** Segment syncs at a time. Node's thread pool has four threads, and a commit must not wait for one. */
 const SYNCS_MAX = 2
 /** Attempts at a step that finds no disk space or file descriptor, and the pause between them: half a minute. */
-const TRIES_MAX = 120
+const ATTEMPTS_MAX = 120
 const RETRY_MS = 250
 
 export interface JournalFile {
@@ -114,14 +114,14 @@ export class JournalFiles {
       if (!this.#host.isStopped()) await member.host.syncTo(endOffset)
     }
     await forEachInParallel([...file.members], sync, SYNCS_MAX)
-    for (let tries = 1; !this.#host.isStopped(); tries++) {
+    for (let attempt = 1; !this.#host.isStopped(); attempt++) {
       try {
         await this.#files.remove(file.path)
         await this.#files.syncDirectory(this.#host.directory)
         this.#all.shift()
         return
       } catch (error) {
-        if (!isLackOfRoom(error) || tries === TRIES_MAX) throw error
+        if (!isResourceExhausted(error) || attempt === ATTEMPTS_MAX) throw error
         await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve))
       }
     }

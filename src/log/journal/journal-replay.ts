@@ -88,11 +88,11 @@ export async function replayEntries(
 /** Copies a log's entries into its own directory, where they wait until the log can be opened or is deleted. */
 export async function saveWrites(
   files: FileSystem,
-  home: string,
+  dataDirectory: string,
   log: string,
   { topicId, entries }: JournaledWrites,
 ): Promise<void> {
-  const path = `${home}/${log}/${SAVED_JOURNAL}`
+  const path = `${dataDirectory}/${log}/${SAVED_JOURNAL}`
   const owner = encodeOwner(log, topicId)
   const builder = new FrameBuilder()
   await files.remove(path + TEMPORARY_SUFFIX)
@@ -107,7 +107,7 @@ export async function saveWrites(
     await file.close()
   }
   await files.rename(path + TEMPORARY_SUFFIX, path)
-  await files.syncDirectory(`${home}/${log}`)
+  await files.syncDirectory(`${dataDirectory}/${log}`)
 }
 
 /** What `saveWrites` left in a log's directory. The file was synced before it got its name, so no end of it is torn. */

@@ -17,7 +17,7 @@
  * Data plane: one object and one copy per write.
  */
 import type { Clock, FileSystem, Logger } from '../../env/index.ts'
-import { isLackOfRoom } from '../fs/atomic-file.ts'
+import { isResourceExhausted } from '../fs/atomic-file.ts'
 import { LogError } from '../log-error.ts'
 import { type JournalFile, JournalFiles } from './journal-files.ts'
 import { encodedSize, FrameBuilder, type JournalEntry } from './journal-format.ts'
@@ -211,7 +211,7 @@ export class Journal {
     try {
       if (entries.length > 0 && !this.#isStopped) await this.#commit(entries)
     } catch (error) {
-      if (isLackOfRoom(error)) this.#drop(entries, error)
+      if (isResourceExhausted(error)) this.#drop(entries, error)
       else this.#fail(error)
     }
     this.#committing = []

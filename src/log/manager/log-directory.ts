@@ -15,7 +15,7 @@
  * Control plane.
  */
 import { FileError, type FileSystem, type Logger, type Random } from '../../env/index.ts'
-import { isLackOfRoom, readCache, readWhole, writeAtomically } from '../fs/atomic-file.ts'
+import { isResourceExhausted, readCache, readWhole, writeAtomically } from '../fs/atomic-file.ts'
 import {
   formatOffsetCheckpoint,
   type OffsetCheckpoint,
@@ -206,7 +206,7 @@ export class LogDirectory {
       await writeAtomically(this.#files, this.path, NO_FAILURE, new Uint8Array(0))
       this.#hasNoFailureMarker = true
     } catch (error) {
-      if (!isLackOfRoom(error)) throw error
+      if (!isResourceExhausted(error)) throw error
     }
     // Re-read: something may have failed meanwhile, before there was a mark to remove.
     if (this.#hasRecordedFailure()) await this.#files.remove(`${this.path}/${NO_FAILURE}`)

@@ -35,7 +35,7 @@ import { LogChanges } from './log-changes.ts'
 import { type CheckpointName, LogDirectory } from './log-directory.ts'
 import { type LogStartupState, entriesOf } from './checkpoint-offsets.ts'
 import { LogError } from '../log-error.ts'
-import { type LogShared, shareOn } from '../log-options.ts'
+import { type LogShared, createLogShared } from '../log-options.ts'
 import { forEachInParallel } from '../fs/parallel.ts'
 import { LogMaintenance } from './maintenance.ts'
 import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-manager-options.ts'
@@ -127,8 +127,11 @@ export class LogManager {
       announce: () => dataDirectory.markJournal(true),
       failed: (cause) => void this.fail(asFileError(cause, dataDirectory.path)),
     })
-    this.#shared = { ...shareOn(this.#ports.files, OPEN_FILES_MAX, cacheBudget), journal: this.#journal }
-    this.#memoryShared = shareOn(options.memoryFiles, OPEN_FILES_MAX, cacheBudget)
+    this.#shared = {
+      ...createLogShared(this.#ports.files, OPEN_FILES_MAX, cacheBudget),
+      journal: this.#journal,
+    }
+    this.#memoryShared = createLogShared(options.memoryFiles, OPEN_FILES_MAX, cacheBudget)
     this.maintenance = new LogMaintenance(ports, options, {
       lastCheckpointMs: dataDirectory.lastCheckpointMs,
       reserve,

@@ -20,14 +20,14 @@
  * - It may crash at any step, any number of times: it removes from the end, and the next start begins over (ST-12).
  */
 import { BATCH_HEADER_BYTES, baseOffsetAt, leaderEpochAt } from '../../records/batch-header.ts'
-import { isLackOfRoom, readCache, writeAtomically } from '../fs/atomic-file.ts'
+import { isResourceExhausted, readCache, writeAtomically } from '../fs/atomic-file.ts'
 import { parseEpochCheckpoint, type EpochEntry } from '../fs/checkpoint-file.ts'
 import { EPOCH_CHECKPOINT, offsetFileName, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
 import type { JournaledWrites } from '../journal/journal-reader.ts'
 import { entriesAfter, readSavedWrites, replayEntries, SAVED_JOURNAL } from '../journal/journal-replay.ts'
 import { type LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import type { LogConfig } from '../log-config.ts'
-import { isLost, LogError } from '../log-error.ts'
+import { isCorruptOrUnreadable, LogError } from '../log-error.ts'
 import {
   createSegmentFile,
   hasLostFirstSegment,
@@ -35,7 +35,7 @@ import {
   openSegments,
   removeLogFiles,
 } from '../segment/log-files.ts'
-import type { LogSurroundings } from '../log-options.ts'
+import type { LogDependencies } from '../log-options.ts'
 import { loadSnapshot, replayEpochs, replayProducers, segmentIndexOf } from './log-replay.ts'
 import { encodeProducerSnapshot } from '../state/producer-snapshot.ts'
 import { Segment } from '../segment/segment.ts'
@@ -85,13 +85,13 @@ export interface RecoveredLog {
 }
 
 /** @throws {LogError} `LOG_CORRUPT`. @throws {FileError} */
-export function recoverLog(ports: LogSurroundings, options: RecoveryOptions): Promise<RecoveredLog> {
+export function recoverLog(ports: LogDependencies, options: RecoveryOptions): Promise<RecoveredLog> {
   return recover(ports, options, false)
 }
 
 /** @param isReplayed - The journal's batches have been appended. */
 async function recover(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   options: RecoveryOptions,
   isReplayed: boolean,
 ): Promise<RecoveredLog> {
@@ -189,14 +189,14 @@ async function recover(
   }
 }
 
-async function readEpochCheckpoint(ports: LogSurroundings): Promise<EpochEntry[] | null> {
+async function readEpochCheckpoint(ports: LogDependencies): Promise<EpochEntry[] | null> {
   const content = await readCache(ports.files, `${ports.directory}/${EPOCH_CHECKPOINT}`)
   return content && parseEpochCheckpoint(content)
 }
 
 /** After a clean stop: does the log end where the checkpoint says? A longer one was written to by another hand. */
 async function endsAt(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   recoveryPoint: number,
 ): Promise<boolean> {
@@ -211,7 +211,7 @@ async function endsAt(
 
 /** Checks all from the recovery point on. Reads only. */
 async function findValidEnd(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   savedEpochs: readonly EpochEntry[] | null,
   options: RecoveryOptions,
@@ -245,7 +245,7 @@ async function findValidEnd(
 
 /** Closed segments below the recovery point must end where the next one begins; those below the log start may be gone. */
 async function checkSegmentBoundaries(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   endIndex: number,
   { logStartOffset }: RecoveryOptions,
@@ -266,7 +266,7 @@ async function checkSegmentBoundaries(
 
 /** Removes all after `end`, last segment first, so that a crash in between leaves a prefix. */
 async function truncateAt(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: Segment[],
   end: ValidEnd,
 ): Promise<RecoveryTruncation | null> {
@@ -301,7 +301,7 @@ function countBelow(segments: readonly Segment[], logStartOffset: number): numbe
 
 /** Segments whose records are all below the log start: their deletion was under way, or comes now. */
 async function removeSegmentsBelow(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: Segment[],
   snapshots: number[],
   logStartOffset: number,
@@ -324,7 +324,7 @@ async function removeSegmentsBelow(
  * @returns How many of the segments may go: without room for a snapshot, those that an older one stands for.
  */
 async function snapshotProducers(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   count: number,
   snapshots: number[],
@@ -337,7 +337,7 @@ async function snapshotProducers(
   try {
     const state = await replayProducers(ports, segments, snapshots, offset, producerCountMax).catch(
       (error: unknown) => {
-        if (!isLost(error)) throw error
+        if (!isCorruptOrUnreadable(error)) throw error
         const fields = { directory, offset, error: error as Error }
         logger.warn('Cannot read deleted segments: they are corrupt; their producer state may be lost', {
           event: 'log.deleted_segments_corrupt',
@@ -352,7 +352,7 @@ async function snapshotProducers(
     snapshots.push(offset)
     return count
   } catch (error) {
-    if (!isLackOfRoom(error)) throw error
+    if (!isResourceExhausted(error)) throw error
     const fields = { directory, offset, error }
     logger.warn(
       'Cannot save the producer state of deleted segments: the disk is full; removing them anyway',
@@ -375,7 +375,7 @@ async function isBelow(segment: Segment, logStartOffset: number): Promise<boolea
  * segment that ends just there: they are synced when it is closed, which is after the next one has begun.
  */
 async function makeDurable(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   recoveryPoint: number,
 ): Promise<void> {
@@ -396,7 +396,7 @@ async function makeDurable(
 }
 
 async function recoverEpochs(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   saved: readonly EpochEntry[] | null,
   checkedOffset: number,
@@ -442,6 +442,6 @@ function haveSameEpochs(a: readonly EpochEntry[], b: readonly EpochEntry[]): boo
   )
 }
 
-function corrupt(ports: LogSurroundings, found: string): LogError {
+function corrupt(ports: LogDependencies, found: string): LogError {
   return new LogError('LOG_CORRUPT', `Cannot open the log ${ports.directory}: ${found}`)
 }

@@ -11,7 +11,7 @@ import type { EpochEntry } from '../fs/checkpoint-file.ts'
 import { offsetFileName, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import { corruptAt, LogError } from '../log-error.ts'
-import type { LogSurroundings } from '../log-options.ts'
+import type { LogDependencies } from '../log-options.ts'
 import { decodeProducerSnapshot, type ProducerSnapshot } from '../state/producer-snapshot.ts'
 import { ProducerState } from '../state/producer-state.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -102,7 +102,7 @@ export interface LoadedSnapshot extends ProducerSnapshot {
 
 /** The newest sound snapshot at or below `offset`, or null. */
 export async function loadSnapshot(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   snapshots: readonly number[],
   offset: number,
   producerCountMax: number,
@@ -125,7 +125,7 @@ export async function loadSnapshot(
 
 /** Producer state as folded from all batches below `endOffset` that are left, or remembered by a snapshot. */
 export async function replayProducers(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   snapshots: readonly number[],
   endOffset: number,
@@ -145,7 +145,7 @@ export interface Replay {
 
 /** As `replayProducers`, and also reports the aborted transactions. */
 export async function replayFromSnapshot(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   snapshots: readonly number[],
   endOffset: number,

@@ -4,7 +4,7 @@
  */
 import type { JournaledWrites, StoredEntry } from '../journal/journal-reader.ts'
 import { LogError } from '../log-error.ts'
-import type { LogSurroundings } from '../log-options.ts'
+import type { LogDependencies } from '../log-options.ts'
 import type { Segment } from '../segment/segment.ts'
 import { rangesFrom } from '../set-aside/segment-ranges.ts'
 import { writeIncompleteMarker } from '../state/incomplete-marker.ts'
@@ -27,7 +27,7 @@ export interface LossEvidence {
  * @throws {LogError} `LOG_CORRUPT` if lost records cannot be set aside. No segment has changed then.
  */
 export async function handleSyncedLoss(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   end: ValidEnd | null,
   evidence: LossEvidence,

@@ -8,7 +8,7 @@ import { crc32c } from '../../bytes/crc32c.ts'
 import { readCache } from '../fs/atomic-file.ts'
 import { offsetFileName, TRANSACTION_INDEX_SUFFIX } from '../fs/file-names.ts'
 import { type LogFiles, removeLogFiles } from '../segment/log-files.ts'
-import type { LogSurroundings } from '../log-options.ts'
+import type { LogDependencies } from '../log-options.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { ProducerState } from '../state/producer-state.ts'
 import { type AbortedTransaction, AbortedTransactions } from '../transactions/aborted-transactions.ts'
@@ -29,7 +29,7 @@ export interface RecoveredTransactions {
 
 /** @throws {LogError} `LOG_CORRUPT`. @throws {FileError} */
 export async function recoverTransactions(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   { snapshots, transactionIndexes }: Pick<LogFiles, 'snapshots' | 'transactionIndexes'>,
   producerCountMax: number,
@@ -73,7 +73,7 @@ export async function recoverTransactions(
 
 /** Also removes the files whose segments are gone. */
 async function readIndexes(
-  ports: LogSurroundings,
+  ports: LogDependencies,
   segments: readonly Segment[],
   baseOffsets: readonly number[],
 ): Promise<AbortedTransactions> {

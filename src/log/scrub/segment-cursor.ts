@@ -39,7 +39,7 @@ export class SegmentCursor {
   readonly endOffset: number | null
   readonly #core: LogCore
   readonly #throttle: Throttle
-  readonly #cutCount: number
+  readonly #truncationCount: number
   readonly #endPosition: number
   #buffer: Uint8Array = new Uint8Array(0)
   #bufferPosition = 0
@@ -48,12 +48,12 @@ export class SegmentCursor {
 
   /** @throws {ScrubInterrupted} */
   constructor(core: LogCore, segment: Segment, throttle: Throttle) {
-    const { all, cutCount } = core.segments
+    const { all, truncationCount } = core.segments
     this.segment = segment
     this.offset = segment.baseOffset
     this.#core = core
     this.#throttle = throttle
-    this.#cutCount = cutCount
+    this.#truncationCount = truncationCount
     this.#endPosition = segment.writtenBytes
     const isWritten = segment.writtenBytes === segment.sizeBytes
     this.endOffset = isWritten ? (all[all.indexOf(segment) + 1]?.baseOffset ?? null) : null
@@ -67,7 +67,7 @@ export class SegmentCursor {
   /** @throws {ScrubInterrupted} */
   check(): void {
     const { segments } = this.#core
-    const wasTruncated = segments.cutCount !== this.#cutCount
+    const wasTruncated = segments.truncationCount !== this.#truncationCount
     if (wasTruncated || !this.#core.isOpen() || !segments.all.includes(this.segment))
       throw new ScrubInterrupted()
   }

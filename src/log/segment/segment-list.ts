@@ -11,7 +11,7 @@ import type { Segment } from './segment.ts'
 export class SegmentList {
   readonly #segments: Segment[]
   #generation = 0
-  #cutCount = 0
+  #truncationCount = 0
 
   constructor(segments: readonly Segment[]) {
     assert(segments.length > 0, 'A log must have a segment')
@@ -37,8 +37,8 @@ export class SegmentList {
   }
 
   /** Changes whenever the log is truncated, after which an offset may hold a different record. */
-  get cutCount(): number {
-    return this.#cutCount
+  get truncationCount(): number {
+    return this.#truncationCount
   }
 
   /** Seals the active segment and makes `segment` the active one. */
@@ -51,7 +51,7 @@ export class SegmentList {
   /** Invalidates reads and compaction in flight, before any segment changes. */
   beginTruncation(): void {
     this.#generation++
-    this.#cutCount++
+    this.#truncationCount++
   }
 
   /** Ends the log at `position` of segment `index`. @returns The removed segments, newest first. */

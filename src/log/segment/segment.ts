@@ -350,10 +350,10 @@ export class Segment {
     const entry = await findOffsetEntry(this.offsetIndex, relativeOffset)
     if (entry !== null && !(await this.#isBatchAt(entry.position, entry.relativeOffset))) return null
     let found: number | null = null
-    const wanted = this.baseOffset + relativeOffset
+    const target = this.baseOffset + relativeOffset
     await this.scan(entry?.position ?? 0, false, (bytes, at, position) => {
-      if (lastOffsetAt(bytes, at) === wanted && maxTimestampAt(bytes, at) === timestampMs) found = position
-      return lastOffsetAt(bytes, at) < wanted
+      if (lastOffsetAt(bytes, at) === target && maxTimestampAt(bytes, at) === timestampMs) found = position
+      return lastOffsetAt(bytes, at) < target
     })
     return found
   }

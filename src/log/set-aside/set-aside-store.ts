@@ -11,7 +11,7 @@
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { FileSystem } from '../../env/index.ts'
-import { isLackOfRoom, isUnreadable, writeAtomically } from '../fs/atomic-file.ts'
+import { isResourceExhausted, isUnreadable, writeAtomically } from '../fs/atomic-file.ts'
 import { isZero } from '../fs/torn-write.ts'
 import type { LogPorts } from '../log-config.ts'
 import { formatSetAsideName, NO_OFFSETS, parseSetAsideName, type SetAsideName } from './set-aside-name.ts'
@@ -99,7 +99,7 @@ export class SetAsideStore {
           await this.#added(ports, file, totalBytes)
         }
       } catch (error) {
-        if (!isLackOfRoom(error) && !isUnreadable(error)) throw error
+        if (!isResourceExhausted(error) && !isUnreadable(error)) throw error
         reason = error.message
       }
       if (bytes < size && isPartial)

@@ -3,7 +3,7 @@
  * because the program that filled the disk would take whatever is released early. Its content is never read. Control plane.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { isLackOfRoom, isUnreadable } from '../fs/atomic-file.ts'
+import { isResourceExhausted, isUnreadable } from '../fs/atomic-file.ts'
 import { RESERVE_FILE } from '../fs/file-names.ts'
 import type { LogPorts } from '../log-config.ts'
 
@@ -86,7 +86,7 @@ export class ReserveFile {
         this.#fullSize ||= this.#size
         return await task(this.#size)
       } catch (error) {
-        if (!isLackOfRoom(error) && !isUnreadable(error)) throw error
+        if (!isResourceExhausted(error) && !isUnreadable(error)) throw error
         this.#size = null
         this.#growsFromMs = this.#ports.clock.monotonicMs() + GROWTH_PAUSE_MS
         return false

@@ -19,16 +19,16 @@ type Priority = 'essential' | 'useful' | null
 /** Retention needs a snapshot before it can free space, and a new leader needs its epoch checkpoint. */
 const USEFUL_SUFFIXES = [SNAPSHOT_SUFFIX, EPOCH_CHECKPOINT].map((suffix) => suffix + TEMPORARY_SUFFIX)
 
-/** @param home - The data directory. @param isRecovering - Whether its logs are being opened. */
+/** @param dataDirectory - The data directory. @param isRecovering - Whether its logs are being opened. */
 export function withReserve(
   files: FileSystem,
   reserve: ReserveFile,
-  home: string,
+  dataDirectory: string,
   isRecovering: () => boolean,
 ): FileSystem {
   const priorityOf = (path: string): Priority => {
     if (path.includes(SET_ASIDE_SUFFIX + TEMPORARY_SUFFIX)) return null
-    const name = path.slice(home.length + 1)
+    const name = path.slice(dataDirectory.length + 1)
     if (isRecovering() || name.startsWith(`${METADATA_TOPIC}-0`)) return 'essential'
     if (!name.includes('/') && name.endsWith(TEMPORARY_SUFFIX)) return 'essential'
     return USEFUL_SUFFIXES.some((suffix) => name.endsWith(suffix)) ? 'useful' : null

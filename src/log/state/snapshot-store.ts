@@ -6,7 +6,7 @@
  * the recovery point, and the one before, whose recovery point may still be the one on disk.
  */
 import type { FileSystem, Logger } from '../../env/index.ts'
-import { isLackOfRoom, writeAtomically } from '../fs/atomic-file.ts'
+import { isResourceExhausted, writeAtomically } from '../fs/atomic-file.ts'
 import { offsetFileName, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
 
 const BETWEEN_SEGMENTS_KEPT = 2
@@ -44,7 +44,7 @@ export class SnapshotStore {
     try {
       await writeAtomically(this.#files, this.#directory, name, bytes)
     } catch (error) {
-      if (!isLackOfRoom(error)) throw error
+      if (!isResourceExhausted(error)) throw error
       this.#logger.warn('Cannot write a producer snapshot; recovery will start from an older one', {
         event: 'log.snapshot_write_failed',
         path: `${this.#directory}/${name}`,

@@ -9,9 +9,9 @@
  */
 import { crc32c } from '../../bytes/crc32c.ts'
 import { int16At, int64At, setInt64At } from '../../records/integers.ts'
-import { isLackOfRoom, writeAtomically } from '../fs/atomic-file.ts'
+import { isResourceExhausted, writeAtomically } from '../fs/atomic-file.ts'
 import { offsetFileName, TRANSACTION_INDEX_SUFFIX } from '../fs/file-names.ts'
-import type { LogSurroundings } from '../log-options.ts'
+import type { LogDependencies } from '../log-options.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { AbortedTransaction, AbortedTransactions } from './aborted-transactions.ts'
 
@@ -76,7 +76,7 @@ export function indexChecksums(
  * @returns False if the disk is full. @throws {FileError} For any other failure.
  */
 export async function saveTransactionIndexes(
-  { files, directory, logger }: LogSurroundings,
+  { files, directory, logger }: LogDependencies,
   aborted: AbortedTransactions,
   segments: readonly Segment[],
   endOffset: number,
@@ -94,7 +94,7 @@ export async function saveTransactionIndexes(
         await files.syncDirectory(directory)
       } else await writeAtomically(files, directory, name, bytes)
     } catch (error) {
-      if (!isLackOfRoom(error)) throw error
+      if (!isResourceExhausted(error)) throw error
       logger.warn('Cannot write a transaction index; keeping it in memory until the next checkpoint', {
         event: 'log.transaction_index_write_failed',
         path: `${directory}/${name}`,

@@ -17,7 +17,7 @@ import type { LogConfig } from '../log-config.ts'
 const STEP_BYTES = 8 * 2 ** 20
 
 /** Ms without a sync after which a log has rested. Longer than a slow disk takes for one step. */
-const REST_MS = 10_000
+const IDLE_MS = 10_000
 
 /** Ms for which a burst is left alone. */
 const BURST_MS = 10_000
@@ -66,7 +66,7 @@ export class FlushLimits {
 }
 
 /** What the logs of one file system owe together. */
-export class SyncDebtBudget {
+export class UnsyncedBudget {
   readonly bytesMax: number
   bytes = 0
 
@@ -76,15 +76,15 @@ export class SyncDebtBudget {
   }
 }
 
-export class SyncDebt {
+export class UnsyncedBytes {
   readonly #clock: Clock
-  readonly #budget: SyncDebtBudget
+  readonly #budget: UnsyncedBudget
   #bytes = 0
-  #restsFromMs = -Infinity
+  #idleFromMs = -Infinity
   /** When the first of what is owed was written. */
   #sinceMs = 0
 
-  constructor(clock: Clock, budget: SyncDebtBudget) {
+  constructor(clock: Clock, budget: UnsyncedBudget) {
     this.#clock = clock
     this.#budget = budget
   }
@@ -96,13 +96,13 @@ export class SyncDebt {
 
   /** Whether a sync is to begin that nobody waits for. */
   get isDue(): boolean {
-    return this.#bytes >= STEP_BYTES && !this.#mayOwe(this.#clock.monotonicMs())
+    return this.#bytes >= STEP_BYTES && !this.#mayDefer(this.#clock.monotonicMs())
   }
 
   /** Whether the log has written after a rest, a short time ago, and nobody needs that synced yet. */
-  get isYoung(): boolean {
+  get isInBurst(): boolean {
     const nowMs = this.#clock.monotonicMs()
-    return this.#bytes > 0 && nowMs < this.#sinceMs + BURST_MS && this.#mayOwe(nowMs)
+    return this.#bytes > 0 && nowMs < this.#sinceMs + BURST_MS && this.#mayDefer(nowMs)
   }
 
   /** So many bytes were written. */
@@ -113,13 +113,13 @@ export class SyncDebt {
   }
 
   /** Of what is owed, so many bytes were synced. */
-  pay(bytes: number): void {
+  remove(bytes: number): void {
     this.#bytes -= bytes
     this.#budget.bytes -= bytes
-    this.#restsFromMs = this.#clock.monotonicMs() + REST_MS
+    this.#idleFromMs = this.#clock.monotonicMs() + IDLE_MS
   }
 
-  #mayOwe(nowMs: number): boolean {
-    return this.#budget.bytes < this.#budget.bytesMax && nowMs >= this.#restsFromMs
+  #mayDefer(nowMs: number): boolean {
+    return this.#budget.bytes < this.#budget.bytesMax && nowMs >= this.#idleFromMs
   }
 }

@@ -6,7 +6,7 @@
  *
  * Invariants:
  * - Offsets are written in order, and `syncedEndOffset <= writtenEndOffset`. `syncedEndOffset` moves to what was
- *   written before the sync began, never to what was written or cut meanwhile: `cut` lowers the target of a sync
+ *   written before the sync began, never to what was written or cut meanwhile: `truncate` lowers the target of a sync
  *   under way, so a late completion says nothing about bytes that came after a truncation (docs/development/faults.md D8, RP-18).
  * - A sync covers, in this order, segments that were closed since the last, the active one, and the directory if a
  *   file was created in it: all of an offset's bytes, and the names that lead to them (D1, ST-6).
@@ -21,14 +21,14 @@
 import { Deque } from '../../base/deque.ts'
 import type { Clock, FileSystem, Logger } from '../../env/index.ts'
 import type { FileError } from '../../env/index.ts'
-import { isLackOfRoom } from '../fs/atomic-file.ts'
+import { isResourceExhausted } from '../fs/atomic-file.ts'
 import type { Journal } from '../journal/journal.ts'
 import { JournalMember } from '../journal/journal-member.ts'
 import { LogError } from '../log-error.ts'
 import { gather } from './gather-write.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogSpace } from '../space/log-space.ts'
-import { FlushLimits, SyncDebt, type SyncDebtBudget } from './flush-policy.ts'
+import { FlushLimits, UnsyncedBytes, type UnsyncedBudget } from './flush-policy.ts'
 import type { TailBuffer } from './tail-buffer.ts'
 import type { CachedBatch } from './tail-cache.ts'
 import type { LogConfig } from '../log-config.ts'
@@ -40,7 +40,7 @@ const WRITE_BYTES_MAX = 2 ** 20
 const UNSYNCED_BYTES_MAX = 64 * 2 ** 20
 
 /** Ms between two looks for a file handle. */
-const NO_HANDLE_PAUSE_MS = 250
+const NO_DESCRIPTOR_PAUSE_MS = 250
 
 export interface LogWriterHost {
   /** All below `endOffset` is with the operating system. */
@@ -83,22 +83,22 @@ export class LogWriter {
   #syncing: Promise<void> | null = null
   #wantsSync = false
   /** Must settle before the next write: the epoch checkpoint that names the epoch of the batches. */
-  #gate: Promise<void> | null = null
+  #barrier: Promise<void> | null = null
   #writtenEndOffset: number
   #syncedEndOffset: number
   #syncTargetOffset = 0
   /** Segments with written bytes that are not synced, oldest first. */
-  #unsynced: Segment[] = []
+  #unsyncedSegments: Segment[] = []
   /** The segment written to last, and those that were before it and are still open. */
   #active: Segment | null = null
   #closing: Segment[] = []
   #isDirectoryDirty = false
   /** Who waits for a write or a sync to get somewhere. On a busy log neither loop ends, so nobody waits for that. */
-  #waiting: (() => void)[] = []
+  #waiters: (() => void)[] = []
   /** Running totals in bytes, so that differences say what waits. */
   #enqueuedTotal = 0
   #writtenTotal = 0
-  readonly #debt: SyncDebt
+  readonly #unsyncedBytes: UnsyncedBytes
   /** Syncs that have begun, and the number of the last one that has synced its segments. */
   #syncCount = 0
   #finishedSyncCount = 0
@@ -111,7 +111,7 @@ export class LogWriter {
       readonly clock: Clock
       readonly files: FileSystem
       readonly logger: Logger
-      readonly debtBudget: SyncDebtBudget
+      readonly unsyncedBudget: UnsyncedBudget
       readonly journal?: Journal
     },
     host: LogWriterHost,
@@ -121,11 +121,11 @@ export class LogWriter {
     this.#files = ports.files
     this.#logger = ports.logger
     this.#host = host
-    this.#debt = new SyncDebt(ports.clock, ports.debtBudget)
+    this.#unsyncedBytes = new UnsyncedBytes(ports.clock, ports.unsyncedBudget)
     this.#directory = options.directory
     this.#tailBuffer = options.tailBuffer
     this.#flushLimits = new FlushLimits(ports.clock, () => {
-      if (this.#isOpen() && this.#unsynced.length > 0) this.#requestSync()
+      if (this.#isOpen() && this.#unsyncedSegments.length > 0) this.#requestSync()
     })
     this.#journal = ports.journal ?? null
     this.#space = options.space
@@ -156,12 +156,12 @@ export class LogWriter {
   /** Bytes written and not yet synced, in the segment or in the journal. */
   get unsyncedBytes(): number {
     const isJournaled = this.#member.covers(this.#syncedEndOffset, this.#writtenEndOffset)
-    return isJournaled ? this.#member.queuedBytes : this.#debt.bytes
+    return isJournaled ? this.#member.queuedBytes : this.#unsyncedBytes.bytes
   }
 
   /** Whether to sync what is written would make a burst wait for the disk. */
   get isInBurst(): boolean {
-    return !this.#syncsWrites && this.#debt.isYoung
+    return !this.#syncsWrites && this.#unsyncedBytes.isInBurst
   }
 
   get hasFailed(): boolean {
@@ -177,7 +177,7 @@ export class LogWriter {
     this.#syncsWrites = config.durability === 'disk'
     this.#flushLimits.configure(config)
     // A stopped writer is being truncated, which syncs what remains.
-    if (!this.#isOpen() || this.#unsynced.length === 0) return
+    if (!this.#isOpen() || this.#unsyncedSegments.length === 0) return
     if (this.#awaitsSync()) this.#requestSync()
     else this.#flushLimits.startTimer()
   }
@@ -193,11 +193,11 @@ export class LogWriter {
 
   /** Makes the next write wait for `ready`. A rejection counts as a failed write. */
   writeAfter(ready: Promise<void>): void {
-    const before = this.#gate
-    const gate = before === null ? ready : before.then(() => ready)
-    gate.catch(() => undefined) // seen by the write that waits for it, or by whoever made it
+    const before = this.#barrier
+    const barrier = before === null ? ready : before.then(() => ready)
+    barrier.catch(() => undefined) // seen by the write that waits for it, or by whoever made it
     ready.catch(() => undefined) // nobody looks at it when the one before failed
-    this.#gate = gate
+    this.#barrier = barrier
   }
 
   /** Resolves when all that was enqueued before the call is written, or the writer has stopped. */
@@ -205,7 +205,7 @@ export class LogWriter {
     const total = this.#enqueuedTotal
     while (this.#state === 'open' && this.#writtenTotal < total) {
       if (this.#writing === null) this.#startWriting()
-      await this.#step()
+      await this.#nextProgress()
     }
   }
 
@@ -215,7 +215,7 @@ export class LogWriter {
       if (this.#writtenEndOffset < endOffset) {
         if (this.#writing === null) this.#startWriting()
       } else if (this.#syncing === null || this.#syncTargetOffset < endOffset) this.#requestSync()
-      await this.#step()
+      await this.#nextProgress()
     }
   }
 
@@ -232,7 +232,7 @@ export class LogWriter {
     }
     while (this.#isOpen() && this.#closing.length > 0) {
       this.#requestSync()
-      await this.#step()
+      await this.#nextProgress()
     }
   }
 
@@ -242,7 +242,7 @@ export class LogWriter {
     // The next sync covers everything that is written now.
     const syncCount = this.#syncCount + 1
     this.#requestSync()
-    while (!this.hasFailed && this.#finishedSyncCount < syncCount) await this.#step()
+    while (!this.hasFailed && this.#finishedSyncCount < syncCount) await this.#nextProgress()
   }
 
   /**
@@ -271,22 +271,22 @@ export class LogWriter {
   stop(): void {
     if (this.#state === 'open') this.#state = 'stopped'
     while (this.#queue.shift() !== undefined);
-    this.#tellWaiting()
+    this.#notifyWaiters()
   }
 
   /** The log ends at `endOffset` now: what was written or synced above it does not count any more. */
-  cut(endOffset: number, keeps: (segment: Segment) => boolean): void {
+  truncate(endOffset: number, keeps: (segment: Segment) => boolean): void {
     this.#writtenEndOffset = Math.min(this.#writtenEndOffset, endOffset)
     this.#syncedEndOffset = Math.min(this.#syncedEndOffset, endOffset)
     this.#syncTargetOffset = Math.min(this.#syncTargetOffset, endOffset)
-    this.#unsynced = this.#unsynced.filter(keeps)
+    this.#unsyncedSegments = this.#unsyncedSegments.filter(keeps)
     this.#closing = this.#closing.filter(keeps)
     if (this.#active !== null && !keeps(this.#active)) this.#active = null
   }
 
   /** After `stop` and `settle`: syncs what is written and kept, and the directory. @throws {FileError} */
-  async syncKept(): Promise<void> {
-    for (const segment of this.#unsynced) {
+  async syncRemaining(): Promise<void> {
+    for (const segment of this.#unsyncedSegments) {
       await segment.appendFile?.sync()
       segment.needsSync = false
     }
@@ -298,21 +298,21 @@ export class LogWriter {
     if (this.#state === 'stopped') this.#state = 'open'
     this.#writtenEndOffset = endOffset
     this.#syncedEndOffset = endOffset
-    this.#unsynced = []
+    this.#unsyncedSegments = []
     this.#isDirectoryDirty = false
     this.#enqueuedTotal = this.#writtenTotal
-    this.#debt.pay(this.#debt.bytes)
-    this.#gate = null
+    this.#unsyncedBytes.remove(this.#unsyncedBytes.bytes)
+    this.#barrier = null
   }
 
   /** Stops for good. Resolves when no write and no sync is under way. */
-  async end(): Promise<void> {
+  async close(): Promise<void> {
     this.stop()
     await this.settle()
     // A failure has taken the data directory offline, which leaves the entries for the next startup.
     await this.leaveJournal().catch(() => undefined)
     this.#flushLimits.cancelTimer()
-    this.#debt.pay(this.#debt.bytes)
+    this.#unsyncedBytes.remove(this.#unsyncedBytes.bytes)
   }
 
   /** A method, so that the compiler does not take the state for unchanged by a wait. */
@@ -321,15 +321,15 @@ export class LogWriter {
   }
 
   /** Resolves after the next write or sync, and when the writer stops. */
-  #step(): Promise<void> {
-    return new Promise((resolve) => this.#waiting.push(resolve))
+  #nextProgress(): Promise<void> {
+    return new Promise((resolve) => this.#waiters.push(resolve))
   }
 
-  #tellWaiting(): void {
-    if (this.#waiting.length === 0) return
-    const waiting = this.#waiting
-    this.#waiting = []
-    for (const resolve of waiting) resolve()
+  #notifyWaiters(): void {
+    if (this.#waiters.length === 0) return
+    const waiters = this.#waiters
+    this.#waiters = []
+    for (const resolve of waiters) resolve()
   }
 
   readonly #writeScheduled = (): void => {
@@ -348,13 +348,13 @@ export class LogWriter {
   async #write(): Promise<void> {
     try {
       while (this.#queue.count > 0 && this.#state === 'open') {
-        if (this.#gate !== null) {
-          const gate = this.#gate
-          await gate
-          if (this.#gate === gate) this.#gate = null
+        if (this.#barrier !== null) {
+          const barrier = this.#barrier
+          await barrier
+          if (this.#barrier === barrier) this.#barrier = null
           continue
         }
-        if (this.#debt.bytes > UNSYNCED_BYTES_MAX && this.#isSyncDue()) {
+        if (this.#unsyncedBytes.bytes > UNSYNCED_BYTES_MAX && this.#isSyncDue()) {
           this.#requestSync()
           await this.#syncing
           continue
@@ -384,11 +384,11 @@ export class LogWriter {
     segment.mayBeTorn = false
     segment.writtenBytes += bytes
     this.#writtenTotal += bytes
-    this.#debt.add(bytes)
+    this.#unsyncedBytes.add(bytes)
     this.#writtenEndOffset = batches.at(-1)!.endOffset
     if (!segment.needsSync) {
       segment.needsSync = true
-      this.#unsynced.push(segment)
+      this.#unsyncedSegments.push(segment)
     }
     if (this.#active !== segment) {
       if (this.#active !== null) this.#closing.push(this.#active)
@@ -397,7 +397,7 @@ export class LogWriter {
     this.#host.written(this.#writtenEndOffset)
     if (!this.#isSyncDue()) this.#flushLimits.startTimer()
     else if (!this.#addToJournal(batches[0]!.baseOffset, chunks, bytes)) this.#requestSync()
-    this.#tellWaiting()
+    this.#notifyWaiters()
   }
 
   /** @returns False if the write needs a sync of the segment, as it does when that is new. */
@@ -423,7 +423,7 @@ export class LogWriter {
   }
 
   #isSyncDue(): boolean {
-    return this.#awaitsSync() || this.#closing.length > 0 || this.#debt.isDue
+    return this.#awaitsSync() || this.#closing.length > 0 || this.#unsyncedBytes.isDue
   }
 
   /** The batches at the head of the queue that go to `segment` in one write. */
@@ -460,7 +460,7 @@ export class LogWriter {
       while (this.#wantsSync && this.#state !== 'failed') {
         this.#wantsSync = false
         await this.#syncOnce()
-        this.#tellWaiting()
+        this.#notifyWaiters()
       }
     } catch (error) {
       this.#fail(error)
@@ -470,12 +470,12 @@ export class LogWriter {
   async #syncOnce(): Promise<void> {
     this.#syncTargetOffset = this.#writtenEndOffset
     const syncCount = ++this.#syncCount
-    const owedBytes = this.#debt.bytes
-    const segments = this.#unsynced
+    const syncingBytes = this.#unsyncedBytes.bytes
+    const segments = this.#unsyncedSegments
     const closing = [...this.#closing]
     const isDirectoryDirty = this.#isDirectoryDirty
     // What is written from here on belongs to the next sync; a failure below makes the split of no account.
-    this.#unsynced = []
+    this.#unsyncedSegments = []
     this.#isDirectoryDirty = false
     for (const segment of segments) segment.needsSync = false
     for (const segment of segments) await segment.appendFile?.sync()
@@ -483,18 +483,18 @@ export class LogWriter {
     this.#closing = this.#closing.filter((segment) => !closing.includes(segment))
     this.#finishedSyncCount = syncCount
     if (isDirectoryDirty && !(await this.#syncDirectory())) return
-    this.#debt.pay(owedBytes)
+    this.#unsyncedBytes.remove(syncingBytes)
     if (this.#state === 'failed' || this.#syncTargetOffset <= this.#syncedEndOffset) return
     this.#syncedEndOffset = this.#syncTargetOffset
     this.#host.synced()
     const isJournaled = this.#member.covers(this.#syncedEndOffset, this.#writtenEndOffset)
-    if (this.#syncsWrites && this.#unsynced.length > 0 && !isJournaled) this.#wantsSync = true
+    if (this.#syncsWrites && this.#unsyncedSegments.length > 0 && !isJournaled) this.#wantsSync = true
   }
 
   /**
    * It takes a handle. If none is left nothing was tried, so this waits for one.
    *
-   * @returns False if the writer has stopped meanwhile: who goes on with it calls `syncKept` first.
+   * @returns False if the writer has stopped meanwhile: who goes on with it calls `syncRemaining` first.
    */
   async #syncDirectory(): Promise<boolean> {
     for (;;) {
@@ -502,8 +502,8 @@ export class LogWriter {
         await this.#files.syncDirectory(this.#directory)
         return true
       } catch (error) {
-        if (!isLackOfRoom(error)) throw error
-        await new Promise<void>((resolve) => this.#clock.after(NO_HANDLE_PAUSE_MS, resolve))
+        if (!isResourceExhausted(error)) throw error
+        await new Promise<void>((resolve) => this.#clock.after(NO_DESCRIPTOR_PAUSE_MS, resolve))
         if (this.#isOpen()) continue
         this.#isDirectoryDirty = true
         return false
@@ -528,7 +528,7 @@ export class LogWriter {
     try {
       await segment.flushIndexes(true)
     } catch (error) {
-      if (!isLackOfRoom(error)) throw error
+      if (!isResourceExhausted(error)) throw error
       const fields = { path: segment.path, error }
       this.#logger.warn(
         'Cannot write the indexes of a closed segment; the recovery point advances when disk space is freed',
@@ -539,7 +539,7 @@ export class LogWriter {
 
   #writeFailed(error: unknown): void {
     if (this.#state === 'failed') return
-    if (isLackOfRoom(error)) {
+    if (isResourceExhausted(error)) {
       this.stop()
       this.#journal?.releaseSpace()
       if (error.code === 'FILE_NO_SPACE')

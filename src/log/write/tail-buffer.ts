@@ -12,10 +12,10 @@
 /** Length that buffers grow to. */
 const BYTES_MAX = 64 * 2 ** 10
 
-const NOTHING = new Uint8Array(0)
+const EMPTY = new Uint8Array(0)
 
 export class TailBuffer {
-  #bytes: Uint8Array = NOTHING
+  #bytes: Uint8Array = EMPTY
   #end = 0
 
   /** The buffer that the last `take` was from. */
@@ -36,7 +36,7 @@ export class TailBuffer {
 
   /** Lets go of the buffer: nothing in it is cached any more. */
   release(): void {
-    this.#bytes = NOTHING
+    this.#bytes = EMPTY
     this.#end = 0
   }
 }

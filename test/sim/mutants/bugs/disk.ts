@@ -126,7 +126,7 @@ export const DISK_BUGS: readonly PlantedBug[] = [
   {
     id: 'truncation-preserves-nothing',
     file: 'src/log/log-truncation.ts',
-    find: 'if (isFirst && preserves) await this.#preserve(offset)',
+    find: 'if (isFirst && preserve) await this.#preserve(offset)',
     replace: '',
     what: 'a truncation deletes the records that it should set aside',
     breaks: ['D1'],

@@ -96,8 +96,8 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   {
     id: 'directory-of-a-segment-unsynced',
     file: 'src/log/write/log-writer.ts',
-    find: 'if (isDirectoryDirty && !(await this.#syncDirectory())) return\n    this.#debt.pay(owedBytes)',
-    replace: 'this.#debt.pay(owedBytes)',
+    find: 'if (isDirectoryDirty && !(await this.#syncDirectory())) return\n    this.#unsyncedBytes.remove(syncingBytes)',
+    replace: 'this.#unsyncedBytes.remove(syncingBytes)',
     what: 'a new segment is synced, and the directory that names it is not',
     breaks: ['D1', 'R2'],
     scenarios: ['ST-6'],
@@ -157,11 +157,11 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   stop(): void {
     if (this.#state === 'open') this.#state = 'stopped'
     while (this.#queue.shift() !== undefined);
-    this.#tellWaiting()
+    this.#notifyWaiters()
   }
 
   /** The log ends at \`endOffset\` now: what was written or synced above it does not count any more. */
-  cut(endOffset: number, keeps: (segment: Segment) => boolean): void {
+  truncate(endOffset: number, keeps: (segment: Segment) => boolean): void {
     this.#writtenEndOffset = Math.min(this.#writtenEndOffset, endOffset)
     this.#syncedEndOffset = Math.min(this.#syncedEndOffset, endOffset)
     this.#syncTargetOffset = Math.min(this.#syncTargetOffset, endOffset)
@@ -176,10 +176,10 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   stop(): void {
     if (this.#state === 'open') this.#state = 'stopped'
     while (this.#queue.shift() !== undefined);
-    this.#tellWaiting()
+    this.#notifyWaiters()
   }
 
-  cut(endOffset: number, keeps: (segment: Segment) => boolean): void {
+  truncate(endOffset: number, keeps: (segment: Segment) => boolean): void {
     this.#writtenEndOffset = Math.min(this.#writtenEndOffset, endOffset)
     this.#syncedEndOffset = Math.min(this.#syncedEndOffset, endOffset)
 `,
@@ -386,8 +386,8 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   {
     id: 'begun-anew-in-vain',
     file: 'src/log/log-truncation.ts',
-    find: 'return this.#tried(isLast, async () => { if (preserves)',
-    replace: 'return this.#tried(true || isLast, async () => { if (preserves)',
+    find: 'return this.#attempt(isLast, async () => { if (preserve)',
+    replace: 'return this.#attempt(true || isLast, async () => { if (preserve)',
     what: 'a follower that has to begin its log anew fails for good when it finds no room or no handle for that',
     breaks: ['S3'],
     scenarios: ['ST-8', 'ST-9'],
@@ -401,7 +401,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   {
     id: 'clean-stop-with-a-cut-due',
     file: 'src/log/log-checkpoint.ts',
-    find: "if (state.kind === 'cutting' || recoveryPoint !== logEndOffset) {",
+    find: "if (state.kind === 'truncating' || recoveryPoint !== logEndOffset) {",
     replace: 'if (recoveryPoint !== logEndOffset) {',
     what: 'a stop while a cut waits for room leaves the clean mark, and the files still hold what was to be cut',
     breaks: ['D2'],

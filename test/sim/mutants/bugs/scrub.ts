@@ -25,7 +25,7 @@ export const SCRUB_BUGS: readonly PlantedBug[] = [
   {
     id: 'scrub-ignores-truncation',
     file: CURSOR,
-    find: 'segments.cutCount !== this.#cutCount',
+    find: 'segments.truncationCount !== this.#truncationCount',
     replace: 'false',
     what: 'a segment that is truncated during a read counts as corrupt',
     ...caughtBy('D11: does not take a truncation'),
