@@ -17,7 +17,7 @@ export async function checkpointLog(core: LogCore): Promise<void> {
   if (core.writer.syncedEndOffset < offset || generation !== core.segments.generation) return
   if (!(await saveTransactionIndexes(core.ports, core.aborted, core.segments.all, offset))) return
   if (!(await core.snapshots.write(offset, snapshot))) return
-  core.areTransactionIndexesStale = false
+  core.markTransactionIndexesSaved()
   // Below the recovery point nobody looks whether an index is whole, but for the segment in which it lies. Taken down first:
   // what is rolled meanwhile begins above `offset`.
   const unwritten = core.segments.all.filter(
@@ -62,5 +62,5 @@ export async function releaseLog(core: LogCore): Promise<void> {
   }
   await core.ports.pool.close()
   core.cache.clear(core.offsets.end)
-  core.state = { kind: 'closed' }
+  core.markClosed()
 }

@@ -8,6 +8,7 @@
  *
  * Data plane.
  */
+import { assert } from '../base/assert.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
 import type { FileError } from '../env/index.ts'
 import type { BatchHeader } from '../records/batch-header.ts'
@@ -48,9 +49,6 @@ export type LogState =
   | { readonly kind: 'failed'; readonly error: LogError }
   | { readonly kind: 'closed' }
 
-export const OPEN: LogState = { kind: 'open' }
-export const CUTTING: LogState = { kind: 'truncating' }
-
 /** What a log tells its owner. See `PartitionLog`. */
 export interface LogEvents {
   onDurable: (durableEndOffset: number) => void
@@ -62,24 +60,22 @@ export interface LogEvents {
 export class LogCore {
   readonly ports: LogDependencies
   readonly checkpoints: LogCheckpoints
-  config: LogConfig
-  state: LogState = OPEN
   readonly maintenance = new SerialQueue(MAINTENANCE_WAITING_MAX)
   readonly segments: SegmentList
   readonly offsets: LogOffsets
   readonly timestamps: TimestampTrust
   readonly epochs: EpochStore
-  producers: ProducerState
   readonly aborted: AbortedTransactions
-  /** The transaction indexes need a checkpoint even if nothing was appended since the last one. */
-  areTransactionIndexesStale: boolean
   readonly snapshots: SnapshotStore
   readonly cache: TailCache
   readonly writer: LogWriter
-  /** Leaders of this epoch or an older one may not append: see `LogTruncation.rollBack`. */
-  fencedEpoch = -1
-  rollback: { readonly fromOffset: number; readonly error: LogError } | null = null
-  refusesUntilMs = 0
+  #config: LogConfig
+  #state: LogState = { kind: 'open' }
+  #producers: ProducerState
+  #areTransactionIndexesStale: boolean
+  #fencedEpoch = -1
+  /** On the monotonic clock; 0 if there is no backoff. */
+  #backoffUntilMs = 0
   /** New index entries wait for their turn to be written: once is enough, however many writes come until then. */
   #isIndexFlushQueued = false
   readonly #events: LogEvents
@@ -94,12 +90,12 @@ export class LogCore {
     this.ports = ports
     this.#events = events
     this.checkpoints = options.checkpoints ?? NO_CHECKPOINTS
-    this.config = options.config
+    this.#config = options.config
     this.segments = new SegmentList(recovered.segments)
     this.epochs = new EpochStore(ports.files, ports.directory, recovered.epochs, recovered.areEpochsStale)
-    this.producers = recovered.transactions.producers
+    this.#producers = recovered.transactions.producers
     this.aborted = recovered.transactions.aborted
-    this.areTransactionIndexesStale = recovered.transactions.areIndexesStale
+    this.#areTransactionIndexesStale = recovered.transactions.areIndexesStale
     this.snapshots = new SnapshotStore(ports, recovered.snapshots)
     this.offsets = new LogOffsets({
       start: recovered.logStartOffset,
@@ -129,9 +125,88 @@ export class LogCore {
     return this.ports.directory
   }
 
+  get config(): LogConfig {
+    return this.#config
+  }
+
+  get state(): LogState {
+    return this.#state
+  }
+
+  /** A truncation replaces the object. */
+  get producers(): ProducerState {
+    return this.#producers
+  }
+
+  /** The transaction indexes need a checkpoint even if nothing was appended since the last one. */
+  get areTransactionIndexesStale(): boolean {
+    return this.#areTransactionIndexesStale
+  }
+
+  /** Leaders of this epoch or an older one may not append: see `LogTruncation.rollBack`. Never decreases. */
+  get fencedEpoch(): number {
+    return this.#fencedEpoch
+  }
+
   /** End of what the files hold. */
   get writtenEndOffset(): number {
     return Math.min(this.writer.writtenEndOffset, this.offsets.end)
+  }
+
+  reconfigure(config: LogConfig): void {
+    this.#config = config
+    this.#producers.countMax = config.producerCountMax
+    this.writer.configure(config)
+    this.updateDurableEnd()
+  }
+
+  fenceEpoch(epoch: number): void {
+    this.#fencedEpoch = Math.max(this.#fencedEpoch, epoch)
+  }
+
+  /** Rejects a leader's appends for a while, after the disk was full. */
+  startBackoff(durationMs: number): void {
+    this.#backoffUntilMs = this.ports.clock.monotonicMs() + durationMs
+  }
+
+  /** Reads the clock only during a backoff. */
+  isInBackoff(): boolean {
+    if (this.#backoffUntilMs === 0) return false
+    if (this.ports.clock.monotonicMs() < this.#backoffUntilMs) return true
+    this.#backoffUntilMs = 0
+    return false
+  }
+
+  /** `open` to `truncating`; any other state stays. */
+  suspendAppends(): void {
+    if (this.#state.kind === 'open') this.#state = { kind: 'truncating' }
+  }
+
+  /** `truncating` to `open`; any other state stays. */
+  resumeAppends(): void {
+    if (this.#state.kind !== 'truncating') return
+    assert(this.offsets.start <= this.offsets.end, 'The log start offset must not exceed the log end offset')
+    assert(
+      this.writer.writtenEndOffset === this.offsets.end,
+      'After a truncation, the files must end at the log end offset',
+    )
+    this.#state = { kind: 'open' }
+  }
+
+  /** Installs the producer state that was replayed after a truncation. */
+  replaceProducers(producers: ProducerState): void {
+    assert(!this.isOpen(), 'The producer state must not be replaced while the log accepts appends')
+    this.#producers = producers
+  }
+
+  markTransactionIndexesSaved(): void {
+    this.#areTransactionIndexesStale = false
+  }
+
+  /** Any state to `closed`, which is final. */
+  markClosed(): void {
+    assert(!this.writer.isOpen(), 'A log must stop its writer before it closes')
+    this.#state = { kind: 'closed' }
   }
 
   /** The ends have just gone back; nobody may see them before the owner has. */
@@ -150,7 +225,7 @@ export class LogCore {
   startEpoch(epoch: number, startOffset: number): void {
     this.offsets.expose(startOffset)
     if (!this.epochs.assign(epoch, startOffset)) return
-    if (this.state.kind === 'open') this.#saveEpochs()
+    if (this.#state.kind === 'open') this.#saveEpochs()
   }
 
   /** The next write waits for it. There may be none, and a device that failed has failed all the same (D4). */
@@ -178,9 +253,9 @@ export class LogCore {
     if (leaderEpoch > this.epochs.cache.latestEpoch) this.epochs.assign(leaderEpoch, baseOffset)
     if (this.epochs.isDirty) this.#saveEpochs()
     let segment = this.segments.active
-    if (segment.isFullFor(size, lastOffset, this.config, nowMs)) segment = this.roll(baseOffset, nowMs)
+    if (segment.isFullFor(size, lastOffset, this.#config, nowMs)) segment = this.roll(baseOffset, nowMs)
     segment.addBatch(lastOffset, size, header.maxTimestamp)
-    const aborted = this.producers.update(header, baseOffset, nowMs, marker)
+    const aborted = this.#producers.update(header, baseOffset, nowMs, marker)
     if (aborted !== null) this.aborted.add(aborted)
     const batch = new CachedBatch(bytes, start, size, baseOffset, lastOffset + 1, segment, isCopied)
     this.cache.add(batch)
@@ -190,7 +265,7 @@ export class LogCore {
 
   /** Begins a segment, in memory: the writer creates its file. The producer state of this moment is saved beside it. */
   roll(baseOffset: number, nowMs: number): Segment {
-    const segment = Segment.fresh(this.ports, baseOffset, this.config, nowMs)
+    const segment = Segment.fresh(this.ports, baseOffset, this.#config, nowMs)
     this.segments.roll(segment)
     // A writer that begins segments faster than the disk takes this must not fill the queue with it.
     if (this.maintenance.depth >= SNAPSHOT_QUEUE_DEPTH_MAX) return segment
@@ -220,12 +295,12 @@ export class LogCore {
   }
 
   advanceDurableEnd(endOffset: number): void {
-    if (this.state.kind === 'failed' || !this.offsets.advanceDurableEnd(endOffset)) return
+    if (this.#state.kind === 'failed' || !this.offsets.advanceDurableEnd(endOffset)) return
     this.#events.onDurable(endOffset)
   }
 
   /** @param producers - As all batches below `offset` leave them. Default: of this moment, in which the log ends there. */
-  snapshotAt(offset: number, producers = this.producers): Uint8Array {
+  snapshotAt(offset: number, producers = this.#producers): Uint8Array {
     const { topicId, partition } = this.ports
     const checksums = indexChecksums(this.aborted, this.segments.all, offset)
     return encodeProducerSnapshot(producers, { topicId, partition, offset }, checksums)
@@ -235,12 +310,12 @@ export class LogCore {
   removeAborted(isRemoved: (markerOffset: number) => boolean): void {
     if (this.aborted.count === 0) return
     this.aborted.remove(isRemoved)
-    this.areTransactionIndexesStale = true
+    this.#areTransactionIndexesStale = true
   }
 
   /** @returns False if that is not possible now: there is no room, or the log is about to be cut. */
   async flushIndexes(segment: Segment, syncs: boolean): Promise<boolean> {
-    if (this.state.kind !== 'open') return false
+    if (this.#state.kind !== 'open') return false
     if (!this.segments.all.includes(segment)) return true
     try {
       await segment.flushIndexes(syncs)
@@ -257,7 +332,7 @@ export class LogCore {
   }
 
   replayProducers(endOffset: number): Promise<ProducerState> {
-    const { producerCountMax } = this.config
+    const { producerCountMax } = this.#config
     return replayProducers(this.ports, this.segments.all, this.snapshots.offsets, endOffset, producerCountMax)
   }
 
@@ -278,9 +353,9 @@ export class LogCore {
   }
 
   fail(message: string, cause: unknown): LogError {
-    if (this.state.kind === 'failed') return this.state.error
+    if (this.#state.kind === 'failed') return this.#state.error
     const error = new LogError('LOG_FAILED', `${message} ${this.directory}: ${String(cause)}`, { cause })
-    if (this.state.kind === 'closed') return error
+    if (this.#state.kind === 'closed') return error
     this.ports.logger.error('Cannot use a log; it rejects appends until the next startup', {
       event: 'log.failed',
       error,
@@ -293,19 +368,19 @@ export class LogCore {
 
   /** Nothing is appended any more, and nothing that was not durable will be acknowledged. */
   markFailed(error: LogError): void {
-    if (this.state.kind === 'failed' || this.state.kind === 'closed') return
-    this.state = { kind: 'failed', error }
+    if (this.#state.kind === 'failed' || this.#state.kind === 'closed') return
+    this.#state = { kind: 'failed', error }
     this.writer.stop()
     this.#events.onFailed(error)
   }
 
   /** A method, so that the compiler does not assume that the state survives an `await`. */
   isOpen(): boolean {
-    return this.state.kind === 'open'
+    return this.#state.kind === 'open'
   }
 
   assertUsable(): void {
-    if (this.state.kind === 'failed') throw this.state.error
-    if (this.state.kind === 'closed') throw closedError(this.directory)
+    if (this.#state.kind === 'failed') throw this.#state.error
+    if (this.#state.kind === 'closed') throw closedError(this.directory)
   }
 }

@@ -11,7 +11,7 @@
  */
 import type { FileError } from '../env/index.ts'
 import { isResourceExhausted } from './fs/atomic-file.ts'
-import { CUTTING, type LogCore, OPEN } from './log-core.ts'
+import type { LogCore } from './log-core.ts'
 import { isCorruptOrUnreadable, LogError } from './log-error.ts'
 import { createSegmentFile, removeLogFiles } from './segment/log-files.ts'
 import { findBoundary, segmentIndexOf } from './recovery/log-replay.ts'
@@ -34,6 +34,8 @@ export interface TruncationOptions {
 
 export class LogTruncation {
   readonly #core: LogCore
+  /** A rollback that is done in memory and not yet on disk. */
+  #rollback: { readonly fromOffset: number; readonly error: LogError } | null = null
   /** When it was said last that there is no room, on the monotonic clock. */
   #noSpaceLoggedAtMs = -Infinity
   // What a cut that found no room has left to do, and the next one takes up:
@@ -75,11 +77,10 @@ export class LogTruncation {
    */
   rollBack(error: FileError): void {
     const fromOffset = this.#core.writer.writtenEndOffset
-    if (this.#core.offsets.exposedEnd > fromOffset)
-      this.#core.fencedEpoch = this.#core.epochs.cache.latestEpoch
+    if (this.#core.offsets.exposedEnd > fromOffset) this.#core.fenceEpoch(this.#core.epochs.cache.latestEpoch)
     const message = `Cannot write to ${this.#core.directory}: no disk space or file descriptor is available; records from offset ${fromOffset} were rolled back`
-    this.#core.rollback = { fromOffset, error: new LogError('LOG_NO_SPACE', message, { cause: error }) }
-    if (this.#core.state.kind === 'open') this.#core.state = CUTTING
+    this.#rollback = { fromOffset, error: new LogError('LOG_NO_SPACE', message, { cause: error }) }
+    this.#core.suspendAppends()
     this.#core.segments.beginTruncation()
     this.#core.offsets.rollBackTo(fromOffset)
     this.#core.cache.truncate(fromOffset)
@@ -104,9 +105,10 @@ export class LogTruncation {
    */
   #scheduleRollback(): void {
     this.#core.maintainInBackground('Cannot roll back a write to', async () => {
-      const { rollback, state, ports } = this.#core
+      const { state, ports } = this.#core
+      const rollback = this.#rollback
       if (rollback === null || state.kind === 'failed' || state.kind === 'closed') return
-      this.#core.rollback = null
+      this.#rollback = null
       try {
         // Nothing is left of it in a log that begins anew.
         await this.#withAppendsSuspended(
@@ -115,11 +117,11 @@ export class LogTruncation {
         )
       } catch (error) {
         if (!isResourceExhausted(error)) throw error
-        this.#core.rollback = rollback
+        this.#rollback = rollback
         ports.clock.after(NO_SPACE_PAUSE_MS, () => this.#scheduleRollback())
         return
       }
-      this.#core.refusesUntilMs = ports.clock.monotonicMs() + NO_SPACE_PAUSE_MS
+      this.#core.startBackoff(NO_SPACE_PAUSE_MS)
       this.#core.notifyRolledBack(rollback.fromOffset, rollback.error)
     })
   }
@@ -130,7 +132,7 @@ export class LogTruncation {
    * @param mayRetry - Lack of room is thrown on, with appends refused as before: `truncate` will be run again.
    */
   async #withAppendsSuspended(truncate: () => Promise<void>, mayRetry = false): Promise<void> {
-    if (this.#core.state.kind === 'open') this.#core.state = CUTTING
+    this.#core.suspendAppends()
     try {
       await truncate()
     } catch (error) {
@@ -138,8 +140,7 @@ export class LogTruncation {
       throw this.#core.fail('Cannot truncate', error)
     }
     // Re-read: it may have failed meanwhile, or a write found no room, whose undoing is next in the queue.
-    const isOver = this.#core.rollback === null && !this.#isRetryPending
-    if (this.#core.state.kind === 'truncating' && isOver) this.#core.state = OPEN
+    if (this.#rollback === null && !this.#isRetryPending) this.#core.resumeAppends()
   }
 
   /**
@@ -178,7 +179,7 @@ export class LogTruncation {
     await last.truncateIndexes(boundary.offset)
     if (last.mayBeTorn) await this.#truncateFile(last)
     await this.#core.writer.syncRemaining()
-    this.#core.producers = await this.#core.replayProducers(boundary.offset)
+    this.#core.replaceProducers(await this.#core.replayProducers(boundary.offset))
     // Not earlier: only the replayed state hides the records of a transaction that has lost its marker.
     this.#core.removeAborted((markerOffset) => markerOffset >= boundary.offset)
     this.#core.writer.resume(boundary.offset)
@@ -289,7 +290,7 @@ export class LogTruncation {
     await removeLogFiles(ports, segments, [])
     await createSegmentFile(ports, segment)
     this.#pendingRemoval = { segments: [], snapshots: [] }
-    this.#core.producers = await this.#core.replayProducers(offset)
+    this.#core.replaceProducers(await this.#core.replayProducers(offset))
     this.#core.removeAborted(() => true)
     this.#core.writer.resume(offset)
     this.#core.offsets.checkpointAt(offset)

@@ -37,7 +37,7 @@ import { continuedFrom, findFetchedFault } from './fetched-check.ts'
 import type { LogConfig, LogPorts } from './log-config.ts'
 import { closedError, LogError } from './log-error.ts'
 import { type LogDependencies, type PartitionLogOptions, createLogShared } from './log-options.ts'
-import { CUTTING, LogCore, type LogEvents } from './log-core.ts'
+import { LogCore, type LogEvents } from './log-core.ts'
 import { LogTruncation, NO_SPACE_PAUSE_MS, type TruncationOptions } from './log-truncation.ts'
 import { LogLookup } from './read/log-lookup.ts'
 import { LogReader } from './read/log-reader.ts'
@@ -327,7 +327,7 @@ export class PartitionLog implements LogEvents {
    */
   yieldForSpace(leaderEpoch: number): boolean {
     if (this.#space?.takeHandover() !== true) return false
-    this.#core.fencedEpoch = Math.max(this.#core.fencedEpoch, leaderEpoch)
+    this.#core.fenceEpoch(leaderEpoch)
     return true
   }
 
@@ -526,11 +526,8 @@ export class PartitionLog implements LogEvents {
 
   /** Takes a new configuration. Its `durability` is `memory` if and only if that of the log is: its files stay where they are. */
   updateConfig(config: LogConfig): void {
-    this.#core.config = config
+    this.#core.reconfigure(config)
     this.#resizeCache()
-    this.#core.producers.countMax = config.producerCountMax
-    this.#core.writer.configure(config)
-    this.#core.updateDurableEnd()
   }
 
   /** Whether a checkpoint is better left for later: see `flush-policy.ts`. */
@@ -561,7 +558,7 @@ export class PartitionLog implements LogEvents {
 
   /** Closes without saving anything, for a log that is to be deleted. */
   async abandon(): Promise<void> {
-    if (this.#core.state.kind === 'open') this.#core.state = CUTTING
+    this.#core.suspendAppends()
     this.#core.writer.stop()
     await this.compaction.abort()
     await this.#core.maintenance.run(() => releaseLog(this.#core))
@@ -582,11 +579,7 @@ export class PartitionLog implements LogEvents {
       leaderEpoch >= this.#core.epochs.cache.latestEpoch &&
       leaderEpoch > this.#core.fencedEpoch
     ) {
-      if (this.#core.refusesUntilMs === 0) return null
-      if (this.#core.ports.clock.monotonicMs() < this.#core.refusesUntilMs)
-        return storageError('the disk is full')
-      this.#core.refusesUntilMs = 0
-      return null
+      return this.#core.isInBackoff() ? storageError('the disk is full') : null
     }
     if (this.#core.state.kind === 'failed') return storageError(this.#core.state.error.message)
     if (this.#core.state.kind !== 'open')

@@ -29,11 +29,6 @@ export class FilePool {
     this.#openMax = openMax
   }
 
-  /** Handles that are open or opening. */
-  get openCount(): number {
-    return this.#pooled.size
-  }
-
   /** Runs `use` with the file open for reading. @throws {FileError} `FILE_NOT_FOUND` and what the port and `use` throw. */
   async withFile<T>(path: string, use: (file: File) => Promise<T>): Promise<T> {
     let pooled = this.#pooled.get(path)

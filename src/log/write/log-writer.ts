@@ -125,7 +125,7 @@ export class LogWriter {
     this.#directory = options.directory
     this.#tailBuffer = options.tailBuffer
     this.#flushLimits = new FlushLimits(ports.clock, () => {
-      if (this.#isOpen() && this.#unsyncedSegments.length > 0) this.#requestSync()
+      if (this.isOpen() && this.#unsyncedSegments.length > 0) this.#requestSync()
     })
     this.#journal = ports.journal ?? null
     this.#space = options.space
@@ -177,7 +177,7 @@ export class LogWriter {
     this.#syncsWrites = config.durability === 'disk'
     this.#flushLimits.configure(config)
     // A stopped writer is being truncated, which syncs what remains.
-    if (!this.#isOpen() || this.#unsyncedSegments.length === 0) return
+    if (!this.isOpen() || this.#unsyncedSegments.length === 0) return
     if (this.#awaitsSync()) this.#requestSync()
     else this.#flushLimits.startTimer()
   }
@@ -225,12 +225,12 @@ export class LogWriter {
    */
   async closeSegmentsBefore(segment: Segment): Promise<void> {
     // One that has stopped is about to be cut, and may go on in the segment before.
-    if (!this.#isOpen()) return
+    if (!this.isOpen()) return
     if (this.#active !== null && this.#active.baseOffset < segment.baseOffset) {
       this.#closing.push(this.#active)
       this.#active = null
     }
-    while (this.#isOpen() && this.#closing.length > 0) {
+    while (this.isOpen() && this.#closing.length > 0) {
       this.#requestSync()
       await this.#nextProgress()
     }
@@ -260,11 +260,6 @@ export class LogWriter {
   /** Resolves when no write and no sync is under way. Nothing new starts if nothing is enqueued. */
   async settle(): Promise<void> {
     while (this.#writing !== null || this.#syncing !== null) await Promise.all([this.#writing, this.#syncing])
-  }
-
-  /** A file was created or removed in the directory: the next sync covers that. */
-  directoryChanged(): void {
-    this.#isDirectoryDirty = true
   }
 
   /** Stops writing and forgets what is queued; a write under way goes on. */
@@ -316,7 +311,7 @@ export class LogWriter {
   }
 
   /** A method, so that the compiler does not take the state for unchanged by a wait. */
-  #isOpen(): boolean {
+  isOpen(): boolean {
     return this.#state === 'open'
   }
 
@@ -504,7 +499,7 @@ export class LogWriter {
       } catch (error) {
         if (!isResourceExhausted(error)) throw error
         await new Promise<void>((resolve) => this.#clock.after(NO_DESCRIPTOR_PAUSE_MS, resolve))
-        if (this.#isOpen()) continue
+        if (this.isOpen()) continue
         this.#isDirectoryDirty = true
         return false
       }

@@ -191,12 +191,6 @@ export class TailCache {
     this.#writtenEndOffset = logEndOffset
   }
 
-  /** The batch that holds `offset`, or undefined. */
-  find(offset: number): CachedBatch | undefined {
-    const index = this.#indexOf(offset)
-    return index < this.#batches.length ? this.#batches[index] : undefined
-  }
-
   /** Batches from the one that holds `offset` on. */
   *batchesFrom(offset: number): IterableIterator<CachedBatch> {
     for (let index = this.#indexOf(offset); index < this.#batches.length; index++) yield this.#batches[index]!

@@ -5,7 +5,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'producers-outlive-a-cut',
     file: 'src/log/log-truncation.ts',
-    find: '    this.#core.producers = await this.#core.replayProducers(boundary.offset)\n',
+    find: '    this.#core.replaceProducers(await this.#core.replayProducers(boundary.offset))\n',
     replace: '',
     what: 'what was known of producers is not rolled back when a log is cut',
     breaks: ['P1', 'P2'],
@@ -50,9 +50,9 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'followers-know-no-producers',
     file: 'src/log/log-core.ts',
-    find: 'this.producers.update(header, baseOffset, nowMs, marker)',
+    find: 'this.#producers.update(header, baseOffset, nowMs, marker)',
     replace:
-      'header.leaderEpoch === leaderEpoch ? null : this.producers.update(header, baseOffset, nowMs, marker)',
+      'header.leaderEpoch === leaderEpoch ? null : this.#producers.update(header, baseOffset, nowMs, marker)',
     what: 'a follower takes no note of producers, so that the next leader does not know what it has of them',
     breaks: ['P1', 'P2'],
     scenarios: ['TX-1'],
@@ -63,9 +63,9 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'checked-in-one-turn-noted-in-the-next',
     file: 'src/log/log-core.ts',
-    find: 'this.producers.update(header, baseOffset, nowMs, marker)',
+    find: 'this.#producers.update(header, baseOffset, nowMs, marker)',
     replace:
-      '(void Promise.resolve().then(() => this.producers.update(header, baseOffset, nowMs, marker)), null)',
+      '(void Promise.resolve().then(() => this.#producers.update(header, baseOffset, nowMs, marker)), null)',
     what: 'a batch is checked against its producer’s state before the one ahead of it is noted there',
     breaks: ['P1'],
     scenarios: ['TX-3'],

@@ -148,11 +148,6 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     find: `    while (this.#writing !== null || this.#syncing !== null) await Promise.all([this.#writing, this.#syncing])
   }
 
-  /** A file was created or removed in the directory: the next sync covers that. */
-  directoryChanged(): void {
-    this.#isDirectoryDirty = true
-  }
-
   /** Stops writing and forgets what is queued; a write under way goes on. */
   stop(): void {
     if (this.#state === 'open') this.#state = 'stopped'
@@ -167,10 +162,6 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     this.#syncTargetOffset = Math.min(this.#syncTargetOffset, endOffset)
 `,
     replace: `    while (this.#writing !== null) await this.#writing
-  }
-
-  directoryChanged(): void {
-    this.#isDirectoryDirty = true
   }
 
   stop(): void {
@@ -341,7 +332,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
   {
     id: 'undone-batches-in-the-same-epoch',
     file: 'src/log/log-truncation.ts',
-    find: 'if (this.#core.offsets.exposedEnd > fromOffset) this.#core.fencedEpoch = this.#core.epochs.cache.latestEpoch',
+    find: 'if (this.#core.offsets.exposedEnd > fromOffset) this.#core.fenceEpoch(this.#core.epochs.cache.latestEpoch)',
     replace: '',
     what: 'after a full disk a leader writes other batches at the same offsets in the same leader epoch',
     breaks: ['R4', 'R6', 'R16'],
