@@ -1,17 +1,16 @@
-/** What a log answers to a leader's append. */
+/** The result of a leader's append. */
 import type { SequenceError } from './state/producer-state.ts'
 
-/** What happened to a batch that a leader was given. */
 export type AppendResult =
   | ({ readonly kind: 'appended' } & AppendedOffsets)
-  /** The producer sent it before: these are the offsets it got then. */
+  /** A retry of an earlier batch, with the offsets of the original. */
   | ({ readonly kind: 'duplicate' } & AppendedOffsets)
   | { readonly kind: 'rejected'; readonly error: AppendError; readonly message: string }
 
 export interface AppendedOffsets {
   readonly baseOffset: number
   readonly lastOffset: number
-  /** Ms since the epoch that the leader stamped; -1 when the producer's timestamps stand. */
+  /** The log append time in ms since the epoch; -1 if the producer's timestamps are kept. */
   readonly appendTimeMs: number
 }
 

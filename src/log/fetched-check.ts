@@ -1,7 +1,7 @@
 /**
- * Do bytes that a leader sent continue a follower's log? They came over a network, so everything is checked again: CRCs
- * (docs/development/faults.md NW-3), offsets that join up (RP-19; compacted logs have fillers where records went), and epochs that
- * never fall (R5). Data plane: one pass.
+ * Validates fetched batches before a follower appends them. They crossed a network, so this checks CRCs
+ * (docs/development/faults.md NW-3), contiguous offsets (RP-19; compacted logs have filler batches in place of removed
+ * ones) and non-decreasing leader epochs (R5). Data plane: one pass.
  */
 import { fillerBatch, isFiller, replacesMarker } from '../records/batch-filter.ts'
 import {
@@ -16,7 +16,7 @@ import { findBatchFault } from '../records/batch-validator.ts'
 /**
  * @param logEndOffset - Where the first batch must begin.
  * @param latestEpoch - The log's latest leader epoch.
- * @returns What is wrong, or null for whole batches to the last byte.
+ * @returns A description of the first fault, or null if all bytes form valid batches.
  */
 export function findFetchedFault(
   batches: Uint8Array,
@@ -42,10 +42,10 @@ export function findFetchedFault(
 }
 
 /**
- * The batches as they continue a log that ends within the first of them. Only a filler may hold a log's end: the leader has
- * compacted what this replica was sent a part of, and what is left of the filler stands for the rest.
+ * Trims the first batch if it is a filler that spans the log end offset. That happens when the leader has compacted a range
+ * of which this replica had fetched a part.
  *
- * @returns The very same bytes, if that is not so.
+ * @returns `batches` itself in every other case.
  */
 export function continuedFrom(batches: Uint8Array, logEndOffset: number): Uint8Array {
   if (batches.length === 0 || baseOffsetAt(batches, 0) >= logEndOffset) return batches

@@ -13,13 +13,13 @@ export async function checkpointLog(core: LogCore): Promise<void> {
   const snapshot = core.snapshotAt(offset)
   const active = core.segments.active
   await core.writer.flushTo(offset)
-  // Re-read: meanwhile the log may have failed, or been undone to below `offset`.
+  // Reread: the log may have failed, or been rolled back below `offset`.
   if (core.writer.syncedEndOffset < offset || generation !== core.segments.generation) return
   if (!(await saveTransactionIndexes(core.ports, core.aborted, core.segments.all, offset))) return
   if (!(await core.snapshots.write(offset, snapshot))) return
   core.markTransactionIndexesSaved()
-  // Below the recovery point nobody looks whether an index is whole, but for the segment in which it lies. Taken down first:
-  // what is rolled meanwhile begins above `offset`.
+  // Recovery checks no index of a segment below the one that contains the recovery point, so sync those now. The list is
+  // fixed before the loop: segments that are rolled meanwhile start above `offset`.
   const unwritten = core.segments.all.filter(
     (segment) => segment.baseOffset < active.baseOffset && !segment.areIndexesFlushed,
   )
@@ -40,7 +40,7 @@ export async function closeLog(core: LogCore): Promise<void> {
       await core.segments.active.flushIndexes(true)
     }
     core.assertUsable()
-    // While a cut waits for room the files are longer than the log.
+    // While a truncation waits for disk space, the files are longer than the log.
     const { state } = core
     const { recoveryPoint, end: logEndOffset } = core.offsets
     if (state.kind === 'truncating' || recoveryPoint !== logEndOffset) {

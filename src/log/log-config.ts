@@ -1,6 +1,4 @@
-/**
- * The configuration of one log and the ports it stands on. Every default of the log layer is here.
- */
+/** The configuration of one log, with every default of the log layer, and the ports that a log depends on. */
 import type { Clock, FileSystem, Logger } from '../env/index.ts'
 
 export interface LogPorts {
@@ -11,13 +9,13 @@ export interface LogPorts {
 
 export interface LogConfig {
   /**
-   * When an append counts as durable, and so may be acknowledged: `disk` once it is synced, `os` once the operating
-   * system has it, `memory` likewise, on a file system in memory.
+   * When an append counts as durable and may be acknowledged. `disk`: once it is synced. `os`: once it is written.
+   * `memory`: once it is written to an in-memory file system.
    */
   readonly durability: 'disk' | 'os' | 'memory'
   /** Largest segment in bytes; a larger batch gets a segment of its own. At most 2^31 - 1: positions are int32 in the index. */
   readonly segmentBytes: number
-  /** A segment takes appends for at most this many ms, restarts included. */
+  /** A segment is rolled at this age, which restarts do not reset. */
   readonly segmentMs: number
   /** Each segment rolls up to this many ms before `segmentMs`. */
   readonly segmentJitterMs: number
@@ -31,30 +29,30 @@ export interface LogConfig {
   readonly retentionBytes: number
   /** Bytes of log between two index entries. */
   readonly indexIntervalBytes: number
-  /** Largest index file in bytes; a full one ends its segment. */
+  /** Largest index file in bytes; a full index rolls its segment. */
   readonly indexBytesMax: number
-  /** `cleanup.policy` names `delete`: retention applies. */
+  /** `cleanup.policy` includes `delete`: retention applies. */
   readonly deletesOldSegments: boolean
-  /** `cleanup.policy` names `compact`: of each key only the newest record stays. */
+  /** `cleanup.policy` includes `compact`: only the newest record of each key is kept. */
   readonly isCompacted: boolean
-  /** Ms for which compaction keeps a record without value after it has removed the older ones of its key. */
+  /** How long compaction keeps a tombstone after it has removed the older records of its key. */
   readonly deleteRetentionMs: number
-  /** Share of the bytes that must be new, of those that compaction may look at, before it does: 0 to 1. */
+  /** The share of the cleanable bytes that must be dirty before the log is compacted: 0 to 1. */
   readonly minCleanableDirtyRatio: number
-  /** Ms for which a record stays out of compaction. */
+  /** The minimum age of a record before it is compacted. */
   readonly minCompactionLagMs: number
-  /** Ms after which a record is compacted whatever the share of new ones; Infinity: no bound. */
+  /** The age at which a record is compacted regardless of the dirty ratio. Infinity: no limit. */
   readonly maxCompactionLagMs: number
   /** Ms between a topic's deletion and the removal of its files. */
   readonly fileDeleteDelayMs: number
   /**
-   * Bytes of recent batches kept in memory once they are written. Batches that outlive two young collections are freed by full
-   * ones only: with 16 MiB a busy leader makes one each second, with 4 MiB one each five seconds, and takes a tenth more.
+   * Bytes of written batches that stay in memory. A larger cache lowers throughput: batches that survive two
+   * young-generation collections are freed only by full collections.
    */
   readonly tailCacheBytes: number
-  /** Ms without an append after which a producer's state is forgotten. */
+  /** Ms without an append after which a producer's state expires. */
   readonly producerIdExpirationMs: number
-  /** Producers whose state is kept; past it the longest silent are forgotten (docs/development/faults.md X25). */
+  /** Producers whose state is kept; beyond it, the longest idle are evicted (docs/development/faults.md X25). */
   readonly producerCountMax: number
 }
 

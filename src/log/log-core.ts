@@ -1,10 +1,13 @@
 /**
- * The state that appends, reads and maintenance of one log share. Code outside `src/log` uses `PartitionLog`.
+ * The state that the appends, reads and maintenance of one log share, and the only transitions that change it. Code outside
+ * `src/log` uses `PartitionLog`.
+ *
+ *   open ◄──► truncating          either ──► failed          any ──► closed
  *
  * Invariants:
  * - `logStartOffset <= durableEndOffset <= writer.writtenEndOffset <= logEndOffset`
- * - `recoveryPoint <= writer.syncedEndOffset`, and there is a producer snapshot at it unless there was no room for one.
- * - Steps here are synchronous, but for writes of caches; operations that await the disk run on `maintenance`.
+ * - `recoveryPoint <= writer.syncedEndOffset`, and a producer snapshot exists at it unless the disk was full.
+ * - Transitions are synchronous. Operations that await the disk run on `maintenance`, except for saves of derived state.
  *
  * Data plane.
  */
@@ -37,19 +40,19 @@ import { readMarkerAt } from '../records/control-batch.ts'
 import type { AbortedTransactions } from './transactions/aborted-transactions.ts'
 import { indexChecksums } from './transactions/transaction-index.ts'
 
-/** Operations that may wait for one another: retention, checkpoints, segment snapshots, a truncation. */
+/** The bound on queued retention runs, checkpoints, producer snapshots and truncations. */
 const MAINTENANCE_WAITING_MAX = 10_000
-/** While so much waits, what the next start can make anew is not saved (docs/development/faults.md D5). */
+/** From this queue depth on, a roll saves no producer snapshot: recovery can rebuild it (docs/development/faults.md D5). */
 const SNAPSHOT_QUEUE_DEPTH_MAX = 1_000
 
 export type LogState =
   | { readonly kind: 'open' }
-  /** The end is being cut: no appends. */
+  /** Appends are rejected. */
   | { readonly kind: 'truncating' }
   | { readonly kind: 'failed'; readonly error: LogError }
   | { readonly kind: 'closed' }
 
-/** What a log tells its owner. See `PartitionLog`. */
+/** Callbacks to the log's owner. See `PartitionLog`. */
 export interface LogEvents {
   onDurable: (durableEndOffset: number) => void
   onRolledBack: (fromOffset: number, error: LogError) => void
@@ -76,7 +79,7 @@ export class LogCore {
   #fencedEpoch = -1
   /** On the monotonic clock; 0 if there is no backoff. */
   #backoffUntilMs = 0
-  /** New index entries wait for their turn to be written: once is enough, however many writes come until then. */
+  /** At most one index flush is queued at a time. */
   #isIndexFlushQueued = false
   readonly #events: LogEvents
 
@@ -148,7 +151,7 @@ export class LogCore {
     return this.#fencedEpoch
   }
 
-  /** End of what the files hold. */
+  /** The end of the records in the segment files. */
   get writtenEndOffset(): number {
     return Math.min(this.writer.writtenEndOffset, this.offsets.end)
   }
@@ -209,7 +212,7 @@ export class LogCore {
     this.#state = { kind: 'closed' }
   }
 
-  /** The ends have just gone back; nobody may see them before the owner has. */
+  /** Call in the same turn as the truncation, so that the owner reacts before any reader sees the new offsets. */
   notifyTruncated(): void {
     this.#events.onCut()
   }
@@ -219,8 +222,8 @@ export class LogCore {
   }
 
   /**
-   * A leader begins. Its followers may have what it inherits from the leader before, and tell it so in this epoch, while the
-   * batches still wait to be written here.
+   * Followers may already have the batches that a new leader inherits, and report them in this epoch, while they are still
+   * unwritten here. They therefore count as exposed.
    */
   startEpoch(epoch: number, startOffset: number): void {
     this.offsets.expose(startOffset)
@@ -228,7 +231,7 @@ export class LogCore {
     if (this.#state.kind === 'open') this.#saveEpochs()
   }
 
-  /** The next write waits for it. There may be none, and a device that failed has failed all the same (D4). */
+  /** The next write waits for the save. A device failure is reported here, because no write may follow (D4). */
   #saveEpochs(): void {
     const saved = this.epochs.save()
     this.writer.writeAfter(saved)
@@ -237,7 +240,7 @@ export class LogCore {
     })
   }
 
-  /** The one way for a batch into the log. Synchronous, and past every check. */
+  /** The only path by which a batch enters the log. Synchronous; the caller has validated the batch. */
   append(
     bytes: Uint8Array,
     start: number,
@@ -263,11 +266,11 @@ export class LogCore {
     this.writer.enqueue(batch)
   }
 
-  /** Begins a segment, in memory: the writer creates its file. The producer state of this moment is saved beside it. */
+  /** Rolls a new segment in memory and queues a producer snapshot at its base offset. The writer creates the file. */
   roll(baseOffset: number, nowMs: number): Segment {
     const segment = Segment.fresh(this.ports, baseOffset, this.#config, nowMs)
     this.segments.roll(segment)
-    // A writer that begins segments faster than the disk takes this must not fill the queue with it.
+    // Rolls that outpace the disk must not fill the queue with snapshots.
     if (this.maintenance.depth >= SNAPSHOT_QUEUE_DEPTH_MAX) return segment
     const snapshot = this.snapshotAt(baseOffset)
     const { truncationCount } = this.segments
@@ -299,7 +302,7 @@ export class LogCore {
     this.#events.onDurable(endOffset)
   }
 
-  /** @param producers - As all batches below `offset` leave them. Default: of this moment, in which the log ends there. */
+  /** @param producers - The state after all batches below `offset`. The default requires that the log ends at `offset`. */
   snapshotAt(offset: number, producers = this.#producers): Uint8Array {
     const { topicId, partition } = this.ports
     const checksums = indexChecksums(this.aborted, this.segments.all, offset)
@@ -313,7 +316,7 @@ export class LogCore {
     this.#areTransactionIndexesStale = true
   }
 
-  /** @returns False if that is not possible now: there is no room, or the log is about to be cut. */
+  /** @returns False if the log is not open, or there is no disk space or file descriptor. */
   async flushIndexes(segment: Segment, syncs: boolean): Promise<boolean> {
     if (this.#state.kind !== 'open') return false
     if (!this.segments.all.includes(segment)) return true
@@ -336,12 +339,12 @@ export class LogCore {
     return replayProducers(this.ports, this.segments.all, this.snapshots.offsets, endOffset, producerCountMax)
   }
 
-  /** Queues work that nobody waits for. */
+  /** Queues a task without a caller that awaits it. Any error takes the log offline. */
   maintainInBackground(message: string, task: () => Promise<void>): void {
     this.maintenance.run(task).catch((error: unknown) => this.fail(message, error))
   }
 
-  /** Runs work on the log's files, after all that was queued before. Anything but lack of room ends the log (D4). */
+  /** Runs a task after all that were queued before it. A device failure takes the log offline (D4). */
   maintain<T>(message: string, task: () => Promise<T>): Promise<T> {
     return this.maintenance.run(async () => {
       try {
@@ -361,12 +364,13 @@ export class LogCore {
       error,
     })
     this.markFailed(error)
-    // What a log has to read and cannot ends it, too, and only a start can have it fetched anew (docs/development/faults.md ST-10).
+    // An unreadable block also fails the directory: only startup recovery can have it refetched
+    // (docs/development/faults.md ST-10).
     if (isDeviceFailure(cause) || isUnreadable(cause)) this.checkpoints.deviceFailed(cause)
     return error
   }
 
-  /** Nothing is appended any more, and nothing that was not durable will be acknowledged. */
+  /** `open` or `truncating` to `failed`: nothing more is appended or acknowledged. */
   markFailed(error: LogError): void {
     if (this.#state.kind === 'failed' || this.#state.kind === 'closed') return
     this.#state = { kind: 'failed', error }

@@ -42,22 +42,19 @@ export class LogError extends Error {
   }
 }
 
-/** Bytes that were known to be safe are not what was written. */
+/** Whether synced bytes differ from what was written. */
 export function isDamage(error: unknown): error is LogError {
   return error instanceof LogError && error.code === 'LOG_CORRUPT'
 }
 
-/** What was to be read has rotted, or the disk does not give it. */
 export function isCorruptOrUnreadable(error: unknown): boolean {
   return isDamage(error) || isUnreadable(error)
 }
 
-/** Used after it was closed. */
 export function closedError(directory: string): LogError {
   return new LogError('LOG_CLOSED', `Cannot use the log ${directory}: it is closed`)
 }
 
-/** Corruption, described the way an operator needs it. */
 export function corruptAt(path: string, position: number, found: string): LogError {
   return new LogError('LOG_CORRUPT', `Cannot read ${path} at position ${position}: ${found}`)
 }

@@ -1,4 +1,4 @@
-/** What a log is opened with, and what it asks of the data directory it is in. */
+/** The options of a log and its dependencies on the data directory. */
 import type { FileError, FileSystem } from '../env/index.ts'
 import { FilePool, type PooledDirectory } from './fs/file-pool.ts'
 import type { Journal } from './journal/journal.ts'
@@ -11,26 +11,26 @@ import { UnsyncedBudget } from './write/flush-policy.ts'
 import type { TailCacheBudget } from './write/tail-cache.ts'
 
 /**
- * What a log asks of the data directory it is in. The two saves write marks that lie outside the log's own directory;
- * each resolves once the log's present value survives a power cut.
+ * A log's calls to its data directory. Each save writes a checkpoint file outside the log's own directory, and resolves
+ * once the log's current value is durable.
  */
 export interface LogCheckpoints {
-  /** The log is about to be cut: `recoveryPoint` has been lowered, and must be on disk before the bytes go (D6). */
+  /** `recoveryPoint` was lowered for a truncation, and must be durable before bytes are removed (D6). */
   saveRecoveryPoint(): Promise<void>
-  /** `logStartOffset` has moved, and must be on disk before the segments below it go. */
+  /** `logStartOffset` has moved, and must be durable before the segments below it are deleted. */
   saveLogStart(): Promise<void>
-  /** A write, a sync or a change of names failed, and no lack of room: the whole directory is in doubt (D4). */
+  /** A write, sync, rename or removal failed on the device: the whole data directory must go offline (D4). */
   deviceFailed(cause: FileError): void
 }
 
-/** For a log that stands alone: its opener keeps no marks. */
+/** For a log without a data directory, and therefore without checkpoint files. */
 export const NO_CHECKPOINTS: LogCheckpoints = {
   saveRecoveryPoint: () => Promise.resolve(),
   saveLogStart: () => Promise.resolve(),
   deviceFailed: () => undefined,
 }
 
-/** What the logs of one process share. */
+/** Resources that the logs of one process share. */
 export interface LogShared {
   readonly pool: FilePool
   readonly cacheBudget: TailCacheBudget
@@ -55,7 +55,6 @@ export function createLogShared(
   }
 }
 
-/** Everything a log stands on. */
 export interface LogDependencies extends LogPorts {
   readonly pool: PooledDirectory
   readonly cacheBudget: TailCacheBudget
@@ -74,17 +73,17 @@ export interface PartitionLogOptions {
   readonly partition: number
   readonly topicId: string
   readonly config: LogConfig
-  /** From the checkpoint: all below was synced. 0 when unknown: the whole log is checked. */
+  /** From the checkpoint: records below it were synced. 0 if unknown: recovery checks the whole log. */
   readonly recoveryPoint: number
   readonly logStartOffset: number
   /** Each change of `logStartOffset` was saved in a checkpoint, so the segments from there on must exist. */
   readonly isLogStartSaved?: boolean | undefined
-  /** From the checkpoint: compaction has judged all below. Default: nothing. */
+  /** From the checkpoint: records below it are compacted. Default: 0. */
   readonly cleanedEndOffset?: number
   /** From the checkpoint: see `timestamp-trust.ts`. Default: no header is trusted. */
   readonly trustedFromOffset?: number
   readonly wasClosedCleanly: boolean
-  /** What the data directory's journal holds of this log. */
+  /** This log's entries in the data directory's journal. */
   readonly journaled?: JournaledWrites | undefined
   /** A file of that journal is corrupt or unreadable. */
   readonly isJournalDamaged?: boolean | undefined

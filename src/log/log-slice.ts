@@ -1,13 +1,13 @@
-/** What a read of a log gives: whole batches, as they lie in the log. */
+/** The result of a read: whole batches, as they are stored. */
 import type { AbortedTransaction } from './transactions/aborted-transactions.ts'
 
 export interface LogSlice {
-  /** Pieces in order, each of whole batches; shared with the log, so nobody may change them. */
+  /** In order, each of whole batches. Shared with the log: do not modify. */
   readonly chunks: readonly Uint8Array[]
   readonly bytes: number
-  /** Base offset of the first batch, which may lie below the offset asked for; that offset itself when empty. */
+  /** The base offset of the first batch, which may be below the requested offset. In an empty slice, the requested offset. */
   readonly startOffset: number
-  /** Offset after the last batch: where to read on. */
+  /** The offset after the last batch, where the next read starts. */
   readonly endOffset: number
   /** Set by `readStable` only. */
   readonly abortedTransactions?: readonly AbortedTransaction[]

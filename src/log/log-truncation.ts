@@ -1,13 +1,13 @@
 /**
- * Truncation of a log: by a follower, as the rollback of a write to a full disk, or fully. Each runs alone on the log's
- * maintenance queue and rereads the log's state after every `await`.
+ * Truncates a log: partly or fully for a follower, or to roll back a write to a full disk. Each truncation runs alone on
+ * the log's maintenance queue and rereads the log's state after every `await`.
  *
  * Invariants:
- * - While the end of a log is cut it takes no appends (`truncating`), and no write or sync is under way.
- * - On disk, marks are lowered before bytes go, and bytes are gone for good before others take their place
+ * - While files are truncated, appends are rejected and no write or sync is in flight.
+ * - Checkpointed offsets are lowered before bytes are removed, and the removal is durable before new bytes are written
  *   (docs/development/faults.md D2, D6).
  * - Journal entries are revoked first, or a replay would restore the truncated batches.
- * - Every change that takes away bytes a reader may be reading raises `generation` (RP-20).
+ * - Every change that removes bytes raises `generation`, so that reads in flight retry (RP-20).
  */
 import type { FileError } from '../env/index.ts'
 import { isResourceExhausted } from './fs/atomic-file.ts'
@@ -18,10 +18,10 @@ import { findBoundary, segmentIndexOf } from './recovery/log-replay.ts'
 import { rangesFrom } from './set-aside/segment-ranges.ts'
 import { Segment } from './segment/segment.ts'
 
-/** Ms for which appends are refused after the disk was full: each try costs a truncation and a sync. */
+/** How long appends are rejected after the disk was full: each failed attempt costs a truncation and a sync. */
 export const NO_SPACE_PAUSE_MS = 250
 
-/** How often a log says that it finds no room, in ms: whoever looks at the last lines is to find it. */
+/** The warning is repeated, so that it appears among the broker's recent log lines. */
 const NO_SPACE_LOG_INTERVAL_MS = 60_000
 
 export interface TruncationOptions {
@@ -36,19 +36,19 @@ export class LogTruncation {
   readonly #core: LogCore
   /** A rollback that is done in memory and not yet on disk. */
   #rollback: { readonly fromOffset: number; readonly error: LogError } | null = null
-  /** When it was said last that there is no room, on the monotonic clock. */
+  /** On the monotonic clock. */
   #noSpaceLoggedAtMs = -Infinity
-  // What a cut that found no room has left to do, and the next one takes up:
-  /** The recovery point went down, and the checkpoint on disk may not have. */
+  // The remaining fields carry unfinished steps from one attempt to the next.
+  /** The recovery point was lowered in memory, and the checkpoint may not be saved yet. */
   #mustSaveRecoveryPoint = false
-  /** Cut off in memory, and perhaps still on disk, or named there. */
+  /** Removed in memory; their files or directory entries may still exist. */
   #pendingRemoval: { readonly segments: Segment[]; readonly snapshots: number[] } = {
     segments: [],
     snapshots: [],
   }
-  /** All goes, and the log begins at another offset. */
+  /** A full truncation is unfinished. */
   #isRestarting = false
-  /** It is to be tried again. */
+  /** A follower's truncation is unfinished, so appends stay suspended. */
   #isRetryPending = false
 
   constructor(core: LogCore) {
@@ -56,24 +56,24 @@ export class LogTruncation {
   }
 
   /**
-   * A write found no room. What was appended is in three states:
+   * Rolls back after a write failed for lack of disk space or file descriptors.
    *
    *   … written ──┤ failed write ├── queued behind it ──┤
    *               └ fromOffset
    *
-   * - Below `fromOffset` all is written, perhaps not synced; a sync may be under way. It counts, and its sync too.
-   * - Of the failed write any part may be in the file, even whole batches. They must not come back after a crash, for
-   *   their producers are told that they failed (R13): the file is cut and synced before anybody is told.
-   * - What was queued behind continues offsets that will not exist, so it fails as well. Nothing that comes
-   *   later can be in the queue: in this same turn the log stops taking appends, until the cut is done.
+   * - Records below `fromOffset` are written and are kept. A sync of them may be in flight, and still counts.
+   * - Any part of the failed write may be in the file, even whole batches. They must not reappear after a crash, because
+   *   their producers get an error (R13). The file is therefore truncated and synced before the error is reported.
+   * - Queued batches continue offsets that will not exist, so they fail too. No later batch can join them: appends are
+   *   suspended from this turn until the truncation is done.
    *
-   * Others may have batches above `fromOffset`: followers read up to the log end offset, and what this leader inherited they
-   * have from the one before it. Consumers have not, for those batches were never durable here. A follower that has them would
-   * not notice if this leader put other batches at the same offsets in the same epoch (R4). So if others may have anything,
-   * this epoch is fenced: the leader needs a new one, whose start offset tells followers what to cut. Else the epoch goes on.
+   * Followers may have batches above `fromOffset`: they fetch up to the log end offset, and have inherited batches from the
+   * previous leader. Consumers do not, because those batches were never durable here. A follower would not notice different
+   * batches at the same offsets in the same epoch (R4). So if any batch was exposed, the epoch is fenced: the leader needs
+   * a new one, whose start offset makes the followers truncate.
    *
-   * Interleavings: a truncation may be waiting for the writer to drain. It then goes on with what is written, and this
-   * undoing finds nothing left to cut but still reports. A checkpoint under way sees the generation change and gives up.
+   * Races: a truncation that waits for the writer to drain continues with the written records; this rollback then removes
+   * nothing but is still reported. A checkpoint in progress sees the new generation and aborts.
    */
   rollBack(error: FileError): void {
     const fromOffset = this.#core.writer.writtenEndOffset
@@ -100,8 +100,8 @@ export class LogTruncation {
   }
 
   /**
-   * A cut opens files, and a process that has no handle left has none for that either (ST-9). Until it has, the log stays as
-   * it is: it takes no appends, and nobody is told anything that may yet turn out otherwise.
+   * Truncating needs file descriptors too (ST-9), so this retries until it gets them. Until then appends stay suspended and
+   * the rollback is not reported, because it is not yet durable.
    */
   #scheduleRollback(): void {
     this.#core.maintainInBackground('Cannot roll back a write to', async () => {
@@ -110,7 +110,7 @@ export class LogTruncation {
       if (rollback === null || state.kind === 'failed' || state.kind === 'closed') return
       this.#rollback = null
       try {
-        // Nothing is left of it in a log that begins anew.
+        // An unfinished full truncation removes these records anyway.
         await this.#withAppendsSuspended(
           () => (this.#isRestarting ? Promise.resolve() : this.#truncateAt(rollback.fromOffset, true)),
           true,
@@ -127,9 +127,9 @@ export class LogTruncation {
   }
 
   /**
-   * Runs `truncate` while appends are refused. A failure leaves the file in an unknown state, so it ends the log.
+   * A failure leaves the files in an unknown state, so it takes the log offline.
    *
-   * @param mayRetry - Lack of room is thrown on, with appends refused as before: `truncate` will be run again.
+   * @param mayRetry - Rethrow a lack of disk space or file descriptors instead, and keep appends suspended for the retry.
    */
   async #withAppendsSuspended(truncate: () => Promise<void>, mayRetry = false): Promise<void> {
     this.#core.suspendAppends()
@@ -139,17 +139,16 @@ export class LogTruncation {
       if (mayRetry && isResourceExhausted(error)) throw error
       throw this.#core.fail('Cannot truncate', error)
     }
-    // Re-read: it may have failed meanwhile, or a write found no room, whose undoing is next in the queue.
+    // Reread: a write may have failed meanwhile, and its rollback is next in the queue.
     if (this.#rollback === null && !this.#isRetryPending) this.#core.resumeAppends()
   }
 
   /**
-   * Cuts the written log at `offset` in memory and on disk. On disk it is: recovery point lowered, later segments
-   * removed from the end on, file cut, all synced. New bytes are appended only after that, so that a crash never leaves
-   * a mixture of old and new ones (D2).
+   * Truncates the written log to `offset`. The order on disk is: lower the recovery point, remove later segments newest
+   * first, truncate the file, sync. Appends resume only after that, so a crash never leaves a mix of old and new bytes
+   * (D2).
    *
-   * Whatever step finds no room or no handle, it can be run again, and does then what is not done: nothing is appended before
-   * all of it is.
+   * Idempotent: if a step lacks disk space or file descriptors, the next attempt completes the remaining steps.
    */
   async #truncateAt(offset: number, keepsEpochAt: boolean): Promise<void> {
     this.#core.writer.stop()
@@ -159,7 +158,7 @@ export class LogTruncation {
     const target = Math.min(offset, this.#core.writer.writtenEndOffset)
     const boundary = await findBoundary(this.#core.segments.all, target, this.#core.writer.writtenEndOffset)
     const { index, position } = boundary
-    // The log start lies within the batch that goes, and with it all that can be read.
+    // The log start offset lies in the first removed batch, so no readable record remains.
     if (boundary.offset < this.#core.offsets.start) return this.#restartAt(this.#core.offsets.start)
     this.#core.segments.beginTruncation()
     if (this.#core.offsets.lowerRecoveryPoint(boundary.offset)) this.#mustSaveRecoveryPoint = true
@@ -194,18 +193,18 @@ export class LogTruncation {
   }
 
   /**
-   * Cuts the log as a follower does. Until a cut that found no room is done the log takes no appends.
+   * One attempt at a follower's truncation. Appends stay suspended until an attempt succeeds.
    *
-   * @param attempt - From 1; then with the same offset, until it is done.
-   * @param isLast - No room is final now.
-   * @returns False if there was no room.
+   * @param attempt - Counts from 1. Every attempt must pass the same offset.
+   * @param isLast - A lack of disk space or file descriptors takes the log offline.
+   * @returns False if the caller must retry.
    */
   async truncate(offset: number, attempt: number, isLast: boolean, preserve: boolean): Promise<boolean> {
     this.#core.assertUsable()
     const isFirst = attempt === 1
     if (isFirst && offset >= this.#core.offsets.end) return true
     const logStartOffset = this.#core.offsets.start
-    // Nothing that can be read is left: the log begins anew, so that it does not end below its start.
+    // No readable record remains. Truncate fully, so that the log does not end below its start offset.
     if (this.#isRestarting || offset < logStartOffset)
       return this.restart(Math.min(offset, logStartOffset), isLast, preserve && isFirst)
     return this.#attempt(isLast, async () => {
@@ -215,12 +214,7 @@ export class LogTruncation {
     })
   }
 
-  /**
-   * Drops everything and begins an empty segment at `offset`, as a follower does whose log has nothing of its leader's. Until it is
-   * done the log takes no appends.
-   *
-   * @param isLast - No room is final now. @returns False if there was none; then with the same offset again, until it is done.
-   */
+  /** One attempt at a full truncation: removes all segments and starts an empty one at `offset`. Otherwise like `truncate`. */
   restart(offset: number, isLast: boolean, preserve: boolean): Promise<boolean> {
     this.#core.assertUsable()
     return this.#attempt(isLast, async () => {
@@ -229,7 +223,7 @@ export class LogTruncation {
     })
   }
 
-  /** Copies the batches from the one that holds `offset` on. Appends are rejected meanwhile. */
+  /** Sets aside the batches from the one that contains `offset` on. Appends are rejected meanwhile. */
   async #preserve(offset: number): Promise<void> {
     const { config, epochs, ports, writer } = this.#core
     if (config.durability === 'memory') return
@@ -249,7 +243,7 @@ export class LogTruncation {
     await ports.setAside.save(ports, ports.directory, request, ranges, true)
   }
 
-  /** @returns False if the cut found no room, and may be tried again. */
+  /** @returns False if disk space or file descriptors were lacking and the caller must retry. */
   async #attempt(isLast: boolean, truncate: () => Promise<void>): Promise<boolean> {
     this.#isRetryPending = true
     try {
@@ -264,7 +258,7 @@ export class LogTruncation {
     }
   }
 
-  /** As `#truncateAt` it can be run again. A crash in between leaves a part that is sound. */
+  /** Idempotent, like `#truncateAt`. A crash between two steps leaves a valid log. */
   async #restartAt(offset: number): Promise<void> {
     this.#isRestarting = true
     this.#core.writer.stop()
@@ -273,7 +267,7 @@ export class LogTruncation {
     this.#core.segments.beginTruncation()
     this.#core.offsets.lowerRecoveryPoint(Math.min(this.#core.segments.first.baseOffset, offset))
     await this.#core.checkpoints.saveRecoveryPoint()
-    // Before the log start moves: recovery believes snapshots below it, and these may tell of batches that were cut.
+    // Before the log start offset moves: recovery trusts snapshots below it, and these may describe truncated batches.
     const { segments, snapshots } = this.#pendingRemoval
     snapshots.push(...this.#core.snapshots.take(() => true))
     await removeLogFiles(this.#core.ports, [], snapshots)

@@ -2,24 +2,24 @@
  * One partition's log: an ordered, durable sequence of record batches.
  *
  *   logStartOffset <= durableEndOffset <= writtenEndOffset <= logEndOffset
- *   └── in segment files ──────────────────────────────┴── waits to be written
+ *   └── in segment files ──────────────────────────────┴── queued for writing
  *                                └──────── in the tail cache ────────┘
  *
- * Appends are synchronous: checks, offsets, epochs, producer state, indexes and the tail cache all move in one turn, so
- * there is no gap between check and append (docs/development/faults.md TX-3). Bytes follow through `LogWriter`.
+ * Appends are synchronous: validation, offsets, epochs, producer state, indexes and the tail cache change in one event loop
+ * turn, so no state changes between check and append (docs/development/faults.md TX-3). `LogWriter` writes the bytes later.
  *
- * Operations that take the log apart (truncation, undoing a write that found no room, deletion, checkpoints) run one at
- * a time on a queue. While one of them cuts the log's end, appends are refused; reads go on below the new end.
+ * Truncation, rollback, segment deletion and checkpoints run one at a time on the maintenance queue. During a truncation
+ * appends are rejected, and reads below the new end continue.
  *
  * Failures:
- * - Disk full, or no file handle left: what was appended and not yet written is undone, on disk for good, and then
- *   `onRolledBack` tells from which offset. Everything at or above that offset failed; nothing below did. See `LogTruncation.rollBack`.
- * - Any other failed write, or a failed sync: `onFailed`, once. Nothing is ever appended again, here and in all logs of
- *   the directory (D4).
+ * - No disk space or file descriptor: unwritten appends are durably rolled back, then `onRolledBack` reports the first
+ *   offset that failed. See `LogTruncation.rollBack`.
+ * - Any other write failure, or a sync failure: `onFailed` is called once. No log of the data directory accepts appends
+ *   after that (D4).
  *
  * Data plane: one object per batch.
  *
- * @see docs/development/formats.md for the files, docs/development/faults.md for the promises.
+ * @see docs/development/formats.md for the files, docs/development/faults.md for the guarantees.
  */
 import {
   assignOffsets,
@@ -58,49 +58,49 @@ import type { AbortedTransactions } from './transactions/aborted-transactions.ts
 
 export type { AppendResult, LogError, LogSlice, PartitionLogOptions, RecoveryTruncation, TimestampedOffset }
 
-/** Bytes of written batches that a log keeps in memory while another broker leads, once it has a reader. */
+/** The tail cache limit of a follower that is being read. */
 const FOLLOWER_CACHE_BYTES_MAX = 2 ** 20
-/** Open handles and cached bytes of a log that shares with nobody. */
+/** Limits of a log that is opened without `LogShared`. */
 const OWN_OPEN_FILES_MAX = 16
 const OWN_CACHE_BYTES_MAX = 2 ** 26
 
-/** Tries of a follower's cut for which there is no room: half a minute. */
+/** Attempts at a follower's truncation without disk space or file descriptors: half a minute. */
 const TRUNCATION_ATTEMPTS_MAX = 120
 
-/** Batches up to this size are copied together when written: see `gather` in `log-writer.ts`. */
+/** Batches up to this size are copied into a shared buffer when they are written: see `gather-write.ts`. */
 const COPIED_BYTES_MAX = 4096
 
-/** Larger ones too, if they are less than this part of the buffer they would keep alive. */
+/** A larger batch is copied if it would keep a buffer of more than this many times its size alive. */
 const RETAINED_RATIO_MAX = 16
 
 export class PartitionLog implements LogEvents {
   readonly topic: string
   readonly partition: number
   readonly topicId: string
-  /** What recovery cut when the log was opened; null: nothing. */
+  /** The truncation that recovery performed when the log was opened, if any. */
   readonly recoveryCut: RecoveryTruncation | null
   /** For the cleaner. */
   readonly compaction: LogCompaction
   /** For the background scrub. */
   readonly scrub: LogScrub
 
-  /** Called after `durableEndOffset` rose. */
+  /** Called after `durableEndOffset` has advanced. */
   onDurable: (durableEndOffset: number) => void = () => undefined
   /**
-   * Called when everything at and above `fromOffset` was undone for lack of room: it will never be in the log, and
-   * appends work again. Called after `onDurable` for what lies below.
+   * Called when the records from `fromOffset` on were rolled back for lack of disk space or file descriptors. They can
+   * never reappear. Follows `onDurable` for the records below.
    */
   onRolledBack: (fromOffset: number, error: LogError) => void = () => undefined
-  /** Called in the turn in which the log's ends go back, or its start does because it begins anew. */
+  /** Called synchronously when a truncation lowers the end offsets, or a full truncation moves the start offset. */
   onCut: () => void = () => undefined
-  /** Called once, when the log is lost to this process. What was not durable by then is in doubt. */
+  /** Called once, when the log goes offline. Records that were not durable by then may or may not survive. */
   onFailed: (error: LogError) => void = () => undefined
-  /** Called once, in the turn in which a read met bytes that have rotted: see `damage`. */
+  /** Called once, synchronously, when a read finds corrupt bytes: see `damage`. */
   onDamaged: () => void = () => undefined
 
   readonly #core: LogCore
   #isFollowing = false
-  /** The log was read since it last began to follow. */
+  /** The log was read since this replica last became a follower. */
   #hasReader = false
   #damage: LogError | null = null
   #isIncomplete: boolean
@@ -149,7 +149,7 @@ export class PartitionLog implements LogEvents {
       if (log.#core.epochs.isDirty) await log.#core.epochs.save()
       return log
     } catch (error) {
-      // What was opened to look at it is not to be read under the names of a log that takes its place.
+      // Pooled handles must not serve a later log that reuses these paths.
       await pool.close()
       throw error
     }
@@ -165,12 +165,12 @@ export class PartitionLog implements LogEvents {
     return this.#core.offsets.end
   }
 
-  /** Offset below which everything is as durable as the configuration asks, and may be acknowledged. */
+  /** Records below it are as durable as the configuration requires, and may be acknowledged. */
   get durableEndOffset(): number {
     return this.#core.offsets.durableEnd
   }
 
-  /** Offset below which everything is synced and a start need not look; what the checkpoint may say. */
+  /** Records below it are synced, and recovery does not check them. Saved in the recovery point checkpoint. */
   get recoveryPoint(): number {
     return this.#core.offsets.recoveryPoint
   }
@@ -186,8 +186,8 @@ export class PartitionLog implements LogEvents {
   }
 
   /**
-   * The least leader epoch in which `appendAsLeader` works. It rises above the present epoch when batches were undone
-   * that a follower may already have: the leader must then get a new epoch, or leave.
+   * The lowest leader epoch that `appendAsLeader` accepts. It exceeds the current epoch after a rollback of batches that a
+   * follower may have fetched; the leader must then obtain a new epoch or resign.
    */
   get leaderEpochMin(): number {
     return Math.max(this.#core.epochs.cache.latestEpoch, this.#core.fencedEpoch + 1)
@@ -223,12 +223,15 @@ export class PartitionLog implements LogEvents {
     return this.#core.ports.directory
   }
 
-  /** Why nothing can be appended any more, or null. */
+  /** The error that took the log offline, or null. */
   get failure(): LogError | null {
     return this.#core.state.kind === 'failed' ? this.#core.state.error : null
   }
 
-  /** `LOG_CORRUPT` once a read has met rotten bytes, which are never served (D3). Appends go on, and others should lead. */
+  /**
+   * `LOG_CORRUPT` once a read has found corrupt bytes, which are never served (D3). Appends continue, but another replica
+   * should lead.
+   */
   get damage(): LogError | null {
     return this.#damage
   }
@@ -267,7 +270,7 @@ export class PartitionLog implements LogEvents {
     return this.#space?.isExhausted === true
   }
 
-  /** Producers remembered, for DescribeProducers and for tests that compare two logs. */
+  /** The producer state, for DescribeProducers. */
   producers(): ProducerState {
     return this.#core.producers
   }
@@ -282,20 +285,20 @@ export class PartitionLog implements LogEvents {
     return Math.min(highWatermark, Math.max(stableOffset, this.logStartOffset))
   }
 
-  /** The tail cache's batches, for the simulator to compare with the disk. */
+  /** The batches in the tail cache, oldest first. They must equal the stored ones (D9). */
   cachedBatches(): Iterable<CachedBatch> {
     return this.#core.cache.batchesFrom(this.logStartOffset)
   }
 
-  /** Leader epochs and where they begin, oldest first. */
+  /** Leader epochs with their start offsets, oldest first. */
   epochEntries(): readonly { readonly epoch: number; readonly startOffset: number }[] {
     return this.#core.epochs.cache.entries
   }
 
   /**
-   * Appends one batch that the leader has validated, in this turn.
+   * Appends one batch that the leader has validated, synchronously.
    *
-   * @param batch - Handed over: offsets are assigned in place, and readers get these very bytes.
+   * @param batch - Handed over: offsets are assigned in place, and readers share these bytes.
    * @param header - The header of `batch`.
    */
   appendAsLeader(batch: Uint8Array, header: BatchHeader, leaderEpoch: number): AppendResult {
@@ -332,9 +335,9 @@ export class PartitionLog implements LogEvents {
   }
 
   /**
-   * Appends batches fetched from the leader, in this turn: all of them or, if it throws, none.
+   * Appends batches fetched from the leader, synchronously: all of them or, if it throws, none.
    *
-   * @param fetched - Whole batches, end to end, that continue at `logEndOffset`. Handed over.
+   * @param fetched - Whole, contiguous batches that start at `logEndOffset`. Handed over.
    * @throws {LogError} `LOG_BAD_BATCH`, `LOG_BUSY`, `LOG_FAILED`, `LOG_CLOSED`.
    */
   appendAsFollower(fetched: Uint8Array): void {
@@ -342,7 +345,7 @@ export class PartitionLog implements LogEvents {
     const batches = continuedFrom(fetched, this.#core.offsets.end)
     if (this.#core.state.kind !== 'open')
       throw new LogError('LOG_BUSY', `Cannot append to ${this.directory}: it is being truncated`)
-    // An epoch that this replica led without writing in it ends where the leader's batches go on.
+    // Drop an epoch in which this replica led without appending: the leader's batches continue an older one.
     if (firstEpochOf(batches) < this.#core.epochs.cache.latestEpoch)
       this.#core.epochs.truncateFromEnd(this.#core.offsets.end, false)
     const fault = findFetchedFault(batches, this.#core.offsets.end, this.#core.epochs.cache.latestEpoch)
@@ -371,11 +374,11 @@ export class PartitionLog implements LogEvents {
   }
 
   /**
-   * Reads whole batches from the one that holds `startOffset`, none that reaches `endOffset`.
+   * Reads whole batches, from the one that contains `startOffset` to the last one that ends below `endOffset`.
    *
-   * @param endOffset - The high watermark for consumers, anything for followers; clamped to the log's end.
-   * @param atLeastOneBatch - Give the first batch even if it is larger than `bytesMax`.
-   * @returns At once when the tail cache has it. Empty when there is nothing below `endOffset`.
+   * @param endOffset - The high watermark for consumers, any offset for followers; clamped to the log end offset.
+   * @param atLeastOneBatch - Return the first batch even if it is larger than `bytesMax`.
+   * @returns Synchronously if the tail cache has the batches. Empty if there is none below `endOffset`.
    * @throws {LogError} `LOG_OFFSET_OUT_OF_RANGE`, `LOG_CORRUPT`, `LOG_CLOSED`. @throws {FileError}
    */
   read(
@@ -422,7 +425,10 @@ export class PartitionLog implements LogEvents {
     return this.#lookup.offsetOfMaxTimestamp(endOffset)
   }
 
-  /** Notes that a leader of `epoch` begins at `startOffset`. It is on disk before the epoch's first batch is. */
+  /**
+   * Records that leader epoch `epoch` starts at `startOffset`. The entry is durable before the epoch's first batch is
+   * written.
+   */
   startEpoch(epoch: number, startOffset: number): void {
     this.#core.startEpoch(epoch, startOffset)
   }
@@ -433,8 +439,8 @@ export class PartitionLog implements LogEvents {
   }
 
   /**
-   * Cuts the log so that it ends at `offset`, or where the batch that holds `offset` begins. Producer state and epochs
-   * go back with it. When it resolves the cut survives a power cut. On a full disk it waits for half a minute.
+   * Truncates the log, its producer state and its epochs to `offset`, or to the start of the batch that contains it. The
+   * truncation is durable when this resolves. On a full disk it retries for half a minute.
    *
    * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`.
    */
@@ -444,7 +450,10 @@ export class PartitionLog implements LogEvents {
     )
   }
 
-  /** As `truncateTo`: drops everything and goes on at `offset`, as a follower whose leader's log begins past its own. Epochs stay. */
+  /**
+   * Like `truncateTo`, but removes all records and continues at `offset`. For a follower whose log ends below the leader's
+   * log start offset. Leader epochs are kept.
+   */
   truncateFullyAndStartAt(offset: number, { preserve = false }: TruncationOptions = {}): Promise<void> {
     return this.#truncateWithRetries((attempt, isLast) =>
       this.#truncation.restart(offset, isLast, preserve && attempt === 1),
@@ -462,20 +471,20 @@ export class PartitionLog implements LogEvents {
   }
 
   /**
-   * Makes `offset` the log start offset: records below it are gone at once, and for good when this resolves. Files
-   * go when all their records did.
+   * Advances the log start offset. Records below it become unreadable at once, and durably when this resolves. A segment is
+   * deleted once all its records are below it.
    *
    * @param offset - At most the high watermark.
    */
   async deleteRecordsBefore(offset: number): Promise<void> {
     advanceLogStart(this.#core, offset)
-    // Also when it was raised before: who did may still wait for this, or may have waited in vain on a full disk.
+    // Save even if the offset did not move: an earlier call may still be saving it, or may have failed on a full disk.
     await this.#core.checkpoints.saveLogStart()
     await this.#core.maintain('Cannot delete records of', () => deleteSegmentsBelowStart(this.#core))
   }
 
   /**
-   * Deletes the segments that the configured time and size no longer cover, never past `highWatermark`.
+   * Deletes the segments that exceed the retention time or size, never past `highWatermark`.
    *
    * @param nowMs - Wall clock, as trusted by the caller (S8). @returns Segments deleted.
    */
@@ -483,7 +492,7 @@ export class PartitionLog implements LogEvents {
     return applyRetention(this.#core, nowMs, highWatermark)
   }
 
-  /** Forgets producers that have been silent for the configured time. @returns How many. */
+  /** Expires producers that have not appended for `producerIdExpirationMs`. @returns Their number. */
   expireProducers(): number {
     return this.#core.producers.expire(
       this.#core.ports.clock.monotonicMs(),
@@ -491,10 +500,7 @@ export class PartitionLog implements LogEvents {
     )
   }
 
-  /**
-   * Whether the batches are another broker's, who also serves them: then little of them is kept in memory, since few read here,
-   * and from a page cache that has them.
-   */
+  /** Whether this replica is a follower. Followers have few readers, which the page cache can serve, so they cache little. */
   set isFollowing(isFollowing: boolean) {
     if (isFollowing && !this.#isFollowing) this.#hasReader = false
     this.#isFollowing = isFollowing
@@ -524,20 +530,20 @@ export class PartitionLog implements LogEvents {
     this.#core.cache.keptFromOffset = offset
   }
 
-  /** Takes a new configuration. Its `durability` is `memory` if and only if that of the log is: its files stay where they are. */
+  /** Applies a new configuration. `durability` must not change to or from `memory`: the files stay on their file system. */
   updateConfig(config: LogConfig): void {
     this.#core.reconfigure(config)
     this.#resizeCache()
   }
 
-  /** Whether a checkpoint is better left for later: see `flush-policy.ts`. */
+  /** Whether a periodic checkpoint should be deferred: see `flush-policy.ts`. */
   get isInBurst(): boolean {
     return this.#core.writer.isInBurst
   }
 
   /**
-   * Syncs all that was appended before the call and saves the producer state beside it, so that a recovery may begin
-   * there: `recoveryPoint` rises. Does nothing if that cannot be had now, also for lack of room.
+   * Syncs all earlier appends, saves a producer snapshot and advances `recoveryPoint`. Does nothing during a truncation, or
+   * without disk space or file descriptors.
    *
    * @throws {LogError} `LOG_FAILED`.
    */
@@ -545,12 +551,12 @@ export class PartitionLog implements LogEvents {
     await this.#core.maintain('Cannot save the producer state of', () => checkpointLog(this.#core))
   }
 
-  /** Takes the log out of service, since the directory it is in has failed (D4). What is durable can still be read. */
+  /** Takes the log offline because its data directory has failed (D4). Durable records remain readable. */
   fail(error: LogError): void {
     this.#core.markFailed(error)
   }
 
-  /** Writes and syncs everything, and lets go of all files. @throws {LogError} `LOG_FAILED` if that did not work. */
+  /** Writes and syncs everything, and closes all files. @throws {LogError} `LOG_FAILED`. */
   async close(): Promise<void> {
     await this.compaction.abort()
     await this.#core.maintain('Cannot close', () => closeLog(this.#core))
@@ -589,7 +595,7 @@ export class PartitionLog implements LogEvents {
   }
 }
 
-/** Would keeping a batch of `size` keep alive much more than that? See `tail-cache.ts`. */
+/** Whether a batch is small, or would keep a much larger buffer alive: see `tail-cache.ts`. */
 function shouldCopy(size: number, bytes: Uint8Array): boolean {
   return size <= COPIED_BYTES_MAX || size * RETAINED_RATIO_MAX < bytes.buffer.byteLength
 }

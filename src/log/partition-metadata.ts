@@ -1,6 +1,6 @@
 /**
- * `partition.metadata`: the topic id that a log's directory belongs to. Written when the directory is made, before
- * anything else is in it; a directory of an earlier topic of the same name is refused (docs/development/faults.md RP-21).
+ * `partition.metadata` holds the topic ID of a log. It is the first file in the log's directory, so the directory of an
+ * earlier topic of the same name is always detected and rejected (docs/development/faults.md RP-21).
  */
 import type { FileSystem } from '../env/index.ts'
 import { readWhole, writeAtomically } from './fs/atomic-file.ts'
@@ -8,12 +8,12 @@ import { PARTITION_METADATA } from './fs/file-names.ts'
 import { LogError } from './log-error.ts'
 import { formatPartitionMetadata, parsePartitionMetadata } from './manager/meta-properties.ts'
 
-/** Makes the directory if it is missing, and its name and topic id for good. @throws {LogError} `LOG_WRONG_TOPIC` */
+/** Durably creates the directory and its `partition.metadata` if they are missing. @throws {LogError} `LOG_WRONG_TOPIC` */
 export async function claimDirectory(files: FileSystem, directory: string, topicId: string): Promise<void> {
   const found = await readTopicId(files, directory)
   if (found === null) {
     await files.makeDirectory(directory)
-    // Also if it was there: who made it may have come no further.
+    // Even if the directory existed: the process that created it may have crashed before this sync.
     await files.syncDirectory(directory.slice(0, Math.max(1, directory.lastIndexOf('/'))))
     return writeAtomically(files, directory, PARTITION_METADATA, formatPartitionMetadata(topicId))
   }
@@ -25,7 +25,7 @@ export async function claimDirectory(files: FileSystem, directory: string, topic
   }
 }
 
-/** The topic id that a log's directory names, or null when it names none that can be read. */
+/** @returns Null if the file is missing or invalid. */
 export async function readTopicId(files: FileSystem, directory: string): Promise<string | null> {
   const content = await readWhole(files, `${directory}/${PARTITION_METADATA}`)
   return content && parsePartitionMetadata(content)

@@ -1,8 +1,8 @@
 /**
- * Small files that are replaced whole: written aside, synced, renamed over the old one, and the directory synced.
+ * Replaces small files atomically (write a temporary file, sync, rename, sync the directory), and classifies file errors.
  *
- * A crash leaves the old content or the new one, and perhaps a `.tmp` that the next start removes. Once
- * `writeAtomically` resolved the new content survives a power cut (faults.md ST-6). Control plane.
+ * A crash leaves the old or the new content, and possibly a `.tmp` file that the next startup removes. The new content is
+ * durable once `writeAtomically` resolves (docs/development/faults.md ST-6). Control plane.
  */
 import type { File, FileSystem } from '../../env/index.ts'
 import { FileError } from '../../env/index.ts'
@@ -11,14 +11,14 @@ import { TEMPORARY_SUFFIX } from './file-names.ts'
 /** Largest small file that is read whole: checkpoints of 100,000 partitions with long names. */
 const SMALL_FILE_BYTES_MAX = 64 * 2 ** 20
 
-/** How deep errors lie in one another: a file's in a log's in a quorum's, and some. */
+/** The deepest chain of `cause` that is searched, such as a file error within a log error within a quorum error. */
 const CAUSES_MAX = 10
 
 /**
  * Replaces the content of `directory/name`.
  *
- * @param content - All of it, or its pieces, which are asked for one after the other as they are written.
- * @throws {FileError} As the port does. The old content is then still there, or unknown if the last sync failed.
+ * @param content - The bytes, or chunks that are pulled one at a time as they are written.
+ * @throws {FileError} The old content then remains, unless the final directory sync failed, which leaves either.
  */
 export async function writeAtomically(
   files: FileSystem,
@@ -39,14 +39,14 @@ export async function writeAtomically(
     }
     await files.rename(temporaryPath, path)
   } catch (error) {
-    // A full disk has no room for what is of no use. One that has failed is left alone.
+    // Free the space of the useless file, but do not touch a device that has failed.
     if (isResourceExhausted(error) || isUnreadable(error)) await files.remove(temporaryPath)
     throw error
   }
   await files.syncDirectory(directory)
 }
 
-/** What is left of a write that was cut short makes way; usually there is nothing, so that is not looked for first. */
+/** Replaces the leftover of an interrupted write. That is rare, so the creation is tried first. */
 async function createReplacing(files: FileSystem, path: string): Promise<File> {
   try {
     return await files.open(path, 'create')
@@ -57,7 +57,7 @@ async function createReplacing(files: FileSystem, path: string): Promise<File> {
   }
 }
 
-/** The whole content of a small file, or null when there is none. @throws {FileError} As the port does. */
+/** The whole content of a small file, or null if it does not exist. @throws {FileError} */
 export async function readWhole(files: FileSystem, path: string): Promise<Uint8Array | null> {
   let file
   try {
@@ -74,7 +74,10 @@ export async function readWhole(files: FileSystem, path: string): Promise<Uint8A
   }
 }
 
-/** As `readWhole`, for what can be made anew from the log: what the device does not give counts as missing (docs/development/faults.md D5). */
+/**
+ * Like `readWhole`, for a file that can be rebuilt from the log: an unreadable file counts as missing
+ * (docs/development/faults.md D5).
+ */
 export async function readCache(files: FileSystem, path: string): Promise<Uint8Array | null> {
   try {
     return await readWhole(files, path)
@@ -84,17 +87,17 @@ export async function readCache(files: FileSystem, path: string): Promise<Uint8A
   }
 }
 
-/** The device does not give what is in one place. Nothing has changed by that: it concerns one log, as rot does. */
+/** A block cannot be read. Like corruption, this changes nothing on disk and affects only one log. */
 export function isUnreadable(error: unknown): error is FileError {
   return error instanceof FileError && error.code === 'FILE_UNREADABLE'
 }
 
-/** Errors after which the disk is as good as before: nothing that was there is in doubt, and the next try may do. */
+/** No disk space or file descriptor is available. Stored data is intact, and a retry may succeed. */
 export function isResourceExhausted(error: unknown): error is FileError {
   return error instanceof FileError && (error.code === 'FILE_NO_SPACE' || error.code === 'FILE_TOO_MANY_OPEN')
 }
 
-/** The failure of the device that an error was caused by, or null. One to read counts: who cannot do without that has failed with it. */
+/** The device failure among an error's causes, or null. An unreadable block counts, because the operation has failed on it. */
 export function findDeviceFailure(error: unknown): FileError | null {
   for (
     let cause = error, depth = 0;
@@ -106,8 +109,8 @@ export function findDeviceFailure(error: unknown): FileError | null {
 }
 
 /**
- * Errors after which nobody knows what the disk did with what it was given: a failed write or sync, a name that could not
- * be changed. Final for the whole data directory (docs/development/faults.md D4).
+ * A write, sync or directory operation failed, and the state of the disk is unknown. This takes the whole data directory
+ * offline (docs/development/faults.md D4).
  */
 export function isDeviceFailure(error: unknown): error is FileError {
   return error instanceof FileError && !isResourceExhausted(error) && !isUnreadable(error)

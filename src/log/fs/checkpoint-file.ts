@@ -1,5 +1,5 @@
 /**
- * Kafka's text checkpoints: a version, a count, that many lines, and a checksum, which Kafka's have not.
+ * Kafka's text checkpoint format, with an added checksum.
  *
  *   1                     version
  *   2                     lines that follow
@@ -7,10 +7,12 @@
  *   orders 1 12
  *   crc32c 0c450fc3       of all bytes before this line
  *
- * Lines end with LF; numbers are decimal. Written atomically, so never torn; but a flipped bit makes one number of another, and an
- * epoch that begins too early has replicas cut what is committed. Version 0, Kafka's and our first, has no checksum.
- * A file that is not sound to the last line counts as missing: all of these are caches or lower bounds of what the
- * log itself says (docs/development/faults.md D5, D6). Control plane.
+ * Lines end with LF; numbers are decimal. Files are written atomically and are never torn, but a flipped bit can change a
+ * number, and an epoch that starts too early makes replicas truncate committed records. Version 0, which Kafka writes and
+ * our first format used, has no checksum.
+ *
+ * An invalid file counts as missing: every checkpoint is a cache or a lower bound of what the log contains
+ * (docs/development/faults.md D5, D6). Control plane.
  */
 import { crc32c } from '../../bytes/crc32c.ts'
 import { isSafeTopicName } from './file-names.ts'
@@ -23,7 +25,7 @@ const LINES_MAX = 10_000_000
 /** An offset for each topic and partition; the key is `partitionKey`. */
 export type OffsetCheckpoint = ReadonlyMap<string, number>
 
-/** Key of a partition in maps: the name of its directory. A topic's name may hold `-`, a number not, so it is unique. */
+/** A partition's map key, which is also its directory name. Unique, because a partition number contains no `-`. */
 export function partitionKey(topic: string, partition: number): string {
   return `${topic}-${partition}`
 }
@@ -34,7 +36,7 @@ export function formatOffsetCheckpoint(
   return formatLines([...entries].map(({ topic, partition, offset }) => `${topic} ${partition} ${offset}`))
 }
 
-/** @returns Null for a text that is not exactly a checkpoint. */
+/** @returns Null if the content is not a valid checkpoint. */
 export function parseOffsetCheckpoint(content: Uint8Array): OffsetCheckpoint | null {
   const lines = parseLines(content)
   if (lines === null) return null
@@ -52,7 +54,7 @@ export function parseOffsetCheckpoint(content: Uint8Array): OffsetCheckpoint | n
 
 export interface EpochEntry {
   readonly epoch: number
-  /** First offset of the epoch; where its leader began, even if it appended nothing. */
+  /** The log end offset when the epoch's leader was elected, even if it appended nothing. */
   readonly startOffset: number
 }
 
@@ -60,7 +62,7 @@ export function formatEpochCheckpoint(entries: readonly EpochEntry[]): Uint8Arra
   return formatLines(entries.map(({ epoch, startOffset }) => `${epoch} ${startOffset}`))
 }
 
-/** @returns Null for a text that is not exactly a checkpoint with epochs that rise and offsets that do not fall. */
+/** @returns Null unless the content is a valid checkpoint with increasing epochs and non-decreasing offsets. */
 export function parseEpochCheckpoint(content: Uint8Array): EpochEntry[] | null {
   const lines = parseLines(content)
   if (lines === null) return null

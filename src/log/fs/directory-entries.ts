@@ -1,5 +1,5 @@
 /**
- * Tells log directories from entries that only have such a name, like `photos-2024`. The content decides: a broker never
+ * Distinguishes log directories from entries that only have such a name, like `photos-2024`. The content decides: a broker never
  * opens, renames or removes an entry that holds none of its files. Control plane.
  */
 import { FileError, type FileSystem } from '../../env/index.ts'

@@ -1,20 +1,20 @@
 /**
- * Names of files and directories in a data directory, as Kafka has them.
+ * Names of files and directories in a data directory, following Kafka.
  *
  *   <20 digits>.journal                       the write-ahead journal; the digits order its files
  *   <topic>-<partition>/                      one log
- *   <topic>-<partition>.<32 hex>-delete/      a deleted log on its way out
+ *   <topic>-<partition>.<32 hex>-delete/      a deleted log whose files await removal
  *   <topic>-<partition>.<32 hex>-stray/       a log that no topic of the cluster claims
  *     <20 digits>.log .index .timeindex       a segment; the digits are its base offset
  *     <20 digits>.txnindex                    the aborted transactions that end in the segment, if any
- *     <20 digits>.snapshot                    producer state of all below that offset
- *     <20 digits>.log.cleaned                 a segment that compaction is writing, or never ended
+ *     <20 digits>.snapshot                    the producer state at that offset
+ *     <20 digits>.log.cleaned                 a segment that compaction is writing, or left unfinished
  *     <20 digits>.log.swap                    a segment that takes the place of others: `segment-swap.ts`
  *     *.set-aside                             bytes that recovery or a truncation removed: `set-aside-name.ts`
  *     .millrace_incomplete                    the log may have lost synced records
- *     *.tmp                                   an atomic write that never ended; `.deleted`: Kafka's leftovers
+ *     *.tmp                                   an unfinished atomic write; `.deleted`: Kafka's leftovers
  *
- * A topic's name never becomes a path unless `isSafeTopicName` holds, whatever layer above has checked (faults.md X21).
+ * A topic's name never becomes a path unless `isSafeTopicName` holds, even if a higher layer has validated it (docs/development/faults.md X21).
  */
 import { assert } from '../../base/assert.ts'
 
@@ -26,7 +26,7 @@ export const SNAPSHOT_SUFFIX = '.snapshot'
 export const JOURNAL_SUFFIX = '.journal'
 export const SET_ASIDE_SUFFIX = '.set-aside'
 export const TEMPORARY_SUFFIX = '.tmp'
-/** Behind `.log`: see `segment-swap.ts`. */
+/** Appended to `.log`: see `segment-swap.ts`. */
 export const CLEANED_SUFFIX = '.cleaned'
 export const SWAP_SUFFIX = '.swap'
 export const DELETED_DIRECTORY_SUFFIX = '-delete'
@@ -45,7 +45,7 @@ export const NO_FAILURE = '.millrace_no_failure'
 export const RESERVE_FILE = '.millrace_reserve'
 export const INCOMPLETE_MARKER = '.millrace_incomplete'
 
-/** Kafka's name of the metadata log's topic. Its directory lies beside the others; the quorum opens it. */
+/** Kafka's name of the metadata log's topic. Its directory is in the data directory, but the quorum opens it. */
 export const METADATA_TOPIC = '__cluster_metadata'
 
 /** Suffixes of files that no live log has, once its swaps are finished: removed when it is opened (docs/development/faults.md D7). */
@@ -148,7 +148,7 @@ export function strayDirectoryName(topic: string, partition: number, unique: str
   return topic.slice(0, NAME_LENGTH_MAX - tail.length) + tail
 }
 
-/** Whether the log had that name, and `name` is what its directory was renamed to. */
+/** Whether `name` is the renamed directory of this partition, after a deletion or as a stray. */
 export function isMovedAway(name: string, topic: string, partition: number): boolean {
   const unique = MOVED_DIRECTORY_NAME.exec(name)?.[1]
   if (unique === undefined) return false
@@ -162,7 +162,7 @@ export function isDeletedDirectoryName(name: string): boolean {
   return DELETED_DIRECTORY_NAME.test(name)
 }
 
-/** 32 hex digits, as Kafka has them in the names of directories on their way out. */
+/** 32 random hex digits, for the name of a deleted or stray directory. */
 export function uniqueDigits(random: { below(limit: number): number }): string {
   let text = ''
   while (text.length < 32) text += random.below(0x10000).toString(16).padStart(4, '0')

@@ -1,12 +1,12 @@
 /**
- * Read handles of cold files, opened when needed and closed when too many are open.
+ * An LRU pool of read handles for segments and indexes.
  *
  * Invariants:
- * - A handle is never closed while a reader uses it, so a segment may be deleted or its handle evicted beside a read (faults.md
- *   RP-20). At most `openMax` handles stay open that nobody uses (ST-9).
- * - A handle is of the file that has its name now, or nobody gets it any more. For that, whoever removes or replaces a file does
- *   so first and retires the name then: before, a reader could open the old one once more, and others would read by that
- *   what the next file of this name does not hold. A log that goes as a whole closes its directory here first.
+ * - A handle is never closed while a reader uses it, so a segment may be deleted or its handle evicted during a read
+ *   (docs/development/faults.md RP-20). At most `openMax` idle handles stay open (ST-9).
+ * - A reader never gets a handle of a file that no longer has its path. Callers therefore remove or replace a file first
+ *   and call `retire` afterwards: in the opposite order, a reader could reopen the old file in between, and its handle
+ *   would serve reads of the next file with that path. A log that is deleted closes its `PooledDirectory` first.
  */
 import type { File, FileSystem } from '../../env/index.ts'
 import { closedError } from '../log-error.ts'
@@ -39,7 +39,7 @@ export class FilePool {
     try {
       return await use(await pooled.opening)
     } catch (error) {
-      // A handle that failed to open, or that met an error, is not worth keeping.
+      // A handle that failed to open, or that saw an error, is not reused.
       this.#drop(path, pooled)
       throw error
     } finally {
@@ -50,8 +50,8 @@ export class FilePool {
   }
 
   /**
-   * Forgets the handle of `path`, in this turn: it closes when its last reader is done, and the next use opens the name anew. To be
-   * called after the file has gone, see above.
+   * Synchronously removes the handle of `path` from the pool. It closes after its last reader, and the next use reopens the
+   * path. Call after the file was removed or replaced.
    */
   async retire(path: string): Promise<void> {
     const pooled = this.#pooled.get(path)
@@ -65,7 +65,7 @@ export class FilePool {
     return new PooledDirectory(this, directory)
   }
 
-  /** Forgets all handles below `directory`. */
+  /** Retires all handles below `directory`. */
   async retireAll(directory: string): Promise<void> {
     const paths = [...this.#pooled.keys()].filter((path) => path.startsWith(`${directory}/`))
     for (const path of paths) await this.retire(path)
@@ -87,7 +87,7 @@ export class FilePool {
   }
 }
 
-/** The files of one log, for as long as the log is open: after that its names may be those of another. */
+/** The pool as one log sees it. It closes with the log, because another log may then reuse the paths. */
 export class PooledDirectory {
   readonly #pool: FilePool
   readonly #directory: string
@@ -98,7 +98,7 @@ export class PooledDirectory {
     this.#directory = directory
   }
 
-  /** As `FilePool.withFile`. @throws {LogError} `LOG_CLOSED`, also if that happens meanwhile and the file goes. */
+  /** Like `FilePool.withFile`. @throws {LogError} `LOG_CLOSED`, also in place of any error after a concurrent close. */
   async withFile<T>(path: string, use: (file: File) => Promise<T>): Promise<T> {
     if (this.#isClosed) throw closedError(this.#directory)
     try {
@@ -108,12 +108,11 @@ export class PooledDirectory {
     }
   }
 
-  /** As `FilePool.retire`. */
   retire(path: string): Promise<void> {
     return this.#pool.retire(path)
   }
 
-  /** Opens nothing any more, and lets go of what is open: at once, or when its last reader is done. */
+  /** Rejects further reads. Each open handle closes after its last reader. */
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#pool.retireAll(this.#directory)
@@ -128,6 +127,6 @@ async function closeQuietly(pooled: PooledFile): Promise<void> {
   try {
     await (await pooled.opening).close()
   } catch {
-    // A handle that was only read has nothing to lose; a failed open has been reported to who asked for it.
+    // Closing a read handle cannot lose data, and a failed open was reported to its reader.
   }
 }

@@ -1,7 +1,7 @@
-/** Work on many logs at a time: enough to keep a disk busy, few enough for its queue. Control plane. */
+/** Runs a task for many logs with bounded concurrency: enough to keep a disk busy without flooding its queue. Control plane. */
 const PARALLEL_MAX = 16
 
-/** Rejects with the first rejection of `work`, once what others had begun has ended; nothing is begun after it. */
+/** After the first failure no task starts. Rejects with that failure once the running tasks have settled. */
 export async function forEachInParallel<T>(
   items: readonly T[],
   work: (item: T) => Promise<void>,

@@ -1,4 +1,4 @@
-/** Removes a directory and all that is in it; a missing one is no error. A crash in between leaves a smaller one. */
+/** Removes a directory recursively, if it exists. Not atomic: a crash leaves part of it. */
 import { FileError, type FileSystem } from '../../env/index.ts'
 
 export async function removeTree(files: FileSystem, directory: string): Promise<void> {

@@ -38,7 +38,7 @@ export interface JournalEntry {
   readonly baseOffset: number
   readonly endOffset: number
   readonly chunks: readonly Uint8Array[]
-  /** Of all chunks. */
+  /** The total size of the chunks. */
   readonly size: number
 }
 

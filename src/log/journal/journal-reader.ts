@@ -29,7 +29,7 @@ export interface StoredEntry {
   readonly stretch: number
 }
 
-/** What the journal holds of one log. */
+/** The journal's entries for one log. */
 export interface JournaledWrites {
   readonly topicId: string
   /** By ascending offset, without revoked ones. There are gaps where the log synced its segment instead. */
@@ -75,7 +75,7 @@ interface Frame {
 }
 
 /**
- * @param names - Of the entries of `directory`, sorted.
+ * @param names - The sorted listing of `directory`.
  * @throws {LogError} `LOG_CORRUPT` for a format of a newer release. @throws {FileError}
  */
 export async function readJournal(

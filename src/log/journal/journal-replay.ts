@@ -53,7 +53,7 @@ export function entriesAfter({ entries }: JournaledWrites, endOffset: number): S
 /**
  * Appends the batches from `endOffset` on to a segment. Recovery then checks and syncs them like any others.
  *
- * @param path - Of the last segment, which ends with a valid batch at `endOffset`.
+ * @param path - The last segment, which ends with a valid batch at `endOffset`.
  * @param entries - From `entriesAfter`.
  */
 export async function replayEntries(

@@ -69,14 +69,14 @@ export class Journal {
   #queue: QueuedEntry[] = []
   /** The entries of the commit in progress. */
   #committing: readonly QueuedEntry[] = []
-  /** Of entries that are not in a file yet. */
+  /** The weight of the entries that are not in a file yet. */
   #queuedWeight = 0
   /** Resolves when the commit loop ends; null while none runs. */
   #running: Promise<void> | null = null
   #isScheduled = false
-  /** Callers of `drain` who wait for the loop to retire the current file. */
+  /** Callers of `drain` that wait for the loop to retire the current file. */
   #drains: ((removed: Promise<void>) => void)[] = []
-  /** Callers of `revoke` who wait for the end of a commit. */
+  /** Callers of `revoke` that wait for the end of a commit. */
   #waiting: (() => void)[] = []
   #pausedUntilMs = -Infinity
   #isAllowed = false

@@ -1,30 +1,30 @@
 /**
- * Walks the batches of a segment file: for recovery, for rebuilding what is derived from the log, and for `dump`.
+ * Scans the batches of a segment file, for recovery, for rebuilding derived state, and for `dump`.
  *
- * Two ways. With `verifies` every byte is read and every CRC is checked. Without, only headers are read, a small read
- * for each batch that is longer than the buffer: the way through bytes that are known to be sound. Transaction markers
- * are always read whole and checked, because their outcome is not in the header.
+ * With `verifies`, every byte is read and every CRC is checked. Without it, for bytes that are known to be valid, only
+ * headers are read: one small read per batch that is longer than the buffer. Transaction markers are always read whole and
+ * checked, because their outcome is not in the header.
  *
- * A scan never takes more memory than a read of `READ_BYTES`, or one batch of at most `BATCH_BYTES_MAX`.
+ * A scan holds at most `READ_BYTES`, or one batch of at most `BATCH_BYTES_MAX`.
  */
 import type { File } from '../../env/index.ts'
 import { attributesAt, BATCH_HEADER_BYTES, batchSizeAt } from '../../records/batch-header.ts'
 import { findBatchFault, findHeaderFault } from '../../records/batch-validator.ts'
 import { isMarker } from '../../records/control-batch.ts'
 
-/** Bytes of one read when all bytes are wanted. */
+/** The read size with `verifies`. */
 const READ_BYTES = 2 ** 20
 
-/** Bytes of one read when only headers are. */
+/** The read size without `verifies`. */
 const HEADER_READ_BYTES = 2 ** 16
 
-/** No frame carries more, so a longer batch is a damaged length; it bounds what a scan reads at once. */
+/** No request frame can carry a larger batch, so a larger length is corrupt. */
 export const BATCH_BYTES_MAX = 2 ** 28
 
 export interface ScanResult {
   /** Where the scan stopped: the end, the batch at which `visit` returned false, or the first fault. */
   readonly position: number
-  /** What is wrong at `position`, or null. */
+  /** The fault at `position`, or null. */
   readonly fault: string | null
 }
 
@@ -39,8 +39,8 @@ export interface ScanRange {
 /**
  * Calls `visit` for each batch in order, until it returns false.
  *
- * @param visit - Gets a buffer, the batch's place in it, and its position in the file. The header is there, and with
- *   `verifies` the whole batch. The bytes are good until it returns.
+ * @param visit - Receives a buffer, the batch's start in it, and its position in the file. The buffer holds the header, and
+ *   with `verifies` the whole batch. It is borrowed until `visit` returns.
  */
 export async function scanBatches(
   file: File,
@@ -49,7 +49,7 @@ export async function scanBatches(
 ): Promise<ScanResult> {
   const { endPosition, verifies } = range
   const readBytes = verifies ? READ_BYTES : HEADER_READ_BYTES
-  // Not a `Buffer`: of what is read, `visit` keeps copies that it makes with `slice`, which for those is a view.
+  // Not a `Buffer`: visitors copy with `slice`, which on a `Buffer` returns a view.
   let memory: Uint8Array = new Uint8Array(0)
   const read = (from: number, length: number): Promise<Uint8Array> => {
     if (memory.length < length) memory = new Uint8Array(length)

@@ -1,11 +1,12 @@
 /**
- * A sparse index of a segment: fixed-width entries in ascending order, the newest ones in memory until `flush`.
+ * A sparse index of a segment: fixed-width entries in ascending order. The newest stay in memory until `flush`.
  *
- * Every index is a cache of its log (docs/development/faults.md D5): not synced with it, believed only where the log agrees, and
- * rebuilt from it otherwise. So a torn, short, overlong or scrambled file costs time, never a wrong answer.
+ * Every index is a cache of its log (docs/development/faults.md D5): it is not synced with the log, is checked against it,
+ * and is rebuilt on a mismatch. A torn, short, overlong or corrupt file therefore costs time but never causes a wrong
+ * result.
  *
- * What is in memory is 8 or 12 bytes per `indexIntervalBytes` of log, at most `FLUSH_ENTRIES` of them in good times and
- * one segment's worth while the disk is full.
+ * Memory: 8 or 12 bytes per `indexIntervalBytes` of log, for at most `FLUSH_ENTRIES` entries, or for a whole segment while
+ * the disk is full.
  */
 import type { FileSystem } from '../../env/index.ts'
 import { FileError } from '../../env/index.ts'
@@ -18,7 +19,7 @@ const FLUSH_ENTRIES = 4096
 /** A search in the file narrows down to this many entries by single reads, then reads them at once: 4 to 6 KiB. */
 const READ_ENTRIES = 512
 
-/** The index is not what its log says, or cannot be read: rebuild it. */
+/** The index does not match its log or cannot be read, and must be rebuilt. */
 export class IndexDamagedError extends Error {
   override readonly name = 'IndexDamagedError'
   readonly code = 'LOG_INDEX_DAMAGED'
@@ -37,11 +38,11 @@ export class IndexFile {
   #fileCount: number
   #tail: Uint8Array
   #tailCount = 0
-  /** The file may hold more than `#fileCount` entries: cut it before anything is added. */
+  /** The file may hold more than `#fileCount` entries: truncate it before the next append. */
   #isFileLonger = false
   #flushing: Promise<void> | null = null
 
-  /** @param fileCount - Entries in the file that are there to be used; 0 for a new one. */
+  /** @param fileCount - The number of usable entries in the file; 0 for a new index. */
   constructor(files: FileSystem, pool: PooledDirectory, path: string, entryBytes: number, fileCount: number) {
     this.path = path
     this.entryBytes = entryBytes
@@ -67,7 +68,7 @@ export class IndexFile {
     return this.#tailCount === 0 && !this.#isFileLonger
   }
 
-  /** Takes a place for one entry; the caller writes it to `[position, position + entryBytes)` of what is returned. */
+  /** Allocates an entry. The caller writes `entryBytes` bytes at the returned position. */
   extend(): { readonly bytes: Uint8Array; readonly position: number } {
     const position = this.#tailCount * this.entryBytes
     if (position === this.#tail.length) {
@@ -80,7 +81,7 @@ export class IndexFile {
   }
 
   /**
-   * Finds the last entry that `isAtOrBelow`, which must hold for a first part of the entries and for no later one.
+   * Finds the last entry that `isAtOrBelow`, which must hold for a prefix of the entries only.
    *
    * @returns Its index and a copy of its bytes, or null when it holds for none.
    * @throws {IndexDamagedError} If the file is shorter than it should be, or cannot be read. @throws {FileError}
@@ -123,14 +124,14 @@ export class IndexFile {
     this.#isFileLonger = true
   }
 
-  /** Forgets the entries of the file, which are no good, and keeps those in memory. Only while no flush runs. */
+  /** Discards the file's entries as invalid and keeps those in memory. Only while no flush runs. */
   forgetFile(): void {
     this.#fileCount = 0
     this.#isFileLonger = true
   }
 
   /**
-   * Writes what is in memory to the file; with `syncs`, makes it survive a power cut.
+   * Writes the entries in memory to the file, and syncs it if `syncs` is set.
    *
    * @throws {FileError} Then the entries are still in memory and the next flush tries again.
    */
@@ -146,7 +147,7 @@ export class IndexFile {
     const file = await this.#files.open(this.path, 'append')
     try {
       if (this.#isFileLonger) await file.truncate(this.#fileCount * this.entryBytes)
-      this.#isFileLonger = true // until the append is known to be whole
+      this.#isFileLonger = true // until the append has succeeded
       if (count > 0) await file.append([this.#tail.slice(0, count * this.entryBytes)])
       this.#fileCount += count
       this.#tail = this.#tail.slice(count * this.entryBytes)
@@ -156,7 +157,7 @@ export class IndexFile {
     } finally {
       await file.close()
     }
-    await this.#pool.retire(this.path) // a handle from before may stand for a file that was missing
+    await this.#pool.retire(this.path) // a pooled handle may predate the file
   }
 
   async #readEntries(first: number, count: number): Promise<Uint8Array> {

@@ -1,8 +1,8 @@
 /**
- * The files of one log's directory: what is there, and their removal in an order that a crash may interrupt.
+ * Lists, creates and removes the files in a log's directory.
  *
- * Segments are removed from the end of the log when its end is cut and from the start when its start moves, so what
- * is left in between is always without a hole. Every removal is followed by one directory sync. Control plane.
+ * Truncation removes segments newest first and retention oldest first, so a crash in between never leaves a gap. One
+ * directory sync follows each removal. Control plane.
  */
 import type { FileSystem } from '../../env/index.ts'
 import {
@@ -32,11 +32,11 @@ export interface LogFiles {
   /** Journal entries were saved here while the log could not be opened. */
   readonly hasSavedJournal: boolean
   readonly hasIncompleteMarker: boolean
-  /** Of all entries. */
+  /** The whole directory listing. */
   readonly names: readonly string[]
 }
 
-/** Lists what is in a log's directory. Files of other names are left alone: they are not ours. */
+/** Files with unknown names appear only in `names`: they belong to the user. */
 export async function listLogFiles(files: FileSystem, directory: string): Promise<LogFiles> {
   const names = await files.list(directory)
   const parsed = names.map((name) => ({ name, file: parseOffsetFileName(name) }))
@@ -77,7 +77,7 @@ export function hasLostFirstSegment(
   })
 }
 
-/** The segments that are there, oldest first; none of their bytes is read. */
+/** Creates the objects of existing segments, oldest first, without reading their files. */
 export async function openSegments(
   ports: SegmentPorts,
   baseOffsets: readonly number[],
@@ -96,14 +96,14 @@ export async function openSegments(
   return segments
 }
 
-/** Creates the file of a fresh segment, empty, and its name for good. */
+/** Creates the empty file of a new segment and syncs its directory. */
 export async function createSegmentFile(ports: SegmentPorts, segment: Segment): Promise<void> {
   const file = await ports.files.open(segment.path, 'append')
   await file.close()
   await ports.files.syncDirectory(ports.directory)
 }
 
-/** Removes files of segments and snapshots, in the order given, and syncs the directory if any went. */
+/** Removes files of segments and snapshots, in the order given, and syncs the directory if there were any. */
 export async function removeLogFiles(
   ports: SegmentPorts,
   segments: readonly Segment[],

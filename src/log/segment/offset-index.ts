@@ -3,11 +3,11 @@
  *
  *   entry := relativeOffset: uint32 | position: uint32        8 bytes, big-endian, both ascending
  *
- * `relativeOffset` is the last offset of a batch, counted from the segment's base offset; `position` is where that batch
- * begins. One entry for the first batch after every `indexIntervalBytes`, so a lookup finds the last entry at or below
- * the wanted offset and the caller scans on from there. Kafka's format and rule.
+ * `relativeOffset` is the last offset of a batch, relative to the segment's base offset; `position` is where that batch
+ * starts. As in Kafka, the first batch after every `indexIntervalBytes` gets an entry. A lookup finds the last entry at or
+ * below the target offset, and the caller scans forward from there.
  *
- * A cache: see `index-file.ts`. `Segment` compares an entry with the batch it points to before it believes it.
+ * A cache: see `index-file.ts`. `Segment` checks an entry against its batch before using it.
  */
 import { setInt32At, uint32At } from '../../records/integers.ts'
 import type { IndexFile } from './index-file.ts'
@@ -21,7 +21,7 @@ export interface OffsetIndexEntry {
   readonly position: number
 }
 
-/** Adds an entry above all there are. */
+/** Both values must exceed those of the last entry. */
 export function addOffsetEntry(index: IndexFile, relativeOffset: number, position: number): void {
   const place = index.extend()
   setInt32At(place.bytes, place.position, relativeOffset)

@@ -24,7 +24,7 @@ export async function activeSegmentAgeMs(
   const active = segments.at(-1)!
   if (active.sizeBytes === 0) return 0
   const modifiedMs = async (path: string): Promise<number | undefined> => (await files.stat(path))?.modifiedMs
-  // A roll writes this snapshot. Without it, the last write before the segment existed stands in.
+  // A roll writes this snapshot. Without it, the last write before the segment existed is the estimate.
   const createdMs =
     (await modifiedMs(`${directory}/${offsetFileName(active.baseOffset, SNAPSHOT_SUFFIX)}`)) ??
     (await modifiedMs(segments.at(-2)?.path ?? `${directory}/${PARTITION_METADATA}`)) ??

@@ -2,12 +2,12 @@
  * One segment: a `.log` file of record batches and its two indexes.
  *
  * Invariants:
- * - `writtenBytes <= sizeBytes`: appended batches count at once, written ones when the write resolved.
- * - Only the last segment of a log grows. Batches lie end to end; the first begins at or above `baseOffset`.
- * - An index entry is believed only if the batch it points to says the same (docs/development/faults.md D5, ST-4).
+ * - `writtenBytes <= sizeBytes`: `sizeBytes` grows on append, `writtenBytes` when the write completes.
+ * - Only the last segment of a log grows. Batches are contiguous; the first starts at or above `baseOffset`.
+ * - An index entry is used only after it was checked against the batch that it points to (docs/development/faults.md D5,
+ *   ST-4).
  *
- * Appends come in through `addBatch`, which is synchronous and touches no file; bytes are written by `LogWriter` and
- * read through the pool, on handles of their own.
+ * `addBatch` is synchronous and does no I/O. `LogWriter` writes the bytes; reads use separate handles from the pool.
  */
 import type { Clock, File, FileSystem } from '../../env/index.ts'
 import { BATCH_HEADER_BYTES, lastOffsetAt, maxTimestampAt, batchSizeAt } from '../../records/batch-header.ts'
@@ -48,7 +48,7 @@ export interface SegmentPorts {
   readonly directory: string
 }
 
-/** Sizes of the files of a segment that was there before. */
+/** The file sizes of an existing segment. */
 export interface SegmentSizes {
   readonly log: number
   readonly offsetIndex: number
@@ -59,7 +59,7 @@ const NO_TIMESTAMP = -1
 
 export class Segment {
   readonly baseOffset: number
-  /** Of its `.log`. Changes while a cleaned segment takes its place: see `segment-swap.ts`. */
+  /** The path of its `.log`. Changes during a compaction swap: see `segment-swap.ts`. */
   path: string
   readonly offsetIndex: IndexFile
   readonly timeIndex: IndexFile
@@ -67,16 +67,16 @@ export class Segment {
   openedMs: number
   sizeBytes: number
   writtenBytes: number
-  /** Offset after its last batch, its base offset when it has none; right once `load` resolved. */
+  /** The offset after its last batch, or `baseOffset` if it is empty. Valid once `load` has resolved. */
   endOffset: number
-  /** Largest timestamp of its batches; right once `load` resolved, and always for a segment of this process. */
+  /** The largest batch timestamp. Valid once `load` has resolved, and always in a segment that this process created. */
   maxTimestampMs = NO_TIMESTAMP
   offsetOfMaxTimestamp: number
   /** The writer's handle, while it has one. */
   appendFile: File | null = null
   /** It holds written bytes that are not synced. */
   needsSync = false
-  /** A write to it is under way or has failed, or a cut is not done: there may be bytes past `writtenBytes`. */
+  /** The file may extend past `writtenBytes`: a write is in flight or has failed, or a truncation is unfinished. */
   mayBeTorn = false
   /** The CRC of its `.txnindex`, or null if it has none: see `transaction-index.ts`. */
   transactionIndexCrc: number | null = null
@@ -125,7 +125,7 @@ export class Segment {
     return segment
   }
 
-  /** A segment whose files were there; `load` before its indexes or timestamps are used. */
+  /** A segment with existing files. Call `load` before using its indexes or timestamps. */
   static existing(
     ports: SegmentPorts,
     baseOffset: number,
@@ -142,7 +142,6 @@ export class Segment {
     return this.#audit
   }
 
-  /** Paths of its files. */
   get paths(): readonly string[] {
     const paths = [this.path, this.offsetIndex.path, this.timeIndex.path]
     if (this.transactionIndexCrc !== null)
@@ -164,7 +163,7 @@ export class Segment {
     )
   }
 
-  /** Counts a batch in at the end. Data plane. @returns Its position. */
+  /** Accounts for an appended batch and indexes it. Data plane. @returns Its position. */
   addBatch(lastOffset: number, batchBytes: number, maxTimestampMs: number): number {
     const position = this.sizeBytes
     this.#indexBatch(lastOffset, position, batchBytes, maxTimestampMs)
@@ -173,24 +172,24 @@ export class Segment {
     return position
   }
 
-  /** Adds what a closed segment's time index ends with. Nothing may be appended after it. */
+  /** Adds the final time index entry. Nothing may be appended afterwards. */
   seal(): void {
     this.#indexTimestamp()
   }
 
   /**
-   * Makes the indexes and the largest timestamp fit to be used: believes the last entries if the log agrees, goes on
-   * from there to the end, and rebuilds from the log otherwise. Idempotent, and cheap after the first time.
+   * Prepares the indexes and the largest timestamp. If the last index entries match the log, indexing resumes from them;
+   * otherwise the indexes are rebuilt. Idempotent, and cheap after the first call.
    *
    * @param trustsTimes - False after a crash, when the time index may have lost entries that the offset index kept.
-   * @throws {LogError} `LOG_CORRUPT` if the log itself is no chain of batches. @throws {FileError}
+   * @throws {LogError} `LOG_CORRUPT` if the file is not a sequence of valid batches. @throws {FileError}
    */
   load(trustsTimes = true): Promise<void> {
     return this.#loading ?? this.#loadAfter(() => undefined, trustsTimes)
   }
 
   /**
-   * A position from which a scan meets `offset`: of a batch whose offsets are at or below it.
+   * The position of a batch at or before the one that contains `offset`, where a scan for it can start.
    *
    * @param offset - At least the base offset.
    */
@@ -225,7 +224,7 @@ export class Segment {
     return 0
   }
 
-  /** As `positionBelow`, without believing that the segment is sound to its end: for recovery. */
+  /** Like `positionBelow`, for recovery: it does not load the segment, whose end may be invalid. */
   async probeBelow(offset: number): Promise<number> {
     try {
       const entry = await findOffsetEntry(this.offsetIndex, offset - this.baseOffset)
@@ -237,7 +236,7 @@ export class Segment {
     return 0
   }
 
-  /** Reads bytes that are written. @returns Fewer only where the file ends too early. */
+  /** Reads written bytes. @returns Fewer than `length` only if the file is too short. */
   read(position: number, length: number): Promise<Uint8Array> {
     return this.#ports.pool.withFile(this.path, (file) => file.read(position, length))
   }
@@ -249,12 +248,12 @@ export class Segment {
     visit: (bytes: Uint8Array, at: number, position: number) => boolean,
   ): Promise<{ readonly position: number; readonly fault: string | null }> {
     const range = { startPosition, endPosition: this.writtenBytes, verifies }
-    // One that waits for its first write has no file yet.
+    // A segment has no file before its first write.
     if (startPosition >= range.endPosition) return Promise.resolve({ position: startPosition, fault: null })
     return this.#ports.pool.withFile(this.path, (file) => scanBatches(file, range, visit))
   }
 
-  /** As `scan` of headers, for bytes that must be sound. @throws {LogError} `LOG_CORRUPT` at the first fault. */
+  /** Scans the headers of batches that must be valid. @throws {LogError} `LOG_CORRUPT` at the first fault. */
   async walk(
     startPosition: number,
     visit: (bytes: Uint8Array, at: number, position: number) => boolean,
@@ -264,7 +263,7 @@ export class Segment {
     return position
   }
 
-  /** It ends at `position` now. The file is the caller's to cut: `mayBeTorn` says whether it must be. */
+  /** Truncates the segment in memory. The caller must truncate the file if `mayBeTorn` is set afterwards. */
   endAt(position: number): void {
     if (position < this.writtenBytes) this.#audit = null
     this.mayBeTorn ||= this.writtenBytes > position
@@ -272,7 +271,7 @@ export class Segment {
     this.writtenBytes = Math.min(this.writtenBytes, position)
   }
 
-  /** Makes the indexes end where it does. @param offset - Of the batch that began there. */
+  /** Truncates the indexes to the segment's size. @param offset - The base offset of the first removed batch. */
   truncateIndexes(offset: number, trustsTimes = true): Promise<void> {
     return this.#loadAfter(async () => {
       try {
@@ -285,22 +284,22 @@ export class Segment {
     }, trustsTimes)
   }
 
-  /** Whether its indexes have no entries that are in memory alone. */
+  /** Whether all index entries are written. */
   get areIndexesFlushed(): boolean {
     return this.offsetIndex.isFlushed && this.timeIndex.isFlushed
   }
 
-  /** Writes new index entries out; with `syncs` for good, as when the segment is closed. @throws {FileError} */
+  /** Writes new index entries, and syncs them if `syncs` is set. @throws {FileError} */
   async flushIndexes(syncs: boolean): Promise<void> {
     await this.offsetIndex.flush(syncs)
     await this.timeIndex.flush(syncs)
   }
 
-  /** Behind a load that is under way: two at once would add the same entries to one index. */
+  /** Loads run one at a time: concurrent ones would add the same entries twice. */
   #loadAfter(change: () => Promise<void> | void, trustsTimes: boolean): Promise<void> {
     const before = this.#loading
     const loading = (async () => {
-      await before?.catch(() => undefined) // told to who asked for that one
+      await before?.catch(() => undefined) // reported to the caller of that load
       await change()
       await this.#load(trustsTimes)
     })()
@@ -324,7 +323,7 @@ export class Segment {
     await this.#indexFrom(0)
   }
 
-  /** @returns False if the last entries are not what the log says. */
+  /** @returns False if the last entries do not match the log. */
   async #resume(trustsTimes: boolean): Promise<boolean> {
     const count = this.offsetIndex.count
     if (count === 0) return false
@@ -361,7 +360,7 @@ export class Segment {
   /**
    * Indexes the batches from `startPosition` to the end.
    *
-   * @param lastIndexed - Position of the batch of the last entry that is kept: it gets no second one.
+   * @param lastIndexed - The position of the last batch that already has an index entry.
    */
   async #indexFrom(startPosition: number, lastIndexed = -1): Promise<void> {
     this.#bytesSinceIndexEntry = 0
@@ -378,11 +377,11 @@ export class Segment {
     })
   }
 
-  /** @param loaded - The load whose indexes turned out to be damaged: another reader may have begun a new one since. */
+  /** @param loaded - The load whose indexes proved invalid. Another reader may have started a new one since. */
   async #rebuild(loaded: Promise<void>): Promise<void> {
     if (this.#loading !== loaded) return this.load()
     if (this.appendFile !== null || this.writtenBytes < this.sizeBytes) {
-      // Appends go on beside this: what is in memory stays, and lookups below it scan from the start.
+      // The segment is receiving appends. Keep the entries in memory; lookups below them scan from the start.
       this.offsetIndex.forgetFile()
       this.timeIndex.forgetFile()
       return
@@ -435,12 +434,12 @@ export class Segment {
   }
 }
 
-/** Only closed segments are compacted: one must not stay open for longer than its records may wait for that. */
+/** The active segment is never compacted, so it must roll within `max.compaction.lag.ms`. */
 export function segmentMsMax(config: LogConfig): number {
   return config.isCompacted ? Math.min(config.segmentMs, config.maxCompactionLagMs) : config.segmentMs
 }
 
-/** A size that is no whole number of entries belongs to a torn or foreign file: nothing of it is used. */
+/** A file whose size is not a multiple of the entry size is torn or foreign, and is ignored. */
 function openIndex(ports: SegmentPorts, path: string, entryBytes: number, fileBytes: number): IndexFile {
   const isWhole = fileBytes % entryBytes === 0
   const index = new IndexFile(ports.files, ports.pool, path, entryBytes, isWhole ? fileBytes / entryBytes : 0)

@@ -1,11 +1,11 @@
 /**
- * Time index: the largest timestamp up to a place in the segment.
+ * Time index: the largest timestamp up to an offset of the segment.
  *
  *   entry := timestamp: int64 | relativeOffset: uint32        12 bytes, big-endian, both ascending
  *
- * `timestamp` is the largest so far in the segment, in ms; `relativeOffset` is the last offset of the batch that has it,
- * counted from the segment's base offset. Added beside each offset entry when the maximum rose, and once more when the
- * segment is closed. Everything below the batch is older than `timestamp`, so a search for a time starts there.
+ * `timestamp` is the largest so far in the segment, in ms. `relativeOffset` is the last offset of the batch that has it,
+ * relative to the segment's base offset. An entry is added with each offset index entry if the maximum has risen, and when
+ * the segment is rolled. All earlier batches are older than `timestamp`, so a search by time starts at that batch.
  *
  * A cache: see `index-file.ts`.
  *
@@ -23,7 +23,7 @@ export interface TimeIndexEntry {
   readonly relativeOffset: number
 }
 
-/** Adds an entry; its timestamp must be above all there are. */
+/** Adds an entry; its timestamp must exceed that of the last entry. */
 export function addTimeEntry(index: IndexFile, timestampMs: number, relativeOffset: number): void {
   const place = index.extend()
   setInt64At(place.bytes, place.position, timestampMs)
@@ -36,7 +36,7 @@ export async function findTimeEntry(index: IndexFile, timestampMs: number): Prom
   return found === null ? null : decode(found.bytes)
 }
 
-/** The last entry of all, or null. */
+/** Null if the index is empty. */
 export async function lastTimeEntry(index: IndexFile): Promise<TimeIndexEntry | null> {
   return index.count === 0 ? null : decode(await index.entryAt(index.count - 1))
 }

@@ -4,7 +4,7 @@
  * Invariants:
  * - A copy is durable, under its final name, before `save` resolves. The caller removes the original afterwards.
  * - All files together stay within the bound; a corrupt journal file is kept whole even if it exceeds it.
- * - Files make way for newer ones: torn tails first, then the oldest. A torn tail displaces only other torn tails.
+ * - Files are evicted for newer ones: torn tails first, then the oldest. A torn tail displaces only other torn tails.
  * - A copy takes at most half of the free space, and never waits for space.
  *
  * Control plane.
@@ -66,7 +66,7 @@ export class SetAsideStore {
   }
 
   /**
-   * Copies the ranges into one file of `directory`. Ranges that hold only zeros are not worth a file.
+   * Copies the ranges into one file of `directory`. Ranges that hold only zeros are skipped.
    *
    * @param isPartial - If not everything fits, copy the first bytes instead of nothing.
    * @returns Whether all bytes were kept. @throws {FileError} Unless space is lacking or the source is unreadable.

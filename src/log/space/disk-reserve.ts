@@ -22,7 +22,7 @@ const WARNING_RESERVES = 8
 const WARNING_VOLUME_SHARE = 1 / 4
 /** Writes resume only with this share of the reserve to spare, so that the state does not flap. */
 const RESUME_SHARE = 1 / 8
-/** The space is measured again when logs have written this share of what they may: indexes and the journal are not counted. */
+/** The space is measured again when logs have written this share of the available space: indexes and the journal are not counted. */
 const REMEASURE_SHARE = 1 / 4
 /** Rejected writes cause a measurement at most this often. */
 const MEASURE_PAUSE_MS = 100

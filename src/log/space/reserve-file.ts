@@ -17,9 +17,9 @@ export class ReserveFile {
   readonly #path: string
   /** Each writer has at most one request waiting. */
   readonly #queue = new SerialQueue(Infinity)
-  /** Null until the file has been looked at. */
+  /** Null until the file's size has been read. */
   #size: number | null = null
-  /** Its size when it is whole. */
+  /** Its size before any release. */
   #fullSize = 0
   #growsFromMs = -Infinity
   #isStopped = false
@@ -50,7 +50,7 @@ export class ReserveFile {
    * Frees space for a write of `bytes`.
    *
    * @param isEssential - The write may take all of the file. Others leave half of it.
-   * @param seenCount - `releaseCount` before the write. Concurrent writes fail together, and one release may do for all.
+   * @param seenCount - `releaseCount` before the write. Concurrent writes fail together, and one release may suffice for all.
    * @returns Whether anything was freed since then. @throws {FileError} If the device fails.
    */
   release(bytes: number, isEssential: boolean, seenCount = this.releaseCount): Promise<boolean> {

@@ -1,5 +1,5 @@
 /**
- * A file system on which the writes that a broker cannot do without survive a full disk: each is retried after the reserve file has
+ * A file system on which a broker's essential writes survive a full disk: each is retried after the reserve file has
  * released space for it. Segments, indexes and the journal pass through untouched, except during recovery. Control plane.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -19,7 +19,7 @@ type Priority = 'essential' | 'useful' | null
 /** Retention needs a snapshot before it can free space, and a new leader needs its epoch checkpoint. */
 const USEFUL_SUFFIXES = [SNAPSHOT_SUFFIX, EPOCH_CHECKPOINT].map((suffix) => suffix + TEMPORARY_SUFFIX)
 
-/** @param dataDirectory - The data directory. @param isRecovering - Whether its logs are being opened. */
+/** @param isRecovering - Whether its logs are being opened. */
 export function withReserve(
   files: FileSystem,
   reserve: ReserveFile,

@@ -1,25 +1,25 @@
 /**
- * What a log has written and not synced, and when that must be synced although nobody waits for it (durability `os`).
+ * Decides when a log syncs although no append waits for it (durability `os`).
  *
- * After a rest a log may owe as much as the system takes without making who writes wait, together with all logs of the process: a
- * burst then goes at the speed of memory: three replicas on one disk take 1.2 times as much (384 MB each, in turns). Whoever else needs
- * the disk waits for that debt once, up to 1.5 s there. What lasts is synced in small steps, since to let the debt grow again and again
- * takes a sixth less and makes the others wait so each time (4 GB written flat out, in turns).
+ * After an idle period, the logs of a process may together leave as many bytes unsynced as the operating system accepts
+ * without blocking writers. A burst then runs at memory speed, and other users of the disk wait once for its sync.
+ * Sustained writes are synced in small steps instead: repeatedly accumulating a large backlog lowers throughput and stalls
+ * the other users each time.
  *
- * The checkpoints that come every few seconds sync, too. They leave a log alone while its burst is young.
+ * Periodic checkpoints also sync, so they skip a log during the first `BURST_MS` of a burst.
  *
- * Data plane: a few numbers a write.
+ * Data plane: a few additions per write.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 import type { LogConfig } from '../log-config.ts'
 
-/** Fewer bytes are not worth a sync that nobody waits for. */
+/** The minimum size of a background sync. */
 const STEP_BYTES = 8 * 2 ** 20
 
-/** Ms without a sync after which a log has rested. Longer than a slow disk takes for one step. */
+/** A log is idle after this long without a sync. Longer than a slow disk needs for one step. */
 const IDLE_MS = 10_000
 
-/** Ms for which a burst is left alone. */
+/** How long checkpoints skip a log that is in a burst. */
 const BURST_MS = 10_000
 
 /** The longest timer that is set; syncing earlier than `flush.ms` is harmless. */
@@ -65,7 +65,7 @@ export class FlushLimits {
   }
 }
 
-/** What the logs of one file system owe together. */
+/** The unsynced bytes of all logs on one file system. */
 export class UnsyncedBudget {
   readonly bytesMax: number
   bytes = 0
@@ -81,7 +81,7 @@ export class UnsyncedBytes {
   readonly #budget: UnsyncedBudget
   #bytes = 0
   #idleFromMs = -Infinity
-  /** When the first of what is owed was written. */
+  /** When the oldest unsynced byte was written. */
   #sinceMs = 0
 
   constructor(clock: Clock, budget: UnsyncedBudget) {
@@ -94,25 +94,25 @@ export class UnsyncedBytes {
     return this.#bytes
   }
 
-  /** Whether a sync is to begin that nobody waits for. */
+  /** Whether a background sync should start. */
   get isDue(): boolean {
     return this.#bytes >= STEP_BYTES && !this.#mayDefer(this.#clock.monotonicMs())
   }
 
-  /** Whether the log has written after a rest, a short time ago, and nobody needs that synced yet. */
+  /** Whether the log recently began to write after an idle period, and its sync may still be deferred. */
   get isInBurst(): boolean {
     const nowMs = this.#clock.monotonicMs()
     return this.#bytes > 0 && nowMs < this.#sinceMs + BURST_MS && this.#mayDefer(nowMs)
   }
 
-  /** So many bytes were written. */
+  /** Call after a write. */
   add(bytes: number): void {
     if (this.#bytes === 0) this.#sinceMs = this.#clock.monotonicMs()
     this.#bytes += bytes
     this.#budget.bytes += bytes
   }
 
-  /** Of what is owed, so many bytes were synced. */
+  /** Call after a sync, with the bytes that it covered. */
   remove(bytes: number): void {
     this.#bytes -= bytes
     this.#budget.bytes -= bytes

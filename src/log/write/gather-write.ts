@@ -1,14 +1,13 @@
 /**
- * The pieces of one write. Neighbours in one buffer become one piece; batches that must not keep their buffers alive
- * are copied together, and their cached batches moved there: for small ones a copy (30 ns) is cheaper than a piece of
- * a gathered write (some 200 ns), here and in every later read.
+ * Builds the chunks of one vectored write. Batches that are adjacent in one buffer become one chunk. Batches with
+ * `isCopied` move into the tail buffer: for a small batch, a copy costs less than a separate chunk in this write and in
+ * every later read.
  *
  * Data plane.
  */
 import type { TailBuffer } from './tail-buffer.ts'
 import type { CachedBatch } from './tail-cache.ts'
 
-/** @param tailBuffer - Where batches go that must not keep their buffers alive. */
 export function gather(
   batches: readonly CachedBatch[],
   tailBuffer: TailBuffer,
@@ -39,7 +38,7 @@ function followsInBuffer(batch: CachedBatch, next: CachedBatch): boolean {
   return !next.isCopied && next.bytes === batch.bytes && next.start === batch.start + batch.size
 }
 
-/** Copies batches to `position` in `target`, end to end, and has them be there from now on. */
+/** Copies batches contiguously to `position` in `target`, and points them at the copy. */
 function move(
   batches: readonly CachedBatch[],
   start: number,

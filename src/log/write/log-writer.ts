@@ -1,20 +1,21 @@
 /**
- * Writes what a log appended: gathers a turn's batches into one write, and syncs once for all that waits.
+ * Writes and syncs the batches of one log: one write for all batches of an event loop turn, and one sync for all writes
+ * that precede it (group commit).
  *
  *   enqueue ─► queue ─► append (one at a time) ─► written end ─► sync (one at a time) ─► synced end
- *                          while one runs, more queue up          while one runs, more is written
  *
  * Invariants:
- * - Offsets are written in order, and `syncedEndOffset <= writtenEndOffset`. `syncedEndOffset` moves to what was
- *   written before the sync began, never to what was written or cut meanwhile: `truncate` lowers the target of a sync
- *   under way, so a late completion says nothing about bytes that came after a truncation (docs/development/faults.md D8, RP-18).
- * - A sync covers, in this order, segments that were closed since the last, the active one, and the directory if a
- *   file was created in it: all of an offset's bytes, and the names that lead to them (D1, ST-6).
- * - With `disk` durability the journal may commit a write in place of a sync. Such writes are synced before the next segment is
- *   written, so a segment that retention or compaction may take never needs a replay.
- * - Where a sync is due, at most `UNSYNCED_BYTES_MAX` wait for it. When one is due that nobody asks for: `flush-policy.ts`.
- * - The first failed sync or failed write that is no lack of room ends the writer for good (D4). Lack of room stops
- *   it until `resume`, with whatever it left in the file still there for `PartitionLog` to cut.
+ * - Offsets are written in order, and `syncedEndOffset <= writtenEndOffset`.
+ * - A sync advances `syncedEndOffset` only to the written end at its start. `truncate` lowers the target of a sync in
+ *   flight, so a late completion never covers bytes written after a truncation (docs/development/faults.md D8, RP-18).
+ * - A sync covers, in order, the segments rolled since the last sync, the active segment, and the directory if a file was
+ *   created in it (D1, ST-6).
+ * - With `disk` durability the journal may commit a write in place of a sync. Such writes are synced before the next
+ *   segment is written, so a segment that retention or compaction may take never needs a replay.
+ * - When a sync is due, writes pause while more than `UNSYNCED_BYTES_MAX` are unsynced. `flush-policy.ts` decides on
+ *   background syncs.
+ * - A failed sync or write stops the writer permanently (D4). Lack of disk space or file descriptors only stops it until
+ *   `resume`; `LogTruncation` removes the partial write.
  *
  * Data plane.
  */
@@ -33,30 +34,33 @@ import type { TailBuffer } from './tail-buffer.ts'
 import type { CachedBatch } from './tail-cache.ts'
 import type { LogConfig } from '../log-config.ts'
 
-/** One write takes at most this: it may hold up the event loop, 0.3 to 3 ms per MiB on pages that are new. */
+/** A write may block the event loop, for up to a few ms per MiB. */
 const WRITE_BYTES_MAX = 2 ** 20
 
-/** Written bytes that may wait for a sync that is due: keeps a disk of 2 GB/s busy at 10 ms per sync. */
+/** Enough to keep a disk of 2 GB/s busy at 10 ms per sync. */
 const UNSYNCED_BYTES_MAX = 64 * 2 ** 20
 
-/** Ms between two looks for a file handle. */
+/** The pause between attempts to get a file descriptor. */
 const NO_DESCRIPTOR_PAUSE_MS = 250
 
 export interface LogWriterHost {
-  /** All below `endOffset` is with the operating system. */
+  /** Records below `endOffset` are in the page cache. */
   written(endOffset: number): void
-  /** More records survive a power cut. */
+  /** More records are durable. */
   synced(): void
-  /** There was no room to write or create. The writer has stopped; nothing at or above the written end counts. */
+  /**
+   * A write lacked disk space or a file descriptor. The writer has stopped; records from the written end on must be rolled
+   * back.
+   */
   noSpace(error: FileError): void
-  /** The log is lost to this process. */
+  /** The log must go offline. */
   failed(error: unknown): void
 }
 
 export interface LogWriterOptions {
   readonly directory: string
   readonly topicId: string
-  /** Where batches go that must not keep their buffers alive. */
+  /** Receives the batches that have `isCopied`. */
   readonly tailBuffer: TailBuffer
   readonly config: LogConfig
   readonly endOffset: number
@@ -82,24 +86,24 @@ export class LogWriter {
   #isScheduled = false
   #syncing: Promise<void> | null = null
   #wantsSync = false
-  /** Must settle before the next write: the epoch checkpoint that names the epoch of the batches. */
+  /** The next write waits for it: the save of the leader epoch checkpoint that covers its batches. */
   #barrier: Promise<void> | null = null
   #writtenEndOffset: number
   #syncedEndOffset: number
   #syncTargetOffset = 0
   /** Segments with written bytes that are not synced, oldest first. */
   #unsyncedSegments: Segment[] = []
-  /** The segment written to last, and those that were before it and are still open. */
+  /** The segment of the last write, and earlier segments whose files are still open. */
   #active: Segment | null = null
   #closing: Segment[] = []
   #isDirectoryDirty = false
-  /** Who waits for a write or a sync to get somewhere. On a busy log neither loop ends, so nobody waits for that. */
+  /** Woken after each write and sync. They cannot wait for a loop to end, because on a busy log it never does. */
   #waiters: (() => void)[] = []
-  /** Running totals in bytes, so that differences say what waits. */
+  /** Running totals in bytes; their difference is the unwritten bytes. */
   #enqueuedTotal = 0
   #writtenTotal = 0
   readonly #unsyncedBytes: UnsyncedBytes
-  /** Syncs that have begun, and the number of the last one that has synced its segments. */
+  /** The number of syncs started, and the number of the last one that has synced its segments. */
   #syncCount = 0
   #finishedSyncCount = 0
   readonly #journal: Journal | null
@@ -159,7 +163,7 @@ export class LogWriter {
     return isJournaled ? this.#member.queuedBytes : this.#unsyncedBytes.bytes
   }
 
-  /** Whether to sync what is written would make a burst wait for the disk. */
+  /** Whether a sync now would slow down a burst: see `flush-policy.ts`. */
   get isInBurst(): boolean {
     return !this.#syncsWrites && this.#unsyncedBytes.isInBurst
   }
@@ -182,7 +186,7 @@ export class LogWriter {
     else this.#flushLimits.startTimer()
   }
 
-  /** Takes a batch; it is written at the end of this turn, together with all that comes until then. */
+  /** Queues a batch. All batches of this event loop turn are written together at its end. */
   enqueue(batch: CachedBatch): void {
     this.#queue.push(batch)
     this.#enqueuedTotal += batch.size
@@ -195,8 +199,8 @@ export class LogWriter {
   writeAfter(ready: Promise<void>): void {
     const before = this.#barrier
     const barrier = before === null ? ready : before.then(() => ready)
-    barrier.catch(() => undefined) // seen by the write that waits for it, or by whoever made it
-    ready.catch(() => undefined) // nobody looks at it when the one before failed
+    barrier.catch(() => undefined) // reported by the write that awaits it, or by the caller
+    ready.catch(() => undefined) // never awaited if `before` rejects
     this.#barrier = barrier
   }
 
@@ -220,11 +224,11 @@ export class LogWriter {
   }
 
   /**
-   * Lets go of the segments before `segment`, all of which are written. Not of those from it on: appends may have come there in the
-   * meantime, and what is written beside the end of its handle would not be synced.
+   * Syncs and closes the segments before `segment`, all of which must be written. Later segments stay open: they may have
+   * received appends meanwhile, and a write that races with the close of its file would not be synced.
    */
   async closeSegmentsBefore(segment: Segment): Promise<void> {
-    // One that has stopped is about to be cut, and may go on in the segment before.
+    // A stopped writer is about to be truncated, and may resume in an earlier segment.
     if (!this.isOpen()) return
     if (this.#active !== null && this.#active.baseOffset < segment.baseOffset) {
       this.#closing.push(this.#active)
@@ -257,19 +261,19 @@ export class LogWriter {
     await this.settle()
   }
 
-  /** Resolves when no write and no sync is under way. Nothing new starts if nothing is enqueued. */
+  /** Resolves when no write or sync is in flight. None starts unless a batch is enqueued. */
   async settle(): Promise<void> {
     while (this.#writing !== null || this.#syncing !== null) await Promise.all([this.#writing, this.#syncing])
   }
 
-  /** Stops writing and forgets what is queued; a write under way goes on. */
+  /** Stops writing and discards the queue. A write in flight completes. */
   stop(): void {
     if (this.#state === 'open') this.#state = 'stopped'
     while (this.#queue.shift() !== undefined);
     this.#notifyWaiters()
   }
 
-  /** The log ends at `endOffset` now: what was written or synced above it does not count any more. */
+  /** Lowers the written and synced end offsets, and forgets the segments that were removed. */
   truncate(endOffset: number, keeps: (segment: Segment) => boolean): void {
     this.#writtenEndOffset = Math.min(this.#writtenEndOffset, endOffset)
     this.#syncedEndOffset = Math.min(this.#syncedEndOffset, endOffset)
@@ -279,7 +283,7 @@ export class LogWriter {
     if (this.#active !== null && !keeps(this.#active)) this.#active = null
   }
 
-  /** After `stop` and `settle`: syncs what is written and kept, and the directory. @throws {FileError} */
+  /** After `stop` and `settle`: syncs the remaining segments and the directory. @throws {FileError} */
   async syncRemaining(): Promise<void> {
     for (const segment of this.#unsyncedSegments) {
       await segment.appendFile?.sync()
@@ -288,7 +292,7 @@ export class LogWriter {
     if (this.#isDirectoryDirty) await this.#files.syncDirectory(this.#directory)
   }
 
-  /** Goes on after `stop`. @param endOffset - End of the log, all of it written and synced. */
+  /** Resumes after `stop`. @param endOffset - The log end offset; all records below it are written and synced. */
   resume(endOffset: number): void {
     if (this.#state === 'stopped') this.#state = 'open'
     this.#writtenEndOffset = endOffset
@@ -300,7 +304,7 @@ export class LogWriter {
     this.#barrier = null
   }
 
-  /** Stops for good. Resolves when no write and no sync is under way. */
+  /** Stops permanently. Resolves when no write or sync is in flight. */
   async close(): Promise<void> {
     this.stop()
     await this.settle()
@@ -310,7 +314,7 @@ export class LogWriter {
     this.#unsyncedBytes.remove(this.#unsyncedBytes.bytes)
   }
 
-  /** A method, so that the compiler does not take the state for unchanged by a wait. */
+  /** A method, so that the compiler does not assume that the state survives an `await`. */
   isOpen(): boolean {
     return this.#state === 'open'
   }
@@ -335,7 +339,7 @@ export class LogWriter {
   #startWriting(): void {
     this.#writing = this.#write().finally(() => {
       this.#writing = null
-      // What came in between the loop's last look and here has no turn's end of its own.
+      // `enqueue` scheduled no write for batches that arrived after the loop's last check.
       if (this.#queue.count > 0 && this.#state === 'open') this.#startWriting()
     })
   }
@@ -371,10 +375,10 @@ export class LogWriter {
     const { chunks, bytes } = gather(batches, this.#tailBuffer)
     this.#space?.claim(segment.path, bytes)
     const file = segment.appendFile ?? (await this.#openSegment(segment))
-    // Not before: of a file that could not be opened nothing is torn, and to undo that must not need to open it.
+    // Only after the open: if that failed, nothing is torn, and the rollback must not need to open the file.
     segment.mayBeTorn = true
     const appending = file.append(chunks)
-    // What is done is told in this turn: a follower then acknowledges with the fetch that this turn sends anyway.
+    // Report a synchronous write in this turn, so that a follower's next fetch already acknowledges it.
     if (appending !== undefined) await appending
     segment.mayBeTorn = false
     segment.writtenBytes += bytes
@@ -469,7 +473,7 @@ export class LogWriter {
     const segments = this.#unsyncedSegments
     const closing = [...this.#closing]
     const isDirectoryDirty = this.#isDirectoryDirty
-    // What is written from here on belongs to the next sync; a failure below makes the split of no account.
+    // Later writes belong to the next sync. A failure below is final, so nothing needs to be restored.
     this.#unsyncedSegments = []
     this.#isDirectoryDirty = false
     for (const segment of segments) segment.needsSync = false
@@ -487,9 +491,9 @@ export class LogWriter {
   }
 
   /**
-   * It takes a handle. If none is left nothing was tried, so this waits for one.
+   * Retries while no file descriptor is available, which is safe because no sync was attempted.
    *
-   * @returns False if the writer has stopped meanwhile: who goes on with it calls `syncRemaining` first.
+   * @returns False if the writer has stopped meanwhile; `syncRemaining` then syncs the directory.
    */
   async #syncDirectory(): Promise<boolean> {
     for (;;) {
@@ -507,8 +511,9 @@ export class LogWriter {
   }
 
   /**
-   * A closed segment's indexes are made durable with it, so that no later start has to read it for them; if there is no room
-   * now, by the checkpoint that would let the recovery point pass it. Until they are, it has its handle, and so is not deleted.
+   * Syncs a rolled segment's indexes, so that startup need not rebuild them. On a full disk, the next checkpoint does that
+   * before the recovery point passes the segment. `appendFile` stays set until the end, which prevents the segment's
+   * deletion.
    */
   async #closeSegment(segment: Segment): Promise<void> {
     try {

@@ -1,14 +1,14 @@
 /**
- * The newest batches of a log, by reference: what followers and consumers at the tail read without touching a file,
- * and what waits to be written.
+ * The newest batches of a log, held by reference: all unwritten ones, and written ones that followers and consumers at the
+ * tail read without file I/O.
  *
  * Invariants:
- * - Batches are contiguous and end at the log end offset; every batch that is not written is here.
- * - Written batches stay until the log's share (`bytesMax`) or the budget of all logs is used up; the oldest go first.
- *   Batches from `keptFromOffset` on may take `KEPT_SHARES_MAX` shares.
- * - A batch keeps the buffer alive that it is a part of. Those that would keep far more than themselves are copied
- *   into `buffer` when they are written (`log-writer.ts`), so the memory held is at most 16 times what is counted, and
- *   usually equal to it; a log that keeps next to nothing may keep the 64 KiB around that.
+ * - Batches are contiguous and end at the log end offset. An unwritten batch is never evicted.
+ * - Written batches are evicted oldest first when the log's limit (`bytesMax`) or the budget of all logs is exceeded.
+ *   Batches from `keptFromOffset` on may take `KEPT_SHARES_MAX` times the limit.
+ * - A batch keeps its whole buffer alive. One that would retain much more than its size is copied into `buffer` when it is
+ *   written (`gather-write.ts`). Retained memory is therefore at most 16 times the counted bytes, and usually equal to
+ *   them; a nearly empty cache may retain one tail buffer of 64 KiB.
  *
  * Data plane: one object per batch.
  */
@@ -26,7 +26,7 @@ export class CachedBatch {
   /** Last offset + 1. */
   readonly endOffset: number
   readonly segment: Segment
-  /** It would keep alive much more than itself: the writer copies it into a buffer of its own kind. */
+  /** The writer copies it into the tail buffer, because it is small or would retain a much larger buffer. */
   readonly isCopied: boolean
 
   constructor(
@@ -51,7 +51,7 @@ export class CachedBatch {
 /** Bounds the written batches kept by all logs of a process. */
 export class TailCacheBudget {
   readonly #bytesMax: number
-  /** Caches that hold something, the one with the oldest write first. */
+  /** Non-empty caches, least recently written first. */
   readonly #caches = new Set<TailCache>()
   #lastTouched: TailCache | null = null
   #bytes = 0
@@ -64,14 +64,14 @@ export class TailCacheBudget {
     return this.#bytes
   }
 
-  /** Counts bytes in or out. */
+  /** @param bytes - Negative for an eviction. */
   add(bytes: number): void {
     this.#bytes += bytes
   }
 
-  /** Notes that `cache` was just written to, and evicts from the others, longest idle first, while there is too much. */
+  /** Marks `cache` as the most recently written, then evicts from the least recently written caches until the budget is met. */
   touch(cache: TailCache): void {
-    // To take the only element out of a set has the engine make the set anew.
+    // V8 reallocates a set when its only element is deleted.
     if (cache !== this.#lastTouched) this.#caches.delete(cache)
     this.#caches.add(cache)
     this.#lastTouched = cache
@@ -87,16 +87,22 @@ export class TailCacheBudget {
   }
 }
 
-/** Removed slots at the front that are tolerated before the array is cut: shifting each time would be quadratic. */
+/**
+ * Evicted slots that may precede the first batch before the array is compacted: shifting on each eviction would be
+ * quadratic.
+ */
 const SLACK = 1024
 
-/** Shares that uncommitted batches may take: with the default, three producers with five full batches in flight each. */
+/**
+ * Uncommitted batches may take this multiple of `bytesMax`: by default, five full batches in flight from each of three
+ * producers.
+ */
 const KEPT_SHARES_MAX = 4
 
 export class TailCache {
   /** Holds small batches once they are written. */
   readonly buffer = new TailBuffer()
-  /** A leader's high watermark: its followers are about to read what follows. Infinity on a follower. */
+  /** A leader's high watermark: its followers are about to fetch the batches above it. Infinity on a follower. */
   keptFromOffset = Infinity
   readonly #budget: TailCacheBudget
   #bytesMax: number
@@ -115,7 +121,7 @@ export class TailCache {
     return this.#first === this.#batches.length
   }
 
-  /** First offset that is here; Infinity when empty. */
+  /** The first cached offset; Infinity when empty. */
   get startOffset(): number {
     return this.isEmpty ? Infinity : this.#batches[this.#first]!.baseOffset
   }
@@ -131,7 +137,7 @@ export class TailCache {
     this.#budget.add(batch.size)
   }
 
-  /** Notes that all below `endOffset` is written, and so may go. */
+  /** Batches below `endOffset` are written and may now be evicted. */
   written(endOffset: number): void {
     this.#writtenEndOffset = endOffset
     if (this.#bytes > this.#bytesMax) {
@@ -141,7 +147,7 @@ export class TailCache {
     this.#budget.touch(this)
   }
 
-  /** Drops the oldest written batches below `endOffset`, at least `bytes` of them if there are. */
+  /** Evicts the oldest written batches below `endOffset` until `bytes` are freed or none is left. */
   evict(bytes: number, endOffset = Infinity): void {
     let freed = 0
     while (freed < bytes && this.#first < this.#batches.length) {
@@ -170,7 +176,7 @@ export class TailCache {
     this.evict(bytes)
   }
 
-  /** Drops the batches at and above `offset`, which is where the log ends now. */
+  /** Drops the batches at and above `offset`, the new log end offset. */
   truncate(offset: number): void {
     while (!this.isEmpty && this.#batches.at(-1)!.endOffset > offset) {
       const batch = this.#batches.pop()!
@@ -197,16 +203,16 @@ export class TailCache {
   }
 
   /**
-   * Whole batches from the one that holds `startOffset`, which must be here, up to `endOffset`.
+   * Whole batches from the one that holds `startOffset`, which must be cached, up to `endOffset`.
    *
-   * @param atLeastOneBatch - Give the first one even if it is larger than `bytesMax`.
+   * @param atLeastOneBatch - Return the first one even if it is larger than `bytesMax`.
    */
   read(startOffset: number, endOffset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice {
     const firstIndex = this.#indexOf(startOffset)
     const chunks: Uint8Array[] = []
     let index = firstIndex
     let bytes = 0
-    // Batches that lie end to end in one buffer leave as one chunk.
+    // Batches that are adjacent in one buffer become one chunk.
     let run: Uint8Array | null = null
     let runStart = 0
     let runEnd = 0

@@ -148,14 +148,14 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     find: `    while (this.#writing !== null || this.#syncing !== null) await Promise.all([this.#writing, this.#syncing])
   }
 
-  /** Stops writing and forgets what is queued; a write under way goes on. */
+  /** Stops writing and discards the queue. A write in flight completes. */
   stop(): void {
     if (this.#state === 'open') this.#state = 'stopped'
     while (this.#queue.shift() !== undefined);
     this.#notifyWaiters()
   }
 
-  /** The log ends at \`endOffset\` now: what was written or synced above it does not count any more. */
+  /** Lowers the written and synced end offsets, and forgets the segments that were removed. */
   truncate(endOffset: number, keeps: (segment: Segment) => boolean): void {
     this.#writtenEndOffset = Math.min(this.#writtenEndOffset, endOffset)
     this.#syncedEndOffset = Math.min(this.#syncedEndOffset, endOffset)
