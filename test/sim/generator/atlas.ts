@@ -46,6 +46,7 @@ export class Atlas {
 
   /** The disk of the machine that has claimed the atlas is damaged now, until it is given back. */
   damages(host: Host, isPromised: boolean): void {
+    this.#cluster.beforeDamage(host)
     this.#cluster.damaged = host
     this.#isPromised = isPromised
   }

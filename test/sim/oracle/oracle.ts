@@ -102,6 +102,7 @@ export class Oracle {
     const images = cluster.hosts.flatMap(({ broker }) => broker?.view.controller.image ?? [])
     const [newest] = images.sort((a, b) => b.endOffset - a.endOffset)
     if (newest !== undefined) this.#metadata.look('start', newest)
+    cluster.beforeDamage = (host) => this.#quorum.beforeDamage(this.#watch(host).member)
     cluster.observer = {
       onImage: (host, image) => this.#observe(() => this.#metadata.look(lifeOf(host).name, image)),
       onHighWatermark: (host, partition) =>

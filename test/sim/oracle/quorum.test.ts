@@ -9,6 +9,7 @@ function aVoter(id: number, epochs: readonly number[], crc = 0, isRotten = false
   const log = {
     ...{ version: 0, count: batches.length, look: () => log, batches: (from: number) => batches.slice(from) },
     reaches: (offset: number) => batches.length >= offset,
+    endOffset: batches.length,
     isRotten,
   } as unknown as DiskLog
   return { id, life: `b${id}#1`, platter: log, live: log }
@@ -75,6 +76,14 @@ describe('QuorumRules', () => {
     const rules = new QuorumRules()
     rules.look(SECOND, shows({ leaderEpoch: 3, highWatermark: 3 }), members)
     expect(elected(rules, [1, 2], 2)).not.toThrow()
+  })
+
+  it('M5: counts what a voter had made durable before its disk was lost, and no more', () => {
+    const wiped = () => [FIRST, aVoter(2, []), aVoter(3, [1])]
+    const rules = new QuorumRules()
+    rules.beforeDamage(aVoter(2, [1, 1]))
+    expect(() => rules.look(SECOND, shows({ highWatermark: 2 }), wiped)).not.toThrow()
+    expect(() => rules.look(SECOND, shows({ highWatermark: 3 }), wiped)).toThrow(/^M5: /)
   })
 
   it('M5: a high watermark that falls', () => {

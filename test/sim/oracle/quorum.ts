@@ -63,8 +63,14 @@ export class QuorumRules {
   #unwatchedEpoch = -1
   readonly #states = new Map<number, { inode: Inode | undefined; root: object; vote: DurableVote | null }>()
   readonly #seen = new Map<string, SeenQuorum>()
+  readonly #endsBeforeDamage = new Map<number, number>()
   readonly #committed = new Map<number, CommittedMetadata>()
   readonly #compared = new WeakMap<DiskLog, { version: number; count: number }>()
+
+  /** The voter's acknowledgement of what is durable now may reach the leader after the damage. */
+  beforeDamage({ id, platter }: QuorumMember): void {
+    this.#endsBeforeDamage.set(id, platter.look().endOffset)
+  }
 
   /** Looks at a voter's platter. @param root - Another one is another disk. @throws Violation */
   lookAtVote(id: number, inode: Inode | undefined, root: object): void {
@@ -181,7 +187,12 @@ export class QuorumRules {
     leader: QuorumLike | null,
   ): void {
     const { highWatermark, leaderEpoch, role } = quorum
-    const holders = members.filter(({ platter }) => platter.reaches(highWatermark)).map(({ id }) => id)
+    const holders = members
+      .filter(
+        ({ id, platter }) =>
+          platter.reaches(highWatermark) || (this.#endsBeforeDamage.get(id) ?? 0) >= highWatermark,
+      )
+      .map(({ id }) => id)
     const isByMajority = (voters: readonly { readonly id: number }[]): boolean =>
       voters.filter(({ id }) => holders.includes(id)).length >= majorityOf(voters.length)
     const { voters, committedVoters } = quorum.describe()

@@ -41,6 +41,8 @@ export class SimCluster extends Cluster {
 
   /** The machine whose disk a fault has damaged, until it holds everything again. */
   damaged: Host | null = null
+  /** Called just before a fault damages the machine's disk. */
+  beforeDamage: (host: Host) => void = () => undefined
 
   constructor(options: SimClusterOptions = {}) {
     super({ eventsMax: EVENTS_MAX, ...options, settings: { ...SETTINGS, ...options.settings } })
