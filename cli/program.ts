@@ -24,7 +24,7 @@ Examples:
 Select a cluster with -b HOST:PORT (or --bootstrap-server) or --profile NAME,
 before or after the command.
 
-More: docs/reference/cli.md`
+Run millrace COMMAND --help for a command's options.`
 
 /**
  * Builds the tree.
