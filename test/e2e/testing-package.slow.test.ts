@@ -1,6 +1,6 @@
 /**
  * `millrace/testing` as a project has it that installed the package: what `npm pack` packs, in a directory of its own, with
- * the samples of docs/development/testing.md as that project's tests.
+ * the samples of docs/applications/testing.md as that project's tests.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { findSamples } from '../support/markdown.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
-const samples = findSamples(readFileSync(join(ROOT, 'docs/development/testing.md'), 'utf8'))
+const samples = findSamples(readFileSync(join(ROOT, 'docs/applications/testing.md'), 'utf8'))
 /** What a test file of the sample's kind begins with. */
 const ofVitest = samples.filter(({ text }) => text.includes("from 'vitest'"))
 const ofNode = samples.filter(({ text }) => text.includes("from 'node:test'"))
