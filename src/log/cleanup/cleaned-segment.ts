@@ -1,12 +1,12 @@
 /**
- * Writes the segment that takes the place of others: batches that stay, and fillers for offsets that hold nothing any
- * more, into `<base offset>.log.cleaned`. Its indexes are built along the way, in memory.
+ * Writes a replacement segment to `<base offset>.log.cleaned`: the retained batches, and filler batches for removed
+ * offsets. Its indexes are built in memory.
  *
  * Invariants:
- * - Offsets join up from the first base offset of the replaced segments to the last one's end, so that whatever follows
- *   the batches of a log (recovery, followers, `verify`) can tell a hole from a loss, here as everywhere.
- * - A filler spans offsets of one leader epoch only, so that the log still tells where each epoch began.
- * - Nothing is renamed here: a file named `.cleaned` is nobody's, and removed by the next start (docs/development/faults.md ST-12).
+ * - Offsets are contiguous over the range of the replaced segments, so recovery, followers and `verify` can distinguish
+ *   compacted offsets from lost ones.
+ * - A filler spans one leader epoch, so the log still shows where each epoch starts.
+ * - This class renames nothing. Startup deletes any `.cleaned` file (docs/development/faults.md ST-12).
  */
 import type { File, FileSystem } from '../../env/index.ts'
 import { lastOffsetAt, leaderEpochAt, maxTimestampAt, baseOffsetAt } from '../../records/batch-header.ts'
@@ -16,7 +16,7 @@ import { type LogConfig, SEGMENT_BYTES_MAX } from '../log-config.ts'
 import { LogError } from '../log-error.ts'
 import { Segment, type SegmentPorts } from '../segment/segment.ts'
 
-/** Offsets that hold nothing, not written yet. */
+/** Removed offsets whose filler is not written yet. */
 interface Gap {
   readonly baseOffset: number
   endOffset: number
@@ -27,7 +27,7 @@ interface Gap {
 export class CleanedSegmentWriter {
   readonly segment: Segment
   readonly path: string
-  /** Something in it is not what the replaced segments hold. */
+  /** Whether the content differs from that of the replaced segments. */
   hasChanged = false
   /** Marker offsets of the aborted transactions that have no batch left. */
   readonly emptyTransactions = new Set<number>()
@@ -50,23 +50,22 @@ export class CleanedSegmentWriter {
     nowMs: number,
   ): Promise<CleanedSegmentWriter> {
     const path = `${ports.directory}/${offsetFileName(baseOffset, LOG_SUFFIX)}${CLEANED_SUFFIX}`
-    await ports.files.remove(path) // what a pass before this one could not remove
+    await ports.files.remove(path) // Left over from an earlier pass.
     const file = await ports.files.open(path, 'create')
     return new CleanedSegmentWriter(Segment.fresh(ports, baseOffset, config, nowMs), path, file)
   }
 
-  /** Bytes that wait for `flush`. */
   get bufferedBytes(): number {
     return this.#chunkBytes
   }
 
-  /** Adds a batch. @param batch - Handed over. */
+  /** @param batch - Handed over. */
   add(batch: Uint8Array): void {
     this.#closeGap()
     this.#add(batch)
   }
 
-  /** Notes that the offsets of a batch hold nothing any more. */
+  /** Replaces the batch with a filler. */
   drop(batch: Uint8Array, hadMarker = false): void {
     const baseOffset = baseOffsetAt(batch, 0)
     const endOffset = lastOffsetAt(batch, 0) + 1
@@ -80,7 +79,7 @@ export class CleanedSegmentWriter {
     }
   }
 
-  /** Writes what waits. @throws {FileError} */
+  /** @throws {FileError} */
   async flush(): Promise<void> {
     const chunks = this.#chunks
     if (chunks.length === 0) return
@@ -89,7 +88,7 @@ export class CleanedSegmentWriter {
     await this.#file.append(chunks)
   }
 
-  /** Writes and syncs all. @returns The segment; its file has the name `path` yet. @throws {FileError} */
+  /** Flushes and syncs. @returns The segment, whose file is still named `path`. @throws {FileError} */
   async finish(): Promise<Segment> {
     this.#closeGap()
     await this.flush()
@@ -100,7 +99,7 @@ export class CleanedSegmentWriter {
     return this.segment
   }
 
-  /** Lets go of the file, and removes it unless the directory has failed: then nothing is written there (D4). */
+  /** Closes the file. Removes it too, unless the directory has failed and must not be changed (D4). */
   async discard(files: FileSystem, hasFailed = false): Promise<void> {
     await this.#file.close()
     if (!hasFailed) await files.remove(this.path)

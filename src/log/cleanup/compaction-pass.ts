@@ -1,24 +1,26 @@
 /**
- * One pass of compaction over one log. In two phases, both in steps of `STEP_BYTES`:
+ * One compaction pass over one log. It has two phases, both in steps of `STEP_BYTES`:
  *
- *   note     the keys of the dirty part, newest offset each, into an `OffsetMap`, until that is full or the part ends;
- *            and of the clean part the keys of tombstones whose time is over
- *   rewrite  all segments up to there, oldest first, a group of neighbours at a time, each swapped in when it is written
+ *   map      put the latest offset of each dirty key into an `OffsetMap`, until the map is full or the dirty range ends;
+ *            add the expired tombstones of the clean range
+ *   rewrite  rewrite all segments up to that offset, oldest first, and swap in each group of adjacent segments
  *
- * What goes (docs/development/faults.md ST-17, T6):
- * - A record for whose key the map has a higher offset. Only records that count for certain are noted: none of an
- *   aborted transaction, none at or above the plan's end, none of a batch that cannot be read.
- * - A tombstone whose horizon is past, if it is the newest of its key in the map of *this* pass: then every older record of
- *   the key goes in the same group, or went in an earlier one, whose swap is on the disk. It needs no belief in what an
- *   earlier pass did, so a cleaner checkpoint that lies costs room, and never brings a deleted key back.
+ * Removed (docs/development/faults.md ST-17, T6):
+ * - A record whose key has a higher offset in the map. The map holds only committed data: nothing from an aborted
+ *   transaction, from an unreadable batch, or at or above the plan's end offset.
+ * - A tombstone past its delete horizon, if it is the latest record of its key in the map of this pass. Every older
+ *   record of the key is then removed in the same group or in an earlier one, whose swap is durable. No earlier pass is
+ *   trusted, so a wrong cleaner checkpoint costs disk space but never resurrects a deleted key.
  * - The records of aborted transactions.
- * - A transaction marker, `delete.retention.ms` after the last batch of its transaction: see `#cleanMarker`.
+ * - A transaction marker, `delete.retention.ms` after the last batch of its transaction is removed: see `#cleanMarker`.
  *
- * What stays: other control batches; records without key (none can supersede them, and they were acknowledged); a
- * batch that cannot be read, and all tombstones behind it, since it may hold older records of their keys; the headers of a
- * living producer's remembered batches, so that the producer state folds to the same from a compacted log (P2).
+ * Retained:
+ * - Other control batches, and records without a key, which nothing can supersede.
+ * - An unreadable batch and all later tombstones, because it may hold older records of their keys.
+ * - The headers of an active producer's last batches, so that the compacted log replays to the same producer state
+ *   (P2).
  *
- * The horizon of a tombstone is set in the pass that first keeps it (KIP-534).
+ * The pass that first retains a tombstone sets its delete horizon (KIP-534).
  */
 import {
   attributesAt,
@@ -52,7 +54,7 @@ import { isMarker } from '../../records/control-batch.ts'
 import { CleanedTransactions } from './cleaned-transactions.ts'
 import { NO_EPOCH } from '../state/leader-epoch-cache.ts'
 
-/** Bytes of log looked at, and of its successor held, before others get their turn: some 20 ms of work. */
+/** Bytes read, and bytes of output buffered, before the pass yields to the event loop. */
 const STEP_BYTES = 2 ** 21
 
 /**
@@ -61,27 +63,27 @@ const STEP_BYTES = 2 ** 21
  */
 const DELETE_RETENTION_MS_MAX = 100 * 365 * 86_400_000
 
-/** What a pass is lent by its process. */
+/** The resources that the cleaner provides to a pass. */
 export interface CompactionContext {
   readonly codecs: CodecSet
-  /** Bytes that the map of keys may take. */
+  /** The memory limit of the offset map. */
   readonly mapBytesMax: number
-  /** Random, and of this pass alone. */
+  /** Random for each pass. */
   readonly hashKey: SipKey
-  /** Lets others go on, and keeps to the allowed bytes a second. @param bytes - Read since the last time. */
+  /** Yields to the event loop and applies the I/O throttle. @param bytes - Read since the previous call. */
   readonly pause: (bytes: number) => Promise<void>
 }
 
 export interface CompactionResult {
-  /** All below is judged now. Below the plan's end if the map was full. */
+  /** Records below it are compacted. It is below the plan's end offset if the map was full. */
   readonly cleanedEndOffset: number
   readonly bytesBefore: number
   readonly bytesAfter: number
-  /** Batches that could not be read, and so stay. */
+  /** The number of unreadable batches, which are retained. */
   readonly opaqueCount: number
 }
 
-/** The log was cut or closed, or somebody wants the cleaner to stop: nothing more is changed. */
+/** The log was truncated or closed, or the cleaner is stopping. The pass changes nothing more. */
 export class CompactionAborted extends Error {
   override readonly name = 'CompactionAborted'
 }
@@ -94,12 +96,12 @@ export class CompactionPass {
   readonly #isAborted: () => boolean
   readonly #transactions: CleanedTransactions
   #map: OffsetMap
-  /** All dirty keys below are in the map. */
+  /** The map holds every dirty key below it. */
   #mapEndOffset: number
   #producers: ProducerState | null = null
   #unreadableCount = 0
 
-  /** @param nowMs - Wall clock ms, as trusted for retention. @param isAborted - Asked after each step. */
+  /** @param nowMs - From the `RetentionClock`. @param isAborted - Polled after each step. */
   constructor(
     core: LogCore,
     plan: CompactionPlan,
@@ -118,8 +120,10 @@ export class CompactionPass {
   }
 
   /**
+   * After any error the log is valid and partly compacted.
+   *
    * @throws {CompactionAborted} @throws {LogError} `LOG_CORRUPT`, `LOG_NOT_CLEANABLE`, `LOG_FAILED`.
-   * @throws {FileError} For lack of room, and of a read. The log is sound in every case, and partly compacted.
+   * @throws {FileError} If the disk is full or a read fails.
    */
   async run(): Promise<CompactionResult> {
     await this.#buildOffsetMap()
@@ -180,7 +184,7 @@ export class CompactionPass {
     }
   }
 
-  /** @returns False when the map is full: `#mapEndOffset` is where. */
+  /** @returns False if the map is full. `#mapEndOffset` is then the first unmapped offset. */
   #mapDirtyBatch(batch: Uint8Array): boolean {
     if (lastOffsetAt(batch, 0) < this.#plan.firstDirtyOffset || !this.#isCommittedData(batch)) return true
     for (const { key, offset } of this.#keysOf(batch)) {
@@ -191,14 +195,14 @@ export class CompactionPass {
     return true
   }
 
-  /** Those that find no room stay until the next pass. */
+  /** Tombstones that do not fit into the map stay until the next pass. */
   #mapExpiredTombstones(batch: Uint8Array): void {
     if (!this.#isCommittedData(batch)) return
     for (const { key, offset, isTombstone } of this.#keysOf(batch))
       if (isTombstone) this.#map.put(key, offset)
   }
 
-  /** All keys of a batch, or none if it cannot be read to its end. */
+  /** The keys of a batch; none if any of its records is unreadable. */
   #keysOf(
     batch: Uint8Array,
   ): { readonly key: Uint8Array; readonly offset: number; readonly isTombstone: boolean }[] {
@@ -230,7 +234,7 @@ export class CompactionPass {
     return hasDeleteHorizon(attributesAt(bytes, at)) && baseTimestampAt(bytes, at) <= this.#nowMs
   }
 
-  /** @returns Bytes of the segment that took the group's place. */
+  /** @returns The size of the replacement segment. */
   async #rewrite(group: readonly Segment[], bytesBefore: number): Promise<number> {
     const { ports, config } = this.#core
     const { files } = ports
@@ -258,13 +262,13 @@ export class CompactionPass {
       })
       return cleaned.sizeBytes
     } catch (error) {
-      // Best effort: whatever is left under that name the next pass or the next start removes.
+      // Best effort: the next pass or the next startup removes a leftover file.
       await writer.discard(files, this.#core.state.kind === 'failed').catch(() => undefined)
       throw error
     }
   }
 
-  /** @returns True: go on. */
+  /** @returns True, to continue the walk. */
   #cleanBatch(batch: Uint8Array, writer: CleanedSegmentWriter): boolean {
     const header = readBatchHeader(batch)
     if (isMarker(header.attributes)) this.#cleanMarker(batch, writer)
@@ -332,7 +336,7 @@ export class CompactionPass {
     }
   }
 
-  /** Of a batch without records the header stays if its producer lives and would be judged by it. */
+  /** Retains the header of an emptied batch if an active producer's state depends on it. */
   #keepHeader(batch: Uint8Array, writer: CleanedSegmentWriter): void {
     const header = readBatchHeader(batch)
     const lastOffset = lastOffsetAt(batch, 0)
@@ -348,7 +352,7 @@ export class CompactionPass {
     }
   }
 
-  /** Every batch of a segment, whole, until `visit` returns false. `flush` runs after each step. */
+  /** Visits each batch of a segment until `visit` returns false. `flush` runs after each step. */
   async #walk(
     segment: Segment,
     visit: (batch: Uint8Array) => boolean,
@@ -401,7 +405,7 @@ export class CompactionPass {
     if (wasTruncated || this.#isAborted() || this.#core.state.kind !== 'open') throw new CompactionAborted()
   }
 
-  /** What the disk did with a write that failed nobody knows, whichever file it was for (D4). */
+  /** A failed write leaves the device in an unknown state, whichever file it was for (D4). */
   async #guardWrite<T>(task: () => Promise<T>): Promise<T> {
     try {
       return await task()
@@ -411,7 +415,9 @@ export class CompactionPass {
   }
 }
 
-/** How exactly a log lets records go by their age, where it does: as one that is not compacted, whose segments end after that time. */
+/**
+ * The granularity of time-based retention, as in an uncompacted log that rolls at this interval; Infinity without it.
+ */
 function expiryPeriodMs({ deletesOldSegments, retentionMs, segmentMs }: LogConfig): number {
   return deletesOldSegments && retentionMs >= 0 ? Math.max(1, Math.min(segmentMs, retentionMs)) : Infinity
 }
@@ -420,7 +426,7 @@ function findMissing(codecs: CodecSet, bytes: Uint8Array, at: number): CodecName
   try {
     return codecs.findMissing(attributesAt(bytes, at))
   } catch (error) {
-    if (error instanceof RecordError) return null // a codec that does not exist: whoever reads the batch will say so
+    if (error instanceof RecordError) return null // An unknown codec: decoding the batch reports it.
     throw error
   }
 }

@@ -1,13 +1,13 @@
 /**
- * Which part of a log compaction may look at, and how much it is worth.
+ * Determines the cleanable range of a log and its dirty ratio.
  *
- *   log start            cleaned end                    end of the plan                        log end
- *   ─────┼──── clean ─────────┼─────────── dirty ──────────────┼──── may not be touched ──────────┤
- *          judged before         its keys say what goes          the active segment; what is not committed;
- *                                of both parts                   what is younger than min.compaction.lag.ms
+ *   log start            cleaned end                     plan end                               log end
+ *   ─────┼──── clean ─────────┼─────────── dirty ──────────────┼──────── uncleanable ─────────────┤
+ *         already compacted      its keys supersede records       the active segment, uncommitted records,
+ *                                in both ranges                   records within min.compaction.lag.ms
  *
- * The end is always one of a segment, and never above the last stable offset: what
- * may still be cut or aborted must not make a committed record go. Ages are those that retention goes by (ST-15).
+ * The plan ends at a segment boundary at or below the last stable offset: a record that may still be truncated or
+ * aborted must not supersede a committed one. Ages are computed as for retention (ST-15).
  */
 import type { LogCore } from '../log-core.ts'
 import { isOlderThan } from './retention.ts'
@@ -15,23 +15,20 @@ import type { Segment } from '../segment/segment.ts'
 import { firstTimestampMs } from '../segment/segment-age.ts'
 
 export interface CompactionPlan {
-  /** From the first of the log on; all closed and synced. At least one holds offsets that are dirty. */
+  /** A prefix of the log's segments, all closed and synced. At least one has dirty offsets. */
   readonly segments: readonly Segment[]
   readonly firstDirtyOffset: number
-  /** Where the last of the segments ends. */
+  /** The end offset of the last segment. */
   readonly endOffset: number
-  /** Dirty bytes as a share of all that may be looked at. */
+  /** Dirty bytes divided by cleanable bytes. */
   readonly dirtyRatio: number
-  /** A record has waited for `max.compaction.lag.ms`. */
+  /** A dirty record is older than `max.compaction.lag.ms`. */
   readonly isOverdue: boolean
-  /** `SegmentList.truncationCount` when it was made. */
+  /** `SegmentList.truncationCount` at planning time, to detect a truncation. */
   readonly truncationCount: number
 }
 
-/**
- * @param nowMs - Wall clock ms, as trusted for retention.
- * @returns Null if nothing may be compacted.
- */
+/** @param nowMs - From the `RetentionClock`. @returns Null if nothing is cleanable. */
 export async function planCompaction(
   core: LogCore,
   nowMs: number,
@@ -72,30 +69,31 @@ export async function planCompaction(
   }
 }
 
-/** Age of the first batch of a segment, as ms since the epoch. */
+/** The timestamp of a segment's first batch, or the file's modification time if that timestamp is implausible. */
 async function oldestMs(core: LogCore, segment: Segment, nowMs: number): Promise<number> {
   const timestampMs = await firstTimestampMs(segment)
   if (timestampMs >= 0 && timestampMs <= nowMs) return timestampMs
   return (await core.ports.files.stat(segment.path))?.modifiedMs ?? nowMs
 }
 
-/** What one segment may hold that takes the place of several. */
+/** Limits on a segment that is merged from several. */
 export interface GroupLimits {
   readonly bytesMax: number
   readonly offsetsMax: number
   readonly indexBytesMax: number
   /**
-   * Ms that the newest records of its predecessors lie apart at most; Infinity: any. It goes by age when its newest record does, and
-   * one that took in new neighbours in each pass would never.
+   * Segments are merged only if their largest timestamps fall into the same period of this length, which may be
+   * Infinity. A segment expires with its newest record, so one that absorbed newer segments in every pass would never
+   * expire.
    */
   readonly periodMs: number
 }
 
 /**
- * Neighbours that become one segment.
+ * Groups adjacent segments that are merged into one.
  *
- * @param segments - Loaded, if there is a period.
- * @param endOffset - Where the last of them ends.
+ * @param segments - Must be loaded if `periodMs` is finite.
+ * @param endOffset - The end offset of the last segment.
  */
 export function groupSegments(
   segments: readonly Segment[],
@@ -110,7 +108,7 @@ export function groupSegments(
     const group = groups.at(-1)
     const segmentEnd = segments[index + 1]?.baseOffset ?? endOffset
     const ownIndexBytes = Math.max(segment.offsetIndex.sizeBytes, segment.timeIndex.sizeBytes)
-    // One of which nothing is left has no time of its own.
+    // A segment without records has no timestamp, and fits any period.
     const ownPeriod = segment.maxTimestampMs < 0 ? null : Math.floor(segment.maxTimestampMs / periodMs)
     if (
       group !== undefined &&

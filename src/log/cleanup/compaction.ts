@@ -1,12 +1,12 @@
 /**
- * Compaction as a log offers it: what it would be worth, one pass at a time, and an end on demand.
+ * The compaction interface of one log: plan a pass, run it, abort it.
  *
  * Invariants:
- * - At most one pass runs. It reads beside everything else; it changes the log only in swaps, which run on the log's
- *   maintenance queue like truncation, deletion and checkpoints, and which look first whether the log was cut meanwhile.
- * - Whoever closes or moves the log's directory waits for `abort`: then nothing here touches a file any more.
+ * - At most one pass runs. It reads concurrently with other operations, and changes the log only in segment swaps. A
+ *   swap runs on the log's maintenance queue, and first checks that the log was not truncated.
+ * - The caller awaits `abort` before it closes or moves the log's directory. No file is accessed after that.
  *
- * Roles do not matter: only committed segments are touched, and each replica compacts its own.
+ * Leaders and followers behave alike: each replica compacts its own committed segments.
  */
 import { FileError } from '../../env/index.ts'
 import {
@@ -27,7 +27,7 @@ export class LogCompaction {
   #running: Promise<unknown> | null = null
   readonly #aborting = new AbortController()
 
-  /** @param onDamage - Told each `LOG_CORRUPT` that a pass ends with. */
+  /** @param onDamage - Called with each `LOG_CORRUPT` that ends a pass. */
   constructor(core: LogCore, onDamage: (error: LogError) => void) {
     this.#core = core
     this.#onDamage = onDamage
@@ -37,25 +37,24 @@ export class LogCompaction {
     return this.#aborting.signal.aborted
   }
 
-  /** What the checkpoint may say: compaction has judged all below. */
+  /** The value for the cleaner checkpoint: records below it are compacted. */
   get cleanedEndOffset(): number {
     return this.#core.offsets.cleanedEnd
   }
 
   /**
-   * Records that go when the log is cut may have made older ones go before, which another log still has. Those of logs that are
-   * compacted no more have gone, too.
+   * Whether compaction may have removed records, also if the topic is no longer compacted. Truncating such a log can
+   * remove a record that superseded an older one, which other replicas still have.
    */
   get mayHaveJudged(): boolean {
     return this.#core.config.isCompacted || this.#core.offsets.cleanedEnd > 0
   }
 
   /**
-   * What a pass could do now; null for nothing, and for a log that is not to be compacted.
+   * Plans a pass. First rolls the active segment if its records would exceed `max.compaction.lag.ms`.
    *
-   * Begins a new segment if the active one holds records that must not wait any longer (`max.compaction.lag.ms`).
-   *
-   * @param nowMs - Wall clock ms, as trusted for retention.
+   * @param nowMs - From the `RetentionClock`.
+   * @returns Null if nothing is cleanable or the log is not compacted.
    */
   async plan(nowMs: number, highWatermark: number): Promise<CompactionPlan | null> {
     const { config, segments, ports } = this.#core
@@ -68,7 +67,7 @@ export class LogCompaction {
     return planCompaction(this.#core, nowMs, highWatermark)
   }
 
-  /** @returns Null if it ended early: the log was cut or closed, or `abort` was called. @throws As `CompactionPass.run`. */
+  /** @returns Null if the log was truncated or closed, or `abort` was called. @throws As `CompactionPass.run`. */
   async run(
     plan: CompactionPlan,
     nowMs: number,
@@ -77,12 +76,12 @@ export class LogCompaction {
     if (this.#running !== null || this.#isAborted) return null
     const pass = new CompactionPass(this.#core, plan, context, nowMs, () => this.#isAborted)
     const running = pass.run()
-    this.#running = running.catch(() => undefined) // told to who waits below
+    this.#running = running.catch(() => undefined) // The caller gets the error below.
     try {
       return await running
     } catch (error) {
       if (error instanceof CompactionAborted) return null
-      // A log that is cut or loses segments beside the pass gives it bytes and names that are not what they were.
+      // A concurrent truncation or segment deletion explains the error, so it is not corruption.
       if (plan.truncationCount !== this.#core.segments.truncationCount || !this.#core.isOpen()) return null
       if (error instanceof FileError && error.code === 'FILE_NOT_FOUND') return null
       if (isDamage(error)) this.#onDamage(error)
@@ -108,7 +107,7 @@ export class LogCompaction {
     }
   }
 
-  /** Ends a pass under way and refuses later ones. Resolves when no file is touched any more. */
+  /** Aborts the running pass and prevents later ones. Resolves when no file is in use. */
   async abort(): Promise<void> {
     this.#aborting.abort()
     await this.#running

@@ -1,9 +1,9 @@
 /**
- * Compacts the logs of a data directory: the dirtiest first, one at a time, at a bounded rate.
+ * Compacts the logs of a data directory one at a time, dirtiest first, at a bounded rate.
  *
- * A log's turn comes when the dirty share of what may be compacted exceeds its `min.cleanable.dirty.ratio`, or a record has
- * waited for its `max.compaction.lag.ms`. A log that cannot be compacted (bytes that rotted, batches that outgrew a
- * segment) is left alone until the next start, and logged once; the others go on. Lack of room is tried again.
+ * A log is due when its dirty ratio exceeds `min.cleanable.dirty.ratio`, or a dirty record is older than
+ * `max.compaction.lag.ms`. An uncleanable log (corrupt, or its output exceeds the segment size limit) is reported once
+ * and skipped until the next startup. A pass that fails on a full disk is retried.
  */
 import type { SipKey } from '../../bytes/siphash.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
@@ -19,14 +19,14 @@ interface CleanerPorts extends LogPorts {
 }
 
 export interface LogCleanerOptions {
-  /** `log.cleaner.dedupe.buffer.size`: bytes that the keys of one pass may take. */
+  /** `log.cleaner.dedupe.buffer.size`. */
   readonly mapBytesMax: number
-  /** `log.cleaner.io.max.bytes.per.second`: read; Infinity: no bound. */
+  /** `log.cleaner.io.max.bytes.per.second`, applied to reads. May be Infinity. */
   readonly bytesPerSecond: number
-  /** Wall clock ms, as trusted for retention. */
+  /** The time of the `RetentionClock`. */
   readonly nowMs: () => number
   readonly highWatermarkOf: (log: PartitionLog) => number
-  /** Writes down how far logs are committed, up to their recovery points. */
+  /** Checkpoints the high watermarks, capped at the recovery points. */
   readonly saveHighWatermarks: () => Promise<void>
 }
 
@@ -34,10 +34,10 @@ export class LogCleaner {
   readonly #ports: CleanerPorts
   readonly #options: LogCleanerOptions
   readonly #codecs = new CodecSet()
-  /** Left alone until the next start. */
+  /** Skipped until the next startup. */
   readonly #uncleanable = new WeakSet<PartitionLog>()
   #isStopped = false
-  /** Ends the pause under way. */
+  /** Ends the current pause early. */
   #wake: () => void = () => undefined
 
   constructor(ports: CleanerPorts, options: LogCleanerOptions) {
@@ -46,11 +46,11 @@ export class LogCleaner {
   }
 
   /**
-   * Compacts one log after the other until none is dirty enough.
+   * Compacts logs until none is due.
    *
-   * @param logs - Asked anew before each: logs come and go meanwhile.
-   * @param save - Called after each pass that got somewhere.
-   * @returns Passes that were made to their end.
+   * @param logs - Called before each pass, because logs are created and deleted concurrently.
+   * @param save - Called after each completed pass.
+   * @returns The number of completed passes.
    */
   async clean(logs: () => readonly PartitionLog[], save: () => Promise<void>): Promise<number> {
     const done = new Set<PartitionLog>()
@@ -59,7 +59,7 @@ export class LogCleaner {
       const next = await this.#dirtiest(logs().filter((log) => !done.has(log)))
       if (next === null) break
       const hasMore = await this.#compact(next.log, next.plan)
-      // A pass whose map was full is followed by the next of its log, if no other is dirtier by then.
+      // A log whose pass filled the map stays eligible.
       if (hasMore !== true) done.add(next.log)
       if (hasMore === null) continue
       count++
@@ -68,7 +68,7 @@ export class LogCleaner {
     return count
   }
 
-  /** Nothing new is begun, and what is under way goes on without pauses until it is aborted. */
+  /** Starts no more passes. The running one continues unthrottled until it is aborted. */
   stop(): void {
     this.#isStopped = true
     this.#wake()
@@ -92,10 +92,11 @@ export class LogCleaner {
     return best
   }
 
-  /** @returns Whether the pass left dirty records for want of memory; null if it came to no end. */
+  /** @returns Whether dirty records remain because the map was full; null if the pass did not complete. */
   async #compact(log: PartitionLog, plan: CompactionPlan): Promise<boolean | null> {
     try {
-      // Who finds after a crash that some of that is not to be has to know what else may have gone for it: `FollowerState.cut`.
+      // After a crash, a follower that truncates must know which records may have superseded others: see
+      // `FollowerState`.
       if (log.recoveryPoint < plan.endOffset) await log.checkpoint()
       await this.#options.saveHighWatermarks()
       const result = await log.compaction.run(plan, this.#options.nowMs(), {
@@ -148,7 +149,7 @@ export class LogCleaner {
     return [word(), word(), word(), word()]
   }
 
-  /** At the least to the next turn of the loop, so that a long pass holds nobody up. */
+  /** Always yields to the event loop, so that a long pass does not block requests. */
   async #pause(bytes: number): Promise<void> {
     if (this.#isStopped) return
     const ms = (bytes / this.#options.bytesPerSecond) * 1000

@@ -1,29 +1,29 @@
 /**
- * The newest offset of each key, in a fixed amount of memory: what compaction judges records by.
+ * The latest offset of each key, in a fixed amount of memory. A hash table with linear probing.
  *
  *   slot := identity: 4 × uint32 | offset + 1: high uint32, low uint32      24 bytes; offset + 1 = 0: free
- *   identity := length: uint8 | key, padded with zeros                      keys of up to 15 bytes: the key itself
- *             | 0xff | 120 bits of its SipHash                              longer ones
+ *   identity := length: uint8 | key, padded with zeros                      keys of up to 15 bytes
+ *             | 0xff | 120 bits of the key's SipHash                        longer keys
  *
- * Two keys that share an identity would be one key to compaction, and the older record lost: for long keys that has a
- * chance of 1 in 2^73 among 2^24 of them, and no producer can raise it without knowing the hash's key, which is drawn
- * for each pass. For the same reason nobody can make all keys meet in one slot. Linear probing. Data plane of compaction.
+ * If two keys had the same identity, compaction would lose the older record. Among 2^24 long keys the probability is
+ * 2^-73. The hash key is random for each pass, so a producer can neither raise that probability nor force long probe
+ * sequences. Data plane.
  */
 import { SipHash, type SipKey } from '../../bytes/siphash.ts'
 
 const SLOT_WORDS = 6
 const SLOT_BYTES = SLOT_WORDS * 4
 
-/** Keys of up to this many bytes are kept whole. */
+/** Keys of up to this size are stored verbatim. */
 const SHORT_KEY_BYTES = 15
 const LONG_KEY_MARK = 0xff
 
-/** Share of slots in use above which the map is full: probes stay short, 2.5 on average for a hit. */
+/** The load factor at which the map is full. A hit then takes 2.5 probes on average. */
 const LOAD_MAX = 0.75
 
 const TWO_TO_32 = 0x1_0000_0000
 
-/** Smallest map, in bytes: below it no pass would get anywhere. */
+/** A smaller map would make no useful progress. */
 const OFFSET_MAP_BYTES_MIN = 4096
 
 export class OffsetMap {
@@ -36,8 +36,8 @@ export class OffsetMap {
   #count = 0
 
   /**
-   * @param bytesMax - Memory it may take, from `OFFSET_MAP_BYTES_MIN`.
-   * @param keys - How many keys there may be; it takes no more memory than these need.
+   * @param bytesMax - The memory limit, raised to `OFFSET_MAP_BYTES_MIN`.
+   * @param keys - An upper bound on the number of keys. The map allocates no more than they need.
    */
   constructor(bytesMax: number, keys: number, hashKey: SipKey) {
     const slotsMax = Math.floor(Math.max(bytesMax, OFFSET_MAP_BYTES_MIN) / SLOT_BYTES)
@@ -47,7 +47,7 @@ export class OffsetMap {
     this.#hash = new SipHash(hashKey)
   }
 
-  /** Notes that `key` has a record at `offset`. @returns False if it has no room for one more key. */
+  /** Keeps the higher of `offset` and the stored offset. @returns False if the key is new and the map is full. */
   put(key: Uint8Array, offset: number): boolean {
     const slots = this.#slots
     const at = this.#find(key)
@@ -61,13 +61,13 @@ export class OffsetMap {
     return true
   }
 
-  /** The newest offset of `key` that was noted, or -1. */
+  /** The latest offset of `key`, or -1. */
   get(key: Uint8Array): number {
     const at = this.#find(key)
     return isUsed(this.#slots, at) ? offsetAt(this.#slots, at) : -1
   }
 
-  /** Position of the slot that has the key, or of the free one where it belongs. Leaves its identity in `#identity`. */
+  /** The position of the key's slot, or of the free slot for it. Leaves the key's identity in `#identity`. */
   #find(key: Uint8Array): number {
     const identity = this.#identity
     const bytes = this.#identityBytes

@@ -1,38 +1,36 @@
 /**
- * What time it is, for the sake of deleting data by age.
+ * The clock for time-based retention, which is protected against wall clock jumps.
  *
- * Wall clocks jump (faults.md F-CLK). A jump ten years ahead must not expire every segment in the next minute (ST-15,
- * S8). So this clock goes on with the monotonic one, follows the wall clock back at once, and follows it ahead by more
- * than `JUMP_MS` only when it has stayed there for `SETTLE_MS`: a machine that woke from a long sleep is believed
- * after that time, a clock that was wrong for a while never.
+ * A forward jump must not expire every segment (docs/development/faults.md F-CLK, ST-15, S8). This clock therefore
+ * advances with the monotonic clock. It follows the wall clock backwards at once, but follows a forward jump of more
+ * than `JUMP_MS` only after that has lasted for `SETTLE_MS`, as it does after a suspend.
  *
- * A start is no other moment: the last life wrote down its checkpoints every minute, and what the wall clock is ahead of the last
- * of those is a jump like any other. So a broker that was away for days deletes by age an hour after it is back, and one whose
- * clock is years ahead deletes nothing if that is put right within the hour. What it cannot know is whether the clock was right
- * when the last life wrote them: a second start by the same wrong clock believes it.
+ * At startup the clock resumes from the time of the last checkpoint, so downtime counts as a jump. A broker that was
+ * down for days resumes time-based retention after an hour, and a wrong clock that is corrected within that hour
+ * deletes nothing. Limitation: a checkpoint written under a wrong clock is trusted by the next startup.
  */
 import type { Clock } from '../../env/index.ts'
 
-/** Ahead by less than this is drift or a small correction. */
+/** A smaller forward step is drift or a correction, and is followed at once. */
 const JUMP_MS = 600_000
 
-/** How long a clock that jumped ahead must stay there to be believed. */
+/** How long a forward jump must last before it is followed. */
 const SETTLE_MS = 3_600_000
 
 export class RetentionClock {
   readonly #clock: Clock
-  /** Wall time minus monotonic time, as believed. */
+  /** The trusted wall time minus the monotonic time. */
   #offsetMs: number
-  /** When the wall clock was first seen ahead, in monotonic ms; null while it is not. */
+  /** The monotonic time at which the current forward jump was first seen, or null. */
   #aheadSinceMs: number | null = null
 
-  /** @param lastCheckpointMs - When the last life is known to have been, in ms since the epoch; null: there is no trace of one. */
+  /** @param lastCheckpointMs - The wall time of the last checkpoint before this startup, or null. */
   constructor(clock: Clock, lastCheckpointMs: number | null = null) {
     this.#clock = clock
     this.#offsetMs = Math.min(clock.wallTimeMs(), lastCheckpointMs ?? Infinity) - clock.monotonicMs()
   }
 
-  /** Ms since the epoch. Ask at least every few minutes: what happened in between is seen as one jump. */
+  /** Ms since the epoch. Call it at least every few minutes: all changes between two calls count as one jump. */
   nowMs(): number {
     const monotonicMs = this.#clock.monotonicMs()
     const offsetMs = this.#clock.wallTimeMs() - monotonicMs

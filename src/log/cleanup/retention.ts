@@ -1,12 +1,10 @@
 /**
- * Which segments a log may let go: by age, by size, and never beyond the high watermark (faults.md R12).
+ * Selects the segments that exceed time-based or size-based retention. It never passes the high watermark
+ * (docs/development/faults.md R12).
  *
- * The age of a segment is that of its largest timestamp. Producers choose timestamps, so two kinds are not believed: none
- * at all (-1), and one that lies in the future, which would keep the segment for ever. Those go by the time the file
- * was last written (ST-15), and so does a segment that has rotted or that the disk cannot read (ST-2, ST-10). The last segment
- * goes too when all of it has expired; an empty one takes its place.
- *
- * Compaction is the second way for records to go: `compaction-plan.ts`.
+ * A segment's age is that of its largest timestamp. The file's modification time is used instead if that timestamp is
+ * missing or in the future, which would keep the segment forever (ST-15), or if the segment is corrupt or unreadable
+ * (ST-2, ST-10). An active segment that has expired entirely is replaced by an empty one.
  */
 import { isCorruptOrUnreadable } from '../log-error.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -15,7 +13,7 @@ import { NO_TIMESTAMP } from '../../records/batch-header.ts'
 
 /**
  * @param nowMs - Wall clock ms.
- * @returns How many of the oldest segments may go; all of them only if the last has expired by age.
+ * @returns The number of oldest segments to delete. It includes the active segment only if that has expired by time.
  */
 export async function countExpiredSegments(
   core: LogCore,
@@ -32,14 +30,14 @@ export async function countExpiredSegments(
     while (count < segments.length && segments[count]!.sizeBytes > 0 && isCommitted(count)) {
       const segment = segments[count]!
       if (!(await isOlderThan(core, segment, nowMs, config.retentionMs))) break
-      // Re-read: the last one may have taken more meanwhile, and another have begun behind it.
+      // Check again: during the await, the active segment may have grown or rolled.
       if (!isCommitted(count)) break
       count++
     }
   }
   if (config.retentionBytes >= 0) {
     let excess = -config.retentionBytes
-    // Nothing has to go for what may yet be cut: the log could be left with neither.
+    // Uncommitted segments do not count: if they were truncated later, the log would fall below its retention size.
     for (const { baseOffset, sizeBytes } of segments.slice(count))
       if (baseOffset < highWatermark) excess += sizeBytes
     while (count < segments.length - 1 && isCommitted(count) && excess >= segments[count]!.sizeBytes) {

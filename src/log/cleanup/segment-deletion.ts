@@ -15,7 +15,7 @@ export function advanceLogStart(core: LogCore, offset: number): boolean {
   return true
 }
 
-/** Deletes the segments that time and size no longer cover. @returns How many. */
+/** Deletes the segments that exceed retention. @returns Their number. */
 export async function applyRetention(core: LogCore, nowMs: number, highWatermark: number): Promise<number> {
   // An audit can read whole segments, so it runs before the maintenance queue is held. The second count reports any failure.
   if (core.isOpen() && core.timestamps.trustedFromOffset > core.segments.first.baseOffset)
@@ -35,14 +35,14 @@ async function deleteExpiredSegments(core: LogCore, nowMs: number, highWatermark
     try {
       await checkpoints.saveLogStart()
     } catch (error) {
-      // It is what goes now that makes room. The log begins with its first file then, also for a start.
+      // On a full disk, delete anyway to free space. Recovery raises the log start offset to the first segment.
       if (!isResourceExhausted(error)) throw error
     }
   }
-  return deleteSegmentsBelowStart(core) // Also what a full disk kept back before.
+  return deleteSegmentsBelowStart(core) // Includes deletions that a full disk postponed.
 }
 
-/** An empty active segment for a log that has expired as a whole; false if it is not committed as a whole any more. */
+/** Rolls a new active segment. @returns False if the log is not open or has uncommitted records. */
 export async function rollSegment(core: LogCore, highWatermark: number): Promise<boolean> {
   await core.writer.drain()
   await core.writer.syncJournaled()
@@ -60,15 +60,15 @@ export async function deleteSegmentsBelowStart(core: LogCore): Promise<number> {
     count + 1 < core.segments.all.length &&
     core.segments.all[count + 1]!.baseOffset <= core.offsets.start
   ) {
-    // One that is still being written or synced goes next time.
+    // A segment that is still being written or synced is deleted next time.
     if (core.segments.all[count]!.appendFile !== null) break
     count++
   }
   while (count > 0 && !(await ensureSnapshotAt(core, core.segments.all[count]!.baseOffset))) count--
-  // Re-read: meanwhile the log may have failed. Segments come and go on this queue alone, but for new ones at the end.
+  // The log may have failed during the await. `count` is still valid: only this queue removes segments.
   if (count === 0 || !core.isOpen()) return 0
-  // Each for good before the next one goes: of several a power cut could bring back one and not the one behind it. Where no log start
-  // is written down, as of the metadata log, the next start would take that for a hole.
+  // Make each removal durable before the next. Otherwise a power cut could restore a segment without its successor,
+  // which looks like a gap in a log without a checkpointed start offset, such as the metadata log.
   for (let removedCount = 0; removedCount < count; removedCount++) {
     const removed = [core.segments.removeFirst()]
     await retryWhileFull(core, () => removeLogFiles(core.ports, removed, []))
@@ -84,10 +84,13 @@ export async function deleteSegmentsBelowStart(core: LogCore): Promise<number> {
 }
 
 /**
- * Whether a snapshot stands for all batches below `offset`, where the log will begin; if there is none, it is made. Without it
- * segments must stay: what their batches say of producers would go with them, and a producer's last batch, sent again after a crash,
- * would be appended a second time (docs/development/faults.md TX-5). A later one does not do: the log may be cut below it. A disk without room
- * for a snapshot still gets back the segments below an older one: each segment began with one.
+ * Writes a producer snapshot at `offset`, the future log start offset, unless one exists.
+ *
+ * Without it, the producer state of the deleted batches would be lost, and a retry after a crash would be appended
+ * twice (docs/development/faults.md TX-5). A later snapshot is not enough, because the log may be truncated below it.
+ * Each segment starts with a snapshot, so a full disk can still delete the segments below an older one.
+ *
+ * @returns Whether the segments below `offset` may be deleted.
  */
 async function ensureSnapshotAt(core: LogCore, offset: number): Promise<boolean> {
   const { producers, snapshots, ports } = core
@@ -104,7 +107,7 @@ async function ensureSnapshotAt(core: LogCore, offset: number): Promise<boolean>
       )
       return false
     }
-    // One that cannot be read must not stay for ever, nor all that came after it.
+    // An unreadable segment must not block deletion forever.
     if (!isCorruptOrUnreadable(error)) throw error
     ports.logger.warn('Cannot read segments before deletion; their producer state may be lost', {
       event: 'log.deletion_read_failed',

@@ -1,38 +1,38 @@
 /**
- * Puts a cleaned segment in the place of those it was made from, so that a crash at any step leaves the old ones or the new
- * one (docs/development/faults.md ST-12):
+ * Replaces segments with a cleaned one, so that a crash at any step leaves either the old segments or the new one
+ * (docs/development/faults.md ST-12).
  *
- *   step                                      a start that finds this
- *   1  b.log.cleaned written and synced       drops it
- *   2  renamed to b.log.swap, synced          from here on the new segment counts: it goes on with step 3
- *   3  later old segments and the indexes
- *      of b removed, directory synced
- *   4  renamed to b.log, directory synced     is done; indexes are written, or built anew by the next start
+ *   step                                                  recovery after a crash
+ *   1  write and sync b.log.cleaned                       deletes the file
+ *   2  rename it to b.log.swap, sync the directory        continues at step 3
+ *   3  remove the later old segments and the indexes
+ *      of b, sync the directory
+ *   4  rename it to b.log, sync the directory             rebuilds the indexes if they are missing
  *
- * The old segments span `[b, end)`, and so does the new one: which of them must go can be told from the new one alone. The
- * directory is synced between 3 and 4, or a power cut could bring back an old segment beside the new one.
+ * The new segment spans the same offsets as the old ones, so it alone determines which to remove. Without the directory
+ * sync between steps 3 and 4, a power cut could restore an old segment beside the new one.
  *
- * Readers. Between 2 and 4 the new segment is read under its swap name. Whoever reads an old one meanwhile has its handle,
- * or fails, or gets other bytes; `generation` has risen, so what it got is thrown away and read anew (RP-20).
+ * Between steps 2 and 4, readers use the swap name. A concurrent read of an old segment may succeed, fail or return
+ * other bytes. In each case `generation` has changed, so the reader discards the result and retries (RP-20).
  *
- * @see Kafka has the same names and steps, so either finishes what the other began.
+ * @see Kafka uses the same names and steps, so each can complete the other's swap.
  */
 import { isResourceExhausted } from '../fs/atomic-file.ts'
 import { CLEANED_SUFFIX, SWAP_SUFFIX } from '../fs/file-names.ts'
 import type { LogCore } from '../log-core.ts'
 import type { Segment } from '../segment/segment.ts'
 
-/** Tries of a step for which there is no room, or no file handle, and the ms between them: half a minute. */
+/** Retries last for 30 seconds. */
 const ATTEMPTS_MAX = 120
 const RETRY_BACKOFF_MS = 250
 
 /**
- * Steps 2 to 4, alone on the log's maintenance queue.
+ * Steps 2 to 4. Call it on the log's maintenance queue.
  *
- * @param old - Neighbours in `core.segments`, none of them active.
- * @param cleaned - Step 1 is done.
+ * @param old - Adjacent segments, none of them active.
+ * @param cleaned - Has completed step 1.
  * @param emptyTransactions - Marker offsets of the transactions that have no batch left.
- * @throws {FileError} If step 2 failed for lack of room: then nothing has changed. @throws {LogError} `LOG_FAILED`.
+ * @throws {FileError} If the disk is full in step 2; nothing has changed then. @throws {LogError} `LOG_FAILED`.
  */
 export async function replaceSegments(
   core: LogCore,
@@ -57,7 +57,7 @@ export async function replaceSegments(
       await pool.retire(path)
     }
     await retryWhileFull(core, () => files.syncDirectory(directory))
-    // Pinned, so that no reader opens the swap name in the moment in which it is gone.
+    // Pin the handle, so that no reader opens the swap name just after the rename.
     await retryWhileFull(core, () =>
       pool.withFile(swapPath, async () => {
         if (cleaned.path === swapPath) await files.rename(swapPath, logPath)
@@ -69,7 +69,7 @@ export async function replaceSegments(
     await pool.retire(swapPath)
     await retryWhileFull(core, () => files.syncDirectory(directory))
   } catch (error) {
-    // The files are of two kinds now, and only a start can tell what is what.
+    // Old and new files are mixed now, and only recovery can complete the swap.
     throw core.fail('Cannot compact', error)
   }
   try {
@@ -84,7 +84,7 @@ export async function replaceSegments(
   }
 }
 
-/** What has begun must end: a disk without room, or a process without handles, is given some time. */
+/** Retries a step that cannot be rolled back while the disk is full or no file descriptor is available. */
 export async function retryWhileFull(core: LogCore, step: () => Promise<void>): Promise<void> {
   for (let attempts = 1; ; attempts++) {
     try {

@@ -1,6 +1,4 @@
-/**
- * The batches of one segment file, for `millrace dump` and `verify`: needs no log, no lock and no other file.
- */
+/** Lists the batches of one segment file, for `millrace dump` and `verify`. Needs no lock and no other file. */
 import type { FileSystem } from '../../env/index.ts'
 import { batchSizeAt, readBatchHeader, type BatchHeader } from '../../records/batch-header.ts'
 import { SET_ASIDE_SUFFIX } from '../fs/file-names.ts'

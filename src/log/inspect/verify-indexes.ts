@@ -1,6 +1,6 @@
 /**
- * Compares a segment's indexes with its batches while these go by, for `verify.ts`. Both indexes ascend as the log does,
- * so one pass with one entry of each in hand is enough, however large the segment is. Reads only.
+ * Compares a segment's indexes with its batches, for `verify.ts`. Both indexes are in log order, so one streaming pass
+ * is enough. Reads only.
  *
  *   .index      the batch at `position` ends at `relativeOffset`
  *   .timeindex  the batch that ends at `relativeOffset` has `timestamp` as its largest
@@ -22,7 +22,7 @@ export interface IndexFault {
   readonly fault: string
 }
 
-/** One entry after the other of a file of fixed-width entries. */
+/** Iterates over a file of fixed-width entries. */
 class EntryCursor {
   readonly path: string
   readonly #file: File | null
@@ -30,7 +30,7 @@ class EntryCursor {
   readonly #sizeBytes: number
   #buffer: Uint8Array = new Uint8Array(0)
   #bufferPosition = 0
-  /** Byte position of the entry in hand. */
+  /** Byte position of the current entry. */
   position = 0
 
   private constructor(path: string, file: File | null, sizeBytes: number, entryBytes: number) {
@@ -58,7 +58,7 @@ class EntryCursor {
     return this.#sizeBytes % this.#entryBytes
   }
 
-  /** The entry in hand, whole and valid until the next call; null at the end. */
+  /** The current entry, valid until the next call; null at the end. */
   async current(): Promise<{ readonly bytes: Uint8Array; readonly at: number } | null> {
     if (this.#file === null || this.position + this.#entryBytes > this.#sizeBytes) return null
     const at = this.position - this.#bufferPosition
@@ -77,7 +77,7 @@ class EntryCursor {
   }
 }
 
-/** Both indexes of one segment. The first fault of each file is kept; what follows it says nothing. */
+/** Checks both indexes of one segment, and keeps only the first fault of each. */
 export class IndexChecker {
   readonly #baseOffset: number
   readonly #offsets: EntryCursor
@@ -91,7 +91,7 @@ export class IndexChecker {
     this.#times = times
   }
 
-  /** @throws {FileError} If a file is there and cannot be read. */
+  /** @throws {FileError} If a file exists and cannot be read. */
   static async open(
     files: FileSystem,
     paths: { readonly offsetIndex: string; readonly timeIndex: string },
@@ -102,14 +102,14 @@ export class IndexChecker {
     return new IndexChecker(baseOffset, offsets, times)
   }
 
-  /** Takes the next sound batch of the segment. */
+  /** Call for each valid batch of the segment, in order. */
   async follow(position: number, header: BatchHeader): Promise<void> {
     const relativeOffset = header.baseOffset + header.lastOffsetDelta - this.#baseOffset
     if (this.#offsetFault === null) await this.#followOffsets(position, relativeOffset)
     if (this.#timeFault === null) await this.#followTimes(header.maxTimestamp, relativeOffset)
   }
 
-  /** Takes the end of the segment. @returns What is wrong, the offset index first. */
+  /** Call after the last batch. @returns The faults, that of the offset index first. */
   async end(): Promise<readonly IndexFault[]> {
     const check = async (cursor: EntryCursor, found: IndexFault | null): Promise<IndexFault | null> => {
       if (found !== null) return found

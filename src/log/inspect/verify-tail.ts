@@ -1,4 +1,4 @@
-/** Judges an invalid batch past the recovery point for `millrace verify`, as the next startup will. Reads only. */
+/** Classifies an invalid batch past the recovery point for `millrace verify`, as the next startup will. Reads only. */
 import type { File, FileSystem } from '../../env/index.ts'
 import { examineTail } from '../recovery/invalid-tail.ts'
 

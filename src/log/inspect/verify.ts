@@ -1,14 +1,15 @@
 /**
- * Checks the data directory of a stopped broker, for `millrace verify`: every log batch by batch, and what is derived
- * from the logs against them. Reads only, and changes nothing but the lock it holds meanwhile.
+ * Checks the data directory of a stopped broker, for `millrace verify`: every batch of every log, and the files derived
+ * from them. It takes the directory lock and changes nothing else.
  *
- * A fault is `damage` when something is wrong that was known to be safe or that a start would not put right by itself, and
- * `unfinished` when an unclean stop explains it: the end of a log, above its recovery point. The next start cuts it from the
- * first fault on, whichever segment has that, and nothing that was acknowledged by `disk` durability is among it (docs/development/faults.md
- * D1 to D3), unless the journal restores it. So is an index that does not fit its log after such a stop.
+ * Severities (docs/development/faults.md D1 to D3):
+ * - `damage`: synced data is invalid, or startup would not repair the fault.
+ * - `unfinished`: an unclean shutdown explains the fault. This covers mismatched indexes and an invalid tail above the
+ *   recovery point. Startup truncates such a tail at its first fault; the journal restores any of its records that were
+ *   acknowledged with `disk` durability.
  *
- * Offsets of a log join up: compaction leaves fillers where records went. A replacement of segments that a stop has cut short
- * is looked at as the next start will finish it. Control plane; bounded by one batch and a few buffers.
+ * Offsets must be contiguous, because compaction leaves fillers. An interrupted segment swap is checked as startup will
+ * complete it. Control plane; memory is bounded by one batch and a few buffers.
  */
 import type { FileSystem } from '../../env/index.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
@@ -49,12 +50,12 @@ import { TransactionIndexChecker } from './verify-transactions.ts'
 export interface VerifyFault {
   readonly severity: 'damage' | 'unfinished'
   readonly path: string
-  /** Byte position in the file; null when the file as a whole is meant. */
+  /** Byte position in the file; null for a fault of the whole file. */
   readonly position: number | null
   readonly fault: string
 }
 
-/** What was found in the directory itself: the first item. */
+/** The result for the directory itself, which is the first item. */
 export interface VerifiedDirectory {
   readonly kind: 'directory'
   readonly clusterId: string | null
@@ -63,14 +64,14 @@ export interface VerifiedDirectory {
   readonly faults: readonly VerifyFault[]
 }
 
-/** What was found in one log. */
+/** The result for one log. */
 export interface VerifiedLog {
   readonly kind: 'log'
   readonly topic: string
   readonly partition: number
-  /** First offset there is; offsets are `[startOffset, endOffset)`. */
+  /** The log holds the offsets `[startOffset, endOffset)`. */
   readonly startOffset: number
-  /** End of what is sound. */
+  /** The end of the valid prefix. */
   readonly endOffset: number
   readonly segmentCount: number
   readonly batchCount: number
@@ -126,7 +127,7 @@ export async function* verifyDirectory(
   }
 }
 
-/** The metadata log keeps its recovery point with itself. */
+/** The metadata log stores its recovery point in its own directory. */
 async function ownRecoveryPoint(files: FileSystem, directory: string, key: string): Promise<number | null> {
   const content = await readWhole(files, `${directory}/${RECOVERY_POINT_CHECKPOINT}`)
   const checkpoint: OffsetCheckpoint | null = content && parseOffsetCheckpoint(content)
@@ -134,7 +135,7 @@ async function ownRecoveryPoint(files: FileSystem, directory: string, key: strin
 }
 
 interface Expectations {
-  /** All below was synced; null when nobody wrote it down. */
+  /** Records below it were synced; null if no checkpoint names the log. */
   readonly recoveryPoint: number | null
   readonly startOffset: number | null
   readonly wasClosedCleanly: boolean
@@ -202,7 +203,7 @@ class LogVerifier {
     }
   }
 
-  /** @returns Whether the log may be followed into the next segment. */
+  /** @returns Whether verification can continue with the next segment. */
   async #verifySegment(baseOffset: number): Promise<boolean> {
     const swap = this.#swaps.get(baseOffset)
     const path = swap === undefined ? this.#path(baseOffset, LOG_SUFFIX) : `${this.#directory}/${swap}`
@@ -238,7 +239,7 @@ class LogVerifier {
         if (swap === undefined) await indexes.follow(item.position, item.header)
       }
       if (swap !== undefined) return true
-      // After an unclean stop compaction may have been writing it; it is built anew when it is needed.
+      // An unclean shutdown may have interrupted a write of an index, which is rebuilt on demand.
       const severity: VerifyFault['severity'] = this.#expected.wasClosedCleanly ? 'damage' : 'unfinished'
       this.#faults.push(...(await indexes.end()).map((fault) => ({ severity, ...fault })))
       const fault = this.#transactions.endSegment()
@@ -249,7 +250,7 @@ class LogVerifier {
     }
   }
 
-  /** The base offsets that the next start will find, and `#swaps`. */
+  /** The segments' base offsets after startup has completed interrupted swaps. Fills `#swaps`. */
   async #finishSwaps(found: readonly number[]): Promise<number[]> {
     try {
       const swaps = await findUnfinishedSwaps(this.#files, this.#directory)
@@ -272,13 +273,13 @@ class LogVerifier {
     this.#recordCount += header.recordCount
   }
 
-  /** What the CRC does not cover must fit to its neighbours and to the epoch checkpoint. */
+  /** Checks the fields outside the CRC against the previous batch and the epoch checkpoint. */
   #findChainFault({ baseOffset, leaderEpoch, lastOffsetDelta }: BatchHeader): string | null {
     if (baseOffset !== this.#nextOffset) return `Base offset is ${baseOffset}: expected ${this.#nextOffset}`
     if (lastOffsetDelta < 0) return `Last offset delta is ${lastOffsetDelta}: expected 0 or more`
     if (leaderEpoch < this.#epoch) return `Leader epoch is ${leaderEpoch}: expected ${this.#epoch} or more`
     const saved = this.#epochs?.epochAt(baseOffset) ?? leaderEpoch
-    // Of deleted records that share a segment with others the checkpoint no longer names the epoch.
+    // The checkpoint omits the epochs of records below the log start offset.
     if (saved === NO_EPOCH) return null
     return saved === leaderEpoch ? null : `Leader epoch is ${leaderEpoch}: the epoch checkpoint says ${saved}`
   }
@@ -294,7 +295,9 @@ class LogVerifier {
     }
   }
 
-  /** Of a fault here: in an uncleanly stopped log, what was never known to be flushed may be anything. */
+  /**
+   * The severity of a fault at `#nextOffset`. After an unclean shutdown, anything above the recovery point may be torn.
+   */
   #severity(): VerifyFault['severity'] {
     const { recoveryPoint, wasClosedCleanly } = this.#expected
     return wasClosedCleanly || this.#nextOffset < (recoveryPoint ?? 0) ? 'damage' : 'unfinished'
@@ -315,7 +318,7 @@ class LogVerifier {
   async #readEpochs(): Promise<void> {
     const path = `${this.#directory}/${EPOCH_CHECKPOINT}`
     const content = await readWhole(this.#files, path)
-    if (content === null) return // rebuilt from the log when it is needed
+    if (content === null) return // Rebuilt from the log on demand.
     const entries = parseEpochCheckpoint(content)
     if (entries === null) this.#faults.push(damage(path, null, 'The file is corrupt'))
     else this.#epochs = entries.length === 0 ? null : new LeaderEpochCache(entries)

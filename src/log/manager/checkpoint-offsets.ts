@@ -1,6 +1,6 @@
 /**
- * What the checkpoints of a data directory say of its logs (docs/development/formats.md). A log in memory has no place in them: it is
- * gone when they are read.
+ * Maps logs to the entries of the checkpoint files (docs/development/formats.md). Logs with `memory` durability have no
+ * entries, because they do not survive a restart.
  */
 import {
   CLEANER_CHECKPOINT,
@@ -13,7 +13,7 @@ import type { JournaledWrites } from '../journal/journal-reader.ts'
 import type { CheckpointName, OffsetEntry } from './log-directory.ts'
 import type { PartitionLog } from '../partition-log.ts'
 
-/** What they say of a log that is opened. */
+/** What the checkpoints and the journal hold for a log at startup. */
 export interface LogStartupState {
   readonly recoveryPoint: number
   readonly logStartOffset: number
@@ -25,7 +25,7 @@ export interface LogStartupState {
   readonly isSalvaged?: boolean
 }
 
-/** The lines of one checkpoint, as they are now. */
+/** The current entries of one checkpoint file. */
 export function* entriesOf(
   name: CheckpointName,
   logs: Iterable<PartitionLog>,
@@ -51,7 +51,7 @@ function offsetOf(
     case LOG_START_CHECKPOINT:
       return log.logStartOffset
     case HIGH_WATERMARK_CHECKPOINT:
-      // No more than the log is sure to have after a power cut.
+      // Only records below the recovery point are certain to survive a power cut.
       return Math.min(highWatermarkOf(log), log.recoveryPoint)
     case TIMESTAMP_CHECKPOINT:
       return log.timestamps.trustedFromOffset

@@ -1,8 +1,8 @@
 /**
- * Writes the checkpoints of a data directory, each one at a time.
+ * Serializes the writes of each checkpoint file of a data directory.
  *
- * Invariant: a write takes the values of the moment it begins, so whoever waits for one that had not begun when they asked
- * finds their own value on disk, and all who wait share one write. Control plane.
+ * Invariant: a write samples the values when it starts. A caller waits for a write that has not started yet, so its
+ * value is included, and all waiting callers share that write. Control plane.
  */
 import type { OffsetCheckpoint } from '../fs/checkpoint-file.ts'
 import type { CheckpointName, LogDirectory, OffsetEntry } from './log-directory.ts'
@@ -14,7 +14,7 @@ export class CheckpointSaver {
   /** Reads in progress. The first write waits for them, because Windows cannot replace an open file. */
   readonly #reads = new Map<CheckpointName, Promise<OffsetCheckpoint>>()
 
-  /** @param entries - The present values for a checkpoint. */
+  /** @param entries - Returns the current entries of a checkpoint. */
   constructor(dataDirectory: LogDirectory, entries: (name: CheckpointName) => Iterable<OffsetEntry>) {
     this.#dataDirectory = dataDirectory
     this.#entries = entries
@@ -30,12 +30,12 @@ export class CheckpointSaver {
     return (await read).size > 0
   }
 
-  /** Resolves when the values of now, or later ones, survive a power cut. @throws {FileError} */
+  /** Resolves when the current values, or later ones, are durable. @throws {FileError} */
   async save(name: CheckpointName): Promise<void> {
     const save = this.#saves.get(name) ?? { running: null, next: null }
     this.#saves.set(name, save)
     save.next ??= (async () => {
-      await (save.running ?? this.#reads.get(name))?.catch(() => undefined) // told to who waited for that one
+      await (save.running ?? this.#reads.get(name))?.catch(() => undefined) // Its own caller gets the error.
       save.running = save.next
       save.next = null
       await this.#dataDirectory.writeCheckpoint(name, this.#entries(name))

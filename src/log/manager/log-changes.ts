@@ -11,7 +11,7 @@ const WAITING_MAX = 100_000
 /** Creations that share one turn of the queue. */
 interface CreationGroup {
   readonly topic: string
-  /** Those whose creation has not ended. */
+  /** The partitions that are still being created. */
   readonly partitions: Set<number>
   /** Resolves when the turn begins, with the function that ends it. */
   readonly turn: Promise<() => void>

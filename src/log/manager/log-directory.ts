@@ -1,16 +1,15 @@
 /**
- * A data directory as a whole: whose it is, and the marks it keeps for all its logs.
+ * The files that belong to a data directory as a whole: its lock, identity, markers and checkpoints.
  *
  * Invariants:
- * - One process at a time: the lock is taken before anything is read, and given back last.
- * - `meta.properties` names cluster, node and directory; a mismatch stops the start before anything is written (ST-14),
- *   unless the directory was made by a start that came to nothing: that one's mistake must not stick to it.
- * - The clean-shutdown mark is removed, for good, before the first write to any log (ST-13). So a mark that is there says
- *   that the checkpoints beside it were written last of all.
- * - The mark that nothing has failed is there only while every write and sync of a log has succeeded since it was written. It is
- *   removed in the turn in which one fails; for that to be seen by the next start the removal need not be on the disk, since
- *   a power cut takes away with it the page cache that the mark vouches for.
- * - A checkpoint that cannot be read counts as missing: logs are then checked from their start (D5).
+ * - One process uses the directory. The lock is taken before the first read and released last.
+ * - `meta.properties` names the cluster, node and directory. A mismatch stops startup before any write (ST-14), unless
+ *   the directory is unused: a misconfigured first startup must not claim it permanently.
+ * - The clean shutdown marker is durably removed before the first write to any log (ST-13). If it exists, the
+ *   checkpoints were therefore the last files written.
+ * - The no-failure marker exists only while every write and sync since its creation has succeeded. Its removal starts
+ *   in the turn of the failure and needs no sync: a power cut also clears the page cache that the marker describes.
+ * - An unreadable checkpoint counts as missing, and logs are then checked from their start (D5).
  *
  * Control plane.
  */
@@ -57,21 +56,20 @@ export type CheckpointName =
   | typeof CLEANER_CHECKPOINT
   | typeof TIMESTAMP_CHECKPOINT
 
-/** Bytes of a clean mark, at most; a longer file is none of ours and Kafka's. */
+/** Neither Kafka nor Millrace writes a longer clean shutdown marker. */
 const CLEAN_MARKER_BYTES_MAX = 256
 
 export class LogDirectory {
   readonly path: string
-  /** The node stopped by `close` last time. */
   readonly wasClosedCleanly: boolean
-  /** Epoch of the broker that did; -1 if it did not, or had none, or if what it left is not whole. */
+  /** The broker epoch of the last clean shutdown; -1 if there was none, it had no epoch, or logs are missing. */
   cleanBrokerEpoch: number
   /**
-   * Whether what files show is on the disk once they are synced. If not, pages may be in the cache that a failed sync has
-   * marked clean: `tail-rewrite.ts`.
+   * Whether a sync makes everything readable durable. If not, the page cache may hold pages that a failed sync marked
+   * clean: see `tail-rewrite.ts`.
    */
   readonly trustsPageCache: boolean
-  /** When the last life wrote down how far it was, by its wall clock; null if it never did. */
+  /** The wall time of the last checkpoint or clean shutdown before this startup, or null. */
   readonly lastCheckpointMs: number | null
   /** The file system treats names that differ only in case as one name. */
   readonly isCaseInsensitive: boolean
@@ -103,11 +101,11 @@ export class LogDirectory {
   }
 
   /**
-   * Takes possession of a data directory; an empty or missing one becomes this node's.
+   * Locks and opens a data directory. An empty or missing one is initialized for this node.
    *
-   * @param options.clusterId - Null when nobody has said: the directory's own, and a new one for a new directory.
+   * @param options.clusterId - Null to use the directory's own, or a new one for a new directory.
    * @param options.isUnused - As `LogManagerOptions.isUnused`.
-   * @throws {LogError} `LOG_DIRECTORY_MISMATCH`. @throws {FileError} `FILE_LOCKED` and what the port throws.
+   * @throws {LogError} `LOG_DIRECTORY_MISMATCH`. @throws {FileError} Also `FILE_LOCKED`.
    */
   static async open(ports: LogDirectoryPorts, options: ClaimOptions): Promise<LogDirectory> {
     const { files } = ports
@@ -143,11 +141,11 @@ export class LogDirectory {
   }
 
   /**
-   * Who stopped cleanly has everything that it had then, and so do those who may lead by that (KIP-966): not if a log that it had
-   * is not here any more, because somebody removed it.
+   * Clears `cleanBrokerEpoch` if a log was removed while the broker was down. A clean shutdown tells the controller
+   * that the broker has all its data and is eligible to lead (KIP-966), which no longer holds.
    *
-   * @param found - Names of the logs that are here.
-   * @param recoveryPoints - What the last stop wrote down of each.
+   * @param found - The names of the logs that exist.
+   * @param recoveryPoints - As checkpointed at the last shutdown.
    */
   checkForMissingLogs(found: readonly string[], recoveryPoints: OffsetCheckpoint): void {
     const present = new Set(found)
@@ -188,17 +186,17 @@ export class LogDirectory {
     this.#meta = meta
   }
 
-  /** Says that all logs are closed and the checkpoints final. Nothing may be written after it. */
+  /** Call when all logs are closed and the checkpoints are final. Nothing may be written afterwards. */
   async writeCleanShutdownMarker(brokerEpoch: number): Promise<void> {
     const mark = new TextEncoder().encode(JSON.stringify({ version: 0, brokerEpoch }))
     await writeAtomically(this.#files, this.path, CLEAN_SHUTDOWN, mark)
   }
 
   /**
-   * Says that all that files show is on the disk, or will be once they are synced, until `recordFailure`. Without room for the mark
-   * it is not said: that costs the next start time.
+   * Records that no write or sync has failed, until `recordFailure`. On a full disk the marker is skipped, which only
+   * slows the next startup.
    *
-   * @throws {FileError} But for lack of room.
+   * @throws {FileError} Except for a full disk.
    */
   async writeNoFailureMarker(): Promise<void> {
     if (this.#hasNoFailureMarker || this.#hasRecordedFailure()) return
@@ -208,14 +206,14 @@ export class LogDirectory {
     } catch (error) {
       if (!isResourceExhausted(error)) throw error
     }
-    // Re-read: something may have failed meanwhile, before there was a mark to remove.
+    // A failure during the await found no marker to remove.
     if (this.#hasRecordedFailure()) await this.#files.remove(`${this.path}/${NO_FAILURE}`)
   }
 
-  /** A write or sync has failed: from now on the next start must not believe what it reads. Done by `release`. */
+  /** Makes the next startup distrust the page cache, after a failed write or sync. `release` waits for the removal. */
   recordFailure(): void {
     this.#markerRemoval ??= this.#files.remove(`${this.path}/${NO_FAILURE}`).catch((error: unknown) => {
-      // There is no next start on a directory that is gone, and the mark of another that came in its place stays.
+      // The directory was removed. If another has taken its path, that one's marker must stay.
       if (error instanceof FileError && error.code === 'FILE_LOCK_LOST') return
       this.#logger.error(
         'Cannot record a failed write or sync; drop the page cache before the next startup, or it will trust unsynced data',
@@ -224,7 +222,7 @@ export class LogDirectory {
     })
   }
 
-  /** A method, so that the compiler does not take it for unchanged by a wait. */
+  /** A method, so that the compiler does not assume that the result survives an `await`. */
   #hasRecordedFailure(): boolean {
     return this.#markerRemoval !== null
   }
@@ -235,7 +233,7 @@ export class LogDirectory {
   }
 }
 
-/** With those above it that are missing, each for good: a power cut would take everything below one that is not. */
+/** Creates the directory and its missing ancestors. Each is synced, or a power cut could lose everything below it. */
 async function makeDirectory(files: FileSystem, path: string): Promise<void> {
   if ((await files.stat(path)) !== null) return
   const parent = path.slice(0, Math.max(1, path.lastIndexOf('/')))
@@ -244,7 +242,7 @@ async function makeDirectory(files: FileSystem, path: string): Promise<void> {
   await files.syncDirectory(parent)
 }
 
-/** What the last life left behind. */
+/** What the previous process left in the directory. */
 interface DirectoryState {
   readonly cleanMarker: CleanShutdownMarker | null
   readonly hasNoFailureMarker: boolean
@@ -252,7 +250,7 @@ interface DirectoryState {
   readonly lastCheckpointMs: number | null
 }
 
-/** When the last of some files was written, in ms since the epoch; null if there is none. */
+/** The latest modification time among the files; null if none exists. */
 async function latestModifiedMs(
   files: FileSystem,
   path: string,
@@ -293,7 +291,7 @@ async function claim(
       path,
       was: problem.message,
     })
-    // With an id of its own: the old one may be known to nodes of the other cluster.
+    // Use a new directory id: nodes of the other cluster may know the old one.
     found = null
   }
   const foundClusterId = found?.clusterId ?? null
@@ -327,14 +325,14 @@ function mismatch(path: string, what: string, found: string | number, expected: 
   )
 }
 
-/** What `.kafka_cleanshutdown` holds; the fields are Kafka's (KIP-966). */
+/** The content of `.kafka_cleanshutdown`, as in Kafka (KIP-966). */
 interface CleanShutdownMarker {
   readonly brokerEpoch: number
 }
 
 const NO_BROKER_EPOCH = -1
 
-/** A mark that is there says that the stop was clean, also when the epoch in it cannot be read. */
+/** An existing marker means a clean shutdown, even if its epoch is unreadable. */
 async function readCleanShutdownMarker(files: FileSystem, path: string): Promise<CleanShutdownMarker | null> {
   const found = await files.stat(path)
   if (found === null) return null

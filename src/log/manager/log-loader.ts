@@ -68,8 +68,8 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
   const unreadableLogs = host.dataDirectory.trustsPageCache
     ? []
     : await rewriteTails(ports, path, keys, recoveryPoints)
-  if (unreadableLogs.length > 0) host.dataDirectory.recordFailure() // Nor is the next start to believe them.
-  const partitionLogs = logs.filter(({ topic }) => topic !== METADATA_TOPIC) // The metadata quorum opens that itself.
+  if (unreadableLogs.length > 0) host.dataDirectory.recordFailure() // The next startup must not trust their cached pages either.
+  const partitionLogs = logs.filter(({ topic }) => topic !== METADATA_TOPIC) // The metadata quorum opens its own log.
   if (partitionLogs.length > 0 && !host.dataDirectory.wasClosedCleanly)
     logger.info('The last shutdown was unclean; recovering logs from their recovery points', {
       event: 'log.unclean_shutdown',
@@ -100,7 +100,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         logStartOffset: found.get(LOG_START_CHECKPOINT)!.get(key) ?? 0,
         cleanedEndOffset: found.get(CLEANER_CHECKPOINT)!.get(key) ?? 0,
         trustedFromOffset: found.get(TIMESTAMP_CHECKPOINT)!.get(key) ?? Infinity,
-        isClean: retries === 0 && host.dataDirectory.wasClosedCleanly && host.highWatermarks.has(key), // see `quarantine.ts`
+        isClean: retries === 0 && host.dataDirectory.wasClosedCleanly && host.highWatermarks.has(key), // See `quarantine.ts`.
         ...extra,
       })
     } catch (error) {

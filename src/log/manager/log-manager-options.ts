@@ -1,4 +1,4 @@
-/** What a `LogManager` stands on, and what it is told. */
+/** The dependencies and options of a `LogManager`. */
 import type { FileSystem, Random } from '../../env/index.ts'
 import type { JournalOptions } from '../journal/journal.ts'
 import type { LogConfig, LogPorts } from '../log-config.ts'
@@ -13,20 +13,20 @@ export interface LogManagerOptions {
   /** Absolute path of the data directory. */
   readonly directory: string
   readonly nodeId: number
-  /** Null or absent: the directory's own, and a new one for a new directory. */
+  /** Default: the directory's own, or a new one for a new directory. */
   readonly clusterId?: string | null
   /**
-   * Whether the directory, which names another cluster or node, has never taken part in anything: it then becomes this
-   * node's. Asked while the directory is locked. Default: it may have, so that it is refused.
+   * Whether a directory that names another cluster or node has never been used, so that this node may adopt it. Called
+   * with the directory locked. Default: the directory is rejected.
    */
   readonly isUnused?: () => Promise<boolean>
-  /** Where logs of durability `memory` live. */
+  /** The file system for logs with `memory` durability. */
   readonly memoryFiles: FileSystem
-  /** Configuration of a log that is there when the directory is opened, until `updateConfig`. */
+  /** The configuration of a log found at startup, until `updateConfig`. */
   readonly configFor?: (topic: string) => LogConfig
   /**
-   * Offset below which a log is committed: retention stops there, and the checkpoint says it. Null: not known now, so what
-   * the checkpoint said stays. Default: its durable end.
+   * A log's high watermark, which bounds retention and is checkpointed. Null if it is unknown: the checkpointed value
+   * is then used. Default: the durable end offset.
    */
   readonly highWatermarkOf?: (log: PartitionLog) => number | null
   /** Whether every future batch of the log has a `maxTimestamp` that a leader validated. Default: no. */
@@ -38,25 +38,24 @@ export interface LogManagerOptions {
   /** Whether a topic holds the broker's own state, and may use that space. Default: none does. */
   readonly isInternalTopic?: (topic: string) => boolean
   readonly producerLimits?: ProducerLimits
-  /** Bytes of written batches that all logs together keep in memory. */
+  /** The memory limit of the tail cache, for all logs together. */
   readonly tailCacheBytes?: number
   readonly retentionCheckMs?: number
   readonly checkpointMs?: number
-  /** Ms between looks for a log to compact. */
+  /** The interval between checks for a log to compact. */
   readonly cleanerIntervalMs?: number
-  /** Bytes that the keys of one pass of compaction may take; a log with more keys takes several passes. */
+  /** The memory limit of the offset map of a compaction pass. */
   readonly cleanerMapBytes?: number
-  /** Bytes a second that compaction may read; Infinity: no bound. */
+  /** The read rate limit of compaction. May be Infinity. */
   readonly cleanerBytesPerSecond?: number
 }
 
-/** Where the options say nothing. */
 export const DEFAULTS = {
   journal: { isAllowed: (): boolean => false, bytesMax: 0, activeLogsMin: Infinity },
   tailCacheBytes: 128 * 2 ** 20,
   retentionCheckMs: 300_000,
   checkpointMs: 60_000,
   cleanerIntervalMs: 15_000,
-  // A million keys in one pass; taken only while a pass has that many.
+  // Holds a million keys. A pass allocates only as much as it needs.
   cleanerMapBytes: 32 * 2 ** 20,
 }

@@ -1,17 +1,17 @@
 /**
- * All logs of one data directory: opening, creating, deleting, and the periodic work on them.
+ * Opens, creates, deletes and closes the logs of one data directory.
  *
  * Invariants:
- * - A log is found under its topic and partition, and in one directory named after both.
- * - The checkpoints on disk never say more than the logs do (docs/development/faults.md D6): a log lowers its mark on disk before it
- *   cuts, and raises it after what it stands for is synced. Writes of one checkpoint file run one at a time; a
- *   write takes the values of the moment it begins, so those who wait for one share it.
- * - A log that is corrupt or cannot be read does not keep others from opening. It is set down in `quarantined`, untouched (D3).
- * - A failed write or sync anywhere in the directory, but for lack of room, ends all its logs in the same turn: what the
- *   disk did with the one may be what it did with the others (D4). From then on nothing is written here, nor a clean mark.
- * - The clean mark is written only if every log closed well, after the checkpoints. The journal is empty by then.
+ * - A log has one directory, named after its topic and partition.
+ * - A checkpoint never claims more than its log holds (docs/development/faults.md D6). A log lowers its checkpointed
+ *   offset before it truncates, and raises it only after the records are synced.
+ * - A corrupt or unreadable log does not prevent others from opening. It is quarantined unchanged (D3).
+ * - A failed write or sync, other than on a full disk, fails all logs of the directory in the same turn, because the
+ *   device may have lost their writes too (D4). Nothing is written afterwards, not even the clean shutdown marker.
+ * - The clean shutdown marker is written last, and only if every log closed without error. The journal is empty by
+ *   then.
  *
- * Topics of durability `memory` live on a file system in memory, and go with the process. Control plane.
+ * Logs with `memory` durability use an in-memory file system and end with the process. Control plane.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { FileError, type FileSystem } from '../../env/index.ts'
@@ -53,7 +53,7 @@ import { withReserve } from '../space/reserved-files.ts'
 import { ProducerBudget } from '../state/producer-budget.ts'
 import type { SetAsideFile } from '../set-aside/set-aside-store.ts'
 
-/** Handles of cold segments and indexes kept open. */
+/** The limit on open handles of inactive segments and indexes. */
 const OPEN_FILES_MAX = 512
 
 const CHECKPOINTS = [RECOVERY_POINT_CHECKPOINT, LOG_START_CHECKPOINT, HIGH_WATERMARK_CHECKPOINT] as const
@@ -84,19 +84,19 @@ export class LogManager {
   /** Removals that wait for `fileDeleteDelayMs`, or for the disk to fill. */
   readonly #delayedRemovals = new Set<() => Promise<void>>()
   readonly #checkpoints: CheckpointSaver
-  /** As found when the directory was opened, but for logs that were deleted since. */
+  /** As checkpointed at startup, without the logs that were deleted since. */
   readonly #highWatermarks: Map<string, number>
   /**
-   * The checkpoints on disk may hold marks of logs that are gone: those of a life that ended before it wrote them anew, or of
-   * a full disk. A new log of such a name would be taken for a damaged old one, so none is created before they are dropped.
+   * The checkpoint files may name deleted logs, after a crash or a full disk. A new log with such a name would look
+   * like a damaged one, so the files are rewritten before a log is created.
    */
   #hasStaleCheckpoints = true
   #failure: LogError | null = null
   #isClosed = false
 
   /**
-   * Called once, in the turn in which the directory failed, after all its logs were told. Who serves them must stop to
-   * lead them; nothing in the directory can be written until the next start.
+   * Called once, in the turn in which the directory fails, after all its logs have failed. The broker must resign as
+   * their leader. The directory accepts no writes until the next startup.
    */
   onDirectoryFailed: (error: LogError) => void = () => undefined
 
@@ -145,9 +145,9 @@ export class LogManager {
   }
 
   /**
-   * Takes possession of a data directory and opens every log in it.
+   * Locks a data directory and opens every log in it.
    *
-   * @throws {LogError} `LOG_DIRECTORY_MISMATCH`. @throws {FileError} `FILE_LOCKED`, and what the port throws.
+   * @throws {LogError} `LOG_DIRECTORY_MISMATCH`. @throws {FileError} Also `FILE_LOCKED`.
    */
   static async open(basePorts: LogManagerPorts, options: LogManagerOptions): Promise<LogManager> {
     const { directory: path, nodeId } = options
@@ -199,17 +199,17 @@ export class LogManager {
     return this.dataDirectory.clusterId
   }
 
-  /** Epoch of the broker that stopped cleanly last; -1 if the last stop was not clean. */
+  /** The broker epoch of the last shutdown; -1 if that was unclean. */
   get cleanBrokerEpoch(): number {
     return this.dataDirectory.cleanBrokerEpoch
   }
 
-  /** `LOG_DIRECTORY_FAILED` once the directory is out of service; null while it is sound. */
+  /** `LOG_DIRECTORY_FAILED` once the directory is offline, otherwise null. */
   get failure(): LogError | null {
     return this.#failure
   }
 
-  /** Logs that could not be opened, by the names of their directories. Their files are as they were found. */
+  /** The logs that could not be opened, by directory name. Their files are unchanged. */
   get quarantined(): ReadonlyMap<string, LogError> {
     return this.#quarantine.errors
   }
@@ -218,7 +218,7 @@ export class LogManager {
     return this.#logs.get(partitionKey(topic, partition))
   }
 
-  /** All logs, in no order that means anything; a copy, so that logs may come and go meanwhile. */
+  /** All logs, unordered. The result is a copy, so it is safe to hold across an `await`. */
   logs(): PartitionLog[] {
     return [...this.#logs.values()]
   }
@@ -234,7 +234,7 @@ export class LogManager {
     })
   }
 
-  /** The high watermark that the log had when it was last written down, or 0: a lower bound (D6). */
+  /** The log's high watermark as checkpointed at startup, or 0. It is a lower bound (D6). */
   checkpointedHighWatermark(topic: string, partition: number): number {
     return this.#highWatermarks.get(partitionKey(topic, partition)) ?? 0
   }
@@ -252,10 +252,10 @@ export class LogManager {
   }
 
   /**
-   * Creates a log, or gives the one that is there.
+   * Creates a log, or returns the existing one.
    *
-   * @throws {LogError} `LOG_WRONG_TOPIC` if one of another topic id is there, `LOG_CORRUPT` if it is quarantined,
-   *   `LOG_DIRECTORY_FAILED`. @throws {FileError} For lack of room.
+   * @throws {LogError} `LOG_WRONG_TOPIC` if it exists with another topic id, `LOG_CORRUPT` if it is quarantined,
+   *   `LOG_DIRECTORY_FAILED`. @throws {FileError} If the disk is full.
    */
   create(topic: string, partition: number, topicId: string, config: LogConfig): Promise<PartitionLog> {
     const create = async (): Promise<PartitionLog> => {
@@ -323,10 +323,10 @@ export class LogManager {
   }
 
   /**
-   * Deletes a log: its name is free when this resolves, its files go after `fileDeleteDelayMs`, or at once when disk space
-   * is short. A missing one is no error.
+   * Deletes a log, if it exists. Its name is free when this resolves. Its files are removed after `fileDeleteDelayMs`,
+   * or at once when disk space is low.
    *
-   * @throws {LogError} `LOG_DIRECTORY_FAILED`. @throws {FileError} For lack of room.
+   * @throws {LogError} `LOG_DIRECTORY_FAILED`. @throws {FileError} If the disk is full.
    */
   async remove(topic: string, partition: number, delayMs?: number): Promise<void> {
     const { directory, config } = await this.#change(async () => {
@@ -361,7 +361,7 @@ export class LogManager {
     ]
   }
 
-  /** Takes a log out of service and keeps its files under another name, for an operator to look at. */
+  /** Closes a log and renames its directory as a stray, for an operator to inspect. */
   setAside(topic: string, partition: number): Promise<void> {
     return this.#change(async () => {
       await this.#renameLog(
@@ -374,11 +374,12 @@ export class LogManager {
   }
 
   /**
-   * Closes all logs, writes the checkpoints and, if all went well, the clean mark; gives the directory back in any case.
+   * Closes all logs, then writes the checkpoints and, if nothing failed, the clean shutdown marker. Always releases the
+   * lock.
    *
-   * @param brokerEpoch - Written into the mark: whoever finds it knows whose data are whole. Default: none.
-   * @throws {LogError} `LOG_NOT_CLOSED_CLEANLY` if something could not be saved. Nothing acknowledged is lost by that: the
-   *   next start checks the logs.
+   * @param brokerEpoch - Stored in the marker, to show which broker incarnation's data is complete. Default: none.
+   * @throws {LogError} `LOG_NOT_CLOSED_CLEANLY` if a write failed. No acknowledged record is lost: the next startup
+   *   recovers the logs.
    */
   async close(brokerEpoch = -1): Promise<void> {
     if (this.#isClosed) return
@@ -415,7 +416,7 @@ export class LogManager {
     )
   }
 
-  /** Lets go of all logs and of the directory, and saves nothing: for a stop after a failure. */
+  /** Closes all logs and releases the lock without writing anything, for a shutdown after a failure. */
   async abandon(): Promise<void> {
     if (this.#isClosed) return
     await this.#stopBackgroundWork()
@@ -485,7 +486,7 @@ export class LogManager {
       checkpoints: {
         saveRecoveryPoint: async () => {
           await this.#save(RECOVERY_POINT_CHECKPOINT)
-          // A high watermark was saved below the recovery point of its time, so it need not go down where that does not.
+          // A checkpointed high watermark is capped at the recovery point, so it only has to be lowered along with it.
           await this.#save(HIGH_WATERMARK_CHECKPOINT)
         },
         saveLogStart: () => this.#save(LOG_START_CHECKPOINT),
@@ -499,7 +500,7 @@ export class LogManager {
     return log
   }
 
-  /** @returns The new path, or null when there was nothing. */
+  /** @returns The new path, or null if the log has no directory. */
   async #renameLog(topic: string, partition: number, name: string): Promise<string | null> {
     const key = partitionKey(topic, partition)
     const log = this.#logs.get(key)
@@ -520,16 +521,16 @@ export class LogManager {
     return to
   }
 
-  /** A later log of a name must not inherit the marks of an earlier one. */
+  /** A new log must not inherit the checkpoint entries of a deleted log with the same name. */
   async #rewriteCheckpoints(): Promise<void> {
     for (const name of CHECKPOINTS) await this.#save(name)
-    // Only room hangs on this one, so it is written where there is something in it to forget.
+    // These files are optional, so they are rewritten only if they may have entries.
     if (await this.#checkpoints.mayExist(CLEANER_CHECKPOINT)) await this.#save(CLEANER_CHECKPOINT)
     if (await this.#checkpoints.mayExist(TIMESTAMP_CHECKPOINT)) await this.#save(TIMESTAMP_CHECKPOINT)
     this.#hasStaleCheckpoints = false
   }
 
-  /** Runs a creation or deletion after those before it. */
+  /** Runs a creation or deletion after all earlier ones. */
   #change<T>(task: () => Promise<T>): Promise<T> {
     return this.#changes.run(() => this.#guarded(task))
   }
@@ -538,7 +539,7 @@ export class LogManager {
     return this.#guarded(() => this.#checkpoints.save(name))
   }
 
-  /** Work on the directory itself: none once it has failed, and what fails here fails it. */
+  /** Runs I/O on the directory unless it has failed. A device error in the task fails the directory. */
   async #guarded<T>(task: () => Promise<T>): Promise<T> {
     if (this.#failure !== null) throw this.#failure
     try {
@@ -548,12 +549,12 @@ export class LogManager {
     }
   }
 
-  /** If the device is to blame for an error, the next start must not believe what it reads. */
+  /** If the error is a device failure, makes the next startup distrust the page cache. */
   noteFailure(error: unknown): void {
     if (findDeviceFailure(error) !== null) this.dataDirectory.recordFailure()
   }
 
-  /** Takes the directory out of service: a write or sync in it failed, also of what others keep there. */
+  /** Takes the directory offline after a failed write or sync, including one of another component's files. */
   fail(cause: FileError): LogError {
     if (this.#failure !== null) return this.#failure
     this.dataDirectory.recordFailure()

@@ -1,7 +1,7 @@
 /**
- * What is done again and again for all logs of a data directory: retention, compaction, checkpoints, expiry of producers.
+ * The periodic tasks for all logs of a data directory: retention, compaction, checkpoints and producer expiry.
  *
- * A failure concerns one log, is logged, and the work goes on with the others. Control plane.
+ * A failure in one log is logged, and the task continues with the other logs. Control plane.
  */
 import { FileError } from '../../env/index.ts'
 import {
@@ -24,26 +24,26 @@ import type { ProducerBudget } from '../state/producer-budget.ts'
 
 const TIMESTAMP_AUDIT_MS = 60_000
 const PRODUCER_EXPIRY_MS = 600_000
-/** What is acknowledged after somebody removed the directory is gone with it, so that must show soon. */
+/** Records acknowledged after the directory is removed are lost, so a removal must be detected quickly. */
 const DIRECTORY_CHECK_MS = 1_000
 const SPACE_CHECK_MS = 1_000
 const PRODUCER_TRIM_MS = 5_000
 /** Node's thread pool has four threads, and a sync that acknowledges records must not wait for one. */
 const BACKGROUND_CHECKPOINTS_MAX = 2
 
-/** The directory's side of the work. */
+/** The parts of `LogManager` that maintenance uses. */
 export interface MaintenanceHost {
-  /** When the last life on the directory is known to have been, in ms since the epoch; null: nobody knows of one. */
+  /** See `LogDirectory.lastCheckpointMs`. */
   readonly lastCheckpointMs: number | null
   readonly reserve: DiskReserve
   readonly producerBudget: ProducerBudget
   readonly logs: () => readonly PartitionLog[]
   readonly highWatermarkOf: (log: PartitionLog) => number
-  /** Writes a checkpoint for good. */
+  /** Writes a checkpoint file durably. */
   readonly save: (name: CheckpointName) => Promise<void>
   /** Empties the journal. */
   readonly drainJournal: () => Promise<void>
-  /** Takes the directory out of service. */
+  /** Takes the directory offline. */
   readonly fail: (cause: FileError) => void
 }
 
@@ -55,7 +55,7 @@ export class LogMaintenance {
   readonly #clock: RetentionClock
   readonly #cleaner: LogCleaner
   readonly #rotation = new CheckpointRotation()
-  /** One at a time, whoever asks. */
+  /** The running cleaner round, which concurrent callers share. */
   #cleaning: Promise<number> | null = null
   #isTrustUnsaved = false
 
@@ -74,7 +74,7 @@ export class LogMaintenance {
     })
   }
 
-  /** Begins the periodic work. Once. */
+  /** Starts the periodic tasks. Call it once. */
   start(): void {
     const { retentionCheckMs, checkpointMs, cleanerIntervalMs } = this.#options
     this.#periodic.every(retentionCheckMs ?? DEFAULTS.retentionCheckMs, () => this.applyRetention())
@@ -109,12 +109,12 @@ export class LogMaintenance {
     this.#cleaner.stop()
   }
 
-  /** After `stop`: resolves when none of the work runs any more. Work on a log ends with that log, so those come first. */
+  /** Call after `stop`, and after closing the logs, which ends their tasks. Resolves when no task is running. */
   idle(): Promise<void> {
     return this.#periodic.idle()
   }
 
-  /** See `LogManager`. */
+  /** Deletes the expired segments of every log. @returns Their number. */
   async applyRetention(): Promise<number> {
     const nowMs = this.#clock.nowMs()
     let count = 0
@@ -124,7 +124,7 @@ export class LogMaintenance {
     return count
   }
 
-  /** See `LogManager`. */
+  /** Compacts the logs that are due. @returns The number of completed passes. */
   async compact(): Promise<number> {
     this.#cleaning ??= this.#cleaner
       .clean(this.#host.logs, () => this.#host.save(CLEANER_CHECKPOINT))
@@ -170,7 +170,7 @@ export class LogMaintenance {
     }
   }
 
-  /** Files that are open go on to take writes when the directory is taken away; names in it do not. */
+  /** Detects a removed directory: open files still accept writes, but path lookups fail. */
   async #checkDirectory(): Promise<void> {
     try {
       await this.#ports.files.stat(this.#options.directory)
@@ -179,7 +179,7 @@ export class LogMaintenance {
     }
   }
 
-  /** The other logs keep the recovery points that they have. */
+  /** Logs that are not due keep their recovery points. */
   #checkpointDueLogs(): Promise<void> {
     const logs = this.#host.logs().filter((log) => !log.isInBurst)
     const due = this.#rotation.select(logs)
@@ -205,7 +205,7 @@ export class LogMaintenance {
     await this.#host.save(HIGH_WATERMARK_CHECKPOINT)
   }
 
-  /** Failures are logged, and concern one log each. */
+  /** Logs each failure and continues with the other logs. */
   async forEach(
     logs: readonly PartitionLog[],
     work: (log: PartitionLog) => Promise<unknown>,

@@ -1,5 +1,5 @@
 /**
- * The two files that say whose data this is, in Kafka's text forms.
+ * The two files that identify the owner of stored data, in Kafka's text formats.
  *
  *   meta.properties, one per data directory       partition.metadata, one per log
  *     #                                             version: 0
@@ -10,8 +10,8 @@
  *
  * `version` is 2 while the directory may need a journal replay. Kafka and older releases reject that version.
  *
- * A data directory that comes from another node or cluster is refused before anything in it is touched (faults.md
- * ST-14); a log of an earlier topic of the same name is not taken for the present one's (RP-21). Control plane.
+ * The files let startup reject the data directory of another node or cluster (docs/development/faults.md ST-14), and
+ * distinguish a log from that of an earlier topic with the same name (RP-21). Control plane.
  */
 import { isUuidText } from '../../bytes/uuid.ts'
 
@@ -59,7 +59,7 @@ export function formatPartitionMetadata(topicId: string): Uint8Array {
   return new TextEncoder().encode(`version: 0\ntopic_id: ${topicId}`)
 }
 
-/** @returns The topic id, or null when the text is not what `formatPartitionMetadata` makes. */
+/** @returns The topic id, or null if the content is malformed. */
 export function parsePartitionMetadata(content: Uint8Array): string | null {
   const values = parsePairs(content, /^([a-z_]+): (\S+)$/)
   const topicId = values.get('topic_id') ?? ''
@@ -70,7 +70,7 @@ function parsePairs(content: Uint8Array, line: RegExp): Map<string, string> {
   const values = new Map<string, string>()
   for (const text of new TextDecoder().decode(content).split(/\r?\n/)) {
     const match = line.exec(text)
-    // Java escapes these in values; ids never need it, but a cluster id of one's own choice may.
+    // Java escapes these characters. Generated ids never contain them, but a user-chosen cluster id may.
     if (match !== null) values.set(match[1]!, match[2]!.replaceAll(/\\([=:#!\\ ])/g, '$1'))
   }
   return values

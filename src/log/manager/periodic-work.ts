@@ -1,7 +1,7 @@
 /**
- * Work that comes again and again, or once and later, until it is stopped. Control plane.
+ * Schedules periodic and delayed tasks. Control plane.
  *
- * Invariants: after `stop` nothing begins any more; a failure ends neither the work nor the process, it is logged.
+ * Invariants: no task starts after `stop`. A failure of a periodic task is logged, and the task runs again.
  */
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
 
@@ -17,7 +17,7 @@ export class PeriodicWork {
     this.#logger = ports.logger
   }
 
-  /** Runs `work` again and again, `intervalMs` after the last run ended. */
+  /** Runs `work` repeatedly, `intervalMs` after the end of the previous run. */
   every(intervalMs: number, work: () => Promise<unknown>): void {
     this.once(intervalMs, async () => {
       try {
@@ -49,7 +49,7 @@ export class PeriodicWork {
     this.#timers.clear()
   }
 
-  /** Resolves when nothing that was begun before `stop` runs any more. */
+  /** Call after `stop`. Resolves when no task is running. */
   async idle(): Promise<void> {
     await Promise.all(this.#running)
   }

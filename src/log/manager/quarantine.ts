@@ -1,11 +1,11 @@
 /**
- * The logs of a data directory that could not be opened, and what the checkpoints said of them.
+ * The logs of a data directory that could not be opened, and their checkpoint entries. Control plane.
  *
- * Invariant: the checkpoints go on to say it for as long as the log is there. Without its recovery point the next start would take
- * what is missing or broken for what was never flushed, cut it off, and serve the rest (docs/development/faults.md D3).
+ * Invariant: a quarantined log keeps its checkpoint entries. Without its recovery point, the next startup would treat
+ * lost or corrupt records as unflushed, truncate them and serve the rest (docs/development/faults.md D3).
  *
- * All but that of high watermarks, which has a line for each log that was closed. By that a start after a clean stop knows which logs
- * it need not check: of a damaged one perhaps only the middle is missing, and it ends where it should. Control plane.
+ * The high watermark entry is the exception. After a clean shutdown, startup skips recovery only for logs that have
+ * one. A quarantined log must not skip it: its end offset may be right although a middle segment is missing.
  */
 import { isUnreadable } from '../fs/atomic-file.ts'
 import { type OffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
@@ -20,7 +20,7 @@ interface OpenRetry {
 }
 
 export class Quarantine {
-  /** Why, by the names of the logs' directories. */
+  /** The cause for each log, by directory name. */
   readonly errors = new Map<string, LogError>()
   /** The next attempt for each log that failed with a read error, which may be transient. */
   readonly retries = new Map<string, OpenRetry>()
@@ -31,8 +31,9 @@ export class Quarantine {
   readonly #entries = new Map<string, ReadonlyMap<CheckpointName, OffsetEntry>>()
 
   /**
-   * @param error - What opening the log failed with. @param found - The checkpoints as the start found them, but that of high watermarks.
-   * @returns What is wrong with the log. @throws `error`, if that says more than that this log is damaged or cannot be read.
+   * @param error - The error from opening the log.
+   * @param found - The checkpoints read at startup, except the high watermarks.
+   * @returns The log's fault. @throws `error`, if it is not limited to a corrupt or unreadable log.
    */
   add(
     topic: string,
@@ -57,10 +58,11 @@ export class Quarantine {
   }
 
   /**
-   * Adds the logs that were flushed and are not here: somebody has removed them. An empty one in such a place could lead, and all
-   * others would cut theirs to that. Not those that were being deleted or set aside: their marks go last.
+   * Quarantines the logs that have flushed records and whose directory is missing. If such a log were recreated empty
+   * and became leader, its followers would truncate everything. Logs that were being deleted or renamed as strays are
+   * excluded, because their checkpoint entries are removed last.
    *
-   * @param names - Of all that is in the data directory. @param here - The logs that could be opened.
+   * @param names - All entries of the data directory. @param opened - The logs that were opened.
    */
   addMissing(
     directory: string,
@@ -90,7 +92,7 @@ export class Quarantine {
     this.#entries.delete(key)
   }
 
-  /** Its lines of one checkpoint. */
+  /** The quarantined logs' entries for one checkpoint file. */
   *entriesOf(name: CheckpointName): Iterable<OffsetEntry> {
     for (const entries of this.#entries.values()) {
       const entry = entries.get(name)

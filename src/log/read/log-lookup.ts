@@ -1,6 +1,4 @@
-/**
- * Lookups by time in a log that may be cut or compacted beside them: what is found counts only if nothing was (RP-20).
- */
+/** Timestamp lookups that are retried if the log is truncated or compacted concurrently (RP-20). */
 import type { LogCore } from '../log-core.ts'
 import { closedError, isDamage, type LogError } from '../log-error.ts'
 import {
@@ -14,7 +12,7 @@ export class LogLookup {
   readonly #core: LogCore
   readonly #onDamage: (error: LogError) => void
 
-  /** @param onDamage - Told each `LOG_CORRUPT` that a lookup ends with. */
+  /** @param onDamage - Called with each `LOG_CORRUPT` that ends a lookup. */
   constructor(core: LogCore, onDamage: (error: LogError) => void) {
     this.#core = core
     this.#onDamage = onDamage
@@ -41,7 +39,6 @@ export class LogLookup {
     }
   }
 
-  /** Runs a lookup again if the log was cut beside it. */
   async #retryIfChanged<T>(lookup: () => Promise<T>): Promise<T> {
     for (;;) {
       if (this.#core.state.kind === 'closed') throw closedError(this.#core.directory)

@@ -1,14 +1,13 @@
 /**
- * Reads batches that are no longer in the tail cache, from the segments' files.
+ * Reads batches that are no longer in the tail cache from the segment files.
  *
- * A batch from a file is checked before it is given away, CRC included: bytes that rotted on disk are never served
- * (docs/development/faults.md D3, ST-2). At 11 GB/s that is a tenth of what the read itself costs.
+ * Every batch is validated, including its CRC, so corrupt bytes are never served (docs/development/faults.md D3, ST-2).
  *
- * Races (RP-20). A read awaits, and the log may meanwhile be truncated, and other batches written to the same
- * positions; or its segments be deleted. Every such change raises `generation`. A read that finds another one when its
- * bytes have come throws them away and begins anew with the bounds of now. Handles are pinned by the pool while in use.
+ * During a read, segments may be deleted, or truncated and written again at the same positions (RP-20). Each such
+ * change increments `generation`. A read that sees a new generation discards its bytes and retries with the current
+ * offsets. The file pool pins handles while they are in use.
  *
- * Where a read ended is remembered: a consumer that reads on from there needs no index.
+ * The end location of each read is cached, so a sequential consumer needs no index lookup.
  */
 import {
   baseOffsetAt,
@@ -27,19 +26,19 @@ import type { SegmentList } from '../segment/segment-list.ts'
 import type { LogOffsets } from '../state/log-offsets.ts'
 
 /**
- * A read takes what was asked for, within these bounds unless a batch is larger. The least gets from an index entry to its batch in
- * one go; the most is checked on the main thread in half a millisecond.
+ * Bounds on one file read, unless a batch is larger. The minimum covers the distance from an index entry to its batch.
+ * The maximum limits how long validation blocks the event loop.
  */
 const READ_BYTES_MIN = 16 * 2 ** 10
 const READ_BYTES_MAX = 4 * 2 ** 20
 
-/** Places remembered: more than the consumers and followers that usually lag on one partition. */
+/** More than the number of consumers and followers that usually lag on one partition. */
 const LOCATIONS_MAX = 64
 
-/** Times that a read begins anew before it gives up: each needs a truncation or deletion beside it. */
+/** Each retry of a read needs another concurrent truncation or deletion. */
 const ATTEMPTS_MAX = 16
 
-/** What the reader sees of its log; getters, for they change under it. */
+/** A live view of the log: the values change during a read. */
 export interface ReadableLog {
   readonly segments: SegmentList
   readonly offsets: LogOffsets
@@ -55,11 +54,11 @@ interface BatchLocation {
 export class LogReader {
   readonly #log: ReadableLog
   readonly #onDamage: (error: LogError) => void
-  /** Offset to where its batch begins. */
+  /** By the base offset of the batch. */
   readonly #locations = new Map<number, BatchLocation>()
   #locationsGeneration = 0
 
-  /** @param onDamage - Told each `LOG_CORRUPT` that a read ends with. */
+  /** @param onDamage - Called with each `LOG_CORRUPT` that ends a read. */
   constructor(log: ReadableLog, onDamage: (error: LogError) => void) {
     this.#log = log
     this.#onDamage = onDamage
@@ -68,7 +67,7 @@ export class LogReader {
   /**
    * Whole batches from the one that holds `startOffset`, below `endOffset`.
    *
-   * @throws {LogError} `LOG_OFFSET_OUT_OF_RANGE` if the log was cut or moved past it meanwhile; `LOG_CORRUPT`.
+   * @throws {LogError} `LOG_OFFSET_OUT_OF_RANGE`, also after a concurrent truncation or deletion; `LOG_CORRUPT`.
    */
   async read(
     startOffset: number,
@@ -114,7 +113,7 @@ export class LogReader {
     let index =
       location === undefined ? segmentIndexOf(segments, startOffset) : segments.indexOf(location.segment)
     let position = location?.position ?? -1
-    /** Where the batch at `position` must begin; -1 if that is not known. */
+    /** The expected base offset of the batch at `position`; -1 if unknown. */
     let baseOffset = location === undefined ? -1 : startOffset
     for (; index < segments.length && nextOffset < limit; index++) {
       const segment = segments[index]!
@@ -154,7 +153,7 @@ export class LogReader {
     return finish(chunks, bytes, firstOffset, nextOffset, null, 0)
   }
 
-  /** Only what a read found that nothing was cut or replaced beside: the next one would believe it. */
+  /** Call only if the generation did not change during the read, because later reads trust the location. */
   #cacheLocation(endOffset: number, location: BatchLocation): void {
     this.#locations.delete(endOffset)
     this.#locations.set(endOffset, location)
@@ -178,7 +177,7 @@ export class LogReader {
   }
 }
 
-/** What was read, and where to read on if that is in the same segment. */
+/** The slice, and the location of the next batch if that is in the same segment. */
 function finish(
   chunks: readonly Uint8Array[],
   bytes: number,
@@ -197,18 +196,18 @@ interface ReadStep {
   readonly bytes: number
   readonly firstOffset: number
   readonly endOffset: number
-  /** Where to read on, and where the batch there must begin. */
+  /** The position of the next batch, and its expected base offset. */
   readonly position: number
   readonly baseOffset: number
-  /** Nothing more may be taken: the size or the end offset is reached. */
+  /** The size limit or the end offset is reached. */
   readonly isFull: boolean
 }
 
 /**
- * One read of a file: skips batches below `startOffset`, takes whole ones while they fit. It reads a header more than it may take,
- * which tells that the next batch does not fit, so that a fetch is one read.
+ * One file read: skips the batches below `startOffset` and returns whole batches while they fit. It reads one extra
+ * header to learn that the next batch does not fit, so a fetch usually needs a single read.
  *
- * @param nextOffset - Where the batch at `position` must begin; -1 if that is not known.
+ * @param nextOffset - The expected base offset of the batch at `position`; -1 if unknown.
  */
 async function readStep(
   segment: Segment,
@@ -230,21 +229,21 @@ async function readStep(
   while (at < left) {
     if (at + Math.min(BATCH_HEADER_BYTES, left) > buffer.length) {
       if (at === 0) throw corruptAt(segment.path, position, `File ends early: expected ${left} bytes more`)
-      break // the rest of this batch comes with the next step
+      break // The next step reads this batch.
     }
     const fault = findHeaderFault(buffer, at, left - at)
     if (fault !== null) throw corruptAt(segment.path, position + at, fault)
     const size = batchSizeAt(buffer, at)
     const baseOffset = baseOffsetAt(buffer, at)
     const lastOffset = lastOffsetAt(buffer, at)
-    // No CRC covers it, but offsets join up: it is that at which the one before ended, and none is missing before the first.
+    // The CRC does not cover the base offset, so check that offsets are contiguous and that none is skipped.
     if (nextOffset < 0 ? baseOffset > startOffset : baseOffset !== nextOffset) {
       const expected = nextOffset < 0 ? `${startOffset} or less` : nextOffset
       throw corruptAt(segment.path, position + at, `Base offset is ${baseOffset}: expected ${expected}`)
     }
     if (lastOffset < startOffset) {
       nextOffset = lastOffset + 1
-      at += size // perhaps past the buffer: the next step begins there
+      at += size // May pass the end of the buffer; the next step starts there.
       continue
     }
     if (
@@ -263,7 +262,7 @@ async function readStep(
     }
     const batchFault = findBatchFault(buffer, at, buffer.length - at)
     if (batchFault !== null) throw corruptAt(segment.path, position + at, batchFault)
-    // No CRC covers it, but it never falls along a log: this one has rotted, or the one before.
+    // The CRC does not cover the leader epoch. If it decreases, this batch or the previous one is corrupt.
     const leaderEpoch = leaderEpochAt(buffer, at)
     if (leaderEpoch < epoch)
       throw corruptAt(

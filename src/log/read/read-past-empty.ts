@@ -10,7 +10,6 @@
 import { baseOffsetAt, batchSizeAt, recordCountAt } from '../../records/batch-header.ts'
 import type { LogSlice } from '../log-slice.ts'
 
-/** The part of a log that is read here. */
 interface Readable {
   read(
     startOffset: number,
@@ -80,7 +79,7 @@ function withoutEmpty(slice: LogSlice): LogSlice {
   return { chunks, bytes, startOffset: baseOffsetAt(chunks[0]!, 0), endOffset: slice.endOffset }
 }
 
-/** Also of a slice without batches: there is nothing to go past. */
+/** Also true for a slice without batches, which has nothing to skip. */
 function hasRecord(slice: LogSlice): boolean {
   if (slice.bytes === 0) return true
   for (const chunk of slice.chunks) {

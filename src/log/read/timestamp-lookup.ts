@@ -1,9 +1,10 @@
 /**
- * Finds records by time: ListOffsets with a timestamp, and with "the largest timestamp".
+ * Finds records by timestamp for ListOffsets: the first at or after a timestamp, and the one with the largest
+ * timestamp.
  *
- * Segments whose largest timestamp is too old are skipped, the time index says where to begin in the others, and
- * headers are walked from there to the first batch that qualifies. That one is read, and inflated if it is compressed, since
- * a producer may put minutes into one batch; one that grows beyond `DECOMPRESSED_BYTES_MAX` counts as a whole. Control plane.
+ * A lookup skips segments whose largest timestamp is too low, seeks with the time index, and scans headers up to the
+ * first matching batch. It then decodes that batch, which may span minutes. If the batch decompresses to more than
+ * `DECOMPRESSED_BYTES_MAX`, its first offset is the result. Control plane.
  *
  * @see KIP-33, KIP-79 (lookup), KIP-734 (largest timestamp).
  */
@@ -24,7 +25,7 @@ import type { Segment } from '../segment/segment.ts'
 import type { CachedBatch } from '../write/tail-cache.ts'
 import type { Understated } from '../segment/timestamp-audit.ts'
 
-/** What a lookup inflates at most, in bytes, since nothing else runs meanwhile. A batch of 1 MiB of text seldom grows to so much. */
+/** Decompression blocks the event loop. A 1 MiB batch of text rarely expands this far. */
 const DECOMPRESSED_BYTES_MAX = 16 * 1024 * 1024
 
 export interface TimestampedOffset {
@@ -34,15 +35,14 @@ export interface TimestampedOffset {
   readonly leaderEpoch: number
 }
 
-/** What is asked of a log: its written segments, what waits to be written, and which offsets count. */
+/** The batches to search, written and unwritten, and the offset range. */
 export interface LookupScope {
   readonly segments: readonly Segment[]
   readonly unwritten: readonly CachedBatch[]
   /** Headers below it may understate their batch's timestamps: see `timestamp-trust.ts`. */
   readonly trustedFromOffset: number
-  /** First offset that counts. */
   readonly startOffset: number
-  /** First offset that does not. */
+  /** Exclusive. */
   readonly endOffset: number
 }
 
@@ -55,11 +55,11 @@ export async function findTimestamp(
   if (batch === null) return null
   const found = await findInBatch(batch, timestampMs, scope.startOffset)
   if (found !== null) return found.offset < scope.endOffset ? found : null
-  // The records for which the batch was chosen lie before the scope, as after DeleteRecords.
+  // The matching records of this batch are below the start offset, as after DeleteRecords.
   return findTimestamp({ ...scope, startOffset: lastOffsetAt(batch, 0) + 1 }, timestampMs)
 }
 
-/** The first batch that reaches into the scope and has or claims such a timestamp. */
+/** The first batch that overlaps the scope and whose header or records reach `timestampMs`. */
 async function findBatch(scope: LookupScope, timestampMs: number): Promise<Uint8Array | null> {
   const { startOffset, endOffset } = scope
   for (const segment of scope.segments) {
@@ -148,13 +148,16 @@ export async function findMaxTimestamp(scope: LookupScope): Promise<TimestampedO
   const found = await findTimestamp(scope, largest)
   const batch = found === null ? await findBatch(scope, largest) : null
   if (batch === null) return found
-  // Only deleted records had it, of the batch in which the log begins.
+  // Only deleted records of the log's first batch have the largest timestamp.
   const first = await findInBatch(batch, 0, scope.startOffset, true)
   const later = await findMaxTimestamp({ ...scope, startOffset: lastOffsetAt(batch, 0) + 1 })
   return first === null || (later !== null && later.timestamp > first.timestamp) ? later : first
 }
 
-/** The first record from `startOffset` on that is so young, or the youngest of these; null if only such before it are. */
+/**
+ * The first record from `startOffset` with a timestamp of at least `timestampMs`, or with `findsLatest` the one with
+ * the largest timestamp. Null if only records below `startOffset` match.
+ */
 async function findInBatch(
   batch: Uint8Array,
   timestampMs: number,
@@ -177,7 +180,7 @@ async function findInBatch(
   } catch (error) {
     if (!(error instanceof RecordError)) throw error
   }
-  // A lie of the producer's, in the header or in records that were taken on trust, or too large: a reader should begin here then.
+  // The header overstates the timestamp, or the records are malformed or too large. The consumer starts at this batch.
   const offset = Math.max(startOffset, baseOffsetAt(batch, 0))
   return { offset, timestamp: maxTimestampAt(batch, 0), leaderEpoch }
 }

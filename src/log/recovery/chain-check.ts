@@ -10,7 +10,7 @@ import { isFiller } from '../../records/batch-filter.ts'
 import type { EpochEntry } from '../fs/checkpoint-file.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 
-/** The end of what is sound; `fault` says what follows, or is null at the very end of the log. */
+/** The end of a log's valid prefix. `fault` describes what follows, or is null at the end of the log. */
 export interface ValidEnd {
   readonly segmentIndex: number
   readonly position: number
@@ -19,12 +19,11 @@ export interface ValidEnd {
 }
 
 /**
- * Follows the batches of a log and tells where they stop to be a chain.
+ * Finds the first batch whose base offset or leader epoch is inconsistent. The CRC covers neither field.
  *
- * The CRC leaves base offset and leader epoch out. Offsets must join up. Epochs must not fall, and must be those of the
- * epoch checkpoint. A batch of another epoch is a suspect: if the next one has the same epoch the checkpoint is the
- * one that is wrong, and is rebuilt; if not, or if there is no next one, the suspect's bytes are (its epoch was never
- * begun, or the checkpoint would say so).
+ * Offsets must be contiguous. Epochs must not decrease, and must match the epoch checkpoint. A batch that does not
+ * match is suspect. If the next batch has the same epoch, the checkpoint is wrong and is rebuilt. Otherwise the suspect
+ * is corrupt, because an epoch is checkpointed before its first batch is written.
  */
 export class ChainCheck {
   fault: string | null = null
@@ -32,10 +31,10 @@ export class ChainCheck {
   #saved: LeaderEpochCache | null
   #nextOffset: number
   #epoch = -1
-  /** A batch below the start was seen. */
+  /** A batch below the start offset was seen. */
   #isBeforeStart = false
   #suspect: { readonly epoch: number; readonly fault: string } | null = null
-  /** After the last batch that is beyond doubt. */
+  /** The end of the last batch that is known to be valid. */
   #valid: { segmentIndex: number; position: number; offset: number }
 
   constructor(
@@ -49,7 +48,7 @@ export class ChainCheck {
     this.#valid = known
   }
 
-  /** @returns False at the first batch that does not continue the chain; `fault` then says why. */
+  /** @returns False at the first inconsistent batch; `fault` then has the reason. */
   accepts(bytes: Uint8Array, at: number, segmentIndex: number, position: number): boolean {
     const baseOffset = baseOffsetAt(bytes, at)
     const lastOffset = lastOffsetAt(bytes, at)
@@ -61,7 +60,7 @@ export class ChainCheck {
       this.#isBeforeStart = true
       return true
     }
-    // Compaction may have put one filler in the place of batches on both sides of the start.
+    // A compaction filler may span the start offset.
     if (baseOffset < this.#startOffset && this.#nextOffset === this.#startOffset) {
       const isBaseOffsetKnown = this.#isBeforeStart || position === 0
       const isContiguous = !isBaseOffsetKnown || baseOffset === this.#valid.offset
@@ -82,7 +81,7 @@ export class ChainCheck {
       : `Next segment begins at offset ${baseOffset}: expected ${this.#nextOffset}`
   }
 
-  /** A segment was walked to its end. */
+  /** Call at the end of each segment. */
   reached(segmentIndex: number, position: number): void {
     if (this.#suspect === null) this.#valid = { ...this.#valid, segmentIndex, position }
   }
@@ -115,10 +114,7 @@ export class ChainCheck {
   }
 }
 
-/**
- * Deleted records share a segment with the first that is kept; the checkpoint, which begins at the log start, no longer
- * names the epochs they were written in.
- */
+/** The first segment may hold records below the log start offset, whose epochs the checkpoint no longer lists. */
 export function isBeforeFirstEpoch(epochs: LeaderEpochCache | null, savedEpoch: number): boolean {
   return savedEpoch === NO_EPOCH && epochs !== null && epochs.entries.length > 0
 }

@@ -1,23 +1,25 @@
 /**
- * Brings one log's directory back to a sound state: what `PartitionLog.open` begins with.
+ * Recovers one log's directory. It is the first step of `PartitionLog.open`.
  *
- * After a clean stop nothing of the data is read but the last batches of the active segment. After any other stop the
- * log is checked from the recovery point, below which all was synced before the point was written down:
+ * After a clean shutdown, only the last batches of the active segment are read. Otherwise the log is checked from its
+ * recovery point. Records below that were synced before it was checkpointed:
  *
  *        log start                        recovery point                   end of file
  *   ─────────┼───────────────────────────────────┼──────────────────────────────┤
- *     was flushed, so must be there:              each batch checked; cut at the first fault
- *     seams between segments are looked at        and everything after it removed
+ *     must exist; only the segment                every batch is checked, and the log
+ *     boundaries are checked                      is truncated at the first fault
  *
  * Invariants (docs/development/faults.md D2, D3, D5, D7):
- * - What is kept is a prefix of what was appended: CRC, offsets that join up, leader epochs that never fall and that the
- *   epoch checkpoint agrees with, which is durable before the first batch of an epoch is written (ST-3).
- * - Nothing below the recovery point is ever cut. If it is missing or wrong: `LOG_CORRUPT`, with every segment as it was.
- * - What is cut is set aside first. If it is corrupt rather than torn, or the journal is damaged, the log is marked incomplete first.
- * - Batches that the journal holds beyond the valid end are appended first, and then checked like the rest.
- * - Indexes, snapshots and the epoch checkpoint are rebuilt when they are missing or disagree.
- * - What is kept is synced before it counts as durable: it may have lived only in the page cache until now.
- * - It may crash at any step, any number of times: it removes from the end, and the next start begins over (ST-12).
+ * - The recovered log is a prefix of what was appended. CRCs are valid, offsets are contiguous, and leader epochs never
+ *   decrease and match the epoch checkpoint, which is durable before an epoch's first batch is written (ST-3).
+ * - Nothing below the recovery point is truncated. A fault there throws `LOG_CORRUPT` and leaves every segment
+ *   unchanged.
+ * - Truncated bytes are set aside first. If they are corrupt rather than torn, or the journal is damaged, the log is
+ *   marked incomplete before that.
+ * - Journaled batches beyond the valid end are appended, and then checked like the rest.
+ * - Indexes, snapshots and the epoch checkpoint are rebuilt if they are missing or inconsistent.
+ * - Recovered records are synced before they count as durable, because they may exist only in the page cache.
+ * - Recovery may crash at any step, repeatedly: it removes data from the end, and the next startup starts over (ST-12).
  */
 import { BATCH_HEADER_BYTES, baseOffsetAt, leaderEpochAt } from '../../records/batch-header.ts'
 import { isResourceExhausted, readCache, writeAtomically } from '../fs/atomic-file.ts'
@@ -47,7 +49,7 @@ import { type RecoveredTransactions, recoverTransactions } from './transaction-r
 
 export interface RecoveryOptions {
   readonly config: LogConfig
-  /** All below this offset was synced before the last stop. */
+  /** Records below it were synced before the last shutdown. */
   readonly recoveryPoint: number
   readonly logStartOffset: number
   readonly isLogStartSaved?: boolean | undefined
@@ -57,13 +59,13 @@ export interface RecoveryOptions {
   readonly isSalvaged?: boolean | undefined
 }
 
-/** What recovery took away, and why. */
+/** What recovery truncated, and why. */
 export interface RecoveryTruncation {
   readonly path: string
   readonly position: number
-  /** Bytes that went, of this file and of all later ones. */
+  /** The bytes removed from this file and all later ones. */
   readonly bytes: number
-  /** The log ends here now. */
+  /** The new log end offset. */
   readonly offset: number
   readonly found: string
 }
@@ -73,12 +75,12 @@ export interface RecoveredLog {
   readonly logStartOffset: number
   readonly logEndOffset: number
   readonly epochs: LeaderEpochCache
-  /** The epoch checkpoint must be written anew. */
+  /** The epoch checkpoint must be rewritten. */
   readonly areEpochsStale: boolean
   readonly transactions: RecoveredTransactions
-  /** Offsets of the snapshot files that are there. */
+  /** The offsets of the existing snapshot files. */
   readonly snapshots: number[]
-  /** Null when nothing was cut. */
+  /** Null if nothing was truncated. */
   readonly cut: RecoveryTruncation | null
   /** See `PartitionLog.isIncomplete`. */
   readonly isIncomplete: boolean
@@ -127,7 +129,7 @@ async function recover(
       )
     }
   }
-  // Everything above only read, but for swaps that had begun. From here on files change.
+  // Except for completing swaps, the steps above only read. The steps below change files.
   const own = journaled?.topicId === ports.topicId ? journaled : undefined
   const entries = isReplayed || end === null || own === undefined ? [] : entriesAfter(own, end.offset)
   const hasLoss = await handleSyncedLoss(ports, segments, end, {
@@ -142,7 +144,7 @@ async function recover(
     await replayEntries(ports, segments.at(-1)!.path, end.offset, entries)
     return recover(ports, options, true)
   }
-  // A snapshot is trusted if the batches it stands for were synced, or committed and deleted since.
+  // A snapshot is trusted if the batches that it covers were synced, or were committed and then deleted.
   const keptOffset = segments[countBelow(segments, logStartOffset)]?.baseOffset ?? 0
   const trustedOffset = Math.max(recoveryPoint, keptOffset)
   const untrusted = isClean ? [] : found.snapshots.filter((offset) => offset > trustedOffset)
@@ -194,7 +196,7 @@ async function readEpochCheckpoint(ports: LogDependencies): Promise<EpochEntry[]
   return content && parseEpochCheckpoint(content)
 }
 
-/** After a clean stop: does the log end where the checkpoint says? A longer one was written to by another hand. */
+/** After a clean shutdown: whether the log ends at its recovery point. A longer log was written by another program. */
 async function endsAt(
   ports: LogDependencies,
   segments: readonly Segment[],
@@ -209,14 +211,14 @@ async function endsAt(
   )
 }
 
-/** Checks all from the recovery point on. Reads only. */
+/** Checks every batch from the recovery point. Reads only. */
 async function findValidEnd(
   ports: LogDependencies,
   segments: readonly Segment[],
   savedEpochs: readonly EpochEntry[] | null,
   options: RecoveryOptions,
 ): Promise<ValidEnd> {
-  // Of segments below the log start a power cut may have brought back some and not others: their deletion was under way.
+  // A power cut during deletion may have restored any subset of the segments below the log start offset.
   const keptOffset = segments[countBelow(segments, options.logStartOffset)]!.baseOffset
   const startOffset = Math.max(options.recoveryPoint, keptOffset)
   const firstIndex = segmentIndexOf(segments, startOffset)
@@ -243,7 +245,9 @@ async function findValidEnd(
   return chain.end()
 }
 
-/** Closed segments below the recovery point must end where the next one begins; those below the log start may be gone. */
+/**
+ * Each segment below the recovery point must end where the next begins. Those below the log start offset are exempt.
+ */
 async function checkSegmentBoundaries(
   ports: LogDependencies,
   segments: readonly Segment[],
@@ -264,7 +268,7 @@ async function checkSegmentBoundaries(
   }
 }
 
-/** Removes all after `end`, last segment first, so that a crash in between leaves a prefix. */
+/** Removes everything after `end`, last segment first, so that a crash leaves a prefix. */
 async function truncateAt(
   ports: LogDependencies,
   segments: Segment[],
@@ -292,14 +296,14 @@ async function truncateAt(
   return cut
 }
 
-/** Segments, from the first, whose records are all below the log start; the last one never counts. */
+/** The number of leading segments that are entirely below the log start offset. The last segment never counts. */
 function countBelow(segments: readonly Segment[], logStartOffset: number): number {
   let count = 0
   while (count + 1 < segments.length && segments[count + 1]!.baseOffset <= logStartOffset) count++
   return count
 }
 
-/** Segments whose records are all below the log start: their deletion was under way, or comes now. */
+/** Completes the deletion of the segments below the log start offset. */
 async function removeSegmentsBelow(
   ports: LogDependencies,
   segments: Segment[],
@@ -318,10 +322,10 @@ async function removeSegmentsBelow(
 }
 
 /**
- * The stop may have come before what the batches of the first `count` segments say of their producers was saved. It is
- * saved now, or a producer's last batch, sent again, would be appended a second time (docs/development/faults.md TX-5).
+ * Saves the producer state of the first `count` segments, which the previous process may not have done. Without it, a
+ * producer's retry would be appended twice (docs/development/faults.md TX-5).
  *
- * @returns How many of the segments may go: without room for a snapshot, those that an older one stands for.
+ * @returns The number of segments to delete. On a full disk, only those that an existing snapshot covers.
  */
 async function snapshotProducers(
   ports: LogDependencies,
@@ -332,7 +336,7 @@ async function snapshotProducers(
 ): Promise<number> {
   const { topicId, partition, directory, logger } = ports
   const offset = segments[count]!.baseOffset
-  // A later one does not do: the log may be cut below it.
+  // A later snapshot is not enough, because the log may be truncated below it.
   if ((await loadSnapshot(ports, snapshots, offset, producerCountMax))?.offset === offset) return count
   try {
     const state = await replayProducers(ports, segments, snapshots, offset, producerCountMax).catch(
@@ -363,7 +367,7 @@ async function snapshotProducers(
   }
 }
 
-/** The last segment may end below the log start when the log was emptied to start anew above its end. */
+/** The last segment ends below the log start offset if the log was being restarted at a higher offset. */
 async function isBelow(segment: Segment, logStartOffset: number): Promise<boolean> {
   if (segment.baseOffset >= logStartOffset) return false
   await segment.load()
@@ -371,8 +375,9 @@ async function isBelow(segment: Segment, logStartOffset: number): Promise<boolea
 }
 
 /**
- * What is kept above the recovery point may be in the page cache only, and its indexes may be of any age. So may those of a
- * segment that ends just there: they are synced when it is closed, which is after the next one has begun.
+ * Syncs the segments above the recovery point, which may exist only in the page cache, and repairs their indexes. This
+ * includes a segment that ends exactly at the recovery point, because its indexes are synced only after the next
+ * segment starts.
  */
 async function makeDurable(
   ports: LogDependencies,
@@ -407,9 +412,9 @@ async function recoverEpochs(
     const epochs = await replayEpochs(segments, saved, Math.max(checkedOffset, firstOffset), logEndOffset)
     if (await matchesFirstBatches(segments, epochs)) {
       const coversLogStart = logEndOffset === logStartOffset || epochs.epochAt(logStartOffset) !== NO_EPOCH
-      // Records that were deleted are back, since the log start was not kept: that of the metadata log is nowhere but in its
-      // files, and segments go as a whole. Their epochs are in their batches. A leader that did not know of them would tell
-      // followers which have just those epochs that nothing of their logs is right.
+      // Deleted records can reappear if the log start offset is not checkpointed, as in the metadata log. Rebuild their
+      // epochs from the batches. Otherwise a leader would make followers that have only those epochs truncate
+      // everything.
       return coversLogStart ? epochs : replayEpochs(segments, [], firstOffset, logEndOffset)
     }
   }
@@ -422,7 +427,7 @@ async function recoverEpochs(
   return replayEpochs(segments, [], firstOffset, logEndOffset)
 }
 
-/** Does the checkpoint name the epoch of every segment's first batch? */
+/** Whether the checkpoint matches the epoch of every segment's first batch. */
 async function matchesFirstBatches(segments: readonly Segment[], epochs: LeaderEpochCache): Promise<boolean> {
   for (const segment of segments) {
     if (segment.writtenBytes < BATCH_HEADER_BYTES) continue

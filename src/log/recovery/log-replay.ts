@@ -1,8 +1,8 @@
 /**
- * What is folded from a log's batches: producer state and leader epochs, rebuilt by walking headers.
+ * Rebuilds producer state and leader epochs from a log's batch headers.
  *
- * Used by recovery and after a truncation, so that both end with the same state as a log that never had more
- * (faults.md P2, TX-4, R5). The bytes walked are known to be sound; if they are not, `LOG_CORRUPT`.
+ * Recovery and truncation both use it, so both reach the state of a log that never had the removed batches
+ * (docs/development/faults.md P2, TX-4, R5). The batches are expected to be valid; an invalid one throws `LOG_CORRUPT`.
  */
 import { assert } from '../../base/assert.ts'
 import { baseOffsetAt, lastOffsetAt, leaderEpochAt, readBatchHeader } from '../../records/batch-header.ts'
@@ -31,10 +31,10 @@ export function segmentIndexOf(segments: readonly Segment[], offset: number): nu
 }
 
 /**
- * Calls `visit` with the header of each batch that ends above `startOffset` and begins below `endOffset`.
+ * Calls `visit` with the header of each batch that overlaps `[startOffset, endOffset)`.
  *
- * @throws {LogError} `LOG_CORRUPT` where offsets do not join up: no CRC covers them, and with one that has rotted what comes after
- *   would be passed over.
+ * @throws {LogError} `LOG_CORRUPT` if offsets are not contiguous. The CRC does not cover them, and a corrupt offset
+ *   would end the walk early.
  */
 async function walkBatches(
   segments: readonly Segment[],
@@ -60,20 +60,20 @@ async function walkBatches(
   }
 }
 
-/** Where a log can be cut: between batches. */
+/** A truncation point between two batches. */
 export interface Boundary {
   /** Index of the segment that becomes the last one. */
   readonly index: number
   readonly position: number
-  /** What the log ends at then. */
+  /** The log end offset after the truncation. */
   readonly offset: number
 }
 
 /**
- * The boundary at `offset`, or where the batch that holds it begins. At the border of two segments it is the end of the
- * first, so that one whose file could not be created goes away.
+ * The boundary at the start of the batch that holds `offset`. Between two segments it is the end of the first, so that
+ * a truncation removes a segment whose file could not be created.
  *
- * @param writtenEndOffset - End of what is in the files; `offset` is at most that.
+ * @param writtenEndOffset - The end offset of the files, at least `offset`.
  */
 export async function findBoundary(
   segments: readonly Segment[],
@@ -100,7 +100,7 @@ export interface LoadedSnapshot extends ProducerSnapshot {
   readonly offset: number
 }
 
-/** The newest sound snapshot at or below `offset`, or null. */
+/** The newest valid snapshot at or below `offset`, or null. */
 export async function loadSnapshot(
   ports: LogDependencies,
   snapshots: readonly number[],
@@ -123,7 +123,7 @@ export async function loadSnapshot(
   return null
 }
 
-/** Producer state as folded from all batches below `endOffset` that are left, or remembered by a snapshot. */
+/** The producer state at `endOffset`, from the newest snapshot and the batches after it. */
 export async function replayProducers(
   ports: LogDependencies,
   segments: readonly Segment[],
@@ -177,12 +177,12 @@ export async function replayFromSnapshot(
 }
 
 /**
- * Leader epochs as the batches say, from `startOffset` on, on top of `known`.
+ * Extends `known` with the leader epochs of the batches from `startOffset`.
  *
- * A segment that begins in the same epoch as the next one begins is not walked: epochs never fall along a log. One that does
- * is damage: no CRC covers it, and a bit that has raised it would make all that comes after it older than it is (ST-3).
+ * Epochs never decrease, so a segment is skipped if the next one starts in the same epoch.
  *
- * @throws {LogError} `LOG_CORRUPT`.
+ * @throws {LogError} `LOG_CORRUPT` if an epoch decreases. The CRC does not cover it, and a flipped bit that raises one
+ *   epoch would hide all later ones (ST-3).
  */
 export async function replayEpochs(
   segments: readonly Segment[],

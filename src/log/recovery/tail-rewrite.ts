@@ -1,21 +1,20 @@
 /**
- * Brings to the disk what is perhaps in the page cache alone, and nowhere else for ever.
+ * Rewrites log tails that may exist only in the page cache.
  *
- * After a failed sync a kernel may mark the lost pages clean (docs/development/faults.md ST-7): they are read as if all was well, and no
- * later sync writes them. A start that finds them must not take them for durable because a sync of its own succeeded. So when
- * the last life of the process ended without a proof that no write or sync had failed (`log-directory.ts`), every
- * segment that may hold such pages is read and written to a new file, which takes its place:
+ * After a failed sync, the kernel may mark the lost pages clean (docs/development/faults.md ST-7). They can still be
+ * read, but no later sync writes them, so a successful sync at startup proves nothing. If the no-failure marker is
+ * missing (`log-directory.ts`), every segment that may hold such pages is therefore copied to a new file:
  *
- *   00000000000000000000.log ─ read ─► ….log.tmp ─ sync ─► renamed over it ─► directory synced
+ *   00000000000000000000.log ─ read ─► ….log.tmp ─ sync ─► rename over the original ─► sync the directory
  *
  * Invariants:
- * - Segments below the recovery point are left alone: they were synced before it was written down.
- * - The bytes stay what they are, torn ends included: what is sound is for recovery to say, which comes behind this.
- * - Indexes beside such a segment are caches that are in the same doubt. They go, and recovery makes them again.
- * - It may be cut short at any step: the old file or the new one has the name, and the next start begins over.
- * - A log that the disk cannot read stays in doubt, alone: it is not to be opened, nor is the next start to trust the cache.
+ * - Segments below the recovery point are skipped: they were synced before it was checkpointed.
+ * - The copy is exact, including a torn tail. Recovery validates it afterwards.
+ * - The indexes of a copied segment may be affected too. They are removed, and recovery rebuilds them.
+ * - A crash at any step leaves the old file or the new one, and the next startup starts over.
+ * - An unreadable log affects no other. It must not be opened, and the next startup must not trust the page cache.
  *
- * See docs/development/decisions/0006-after-a-failed-sync.md. Control plane; runs before any log of the directory is open.
+ * See docs/development/decisions/0006-after-a-failed-sync.md. Control plane; runs before any log is opened.
  */
 import type { FileError, FileSystem, Logger } from '../../env/index.ts'
 import { isUnreadable } from '../fs/atomic-file.ts'
@@ -32,21 +31,21 @@ import {
 } from '../fs/file-names.ts'
 import { forEachInParallel } from '../fs/parallel.ts'
 
-/** One read and write takes so much: memory is bounded by it and by how many logs are rewritten at once. */
+/** The size of one read and write, which bounds the memory for each log being rewritten. */
 const STEP_BYTES = 2 ** 20
 
-/** A log that may show what is not on the disk. */
+/** A log that could not be rewritten, so its readable bytes may not be durable. */
 interface UnreadableLog {
   readonly key: string
   readonly error: FileError
 }
 
 /**
- * @param path - Absolute path of the data directory.
- * @param keys - Of its logs, which are the names of their directories. The metadata log may be among them: it keeps its recovery
- *   point with itself, and is rewritten whole.
- * @returns The logs that could not be read, and why. Without that of the metadata there is no start.
- * @throws {FileError} Also for lack of room: then nothing can be said of what a log holds.
+ * @param path - The absolute path of the data directory.
+ * @param keys - The directory names of the logs. The metadata log stores its own recovery point, so it is rewritten
+ *   entirely.
+ * @returns The unreadable logs. An unreadable metadata log throws instead.
+ * @throws {FileError} Also if the disk is full, because the logs' durability then stays unknown.
  */
 export async function rewriteTails(
   ports: { readonly files: FileSystem; readonly logger: Logger },
@@ -80,8 +79,8 @@ export async function rewriteTails(
 }
 
 /**
- * Base offsets of the segments that may reach above the recovery point. The one that ends just there counts: its indexes are
- * synced after the next one has begun.
+ * The base offsets of the segments that may extend past the recovery point. This includes one that ends exactly there,
+ * because its indexes are synced only after the next segment starts.
  */
 function segmentsFromRecoveryPoint(names: readonly string[], recoveryPoint: number): readonly number[] {
   const offsets = names.flatMap((name) => {

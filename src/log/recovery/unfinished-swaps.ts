@@ -13,19 +13,20 @@ import {
 } from '../fs/file-names.ts'
 import { LogError } from '../log-error.ts'
 
-/** A replacement past step 2. */
+/** A swap that has completed step 2. */
 export interface UnfinishedSwap {
   readonly baseOffset: number
-  /** Old segments that begin below it must go. */
+  /** Old segments that begin below it must be removed. */
   readonly endOffset: number
   /** Name of the swap file. */
   readonly name: string
 }
 
 /**
- * The replacements that a stop has cut short. Reads only.
+ * Lists the interrupted swaps. Reads only.
  *
- * @throws {LogError} `LOG_CORRUPT` if a swap file is not sound to its end: it was synced before it got its name.
+ * @throws {LogError} `LOG_CORRUPT` if a swap file is invalid. It cannot be torn, because it was synced before its
+ *   rename.
  */
 export async function findUnfinishedSwaps(files: FileSystem, directory: string): Promise<UnfinishedSwap[]> {
   const swaps: UnfinishedSwap[] = []
@@ -53,7 +54,9 @@ export async function findUnfinishedSwaps(files: FileSystem, directory: string):
   return swaps
 }
 
-/** Steps 3 and 4 for what a stop has cut short, before anything else of the log is looked at. @throws As above. */
+/**
+ * Runs steps 3 and 4 of each interrupted swap. Call it before listing the segments. @throws As `findUnfinishedSwaps`.
+ */
 export async function finishSwaps(files: FileSystem, directory: string): Promise<void> {
   const swaps = await findUnfinishedSwaps(files, directory)
   for (const { baseOffset, endOffset, name } of swaps) {

@@ -1,9 +1,9 @@
 /**
  * A log's leader epochs and their file, `leader-epoch-checkpoint`.
  *
- * Invariant: the file names the epoch of a batch before the batch is written, so recovery can tell a new epoch from a
- * flipped bit (docs/development/faults.md ST-3). `PartitionLog` makes the writer wait for `save` when `isDirty`. The file may name
- * epochs that begin at or above the log's end: those of leaders that wrote nothing, or whose batches were lost.
+ * Invariant: an epoch is in the file before its first batch is written, so recovery can distinguish a new epoch from a
+ * flipped bit (docs/development/faults.md ST-3). The log's writer waits for `save` when `isDirty` is set. The file may
+ * list epochs that start at or above the log end offset, if their leaders wrote nothing or their batches were lost.
  */
 import type { FileSystem } from '../../env/index.ts'
 import { writeAtomically } from '../fs/atomic-file.ts'
@@ -16,10 +16,10 @@ export class EpochStore {
   readonly #files: FileSystem
   readonly #directory: string
   #isDirty: boolean
-  /** The last save asked for; the next one waits for it. */
+  /** The most recent save, which the next one waits for. */
   #saving: Promise<void> = Promise.resolve()
 
-  /** @param isDirty - The file is missing or says something else than `cache`. */
+  /** @param isDirty - The file is missing or differs from `cache`. */
   constructor(files: FileSystem, directory: string, cache: LeaderEpochCache, isDirty: boolean) {
     this.#files = files
     this.#directory = directory
@@ -27,7 +27,7 @@ export class EpochStore {
     this.#isDirty = isDirty
   }
 
-  /** There is something in memory that no save under way will write. */
+  /** The cache has changes that no pending save will write. */
   get isDirty(): boolean {
     return this.#isDirty
   }
@@ -52,13 +52,13 @@ export class EpochStore {
   }
 
   /**
-   * Writes what is in memory when its turn comes. Once it resolved the epochs known at the call survive a power cut.
+   * Resolves when the epochs known at the call are durable.
    *
-   * @throws {FileError} Then the file is as before, and `isDirty` again.
+   * @throws {FileError} The file is then unchanged, and `isDirty` is set again.
    */
   save(): Promise<void> {
     this.#isDirty = false
-    const previous = this.#saving.catch(() => undefined) // told to who asked for that one
+    const previous = this.#saving.catch(() => undefined) // Its own caller gets the error.
     this.#saving = previous.then(async () => {
       try {
         await writeAtomically(
@@ -75,9 +75,9 @@ export class EpochStore {
     return this.#saving
   }
 
-  /** Resolves when no save is under way. */
+  /** Resolves when no save is pending. */
   async settle(): Promise<void> {
-    await this.#saving.catch(() => undefined) // told to who asked for it
+    await this.#saving.catch(() => undefined) // Its own caller gets the error.
   }
 
   #changed(hasChanged: boolean): boolean {

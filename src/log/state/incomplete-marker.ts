@@ -1,5 +1,6 @@
 /**
- * The empty file that says that a log may have lost synced records. It has no content that could be damaged and needs no data block.
+ * An empty file that marks a log as possibly missing synced records. It has no content to corrupt, and needs no data
+ * block.
  *
  * Invariant: it is durable before the evidence of the loss is truncated or renamed. Control plane.
  */

@@ -1,21 +1,19 @@
 /**
- * Which leader epoch wrote which offsets: what replicas compare to find where their logs part.
+ * The start offset of each leader epoch, which replicas compare to find where their logs diverge.
  *
- * Entries say at which offset an epoch begins. They come from batches and from leaders that took over, so an epoch in
- * which nothing was written has an entry too and survives a restart (faults.md RP-16).
+ * Entries come from batches and from leader changes, so an epoch without records also has an entry, and it survives a
+ * restart (docs/development/faults.md RP-16). `EpochStore` persists the entries.
  *
- * Invariant: epochs and start offsets both rise from entry to entry. A new entry that starts at or below the start of
- * older ones replaces them: those epochs hold no offset here.
+ * Invariant: epochs and start offsets both increase strictly. A new entry replaces those that start at or above its
+ * offset, because they have no records in this log.
  *
- * In memory; `PartitionLog` persists `entries` in `leader-epoch-checkpoint` before the first batch of a new epoch is
- * written, so that recovery can tell an epoch from a flipped bit. Control plane, but for `latestEpoch`.
+ * Control plane, except `latestEpoch`.
  *
- * @see KIP-101 (epochs instead of the high watermark), KIP-279 (unequal histories), KIP-320 (consumers).
+ * @see KIP-101 (truncation by epoch), KIP-279 (divergent histories), KIP-320 (consumers).
  */
 import { assert } from '../../base/assert.ts'
 import type { EpochEntry } from '../fs/checkpoint-file.ts'
 
-/** No epoch yet. */
 export const NO_EPOCH = -1
 
 export class LeaderEpochCache {
@@ -32,15 +30,15 @@ export class LeaderEpochCache {
     return this.#entries
   }
 
-  /** The newest epoch that is known here, or -1. */
+  /** `NO_EPOCH` if there are no entries. */
   get latestEpoch(): number {
     return this.#latestEpoch
   }
 
   /**
-   * Notes that `epoch` begins at `startOffset`. An epoch that is not newer than the latest is known and changes nothing.
+   * Records that `epoch` starts at `startOffset`. Ignores an epoch that is not newer than the latest.
    *
-   * @returns Whether there is something new to persist.
+   * @returns Whether the entries changed.
    */
   assign(epoch: number, startOffset: number): boolean {
     if (epoch <= this.#latestEpoch) return false
@@ -59,11 +57,10 @@ export class LeaderEpochCache {
   }
 
   /**
-   * Where an epoch ends: the answer of a leader to OffsetForLeaderEpoch, and of a follower to itself.
+   * The end offset of an epoch, as in an OffsetForLeaderEpoch response.
    *
-   * @param logEndOffset - End of the latest epoch.
-   * @returns The largest epoch at or below the one asked and its end offset; null when it is newer than all that is
-   *   known here, which this replica cannot answer.
+   * @param logEndOffset - The end of the latest epoch.
+   * @returns The largest epoch at or below `epoch`, and its end offset; null if `epoch` is newer than every entry.
    */
   endOffsetForEpoch(epoch: number, logEndOffset: number): { epoch: number; endOffset: number } | null {
     if (epoch > this.#latestEpoch || epoch < 0) return null
@@ -72,15 +69,16 @@ export class LeaderEpochCache {
       if (entry.epoch > epoch) continue
       return { epoch: entry.epoch, endOffset: this.#entries[index + 1]?.startOffset ?? logEndOffset }
     }
-    // Older than all that is left here: its records were deleted, and what is left begins where the first entry does.
+    // The epoch is older than every entry, so its records were deleted. It ends where the first entry starts.
     return { epoch, endOffset: this.#entries[0]!.startOffset }
   }
 
   /**
-   * Forgets epochs that begin at or above `endOffset`: their records were cut off.
+   * Removes the epochs that start at or above `endOffset`, after a truncation.
    *
-   * @param keepsEpochAt - Keep the one that begins exactly there: a leader that lost its own unwritten tail still leads.
-   * @returns Whether anything changed.
+   * @param keepsEpochAt - Keeps an epoch that starts exactly there: a leader that rolls back its unwritten tail still
+   *   leads.
+   * @returns Whether the entries changed.
    */
   truncateFromEnd(endOffset: number, keepsEpochAt: boolean): boolean {
     const kept = this.#entries.filter(
@@ -90,18 +88,22 @@ export class LeaderEpochCache {
   }
 
   /**
-   * Forgets epochs that end below `startOffset`: their records were deleted. The one before that offset stays, with its own
-   * beginning: there a follower that comes back with a tail of an earlier epoch has left this log, and not where it begins now,
-   * and by it a log of which nothing is left is compared with that of its next leader.
+   * Removes the epochs that end below `startOffset`, after their records were deleted.
    *
-   * @returns Whether anything changed.
+   * The last epoch that starts below that offset keeps its original start offset. A follower with a tail from an
+   * earlier epoch diverges there, not at the log start offset. The entry also lets an empty log be compared with its
+   * next leader's.
+   *
+   * @returns Whether the entries changed.
    */
   truncateFromStart(startOffset: number): boolean {
     const firstKept = this.#entries.findLastIndex((entry) => entry.startOffset < startOffset)
     return firstKept > 0 && this.#replace(this.#entries.slice(firstKept))
   }
 
-  /** An empty log begins at `startOffset`: of all epochs the latest is known on, and from there. @returns As above. */
+  /**
+   * Keeps only the latest epoch, for an empty log that restarts at `startOffset`. @returns Whether the entries changed.
+   */
   restart(startOffset: number): boolean {
     const latest = this.#entries.at(-1)
     if (latest === undefined || (this.#entries.length === 1 && latest.startOffset === startOffset))

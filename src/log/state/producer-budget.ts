@@ -1,9 +1,10 @@
 /**
- * Bounds the producer state of a broker's logs without forgetting a producer that may still retry (docs/development/faults.md TX-5, X25).
+ * Bounds the producer state of a broker's logs without evicting a producer that may still retry
+ * (docs/development/faults.md TX-5, X25).
  *
- * Every log may remember `baseCount` producers. A log with more draws on a budget that all logs share. When a log or the budget
- * nears its limit, such logs forget the producers that have been idle for `RETRY_WINDOW_MS`. If that is not enough, leaders reject
- * new producers with a retriable error: forgetting an active one would store its retry twice.
+ * Every log may track `baseCount` producers, and takes any more from a shared budget. When a log or the budget nears
+ * its limit, such logs evict the producers that have been idle for `RETRY_WINDOW_MS`. If that is not enough, leaders
+ * reject new producers with a retriable error: evicting an active one would store its retry twice.
  */
 import type { Clock, Logger } from '../../env/index.ts'
 import type { ProducerState } from './producer-state.ts'
@@ -19,7 +20,7 @@ export interface ProducerLimits {
 const LIMITS: ProducerLimits = { baseCount: 10_000, logCountMax: 200_000, sharedCountMax: 500_000 }
 /** More than twice the default `delivery.timeout.ms` of Kafka's Java client, and librdkafka's default. */
 export const RETRY_WINDOW_MS = 300_000
-/** Idle producers are forgotten from this share of a limit on, so that the limit itself is rarely met. */
+/** Idle producers are evicted from this fraction of a limit, so that the limit itself is rarely reached. */
 const TRIM_SHARE = 0.9
 const WARNING_INTERVAL_MS = 60_000
 

@@ -1,5 +1,5 @@
 /**
- * Producer state on disk: `<offset>.snapshot` holds the state folded from all batches below that offset.
+ * The producer snapshot format. `<offset>.snapshot` holds the state after all batches below that offset.
  *
  *   snapshot := version: int16 = 1 | crc: uint32 | count: int32 | entry × count | trailer
  *   trailer  := offset: int64 | owner: uint32 | earlier × count | the section of snapshot-transactions.ts
@@ -8,15 +8,15 @@
  *   earlier  := lastWrittenOffset: int64 | count: uint8 | batch × count
  *   batch    := lastSequence: int32 | lastOffset: int64 | offsetDelta: int32 | timestamp: int64           24 bytes, oldest first
  *
- * Big-endian. Up to the last entry these are Kafka's bytes, version 1, which keep a producer's last batch only. The
- * four before it, and the offset that tells who has been silent longest, follow as a trailer in the order of the
- * entries. `offset` is the one in the name and `owner` the CRC-32C of topic id and partition, so that a snapshot that was
- * misplaced or belongs to another log is not taken for this one's (ST-4). Kafka's reader checks the CRC over everything after it and leaves the trailer unread; a file that Kafka
- * wrote has none and gives one batch per producer. So either reads the other's files, and ours restore the exact
- * fold (faults.md P2).
+ * Big-endian. Up to the trailer this is Kafka's version 1, which stores only a producer's last batch. The trailer adds,
+ * in entry order, the four earlier batches and the last written offset, which orders eviction, so the state is restored
+ * exactly (docs/development/faults.md P2). Kafka ignores the trailer and writes none, so each reads the other's files.
  *
- * The CRC is CRC-32C over all bytes after it. A file that is torn, empty or damaged counts as missing: the state is then
- * folded from an older snapshot, or from the log's start. Written atomically, never changed. Control plane.
+ * `offset` repeats the file name, and `owner` is the CRC-32C of the topic id and partition. They detect a misplaced
+ * snapshot (ST-4).
+ *
+ * `crc` is the CRC-32C of all bytes after it. A torn, empty or corrupt file counts as missing, and the state is rebuilt
+ * from an older snapshot or the log start. A file is written atomically and never changed. Control plane.
  */
 import { crc32c } from '../../bytes/crc32c.ts'
 import { BATCHES_KEPT, ProducerEntry, ProducerState } from './producer-state.ts'
@@ -31,15 +31,14 @@ const ENTRY_BYTES = 46
 const TRAILER_HEADER_BYTES = 12
 const EARLIER_HEADER_BYTES = 9
 const BATCH_BYTES = 24
-/** Least and largest integer of a file that is a safe number. */
+/** Null unless the value is -1 or a non-negative safe integer. */
 const toSafeNumber = (value: bigint): number | null =>
   value >= -1n && value <= BigInt(Number.MAX_SAFE_INTEGER) ? Number(value) : null
 
-/** Which snapshot it is. */
 export interface SnapshotIdentity {
   readonly topicId: string
   readonly partition: number
-  /** The state is that of all batches below. */
+  /** The snapshot covers the batches below it. */
   readonly offset: number
 }
 
@@ -104,8 +103,8 @@ export function encodeProducerSnapshot(
 
 /**
  * @param identity - The snapshot that the file must hold.
- * @param nowMs - Monotonic ms from which the producers' expiry counts.
- * @returns Null for bytes that are not exactly a snapshot; never throws, never takes more memory than a few times its input.
+ * @param nowMs - The monotonic time from which producer expiry counts.
+ * @returns Null if the bytes are invalid. Never throws, and allocates at most a small multiple of the input.
  */
 export function decodeProducerSnapshot(
   bytes: Uint8Array,

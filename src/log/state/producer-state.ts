@@ -1,18 +1,18 @@
 /**
- * What a partition remembers of each idempotent producer, so that a retried batch is recognised and a lost one noticed.
+ * The idempotent producers of one partition, used to detect duplicate batches and sequence gaps.
  *
- * Per producer id: its epoch, and for its last five batches of that epoch the sequence, offset and timestamp. Five, for
- * a client may have five requests under way and retry them in any order (faults.md TX-2).
+ * Each producer id has an epoch, and the sequence, offset and timestamp of its last five batches in that epoch. A
+ * client may have five requests in flight and retry them in any order (docs/development/faults.md TX-2).
  *
  * Invariants (P1, P2):
- * - `update` is a pure fold: the state is a function of the batches applied, on every replica and after every
- *   recovery. What is forgotten for lack of room depends on offsets only. Expiry by time is the one exception.
- * - `check` reads only, and the caller applies the batch in the same turn (TX-3).
- * - Sequences run from 0 to 2^31 - 1 and on to 0.
+ * - The state is a function of the batches passed to `update`, on every replica and after every recovery. Eviction
+ *   depends only on offsets. Expiry by time is the one exception.
+ * - `check` changes nothing, and the caller applies the batch in the same turn (TX-3).
+ * - Sequences wrap from 2^31 - 1 to 0.
  *
- * Data plane: no allocation for a batch of a known producer or of none.
+ * Data plane: a batch allocates nothing unless its producer is new.
  *
- * @see KIP-98, KIP-360 (a producer whose state was lost may go on at any sequence).
+ * @see KIP-98, KIP-360 (a producer whose state was lost may continue at any sequence).
  */
 import { isControl, isTransactional, NO_SEQUENCE, type BatchHeader } from '../../records/batch-header.ts'
 import { replacesMarker } from '../../records/batch-filter.ts'
@@ -20,10 +20,10 @@ import type { MarkerOutcome } from '../../records/control-batch.ts'
 import type { AbortedTransaction } from '../transactions/aborted-transactions.ts'
 import { OpenTransactions } from '../transactions/open-transactions.ts'
 
-/** Batches remembered per producer: what Kafka's clients may have in flight with idempotence. */
+/** The maximum number of in-flight requests of an idempotent Kafka client. */
 export const BATCHES_KEPT = 5
 
-/** Share of the producers that goes when there are too many: one in this, so that the scan for them is rare. */
+/** Eviction removes one producer in this many, so that its scan is rare. */
 const EVICTED_SHARE = 10
 const SEQUENCE_MAX = 2 ** 31 - 1
 const EPOCH_MAX = 2 ** 15 - 1
@@ -57,28 +57,28 @@ export type ProducerCheck =
 export interface BatchMetadata {
   readonly lastSequence: number
   readonly lastOffset: number
-  /** Last offset minus base offset, which is also the sequences' distance. */
+  /** The last offset minus the base offset, which equals the sequence delta. */
   readonly offsetDelta: number
   readonly timestampMs: number
 }
 
 const NEW: ProducerCheck = { kind: 'new' }
 
-/** One producer. Batches are kept as flat numbers, oldest first, so that from the sixth on a new one allocates nothing. */
+/** One producer. Its batches are stored as flat numbers, oldest first, so only the first five allocate. */
 export class ProducerEntry {
   readonly producerId: number
   epoch: number
   coordinatorEpoch = -1
   /** First offset of its open transaction, or -1. */
   transactionFirstOffset = -1
-  /** Last offset that it wrote, markers on its behalf included: who has been silent longest. */
+  /** The offset of its last batch or marker. Eviction removes the lowest first. */
   lastOffset = -1
   /** The timestamp of its last batch or marker, or -1. */
   lastTimestampMs = -1
-  /** Monotonic ms of its last append or of the start of this process; not part of the fold. */
+  /** The monotonic time of its last append, or of startup. It is not replicated or stored. */
   lastSeenMs: number
   count = 0
-  /** Grows with `count`: most producers of a log that has very many wrote once. */
+  /** Grows with `count`, because in a log with very many producers most write only once. */
   #fields = [NaN, NaN, NaN, NaN]
 
   constructor(producerId: number, epoch: number, nowMs: number) {
@@ -117,7 +117,7 @@ export class ProducerEntry {
     this.#fields[at + 3] = timestampMs
   }
 
-  /** Whether one of the batches kept ends at `lastOffset`. */
+  /** Whether one of the retained batches ends at `lastOffset`. */
   remembers(lastOffset: number): boolean {
     for (let index = 0; index < this.count; index++)
       if (this.#fields[index * 4 + 1] === lastOffset) return true
@@ -160,7 +160,7 @@ export class ProducerState {
     return this.#entries.get(producerId)
   }
 
-  /** Judges a batch that is about to be appended by the leader. Reads only. */
+  /** Validates a batch that the leader is about to append. Changes nothing. */
   check(header: BatchHeader): ProducerCheck {
     if (header.producerId < 0) return NEW
     const entry = this.#entries.get(header.producerId)
@@ -228,9 +228,9 @@ export class ProducerState {
   }
 
   /**
-   * Folds in a batch that is in the log.
+   * Applies an appended batch.
    *
-   * @param baseOffset - The assigned one; `header` may be from before the assignment.
+   * @param baseOffset - The assigned offset; `header` may predate the assignment.
    * @param nowMs - Monotonic ms, for expiry only.
    * @param marker - The content of the batch, if it is a transaction marker.
    * @returns The transaction that the batch aborts, if any.
@@ -293,12 +293,14 @@ export class ProducerState {
     return { producerId, firstOffset, lastOffset, lastStableOffset }
   }
 
-  /** Takes an entry from a snapshot. */
+  /** Adds an entry from a snapshot. */
   restore(entry: ProducerEntry): void {
     this.#entries.set(entry.producerId, entry)
   }
 
-  /** Forgets producers not heard of for `expirationMs`. Those with an open transaction stay. @returns How many went. */
+  /**
+   * Removes the producers that have been idle for `expirationMs` and have no open transaction. @returns Their number.
+   */
   expire(nowMs: number, expirationMs: number): number {
     let expired = 0
     for (const entry of this.#entries.values()) {
@@ -324,7 +326,7 @@ function nextSequence(sequence: number): number {
   return sequence === SEQUENCE_MAX ? 0 : sequence + 1
 }
 
-/** Sequence of a batch's last record; past 2^31 - 1 it goes on at 0. */
+/** The sequence of a batch's last record, which wraps to 0 after 2^31 - 1. */
 function lastSequenceOf({ baseSequence, lastOffsetDelta }: BatchHeader): number {
   return baseSequence > SEQUENCE_MAX - lastOffsetDelta
     ? lastOffsetDelta - (SEQUENCE_MAX - baseSequence) - 1

@@ -1,9 +1,9 @@
 /**
- * The producer snapshots of one log: which there are, and which may go.
+ * Tracks and prunes the producer snapshot files of one log.
  *
- * One is written when a segment is begun, for truncations that reach back to it, and one at each checkpoint, for
- * recovery. Those at the segments' base offsets stay as long as the segment; of the others the newest two: the one at
- * the recovery point, and the one before, whose recovery point may still be the one on disk.
+ * A snapshot is written at each segment roll, for truncation, and at each checkpoint, for recovery. One at a segment's
+ * base offset lasts as long as the segment. Of the others, the newest two are kept: the one at the recovery point, and
+ * its predecessor, which the checkpoint file may still name.
  */
 import type { FileSystem, Logger } from '../../env/index.ts'
 import { isResourceExhausted, writeAtomically } from '../fs/atomic-file.ts'
@@ -36,8 +36,8 @@ export class SnapshotStore {
   }
 
   /**
-   * @returns False when there was no room for it, which is logged and costs the next recovery time only.
-   * @throws {FileError} For any other failure: a failed sync of the directory puts new segments' names in doubt (D4).
+   * @returns False if the disk is full. That is logged, and only slows the next recovery.
+   * @throws {FileError} For any other failure: a failed directory sync may also lose the names of new segments (D4).
    */
   async write(offset: number, bytes: Uint8Array): Promise<boolean> {
     const name = offsetFileName(offset, SNAPSHOT_SUFFIX)
@@ -56,14 +56,14 @@ export class SnapshotStore {
     return true
   }
 
-  /** Takes out the offsets that `isRemoved` names; the files are the caller's to remove. */
+  /** Stops tracking the matching offsets and returns them. The caller removes the files. */
   take(isRemoved: (offset: number) => boolean): number[] {
     const removed = [...this.#offsets].filter(isRemoved)
     for (const offset of removed) this.#offsets.delete(offset)
     return removed
   }
 
-  /** Removes snapshots between segments that no recovery will ask for. @param baseOffsets - Of the segments. */
+  /** Removes the snapshots that recovery no longer needs. @param baseOffsets - Those of the segments. */
   async prune(baseOffsets: ReadonlySet<number>): Promise<void> {
     const between = this.offsets.filter((offset) => !baseOffsets.has(offset)).sort((a, b) => b - a)
     const excess = new Set(between.slice(BETWEEN_SEGMENTS_KEPT))
