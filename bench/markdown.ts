@@ -9,7 +9,6 @@ import { COMPARE_WORKLOAD, contestsOf, tableOf, type Contest } from './compariso
 import { formatNumber, formatSpread } from './core/format.ts'
 import { formatConditions, type Report } from './report.ts'
 import type { CaseResult } from './runner.ts'
-import { findTargets } from './targets.ts'
 import { VERSUS_WORKLOAD } from './versus/names.ts'
 import { VERSUS_LEGEND, versusTables } from './versus/versus-tables.ts'
 
@@ -81,7 +80,6 @@ export function formatMarkdown(report: Report, pictures: readonly string[], note
       ? ['**Toy sizes: these figures show that the benchmark works, not how fast anything is.**']
       : []),
     ...(note === undefined ? [] : [note]),
-    ...formatTargets(report),
     ...pictures.map((name) => `![${name.replace(/\.svg$/, '').replaceAll('-', ' ')}](${name})`),
     ...formatVersus(cases),
     ...(isComparison(report) ? contestsOf(cases).flatMap(formatContest) : []),
@@ -93,14 +91,6 @@ export function formatMarkdown(report: Report, pictures: readonly string[], note
         formatCases(cases.filter((each) => each.workload === workload)),
       ]),
   ].join('\n\n')
-}
-
-function formatTargets(report: Report): string[] {
-  const rows = findTargets(report).flatMap(({ target, measured, isReached }) =>
-    measured === null ? [] : [[target, measured, isReached ? 'yes' : '**no**']],
-  )
-  if (rows.length === 0) return []
-  return ['### Targets', markdownTable(['target', 'measured', 'reached?'], rows)]
 }
 
 function formatVersus(cases: readonly CaseResult[]): string[] {

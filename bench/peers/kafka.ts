@@ -3,10 +3,10 @@
  * jars come from Maven Central (bench/peers/install.ts), unless COMPAT_KAFKA_LIBS names a folder with them.
  */
 import { execFileSync } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { takeFreePorts } from '../free-ports.ts'
+import { newClusterId } from '../../cli/launch/cluster-settings.ts'
+import { freePorts } from '../../cli/launch/free-ports.ts'
 import { awaitServing } from './await-serving.ts'
 import { KAFKA_JARS } from './install.ts'
 import type { KafkaLoadParameters } from './kafka-load.ts'
@@ -74,9 +74,9 @@ export async function startKafka(
   directory: string,
   { nodes = REPLICAS, protocol = 'PLAINTEXT', settings = {} }: KafkaOptions = {},
 ): Promise<{ servers: ServerGroup; bootstrap: string }> {
-  const ports = await takeFreePorts(2 * nodes)
+  const ports = await freePorts(2 * nodes)
   const controllerPorts = ports.splice(nodes)
-  const clusterId = randomBytes(16).toString('base64url')
+  const clusterId = newClusterId()
   const voters = controllerPorts.map((port, index) => `${index + 1}@127.0.0.1:${port}`).join(',')
   const classPath = join(jarsOf(context), '*')
   const java = findCommand('java')!
@@ -102,7 +102,15 @@ export async function startKafka(
     }
     const lines = Object.entries(properties).map(([key, value]) => `${key}=${value}\n`)
     writeFileSync(path, lines.join(''))
-    const format = ['-cp', classPath, 'kafka.tools.StorageTool', 'format', '-t', clusterId, '-c', path]
+    const format = [
+      '-cp',
+      classPath,
+      'kafka.tools.StorageTool',
+      'format',
+      `--cluster-id=${clusterId}`,
+      '-c',
+      path,
+    ]
     execFileSync(java, format, { stdio: 'ignore', timeout: FORMAT_MS_MAX })
     const commandLine = [...JVM_FLAGS, '-cp', classPath, 'kafka.Kafka', path]
     return new ServerProcess(context, { command: java, commandLine, logPath: join(own, 'log') })

@@ -1,7 +1,7 @@
 /** NATS JetStream: three servers, streams in files with three replicas. From Debian's `nats-server`. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { takeFreePorts } from '../free-ports.ts'
+import { freePorts } from '../../cli/launch/free-ports.ts'
 import { awaitServing } from './await-serving.ts'
 import type { NatsServer } from './nats-load.ts'
 import { findCommand, ServerGroup, ServerProcess } from './server-process.ts'
@@ -19,7 +19,7 @@ export const nats: System = {
     return findCommand('nats-server') === null ? 'there is no nats-server: install it with apt-get' : null
   },
   start: async (context, directory) => {
-    const [ports, routes] = [await takeFreePorts(REPLICAS), await takeFreePorts(REPLICAS)]
+    const [ports, routes] = [await freePorts(REPLICAS), await freePorts(REPLICAS)]
     const named: NatsServer[] = ports.map((port, index) => ({ name: `n${index}`, port }))
     const processes = named.map(({ name, port }, index) => {
       const own = join(directory, name)

@@ -9,7 +9,7 @@ import { existsSync, mkdirSync, readdirSync, realpathSync, writeFileSync } from 
 import { connect } from 'node:net'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { takeFreePorts } from '../free-ports.ts'
+import { freePorts } from '../../cli/launch/free-ports.ts'
 import { awaitServing } from './await-serving.ts'
 import type { RabbitLoadParameters } from './rabbitmq-load.ts'
 import { findCommand, ServerGroup, ServerProcess } from './server-process.ts'
@@ -37,7 +37,7 @@ export const rabbitmq: System = {
     return findMissing(SCRIPT)
   },
   start: async (context, directory) => {
-    const [epmdPort, ...ports] = await takeFreePorts(1 + 2 * REPLICAS)
+    const [epmdPort, ...ports] = await freePorts(1 + 2 * REPLICAS)
     mkdirSync(directory, { recursive: true })
     const plugins = join(directory, 'enabled_plugins')
     writeFileSync(plugins, `[${PLUGIN}].\n`)

@@ -1,7 +1,7 @@
 /** Redis Streams: a primary and two replicas, the append-only file on. From Debian's `redis-server`. */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { takeFreePorts } from '../free-ports.ts'
+import { freePorts } from '../../cli/launch/free-ports.ts'
 import { awaitServing } from './await-serving.ts'
 import { findCommand, ServerGroup, ServerProcess } from './server-process.ts'
 import { REPLICAS, type System } from './system.ts'
@@ -16,7 +16,7 @@ export const redis: System = {
   findObstacle: async () =>
     findCommand('redis-server') === null ? 'there is no redis-server: install it with apt-get' : null,
   start: async (context, directory) => {
-    const ports = await takeFreePorts(REPLICAS)
+    const ports = await freePorts(REPLICAS)
     const processes = ports.map((port, index) => {
       const own = join(directory, `redis-${index}`)
       mkdirSync(own, { recursive: true })

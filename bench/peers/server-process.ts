@@ -8,8 +8,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { accessSync, constants, existsSync, openSync, readFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
-import { findCpuMs, findResidentSet, resetPeak, type ResidentSet } from '../process-stats.ts'
-import type { Measured } from '../usage.ts'
+import { ProcessGroup } from '../process-group.ts'
 import type { WorkloadContext } from '../workload.ts'
 
 /** A server that does not end in this many ms after it was asked is killed. */
@@ -63,30 +62,16 @@ export class ServerProcess {
 }
 
 /** Several servers as one. */
-export class ServerGroup implements Measured {
-  readonly who = 'brokers'
+export class ServerGroup extends ProcessGroup {
   readonly #servers: readonly ServerProcess[]
 
   constructor(servers: readonly ServerProcess[]) {
+    super()
     this.#servers = servers
   }
 
-  findCpuMs(): number | null {
-    const all = this.#servers.map(({ pid }) => findCpuMs(pid))
-    return all.includes(null) ? null : all.reduce<number>((sum, value) => sum + value!, 0)
-  }
-
-  findResidentSet(): ResidentSet | null {
-    const all = this.#servers.map(({ pid }) => findResidentSet(pid))
-    if (all.includes(null)) return null
-    return {
-      bytes: all.reduce((sum, set) => sum + set!.bytes, 0),
-      peakBytes: all.reduce((sum, set) => sum + set!.peakBytes, 0),
-    }
-  }
-
-  resetPeak(): void {
-    for (const { pid } of this.#servers) resetPeak(pid)
+  get pids(): readonly number[] {
+    return this.#servers.map(({ pid }) => pid)
   }
 
   requireRunning(): void {

@@ -116,7 +116,7 @@ export class Arena {
       start: async () => {
         const cluster = await ClusterProcess.start(context, {
           directory: join(context.directory, checkout === null ? 'millrace' : 'baseline'),
-          ...(checkout !== null && { command: join(checkout, 'dist/cli/main.js') }),
+          ...(checkout !== null && { main: join(checkout, 'dist/cli/main.js') }),
         })
         return { servers: cluster, bootstrap: cluster.bootstrap, url: cluster.url }
       },

@@ -22,6 +22,7 @@ import { createReport, printReport } from './bench-report.ts'
 import type { BenchRun } from './bench-report.ts'
 import { BenchTests } from './bench-tests.ts'
 import { BenchTopic } from './bench-topic.ts'
+import { replicationSettings } from '../launch/cluster-settings.ts'
 
 const DURATION_MS_DEFAULT = 10_000
 /** Bounds the disk space that a run without limits takes. */
@@ -165,12 +166,7 @@ function loadOf(options: BenchOptions): Load {
 }
 
 function createLocalCluster({ brokers = LOCAL_BROKERS_DEFAULT, set = new Map() }: BenchOptions): DemoCluster {
-  const replicas = Math.min(brokers, LOCAL_BROKERS_DEFAULT)
-  return new DemoCluster('bench', brokers, {
-    'default.replication.factor': String(replicas),
-    'min.insync.replicas': String(Math.max(1, replicas - 1)),
-    ...Object.fromEntries(set),
-  })
+  return new DemoCluster('bench', brokers, { ...replicationSettings(brokers), ...Object.fromEntries(set) })
 }
 
 function startLocal(cluster: DemoCluster, signal: AbortSignal): Promise<void> {

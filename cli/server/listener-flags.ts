@@ -2,7 +2,7 @@
 import type { BrokerConfig } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { freePorts } from '../free-ports.ts'
+import { freePorts } from '../launch/free-ports.ts'
 
 type Listener = BrokerConfig['listeners'][number]
 export type ListenerSettings = Pick<BrokerConfig, 'listeners' | 'advertisedListeners'>

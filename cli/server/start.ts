@@ -11,9 +11,10 @@ import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
+import { followParent, PARENT_VARIABLE, PORT_TAKEN } from '../launch/parent-channel.ts'
 import { JsonTerminal } from './json-terminal.ts'
 import { bootstrapOf, describePlace, printClusterPlace, printPlace } from './startup-banner.ts'
-import { BROKERS_MAX, PARENT_VARIABLE, PORT_TAKEN, runCluster, STOP_ALL } from './start-cluster.ts'
+import { BROKERS_MAX, runCluster } from './start-cluster.ts'
 import { prepareSecureStart, warnIfSecuredBefore, writeClientAccess } from './start-secure.ts'
 import type { SecureStart } from './start-secure.ts'
 
@@ -115,14 +116,7 @@ async function startSingle(
     broker?.close({ handsOver }).catch(() => undefined) // It is told below, where it is awaited too.
   }
   const release = onInterrupt(() => stop(true))
-  if (context.environment[PARENT_VARIABLE] !== undefined) {
-    // Whoever started this broker as part of a cluster stops all of them, or is gone.
-    process.on('disconnect', () => stop(false))
-    process.on('message', (message) => {
-      if (message === STOP_ALL) stop(false)
-    })
-    process.channel?.unref()
-  }
+  if (context.environment[PARENT_VARIABLE] !== undefined) followParent(() => stop(false))
   try {
     broker = await startBroker({ ...startOptions, ownsProcess: true, signal: starting.signal })
     const place = await describePlace(broker, sources, options.ephemeral === true)

@@ -5,6 +5,7 @@
 import { resolve } from 'node:path'
 import type { Broker, BrokerConfig, ConfigSources } from '../../src/index.ts'
 import type { Context } from '../context.ts'
+import type { Place } from '../launch/place.ts'
 import type { ClusterPlace } from './start-cluster.ts'
 import type { ClientAccess } from './start-secure.ts'
 import { packageVersion } from '../version.ts'
@@ -15,29 +16,6 @@ const DURABILITY_MEANINGS: ReadonlyMap<string, string> = new Map([
   ['os', 'an acknowledged record is in the page cache: it survives a process crash, but not a power loss'],
   ['memory', 'records are gone when the broker stops'],
 ])
-
-/** What is printed, in JSON under these names. */
-export interface Place {
-  readonly version: string
-  readonly pid: number
-  readonly clusterId: string
-  readonly nodeId: number
-  readonly listeners: readonly {
-    readonly name: string
-    readonly host: string
-    readonly port: number
-    /** For Kafka clients over TCP: `host:port`; null for a listener without. */
-    readonly bootstrap: string | null
-    /** For WebSocket clients; null for a listener without. */
-    readonly url: string | null
-  }[]
-  /** The web console; null if it is off or no listener serves it. */
-  readonly consoleUrl: string | null
-  /** Null when everything is in memory. */
-  readonly dataDirectory: string | null
-  /** Default of new topics: `disk`, `os` or `memory`. */
-  readonly durability: string
-}
 
 export async function describePlace(
   broker: Broker,

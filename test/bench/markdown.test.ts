@@ -12,7 +12,7 @@ import {
   replaceBlock,
   writeDocument,
 } from '../../bench/markdown.ts'
-import type { Report } from '../../bench/report.ts'
+import { formatTargets, type Report } from '../../bench/report.ts'
 import { NO_CONDITIONS } from '../../bench/workload.ts'
 
 let directory = ''
@@ -80,6 +80,17 @@ describe('writeDocument()', () => {
     expect(readFileSync(join(directory, 'performance-latency.svg'), 'utf8')).toContain('<svg')
     const style = await resolveConfig(import.meta.filename)
     expect(await format(text, { ...style, parser: 'markdown' })).toBe(text)
+  })
+
+  it('writes figures without targets or verdicts', () => {
+    const path = join(directory, 'performance.md')
+    writeFileSync(path, `${BEGIN_MARKER}\n${END_MARKER}\n`)
+    const targeted = { ...report, cases: [{ ...report.cases[0]!, name: 'acknowledged, 100 B' }] }
+    expect(formatTargets(targeted)).toContain('yes')
+
+    writeDocument(targeted, path)
+
+    expect(readFileSync(path, 'utf8')).not.toMatch(/target|reached|\byes\b/i)
   })
 
   it('says which systems are missing in a comparison', () => {

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { silentLogger } from '../../src/env/logger.ts'
 import { Client } from '../../src/index.ts'
-import { LineProcess, run } from '../support/child-process.ts'
+import { isRunning, LineProcess, run } from '../support/child-process.ts'
 import { until } from '../support/cluster-processes.ts'
 import { inSync } from '../support/every-broker.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
@@ -69,15 +69,6 @@ class StartedCluster {
 /** What was said, without what a start says that takes long because the machine is busy. */
 function withoutWaiting(lines: readonly string[]): string[] {
   return lines.filter((line) => !/WARN +Waiting to be /.test(line))
-}
-
-function isRunning(pid: number): boolean {
-  try {
-    process.kill(pid, 0)
-    return true
-  } catch {
-    return false
-  }
 }
 
 async function values(client: Client, topic: string): Promise<string[]> {

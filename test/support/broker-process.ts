@@ -5,7 +5,9 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import { LineProcess } from './child-process.ts'
+import { BrokerChild } from '../../cli/launch/broker-child.ts'
+import type { Place } from '../../cli/launch/place.ts'
+import { killAtEnd } from './child-process.ts'
 import type { Exit } from './child-process.ts'
 import { REPOSITORY } from './repository.ts'
 
@@ -29,19 +31,12 @@ export interface BrokerProcessOptions {
 
 const LOOPBACK = '127.0.0.1'
 
-interface Place {
-  readonly clusterId: string
-  readonly listeners: readonly { readonly port: number }[]
-}
-
 export class BrokerProcess {
   readonly #options: BrokerProcessOptions
   #main: string
-  #process: LineProcess
+  #process: BrokerChild
   #place: Place | null = null
-  /** Lines that earlier processes of this broker logged. */
-  readonly #earlierLog: string[] = []
-  #isRunning = true
+  readonly #log: string[] = []
 
   private constructor(options: BrokerProcessOptions) {
     this.#options = options
@@ -94,7 +89,7 @@ export class BrokerProcess {
 
   /** All that its processes have logged so far. */
   get log(): readonly string[] {
-    return [...this.#earlierLog, ...this.#process.errLines]
+    return [...this.#log]
   }
 
   /** As `log`, which is warnings and errors unless asked for more, without what a clean stop says. */
@@ -104,7 +99,7 @@ export class BrokerProcess {
 
   /** Whether its process runs, be it paused. */
   get isRunning(): boolean {
-    return this.#isRunning
+    return this.#process.isRunning
   }
 
   /** How its process ended; resolves when it has, and all it logged was read. */
@@ -130,7 +125,7 @@ export class BrokerProcess {
   /** SIGTERM; throws unless it then stops cleanly. */
   async stop(): Promise<void> {
     const { code, signal } = await this.#process.kill('SIGTERM')
-    const last = this.#process.errLines.at(-1) ?? ''
+    const last = this.#log.at(-1) ?? ''
     if (code !== 0 || !last.startsWith('Stopped cleanly')) {
       throw new Error(`Stopping the broker: exit ${code ?? signal}, wanted a clean one: ${last}`)
     }
@@ -140,7 +135,6 @@ export class BrokerProcess {
   async restart(main = this.#main): Promise<void> {
     this.#main = main
     await this.#process.exited
-    this.#earlierLog.push(...this.#process.errLines)
     this.#process = this.#spawn(this.port)
     await this.#ready()
   }
@@ -148,31 +142,36 @@ export class BrokerProcess {
   /** Starts it again and kills it with SIGKILL when it has logged so many lines, however far it has come then. */
   async killWhileStarting(lineCount: number): Promise<void> {
     await this.#process.exited
-    this.#earlierLog.push(...this.#process.errLines)
-    this.#process = this.#spawn(this.port)
-    for (let line = 0; line < lineCount; line++) await this.#process.errLine()
-    await this.kill()
+    const endCount = this.#log.length + lineCount
+    this.#process = this.#spawn(this.port, () => {
+      if (this.#log.length >= endCount) void this.kill()
+    })
+    const { code, signal } = await this.#process.exited
+    if (signal !== 'SIGKILL')
+      throw new Error(`Cannot kill the broker while it starts: exit ${code ?? signal}: ${this.#log.at(-1)}`)
   }
 
-  #spawn(port: number): LineProcess {
+  #spawn(port: number, onLog = (): void => undefined): BrokerChild {
     const { directory, settings = {}, logLevel = 'warn', host, prefix = [] } = this.#options
-    const set = Object.entries(settings).flatMap(([key, value]) => ['--set', `${key}=${value}`])
-    const at = host === undefined ? [] : ['--host', host]
-    const where = [...at, '--port', String(port), '--data-dir', directory]
-    const [command, ...args] = [...prefix, process.execPath, this.#main]
-    const spawned = new LineProcess(command, [
-      ...args,
-      ...['start', '--output', 'json', '--log-level', logLevel, ...where, ...set],
-    ])
-    this.#isRunning = true
-    const ended = (): void => {
-      if (this.#process === spawned) this.#isRunning = false
-    }
-    spawned.exited.then(ended, ended)
-    return spawned
+    const child = new BrokerChild({
+      ...{ main: this.#main, directory, settings, prefix },
+      flags: [
+        '--log-level',
+        logLevel,
+        '--port',
+        String(port),
+        ...(host === undefined ? [] : ['--host', host]),
+      ],
+      onLog: (line) => {
+        this.#log.push(line)
+        onLog()
+      },
+    })
+    killAtEnd(child, child.exited)
+    return child
   }
 
   async #ready(): Promise<void> {
-    this.#place = JSON.parse(await this.#process.line()) as Place
+    this.#place = await this.#process.ready
   }
 }

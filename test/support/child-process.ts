@@ -80,10 +80,21 @@ class LineStream {
 /** Of what a process printed that ended too early. */
 const LINES_TOLD = 20
 
-const running = new Set<ChildProcessWithoutNullStreams>()
+interface Killable {
+  readonly kill: (signal: NodeJS.Signals) => unknown
+}
+
+/** Each process with the promise of its exit. */
+const running = new Map<Killable, Promise<unknown>>()
 process.on('exit', () => {
-  for (const child of running) child.kill('SIGKILL')
+  for (const child of running.keys()) child.kill('SIGKILL')
 })
+
+/** Kills the process at the end of the test file, unless `exited` has settled. */
+export function killAtEnd(child: Killable, exited: Promise<unknown>): void {
+  const forget = (): boolean => running.delete(child)
+  running.set(child, exited.then(forget, forget))
+}
 
 function start(
   command: string,
@@ -91,8 +102,7 @@ function start(
   { cwd, env }: ProcessOptions,
 ): ChildProcessWithoutNullStreams {
   const child = spawn(command, args, { cwd, env: { ...process.env, ...env }, stdio: 'pipe' })
-  running.add(child)
-  for (const event of ['close', 'error']) child.on(event, () => running.delete(child)) // a program that is not there never runs
+  killAtEnd(child, once(child, 'close'))
   child.stdin.on('error', () => undefined) // It may end without reading all; its exit code says how.
   return child
 }
@@ -100,11 +110,20 @@ function start(
 /** Resolves when they have ended. */
 export async function killRunning(): Promise<void> {
   await Promise.all(
-    Array.from(running, (child) => {
+    Array.from(running, ([child, exited]) => {
       child.kill('SIGKILL')
-      return once(child, 'close')
+      return exited
     }),
   )
+}
+
+export function isRunning(pid: number): boolean {
+  try {
+    process.kill(pid, 0)
+    return true
+  } catch {
+    return false
+  }
 }
 
 export class LineProcess {

@@ -5,11 +5,11 @@
  *
  *   node a ──> proxy a>b ──> node b                clients ──> proxy >b ──> node b
  */
-import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
+import { memberSettings, newClusterId, replicationSettings } from '../../cli/launch/cluster-settings.ts'
 import { BrokerProcess } from './broker-process.ts'
 import { knowEachOther } from './every-broker.ts'
 import { reservePorts } from './free-ports.ts'
@@ -40,8 +40,7 @@ const QUICK_SETTINGS = {
   'broker.heartbeat.interval.ms': '300',
   'controller.quorum.fetch.timeout.ms': '1000',
   'replica.lag.time.max.ms': '2000',
-  'default.replication.factor': '3',
-  'min.insync.replicas': '2',
+  ...replicationSettings(3),
 }
 
 /** Between two looks at what the cluster says of itself, in ms. */
@@ -100,9 +99,7 @@ export class ClusterProcesses {
     const started = await Promise.allSettled(
       ports.map((port, index) => {
         const nodeId = index + 1
-        const voters = ports.map(
-          (at, to) => `${to + 1}@${hostOf(to + 1)}:${proxies?.portOf(nodeId, to + 1) ?? at}`,
-        )
+        const addresses = ports.map((at, to) => `${hostOf(to + 1)}:${proxies?.portOf(nodeId, to + 1) ?? at}`)
         const advertised = proxies?.nodes[index]!.clients.port
         return BrokerProcess.start({
           ...{ port, logLevel, directory: brokerDirectory(directory, nodeId), host: hostOf(nodeId) },
@@ -110,9 +107,7 @@ export class ClusterProcesses {
           prefix: namespaces?.prefixOf(nodeId) ?? [],
           settings: {
             ...QUICK_SETTINGS,
-            'node.id': String(nodeId),
-            'cluster.id': clusterId,
-            'controller.quorum.voters': voters.join(','),
+            ...memberSettings(nodeId, clusterId, addresses),
             ...(advertised === undefined ? {} : { 'advertised.listeners': `any://127.0.0.1:${advertised}` }),
             ...(namespaces === null ? {} : { 'cluster.secret': SECRET }),
             ...securityMode?.settings,
@@ -216,8 +211,6 @@ export class ClusterProcesses {
     await Promise.all(this.#brokers.map((broker) => broker.stop()))
   }
 }
-
-export const newClusterId = (): string => randomBytes(16).toString('base64url')
 
 function brokerDirectory(directory: string, nodeId: number): string {
   const path = join(directory, `broker-${nodeId}`)

@@ -198,7 +198,13 @@ export const LAYERS: readonly Layer[] = [
     level: null,
     folders: ['cli'],
     purpose: 'the `millrace` command',
-    mayImport: ['index.ts', 'health', 'base', 'bench/core'],
+    mayImport: ['index.ts', 'health', 'base', 'cli/launch', 'bench/core'],
+  },
+  {
+    level: null,
+    folders: ['cli/launch'],
+    purpose: 'starts broker processes for the command, the benchmarks and the tests',
+    mayImport: [],
   },
   {
     level: null,
@@ -210,7 +216,7 @@ export const LAYERS: readonly Layer[] = [
     level: null,
     folders: ['bench'],
     purpose: 'the benchmark harness, with adapters to peers',
-    mayImport: ['index.ts', 'testing.ts', 'bench/core'],
+    mayImport: ['index.ts', 'testing.ts', 'cli/launch', 'bench/core'],
   },
 ]
 

@@ -2,8 +2,10 @@
 import { createServer } from 'node:net'
 import type { AddressInfo, Server } from 'node:net'
 
-/** All are held until all are known, so that none is given out twice. Somebody else may take one before it is used. */
-export async function freePorts(count: number, host: string): Promise<readonly number[]> {
+export const LOOPBACK = '127.0.0.1'
+
+/** All are held until all are known, so that none is returned twice. Another process may take one before it is used. */
+export async function freePorts(count: number, host = LOOPBACK): Promise<number[]> {
   const servers = await Promise.all(
     Array.from(
       { length: count },

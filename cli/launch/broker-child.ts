@@ -1,0 +1,132 @@
+/**
+ * One run of `millrace start` in a child process. The command, the benchmarks and the tests all launch brokers through it.
+ *
+ * The child has its own process group, so Ctrl-C reaches only the parent, which decides how the child stops. It never outlives the
+ * parent: see `parent-channel.ts`.
+ */
+import { spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import type { Settings } from './cluster-settings.ts'
+import { PARENT_VARIABLE, PORT_TAKEN, STOP_ALL } from './parent-channel.ts'
+import type { Place } from './place.ts'
+
+export interface LaunchOptions {
+  /** The `main.js` of the build to run. */
+  readonly main: string
+  readonly directory: string
+  /** Further flags of `start`. */
+  readonly flags: readonly string[]
+  /** They override a `--set` in `flags`. Other users can read a command line: pass secrets in `variables`. */
+  readonly settings: Settings
+  /** Added to the environment; `undefined` removes a variable. */
+  readonly variables?: NodeJS.ProcessEnv
+  readonly nodeFlags?: readonly string[]
+  /** A command that runs Node, such as `ip netns exec`. */
+  readonly prefix?: readonly string[]
+  /** Receives each line of standard error. */
+  readonly onLog?: (line: string) => void
+}
+
+export interface Exit {
+  /** Null if a signal ended the process, or it could not be spawned. */
+  readonly code: number | null
+  readonly signal: NodeJS.Signals | null
+}
+
+/** Lines of the log that are kept for an error message. */
+const LOG_TAIL_LINES = 5
+
+/** The process exited before the broker served. */
+export class LaunchError extends Error {
+  override readonly name = 'LaunchError'
+  readonly code = 'BROKER_LAUNCH_FAILED'
+  readonly exit: Exit
+  readonly logTail: readonly string[]
+  readonly isPortTaken: boolean
+
+  constructor(directory: string, exit: Exit, logTail: readonly string[], isPortTaken: boolean) {
+    super([`Cannot start a broker on ${directory}: it exited ${describeExit(exit)}`, ...logTail].join('\n'))
+    this.exit = exit
+    this.logTail = logTail
+    this.isPortTaken = isPortTaken
+  }
+}
+
+export class BrokerChild {
+  readonly #process: ChildProcess
+  #isRunning = true
+  /** Resolves when the broker serves. Rejects with a `LaunchError`. */
+  readonly ready: Promise<Place>
+  /** Resolves when the process has exited and its log has been read. */
+  readonly exited: Promise<Exit>
+
+  constructor(options: LaunchOptions) {
+    const { main, directory, flags, settings, nodeFlags = [], prefix = [] } = options
+    const [command, ...commandLine] = [
+      ...[...prefix, process.execPath, ...nodeFlags, main],
+      ...['start', '--output', 'json', '--data-dir', directory, ...flags],
+      ...Object.entries(settings).flatMap(([key, value]) => ['--set', `${key}=${value}`]),
+    ]
+    const child = spawn(command!, commandLine, {
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+      env: { ...process.env, ...options.variables, [PARENT_VARIABLE]: String(process.pid) },
+      detached: true,
+    })
+    this.#process = child
+    const logTail: string[] = []
+    const log = (line: string): void => {
+      if (logTail.push(line) > LOG_TAIL_LINES) logTail.shift()
+      options.onLog?.(line)
+    }
+    let isPortTaken = false
+    child.on('message', (message) => (isPortTaken ||= message === PORT_TAKEN))
+    this.exited = new Promise((resolve) => {
+      const end = (exit: Exit): void => {
+        this.#isRunning = false
+        resolve(exit)
+      }
+      child.once('close', (code, signal) => end({ code, signal }))
+      child.on('error', ({ message }) => {
+        log(`error: ${message}`)
+        if (child.pid === undefined) end({ code: null, signal: null })
+      })
+    })
+    this.ready = new Promise((resolve, reject) => {
+      void this.exited.then((exit) => reject(new LaunchError(directory, exit, logTail, isPortTaken)))
+      if (child.pid === undefined) return // Without file descriptors there are no streams.
+      createInterface({ input: child.stderr! }).on('line', log)
+      // A module that NODE_OPTIONS preloads may print first.
+      createInterface({ input: child.stdout! }).on('line', (line) => {
+        if (/^\{.*"listeners":.*\}$/.test(line)) resolve(JSON.parse(line) as Place)
+      })
+    })
+    this.ready.catch(() => undefined) // A caller that kills it during startup does not wait for this.
+  }
+
+  get pid(): number {
+    return this.#process.pid!
+  }
+
+  /** Also true while the process is paused. */
+  get isRunning(): boolean {
+    return this.#isRunning
+  }
+
+  /** Sends a signal, unless the process has exited. SIGTERM transfers leadership first. @returns `exited`. */
+  kill(signal: NodeJS.Signals): Promise<Exit> {
+    this.#process.kill(signal)
+    return this.exited
+  }
+
+  /** Stops the broker cleanly without transferring leadership. @returns `exited`. */
+  stopWithCluster(): Promise<Exit> {
+    if (this.#process.connected) this.#process.send(STOP_ALL, () => undefined) // It fails only if the broker is exiting.
+    return this.exited
+  }
+}
+
+export function describeExit({ code, signal }: Exit): string {
+  if (signal !== null) return `by ${signal}`
+  return code === null ? 'before it ran' : `with code ${code}`
+}

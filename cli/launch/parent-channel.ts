@@ -1,0 +1,19 @@
+/** The IPC channel between a broker process and the process that launched it. The broker stops when the channel closes. */
+
+/** Set in the environment of a broker that has the channel. */
+export const PARENT_VARIABLE = 'MILLRACE_PARENT'
+/** To the broker: the whole cluster is stopping, so there is no broker to transfer leadership to. */
+export const STOP_ALL = 'stop all'
+/** From the broker: another process listens on its port. */
+export const PORT_TAKEN = 'port taken'
+
+/** The broker's end: calls `stop` when the parent stops the cluster or exits, also if it has exited already. */
+export function followParent(stop: () => void): void {
+  process.on('disconnect', stop)
+  process.on('message', (message) => {
+    if (message === STOP_ALL) stop()
+  })
+  process.channel?.unref()
+  // Messages wait for a listener, but the event `disconnect` does not.
+  if (process.send !== undefined && !process.connected) stop()
+}

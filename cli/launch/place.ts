@@ -1,0 +1,23 @@
+/** The line that `millrace start --output json` prints once the broker serves. */
+
+export interface Place {
+  readonly version: string
+  readonly pid: number
+  readonly clusterId: string
+  readonly nodeId: number
+  readonly listeners: readonly {
+    readonly name: string
+    readonly host: string
+    readonly port: number
+    /** For Kafka clients over TCP: `host:port`; null for a listener without. */
+    readonly bootstrap: string | null
+    /** For WebSocket clients; null for a listener without. */
+    readonly url: string | null
+  }[]
+  /** The web console; null if it is off or no listener serves it. */
+  readonly consoleUrl: string | null
+  /** Null when everything is in memory. */
+  readonly dataDirectory: string | null
+  /** Default of new topics: `disk`, `os` or `memory`. */
+  readonly durability: string
+}

@@ -1,0 +1,82 @@
+/**
+ * Keeps one broker process running. A crash is followed by a restart, with backoff. A clean exit is final, because somebody
+ * asked for it, as `broker decommission` does.
+ */
+import type { Context } from '../context.ts'
+import { BrokerChild, describeExit } from '../launch/broker-child.ts'
+import type { Exit, LaunchOptions } from '../launch/broker-child.ts'
+import type { Place } from '../launch/place.ts'
+import { JsonTerminal } from './json-terminal.ts'
+
+/** The delay before a restart doubles between these bounds. */
+const RESTART_MIN_MS = 1000
+const RESTART_MAX_MS = 30_000
+/** A run of this length resets the delay. */
+const STABLE_MS = 60_000
+
+export class SupervisedBroker {
+  readonly #context: Context
+  readonly #options: LaunchOptions
+  #child: BrokerChild
+  #isStopping = false
+  /** Ends the delay before a restart. */
+  #wake: () => void = () => undefined
+  readonly nodeId: number
+  /** Resolves when the first process serves. If it exits before that, this rejects with a `LaunchError` and nothing restarts. */
+  readonly ready: Promise<Place>
+  /** Resolves with the last exit, when no process runs or will be started. */
+  readonly stopped: Promise<Exit>
+
+  constructor(context: Context, nodeId: number, options: LaunchOptions) {
+    this.#context = context
+    this.nodeId = nodeId
+    this.#options = { ...options, onLog: (line) => void this.#say(line) }
+    this.#child = new BrokerChild(this.#options)
+    this.ready = this.#child.ready
+    this.stopped = this.ready.then(
+      () => this.#supervise(),
+      () => this.#child.exited,
+    )
+  }
+
+  stop(): void {
+    if (this.#isStopping) return
+    this.#isStopping = true
+    this.#wake()
+    void this.#child.stopWithCluster()
+  }
+
+  async #supervise(): Promise<Exit> {
+    for (let delayMs = RESTART_MIN_MS; ; delayMs = Math.min(delayMs * 2, RESTART_MAX_MS)) {
+      const startedMs = performance.now()
+      const exit = await this.#child.exited
+      if (this.#isStopping) return exit
+      if (exit.code === 0) {
+        await this.#say('stopped cleanly and will not be restarted')
+        return exit
+      }
+      if (performance.now() - startedMs > STABLE_MS) delayMs = RESTART_MIN_MS
+      void this.#say(`ended ${describeExit(exit)}; restarting in ${delayMs / 1000} s`)
+      if (!(await this.#delay(delayMs))) return exit
+      this.#child = new BrokerChild(this.#options)
+    }
+  }
+
+  /** @returns False if `stop` was called meanwhile. */
+  async #delay(delayMs: number): Promise<boolean> {
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, delayMs)
+      this.#wake = () => {
+        clearTimeout(timer)
+        resolve()
+      }
+    })
+    return !this.#isStopping
+  }
+
+  async #say(line: string): Promise<void> {
+    const { err } = this.#context
+    if (err instanceof JsonTerminal) await err.brokerLine(this.nodeId, line)
+    else await err.line(`${err.style('dim', `broker ${this.nodeId} |`)} ${line}`)
+  }
+}
