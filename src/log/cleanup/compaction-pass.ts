@@ -401,7 +401,7 @@ export class CompactionPass {
   }
 
   #throwIfAborted(): void {
-    const wasTruncated = this.#core.segments.truncationCount !== this.#plan.truncationCount
+    const wasTruncated = this.#core.segments.truncationCount !== this.#plan.cutCount
     if (wasTruncated || this.#isAborted() || this.#core.state.kind !== 'open') throw new CompactionAborted()
   }
 

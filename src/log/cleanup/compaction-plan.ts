@@ -25,7 +25,7 @@ export interface CompactionPlan {
   /** A dirty record is older than `max.compaction.lag.ms`. */
   readonly isOverdue: boolean
   /** `SegmentList.truncationCount` at planning time, to detect a truncation. */
-  readonly truncationCount: number
+  readonly cutCount: number
 }
 
 /** @param nowMs - From the `RetentionClock`. @returns Null if nothing is cleanable. */
@@ -65,7 +65,7 @@ export async function planCompaction(
     endOffset,
     dirtyRatio: sum(dirty) / sum(segments),
     isOverdue,
-    truncationCount,
+    cutCount: truncationCount,
   }
 }
 

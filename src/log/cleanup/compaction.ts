@@ -82,7 +82,7 @@ export class LogCompaction {
     } catch (error) {
       if (error instanceof CompactionAborted) return null
       // A concurrent truncation or segment deletion explains the error, so it is not corruption.
-      if (plan.truncationCount !== this.#core.segments.truncationCount || !this.#core.isOpen()) return null
+      if (plan.cutCount !== this.#core.segments.truncationCount || !this.#core.isOpen()) return null
       if (error instanceof FileError && error.code === 'FILE_NOT_FOUND') return null
       if (isDamage(error)) this.#onDamage(error)
       throw error
