@@ -48,7 +48,7 @@ export async function prepareSecureStart({
     throw new CommandError(
       EXIT.usage,
       `Cannot start: --secure conflicts with ${reserved}`,
-      'Remove the setting, or configure security without --secure; see docs/operations/security.md',
+      'Remove the setting, or configure security without --secure',
     )
   const { prepareLocalSecurity } = await import('../../src/index.ts')
   const hosts = [...listeners, ...advertisedListeners].map(({ host }) => host)
