@@ -1,11 +1,13 @@
 /**
- * AlterPartition: the leader of a partition changes its in-sync set (KIP-497, KIP-841, KIP-903).
+ * AlterPartition, with which a partition's leader changes its ISR (KIP-497, KIP-841, KIP-903).
  *
- * What the leader knows may be old, so everything is checked here, against the newest state there is:
- * - it is the registered incarnation, and leads in the present epoch (faults.md R6, MQ-12);
- * - it knows the present state of the partition, or wants what is so already: a request whose answer was lost can be sent
- *   again;
- * - who is to be in sync is alive, not about to stop, and the very incarnation that caught up (R14, RP-8, RP-9).
+ * The leader's metadata may be stale, so the request is checked against the newest state:
+ * - The sender is the registered incarnation, and leads in the current leader epoch (docs/development/faults.md R6,
+ *   MQ-12).
+ * - It has the current partition epoch, or requests the current ISR. A request whose response was lost can thus be
+ *   retried.
+ * - Every other ISR member is unfenced, not in controlled shutdown, and the incarnation that caught up (R14, RP-8,
+ *   RP-9).
  */
 import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
@@ -74,13 +76,13 @@ function decideOne(
   const clearsLastKnown = rules.comparison !== undefined && partition.lastKnownEligibleLeaders.length > 0
   if (isSo && hasRecovered !== partition.isRecovering && !clearsLastKnown) return result(index, partition)
   if (wanted.partitionEpoch < partition.partitionEpoch) return failed(index, 'INVALID_UPDATE_VERSION')
-  // A leader that is about to stop may take others in: that is how it gets rid of its leadership.
+  // A leader in controlled shutdown may add replicas, because it needs one to hand leadership to.
   const others = wanted.newIsrWithEpochs.filter((member) => member.brokerId !== brokerId)
   if (others.some((member) => !isEligible(image, member))) return failed(index, 'INELIGIBLE_REPLICA')
   const change = changeOf(partition, { isr, hasRecovered, isFromLeader: true }, rules)
   if (change !== null) write(change)
   const after = stateAfter(partition, change)
-  // The set was changed, but who asked leads no more, or in another epoch: it learns the rest from the metadata.
+  // The change also started a new leader epoch. The sender learns the new state from the metadata log.
   if (after.leaderEpoch !== partition.leaderEpoch) return failed(index, 'NEW_LEADER_ELECTED')
   return result(index, after)
 }
@@ -91,7 +93,7 @@ function findProblem(
   isr: readonly number[],
   { leader, leaderEpoch, partitionEpoch, replicas, isRecovering }: PartitionImage,
 ): ErrorName | null {
-  // The asker has seen more than this controller, which must have been replaced.
+  // The sender has newer metadata than this controller, which must have been replaced.
   if (wanted.leaderEpoch > leaderEpoch || wanted.partitionEpoch > partitionEpoch) return 'NOT_CONTROLLER'
   if (wanted.leaderEpoch < leaderEpoch) return 'FENCED_LEADER_EPOCH'
   if (leader !== brokerId) return 'INVALID_REQUEST'
@@ -99,7 +101,7 @@ function findProblem(
   if (isr.some((id) => !replicas.includes(id))) return 'INVALID_REQUEST'
   const state = wanted.leaderRecoveryState
   if (state !== RECOVERED && state !== RECOVERING) return 'INVALID_REQUEST'
-  // A leader that does not know yet what it has cannot say who has the same.
+  // A recovering leader has not settled its own log, so no other replica can be in sync with it.
   if (state === RECOVERING && (!isRecovering || isr.length > 1)) return 'INVALID_REQUEST'
   return null
 }

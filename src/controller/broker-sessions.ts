@@ -1,31 +1,32 @@
 /**
- * When each broker was last heard of, and how much of the metadata it knows. Not replicated: a new controller begins with
- * no sessions, gives everyone one session time to show up, and nobody is fenced for its predecessor's silence; but for the
- * predecessor itself, whose own silence the new controller has heard.
+ * Each broker's last heartbeat and metadata progress. Sessions are not replicated: a new controller gives every broker
+ * a full session timeout, so a controller outage fences no broker. The exception is the previous controller's broker,
+ * whose last response the new controller has seen itself.
  *
  * Invariants:
- * - Time in which this process itself stood still counts for nobody: what brokers sent meanwhile lies unread (faults.md
- *   ND-1). Whoever keeps time says so by `stoodStill`.
- * - A node vouches for the broker in its own process once it has heard of it.
- * - A broker is deaf that beats and puts no metadata into effect for a session time while there are some that it lacks: its
- *   disk is full, say (faults.md ST-8). It does not hear who leads, nor that it does itself. One that is slow is not deaf.
+ * - A pause of this process does not count toward any timeout, because heartbeats lie unread meanwhile
+ *   (docs/development/faults.md ND-1). `PeriodicTasks` reports pauses through `recordPause`.
+ * - The session of the broker in this process never expires once it has started.
+ * - A broker is stalled on metadata if it sends heartbeats but applies none of the metadata that it lacks for a session
+ *   timeout, for example because its disk is full (ST-8). It then misses leader changes, including its own. A slow
+ *   broker is not stalled.
  */
 import type { Clock } from '../env/index.ts'
 import type { DiskCondition } from './disk-conditions.ts'
 
 interface Session {
   heardMs: number
-  /** Offset after the last metadata record that the broker has put into effect. */
+  /** The offset after the last metadata record that the broker has applied. */
   knownEndOffset: number
-  /** Offset below which it has also created and removed the logs that the metadata asks for. */
+  /** The offset below which it has also created and removed the logs that the metadata requires. */
   openedEndOffset: number
   /** The last heartbeat that this controller received itself. */
   heartbeat: { readonly atMs: number; readonly disk: DiskCondition } | null
-  /** Where the metadata ended when it was last heard of. */
+  /** The committed metadata end offset at its last heartbeat. */
   presentEndOffset: number
   /** When it counts as stalled unless it applies more metadata; null while it makes progress or lacks nothing. */
   stallsAtMs: number | null
-  /** Since when it wants to stop: offset after the records that moved its leaderships; null if it does not. */
+  /** During controlled shutdown, the offset after the records that moved its leaderships; otherwise null. */
   leaveEndOffset: number | null
 }
 
@@ -44,7 +45,7 @@ export class BrokerSessions {
     this.#startedMs = this.#nowMs
   }
 
-  /** A sign of life. */
+  /** Renews the session. */
   touch(brokerId: number): void {
     this.#get(brokerId).heardMs = this.#nowMs
   }
@@ -74,14 +75,14 @@ export class BrokerSessions {
   }
 
   /**
-   * A broker that was heard of before this controller was active. Half a session is left to it whatever happens: it has to
-   * find the new controller first.
+   * Records a contact from before this controller became active. The broker keeps at least half a session timeout,
+   * because it must find the new controller first.
    */
   wasHeard(brokerId: number, atMs: number): void {
     this.#get(brokerId).heardMs = Math.max(atMs, this.#nowMs - this.#sessionMs / 2)
   }
 
-  /** A new incarnation knows nothing yet and wants to stay. */
+  /** Starts the session of a new incarnation. */
   begin(brokerId: number): void {
     this.#sessions.delete(brokerId)
     this.touch(brokerId)
@@ -91,7 +92,7 @@ export class BrokerSessions {
     this.#sessions.delete(brokerId)
   }
 
-  /** The broker has put all metadata before `endOffset` into effect, of those before `presentEndOffset` that are committed. */
+  /** Records that the broker has applied the metadata below `endOffset`, while `committedEndOffset` is committed. */
   knows(brokerId: number, endOffset: number, presentEndOffset: number): void {
     const session = this.#get(brokerId)
     const isStuck = endOffset <= session.knownEndOffset && endOffset < session.presentEndOffset
@@ -105,12 +106,12 @@ export class BrokerSessions {
     return this.#nowMs >= (this.#sessions.get(brokerId)?.stallsAtMs ?? Infinity)
   }
 
-  /** Offset before which the broker has put all into effect, as it said itself; 0 if it said nothing. */
+  /** The metadata end offset that the broker has reported as applied; 0 before its first report. */
   knownEndOffset(brokerId: number): number {
     return this.#sessions.get(brokerId)?.knownEndOffset ?? 0
   }
 
-  /** The leaderships of the broker were moved by records before `endOffset`. */
+  /** Records that the broker's leaderships were moved by records below `endOffset`. */
   leaves(brokerId: number, endOffset: number): void {
     this.#get(brokerId).leaveEndOffset = endOffset
   }
@@ -119,7 +120,7 @@ export class BrokerSessions {
     return this.#sessions.get(brokerId)?.leaveEndOffset ?? null
   }
 
-  /** Whether the broker has had a whole session time to show up and did not. */
+  /** Whether a full session timeout has passed without a heartbeat. */
   isSilent(brokerId: number): boolean {
     const heardMs = this.#sessions.get(brokerId)?.heardMs
     if (heardMs !== undefined && brokerId === this.#nodeId) return false
@@ -130,7 +131,7 @@ export class BrokerSessions {
     this.#stillMs += ms
   }
 
-  /** Time in which this process ran, in ms. */
+  /** Monotonic time, excluding pauses of this process. */
   get #nowMs(): number {
     return this.#clock.monotonicMs() - this.#stillMs
   }

@@ -1,15 +1,17 @@
 /**
- * Membership of brokers (KIP-631): registration, heartbeats, and leaving.
+ * Broker membership (KIP-631): registration, heartbeats, controlled shutdown and unregistration.
  *
- *   absent ── register ──> fenced ── heartbeat, caught up ──> live ── silence, exit, or register again ──> fenced
+ *   absent ── register ──> fenced ── heartbeat, caught up ──> live ── session expiry, exit or new registration ──> fenced
  *                            ▲                                 │
- *                            └── all who live know who leads ── wants to shut down: others lead
+ *                            └── all live brokers know the ◄───┘ controlled shutdown: leaderships move
+ *                                new leaders
  *
- * A broker registers once for each process (incarnation) and gets an epoch, the offset of its registration. The
- * registration takes it out of all leaderships that an earlier incarnation held; the heartbeat that unfences it elects
- * it anew where it may lead. So no incarnation goes on with the leader epochs of another, whatever it lost on the way.
- * One that cannot show that its predecessor stopped cleanly may have lost what that one had in memory, and is taken out
- * of the eligible replicas, too (KIP-966, faults.md RP-11, RP-12); of those of topics in memory it always is.
+ * Each process (incarnation) registers once. Its broker epoch is the offset of the registration record. Registration
+ * removes all leaderships of the previous incarnation, and the heartbeat that unfences the broker elects it again where
+ * it is eligible. No incarnation therefore continues another's leader epoch, whatever data was lost in between.
+ *
+ * A broker that cannot prove a clean shutdown may have lost unsynced data, so it is removed from the ELR too (KIP-966,
+ * docs/development/faults.md RP-11, RP-12). For topics in memory it is always removed.
  */
 import { ZERO_UUID, isUuidText } from '../bytes/uuid.ts'
 import { configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
@@ -29,22 +31,22 @@ import type { Loss } from './elections.ts'
 
 export interface RegisterBroker {
   readonly brokerId: number
-  /** Chosen anew by each process. */
+  /** Unique to each process. */
   readonly incarnationId: string
   readonly listeners: readonly ListenerImage[]
   readonly rack: string | null
-  /** Ids of its data directories. */
+  /** The IDs of its data directories. */
   readonly logDirs: readonly string[]
-  /** Levels of features that this process understands. Default: those of the controller, whose process it shares. */
+  /** The feature levels that the broker supports. Default: the controller's, for a broker in the same process. */
   readonly features?: readonly {
     readonly name: string
     readonly minSupportedVersion: number
     readonly maxSupportedVersion: number
   }[]
   /**
-   * Epoch of the incarnation after which these directories surely hold everything it had acknowledged: that of the last
-   * one, if it stopped cleanly. It must be kept with the mark of the clean stop: the epoch of an older incarnation would
-   * hide that a later one lost something. Default -1: nothing is sure.
+   * The previous incarnation's broker epoch if it shut down cleanly, so that the directories hold everything it
+   * acknowledged. It must be stored with the clean shutdown marker; otherwise an older epoch could hide a later
+   * incarnation's loss. Default: -1, for an unclean shutdown.
    */
   readonly previousBrokerEpoch?: number
 }
@@ -59,9 +61,9 @@ export interface BrokerRegistered {
 export interface BrokerHeartbeat {
   readonly brokerId: number
   readonly brokerEpoch: number
-  /** Offset after the last metadata record that the broker has put into effect. */
+  /** The offset after the last metadata record that the broker has applied. */
   readonly metadataEndOffset: number
-  /** Offset below which it has also created and removed the logs that the metadata asks for. Default: the same. */
+  /** The offset below which it has also created and removed the required logs. Default: `metadataEndOffset`. */
   readonly openedEndOffset?: number
   readonly disk?: DiskCondition
   readonly wantsFence: boolean
@@ -73,7 +75,7 @@ export interface BrokerHeartbeatAnswer {
   readonly errorMessage: string | null
   readonly isCaughtUp: boolean
   readonly isFenced: boolean
-  /** It may stop: leaderships that others could take are theirs, and all live brokers know it. */
+  /** Every leadership that can move has moved, and all live brokers know it. */
   readonly mayShutDown: boolean
 }
 
@@ -109,11 +111,11 @@ export const unregisterBroker: Concern<UnregisterBroker, BrokerUnregistered> = {
 
 export interface FenceBroker {
   readonly brokerId: number
-  /** Asked when it is decided: a sign of life may have come while another change was waited for. */
+  /** Checked when the command is decided: a heartbeat may have arrived while it waited for another change. */
   readonly isStillSilent: () => boolean
 }
 
-/** Fences a broker whose heartbeats have stopped. Nothing changes if it is fenced or gone. */
+/** Fences a broker whose session has expired. No effect if it is already fenced or unregistered. */
 export const fenceBroker: Concern<FenceBroker, BrokerUnregistered> = {
   decide({ brokerId, isStillSilent }, context) {
     const broker = context.image.brokers.get(brokerId)
@@ -187,7 +189,7 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
   }
   const isSame = current !== undefined && isSameDisk(current, request)
   const isClean = isSame && previousBrokerEpoch === current.epoch && logDirs.length === current.logDirs.length
-  // What was in memory is gone with the process, however that ended.
+  // Topics in memory are lost with the process, even after a clean shutdown.
   const lossOf = ({ name }: TopicImage): Loss => {
     if (isInMemory(configsOf(context.image, { type: TOPIC_RESOURCE, name }))) return 'memory'
     if (!isSame) return 'log'
@@ -206,7 +208,7 @@ function featuresOf({ features }: RegisterBroker): NonNullable<RegisterBroker['f
   }))
 }
 
-/** A broker that does not understand what is in the metadata log, or may come into it, must not follow it. */
+/** A broker must not follow a metadata log that may contain records it does not understand. */
 function checkFeatures(request: RegisterBroker, { image }: DecisionContext): void {
   const features = featuresOf(request)
   for (const [name, level] of image.features) {
@@ -221,9 +223,9 @@ function checkFeatures(request: RegisterBroker, { image }: DecisionContext): voi
 }
 
 /**
- * A data directory is locked by one process, so the one that is registered has ended, whatever its session says. That it is not the
- * asker which has ended is seen to by the connections: of an earlier life nothing is heard once a later one has connected
- * (rpc/peer-sessions.ts).
+ * Only one process can lock a data directory, so the registered process has exited, whatever its session says. The
+ * request cannot come from the exited one: once a new incarnation has connected, nothing more is delivered from the old
+ * one (rpc/peer-sessions.ts).
  */
 function isSameDisk(current: BrokerImage, { logDirs }: RegisterBroker): boolean {
   return logDirs.length > 0 && logDirs.every((id) => id !== ZERO_UUID && current.logDirs.includes(id))
@@ -265,12 +267,12 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
       `Broker ${broker.id} has epoch ${broker.epoch}, but the heartbeat has epoch ${request.brokerEpoch}`,
     )
   }
-  // Caught up: it has seen its own registration, and with it all that was decided about its earlier incarnation.
+  // Having applied its own registration, it has also applied every decision about its previous incarnation.
   const isCaughtUp = request.metadataEndOffset > broker.epoch
   if (request.wantsShutdown) return leave(broker, isCaughtUp, context)
   const disks = context.diskConditions()
   const isStalled = isStalledAlone(broker.id, context.image, disks)
-  // Who wanted to stop is not let in again: its next incarnation is.
+  // A broker in controlled shutdown is never unfenced; only its next incarnation is.
   const shouldBeFenced = broker.isInControlledShutdown
     ? broker.isFenced
     : request.wantsFence || isStalled || (broker.isFenced && !isCaughtUp)
@@ -293,7 +295,10 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
   }
 }
 
-/** Others take what they can; once all who live know that, the broker may go, and what nobody could take goes with it. */
+/**
+ * Moves leaderships away. Once all live brokers know that, the broker is fenced, and the partitions that only it could
+ * lead go offline.
+ */
 function leave(
   broker: BrokerImage,
   isCaughtUp: boolean,

@@ -1,26 +1,25 @@
 /**
- * What the active controller does by itself, as time goes by: fences brokers that are silent, gives partitions back to
- * their preferred leaders, moves the replicas of brokers that are gone for too long. Runs only while its node is the
- * active controller.
+ * Schedules the active controller's periodic work: fencing brokers whose sessions expired, rebalancing leaders, and
+ * replacing brokers that have been down for too long. Runs only while the controller is active.
  *
- * Invariant: one round at a time; the next begins a period after the last has ended, so a slow disk gets fewer, not more.
+ * Invariant: rounds never overlap. The next starts one period after the last has ended, so a slow disk gets fewer
+ * rounds.
  */
 import type { Cancel, Clock } from '../env/index.ts'
 
-/** Rounds in one session time: a silent broker is fenced at most that part of it too late. */
+/** Rounds per session timeout. An expired broker is fenced at most one round late. */
 const ROUNDS_PER_SESSION = 16
-/** Longest and shortest time between two rounds, in ms. */
 const ROUND_MS_MAX = 500
 const ROUND_MS_MIN = 10
 
 export interface ChoreSettings {
   readonly brokerSessionMs: number
-  /** How often leaders are balanced, in ms; -1 never. */
+  /** The interval of leader rebalancing; -1 disables it. */
   readonly rebalanceMs: number
 }
 
 export interface ChoreHost {
-  /** This process stood still for so long, in ms, beyond what it meant to wait. */
+  /** Called when a timer fired `ms` late, which means that this process was paused. */
   stoodStill(ms: number): void
   /** Called every round; never rejects. */
   round(): Promise<void>
@@ -33,7 +32,7 @@ export class Chores {
   readonly #settings: ChoreSettings
   readonly #host: ChoreHost
   #cancel: Cancel = () => undefined
-  /** Counts starts and stops: a round that was begun before the last of them is the last of its kind. */
+  /** Incremented by `start` and `stop`. A round of an earlier generation schedules no successor. */
   #turn = 0
   #nextRebalanceMs = Infinity
 

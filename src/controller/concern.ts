@@ -1,8 +1,7 @@
 /**
- * The shape of everything the controller can be asked: `decide` reads one image and says which records to write and
- * what to answer once they are committed; it changes nothing. The fold of the records (metadata/image-builder.ts) is
- * the only change there is, so a decision can be taken on top of others that are not committed yet, and be dropped
- * with them.
+ * The interface of every controller operation. `decide` reads one image and returns the records to write and the
+ * response to send once they are committed; it changes nothing. Only replaying records changes state
+ * (metadata/image-builder.ts), so a decision can build on uncommitted ones and be discarded with them.
  */
 import type { Random } from '../env/index.ts'
 import type { ClusterConfig } from '../metadata/broker-config.ts'
@@ -19,29 +18,29 @@ import type { LogReport } from './log-comparison.ts'
 
 export interface Concern<Request, Response> {
   decide(request: Request, context: DecisionContext): Decision<Response>
-  /** The answer when nothing was decided, or what was decided is not known to be committed. */
+  /** Builds the error response for a request that was not decided, or whose records are not known to be committed. */
   refuse(request: Request, error: ErrorName, message: string): Response
 }
 
 export interface Decision<Response> {
-  /** Written as one batch: all or none take effect. */
+  /** Written atomically, as one batch. */
   readonly records: readonly MetadataRecordInput[]
-  /** Given once the records are committed. */
+  /** Sent once the records are committed. */
   readonly response: Response
 }
 
 export interface DecisionContext {
-  /** The cluster with everything decided so far, committed or not. */
+  /** Includes every earlier decision, committed or not. */
   readonly image: ClusterImage
-  /** Offset that the first record of this decision gets. */
+  /** The offset of this decision's first record. */
   readonly nextOffset: number
   readonly random: Random
   readonly settings: ControllerSettings
-  /** Whether nothing says yet that the registered broker of this id is dead. */
+  /** Whether the broker's session has not expired. */
   readonly mayBeAlive: (brokerId: number) => boolean
-  /** Whether all live brokers know where the leaderships went of the broker of this id, which wants to stop. */
+  /** Whether all live brokers have applied the leader changes of this broker's controlled shutdown. */
   readonly isLeaveKnown: (brokerId: number) => boolean
-  /** Whether the broker lives and hears no metadata: see broker-sessions.ts. */
+  /** Whether the broker sends heartbeats but applies no metadata; see broker-sessions.ts. */
   readonly isDeaf: (brokerId: number) => boolean
   /** Whether this controller has had a recent heartbeat from the registered process of the broker. */
   readonly isResponsive: (brokerId: number) => boolean
@@ -56,13 +55,13 @@ export interface ControllerSettings {
   readonly isCaseInsensitive?: boolean
   readonly nodeId: number
   readonly cluster: ClusterConfig
-  /** What the configuration of this broker sets, by key. */
+  /** This broker's static configuration. */
   readonly staticEntries: ConfigEntries
   /** What the voters and the connected nodes support. Default: there are no nodes but the registered brokers. */
   readonly nodes?: () => readonly NodeFeatures[]
 }
 
-/** An outcome for one item of a request: a protocol error with words for people. */
+/** Fails one item of a request with a protocol error and a message. */
 export class Refusal extends Error {
   override readonly name = 'Refusal'
   readonly error: ErrorName
@@ -73,7 +72,7 @@ export class Refusal extends Error {
   }
 }
 
-/** Error code and message as responses carry them. */
+/** The error fields of a response. */
 export interface Outcome {
   readonly errorCode: number
   readonly errorMessage: string | null
@@ -85,7 +84,7 @@ export function outcomeOf(error: ErrorName, message: string | null): Outcome {
 
 export const SUCCESS: Outcome = { errorCode: 0, errorMessage: null }
 
-/** The layers of configuration below a topic's own, strongest first. */
+/** The configuration layers below a topic's own, highest precedence first. */
 export function layersBelowTopic({
   image,
   settings,

@@ -1,9 +1,9 @@
 /**
- * Changes of settings: IncrementalAlterConfigs (KIP-339), which changes the keys it names, and the older AlterConfigs,
- * which replaces all keys of a resource. Each resource succeeds or fails as a whole and on its own.
+ * IncrementalAlterConfigs (KIP-339), which changes the given keys, and the older AlterConfigs, which replaces all keys
+ * of a resource. Each resource succeeds or fails atomically and independently.
  *
- * Keys and values are checked against the tables of metadata/; nothing else is stored, so nothing a client sends here
- * can name a file, a class or an address (faults.md X9, X10).
+ * Only keys and values that the tables in metadata/ accept are stored, so a client cannot make a config name a file, a
+ * class or an address (docs/development/faults.md X9, X10).
  */
 import {
   APPEND_OPERATION,
@@ -74,11 +74,11 @@ const CONFIGURED_RESOURCES_MAX = 200_000
 
 type Change<C> = (before: ConfigEntries, configs: readonly C[], target: Target) => ConfigEntries
 
-/** A resource that exists, with what its settings are checked against. */
+/** An existing resource, and the table that validates its configs. */
 interface Target {
   readonly resource: ConfigResource
   readonly table: ConfigTable
-  /** The value in force of a list that the resource itself does not set, for APPEND and SUBTRACT. */
+  /** The effective value of a list that the resource does not set itself, for APPEND and SUBTRACT. */
   readonly inherited: (name: string) => string
 }
 
@@ -118,8 +118,8 @@ function decideAll<C extends { readonly name: string }>(
 }
 
 /**
- * A lower `min.insync.replicas` lets the high watermark move past replicas that were eligible up to then: in the same batch
- * they cease to be (faults.md R2). And a move may have waited for no more than that.
+ * A lower `min.insync.replicas` lets the high watermark advance past ELR members, so the same batch removes them from
+ * the ELR (docs/development/faults.md R2). It may also complete a reassignment.
  */
 function partitionChangesBy(
   records: readonly MetadataRecordInput[],
@@ -186,7 +186,7 @@ function findTarget(
     }
     const inherited = (key: string): string =>
       settings.staticEntries.get(key) ?? brokerConfigs.get(key).fallback
-    // Broker ids are kept in their shortest form, so that 01 and 1 are one resource.
+    // Normalize the broker ID, so that 01 and 1 are one resource.
     const resourceName = name === ALL_BROKERS ? name : String(Number(name))
     return { resource: { type: BROKER_RESOURCE, name: resourceName }, table: brokerConfigs, inherited }
   }
@@ -340,12 +340,12 @@ function checkGroup(before: ConfigEntries, after: ConfigEntries, { image, settin
   checkGroupConstraints(after, settings.staticEntries, settings.cluster)
 }
 
-/** Without the replicas that a move adds. */
+/** Excludes the replicas that a reassignment is adding. */
 function replicationFactorOf({ replicas, addingReplicas }: PartitionImage): number {
   return replicas.length - addingReplicas.length
 }
 
-/** @throws {Refusal} `INVALID_CONFIG` if no write with acks=all could ever be acknowledged. */
+/** @throws {Rejection} `INVALID_CONFIG` if no write with acks=all could ever be acknowledged. */
 export function checkMinInsyncReplicas(minInsyncReplicas: number, replicationFactor: number): void {
   if (minInsyncReplicas <= replicationFactor) return
   const problem = `the topic has ${replicationFactor} replicas, so no write with acks=all could succeed`

@@ -1,16 +1,15 @@
 /**
- * The controller of one node: what brokers and clients can ask of it, and what it does by itself. Every node has one; the one
- * whose node leads the metadata quorum is active and decides (decider.ts), any other refuses with NOT_CONTROLLER. Control
- * plane.
+ * One node's controller: its request API and its periodic work. Every node has one. That of the metadata quorum's
+ * leader is active and decides commands (command-processor.ts); the others respond with NOT_CONTROLLER. Control plane.
  *
- *   command ──> decide(image of all decided) ──> records ──> quorum.append ──> committed ──> answer
- *                        ▲                          │                             │
- *                        └──── fold into the tip ◄──┘        loader.image ◄───────┘   what readers see
+ *   command ──> decide(tip) ──> records ──> quorum.append ──> committed ──> response
+ *                      ▲           │                              │
+ *                      └─ replay ◄─┘         loader.image ◄───────┘   what readers see
  *
  * Invariants:
- * - Reads see committed images only.
- * - What is known of brokers but not in the log (sessions) begins anew whenever it becomes active.
- * - The first records of a new cluster are those of its first active controller, before any other.
+ * - Reads see only committed images.
+ * - Broker state that is not in the log (sessions) is reset whenever the controller becomes active.
+ * - A new cluster's first active controller writes the bootstrap records before any others.
  */
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { MILLRACE_VERSION } from '../metadata/features.ts'
@@ -58,9 +57,9 @@ import { alterPartitionReassignments, listPartitionReassignments } from './reass
 import { createTopics, deleteTopics } from './topics.ts'
 
 interface Fenced {
-  /** Monotonic ms. */
+  /** Monotonic time. */
   readonly sinceMs: number
-  /** The image in which there was nothing to move away from it: there is not before another one. */
+  /** The last image in which no replica could be moved from it. There is no point in retrying before the next. */
   settledImage: ClusterImage | null
 }
 
@@ -73,16 +72,15 @@ export class Controller {
   #sessions: BrokerSessions
   #reports = new LogReports()
   /**
-   * Since when each broker is fenced, as this node saw it. Kept whether or not this controller is active, so that a change of
-   * controller begins no delay anew. Whatever else becomes of a fenced broker does: it was not gone then, or, after a
-   * snapshot, this node cannot know. So a count may be too short, and never too long.
+   * When this node saw each broker become fenced. It is tracked on inactive controllers too, so that a failover does
+   * not restart the replacement delay. Any other change to a fenced broker does restart it: the broker was then present
+   * or, after a snapshot, this node cannot know. The measured time may thus be too short, but never too long.
    */
   readonly #fenced = new Map<number, Fenced>()
-  /** Called once when the quorum has failed: this node controls nothing any more and must stop. */
+  /** Called once when the quorum has failed; this node must then stop. */
   onFailed: (error: QuorumError) => void = () => undefined
-  /** Called when this controller begins to decide, in an epoch of the quorum. */
+  /** Called with the quorum epoch when this controller becomes active. */
   onActive: (epoch: number) => void = () => undefined
-  /** Called when it decides no more. */
   onInactive: () => void = () => undefined
   /** Whether the process of a broker has evidently exited. Set by the owner. */
   hasExited: (brokerId: number) => boolean = () => false
@@ -117,29 +115,27 @@ export class Controller {
   }
 
   /**
-   * Follows the metadata log. Resolves when all that was committed is replayed; on a node that leads the quorum by then,
-   * such as a voter alone, when the controller is active and a new cluster has its first records.
-   *
-   * @throws {QuorumError | MetadataError} if the log or a snapshot cannot be believed: nothing may be served then.
+   * Starts following the metadata log. Resolves when everything committed is replayed. On a node that leads by then,
+   * such as a sole voter, it also waits until the controller is active and a new cluster has its bootstrap records.
+   * @throws {QuorumError | MetadataError} If the log or a snapshot is corrupt; nothing may be served then.
    */
   async start(): Promise<void> {
     await this.#decider.start()
-    // The first records are on their way, if they are needed: this waits for them.
+    // Waits for the bootstrap records, if activation has appended any.
     if (this.isActive) await this.#decider.run(formatCluster, null)
     this.#decider.throwIfFailed()
   }
 
-  /** Decides nothing any more. To be called before the quorum is closed, which is whoever opened it's affair. */
+  /** Deactivates the controller permanently. The owner of the quorum must call this before closing it. */
   stop(): void {
     this.#decider.stop()
   }
 
-  /** Whether commands are decided here. */
   get isActive(): boolean {
     return this.#decider.activeEpoch !== null
   }
 
-  /** Who decides, as far as this node knows; null while nobody is known to. */
+  /** The active controller known to this node, or null. */
   get leaderId(): number | null {
     return this.#decider.leaderId
   }
@@ -149,7 +145,7 @@ export class Controller {
     return this.#decider.loader.image
   }
 
-  /** Epoch of the quorum, and so of the controller that decides in it. */
+  /** The quorum epoch, which is also the controller epoch. */
   get epoch(): number {
     return this.#decider.epoch
   }
@@ -166,7 +162,9 @@ export class Controller {
     }
   }
 
-  /** Calls `follower` with all there is now, as one delta from the empty image, and then with every committed change. */
+  /**
+   * Calls `follower` with the current state, as one delta from the empty image, and then with each committed change.
+   */
   follow(follower: (delta: ImageDelta) => void): void {
     this.#decider.loader.follow(follower)
   }
@@ -200,7 +198,7 @@ export class Controller {
 
   async registerBroker(request: RegisterBroker): Promise<BrokerRegistered> {
     const answer = await this.#decider.run(registerBroker, request)
-    // A lost answer is asked for again: that begins no new session.
+    // A retry after a lost response must not reset the session.
     if (answer.error === 'NONE' && this.#sessions.knownEndOffset(request.brokerId) <= answer.brokerEpoch)
       this.#sessions.begin(request.brokerId)
     return answer
@@ -209,7 +207,7 @@ export class Controller {
   async heartbeat(request: BrokerHeartbeat): Promise<BrokerHeartbeatAnswer> {
     const { brokerId, brokerEpoch, metadataEndOffset, wantsShutdown } = request
     const isRegistered = this.isActive && this.#decider.tip.brokers.get(brokerId)?.epoch === brokerEpoch
-    // A sign of life when it comes: a slow commit of the answer is not the broker's silence.
+    // Renew the session on arrival, so that a slow commit does not count against the broker.
     if (isRegistered) {
       const { openedEndOffset = metadataEndOffset, disk = { isStalled: false, syncMs: 0 } } = request
       this.#sessions.touch(brokerId)
@@ -228,7 +226,6 @@ export class Controller {
     return answer
   }
 
-  /** A change of in-sync sets, from the leader of the partitions. */
   alterPartition(request: RequestOf<'AlterPartition'>): Promise<ResponseOf<'AlterPartition'>> {
     return this.#decider.run(alterPartition, request)
   }
@@ -243,7 +240,7 @@ export class Controller {
     return this.#decider.run(alterPartitionReassignments, request, request.timeoutMs)
   }
 
-  /** The moves under way, as they are committed. */
+  /** Lists the committed reassignments in progress. */
   listPartitionReassignments(
     request: RequestOf<'ListPartitionReassignments'>,
   ): ResponseOf<'ListPartitionReassignments'> {
@@ -252,8 +249,8 @@ export class Controller {
   }
 
   /**
-   * Begins to move the replicas of a broker to others, some at a time: to be asked again until `leftCount` is 0. Then the
-   * broker can be stopped and unregistered.
+   * Starts moving some of a broker's replicas to other brokers. Repeat until `leftCount` is 0; the broker can then be
+   * stopped and unregistered.
    */
   drainBroker(brokerId: number): Promise<BrokerDrained> {
     return this.#decider.run(drainBroker, { brokerId })
@@ -264,12 +261,10 @@ export class Controller {
   }
 
   /**
-   * Waits until every broker that lives has put the metadata before `endOffset` into effect, as its heartbeats tell. A
-   * broker that dies meanwhile counts no more once it is fenced. The broker on this node is the caller's affair.
-   *
-   * @param timeoutMs - How long to wait, in ms.
-   * @param withLogs - Whether the brokers must also have created and removed the logs that the metadata asks for.
-   * @returns Whether they all have it; false after `timeoutMs`, and when this controller decides no more.
+   * Waits until the heartbeats of all live brokers show that they have applied the metadata below `endOffset`. A broker
+   * that dies meanwhile stops counting once it is fenced. The caller must check this node's own broker.
+   * @param withLogs - Whether the brokers must also have created and removed the logs that the metadata requires.
+   * @returns False after `timeoutMs`, or when this controller becomes inactive.
    */
   async whenKnownToLiveBrokers(endOffset: number, timeoutMs: number, withLogs = false): Promise<boolean> {
     const epoch = this.#decider.activeEpoch
@@ -291,7 +286,7 @@ export class Controller {
     return this.#decider.run(renewLeaderEpochs, request)
   }
 
-  /** Replicas that their broker cannot use: others are counted on from now on. */
+  /** Removes replicas that their broker cannot use from the ISR and the ELR. */
   resignReplicas(request: ResignReplicas): Promise<ReplicasResigned> {
     return this.#decider.run(resignReplicas, request)
   }
@@ -330,11 +325,11 @@ export class Controller {
 
   #activate(epoch: number): void {
     this.#sessions = this.#newSessions()
-    // What silenced the last controller has most likely silenced the broker in its process.
+    // Whatever ended the previous controller has probably also ended the broker in its process.
     const { lastLeader, nodeId } = this.#quorum
     if (lastLeader !== null && lastLeader.id !== nodeId)
       this.#sessions.wasHeard(lastLeader.id, lastLeader.heardMs)
-    // In this turn, so before any other command; if there is no room for it now, the next round tries again.
+    // Synchronously, so that it precedes any other command. If the disk is full, the next round retries.
     void this.#decider.run(formatCluster, null)
     void this.fenceExitedBrokers()
     this.#chores.start()
@@ -417,14 +412,14 @@ export class Controller {
     }
   }
 
-  /** Moves what brokers hold that have been gone for longer than the configuration allows. */
+  /** Reassigns the replicas of brokers that have been fenced for longer than the replacement delay. */
   async #replaceLostBrokers(): Promise<void> {
     const { brokerReplacementDelayMs: delayMs } = this.#settings.cluster
     if (delayMs < 0) return
     const nowMs = this.#ports.clock.monotonicMs()
     for (const [id, lost] of [...this.#fenced]) {
       const { image } = this
-      // A new controller gives each a session's time to show up: its predecessor may have been the one that was cut off.
+      // A new controller first waits one session timeout, because its predecessor may have been the partitioned node.
       const isGone = nowMs - lost.sinceMs >= delayMs && this.#sessions.isSilent(id)
       if (!isGone || lost.settledImage === image) continue
       const { error, startedCount } = await this.#decider.run(drainBroker, { brokerId: id })

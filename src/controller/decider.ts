@@ -1,21 +1,21 @@
 /**
- * Decides commands one at a time on top of each other, has their records committed, and knows whether this node may decide
- * at all. Control plane.
+ * Decides controller commands one at a time, commits their records, and tracks whether this node is the active
+ * controller. Control plane.
  *
- *   inactive ── leads, and has applied all of earlier epochs and the first entry of its own ──> active
- *      ▲                                                                                           │
- *      └────────────── leads no more, or the quorum failed: what is pending is dropped ────────────┘
+ *   inactive ── leads, and has applied all earlier epochs and the first record of its own ──> active
+ *       ▲                                                                                       │
+ *       └────────── loses leadership, or the quorum fails: pending changes are dropped ─────────┘
  *
- * Deciding, folding and appending happen in one turn, so commands are decided one at a time, each on top of all before
- * it, committed or not. When an append is undone, the decisions on top of it are dropped with it and their commands are
- * refused.
+ * A command is decided, replayed and appended without an `await`, so each one sees all earlier ones, committed or not.
+ * When an append is rolled back, the decisions built on it are dropped too, and their commands fail.
  *
  * Invariants:
- * - `tip` is the fold of all records in the log, committed or not; a command is decided only while its end is
- *   `quorum.logEndOffset`.
- * - A command that wrote nothing is answered only after everything it was decided on is committed: nobody hears of a
- *   change that may yet be undone.
- * - What is decided in one epoch of the quorum is appended in that epoch or not at all (faults.md MQ-4, MQ-12).
+ * - `tip` is the replay of all records in the log, committed or not. A command is decided only while its end offset
+ *   equals `quorum.logEndOffset`.
+ * - A command that writes nothing completes only after the state that it read is committed, so no response reveals a
+ *   change that may be rolled back.
+ * - A decision is appended in the quorum epoch in which it was made, or not at all (docs/development/faults.md MQ-4,
+ *   MQ-12).
  */
 import type { Cancel, Clock, Logger, Random } from '../env/index.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
@@ -33,10 +33,10 @@ export interface ControllerPorts {
   readonly logger: Logger
 }
 
-/** How long a command without a time of its own waits for its commit, in ms; Kafka's clients wait 30 s by default. */
+/** How long a command without its own timeout waits for its commit; the default of Kafka's clients. */
 export const COMMAND_TIMEOUT_MS = 30_000
 
-/** Longest a client may make a command wait, in ms. */
+/** The longest timeout that a client may request. */
 const COMMAND_TIMEOUT_MS_MAX = 300_000
 
 const STORAGE_FULL = 'The controller’s disk is full, nothing was changed'
@@ -44,21 +44,21 @@ const TOO_LARGE = `The request produces more than ${METADATA_BATCH_BYTES_MAX / 2
 
 export const NOT_ACTIVE = 'This node is not the active controller'
 
-/** Decided, appended, not committed yet. */
+/** A change that is appended but not yet committed. */
 interface PendingChange {
   readonly endOffset: number
   readonly image: ClusterImage
   readonly committed: Promise<number>
 }
 
-/** What decisions need to know of the life of brokers. */
+/** The broker state that decisions need and that the image lacks. */
 export type Sightings = Pick<
   DecisionContext,
   'mayBeAlive' | 'isLeaveKnown' | 'isDeaf' | 'isResponsive' | 'diskConditions' | 'reportsOf'
 >
 
 export interface DeciderHost {
-  /** Decisions begin, in an epoch of the quorum. What is run in this call comes before all other commands. */
+  /** The controller has become active. Commands run from this call precede all others. */
   activated(epoch: number): void
   deactivated(): void
   failed(error: QuorumError): void
@@ -75,7 +75,7 @@ export class Decider {
   #failure: QuorumError | null = null
   #isStopped = false
   #activeEpoch: number | null = null
-  /** Called when the image, the role or what brokers know has moved. */
+  /** See `nextChange`. */
   #waiters: (() => void)[] = []
 
   constructor(
@@ -102,13 +102,13 @@ export class Decider {
     this.loader.onFailed = (error) => this.#fail(error)
   }
 
-  /** Resolves when all that was committed is replayed; decisions begin when the quorum lets this node lead. */
+  /** Resolves when everything committed is replayed. The processor activates when this node leads the quorum. */
   async start(): Promise<void> {
     await this.#quorum.subscribe(this.loader)
     this.#moved()
   }
 
-  /** Decides nothing any more. */
+  /** Deactivates the processor permanently. */
   stop(): void {
     this.#isStopped = true
     this.#moved()
@@ -118,12 +118,12 @@ export class Decider {
     if (this.#failure !== null) throw this.#failure
   }
 
-  /** Epoch of the quorum in which this node decides; null while it does not. */
+  /** The quorum epoch in which this node is active, or null. */
   get activeEpoch(): number | null {
     return this.#activeEpoch
   }
 
-  /** Epoch of the quorum. */
+  /** The quorum epoch. */
   get epoch(): number {
     return this.#quorum.leaderEpoch
   }
@@ -132,10 +132,10 @@ export class Decider {
     return this.#quorum.leaderId
   }
 
-  /** Decides a command; resolves with its answer once that holds. Never rejects. */
+  /** Decides a command, and resolves with its response once that is committed. Never rejects. */
   async run<Q, R>(concern: Concern<Q, R>, request: Q, timeoutMs = COMMAND_TIMEOUT_MS): Promise<R> {
     const deadlineMs = this.#ports.clock.monotonicMs() + Math.min(timeoutMs, COMMAND_TIMEOUT_MS_MAX)
-    // Records of the quorum itself, such as a change of voters, come first; nothing is decided past them.
+    // The quorum's own records, such as a voter change, must be applied before anything is decided.
     while (this.mayDecide() && this.tip.endOffset < this.#quorum.logEndOffset) {
       if (!(await this.#settled(this.nextMove(), deadlineMs)))
         return concern.refuse(
@@ -147,7 +147,7 @@ export class Decider {
     if (!this.mayDecide()) return concern.refuse(request, 'NOT_CONTROLLER', NOT_ACTIVE)
     const image = this.tip
     if (image.endOffset > this.#quorum.logEndOffset) {
-      // The quorum is undoing an append that found no room, and has not said yet how far.
+      // The quorum is rolling back an append on a full disk, and has not reported the offset yet.
       return concern.refuse(request, 'KAFKA_STORAGE_ERROR', STORAGE_FULL)
     }
     let response: R
@@ -188,13 +188,13 @@ export class Decider {
     }
   }
 
-  /** Whether decisions are taken here: this node leads the quorum and has applied all there was before. */
+  /** Whether this node leads the quorum and has applied all earlier records. */
   mayDecide(): boolean {
     this.#checkRole()
     return this.#activeEpoch !== null
   }
 
-  /** Follows the quorum from one role into the other. */
+  /** Activates or deactivates the processor to match the quorum's role. */
   #checkRole(): void {
     const leads = this.#failure === null && !this.#isStopped && this.#quorum.leaderId === this.#quorum.nodeId
     const epoch = leads ? this.#quorum.leaderEpoch : null
@@ -219,12 +219,12 @@ export class Decider {
     this.wake()
   }
 
-  /** Lets those look again who wait for a move. */
+  /** Resolves the promises of `nextChange`. */
   wake(): void {
     for (const wake of this.#waiters.splice(0)) wake()
   }
 
-  /** Resolves when the image, the role or what brokers know has moved. */
+  /** Resolves when the image, the role or a broker's metadata progress has changed. */
   nextMove(): Promise<void> {
     return new Promise((resolve) => this.#waiters.push(resolve))
   }
@@ -235,8 +235,8 @@ export class Decider {
   }
 
   /**
-   * Folds and appends the records of one decision. The fold comes first: records that do not fit the image are a defect
-   * and must not get into the log, where every replay would trip over them.
+   * Replays and then appends the records of one decision. Records that do not fit the image are a bug, and must not
+   * reach the log, where every later replay would fail on them.
    */
   #append(before: ClusterImage, encoded: readonly Uint8Array[]): Promise<number> {
     const builder = new ImageBuilder(before)
@@ -244,12 +244,12 @@ export class Decider {
     const endOffset = before.endOffset + encoded.length
     const { image } = builder.finish(endOffset, this.#quorum.leaderEpoch)
     const committed = this.#quorum.append(this.#quorum.leaderEpoch, encoded)
-    // A refused append leaves the log as it was; the promise says why.
+    // A rejected append leaves the log unchanged; the promise carries the reason.
     if (this.#quorum.logEndOffset === endOffset) this.#pending.push({ endOffset, image, committed })
     return committed
   }
 
-  /** Whether `promise` resolves before `deadlineMs`, in monotonic ms; rejects as it does. */
+  /** Whether `promise` resolves before the monotonic `deadlineMs`. Rejects if `promise` does. */
   async #settled(promise: Promise<unknown>, deadlineMs: number): Promise<boolean> {
     let cancel: Cancel = () => undefined
     const tooLate = new Promise<boolean>((resolve) => {
@@ -272,7 +272,7 @@ export class Decider {
   }
 }
 
-/** What a client is told of an append that was not committed. */
+/** The client's error for an append that was not committed. */
 function refusalOf(error: unknown): { readonly name: ErrorName; readonly message: string } {
   if (!(error instanceof QuorumError))
     return { name: 'UNKNOWN_SERVER_ERROR', message: 'The metadata log failed' }
@@ -286,7 +286,7 @@ function refusalOf(error: unknown): { readonly name: ErrorName; readonly message
     case 'QUORUM_NOT_LEADER':
       return { name: 'NOT_CONTROLLER', message: NOT_ACTIVE }
     default:
-      // Not NOT_CONTROLLER, on which the asker would do it again: the next controller has the change or has it not.
+      // The outcome is unknown. NOT_CONTROLLER would make the client retry a change that may have been committed.
       return {
         name: 'REQUEST_TIMED_OUT',
         message: 'The controller stopped before the change was committed; it may still take effect',

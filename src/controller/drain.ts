@@ -1,7 +1,7 @@
 /**
- * Moves the replicas of one broker to others: to take it out of the cluster (`broker decommission`), or because it is gone
- * for too long. Each replica goes to a broker without one of the partition, in a rack and on a machine that have none if there are
- * such, and among those to the one that holds fewest.
+ * Moves all replicas off one broker, because it is being decommissioned or has been down for too long. Each goes to a
+ * broker without a replica of the partition. A rack and a machine without one are preferred, and then the broker with
+ * the fewest replicas.
  */
 import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
 import { liveBrokers } from '../metadata/cluster-image.ts'
@@ -21,15 +21,15 @@ export interface DrainBroker {
 export interface BrokerDrained {
   readonly error: ErrorName
   readonly errorMessage: string | null
-  /** Partitions that begin to move with this decision. */
+  /** Partitions whose reassignment this decision starts. */
   readonly startedCount: number
-  /** Partitions that hold a replica there, those included that move away already. None: it can be unregistered. */
+  /** Partitions that still have a replica there, including those being reassigned. At 0 it can be unregistered. */
   readonly leftCount: number
-  /** Partitions among them for which no other broker is left. */
+  /** Those of `leftCount` for which no other broker is available. */
   readonly stuckCount: number
 }
 
-/** Begins to move up to `PARTITIONS_PER_MOVE_MAX` partitions; to be asked again until none is left. */
+/** Starts up to `PARTITIONS_PER_MOVE_MAX` reassignments. Repeat until no partition is left. */
 export const drainBroker: Concern<DrainBroker, BrokerDrained> = {
   decide(request, context) {
     const { image } = context
@@ -84,7 +84,7 @@ function replicaCounts(image: ClusterImage): Map<number, number> {
   return counts
 }
 
-/** Who takes over the replica of `brokerId`; null if every live broker has one. */
+/** The broker to take over the replica of `brokerId`; null if every live broker already has one. */
 function findSubstitute(
   { replicas, removingReplicas }: PartitionImage,
   brokerId: number,

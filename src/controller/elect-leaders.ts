@@ -1,6 +1,6 @@
 /**
- * ElectLeaders (KIP-460): an operator asks for the preferred leader, or for any leader rather than none, which may lose
- * records and is flagged so (faults.md R15).
+ * ElectLeaders (KIP-460): an operator requests a preferred election or an unclean one. An unclean election may lose
+ * records, and is flagged as such (docs/development/faults.md R15).
  */
 import type { PartitionImage, TopicImage } from '../metadata/cluster-image.ts'
 import { quote } from '../metadata/config-table.ts'
@@ -59,7 +59,7 @@ export const electLeaders: Concern<ElectLeadersRequest, ElectLeadersResponse> = 
       })
       return { topic: name, partitionResult }
     })
-    // Of all partitions only those are told of where there was something to do.
+    // A request for all partitions reports only those that needed an election.
     const shown = request.topicPartitions === null ? withoutNeedless(results) : results
     return { records, response: { throttleTimeMs: 0, errorCode: 0, replicaElectionResults: shown } }
   },
@@ -103,7 +103,7 @@ function targetsOf({ topicPartitions }: ElectLeadersRequest, { image }: Decision
   }))
 }
 
-/** @throws {Refusal} `ELECTION_NOT_NEEDED`, `PREFERRED_LEADER_NOT_AVAILABLE`. */
+/** @throws {Rejection} `ELECTION_NOT_NEEDED`, `PREFERRED_LEADER_NOT_AVAILABLE`. */
 function checkNeeded(
   { leader, replicas, isr }: PartitionImage,
   election: 'preferred' | 'unclean',

@@ -1,6 +1,6 @@
 /**
- * What the coming and going of a broker does to partitions, one change for each partition it touches. Who leads then is
- * decided in partition-change.ts (faults.md R15, RP-11, RP-12).
+ * The partition changes that follow from a change in a broker's state, one record per affected partition.
+ * partition-change.ts chooses the leader (docs/development/faults.md R15, RP-11, RP-12).
  */
 import type { ClusterImage, PartitionImage, TopicImage } from '../metadata/cluster-image.ts'
 import { configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
@@ -19,7 +19,7 @@ import { machineOf } from './neighbours.ts'
 import { changeOf } from './partition-change.ts'
 import type { ComparisonRules, ElectionRules, PartitionTarget } from './partition-change.ts'
 
-/** Whether new leaderships and replicas may go to the broker. */
+/** Whether the broker may be given new leaderships and replicas. */
 export function isAvailable(image: ClusterImage, brokerId: number): boolean {
   const broker = image.brokers.get(brokerId)
   return broker !== undefined && !broker.isFenced && !broker.isInControlledShutdown
@@ -35,9 +35,8 @@ export type ElectionContext = Pick<DecisionContext, 'image' | 'settings'> &
   Partial<Pick<DecisionContext, 'isResponsive' | 'reportsOf'>>
 
 /**
- * The rules of election for the partitions of one topic after another.
- *
- * @param mayLead - Which brokers may be given leaderships; default those that are available.
+ * Returns a lookup of each topic's election rules. It caches the last topic.
+ * @param mayLead - Which brokers may be elected. Default: the available ones.
  */
 export function electionRules(
   context: ElectionContext,
@@ -70,13 +69,12 @@ export function electionRules(
   }
 }
 
-/** What a broker may have lost of a topic that was acknowledged: nothing, what it had in memory, or its whole log. */
+/** Which acknowledged data of a topic a broker may have lost: none, what was only in memory, or its whole log. */
 export type Loss = 'nothing' | 'memory' | 'log'
 
 /**
- * The broker is gone, or here in a new process that has to be let in again: it leads nothing and is in sync nowhere.
- *
- * @param lossOf - Where it has lost something it is not eligible, either.
+ * Removes a fenced or newly registered broker from all leaderships and ISRs.
+ * @param lossOf - Where the broker may have lost data, it is removed from the ELR too.
  */
 export function electWithout(
   brokerId: number,
@@ -95,7 +93,7 @@ export function electWithout(
   })
 }
 
-/** The broker stops soon: others lead and it is in sync no more, wherever another one can lead. */
+/** Removes a broker in controlled shutdown from leaderships and ISRs, wherever another replica can lead. */
 export function electAway(brokerId: number, context: DecisionContext): MetadataRecordInput[] {
   const mayLead = (id: number): boolean => id !== brokerId && isAvailable(context.image, id)
   return changesIn(context, mayLead, ({ isr }) => {
@@ -119,7 +117,7 @@ export const relieveBroker: Concern<{ readonly brokerId: number }, { readonly mo
   refuse: () => ({ movedCount: 0 }),
 }
 
-/** The broker is alive again: it leads what nobody leads and it may. */
+/** Elects an unfenced broker for the leaderless partitions that it is eligible for. */
 export function electBack(brokerId: number, context: DecisionContext): MetadataRecordInput[] {
   const mayLead = (id: number): boolean => id === brokerId || isAvailable(context.image, id)
   return changesIn(context, mayLead, ({ leader, replicas }) =>
@@ -142,8 +140,8 @@ export const electByReports: Concern<RequestOf<'ResignReplicas'>, ErrorName> = {
 }
 
 /**
- * Gives partitions back to their first replica, where that is in sync and alive (`auto.leader.rebalance.enable`); some at a
- * time.
+ * Moves a limited number of partitions to their preferred leader, where that is healthy and in sync
+ * (`auto.leader.rebalance.enable`).
  */
 export const balanceLeaders: Concern<null, null> = {
   decide(_request, context) {
@@ -161,7 +159,7 @@ export const balanceLeaders: Concern<null, null> = {
   refuse: () => null,
 }
 
-/** One record for each partition that `targetOf` wants to change and that does change. */
+/** One record for each partition that has a target and changes as a result. */
 export function changesIn(
   context: ElectionContext,
   mayLead: (brokerId: number) => boolean,

@@ -1,19 +1,19 @@
 /**
- * Replicas whose broker cannot use their log: it failed, is damaged, or could not be opened. The broker is alive and says so
- * itself; what fencing does for all of a broker's replicas is done for these alone (docs/development/faults.md ST-2, ST-7, D3).
+ * ResignReplicas, with which a live broker reports replicas whose log has failed, is corrupt or cannot be opened. They
+ * are treated as fencing treats all of a broker's replicas (docs/development/faults.md ST-2, ST-7, D3).
  *
- *   in sync, others are as well  ──► out of both sets; another leads
- *   the last that may lead       ──► stays what it is, offline: whoever else led would lack what was acknowledged
- *   the last hope, recovering    ──► out as well, if another would be eligible but for its stop: that has as much
+ *   in the ISR with other replicas    ──► leaves the ISR and the ELR; another replica leads
+ *   the last electable replica        ──► stays, offline: any other leader would lack acknowledged records
+ *   a leader that is still recovering ──► leaves too if the last known ELR has another replica, which has as much data
  *
- * Where logs are compared (log-comparison.ts), any other candidate can take over, now or when it returns. A replica that keeps
- * its log stays in the last known ELR, and an incomplete one resigns even if it is the only candidate.
+ * Where logs are compared (log-comparison.ts), any other candidate can take over, now or when it returns. A replica
+ * that keeps its log stays in the last known ELR, and an incomplete one resigns even if it is the only candidate.
  *
  * Invariants:
- * - A replica that was given up is in neither set: what its log still holds nobody knows. It comes back as any other does,
- *   by catching up, in a new leader epoch: what it told of the old log, or may be telling now, says nothing of the one that
- *   takes its place (docs/development/faults.md RP-10).
- * - Nothing is decided in an epoch that is over: the broker asks again, with the epoch that it knows then.
+ * - A resigned replica is in neither the ISR nor the ELR, because the content of its log is unknown. It rejoins by
+ *   catching up in a new leader epoch, since positions reported for the old log say nothing about its replacement
+ *   (RP-10).
+ * - A request for an old leader epoch is ignored. The broker retries with the current one.
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
@@ -79,7 +79,7 @@ export const resignReplicas: Concern<ResignReplicas, ReplicasResigned> = {
       const hasLostLog = !isCandidate || (!hasLog && candidates.length > 1)
       const change = changeOf(partition, { isr, uncleanId: brokerId, hasLostLog, reports }, rules)
       if (change === null && leader === null) continue
-      // To name the leader is to begin an epoch, also if it stays the same.
+      // A record that names the leader starts a new leader epoch, even if the leader is unchanged.
       const epoch = leader === null ? {} : { leader }
       records.push({ kind: 'partitionChange', topicId, partitionId, ...epoch, ...change })
     }
@@ -94,8 +94,8 @@ function countsOn({ isr, eligibleLeaderReplicas }: PartitionImage, brokerId: num
 }
 
 /**
- * Whether another has all that was acknowledged, or the topic would rather be led by one that has not. A leader from an unclean election
- * that never came to use its log has no more than those that would be eligible but for their stop; who had left the sets before has less.
+ * Whether another replica has every acknowledged record, or the topic allows unclean elections. A leader from an
+ * unclean election that never used its log has no more than the last known ELR; replicas that left earlier have less.
  */
 function hasHeir(
   { isr, eligibleLeaderReplicas, lastKnownEligibleLeaders, replicas, isRecovering }: PartitionImage,

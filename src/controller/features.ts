@@ -5,9 +5,9 @@
  * Invariant M12: a level is finalized only if every registered broker (running or not), every voter and every connected
  * node supports it. It never decreases, because records of that level may already be stored.
  *
- * The first records also set `min.insync.replicas` for all brokers, and it stays set (configs.ts): whether a replica outside
- * the in-sync set has everything hangs on it, so the controller and all leaders must read one value, in one order with the
- * changes of the sets. What the configuration of each broker says could differ (KIP-966).
+ * The bootstrap records also set the cluster default of `min.insync.replicas`, which cannot be removed (configs.ts).
+ * ELR membership depends on that value, so the controller and all leaders must see the same one, ordered with the ISR
+ * changes. Static broker configurations could differ (KIP-966).
  */
 import { ALL_BROKERS, BROKER_RESOURCE, configsOf } from '../metadata/cluster-image.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
@@ -41,7 +41,7 @@ export function initialLevel(name: string, nodes: readonly NodeFeatures[]): numb
   return Math.min(FEATURES.get(name)?.max ?? 0, ...maxima)
 }
 
-/** The first records of a new metadata log; none in one that has them. */
+/** Writes the bootstrap records of a new metadata log, unless it already has them. */
 export const formatCluster: Concern<null, null> = {
   decide(_request, context) {
     const { image } = context

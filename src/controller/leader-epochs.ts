@@ -1,8 +1,9 @@
 /**
- * A new leader epoch for partitions whose leader asks for one. A leader does so when its disk is full (docs/development/faults.md, "A full
- * disk", ST-8) and it has undone appends that a follower may have read: in the old epoch it could not write other batches at their
- * offsets, while the start offset of a new one tells followers what to cut. Another that is in sync leads from then on, if there
- * is one: it has everything that was acknowledged, and probably room.
+ * Bumps the leader epoch of partitions at their leader's request. A leader requests this when a full disk made it roll
+ * back appends that a follower may have fetched (docs/development/faults.md, "A full disk", ST-8). It must not write
+ * different batches at those offsets in the same epoch, whereas a new epoch's start offset shows followers where to
+ * truncate. If another replica is in sync, it becomes the leader: it has every acknowledged record, and probably disk
+ * space.
  */
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -13,7 +14,7 @@ import { changeOf } from './partition-change.ts'
 export interface RenewLeaderEpochs {
   readonly brokerId: number
   readonly brokerEpoch: number
-  /** With the epochs that are spent; one that has moved on, or has another leader, is left alone. */
+  /** With their spent leader epochs. A partition whose leader or epoch has changed is skipped. */
   readonly partitions: readonly {
     readonly topicId: string
     readonly partitionId: number
@@ -42,7 +43,7 @@ export const renewLeaderEpochs: Concern<RenewLeaderEpochs, LeaderEpochsRenewed> 
         const partition = topic?.partitions[partitionId]
         if (topic === undefined || partition?.leader !== brokerId) return []
         if (partition.leaderEpoch !== leaderEpoch) return []
-        // To name the leader is to begin an epoch, also if it stays the same.
+        // A record that names the leader starts a new leader epoch, even if the leader is unchanged.
         const change = changeOf(partition, {}, rulesOf(topic))
         return [{ kind: 'partitionChange', topicId, partitionId, leader: brokerId, ...change }]
       },

@@ -1,9 +1,9 @@
 /**
- * Follows the committed metadata log and folds it into the image that everything on this node reads. Control plane.
+ * Replays the committed metadata log into the image that this node reads. Control plane.
  *
  * Invariants:
- * - `image` is the fold of exactly the records below `image.endOffset`, all of them committed.
- * - Followers get every change once, in order, each delta beginning where the last one ended.
+ * - `image` is the replay of exactly the records below `image.endOffset`, all of which are committed.
+ * - Followers get every change once and in order; each delta starts where the last one ended.
  */
 import { assert } from '../base/assert.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
@@ -24,7 +24,7 @@ export class MetadataLoader implements QuorumListener {
   /** Oldest first. */
   readonly #deletedTopicIds = new Set<string>()
   readonly #followers: ((delta: ImageDelta) => void)[] = []
-  /** Called after the image moved; set by the controller. */
+  /** Called after the image has changed; set by the controller. */
   onImage: (image: ClusterImage) => void = () => undefined
   onRolledBack: (fromOffset: number) => void = () => undefined
   onFailed: (error: QuorumError) => void = () => undefined
@@ -42,7 +42,7 @@ export class MetadataLoader implements QuorumListener {
     return this.#deletedTopicIds
   }
 
-  /** Calls `follower` with all there is now, as one delta from the empty image, and then with every change. */
+  /** Calls `follower` with the current state, as one delta from the empty image, and then with each change. */
   follow(follower: (delta: ImageDelta) => void): void {
     this.#followers.push(follower)
     if (this.#image !== EMPTY_IMAGE) follower(compareImages(EMPTY_IMAGE, this.#image))

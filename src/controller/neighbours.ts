@@ -1,11 +1,13 @@
 /**
- * How near brokers stand to those that hold replicas of a partition already: what stands together fails together. A machine is
- * known by the host of a broker's first listener. Brokers that share one by different names are told apart; those that are
- * reached through one host, such as a proxy's, count as one machine, which then decides nothing between them.
+ * The racks and machines that already hold a replica of a partition. Replicas that share one can fail together.
+ *
+ * A machine is identified by the host of a broker's first listener. Brokers on one machine with different host names
+ * count as separate machines. Brokers behind one host, such as a proxy, count as one machine, so that only racks
+ * distinguish them.
  */
 import type { BrokerImage } from '../metadata/cluster-image.ts'
 
-/** From the best place for another replica to the worst; see `Neighbours.nearness`. */
+/** From the best location for another replica to the worst; see `FailureDomains.overlap`. */
 export const NEARNESSES = [0, 1, 2, 3] as const
 export type Nearness = (typeof NEARNESSES)[number]
 
@@ -22,7 +24,7 @@ export class Neighbours {
     this.#machines.add(machineOf(broker))
   }
 
-  /** 0: apart from all; 1: on the machine of one; 2: in the rack of one; 3: both. */
+  /** What the broker shares with the existing replicas: 0 nothing, 1 a machine, 2 a rack, 3 both. */
   nearness(broker: BrokerImage): Nearness {
     const sharesMachine = this.#machines.has(machineOf(broker))
     if (this.#racks.has(rackOf(broker))) return sharesMachine ? 3 : 2
@@ -30,11 +32,11 @@ export class Neighbours {
   }
 }
 
-/** A broker that names no rack has its machine for one. */
+/** A broker without a rack is treated as if its machine were one. */
 function rackOf(broker: BrokerImage): string {
   return broker.rack ?? machineOf(broker)
 }
 
 export function machineOf({ listeners }: BrokerImage): string {
-  return listeners[0]!.host // Registration refuses a broker without a listener.
+  return listeners[0]!.host // Registration rejects a broker without a listener.
 }

@@ -1,21 +1,21 @@
 /**
- * What becomes of one partition when its in-sync set, its replicas or the state of brokers change: who leads, who may
- * lead later, whether a move is done. Pure; every decision that touches a partition ends here.
+ * Computes one partition's new state after a change to its ISR, its replicas or a broker: the leader, the ELR, and
+ * whether a reassignment is complete. Pure; every decision about a partition ends here.
  *
  *   leader from the ISR ─► from the eligible leader replicas (ELR) ─► by comparing logs ─► unclean, where allowed ─► none
  *
  * Below feature level 3, and for topics in memory, logs are not compared; the last known leader is elected instead.
  *
- * Invariants (KIP-966; faults.md R2, R15, RP-11, RP-12):
- * - The high watermark moves only while the ISR has `min.insync.replicas` members. So whoever leaves an ISR that is too
- *   small afterwards has everything committed, and stays eligible until the ISR is large enough again.
- * - Who lost what it had in memory (an unclean stop) is in neither set.
+ * Invariants (KIP-966; docs/development/faults.md R2, R15, RP-11, RP-12):
+ * - The high watermark advances only while the ISR has `min.insync.replicas` members. A replica whose removal leaves
+ *   the ISR below that therefore has every committed record, and stays eligible until the ISR is large enough again.
+ * - A replica that had an unclean shutdown is in neither the ISR nor the ELR.
  * - A leader from outside both sets is flagged as recovering. After an unclean election no other replica stays a
  *   candidate, because its log may have nothing in common with the leader's.
  * - Where logs are compared, the high watermark does not move while the last known ELR has members, so each of them has
  *   acknowledged every committed record (R20).
- * - Every change of leader raises the leader epoch, and so does every removal of a replica: a replica that comes back into
- *   the set must be fetched anew in the new epoch before it counts (RP-10).
+ * - Every leader change and every replica removal bumps the leader epoch. A replica that is added again must fetch in
+ *   the new epoch before it counts (RP-10).
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import { NO_LEADER } from '../metadata/partition-fold.ts'
@@ -23,17 +23,17 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import { findBestReplica, findCompleteReplica } from './log-comparison.ts'
 import type { LogReport } from './log-comparison.ts'
 
-/** Replicas that are remembered for when nobody surely has everything. One change may touch all partitions, and is one batch (MQ-11). */
+/** The size limit of the last known ELR. One change may touch every partition, and must fit in one batch (MQ-11). */
 export const LAST_KNOWN_MAX = 5
 
-/** The fields of a partition's change record that differ. */
+/** The changed fields of a partition change record. */
 export type PartitionChange = Partial<
   Omit<Extract<MetadataRecordInput, { kind: 'partitionChange' }>, 'kind' | 'topicId' | 'partitionId'>
 >
 
-/** What is known about brokers and the topic when a partition is decided on. */
+/** The broker and topic state that an election depends on. */
 export interface ElectionRules {
-  /** Whether the broker may be given leaderships: registered, not fenced, not about to stop. */
+  /** Whether the broker may be elected: registered, unfenced and not in controlled shutdown. */
   readonly mayLead: (brokerId: number) => boolean
   readonly minInsyncReplicas: number
   /** `unclean.leader.election.enable` of the topic. */
@@ -48,27 +48,30 @@ export interface ComparisonRules {
   readonly isResponsive: (brokerId: number) => boolean
 }
 
-/** What is asked for; what is left out stays as it is. */
+/** The requested state. Omitted fields stay unchanged. */
 export interface PartitionTarget {
   readonly isr?: readonly number[]
   readonly replicas?: readonly number[]
   readonly addingReplicas?: readonly number[]
   readonly removingReplicas?: readonly number[]
-  /** The leader has made up its mind about its log after an unclean election. */
+  /** The leader has recovered from an unclean election (KIP-704). */
   readonly hasRecovered?: boolean
-  /** Lost what it had in memory: not eligible any more. */
+  /** A broker that had an unclean shutdown, and so is no longer eligible. */
   readonly uncleanId?: number
-  /** It lost its log, too: whoever else has one leads rather than that. */
+  /** That broker also lost its log, so any replica with a log is preferred to it. */
   readonly hasLostLog?: boolean
-  /** `preferred`: the first replica leads if it is in sync. `unclean`: anybody leads rather than nobody. */
+  /** `preferred`: elect the first replica if it is in sync. `unclean`: elect any live replica if necessary. */
   readonly election?: 'preferred' | 'unclean'
-  /** The leader asks, and so is alive: the last known ELR can be cleared if the ISR is large enough. */
+  /**
+   * The request comes from the leader, which is therefore alive. The last known ELR can then be cleared if the ISR is
+   * large enough.
+   */
   readonly isFromLeader?: boolean
   /** The log ends that replicas have reported while the partition has had no leader. */
   readonly reports?: readonly LogReport[]
 }
 
-/** @returns What changes, or null if nothing does. */
+/** @returns The changed fields, or null if there are none. */
 export function changeOf(
   before: PartitionImage,
   target: PartitionTarget,
@@ -115,8 +118,9 @@ interface Moved {
 }
 
 /**
- * A move is done when all that come are in sync, enough are of those that are left, and one of them can lead. Then those that go
- * are gone, and with them their copies of what was acknowledged.
+ * Completes a reassignment when all added replicas are in sync, the remaining ISR satisfies `min.insync.replicas`, and
+ * one of its members can lead. Only then may the removed replicas, and their copies of acknowledged records, be
+ * dropped.
  */
 function completed(moved: Moved, leader: number | null, rules: ElectionRules): Moved {
   const { addingReplicas, removingReplicas } = moved
@@ -148,7 +152,7 @@ function elect(before: PartitionImage, moved: Moved, target: PartitionTarget, ru
   if (current !== null && rules.mayLead(current)) return clean(current)
   const inSync = replicas.find(mayLeadFrom(isr))
   if (inSync !== undefined) return clean(inSync)
-  // About to stop, but nobody else can lead: it goes on until it is gone.
+  // The leader is shutting down, but no other ISR member can lead. It continues until it is fenced.
   if (current !== null) return clean(current)
   const elr = eligibleAfter(before, replicas, isr, target, rules)
   const eligible = replicas.find(mayLeadFrom(elr))
@@ -259,7 +263,7 @@ function eligibleAfter(
   return [...candidates].filter((id) => replicas.includes(id) && !isr.includes(id) && id !== target.uncleanId)
 }
 
-/** The partition as `change` makes it, as far as an answer tells of it. */
+/** The partition's state after `change`, limited to the fields of an AlterPartition response. */
 export function stateAfter(
   before: PartitionImage,
   change: PartitionChange | null,

@@ -1,7 +1,7 @@
 /**
- * More partitions for topics that exist (CreatePartitions). Records that are there stay where they are; keys that
- * clients hash over the number of partitions move, which is the asker's affair. Not so in the topics of the broker's own
- * state: groups would lose what they committed, so those keep the partitions they have.
+ * CreatePartitions, which adds partitions to existing topics. Existing records stay where they are; the caller must
+ * accept that keys then hash to different partitions. Internal topics cannot grow, because groups would lose their
+ * committed offsets.
  */
 import { liveBrokers } from '../metadata/cluster-image.ts'
 import type { TopicImage } from '../metadata/cluster-image.ts'
@@ -115,13 +115,13 @@ function given(
   return assignments
 }
 
-/** As the first partition has it, once it is where it is being moved to. */
+/** The replication factor of the first partition, after any reassignment in progress. */
 function targetFactorOf({ partitions }: TopicImage): number {
   const { replicas, removingReplicas } = partitions[0]!
   return replicas.length - removingReplicas.length
 }
 
-/** New partitions go on where the placement of the first ones left off. */
+/** Continues the placement sequence of the existing partitions. */
 function placed(
   topic: TopicImage,
   count: number,

@@ -1,8 +1,8 @@
 /**
- * Where replicas go. Leaders take turns over the live brokers, beginning where few partitions have theirs, so that many small
- * topics spread; followers come after the leader, one further along with each round, so that a broker's load falls on all
- * others when it fails. No two replicas of a partition share a rack while there is a rack without one, nor a machine while there
- * is a machine without one.
+ * Replica placement. Leaders are assigned round-robin over the live brokers, starting at one with the fewest preferred
+ * leaderships, so that many small topics spread evenly. Followers come after the leader, shifted by one in each round,
+ * so that a failed broker's load spreads over all others. Two replicas of a partition share a rack only if no rack is
+ * without one, and likewise for machines.
  */
 import { assert } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -18,7 +18,7 @@ import { Refusal } from './concern.ts'
 import { isAvailable } from './elections.ts'
 import { NEARNESSES, Neighbours } from './neighbours.ts'
 
-/** How many partitions have their first replica on each broker: those that exist, and those that one request adds. */
+/** Counts each broker's preferred leaderships, including those that the current request adds. */
 export class LeaderTally {
   readonly #image: ClusterImage
   #counts: Map<number, number> | null = null
@@ -31,7 +31,7 @@ export class LeaderTally {
     for (const replicas of assignments) addTo(this.#known(), replicas)
   }
 
-  /** @returns Index of a broker that none has fewer than, drawn if there are several. */
+  /** @returns The index of a broker with the lowest count; ties are broken at random. */
   drawLeast(brokers: readonly BrokerImage[], random: Pick<Random, 'below'>): number {
     const counts = brokers.map(({ id }) => this.#known().get(id) ?? 0)
     const least = Math.min(...counts)
@@ -39,7 +39,7 @@ export class LeaderTally {
     return indexes[random.below(indexes.length)]!
   }
 
-  /** Counted when first needed: it takes a look at every partition. */
+  /** Computed on first use, because it scans every partition. */
   #known(): Map<number, number> {
     if (this.#counts !== null) return this.#counts
     const counts = new Map<number, number>()
@@ -55,9 +55,9 @@ function addTo(counts: Map<number, number>, [leader]: readonly number[]): void {
 }
 
 /**
- * @param brokers - Those to place on, by id.
- * @param start - Index of the broker that leads partition 0.
- * @param firstIndex - Index of the first partition to place; earlier ones are placed already.
+ * @param brokers - The candidates, ordered by ID.
+ * @param start - The index of the broker that leads partition 0.
+ * @param firstIndex - The index of the first partition to place.
  * @returns The replicas of each partition, the leader first.
  */
 export function placeReplicas(
@@ -85,7 +85,7 @@ function pickFrom(
   count: number,
 ): number[] {
   const leader = brokers[leaderIndex]!
-  // The others in order after the leader, turned by one more with each round over all brokers.
+  // The brokers after the leader, rotated by one more position in each round.
   const others = Array.from({ length: brokers.length - 1 }, (_, step) => {
     const distance = 1 + ((step + round) % (brokers.length - 1))
     return brokers[(leaderIndex + distance) % brokers.length]!
@@ -104,9 +104,8 @@ function pickFrom(
 }
 
 /**
- * Checks replicas that a client chose for one partition.
- *
- * @throws {Refusal} `INVALID_REPLICA_ASSIGNMENT`.
+ * Validates a client's replica assignment for one partition.
+ * @throws {Rejection} `INVALID_REPLICA_ASSIGNMENT`.
  */
 export function checkAssignment(image: ClusterImage, replicas: readonly number[], index: number): void {
   const refuse = (problem: string): never => {
@@ -129,11 +128,10 @@ export function checkAssignment(image: ClusterImage, replicas: readonly number[]
 }
 
 /**
- * Keeps a request, and the cluster, within their bounds of partitions (faults.md X26).
- *
+ * Enforces the partition limits per request and per cluster (docs/development/faults.md X26).
  * @param alreadyCount - Partitions that the request creates before these.
  * @returns `addedCount`.
- * @throws {Refusal} `POLICY_VIOLATION`.
+ * @throws {Rejection} `POLICY_VIOLATION`.
  */
 export function checkedGrowth(image: ClusterImage, alreadyCount: number, addedCount: number): number {
   const inRequest = alreadyCount + addedCount
@@ -153,7 +151,7 @@ export function checkedGrowth(image: ClusterImage, alreadyCount: number, addedCo
   return addedCount
 }
 
-/** The record of a new partition: in sync are its replicas that are available, and the first of them leads. */
+/** The record of a new partition. Its available replicas form the ISR, and the first of them leads. */
 export function newPartitionRecord(
   image: ClusterImage,
   topicId: string,
@@ -177,7 +175,7 @@ export function newPartitionRecord(
   }
 }
 
-/** A broker with one directory can have the replica nowhere else; with several it says later which. */
+/** A broker with one directory must use it; one with several reports its choice later. */
 function directoryOf(broker: BrokerImage | undefined): string {
   return broker?.logDirs.length === 1 ? broker.logDirs[0]! : ZERO_UUID
 }

@@ -1,6 +1,6 @@
 /**
- * Blocks of producer ids for brokers (KIP-730). The record that takes a block is committed before the block is handed
- * out, so no id is ever given twice (faults.md P4); what a broker has not used when it stops is lost.
+ * Allocates blocks of producer IDs to brokers (KIP-730). A block is returned only after its record is committed, so no
+ * ID is issued twice (docs/development/faults.md P4). IDs that a broker has not used when it stops are lost.
  */
 import { PRODUCER_ID_BLOCK_COUNT } from '../metadata/limits.ts'
 import type { ErrorName } from '../protocol/errors.ts'

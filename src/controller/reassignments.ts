@@ -1,10 +1,10 @@
 /**
- * Moves of partitions between brokers (KIP-455): AlterPartitionReassignments and ListPartitionReassignments.
+ * Partition reassignment (KIP-455): AlterPartitionReassignments and ListPartitionReassignments.
  *
  *   replicas 1 2 3 ── to 1 4 5 ──> replicas 1 4 5 2 3, adding 4 5, removing 2 3 ── 4 and 5 in sync ──> replicas 1 4 5
  *
- * While a move is under way the old replicas stay, so it never lowers what an acknowledgement means. The leader's
- * AlterPartition that takes the last new replica into the in-sync set ends it in the same change (partition-change.ts).
+ * The old replicas stay during a reassignment, so it never weakens an acknowledgement. The AlterPartition request that
+ * adds the last new replica to the ISR completes it in the same change (partition-change.ts).
  */
 import type { ClusterImage, PartitionImage, TopicImage } from '../metadata/cluster-image.ts'
 import { quote } from '../metadata/config-table.ts'
@@ -84,10 +84,9 @@ export const alterPartitionReassignments: Concern<AlterRequest, AlterResponse> =
 }
 
 /**
- * The beginning of a move to `replicas`. One that is under way is replaced: what it has added and is wanted no more goes, and is
- * among those that come as well until then, since it may have nothing yet and was no replica before.
- *
- * @throws {Refusal} `INVALID_REPLICA_ASSIGNMENT`, `INVALID_REPLICATION_FACTOR`.
+ * Starts a reassignment to `replicas`, replacing any in progress. A replica that the replaced one added and this one
+ * omits is listed as both adding and removing: it may be empty, and was not an original replica.
+ * @throws {Rejection} `INVALID_REPLICA_ASSIGNMENT`, `INVALID_REPLICATION_FACTOR`.
  */
 export function moveTo(
   partition: PartitionImage,
@@ -121,9 +120,8 @@ export function moveTo(
 }
 
 /**
- * The end of a move: the replicas are again those from before it.
- *
- * @throws {Refusal} `NO_REASSIGNMENT_IN_PROGRESS`; `INVALID_REPLICA_ASSIGNMENT` if none of those has everything.
+ * Cancels a reassignment and restores the original replicas.
+ * @throws {Rejection} `NO_REASSIGNMENT_IN_PROGRESS`; `INVALID_REPLICA_ASSIGNMENT` if none of them is in the ISR or ELR.
  */
 function moveBack(partition: PartitionImage): PartitionTarget {
   const { addingReplicas, removingReplicas } = partition
@@ -139,7 +137,7 @@ function moveBack(partition: PartitionImage): PartitionTarget {
   return { replicas, isr, addingReplicas: [], removingReplicas: [] }
 }
 
-/** The moves under way, of all partitions or of those that the request names. */
+/** Lists the reassignments in progress, for the requested partitions or for all. */
 export function listPartitionReassignments(request: ListRequest, image: ClusterImage): ListResponse {
   const topics: TopicMoves[] = []
   const add = (topic: TopicImage | undefined, indexes: Iterable<number>): void => {

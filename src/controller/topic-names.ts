@@ -28,7 +28,7 @@ export class TopicNames {
     this.#byLowerCase = new Map(names.map((name) => [name.toLowerCase(), name]))
   }
 
-  /** @throws {Refusal} if a new topic cannot have this name. */
+  /** @throws {Rejection} If a new topic cannot have this name. */
   check(name: string): void {
     const rejection = (cause: string, error: ErrorName = 'INVALID_TOPIC_EXCEPTION'): Refusal =>
       new Refusal(error, `Cannot create topic ${quote(name)}: ${cause}`)

@@ -1,8 +1,9 @@
 /**
- * Creation and deletion of topics (CreateTopics, DeleteTopics, and creation on first use).
+ * CreateTopics, which also serves automatic topic creation, and DeleteTopics.
  *
- * Each topic of a request succeeds or fails on its own; all that succeed are created in one batch. Limits keep a client
- * from growing the metadata without bound (faults.md X26): they are checked before anything is built.
+ * Each topic of a request succeeds or fails independently, and all that succeed are written in one batch. Limits keep a
+ * client from growing the metadata without bound (docs/development/faults.md X26); they are checked before any record
+ * is built.
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
@@ -38,7 +39,7 @@ type CreateTopicsResponse = ResponseOf<'CreateTopics'>
 type CreatableTopic = CreateTopicsRequest['topics'][number]
 type CreateTopicResult = CreateTopicsResponse['topics'][number]
 
-/** A request may leave a number to the cluster's default. */
+/** Requests the cluster's default partition count or replication factor. */
 const USE_DEFAULT = -1
 
 export const createTopics: Concern<CreateTopicsRequest, CreateTopicsResponse> = {
@@ -75,7 +76,7 @@ export const createTopics: Concern<CreateTopicsRequest, CreateTopicsResponse> = 
   },
 }
 
-/** What the topics before this one in a request have taken. */
+/** The names, partitions and leaderships that earlier topics of the same request have taken. */
 interface CreationBatch {
   readonly names: TopicNames
   partitionCount: number
@@ -336,7 +337,7 @@ function findDeletable(
   return topic
 }
 
-/** Version 6 lists names and ids, earlier ones names. */
+/** Version 6 lists names and IDs; earlier versions list only names. */
 function deletionTargets(request: DeleteTopicsRequest): readonly { name: string | null; topicId: string }[] {
   return [
     ...request.topics.map(({ name, topicId }) => ({ name, topicId })),

@@ -1,11 +1,11 @@
 /**
- * Batches of the metadata log and of snapshots: ordinary v2 batches whose records have no key and a metadata record as
- * value, and control batches of one record.
+ * The batches of the metadata log and of snapshots. Both use ordinary v2 batches: data batches, whose records have no
+ * key and a metadata record as their value, and control batches of one record.
  *
  *   control record key   := version: int16 (0) | type: int16
- *   control record value := a message of the type, below
+ *   control record value := the message for the type, declared below
  *
- * Types (Kafka's, KIP-595, KIP-630 and KIP-853): 2 leader change, 3 snapshot header, 4 snapshot footer, 6 voters.
+ * The types are Kafka's (KIP-595, KIP-630, KIP-853): 2 leader change, 3 snapshot header, 4 snapshot footer, 6 voters.
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
@@ -19,12 +19,12 @@ import { decodeRecords } from '../records/record-reader.ts'
 import type { Voter, VoterSet, VotersLayout } from './voter-set.ts'
 import { decodeVotersRecord, encodeVotersRecord } from './voters-record.ts'
 
-/** Batches of metadata are never compressed. */
+/** Metadata batches are never compressed. */
 const NO_CODECS = new CodecSet()
 
 const voter = struct({ voterId: int32(), voterDirectoryId: uuid({ versions: '1+', ignorable: true }) })
 
-/** The first record of a leader in its epoch (Raft section 8: it commits what came before). */
+/** A leader's first record in its epoch. Committing it commits all earlier records (Raft section 8). */
 const LeaderChangeMessage = message(
   'LeaderChangeMessage',
   { versions: '0-1', flexible: '0+' },
@@ -43,7 +43,7 @@ const SnapshotFooterRecord = message(
   { version: int16() },
 )
 
-/** One batch of `records`, offsets counting from 0. */
+/** Builds one batch of `records`, with base offset 0. */
 export function dataBatch(records: readonly Uint8Array[], timestampMs: number): Uint8Array {
   const builder = new BatchBuilder()
   for (const value of records) builder.append({ key: null, value, timestamp: timestampMs })
@@ -74,7 +74,7 @@ export function votersBatch(
   return controlBatch(CONTROL_TYPES.KRAFT_VOTERS, writer, timestampMs)
 }
 
-/** The voters that a batch names, or null if it is none that does. @throws {RecordError | DecodeError} */
+/** The voter set in a batch, or null if it is not a voters batch. @throws {RecordError | DecodeError} */
 export function findVoters(batch: Uint8Array): VoterSet | null {
   if (!isControl(attributesAt(batch, 0))) return null
   const record = readControlRecord(batch)
@@ -82,12 +82,12 @@ export function findVoters(batch: Uint8Array): VoterSet | null {
   return decodeVotersRecord(record.value)
 }
 
-/** Ids of those who could vote for the leader whose first record this is; null if it is none. @throws {RecordError | DecodeError} */
+/** The voter IDs in a leader change batch, or null for any other batch. @throws {RecordError | DecodeError} */
 export function findElectorate(batch: Uint8Array): readonly number[] | null {
   if (!isControl(attributesAt(batch, 0))) return null
   const record = readControlRecord(batch)
   if (record?.type !== CONTROL_TYPES.LEADER_CHANGE || record.value === null) return null
-  // Both begin with the version that they were written in.
+  // Both versions start with their version number.
   const version = new ByteReader(record.value).int16()
   const { voters } = decodeMessage(LeaderChangeMessage, version, new ByteReader(record.value))
   return voters.map(({ voterId }) => voterId)
@@ -113,15 +113,14 @@ function controlBatch(type: number, writer: ByteWriter, timestampMs: number): Ui
   return buildControlBatch({ type, value: joinBytes(writer.finish()), timestampMs })
 }
 
-/** What a batch of this log or a snapshot holds: records of a change, or one control record. */
+/** The records of one metadata change, or one control record. */
 export type BatchContent =
   | { readonly kind: 'data'; readonly records: readonly Uint8Array[] }
   | { readonly kind: 'control'; readonly type: number }
 
 /**
- * Reads a batch whose CRC was checked.
- *
- * @throws {RecordError | DecodeError} if its content breaks the format.
+ * Reads a batch whose CRC has been checked.
+ * @throws {RecordError | DecodeError} If its content is malformed.
  */
 export function readBatch(batch: Uint8Array): BatchContent {
   const records: Uint8Array[] = []
@@ -137,7 +136,7 @@ export function readBatch(batch: Uint8Array): BatchContent {
   return { kind: 'control', type: reader.int16() }
 }
 
-/** The pieces as one. @returns The piece itself when there is one. */
+/** Concatenates the chunks. A single chunk is returned without copying. */
 export function joinBytes(pieces: readonly Uint8Array[]): Uint8Array {
   if (pieces.length === 1) return pieces[0]!
   const bytes = new Uint8Array(pieces.reduce((size, piece) => size + piece.length, 0))

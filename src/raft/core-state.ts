@@ -1,12 +1,12 @@
 /**
- * What all roles of the Raft core share: the durable facts (epoch, vote), the view of the log, and the effects that
- * wait to be carried out. The core owns no resource: whatever it wants done it says here, and the driver does it.
+ * The state that all Raft roles share: the durable epoch and vote, a view of the log, and the pending effects. The core
+ * does no I/O; it queues effects here for the driver.
  *
  * Invariants:
- * - `epoch` never falls; within an epoch `voted` is set once and stays (M2).
- * - In an epoch at most one leader is known (M1): two mean that the quorum is broken, and the node stops.
- * - `highWatermark` never falls (M5), and the log is never cut below it.
- * - Effects are carried out in order, all of them after `persist` has become durable (MQ-1).
+ * - `epoch` never decreases, and `voted` is set at most once per epoch (M2).
+ * - At most one leader is known per epoch (M1). A second one means that the quorum is broken, and the node stops.
+ * - `highWatermark` never decreases (M5), and the log is never truncated below it.
+ * - Effects run in order, and only after the `persist` state that came with them is durable (MQ-1).
  */
 import { assert, broken } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -20,53 +20,51 @@ import type { Endpoint, Voter, VoterHistory } from './voter-set.ts'
 /** A quorum recovery raises the epoch by this much. Half of it is far more than elections can add without writing a record. */
 export const RECOVERY_EPOCH_STEP = 2 ** 24
 
-/** The log and the snapshots of this node, read only. The driver changes them, by the core's effects and nothing else. */
+/** A read-only view of this node's log and snapshots. Only the driver changes them, and only by running effects. */
 export interface LogView {
   readonly startOffset: number
   readonly endOffset: number
-  /** All below survives a power cut. */
   readonly durableEndOffset: number
-  /** Epoch of the last record, or of the snapshot that the log begins after; 0 for an empty log. */
+  /** The epoch of the last record, or of the snapshot that precedes an empty log; 0 if there is neither. */
   readonly lastEpoch: number
-  /** Epoch of the first record there is; -1 for none. */
+  /** The epoch of the first record, or -1. */
   readonly firstEpoch: number
-  /** The largest epoch at or below `epoch` that has records here, and the offset after its last one. */
+  /** The largest epoch at or below `epoch` that has records in this log, and its end offset. */
   endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number }
   /** Newest first. */
   readonly snapshots: readonly SnapshotId[]
 }
 
-/** Times in ms. */
 export interface RaftSettings {
-  /** A voter without a leader stands for election after this, and up to as long again, drawn anew each time. */
+  /** A voter without a leader starts an election after a random time between this and twice this. */
   readonly electionTimeoutMs: number
-  /** A follower that got no answer from its leader for so long asks the others whether they would vote for it. */
+  /** A follower without a response from its leader for this long starts a pre-vote. */
   readonly fetchTimeoutMs: number
-  /** A leader that no majority fetched from for so long resigns (MQ-4). Above `fetchTimeoutMs`, or it would be first. */
+  /** A leader that no majority has fetched from for this long resigns (MQ-4). Must exceed `fetchTimeoutMs`. */
   readonly checkQuorumMs: number
-  /** How long a leader lets a fetch wait for news. A small part of `fetchTimeoutMs`. */
+  /** How long a leader may delay a fetch that has nothing to return. A small fraction of `fetchTimeoutMs`. */
   readonly fetchWaitMs: number
-  /** Time from a request that was lost to the next try; also between two tries of an election. */
+  /** The delay before retrying a lost request; also the spacing between successive candidates. */
   readonly retryMs: number
-  /** Bytes of records, or of a snapshot, in one answer; at least one batch. */
+  /** The size limit for the records or snapshot chunk in one response. At least one batch is returned. */
   readonly fetchBytesMax: number
 }
 
-/** The last batch of a log whose last leader was the only voter: any other leader must have it, or is of another quorum. */
+/** The last batch of a log whose last leader was the only voter. A leader that lacks it belongs to another quorum. */
 export interface LoneEnd {
   readonly voterId: number
   readonly offset: number
-  /** Epoch of the record before `offset`. */
+  /** The epoch of the record before `offset`. */
   readonly epochBefore: number
   readonly batch: Uint8Array
 }
 
 export type RoleKind = 'unattached' | 'follower' | 'prospective' | 'candidate' | 'leader'
 
-/** What the driver has to do. */
+/** An action for the driver. */
 export type RaftEffect =
   | { readonly kind: 'send'; readonly to: number; readonly message: RaftMessage }
-  /** Reads `[startOffset, endOffset)` of the log into the answer and sends it, if this node still leads the epoch. */
+  /** Reads `[startOffset, endOffset)` into the response and sends it, if this node still leads the epoch. */
   | {
       readonly kind: 'sendRecords'
       readonly to: number
@@ -81,27 +79,27 @@ export type RaftEffect =
       readonly message: FetchSnapshotResponse
       readonly maxBytes: number
     }
-  /** Appends the first record of this leader. Answered by `appended` or `resign`. */
+  /** Appends this leader's first record. Result: `appended` or `resign`. */
   | {
       readonly kind: 'appendLeaderChange'
       readonly epoch: number
       readonly voters: readonly Voter[]
       readonly granting: readonly Voter[]
     }
-  /** Appends a new set of voters as leader; told back by `appended`. */
+  /** Appends a new voter set as the leader. Result: `appended`. */
   | { readonly kind: 'appendVoters'; readonly epoch: number; readonly voters: readonly Voter[] }
-  /** Appends as follower; told back by `appended` or `appendRefused`. */
+  /** Appends as a follower. Result: `appended` or `appendRejected`. */
   | { readonly kind: 'appendRecords'; readonly epoch: number; readonly records: Uint8Array }
-  /** Cuts the log; told back by `truncated`. */
+  /** Result: `truncated`. */
   | { readonly kind: 'truncate'; readonly offset: number }
-  /** Writes a piece of a snapshot aside; told back by `chunkWritten`. */
+  /** Writes a snapshot chunk to a temporary file. Result: `chunkWritten`. */
   | {
       readonly kind: 'writeSnapshotChunk'
       readonly id: SnapshotId
       readonly position: number
       readonly chunk: Uint8Array
     }
-  /** Puts a snapshot that is whole in place of the log; told back by `snapshotInstalled` or `snapshotRefused`. */
+  /** Replaces the log with a fully received snapshot. Result: `snapshotInstalled` or `snapshotRejected`. */
   | { readonly kind: 'installSnapshot'; readonly id: SnapshotId }
   /** Reports that the only voter lacks records that it has committed. */
   | { readonly kind: 'leaderStale'; readonly leaderId: number }
@@ -116,14 +114,14 @@ export type RaftEffect =
     }
 
 export interface Ready {
-  /** To be made durable before any effect is carried out; told back by `persisted`. Null: nothing has changed. */
+  /** Must be durable before any of the effects runs. Result: `persisted`. Null if unchanged. */
   readonly persist: QuorumState | null
   readonly effects: readonly RaftEffect[]
 }
 
 type Unaddressed<M> = M extends RaftMessage ? Omit<M, keyof Envelope> : never
 
-/** A message but for its envelope. */
+/** A message without its envelope. */
 export type Body = Unaddressed<RaftMessage>
 
 export class CoreState {
@@ -135,20 +133,23 @@ export class CoreState {
   epoch: number
   voted: Voter | null
   leaderId: number | null = null
-  /** The last leader that this node has followed, through changes of epoch. */
+  /** The last leader that this node followed, in any epoch. */
   lastLeader: HeardLeader | null = null
-  /** Who leads the epoch as somebody has said, whether this node has found it or not. */
+  /** The leader of this epoch according to any message, even if this node has not reached it. */
   namedLeaderId: number | null = null
-  /** Where that leader is, as somebody has said who did not lead. */
+  /** The endpoints of that leader, as another node reported them. */
   #namedPlace: { readonly id: number; readonly endpoints: readonly Endpoint[] } | null = null
   nowMs: number
-  /** Null: the log is a part of that of the leader, or there is nothing to be told apart by. */
+  /** Null once the leader is known to have this batch, or if there is none to check. */
   loneEnd: LoneEnd | null
-  /** The log is being cut or replaced: no fetch and no candidacy until that is done. */
+  /** The log is being truncated or replaced. The node neither fetches nor becomes a candidate meanwhile. */
   isCutting = false
-  /** Nodes that go by other voters than this one, as they said last, while its log does not say who votes. */
+  /** While bootstrapping: the nodes that last reported a different voter list, with that list. */
   readonly strangers = new Map<number, readonly number[]>()
-  /** Recovery lost synced records, which this node may have acknowledged. It neither votes nor stands until it has caught up. */
+  /**
+   * Recovery lost synced records, which this node may have acknowledged. It neither votes nor becomes a candidate until
+   * it has caught up.
+   */
   isIncomplete: boolean
   /** How long the last durable write took. The other voters probably need as long, and respond only afterwards. */
   diskDelayMs = 0
@@ -163,9 +164,9 @@ export class CoreState {
     readonly voters: VoterHistory
     readonly settings: RaftSettings
     readonly random: Random
-    /** As the last start left it; its epoch is at least that of any record or snapshot here. */
+    /** The stored state. Its epoch is at least that of any local record or snapshot. */
     readonly state: QuorumState
-    /** Where the newest snapshot ends: what it holds is committed. */
+    /** The end offset of the newest snapshot, whose content is committed. */
     readonly highWatermark: number
     readonly nowMs: number
     readonly loneEnd?: LoneEnd | null
@@ -185,7 +186,7 @@ export class CoreState {
     this.voted = state.votedId < 0 ? null : { id: state.votedId, directoryId: state.votedDirectoryId }
   }
 
-  /** A log from before a quorum recovery names voters that no longer are (docs/development/faults.md M13). */
+  /** A log from before a quorum recovery lists former voters (docs/development/faults.md M13). */
   get isVoter(): boolean {
     return (
       this.voters.latest.has(this.self) &&
@@ -203,20 +204,20 @@ export class CoreState {
   }
 
   /**
-   * Who votes comes from the settings, where a slip may be, and no record says it yet. Voters that a configuration names with
-   * their disks are no slip: somebody has looked.
+   * No record lists the voters yet, so they come from the configuration, which may be wrong. A configuration that gives
+   * every voter's directory ID is taken as verified.
    */
   get isFounding(): boolean {
     const { latest, latestOffset } = this.voters
     return latestOffset < 0 && latest.voters.some(({ directoryId }) => directoryId === ZERO_UUID)
   }
 
-  /** What a founder says of its voters: their ids, ascending. None: the log says it. */
+  /** The configured voter IDs, ascending; empty unless bootstrapping. */
   get foundingIds(): number[] {
     return this.isFounding ? this.voters.latest.voters.map(({ id }) => id) : []
   }
 
-  /** Takes note of the voters that a founder goes by. @returns Whether this node founds with the very same. */
+  /** Records another node's bootstrap voter list. @returns Whether this node bootstraps with the same list. */
   foundsWith(fromId: number, voterIds: readonly number[]): boolean {
     const isShared = this.isFounding && voterIds.join() === this.foundingIds.join()
     if (isShared || !this.isFounding || voterIds.length === 0) this.strangers.delete(fromId)
@@ -224,38 +225,37 @@ export class CoreState {
     return isShared
   }
 
-  /** The disk that messages to a node are meant for. */
+  /** The directory ID to address messages for a node to. */
   directoryOf(id: number): string {
     return this.voters.latest.find(id)?.directoryId ?? ZERO_UUID
   }
 
-  /** Where a voter listens as the log has it; none: it does not say. */
+  /** A voter's endpoints according to the log; may be empty. */
   loggedEndpoints(id: number): Endpoint[] {
     return [...(this.voters.latest.find(id)?.endpoints ?? [])]
   }
 
-  /** Where a node may listen: by the log, which may have fallen behind, and by who named it as the leader. */
+  /** A node's possible endpoints: those in the log, which may be stale, and those reported for it as the leader. */
   endpointsOf(id: number): Endpoint[] {
     const said = this.#namedPlace?.id === id ? this.#namedPlace.endpoints : []
     return [...this.loggedEndpoints(id), ...said]
   }
 
-  /** What this node says of where it listens. */
   get ownEndpoints(): Endpoint[] {
     return [...(this.self.endpoints ?? [])]
   }
 
-  /** Takes note of where a leader is: who has no log yet, or an old one, may have nothing else to find it by. */
+  /** Records a leader's endpoints. A node with an empty or old log may have no other way to find it. */
   heardPlace(id: number, endpoints: readonly Endpoint[]): void {
     if (endpoints.length > 0) this.#namedPlace = { id, endpoints }
   }
 
-  /** Ids of the other voters. */
+  /** The IDs of the other voters. */
   get peers(): number[] {
     return this.voters.latest.voters.map(({ id }) => id).filter((id) => id !== this.self.id)
   }
 
-  /** Enters a later epoch, in which nobody has this node's vote yet. */
+  /** Enters a later epoch, in which this node has not voted. */
   enterEpoch(epoch: number): void {
     assert(epoch > this.epoch, `The quorum epoch must increase: ${epoch} after ${this.epoch}`)
     this.epoch = epoch
@@ -280,7 +280,7 @@ export class CoreState {
     return true
   }
 
-  /** A deadline at random between once and twice `ms` from now, so that nodes do not act in step. */
+  /** A random deadline between `ms` and twice `ms` from now, so that nodes do not act in lockstep. */
   drawDeadline(ms: number): number {
     return this.nowMs + ms + this.random.below(Math.max(1, Math.floor(ms)))
   }
@@ -294,7 +294,7 @@ export class CoreState {
     this.#effects.push(effect)
   }
 
-  /** @param answers - The request that this answers: it goes to that very incarnation. */
+  /** @param request - The request that this message responds to. The response goes to its sender's directory ID. */
   send(to: number, body: Body, answers: Envelope | null = null): number {
     const correlationId = answers?.correlationId ?? this.nextCorrelationId()
     this.effect({ kind: 'send', to, message: this.addressed(to, body, correlationId, answers) })
@@ -329,7 +329,7 @@ export class CoreState {
 
   #quorumState(): QuorumState {
     const voters = this.voters.latest
-    // Its own vote is all that a voter on its own waits for, so it leads as soon as this is durable.
+    // A sole voter needs only its own vote, so it leads as soon as this state is durable.
     const leadsAlone = voters.voters.length === 1 && this.isVoter && this.voted?.id === this.self.id
     return {
       leaderId: leadsAlone ? this.self.id : (this.leaderId ?? -1),

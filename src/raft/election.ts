@@ -1,17 +1,17 @@
 /**
- * Standing for election, in two steps (KIP-996, Raft dissertation section 9.6):
+ * The two election roles (KIP-996, Raft dissertation section 9.6):
  *
- * - `Prospective` asks whether it would be voted for, in its present epoch and binding nobody. A node that cannot hear a
- *   leader whom others follow gets no majority, so it raises no epoch and disturbs nobody (MQ-5). It goes on looking for
- *   the leader meanwhile.
+ * - `Prospective` runs a pre-vote in its current epoch, which changes no state. A node that is partitioned from a
+ *   leader that the others follow gets no majority, so it does not raise the epoch or disrupt the quorum (MQ-5). It
+ *   keeps searching for the leader meanwhile.
+ * - `Candidate` has started a new epoch and voted for itself. Its vote counts, and its requests are sent, once that
+ *   vote is durable (MQ-1).
  *
- *   While no record of the log says who votes, a node has that from its settings, and a majority of one list need not meet
- *   a majority of another. So such a founder stands only when every voter of its list is a founder by that very list: of
- *   lists that share a node at most one founds a quorum, and voters that lost their disks never found a second one behind
- *   the back of one that did not. It costs that a new quorum needs all of its voters once; as soon as its first leader has
- *   written down who they are (`Leader`) a majority is enough.
- * - `Candidate` has begun an epoch and given itself its vote. That vote counts, and the others are asked, once it is
- *   durable (MQ-1).
+ * Until a record lists the voters, each node takes them from its configuration, and majorities of different lists need
+ * not intersect. A bootstrapping node therefore needs the pre-vote of every voter in its list, and each must be
+ * bootstrapping with the same list. Of lists that share a node, at most one can then form a quorum, and voters that
+ * lost their disks cannot form a second quorum without one that kept its disk. The cost is that a new quorum needs all
+ * its voters once. After the first `Leader` has written the voter set, a majority suffices.
  */
 import type { CoreState } from './core-state.ts'
 import { LeaderSearch } from './leader-search.ts'
@@ -20,7 +20,7 @@ import { IdleRole } from './role.ts'
 import type { DiskEvent, Transitions } from './role.ts'
 import type { Voter } from './voter-set.ts'
 
-/** Asks the other voters, and counts. */
+/** Sends vote requests to the other voters and counts the granted votes. */
 class Poll {
   readonly #state: CoreState
   readonly #isPreVote: boolean
@@ -40,7 +40,6 @@ class Poll {
     }
   }
 
-  /** This node's own vote. */
   grantSelf(): void {
     this.#granted.set(this.#state.self.id, this.#state.self)
   }
@@ -125,10 +124,10 @@ export class Candidate extends IdleRole {
   readonly #state: CoreState
   readonly #to: Transitions
   readonly #poll: Poll
-  /** Set once this node's own vote is durable: the others are asked only then. */
+  /** Set once this node's own vote is durable, because the requests are sent only then. */
   deadlineMs = Infinity
 
-  /** The state is in the new epoch, and its vote given. */
+  /** `state` must already be in the new epoch, with this node's own vote. */
   constructor(state: CoreState, to: Transitions) {
     super()
     this.#state = state
@@ -141,7 +140,7 @@ export class Candidate extends IdleRole {
   }
 
   override onDisk(event: DiskEvent): void {
-    // Its votes were asked for with a longer log, and what is gone of that may be committed.
+    // The vote requests advertised a longer log, and the records that are gone may be committed.
     if (event.kind === 'rolledBack') this.#to.toUnattached(null)
     if (event.kind !== 'persisted') return
     const { leaderEpoch, votedId } = event.state

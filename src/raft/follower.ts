@@ -1,19 +1,22 @@
 /**
- * A voter or observer that has a leader: it fetches from where its log ends, appends what comes, waits for its disk, and
- * fetches again. A fetch says that all before its offset is durable here, so none is sent before it is (MQ-2).
+ * A voter or observer that has a leader. It fetches from its log end offset, appends the records, waits for the sync,
+ * and fetches again. A fetch acknowledges everything below its offset as durable, so none is sent before the sync
+ * (MQ-2).
  *
  *   fetch ─┬─> records ──> append ──> durable ──┐
  *          ├─> diverging epoch ──> truncate ────┼──> fetch
  *          ├─> snapshot ──> chunks (snapshot-fetch.ts) ──> install ──┘
- *          └─> nothing in `fetchTimeoutMs` ──> prospective
+ *          └─> no response in `fetchTimeoutMs` ──> prospective
  *
- * A node whose log is that of a single voter, be it itself or another, first looks whether the leader has the end of it. Epochs
- * name one leader each only within one quorum: two logs that merely share their numbers would be joined anywhere. That voter itself
- * also refuses a leader that has only snapshots left of then: better an empty disk by hand than a cluster given up unasked.
+ * A node whose log was written by a sole voter, itself or another, first checks that the leader has its last batch.
+ * Epochs identify a leader only within one quorum, so epoch numbers alone would splice two unrelated logs. The former
+ * sole voter also rejects a leader that has only a snapshot of that range: an operator can empty its disk, but its
+ * cluster must not be discarded automatically.
  *
- * A sole voter commits whatever it sends, so its observers never truncate for it. They report the loss instead (stale-voter.ts).
+ * A sole voter commits whatever it sends, so its observers never truncate for it. They report the loss instead
+ * (stale-voter.ts).
  *
- * One request is under way at a time. What answers another one, an older one or one of another epoch is dropped.
+ * One request is in flight at a time. Responses to other requests or from other epochs are dropped.
  */
 import { assert } from '../base/assert.ts'
 import type { CoreState, LoneEnd } from './core-state.ts'
@@ -29,10 +32,10 @@ export class Follower extends IdleRole {
   readonly leaderId: number
   readonly #state: CoreState
   readonly #to: Transitions
-  /** When the leader counts as gone. */
+  /** When the leader is presumed lost. */
   #giveUpMs: number
   #request: { readonly correlationId: number; readonly retryMs: number } | null = null
-  /** Not before this: the leader, or the disk, has asked for a pause. */
+  /** No request is sent before this time, after an error from the leader or the disk. */
   #pauseEndMs = 0
   #isAppending = false
   #leaderHighWatermark = 0
@@ -57,7 +60,7 @@ export class Follower extends IdleRole {
   onTick(): void {
     const state = this.#state
     if (state.nowMs >= this.#giveUpMs) {
-      // While this node waits for its own disk it sends no fetch, so the leader's silence means nothing.
+      // This node sends no fetch while it waits for its own disk, so the missing response means nothing.
       if (!state.isCutting && !this.#isWriting) {
         if (state.isVoter) this.#to.toProspective()
         else this.#to.toUnattached(null)
@@ -73,7 +76,7 @@ export class Follower extends IdleRole {
     if (!this.#isAwaited(answer)) return
     this.#request = null
     if (answer.errorCode !== RAFT_ERRORS.NONE) {
-      // It resigned, and its word that it did was lost.
+      // The leader has resigned, and its EndQuorumEpoch was lost.
       if (answer.errorCode === RAFT_ERRORS.NOT_LEADER) {
         this.#to.toUnattached(null)
         return
@@ -87,7 +90,7 @@ export class Follower extends IdleRole {
     if (loneEnd !== null) this.#compare(loneEnd, answer)
     else if (answer.snapshotEpoch >= 0) {
       const id = { endOffset: answer.snapshotEndOffset, epoch: answer.snapshotEpoch }
-      // A leader has all that is committed, so its snapshot goes further than what is committed here.
+      // A leader has every committed record, so its snapshot must end beyond the local high watermark.
       if (id.endOffset <= this.#state.highWatermark) {
         if (this.#isOfSoleVoter(this.#state.log.endOffset)) this.#reportLoss()
         else this.#pause()
@@ -118,7 +121,7 @@ export class Follower extends IdleRole {
       return
     }
     this.#heard()
-    // A leader that has let go of the snapshot has a newer one: a fetch of records names it.
+    // If the leader has deleted the snapshot, it has a newer one, which the next fetch response names.
     if (!this.#snapshot.onChunk(this.#state, answer)) this.#snapshot = null
     this.#advance()
   }
@@ -183,13 +186,13 @@ export class Follower extends IdleRole {
     this.#state.lastLeader = { id: this.leaderId, heardMs: this.#state.nowMs }
   }
 
-  /** Committed here is what the leader says is, and what this disk has. */
+  /** The local high watermark is the leader's, capped at the local durable end offset. */
   #followHighWatermark(): void {
     const { log } = this.#state
     this.#state.raiseHighWatermark(Math.min(this.#leaderHighWatermark, log.durableEndOffset))
   }
 
-  /** Sends the next request if nothing stands against it. */
+  /** Sends the next request, unless a request, a write or a backoff is in progress. */
   #advance(): void {
     const state = this.#state
     const { log, settings } = state
@@ -216,14 +219,15 @@ export class Follower extends IdleRole {
     })
   }
 
-  /** @throws {QuorumError} `QUORUM_FOREIGN_LOG`, `QUORUM_LEADER_LOST_LOG`: the leader does not have the end of this log. */
+  /** @throws {QuorumError} `QUORUM_FOREIGN_LOG`, `QUORUM_LEADER_LOST_LOG` if the leader lacks this log's last batch. */
   #compare({ voterId, batch }: LoneEnd, { divergingEpoch, snapshotEpoch, records }: FetchResponse): void {
     if (divergingEpoch < 0 && snapshotEpoch < 0 && records.length === 0) {
       this.#pause()
       return
     }
     const isOwn = voterId === this.#state.self.id
-    // Who has copied the log of another may have been away for long; nobody leads without what a lone voter has, but another quorum.
+    // An observer may simply have been offline for long, so it accepts a snapshot. Any leader of the same quorum has
+    // all of the sole voter's records.
     const isBehind = snapshotEpoch >= 0 && !isOwn
     const hasEnd =
       records.length >= batch.length && batch.every((byte, position) => byte === records[position])
@@ -239,8 +243,9 @@ export class Follower extends IdleRole {
   }
 
   /**
-   * Cuts to where the two logs may last agree. The leader named the end of its largest epoch not above this node's last
-   * one; this node's own end of that epoch may be lower. Another fetch tells whether that was enough (KIP-595).
+   * Truncates to the last offset at which the logs can match. The leader sent the end offset of its largest epoch at or
+   * below this node's last one; the local end of that epoch may be lower. The next fetch shows whether this was enough
+   * (KIP-595).
    */
   #truncate(epoch: number, leaderEndOffset: number): void {
     const state = this.#state

@@ -1,7 +1,7 @@
 /**
- * How a node without a leader finds one: it asks voters for a fetch of nothing, one after the other. The leader's own
- * answer makes it a follower; any other node's word about who leads is only where to ask next, so that nodes that all
- * remember a dead leader do not keep each other from electing a new one.
+ * Finds the leader by sending an empty fetch to one voter at a time. Only the leader's own response makes this node a
+ * follower. A leader named by another node is just the next one to query; otherwise nodes that all remember a dead
+ * leader would keep each other from electing a new one.
  */
 import type { CoreState } from './core-state.ts'
 import { RAFT_ERRORS } from './raft-messages.ts'
@@ -28,7 +28,7 @@ export class LeaderSearch {
     if (state.nowMs < this.#nextMs) return
     this.#nextMs = state.nowMs + state.settings.retryMs
     const { log, peers } = state
-    // A fetch is an acknowledgement: what is not durable, or is about to go, must not be in one.
+    // A fetch is an acknowledgement, so it must not cover records that are unsynced or about to be truncated.
     if (peers.length === 0 || state.isCutting || log.durableEndOffset < log.endOffset) return
     const isUsable = this.#hint !== null && this.#hint !== state.self.id
     const id = isUsable ? this.#hint! : peers[state.random.below(peers.length)]!
@@ -46,7 +46,7 @@ export class LeaderSearch {
     this.#asked = { id, correlationId }
   }
 
-  /** @returns The leader, if that is who answered. */
+  /** @returns The leader's ID, if the response came from the leader. */
   onFetchResponse(answer: FetchResponse): number | null {
     if (answer.fromId !== this.#asked?.id || answer.correlationId !== this.#asked.correlationId) return null
     this.#asked = null

@@ -1,13 +1,13 @@
 /**
- * The leader of an epoch: it begins with a record of its own, answers fetches, moves the high watermark, and resigns
- * when it cannot be sure any more that it leads.
+ * The leader of an epoch. It appends a leader change record, serves fetches, advances the high watermark, and resigns
+ * when it can no longer be sure that it leads.
  *
- * - Followers are given durable records only. The leader's disk then comes before theirs, not beside it; a change of
- *   metadata takes one sync longer, and in return a full disk never undoes what another node has.
- * - The high watermark is what a majority has on disk, this node by its own sync (MQ-2), and passes the start of the
- *   epoch only together with this leader's first record (MQ-3, Raft section 5.4.2).
- * - Without fetches from a majority for `checkQuorumMs` it resigns (MQ-4): others may lead already.
- * - It never cuts its log and never takes a snapshot from another node (M7).
+ * - Followers receive only durable records. The leader's sync thus precedes theirs, so a metadata change takes one sync
+ *   longer. In return, a full disk never rolls back a record that another node has.
+ * - The high watermark is the offset that a majority has synced, counting the leader's own sync (MQ-2). It advances
+ *   only once this leader's first record is included (MQ-3, Raft section 5.4.2).
+ * - It resigns after `checkQuorumMs` without fetches from a majority, because another node may lead by then (MQ-4).
+ * - It never truncates its log or installs another node's snapshot (M7).
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { CoreState } from './core-state.ts'
@@ -20,10 +20,10 @@ import { Tracker } from './tracker.ts'
 import type { Replica } from './tracker.ts'
 import type { Voter } from './voter-set.ts'
 
-/** Durable writes in a row that a follower may make between two fetches. */
+/** The number of consecutive durable writes that a follower may make between two fetches. */
 const SILENT_WRITES = 3
 
-/** Why voters cannot be changed now, or null. */
+/** Why the voter set cannot be changed now. */
 export type VoterChangeRefusal = 'not-ready' | 'change-pending' | 'too-much' | 'no-change'
 
 export class Leader extends IdleRole {
@@ -32,7 +32,6 @@ export class Leader extends IdleRole {
   readonly #state: CoreState
   readonly #to: Transitions
   readonly #startMs: number
-  /** Offset of this leader's first record; null until it is in the log. */
   #epochStartOffset: number | null = null
   #isChangingVoters = false
   #reminderMs: number
@@ -47,7 +46,7 @@ export class Leader extends IdleRole {
     state.effect({ kind: 'appendLeaderChange', epoch: state.epoch, voters, granting })
   }
 
-  /** Offset of the first record of the epoch, or null while it is not in the log: nothing else may be appended then. */
+  /** The offset of this leader's first record. Null until it is in the log; nothing else may be appended before. */
   get epochStartOffset(): number | null {
     return this.#epochStartOffset
   }
@@ -73,7 +72,8 @@ export class Leader extends IdleRole {
   override onDisk(event: DiskEvent): void {
     const state = this.#state
     if (event.kind === 'rolledBack') {
-      // Its disk has no room, so it can decide nothing: others may. None of them has seen what was undone, for it was not durable.
+      // With a full disk this node can commit nothing, so another should lead. No follower has seen the rolled back
+      // records, because they were not durable.
       const isFirstGone = event.fromOffset <= (this.#epochStartOffset ?? -1)
       if (isFirstGone || state.peers.length > 0) {
         this.resign()
@@ -85,12 +85,14 @@ export class Leader extends IdleRole {
     this.#news()
   }
 
-  /** @throws {QuorumError} `QUORUM_LEADER_LOST_LOG`: this node is the only voter, and its disk is an old copy or empty. */
+  /**
+   * @throws {QuorumError} `QUORUM_LEADER_LOST_LOG` if this node is the only voter and its disk is an old copy or empty.
+   */
   override onFetch(request: FetchRequest): boolean {
     if (request.hasLostRecords && this.#state.peers.length === 0) throw staleVoterError(request.fromId)
     const replica = this.tracker.get(request.fromId, request.fromDirectoryId)
     replica.lastFetchMs = this.#state.nowMs
-    // A repeated or late one must not take the place of what waits.
+    // A reordered older request must not replace the delayed one.
     if (replica.waiting !== null && isOlder(request, replica.waiting.request)) return true
     replica.waiting = null
     if (request.endpoints.length > 0) replica.endpoints = request.endpoints
@@ -122,23 +124,23 @@ export class Leader extends IdleRole {
     return true
   }
 
-  /** Leads no more, and says so; the node with the best log goes first. */
+  /** Steps down and notifies the voters, listing the one with the longest log first. */
   resign(): void {
     const state = this.#state
     const preferredSuccessors = this.tracker.successors(state.voters.latest, state.self)
     for (const id of state.peers) state.send(id, { kind: 'EndQuorumEpochRequest', preferredSuccessors })
-    // Only now: the message says that it comes from the leader.
+    // After sending, because the messages must name this node as the leader.
     this.#to.toUnattached(null)
   }
 
   /**
-   * Appends a new set of voters if it is safe now (Raft dissertation section 4.1, and its correction of 2015). Where each of
-   * them listens is written down as it says itself, and its disk, where that was not known.
+   * Appends a new voter set if that is safe now (Raft dissertation section 4.1, and its correction of 2015). The record
+   * includes each voter's reported endpoints, and its directory ID if that was unknown.
    */
   changeVoters(wanted: readonly Voter[], differenceMax: number): VoterChangeRefusal | null {
     const state = this.#state
     const { latest, latestOffset } = state.voters
-    // An uncommitted set of an earlier leader may yet be undone, unless something of this epoch is committed.
+    // An earlier leader's uncommitted voter set can still be truncated until a record of this epoch is committed.
     if (this.#epochStartOffset === null || state.highWatermark <= this.#epochStartOffset) return 'not-ready'
     if (this.#isChangingVoters || latestOffset >= state.highWatermark) return 'change-pending'
     const voters = wanted.map((voter) => this.#asSeen(voter))
@@ -146,7 +148,7 @@ export class Leader extends IdleRole {
       latest.voters.length === voters.length &&
       voters.every((voter) => isSameEntry(latest.find(voter.id), voter))
     if (isSame) return 'no-change'
-    // A voter on another disk is another voter; one whose disk was not known yet is the same.
+    // A different directory ID makes a different voter, unless the ID was unknown.
     const moved = voters.filter((voter) => latest.find(voter.id) !== null && !latest.has(voter)).length
     const come = voters.filter(({ id }) => latest.find(id) === null).length
     const gone = latest.voters.filter(({ id }) => !voters.some((voter) => voter.id === id)).length
@@ -156,7 +158,7 @@ export class Leader extends IdleRole {
     return null
   }
 
-  /** Something moved: disk, a follower, the set of voters. */
+  /** Called when the log, a follower's position or the voter set has changed. */
   #news(): void {
     this.#raiseHighWatermark()
     this.#answerWaiting()
@@ -175,21 +177,21 @@ export class Leader extends IdleRole {
     state.raiseHighWatermark(Math.min(offset, log.durableEndOffset))
   }
 
-  /** Its own removal is committed. */
+  /** Whether this leader's own removal is committed. */
   #hasLeftQuorum(): boolean {
     const { voters, highWatermark, isVoter } = this.#state
     return !isVoter && voters.latestOffset < highWatermark
   }
 
-  /** Has the same voters written down anew when one listens elsewhere, or a disk is seen that a configuration did not name. */
+  /** Rewrites the voter set when a voter's endpoints have changed or its directory ID has become known. */
   #renewVoters(): void {
     const { voters } = this.#state.voters.latest
     if (voters.length > 1) this.changeVoters(voters, 0)
   }
 
   /**
-   * The voter with its disk, if that was not known, and with where it listens now; who says nothing of that, as older versions do,
-   * is where it was.
+   * Fills in the voter's directory ID, if unknown, and its current endpoints. A voter that reports none, as older
+   * releases do, keeps its endpoints.
    */
   #asSeen(voter: Voter): Voter {
     const seen = voter.id === this.#state.self.id ? this.#state.self : this.tracker.find(voter)
@@ -201,7 +203,7 @@ export class Leader extends IdleRole {
     }
   }
 
-  /** Answers the fetches for which there is news or whose time is up. */
+  /** Completes the delayed fetches that have something to return or have expired. */
   #answerWaiting(): void {
     for (const replica of this.tracker.replicas()) {
       if (replica.waiting !== null && this.#isDue(replica)) this.#answer(replica)
@@ -232,7 +234,7 @@ export class Leader extends IdleRole {
     state.effect({ kind: 'sendRecords', to: replica.id, message, ...range })
   }
 
-  /** Whether the fetcher's log is a beginning of this one, and goes on with what is still here. */
+  /** Whether the fetcher's log is a prefix of this one, and the records after it have not been deleted. */
   #canContinue({ fetchOffset, lastFetchedEpoch }: FetchRequest): boolean {
     const { log } = this.#state
     if (this.#needsSnapshot(fetchOffset, lastFetchedEpoch)) return false
@@ -245,7 +247,7 @@ export class Leader extends IdleRole {
   #needsSnapshot(fetchOffset: number, lastFetchedEpoch: number): boolean {
     const { log } = this.#state
     if (log.startOffset === 0 || this.#isSnapshotEnd(fetchOffset, lastFetchedEpoch)) return false
-    // At the start itself, the epoch of the record before it is only known from a snapshot that ends there.
+    // At the log start offset, only a snapshot that ends there gives the epoch of the preceding record.
     return fetchOffset <= log.startOffset || lastFetchedEpoch < log.firstEpoch
   }
 
@@ -286,7 +288,7 @@ export class Leader extends IdleRole {
     )
   }
 
-  /** Makes itself known to voters that do not fetch. */
+  /** Sends BeginQuorumEpoch to the voters that are not fetching. */
   #remind(): void {
     const state = this.#state
     const { fetchTimeoutMs } = state.settings
@@ -314,7 +316,7 @@ interface FetchAnswer {
   readonly snapshotEpoch: number
 }
 
-/** Whether a record would say the same of both. */
+/** Whether both would be encoded identically in a voters record. */
 function isSameEntry(known: Voter | null, voter: Voter): boolean {
   const { endpoints: before = [] } = known ?? {}
   const { endpoints: now = [] } = voter
@@ -328,7 +330,7 @@ function isSameEntry(known: Voter | null, voter: Voter): boolean {
   )
 }
 
-/** Correlation ids rise and wrap. */
+/** Correlation IDs increase and wrap. */
 function isOlder(a: FetchRequest, b: FetchRequest): boolean {
   return (
     ((b.correlationId - a.correlationId) & 0x7fffffff) < 0x40000000 && a.correlationId !== b.correlationId

@@ -1,10 +1,10 @@
 /**
- * Feeds the listener with what is committed, and answers the appends that wait for it.
+ * Delivers committed batches to the listener, and completes the appends that wait for them.
  *
  * Invariants:
- * - The listener is fed from the log alone, at start and in life by the same loop, so live and replayed state cannot
- *   differ (M6). It gets every committed batch once, in order.
- * - An append resolves after the listener had its batch; one that was not committed never resolves.
+ * - The listener is fed only from the log, by the same loop at startup and afterwards, so live and replayed state
+ *   cannot differ (M6). It gets every committed batch once, in order.
+ * - An append resolves after the listener has received its batch. An uncommitted append never resolves.
  */
 import { assert } from '../base/assert.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
@@ -12,7 +12,7 @@ import { committedBatches } from './log-reader.ts'
 import type { QuorumError } from './metadata-quorum.ts'
 import type { QuorumListener, QuorumSnapshot } from './metadata-quorum.ts'
 
-/** Bytes of log handed to a listener between two looks at the event loop; at least one batch. */
+/** The log bytes delivered without yielding to the event loop; at least one batch. */
 const DELIVERY_BYTES = 1024 * 1024
 
 interface Waiter {
@@ -22,9 +22,9 @@ interface Waiter {
 }
 
 export interface FeedHost {
-  /** The listener has had `count` more records in `bytes`; it may be time for a snapshot. */
+  /** The listener has received `count` more records in `bytes`, so a snapshot may be due. */
   delivered(listener: QuorumListener, count: number, bytes: number, timestampMs: number): void
-  /** The listener, or the log, has failed. */
+  /** The listener or the log has failed. */
   failed(problem: string, cause: unknown): void
 }
 
@@ -32,16 +32,16 @@ export class ListenerFeed {
   readonly #log: PartitionLog
   readonly #host: FeedHost
   #listener: QuorumListener | null = null
-  /** Where replay begins; let go of once the listener has it. */
+  /** Where replay begins; released once the listener has it. */
   #snapshot: QuorumSnapshot | null
-  /** Offset of the next batch the listener gets. Invariant: at most the high watermark. */
+  /** The offset of the next batch to deliver. Invariant: at most the high watermark. */
   #nextOffset: number
   #highWatermark: number
-  /** Appends not yet committed and delivered, by offset. */
+  /** Appends that are not yet committed and delivered, in offset order. */
   readonly #waiters: Waiter[] = []
   #delivery: Promise<void> = Promise.resolve()
   #isDelivering = false
-  /** While the log is replaced nothing is read from it. */
+  /** Set while the log is being replaced; nothing is read from it meanwhile. */
   #isHeld = false
   #isStopped = false
 
@@ -57,7 +57,7 @@ export class ListenerFeed {
     return this.#listener
   }
 
-  /** Offset below which all is committed and, if there is a listener, seen by it. */
+  /** Everything below this offset is committed and, if there is a listener, delivered. */
   get seenOffset(): number {
     return this.#listener === null ? this.#highWatermark : this.#nextOffset
   }
@@ -66,7 +66,7 @@ export class ListenerFeed {
     return this.#waiters.length
   }
 
-  /** Resolves when the listener has all that is committed now. */
+  /** Resolves when the listener has everything that is committed now. */
   async subscribe(listener: QuorumListener, throwIfFailed: () => void): Promise<void> {
     assert(this.#listener === null, 'The quorum already has a listener')
     const caughtUpOffset = this.#highWatermark
@@ -79,12 +79,12 @@ export class ListenerFeed {
     }
   }
 
-  /** Settles with the append of the record at `lastOffset`. */
+  /** Resolves when the record at `lastOffset` is committed and delivered; rejects if its append fails. */
   committed(lastOffset: number): Promise<number> {
     return new Promise((resolve, reject) => this.#waiters.push({ lastOffset, resolve, reject }))
   }
 
-  /** Resolves when every append so far was answered, one way or the other. */
+  /** Resolves when every append so far has resolved or rejected. */
   async answered(): Promise<void> {
     const last = this.#waiters.at(-1)
     if (last === undefined) return
@@ -99,7 +99,7 @@ export class ListenerFeed {
     void this.deliver()
   }
 
-  /** What was appended at `fromOffset` and after it is gone, or no longer this node's to answer for. */
+  /** The appends from `fromOffset` on were rolled back, or this node no longer leads and cannot confirm them. */
   rolledBack(fromOffset: number, error: QuorumError): void {
     this.#listener?.onRolledBack(fromOffset)
     this.#reject(fromOffset, error)
@@ -111,14 +111,14 @@ export class ListenerFeed {
     this.#reject(-1, error)
   }
 
-  /** Nothing is delivered any more. */
+  /** Ends delivery and rejects the pending appends. */
   async stop(error: QuorumError): Promise<void> {
     await this.#delivery
     this.#isStopped = true
     this.#reject(-1, error)
   }
 
-  /** Lets `replace` put a snapshot in place of the log, and goes on from it. */
+  /** Pauses delivery while `replace` installs a snapshot, then continues from that snapshot. */
   async replaceLog(replace: () => Promise<QuorumSnapshot | null>): Promise<void> {
     this.#isHeld = true
     try {
@@ -139,7 +139,7 @@ export class ListenerFeed {
     void this.deliver()
   }
 
-  /** Feeds the listener up to the high watermark; one run at a time. Never rejects. */
+  /** Delivers up to the high watermark, one run at a time. Never rejects. */
   deliver(): Promise<void> {
     if (!this.#isDelivering && !this.#isHeld) this.#delivery = this.#deliverAll()
     return this.#delivery
@@ -158,7 +158,7 @@ export class ListenerFeed {
   }
 
   async #deliverBatches(listener: QuorumListener): Promise<void> {
-    // All is read again after each wait: more may have been committed, or the quorum have failed.
+    // Re-checked after each await: more may have been committed, or the quorum may have failed.
     while (this.#nextOffset < this.#highWatermark && !this.#hasStopped() && !this.#isHeld) {
       const slice = await this.#log.read(this.#nextOffset, this.#highWatermark, DELIVERY_BYTES, true)
       if (this.#hasStopped()) return
@@ -179,7 +179,7 @@ export class ListenerFeed {
     return this.#isStopped
   }
 
-  /** Resolves the appends that are committed and that the listener, if there is one, has seen. */
+  /** Resolves the appends below `deliveredOffset`. */
   #answer(): void {
     while (this.#waiters.length > 0 && this.#waiters[0]!.lastOffset < this.seenOffset) {
       const { resolve, lastOffset } = this.#waiters.shift()!

@@ -1,6 +1,4 @@
-/**
- * Turns slices of the metadata log into committed batches for listeners, and finds the changes of the voters in them.
- */
+/** Reads the metadata log: committed batches for listeners, and voter set changes. */
 import type { LogSlice, PartitionLog } from '../log/partition-log.ts'
 import {
   attributesAt,
@@ -22,13 +20,12 @@ import type { VotersRecord } from './voter-set.ts'
 const noRecords: readonly Uint8Array[] = []
 
 /**
- * The batches of `slice` in order.
- *
- * @param startOffset - Where the first batch must begin.
- * @throws {QuorumError} `QUORUM_LOG_CORRUPT` if a batch is missing, out of place or unreadable.
+ * Yields the batches of `slice` in order.
+ * @param startOffset - The expected base offset of the first batch.
+ * @throws {QuorumError} `QUORUM_LOG_CORRUPT` if a batch is missing, misplaced or unreadable.
  */
 export function* committedBatches(slice: LogSlice, startOffset: number): IterableIterator<CommittedBatch> {
-  // The pieces of a slice are cut anywhere; this is the control plane, where a copy is cheaper than care.
+  // Chunks can split a batch anywhere. This is the control plane, so a copy is acceptable.
   const bytes = joinBytes(slice.chunks)
   let offset = startOffset
   let position = 0
@@ -68,21 +65,20 @@ function corrupt(offset: number, problem: string, cause?: unknown): QuorumError 
   )
 }
 
-/** Bytes of log looked through at a time for changes of the voters. */
+/** The log bytes scanned at a time for voter set changes. */
 const SCAN_BYTES = 1024 * 1024
 
 /**
- * The sets of voters that batches name, by offset.
- *
- * @param pieces - Whole batches, cut anywhere, with their headers' structure intact.
- * @throws {RecordError | DecodeError} if such a record breaks the format.
+ * The voter sets in the batches, in offset order.
+ * @param chunks - Whole batches with well-formed headers, split anywhere.
+ * @throws {RecordError | DecodeError} If a voters record is malformed.
  */
 export function readVotersRecords(pieces: readonly Uint8Array[]): VotersRecord[] {
   const bytes = joinBytes(pieces)
   const found: VotersRecord[] = []
   for (let position = 0; position + BATCH_HEADER_BYTES <= bytes.length;) {
     const size = batchSizeAt(bytes, position)
-    if (size < BATCH_HEADER_BYTES || position + size > bytes.length) break // appending refuses it
+    if (size < BATCH_HEADER_BYTES || position + size > bytes.length) break // The append rejects it.
     if (isControl(attributesAt(bytes, position))) {
       const set = findVoters(bytes.subarray(position, position + size))
       if (set !== null) found.push({ offset: baseOffsetAt(bytes, position), set })
@@ -92,7 +88,7 @@ export function readVotersRecords(pieces: readonly Uint8Array[]): VotersRecord[]
   return found
 }
 
-/** All changes of the voters from `startOffset` to the log's end, committed or not. */
+/** All voter set changes from `startOffset` to the log end, committed or not. */
 export async function scanVotersRecords(log: PartitionLog, startOffset: number): Promise<VotersRecord[]> {
   const found: VotersRecord[] = []
   for (let offset = startOffset; offset < log.logEndOffset;) {
@@ -105,10 +101,9 @@ export async function scanVotersRecords(log: PartitionLog, startOffset: number):
 }
 
 /**
- * The end of the log if in its last epoch only one node could vote; null: others could.
- *
- * @param wasLeader - Whether `nodeId` led that epoch as `quorum-state` says: the first record, which tells who could vote, may have
- *   made way for a snapshot.
+ * The log's last batch if its last epoch had only one voter; otherwise null.
+ * @param wasLeader - Whether `quorum-state` names `nodeId` as that epoch's leader. Used if the epoch's first record,
+ *   which lists the voters, was deleted after a snapshot.
  */
 export async function findLoneEnd(
   log: PartitionLog,

@@ -1,6 +1,6 @@
 /**
- * The metadata log as the Raft core sees it. An epoch counts only where it has a record: the log's own list may name
- * epochs whose leaders wrote nothing that is left here.
+ * The metadata log as the Raft core sees it. Only epochs with records count; the log's epoch cache may also list epochs
+ * whose leaders left none here.
  */
 import type { PartitionLog } from '../log/partition-log.ts'
 import type { LogView } from './core-state.ts'

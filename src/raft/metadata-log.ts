@@ -1,7 +1,6 @@
 /**
- * Opens what a node has on disk of the metadata log, and decides whether it can be believed: log, snapshots and
- * `quorum-state` must fit together, or the node does not start (faults.md ST-5, M10). What is damaged stays as it is,
- * for whoever has to look at it.
+ * Opens and validates a node's stored metadata. The log, the snapshots and `quorum-state` must be consistent, or the
+ * node does not start (docs/development/faults.md ST-5, M10). Corrupt files are left untouched for inspection.
  */
 import type { FileSystem, Logger } from '../env/index.ts'
 import { LOG_SUFFIX, METADATA_TOPIC } from '../log/fs/file-names.ts'
@@ -17,19 +16,19 @@ import { listSnapshots, readSnapshot, snapshotFileName } from './snapshot-file.t
 import type { ReadSnapshot, SnapshotId } from './snapshot-file.ts'
 import { findInstall, finishInstall } from './snapshot-install.ts'
 
-/** Kafka's id and directory of the metadata log. */
+/** Kafka's topic ID and directory name for the metadata log. */
 export const METADATA_TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAQ'
 export const METADATA_DIRECTORY = `${METADATA_TOPIC}-0`
 
-/** The log is cut by whole segments; a batch larger than this gets one of its own. */
+/** The log is deleted in whole segments. A larger batch gets its own segment. */
 const SEGMENT_BYTES = 16 * 1024 * 1024
 
 export interface OpenedMetadataLog {
   readonly log: PartitionLog
   readonly directory: string
-  /** Epoch and vote of the last run; the epoch is at least that of any record here. */
+  /** The stored epoch and vote. The epoch is at least that of any local record. */
   readonly state: QuorumState
-  /** Where replay begins; null: at offset 0. */
+  /** Where replay begins; null for offset 0. */
   readonly snapshot: ReadSnapshot | null
   /** Newest first. */
   readonly snapshots: readonly SnapshotId[]
@@ -45,10 +44,9 @@ export interface MetadataLogOptions {
 }
 
 /**
- * Whether a node has never taken part in a quorum with its data directory, whatever it has tried: it has no record, no
- * snapshot, and has reached no epoch, so it has voted for nobody either.
- *
- * @param dataDirectory - Absolute path; locked by the caller.
+ * Whether this data directory has never taken part in a quorum: it has no record, no snapshot and no epoch, and so has
+ * never voted.
+ * @param dataDirectory - An absolute path, locked by the caller.
  */
 export async function hasNoPart(files: FileSystem, dataDirectory: string): Promise<boolean> {
   const directory = `${dataDirectory}/${METADATA_DIRECTORY}`
@@ -93,10 +91,10 @@ export async function openMetadataLog(
     partition: 0,
     topicId: METADATA_TOPIC_ID,
     config: logConfig(options.segmentBytes ?? SEGMENT_BYTES),
-    // A snapshot holds committed records only: a log that ends before one has lost some, and is refused. Unless the
-    // snapshot was about to take the log's place.
+    // A snapshot holds only committed records, so a log that ends before one has lost records and is rejected, unless
+    // the snapshot was about to replace it.
     recoveryPoint: installing === null && !isSalvaged ? flushedOffset : 0,
-    // The log begins where its files begin: no snapshot's name, which may be wrong, decides what is removed.
+    // The segment files define the log start. A snapshot's name may be wrong, so it must not decide what is deleted.
     logStartOffset: 0,
     wasClosedCleanly: false,
   })
@@ -105,7 +103,8 @@ export async function openMetadataLog(
       const message = `Cannot start from ${directory}: there is metadata but no quorum-state, so its epochs are unknown`
       throw new QuorumError('QUORUM_STATE_CORRUPT', message)
     }
-    // Durable before any record of the epoch is: a later one in the log is damage, and would win every election (ST-3).
+    // An epoch is durable before any of its records. A later one in the log is corruption, and would win every election
+    // (ST-3).
     if (state !== null && !isSalvaged && log.latestEpoch > state.leaderEpoch) {
       const message = `Cannot start from ${directory}: the log has the epoch ${log.latestEpoch}, but the latest epoch in quorum-state is ${state.leaderEpoch}`
       throw new QuorumError('QUORUM_LOG_CORRUPT', message)
@@ -134,8 +133,8 @@ export async function openMetadataLog(
 }
 
 /**
- * The newest snapshot that is whole and that the log continues. Any other with all the log behind it gives the same
- * state, and so does no snapshot when the log begins at offset 0.
+ * The newest valid snapshot that the log continues from. Any such snapshot gives the same state, and none is needed if
+ * the log starts at offset 0.
  */
 async function newestUsable(
   ports: { readonly files: LogPorts['files']; readonly logger: Logger },
@@ -172,7 +171,7 @@ function logConfig(segmentBytes: number): LogConfig {
     ...DEFAULT_LOG_CONFIG,
     durability: 'disk',
     segmentBytes,
-    // Snapshots decide what goes, never age or size.
+    // Only snapshots allow deletion, never age or size.
     retentionMs: -1,
     retentionBytes: -1,
     deletesOldSegments: false,

@@ -1,100 +1,97 @@
 /**
- * The port to the quorum that orders the metadata log. The controller and the brokers know this interface only; behind it
- * is `RaftQuorum`, with one voter or with several.
+ * The interface of the quorum that orders the metadata log. The controller and the brokers depend only on this;
+ * `RaftQuorum` implements it for one or more voters.
  *
- * To the quorum a record is bytes. What it promises (docs/development/faults.md M1-M11):
- * - One leader per epoch; the epoch of a new leader is above all before it and durable before it is used.
- * - `append` takes the records of one change as one batch: all of them are committed, or none.
- * - What is committed stays, in its order; the listener gets exactly the committed batches, in order, without gaps.
- * - The listener begins with a snapshot or at offset 0 and is fed from there: replaying is the same as living.
+ * Records are opaque bytes. Guarantees (docs/development/faults.md M1-M11):
+ * - There is one leader per epoch. A new leader's epoch exceeds all earlier ones and is durable before it is used.
+ * - `append` writes the records of one change as one batch, which commits atomically.
+ * - Committed batches are permanent. The listener gets exactly those, in order and without gaps.
+ * - The listener starts from a snapshot or from offset 0, and replay uses the same path as live delivery.
  */
 
-/** Largest batch in bytes. The largest change, the fencing of a broker with 100,000 partitions, takes some 9 MB. */
+/** The batch size limit. The largest change, fencing a broker with 100,000 partitions, needs about 9 MB. */
 export const METADATA_BATCH_BYTES_MAX = 16 * 1024 * 1024
 
-/** Appends that wait for their commit; more mean that the disk stands still, and callers are refused. */
+/** The limit on uncommitted appends. Reaching it means that the disk has stalled; further appends are rejected. */
 export const PENDING_APPENDS_MAX = 1000
 
-/** A leader, as one that follows it knows it. */
+/** A leader, as its follower knows it. */
 export interface HeardLeader {
   readonly id: number
-  /** When it answered last, in monotonic ms. */
+  /** The monotonic time of its last response. */
   readonly heardMs: number
 }
 
 export interface MetadataQuorum {
   readonly nodeId: number
-  /** The node that leads, as far as this one knows; null while there is none. */
+  /** The leader known to this node, or null. */
   readonly leaderId: number | null
-  /** The last leader that this node has followed since it was started; null if there was none. */
+  /** The last leader that this node has followed since it started, or null. */
   readonly lastLeader: HeardLeader | null
-  /** Epoch of the leader; rises with every change of leader, and with every start of a single voter. */
+  /** Increases with every leader change, and with every start of a sole voter. */
   readonly leaderEpoch: number
-  /** Offset after the last committed record. */
+  /** The offset after the last committed record. */
   readonly highWatermark: number
-  /** Offset that the next record appended here gets. */
+  /** The offset of the next record appended here. */
   readonly logEndOffset: number
 
   /**
-   * Appends the records of one change as one batch. Offsets are assigned before this returns: the first record gets
-   * the `logEndOffset` from before the call.
-   *
-   * @param leaderEpoch - The epoch in which the caller made up its mind; another leader may have come since.
-   * @param records - At least one; `METADATA_BATCH_BYTES_MAX` bytes in all.
-   * @returns The offset of the last record, once it is committed and was handed to the listener.
-   * @throws {QuorumError} `QUORUM_NOT_LEADER` (nothing was appended); `QUORUM_BUSY` over `PENDING_APPENDS_MAX`,
-   *   `QUORUM_BATCH_TOO_LARGE` (nothing was appended); `QUORUM_ROLLED_BACK` (the disk was full: the batch is gone, the
-   *   quorum goes on); `QUORUM_LEADERSHIP_LOST` (the outcome is unknown, another node decides);
-   *   `QUORUM_FAILED` (the outcome is unknown, the quorum has stopped).
+   * Appends the records of one change as one batch. Offsets are assigned synchronously, starting at `logEndOffset`.
+   * @param leaderEpoch - The epoch in which the caller decided the change; the leader may have changed since.
+   * @param records - At least one, and at most `METADATA_BATCH_BYTES_MAX` bytes in total.
+   * @returns The offset of the last record, once it is committed and delivered to the listener.
+   * @throws {QuorumError} With nothing appended: `QUORUM_NOT_LEADER`, `QUORUM_BUSY` (see `PENDING_APPENDS_MAX`),
+   *   `QUORUM_BATCH_TOO_LARGE`, `QUORUM_ROLLED_BACK` (the disk was full; the quorum continues). With an unknown
+   *   outcome: `QUORUM_LEADERSHIP_LOST` (the next leader decides), `QUORUM_FAILED` (the quorum has stopped).
    */
   append(leaderEpoch: number, records: readonly Uint8Array[]): Promise<number>
 
   /**
-   * Feeds `listener` with everything committed, from the newest snapshot on. Called once.
-   *
-   * @returns Once the listener has all that was committed when it subscribed.
-   * @throws {QuorumError} `QUORUM_SNAPSHOT_CORRUPT`, `QUORUM_LOG_CORRUPT`, `QUORUM_FAILED`; whatever the listener throws.
+   * Delivers everything committed to `listener`, starting with the newest snapshot. Call it once.
+   * @returns Once the listener has everything that was committed when it subscribed.
+   * @throws {QuorumError} `QUORUM_SNAPSHOT_CORRUPT`, `QUORUM_LOG_CORRUPT`, `QUORUM_FAILED`; or what the listener
+   *   throws.
    */
   subscribe(listener: QuorumListener): Promise<void>
 
-  /** Stops: waits for what was appended, then lets go of the log. Calling it twice is harmless. */
+  /** Waits for pending appends, then closes the log. Idempotent. */
   close(): Promise<void>
 }
 
-/** Who follows the metadata log. Calls come one at a time. Whatever one throws stops the quorum. */
+/** Consumes the metadata log. Calls never overlap, and an exception stops the quorum. */
 export interface QuorumListener {
-  /** Everything before `snapshot.endOffset`, in place of the records. Comes first, if at all. */
+  /** Replaces all records below `snapshot.endOffset`. */
   onSnapshot(snapshot: QuorumSnapshot): void
-  /** The next committed batch. A batch without records (a new leader's mark) moves the offset only. */
+  /** The next committed batch. A control batch has no records and only advances the offset. */
   onCommit(batch: CommittedBatch): void
-  /** What a snapshot at the offset after the last batch must hold; null for none. Asked after `onCommit`. */
+  /** Returns the state after the last batch, or null to skip the snapshot. Called after `onCommit`. */
   takeSnapshot(): QuorumSnapshot | null
   /**
-   * Batches from `fromOffset` on are not to be built on any more, and decisions that did must be made anew: they are gone,
-   * or this node leads no more and another decides what becomes of them. Those that are committed come by `onCommit`.
+   * Decisions based on batches from `fromOffset` on must be discarded. Those batches were rolled back, or this node no
+   * longer leads. Any that do commit arrive through `onCommit`.
    */
   onRolledBack(fromOffset: number): void
-  /** The quorum has stopped for good on this node; appends under way are rejected after this. */
+  /** The quorum has stopped permanently on this node. Pending appends are rejected after this call. */
   onFailed(error: QuorumError): void
 }
 
 export interface CommittedBatch {
   readonly baseOffset: number
-  /** Offset after the batch. */
+  /** The offset after the batch's last record. */
   readonly endOffset: number
   readonly epoch: number
-  /** Wall clock of the leader when it appended, in ms. */
+  /** The leader's wall clock time at the append. */
   readonly timestampMs: number
-  /** Views of memory that the listener must not keep; it decodes them in the call. */
+  /** Borrowed for the duration of the call. */
   readonly records: readonly Uint8Array[]
 }
 
 export interface QuorumSnapshot {
-  /** All records before this offset are in the snapshot. */
+  /** The snapshot covers all records below this offset. */
   readonly endOffset: number
-  /** Epoch of the last of them. */
+  /** The epoch of the last covered record. */
   readonly epoch: number
-  /** May be made while it is taken; can be gone through once. */
+  /** May be generated lazily, and can be iterated only once. */
   readonly records: Iterable<Uint8Array>
 }
 

@@ -1,11 +1,11 @@
 /**
- * The file `quorum-state` in the metadata log's directory: the epoch this node has reached and whom it voted for. An
- * epoch is used only after the file that holds it is durable, so no two starts ever share one (M1, M2).
+ * The file `quorum-state` in the metadata log's directory, which stores this node's epoch and vote. An epoch is used
+ * only after this file is durable, so a restart never reuses one (M1, M2).
  *
  *   {"leaderId":1,"leaderEpoch":7,"votedId":1,"votedDirectoryId":"…","data_version":1,"crc32c":"0a1b2c3d"}
  *
- * The fields are Kafka's; `crc32c` is ours, in hex, over the JSON of the fields before it. A file that does not match
- * its checksum is refused: an older epoch must not be taken for the newest (M10).
+ * The fields are Kafka's, except `crc32c`: the hex checksum of the JSON of the other fields. A file with a wrong
+ * checksum is rejected, because an older epoch must not be mistaken for the latest (M10).
  */
 import { crc32c } from '../bytes/crc32c.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -14,15 +14,15 @@ import { readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
 import { QuorumError } from './metadata-quorum.ts'
 
 export interface QuorumState {
-  /** Node that leads `leaderEpoch`, -1 when unknown. */
+  /** The leader of `leaderEpoch`, or -1 if unknown. */
   readonly leaderId: number
   readonly leaderEpoch: number
-  /** Node that got this one's vote in `leaderEpoch`, -1 for none. */
+  /** The node that this one voted for in `leaderEpoch`, or -1. */
   readonly votedId: number
   readonly votedDirectoryId: string
 }
 
-/** Of a node that has never heard of an epoch. */
+/** The state of a node that has never seen an epoch. */
 export const NO_STATE: QuorumState = {
   leaderId: -1,
   leaderEpoch: 0,
@@ -41,7 +41,7 @@ export async function readQuorumState(files: FileSystem, directory: string): Pro
   return bytes === null ? null : parseQuorumState(new TextDecoder().decode(bytes), path)
 }
 
-/** @throws {FileError} The epoch must not be used then. */
+/** @throws {FileError} The epoch must then not be used. */
 export async function writeQuorumState(
   files: FileSystem,
   directory: string,

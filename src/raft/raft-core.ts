@@ -1,14 +1,14 @@
 /**
- * The Raft core: a synchronous state machine that owns no resource. Events go in (a message, the time, what became of
- * an effect), effects come out in etcd's manner: what to make durable first, what to do after that.
+ * The Raft core: a synchronous state machine without I/O. Its inputs are messages, time and the results of effects. As
+ * in etcd, its output is the state to persist first and the effects to run afterwards.
  *
- *   step(event, nowMs) … step(event, nowMs) ──> takeReady(): { persist, effects } ──> driver ──> step(what became of it)
+ *   step(event, nowMs) … step(event, nowMs) ──> takeReady(): { persist, effects } ──> driver ──> step(result)
  *
- * This file knows what holds in every role: epochs, who gets the vote, and the way from role to role. What a role does
- * by itself is in its own file. KRaft's shape (KIP-595): followers fetch.
+ * This file has the rules common to all roles: epochs, voting and role transitions. Each role has its own file. As in
+ * KRaft (KIP-595), followers fetch from the leader.
  *
- * Invariants (docs/raft.md numbers them): an epoch and a vote are durable before anybody hears of them; a message of a
- * later epoch ends what this node was; one of an earlier epoch changes nothing.
+ * Invariants (docs/development/raft.md): an epoch and a vote are durable before any message reveals them; a message
+ * from a later epoch ends the current role; a message from an earlier epoch changes nothing.
  */
 import { assert, broken } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -38,7 +38,7 @@ const FIRST_CANDIDATE_DELAY = 0.25
 export type RaftEvent =
   | { readonly kind: 'message'; readonly message: RaftMessage }
   | { readonly kind: 'tick' }
-  /** This node must lead no more: it shuts down, or its log refuses to append. */
+  /** This node must stop leading: it is shutting down, or its log rejects appends. */
   | { readonly kind: 'resign' }
   /** A node has evidently exited. This may be wrong, so it only ends the wait for a timeout. */
   | { readonly kind: 'exited'; readonly nodeId: number }
@@ -58,7 +58,7 @@ export class RaftCore {
       toCandidate: () => this.#toCandidate(),
       toLeader: (granting) => this.#toLeader(granting),
     }
-    // Whom a node that just started hears of soon, it need not stand against: but a new cluster should not wait either.
+    // A node that has just started waits briefly for an existing leader, but not so long that it delays a new cluster.
     const firstMs =
       state.nowMs + state.random.below(Math.max(1, Math.floor(state.settings.electionTimeoutMs)))
     this.#role = new Unattached(state, this.#to, null, firstMs)
@@ -73,7 +73,7 @@ export class RaftCore {
     return this.#role instanceof Leader ? this.#role : null
   }
 
-  /** Monotonic ms at which a `tick` is due. */
+  /** The monotonic time at which a `tick` is due. */
   get deadlineMs(): number {
     return this.#role.deadlineMs
   }
@@ -188,8 +188,8 @@ export class RaftCore {
   }
 
   /**
-   * Who asks for a vote or names itself the leader would count on what a disk knew that this node has no more (KIP-853). Who
-   * fetches counts on nothing, and may know of the old disk only: that this is another, its log says further on.
+   * A vote request or a leader's message for another directory ID relies on state that this node has lost (KIP-853). A
+   * fetcher relies on nothing, and may know only the old ID until it has fetched the newer voter set.
    */
   #isMeantForThisDisk({ kind, toDirectoryId }: RaftMessage): boolean {
     if (kind === 'FetchRequest' || kind === 'FetchSnapshotRequest') return true
@@ -197,8 +197,8 @@ export class RaftCore {
   }
 
   /**
-   * A leader that goes by its settings has no record that says who votes. Whoever has one got it from a leader, and all later
-   * leaders have it, too: so that one has lost its disk and begun anew, alone, and its epochs are none of this quorum.
+   * A bootstrapping leader has no voters record. This node got one from a leader, and every later leader has it too.
+   * The sender has therefore lost its disk and restarted alone, and its epochs do not belong to this quorum.
    */
   #isFromAnotherQuorum(message: RaftMessage): boolean {
     return (
@@ -206,7 +206,7 @@ export class RaftCore {
     )
   }
 
-  /** @throws {QuorumError} `QUORUM_FOREIGN_LOG`: this node is the one that has begun anew, and the others are still there. */
+  /** @throws {QuorumError} `QUORUM_FOREIGN_LOG` if this node has restarted alone while its old quorum still runs. */
   #makeWayFor(message: BeginQuorumEpochRequest): void {
     const { isFounding, peers, self } = this.state
     const leadsAnother = this.leader !== null && !this.#isMeantForThisDisk(message)
@@ -228,16 +228,16 @@ export class RaftCore {
     state.send(request.fromId, { kind: 'VoteResponse', ...answer }, request)
   }
 
-  /** Raft section 5.4.1: who lacks a committed record lacks a majority, too. */
+  /** Raft section 5.4.1: a candidate that lacks a committed record cannot get a majority. */
   #isLogGoodEnough({ lastEpoch, logEndOffset }: VoteRequest): boolean {
     const { log } = this.state
     return lastEpoch > log.lastEpoch || (lastEpoch === log.lastEpoch && logEndOffset >= log.endOffset)
   }
 
   /**
-   * A founder knows its voters from its settings, and one of the two nodes may have been given a wrong list: a majority of
-   * one list need not meet one of the other. Who has them from its log may know of a later set, in which this node or itself
-   * is new; but it must then know this very disk, or be known here.
+   * A bootstrapping candidate must have the same configured voter list, because majorities of different lists need not
+   * intersect. A candidate whose log lists the voters may know a later set, in which either node is new. It must then
+   * address this node's directory ID, or be a voter known here.
    */
   #sharesVoters({ fromId, toDirectoryId, voterIds }: VoteRequest): boolean {
     const { state } = this
@@ -245,13 +245,15 @@ export class RaftCore {
     return toDirectoryId !== ZERO_UUID || (state.isVoter && state.voters.latest.find(fromId) !== null)
   }
 
-  /** Not while there is a leader; unless that is who asks: it leads no more then. */
+  /**
+   * No pre-vote is granted while there is a leader, unless the request comes from that leader, which has then resigned.
+   */
   #wouldVote({ fromId }: VoteRequest): boolean {
     const { kind } = this.#role
     return kind !== 'leader' && (kind !== 'follower' || fromId === this.state.leaderId)
   }
 
-  /** Gives the vote of this epoch, once, and the same answer to who asks again. */
+  /** Grants at most one vote per epoch. A repeated request gets the same response. */
   #votes({ fromId, fromDirectoryId }: VoteRequest): boolean {
     const { state } = this
     if (state.voted !== null) return state.voted.id === fromId && state.voted.directoryId === fromDirectoryId
@@ -267,7 +269,7 @@ export class RaftCore {
     if (this.#role.kind === 'leader' || this.#role.kind === 'candidate') return
     state.leaderId = null
     const place = preferredSuccessors.indexOf(state.self.id)
-    // The leader itself said that it leaves, so there is nobody to disturb: no need to ask before standing, but as a founder.
+    // The leader has resigned, so there is none to disrupt: skip the pre-vote, except when bootstrapping.
     if (place === 0 && state.isVoter && !state.isCutting && !state.isFounding && fromId !== state.self.id) {
       this.#toCandidate()
       return
@@ -278,8 +280,8 @@ export class RaftCore {
   }
 
   /**
-   * Gives up a leader that has exited. Voters stand in the order of their ids, so that they do not split the vote, and the
-   * first waits a moment for the others to notice too. They still need a pre-vote: a leader that a majority hears stays.
+   * Abandons a leader that has exited. Voters start elections in ID order to avoid a split vote, and the first waits
+   * briefly for the others to notice too. They still need a pre-vote, so a leader that a majority can reach stays.
    */
   #onExited(nodeId: number): void {
     const { state } = this

@@ -1,6 +1,6 @@
 /**
- * Carries out what the Raft core wants done: messages, appends, cuts, snapshots. Each effect that changes something is
- * told back to the core as an event. What needs the disk's time runs on a queue, one piece at a time, in the core's order.
+ * Runs the Raft core's effects: messages, appends, truncations and snapshots. Each effect that changes stored state
+ * reports its result to the core as an event. Disk work runs serially, in the core's order.
  */
 import { assertNever } from '../base/assert.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
@@ -22,10 +22,9 @@ import { readSnapshotChunk, SnapshotReceiver } from './snapshot-install.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
 import type { VotersLayout } from './voter-set.ts'
 
-/** Operations of a follower on its log and of a leader for its followers: each node has one under way. */
+/** Bounds the queued disk work. Each fetching node has at most one operation in progress. */
 const DISK_WORK_MAX = 10_000
 
-/** What effects work on. */
 export interface EffectParts {
   readonly log: PartitionLog
   readonly directory: string
@@ -40,7 +39,7 @@ export interface EffectParts {
 export interface EffectHost {
   isStopped(): boolean
   votersLayout(): VotersLayout
-  /** Whether this node leads that epoch now. */
+  /** Whether this node currently leads `epoch`. */
   leads(epoch: number): boolean
   step(event: RaftEvent): void
   changedRole(effect: Extract<RaftEffect, { kind: 'role' }>): void
@@ -73,7 +72,7 @@ export class RaftEffects {
     this.#receiver = new SnapshotReceiver(ports.files, parts.directory)
   }
 
-  /** Waits for what is under way. */
+  /** Waits for the disk work in progress. */
   async close(): Promise<void> {
     await this.#diskWork.idle()
     await this.#receiver.close()
@@ -178,17 +177,17 @@ export class RaftEffects {
 
   async #sendRecords(effect: Extract<RaftEffect, { kind: 'sendRecords' }>): Promise<void> {
     const { to, message, startOffset, endOffset, maxBytes } = effect
-    // The log's start may have moved past it: the follower asks again, and is told of the snapshot.
+    // The log start offset has passed the request. The follower retries and is directed to the snapshot.
     if (startOffset < this.#log.logStartOffset) return
     let slice
     try {
       slice = await this.#log.read(startOffset, endOffset, maxBytes, true)
     } catch (error) {
-      // While the disk was read its start moved, by a snapshot, or another leader had this log cut: as above.
+      // A snapshot moved the log start during the read, or a new leader caused a truncation. The follower retries.
       if (error instanceof LogError && error.code === 'LOG_OFFSET_OUT_OF_RANGE') return
       throw error
     }
-    // Read again: another leader may have had this log cut meanwhile.
+    // A new leader may have caused a truncation during the await.
     if (this.#host.leads(message.epoch) && !this.#host.isStopped()) this.#send(to, message, slice.chunks)
   }
 
@@ -204,7 +203,7 @@ export class RaftEffects {
     )
   }
 
-  /** A record of the leader's own. If the log takes none, another node has to lead. */
+  /** Appends a leader's control record. If the log rejects it, another node must lead. */
   #appendControl(epoch: number, batch: Uint8Array): void {
     const result = this.#log.appendAsLeader(batch, readBatchHeader(batch), epoch)
     if (result.kind !== 'appended') {
@@ -268,7 +267,7 @@ export class RaftEffects {
     })
   }
 
-  /** Reads something for a follower. Without a file handle there is no answer now, and the follower asks again. */
+  /** Reads for a follower. If no file handle is available, no response is sent and the follower retries. */
   #answerLater(problem: string, answer: () => Promise<void>): void {
     this.#later(problem, async () => {
       try {
@@ -283,7 +282,6 @@ export class RaftEffects {
     })
   }
 
-  /** Work on files, one piece at a time. */
   #later(problem: string, work: () => Promise<void>): void {
     const run = async (): Promise<void> => {
       if (!this.#host.isStopped()) await work()

@@ -1,14 +1,14 @@
 /**
- * What nodes of the metadata quorum say to each other, declared in the schema language, and the frame around it:
+ * The messages of the metadata quorum, declared in the schema language, and their frame:
  *
  *   frame := kind: int8 (MESSAGES) | version: int8 | message
  *
- * Names and words are Kafka's (KIP-595, KIP-630, KIP-853, KIP-996); the fields are our own, since brokers talk only to
- * brokers of their kind here. Every message begins with the same fields: who says it, to which incarnation of the
- * receiver's disk, in which epoch. A receiver takes nothing else on trust. Control plane.
+ * The names are Kafka's (KIP-595, KIP-630, KIP-853, KIP-996), but the fields are not, because only Millrace nodes
+ * exchange them. Every message starts with the same envelope: the sender, the receiver's directory ID and the epoch.
+ * Control plane.
  *
- * The transport may lose, delay, repeat and reorder messages. An answer names the request it belongs to by
- * `correlationId`; one that answers nothing under way is dropped.
+ * The transport may lose, delay, duplicate and reorder messages. A response carries its request's `correlationId`, and
+ * is dropped if that request is not in flight.
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
@@ -33,26 +33,26 @@ import type { Infer, Shape } from '../protocol/schema/fields.ts'
 
 const envelope = {
   fromId: int32(),
-  /** Names the sender's disk; a wiped node has another one. */
+  /** Changes when the sender's disk is wiped. */
   fromDirectoryId: uuid(),
-  /** The disk that the sender means; all zero where it does not know it. */
+  /** The intended receiver's directory ID; all zeros if the sender does not know it. */
   toDirectoryId: uuid(),
   epoch: int32(),
-  /** The leader of `epoch` as far as the sender knows, or -1. */
+  /** The leader of `epoch` known to the sender, or -1. */
   leaderId: int32(),
-  /** Of a request; its answer repeats it. */
+  /** A response repeats its request's. */
   correlationId: int32(),
 }
 const FIRST = { versions: '0', flexible: '0+' } as const
-/** Ids of the voters that a founder goes by, ascending (election.ts); none: its log says who votes. */
+/** The voter IDs of a bootstrapping sender, ascending (election.ts); empty once its log lists the voters. */
 const voterIds = array(int32(), { tag: 0 })
-/** Where a node listens (`Endpoint`); none: it is not known, or the sender's version does not tell. */
+/** A node's `Endpoint`s; empty if unknown, or if the sender's release does not send them. */
 export const endpoints = (tag: number) =>
   array(struct({ name: string(), host: string(), port: uint16() }), { tag })
 
 const VoteRequest = message('VoteRequest', FIRST, {
   ...envelope,
-  /** Asks whether the vote would be given in the next epoch; nothing changes anywhere (KIP-996). */
+  /** Asks whether the vote would be granted in the next epoch, without changing any state (KIP-996). */
   isPreVote: bool(),
   lastEpoch: int32(),
   logEndOffset: int64(),
@@ -64,25 +64,25 @@ const VoteResponse = message('VoteResponse', FIRST, {
   isGranted: bool(),
   voterIds,
 })
-/** A new leader makes itself known, and reminds those who do not fetch. */
+/** Announces a new leader. Repeated to voters that are not fetching. */
 const BeginQuorumEpochRequest = message('BeginQuorumEpochRequest', FIRST, envelope)
-/** A leader leaves. Nobody answers: who does not hear it finds out by waiting. */
+/** Announces that the leader resigns. It has no response; a node that misses it waits for its fetch timeout. */
 const EndQuorumEpochRequest = message('EndQuorumEpochRequest', FIRST, {
   ...envelope,
-  /** Ids of voters, best log first; the first one stands for election at once, each later one waits longer. */
+  /** Voter IDs, longest log first. The first starts an election at once, and each later one waits longer. */
   preferredSuccessors: array(int32()),
 })
 const FetchRequest = message('FetchRequest', FIRST, {
   ...envelope,
-  /** All below it is durable on the sender's disk: the fetch is the acknowledgement. */
+  /** Acknowledges that all records below it are durable on the sender. */
   fetchOffset: int64(),
-  /** Epoch of the record before `fetchOffset`; 0 at offset 0. */
+  /** The epoch of the record before `fetchOffset`; 0 at offset 0. */
   lastFetchedEpoch: int32(),
-  /** What the sender knows; the leader answers at once when it knows better (KIP-1166). */
+  /** The sender's. The leader responds at once if its own is higher (KIP-1166). */
   highWatermark: int64(),
   maxWaitMs: int32(),
   maxBytes: int32(),
-  /** Of the sender: a leader writes down where the voters are (`Leader`). */
+  /** The sender's. The `Leader` stores voters' endpoints in the log. */
   endpoints: endpoints(0),
   /** The leader is the only voter, and lacks records that it has committed and the sender holds. */
   hasLostRecords: bool({ tag: 1, fallback: false }),
@@ -91,15 +91,15 @@ const FetchResponse = message('FetchResponse', FIRST, {
   ...envelope,
   errorCode: int16(),
   highWatermark: int64(),
-  /** Where the sender's log and the fetcher's may last agree; epoch -1: they do agree up to the fetch offset. */
+  /** The last point at which the two logs can match. The epoch is -1 if they match up to the fetch offset. */
   divergingEpoch: int32({ fallback: -1 }),
   divergingEndOffset: int64({ fallback: -1 }),
-  /** The snapshot that the fetcher must begin with, since the log does not reach back so far; -1: none. */
+  /** The snapshot to fetch, because the log no longer has the fetch offset; otherwise -1. */
   snapshotEndOffset: int64({ fallback: -1 }),
   snapshotEpoch: int32({ fallback: -1 }),
   records: records(),
   voterIds,
-  /** Of the leader that another node names. */
+  /** Set when a node that does not lead names the leader. */
   leaderEndpoints: endpoints(1),
 })
 const FetchSnapshotRequest = message('FetchSnapshotRequest', FIRST, {
@@ -115,12 +115,12 @@ const FetchSnapshotResponse = message('FetchSnapshotResponse', FIRST, {
   snapshotEndOffset: int64(),
   snapshotEpoch: int32(),
   position: int64(),
-  /** Size of the whole file in bytes. */
+  /** The size of the whole snapshot file in bytes. */
   size: int64(),
   chunk: bytes(),
 })
 
-/** By their number in the frame: twice Kafka's API key, and one more for the answer. */
+/** A request's frame number is twice Kafka's API key, and its response's is one more. */
 const MESSAGES = new Map(
   [
     { key: 104, declared: VoteRequest },
@@ -162,7 +162,6 @@ export type RaftMessage =
   | FetchSnapshotRequest
   | FetchSnapshotResponse
 
-/** Error codes of answers, by Kafka's names. */
 export const RAFT_ERRORS = {
   NONE: errorCode('NONE'),
   NOT_LEADER: errorCode('NOT_LEADER_OR_FOLLOWER'),
@@ -172,7 +171,7 @@ export const RAFT_ERRORS = {
 
 export const NO_RECORDS = new Uint8Array(0)
 
-/** @returns The frame in pieces; records are not copied. @throws {EncodeError} A field does not hold what its type says. */
+/** @returns The frame in chunks; records are not copied. @throws {EncodeError} If a field does not fit its type. */
 export function encodeRaftMessage(
   sent: RaftMessage,
   recordPieces: readonly Uint8Array[] | null = null,
@@ -182,12 +181,12 @@ export function encodeRaftMessage(
   writer.int8(key)
   writer.int8(VERSION)
   const body = recordPieces === null ? sent : { ...sent, records: recordPieces }
-  // The declaration found by the kind is the one that the message's type came from.
+  // `declared` is the declaration from which the type of `sent` was inferred.
   encodeMessage<Shape>(declared, VERSION, body, writer)
   return writer.finish()
 }
 
-/** @throws {DecodeError} `DECODE_FAILED`: the bytes are no message of the quorum, or of a version not known here. */
+/** @throws {DecodeError} `DECODE_FAILED` if the frame is not a quorum message of a known version. */
 export function decodeRaftMessage(frame: Uint8Array): RaftMessage {
   const reader = new ByteReader(frame)
   const key = reader.int8()

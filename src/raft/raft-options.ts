@@ -1,4 +1,4 @@
-/** What the metadata quorum is opened with, and what it tells of itself. */
+/** The options of the metadata quorum, and its description of itself. */
 import type { FileError, Random } from '../env/index.ts'
 import type { LogPorts } from '../log/log-config.ts'
 import type { RaftSettings } from './core-state.ts'
@@ -12,16 +12,16 @@ export interface RaftQuorumOptions extends SnapshotLimits {
   /** The data directory, locked by the caller. */
   readonly directory: string
   readonly nodeId: number
-  /** Id of that directory (KIP-853); default: not known, which is enough for a quorum of one. */
+  /** The ID of that directory (KIP-853). Default: unknown, which suffices for a sole voter. */
   readonly directoryId?: string
-  /** Where this node listens, for the others to find it by; default: it does not say. */
+  /** The endpoints to advertise to the other nodes. Default: none. */
   readonly endpoints?: readonly Endpoint[]
-  /** Who votes in a new cluster; later the log says it. Default: this node alone. */
+  /** The initial voters of a new cluster; afterwards the log lists them. Default: only this node. */
   readonly voters?: readonly Voter[]
-  /** Default: nobody can be reached. */
+  /** Default: no other node is reachable. */
   readonly transport?: RaftTransport
   readonly settings?: Partial<RaftSettings>
-  /** Called once if what stops this node's part was a failed write or sync: the whole directory is in doubt (D4). */
+  /** Called once if a failed write or sync stopped the quorum, which puts the whole directory in doubt (D4). */
   readonly onDeviceFailed?: (cause: FileError) => void
   /**
    * Whether every node can read voters records in Kafka's layout. Default: no.
@@ -31,11 +31,10 @@ export interface RaftQuorumOptions extends SnapshotLimits {
   readonly allowsKafkaVoters?: (isNewLog: boolean) => boolean
   /** The data directory was part of a quorum with other nodes, so an empty metadata log has lost its records. */
   readonly expectsMetadata?: boolean
-  /** Segment size of the metadata log in bytes. */
   readonly segmentBytes?: number
 }
 
-/** For brokers on one site: a silent leader is replaced in two to three seconds, one that leaves or exits at once. */
+/** For brokers on one site. An unresponsive leader is replaced in 2 to 3 s; one that resigns or exits, at once. */
 export const RAFT_SETTINGS: RaftSettings = {
   electionTimeoutMs: 300,
   fetchTimeoutMs: 2000,
@@ -45,23 +44,23 @@ export const RAFT_SETTINGS: RaftSettings = {
   fetchBytesMax: 1024 * 1024,
 }
 
-/** What `DescribeQuorum` tells (KIP-595, KIP-836). Times in monotonic ms. */
+/** The data for DescribeQuorum (KIP-595, KIP-836). Times are monotonic. */
 export interface QuorumDescription {
   readonly leaderId: number | null
   readonly leaderEpoch: number
   readonly highWatermark: number
-  /** End of what is durable on this node. */
+  /** This node's. */
   readonly durableEndOffset: number
   readonly voters: readonly Voter[]
-  /** Who voted for the last that is committed: others than `voters` while a change of them is not. */
+  /** The voter set at the high watermark. It differs from `voters` while a change is uncommitted. */
   readonly committedVoters: readonly Voter[]
-  /** The voters are those of the settings: no record says yet who they are. */
+  /** The voters come from the configuration, because no record lists them yet. */
   readonly isFounding: boolean
-  /** Who leads as another node says, found or not. */
+  /** The leader according to any message, even if this node has not reached it. */
   readonly namedLeaderId: number | null
-  /** Nodes that go by other voters than this one while `isFounding`, with ids of theirs. */
+  /** While bootstrapping: the nodes that report a different voter list, with that list. */
   readonly strangers: ReadonlyMap<number, readonly number[]>
-  /** Who fetches from this leader, voters and observers; empty elsewhere. */
+  /** The voters and observers that fetch from this node; empty unless it leads. */
   readonly replicas: readonly {
     readonly id: number
     readonly directoryId: string

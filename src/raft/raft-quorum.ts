@@ -1,16 +1,16 @@
 /**
- * The metadata quorum: the Raft core (raft-core.ts) and the driver that does what it says over the log, the file of the
- * epoch, the snapshots and the transport of this node.
+ * The metadata quorum: the Raft core (raft-core.ts), and the driver that runs its effects on this node's log,
+ * `quorum-state` file, snapshots and transport.
  *
  *   <data>/__cluster_metadata-0/   a PartitionLog | *.checkpoint (snapshot-file.ts) | quorum-state (quorum-state.ts)
  *
- * A quorum of one voter is the same thing with nobody to ask: it leads, in a new epoch, as soon as that is durable.
+ * A sole voter runs the same code. It leads a new epoch as soon as that epoch is durable.
  *
  * Invariants:
- * - Effects are carried out in order, and none before the epoch and vote that came with it are durable (M1, M2, MQ-1).
- * - Nothing counts as durable before its sync: neither for this node's part of the high watermark nor in a fetch (MQ-2).
- * - The core's state changes in `#step` only, in one turn; what takes time comes back as an event.
- * - A failed disk, or a broken invariant, stops the node's part in the quorum for this process's life (D4).
+ * - Effects run in order, and none before the epoch and vote that came with it are durable (M1, M2, MQ-1).
+ * - A record counts toward the high watermark, or is acknowledged in a fetch, only after its sync (MQ-2).
+ * - The core's state changes only synchronously, in `#step`. Asynchronous work returns as an event.
+ * - A disk failure or a broken invariant stops the quorum on this node until the process restarts (D4).
  */
 import { assert } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -43,10 +43,12 @@ import { SnapshotTaker } from './snapshot-taker.ts'
 import { VoterHistory, VoterSet } from './voter-set.ts'
 import type { Endpoint, Voter, VotersLayout } from './voter-set.ts'
 
-/** How long the epoch's file waits for room on a full disk before the next try, in ms. */
+/** The delay before retrying the `quorum-state` write on a full disk. */
 const NO_ROOM_PAUSE_MS = 250
 
-/** How long a node that stops waits for others to commit what it appended, in ms: they take some ten, or are gone. */
+/**
+ * How long a stopping node waits for its appends to commit. If that takes longer, the other voters are probably down.
+ */
 const CLOSE_WAIT_MS = 500
 
 /** Timeouts grow with the duration of this node's writes, up to this. */
@@ -72,11 +74,11 @@ export class RaftQuorum implements MetadataQuorum {
   #isPumping = false
   #persisting: Promise<void> | null = null
   #markingStale: Promise<void> | null = null
-  /** Since when the log has had records that are not durable. */
+  /** Since when the log has had unsynced records. */
   #writingSinceMs: number | null = null
   #timer: { readonly atMs: number; readonly cancel: Cancel } | null = null
   #roleCarriedOut: RoleKind = 'unattached'
-  /** Called when this node's role, the epoch or the leader changed. For tests and for logs. */
+  /** Called when this node's role, the epoch or the leader has changed. */
   onRole: (role: RoleKind, epoch: number, leaderId: number | null) => void = () => undefined
 
   private constructor(
@@ -167,12 +169,11 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   /**
-   * Opens (or on a first start makes) this node's part of the quorum. A node that votes alone leads when this resolves,
-   * with everything in its log committed; any other takes part from then on.
-   *
+   * Opens this node's part of the quorum, creating it on the first start. When this resolves, a sole voter leads and
+   * its whole log is committed; any other node has begun to take part.
    * @throws {QuorumError} `QUORUM_STATE_CORRUPT`, `QUORUM_SNAPSHOT_CORRUPT`, `QUORUM_LOG_CORRUPT`, `QUORUM_FAILED`,
    *   `QUORUM_ROLLED_BACK`.
-   * @throws {LogError | FileError} as opening a log does.
+   * @throws {LogError | FileError} As `PartitionLog.open`.
    */
   static async open(ports: RaftPorts, options: RaftQuorumOptions): Promise<RaftQuorum> {
     const alone = [{ id: options.nodeId, directoryId: ZERO_UUID }]
@@ -202,7 +203,10 @@ export class RaftQuorum implements MetadataQuorum {
     }
   }
 
-  /** This node only once it can decide: all of earlier epochs is committed, and the listener has it. Another once it is of this quorum. */
+  /**
+   * This node is reported only once all earlier epochs are committed and delivered to the listener. Another node is
+   * reported only once it is known to belong to this quorum.
+   */
   get leaderId(): number | null {
     if (this.#failure !== null || this.#isClosing) return null
     const { leaderId, loneEnd } = this.#core.state
@@ -231,7 +235,7 @@ export class RaftQuorum implements MetadataQuorum {
     return this.#core.role.kind
   }
 
-  /** Where another node listens, as far as the quorum knows: a hint. */
+  /** Another node's endpoints as known to the quorum; they may be stale. */
   endpointsOf(nodeId: number): readonly Endpoint[] {
     return this.#core.state.endpointsOf(nodeId)
   }
@@ -284,24 +288,23 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   /**
-   * Makes `voters` the voters from the next record on: one more, one less, or disks in place of unknown ones. A voter
-   * that moved to another disk is removed first and then added (KIP-853).
-   *
-   * @returns Once the change is committed; or why nothing was changed.
+   * Changes the voter set from the next record on. One change adds or removes one voter, or fills in unknown directory
+   * IDs. A voter that has a new disk must be removed and then added (KIP-853).
+   * @returns Null once the change is committed, or why nothing was changed.
    * @throws {QuorumError} As `append`.
    */
   async changeVoters(voters: readonly Voter[]): Promise<VoterChangeRefusal | 'not-leader' | null> {
     this.#throwIfFailed()
     const refusal = this.#core.changeVoters(voters, this.#ports.clock.monotonicMs())
     if (refusal !== null) return refusal
-    // Waited for before it is appended: a log that refuses it ends this leadership, and with it all who wait.
+    // Register before the append. If the log rejects it, this leader resigns, which fails all registered waiters.
     const committed = this.#feed.committed(this.#log.logEndOffset)
     this.#pump()
     await committed
     return null
   }
 
-  /** Lets another voter lead, if this node leads and is not the only one. */
+  /** Steps down if this node leads and there is another voter. */
   resign(): void {
     if (this.#core.state.peers.length > 0) this.#step({ kind: 'resign' })
   }
@@ -315,7 +318,7 @@ export class RaftQuorum implements MetadataQuorum {
     if (this.#isClosing) return
     this.#isClosing = true
     await this.#answeredInTime()
-    // Whoever has the best log takes over at once instead of missing this node first.
+    // The voter with the longest log then takes over at once, without waiting for a timeout.
     this.#step({ kind: 'resign' })
     this.#isStopped = true
     this.#timer?.cancel()
@@ -332,7 +335,7 @@ export class RaftQuorum implements MetadataQuorum {
     await this.#feed.stop(new QuorumError('QUORUM_CLOSED', 'Cannot commit metadata: the quorum was closed'))
   }
 
-  /** What was appended is committed; or it takes so long that the others must be gone, too. */
+  /** Waits for pending appends to commit, for at most `CLOSE_WAIT_MS` if that depends on other voters. */
   async #answeredInTime(): Promise<void> {
     let cancel: Cancel = () => undefined
     const tooLate = new Promise<void>((resolve) => {
@@ -376,11 +379,10 @@ export class RaftQuorum implements MetadataQuorum {
       })
       return
     }
-    // The transport knows who is at the other end.
+    // The transport has authenticated `fromId`.
     if (message.fromId === fromId) this.#step({ kind: 'message', message })
   }
 
-  /** The one way to the core's state. */
   #step(event: RaftEvent): void {
     if (this.#isStopped) return
     try {
@@ -394,7 +396,7 @@ export class RaftQuorum implements MetadataQuorum {
     this.#pump()
   }
 
-  /** Carries out what the core wants, in this turn as far as nothing has to be waited for. */
+  /** Runs the core's effects, synchronously unless state must be persisted first. */
   #pump(): void {
     if (this.#isPumping) return
     this.#isPumping = true
@@ -497,7 +499,7 @@ export class RaftQuorum implements MetadataQuorum {
     const result = this.#log.appendAsLeader(batch, readBatchHeader(batch), epoch)
     if (result.kind === 'rejected') {
       const message = `Cannot append metadata: the log rejected it with ${result.error}: ${result.message}`
-      // A log that has not failed refuses for a while after its disk was full.
+      // A log that has not failed rejects appends for a while after its disk was full.
       return Promise.reject(this.#failure ?? new QuorumError('QUORUM_ROLLED_BACK', message))
     }
     assert(result.kind === 'appended', 'A metadata batch was unexpectedly treated as a duplicate')

@@ -1,19 +1,19 @@
 /**
- * The port through which nodes of the quorum talk, and an adapter for nodes in one process.
+ * The transport between the nodes of the quorum.
  *
- * The port promises little: messages may be lost, late, repeated or out of order. What it must promise is that `fromId`
- * is who really sent it: a client must never pass for a voter (docs/development/faults.md X4, X12).
+ * Messages may be lost, delayed, duplicated or reordered. The transport must authenticate `fromId`, so that a client
+ * can never pose as a voter (docs/development/faults.md X4, X12).
  */
 import type { Clock } from '../env/index.ts'
 
 export interface RaftTransport {
-  /** Sends a message, in pieces, or loses it. Never throws, and never calls `onMessage` before it returns. */
+  /** Sends or drops a message, given in chunks. Never throws, and never calls `onMessage` synchronously. */
   send(toId: number, message: readonly Uint8Array[]): void
-  /** Set by the quorum. The message belongs to the receiver. */
+  /** Set by the quorum, which owns each received message. */
   onMessage: (fromId: number, message: Uint8Array) => void
 }
 
-/** Joins the transports of nodes in one process; a quorum of one is joined to nobody. */
+/** Connects the transports of nodes in one process. */
 export class InProcessRaftHub {
   readonly #clock: Pick<Clock, 'after'>
   readonly #members = new Map<number, RaftTransport>()
@@ -22,11 +22,11 @@ export class InProcessRaftHub {
     this.#clock = clock
   }
 
-  /** The transport of a node; a later one of the same id takes its place. */
+  /** Creates a node's transport, replacing any earlier one with the same ID. */
   join(nodeId: number): RaftTransport {
     const transport: RaftTransport = {
       send: (toId, message) => {
-        // A copy: nodes share nothing, so one cannot change the other's log.
+        // Copied, so that one node cannot change another's log.
         const copy = joinCopy(message)
         this.#clock.after(0, () => {
           if (this.#members.get(nodeId) === transport) this.#members.get(toId)?.onMessage(nodeId, copy)
@@ -38,7 +38,7 @@ export class InProcessRaftHub {
     return transport
   }
 
-  /** What is under way from or to the node is lost. */
+  /** Drops the messages in flight from or to the node. */
   leave(nodeId: number): void {
     this.#members.delete(nodeId)
   }

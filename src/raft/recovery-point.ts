@@ -1,7 +1,9 @@
 /**
- * How far the metadata log was known to be on stable storage, in `recovery-point-offset-checkpoint` beside it, in
- * Kafka's format. A start takes nothing away below it: damage there is damage, not a torn end (faults.md D3, M11).
- * The file lags behind the log by a second or less; without it (or if it is damaged) the point is 0.
+ * The offset below which the metadata log is known to be synced, stored in Kafka's format in
+ * `recovery-point-offset-checkpoint`. Recovery truncates nothing below it: an invalid batch there is corruption, not a
+ * torn write (docs/development/faults.md D3, M11).
+ *
+ * The file lags the log by at most a second. If it is missing or corrupt, the recovery point is 0.
  */
 import type { Cancel, Clock, FileSystem, Logger } from '../env/index.ts'
 import { isResourceExhausted, readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
@@ -10,7 +12,7 @@ import { METADATA_TOPIC, RECOVERY_POINT_CHECKPOINT } from '../log/fs/file-names.
 
 const KEY = partitionKey(METADATA_TOPIC, 0)
 
-/** How long a new point waits to be written, in ms: many commits share one write. */
+/** Delays the write, so that many commits share it. */
 const SAVE_DELAY_MS = 1000
 
 export async function readRecoveryPoint(files: FileSystem, directory: string): Promise<number> {
@@ -19,8 +21,8 @@ export async function readRecoveryPoint(files: FileSystem, directory: string): P
 }
 
 /**
- * Writes the point now and then. One that finds no room costs protection, not data, and is written later. Any other failure says
- * that nobody knows what the disk does: it is told, and ends the data directory (docs/development/faults.md D4).
+ * Saves the recovery point periodically. A write that fails on a full disk loses no data and is retried later. Any
+ * other failure leaves the disk's state unknown, and takes the data directory offline (docs/development/faults.md D4).
  */
 export class RecoveryPoint {
   readonly #ports: { readonly clock: Clock; readonly files: FileSystem; readonly logger: Logger }
@@ -42,7 +44,7 @@ export class RecoveryPoint {
     this.#failed = failed
   }
 
-  /** All below `offset` is on stable storage. */
+  /** Records that everything below `offset` is synced. */
   advance(offset: number): void {
     this.#offset = offset
     this.#cancel ??= this.#ports.clock.after(SAVE_DELAY_MS, () => {
@@ -51,13 +53,13 @@ export class RecoveryPoint {
     })
   }
 
-  /** Writes nothing any more: something else has failed. */
+  /** Stops without saving, after another failure. */
   stop(): void {
     this.#isStopped = true
     this.#cancel?.()
   }
 
-  /** Writes what is known and stops. */
+  /** Saves the latest offset and stops. */
   async close(): Promise<void> {
     this.#cancel?.()
     await this.#saving

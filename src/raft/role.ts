@@ -1,11 +1,10 @@
 /**
- * What a role of the Raft core is: an object that lives from one transition to the next and holds only what that role
- * knows. It reacts to time, to messages that concern it and to what became of its effects; it asks `Transitions` for its
- * own end.
+ * A role of the Raft core. Each role object lasts from one transition to the next and holds only that role's state. It
+ * reacts to time, messages and the results of effects, and ends by calling `Transitions`.
  *
- *   unattached ──deadline──> prospective ──majority would vote──> candidate ──majority voted──> leader
- *       ^  └──leader found──> follower ──no answer in time──> prospective          │                │
- *       └───────────────── a later epoch, the leader's leave, or its resignation ──┴────────────────┘
+ *   unattached ──deadline──> prospective ──pre-vote won──> candidate ──vote won──> leader
+ *     ^  └──leader found──> follower ──fetch timeout──> prospective    │             │
+ *     └──────────────── a later epoch, or the leader resigns ──────────┴─────────────┘
  */
 import type {
   FetchRequest,
@@ -19,39 +18,42 @@ import type { SnapshotId } from './snapshot-file.ts'
 import type { QuorumState } from './quorum-state.ts'
 import type { Voter, VoterSet, VotersRecord } from './voter-set.ts'
 
-/** What became of an effect that changed log, snapshots or the epoch's file. */
+/** The result of an effect on the log, the snapshots or `quorum-state`. */
 export type DiskEvent =
   | { readonly kind: 'persisted'; readonly state: QuorumState }
-  /** The end of what is durable has moved. */
+  /** The durable end offset has advanced. */
   | { readonly kind: 'durable' }
   | { readonly kind: 'appended'; readonly voters: readonly VotersRecord[] }
-  /** What the leader sent does not continue the log, or there is no room: nothing was appended. */
+  /** Nothing was appended: the leader's records do not continue the log, or the disk is full. */
   | { readonly kind: 'appendRefused' }
   | { readonly kind: 'truncated' }
   | { readonly kind: 'chunkWritten' }
-  /** `voters`: as the snapshot has them; null: it was taken before any record named them. */
+  /** `voters` is the snapshot's voter set; null if it predates the first voters record. */
   | { readonly kind: 'snapshotInstalled'; readonly id: SnapshotId; readonly voters: VoterSet | null }
   | { readonly kind: 'snapshotRefused' }
-  /** Records from `fromOffset` on, none of them durable, are gone: the disk was full. */
+  /** The unsynced records from `fromOffset` on were rolled back, because the disk was full. */
   | { readonly kind: 'rolledBack'; readonly fromOffset: number }
 
 export interface Role {
   readonly kind: RoleKind
-  /** Monotonic ms at which `onTick` has something to do; Infinity for never. */
+  /** The monotonic time at which `onTick` has work to do; Infinity for never. */
   readonly deadlineMs: number
-  /** Called at any time; does what is due. */
+  /** May be called at any time; runs whatever is due. */
   onTick(): void
   onDisk(event: DiskEvent): void
   onVoteResponse(answer: VoteResponse): void
   onFetchResponse(answer: FetchResponse): void
   onFetchSnapshotResponse(answer: FetchSnapshotResponse): void
-  /** Only a leader takes them. @returns False: this node does not lead. */
+  /** @returns False unless this node leads. */
   onFetch(request: FetchRequest): boolean
   onFetchSnapshot(request: FetchSnapshotRequest): boolean
 }
 
 export interface Transitions {
-  /** @param hint - Node that may know the leader, or be it. @param deadlineMs - When to stand for election. */
+  /**
+   * @param hint - A node that may be, or know, the leader.
+   * @param deadlineMs - When to start an election.
+   */
   toUnattached(hint: number | null, deadlineMs?: number): void
   toFollower(leaderId: number): void
   toProspective(): void
@@ -59,7 +61,7 @@ export interface Transitions {
   toLeader(granting: readonly Voter[]): void
 }
 
-/** What most roles do with most events: nothing. */
+/** A base class whose event handlers do nothing. */
 export abstract class IdleRole implements Role {
   abstract readonly kind: RoleKind
   abstract readonly deadlineMs: number

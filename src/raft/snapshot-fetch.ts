@@ -1,7 +1,7 @@
 /**
- * A snapshot on its way from the leader, piece by piece (KIP-630): ask for a piece, write it aside, ask for the next;
- * when all is there, have it put in place of the log. If it fails at any step the follower fetches records again, and
- * the leader names the snapshot it has by then (MQ-8).
+ * Fetches a snapshot from the leader one chunk at a time (KIP-630), writes each to a temporary file, and then has it
+ * installed in place of the log. After a failure at any step the follower fetches records again, and the leader names
+ * its current snapshot (MQ-8).
  */
 import type { CoreState } from './core-state.ts'
 import { RAFT_ERRORS } from './raft-messages.ts'
@@ -10,7 +10,7 @@ import type { SnapshotId } from './snapshot-file.ts'
 
 export class SnapshotFetch {
   readonly #id: SnapshotId
-  /** Bytes written, or being written, aside. */
+  /** The bytes written, or being written, to the temporary file. */
   #position = 0
   #size: number | null = null
   #isWriting = false
@@ -19,7 +19,7 @@ export class SnapshotFetch {
     this.#id = id
   }
 
-  /** @returns The correlation id, or null when the disk has to finish first. */
+  /** @returns The correlation ID, or null while a write is in progress. */
   request(state: CoreState, leaderId: number): number | null {
     if (this.#isWriting) return null
     return state.send(leaderId, {
@@ -31,7 +31,7 @@ export class SnapshotFetch {
     })
   }
 
-  /** @returns False if this snapshot is of no use any more. */
+  /** @returns False if this snapshot must be abandoned. */
   onChunk(state: CoreState, answer: FetchSnapshotResponse): boolean {
     const isNext =
       answer.errorCode === RAFT_ERRORS.NONE &&
@@ -59,7 +59,7 @@ export class SnapshotFetch {
       this.#isWriting = false
       return
     }
-    // Still writing, as far as requests go: the log is replaced now.
+    // `#isWriting` stays set, so no request is sent while the log is replaced.
     state.isCutting = true
     state.effect({ kind: 'installSnapshot', id: this.#id })
   }

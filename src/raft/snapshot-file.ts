@@ -1,16 +1,16 @@
 /**
- * A snapshot of the metadata log on disk, beside it:
+ * A metadata snapshot file, stored in the metadata log's directory:
  *
- *   <end offset, 20 digits>-<epoch, 10 digits>.checkpoint      the name Kafka gives it (KIP-630)
+ *   <end offset, 20 digits>-<epoch, 10 digits>.checkpoint      Kafka's name for it (KIP-630)
  *
  *   file := header: control batch (type 3) | [voters: control batch (type 6)] | data batch … | footer: control batch (type 4)
  *
- * Batches are v2 batches as in the log (batches.ts), with offsets that count from 0 and the snapshot's epoch. Each
- * batch's CRC covers its records; offsets and epochs, which it leaves out, must be dense and equal. The footer says
- * that the file is whole. A file that breaks any of this is refused, never read in part (faults.md ST-5).
+ * The batches are v2 batches as in the log (batches.ts), with offsets from 0 and the snapshot's epoch. A batch's CRC
+ * covers its records but not its offset or epoch, so offsets must be contiguous and epochs equal. The footer proves
+ * that the file is complete. A file that violates any of this is rejected as a whole (docs/development/faults.md ST-5).
  *
- * A snapshot is written under another name, synced, renamed and its directory synced, so a crash leaves either no
- * snapshot of this name or a whole one (ST-6).
+ * A snapshot is written under a temporary name, synced and renamed, and then its directory is synced. A crash therefore
+ * leaves either a complete snapshot or none (ST-6).
  */
 import type { FileSystem } from '../env/index.ts'
 import { readWhole, writeAtomically } from '../log/fs/atomic-file.ts'
@@ -40,7 +40,7 @@ export interface SnapshotId {
   readonly epoch: number
 }
 
-/** Bytes of records in one batch of a snapshot: what is encoded in one turn, some 5 ms of work. */
+/** The record bytes in one snapshot batch, which is encoded without yielding to the event loop. */
 const SNAPSHOT_BATCH_BYTES = 256 * 1024
 
 const FILE_NAME = /^(\d{20})-(\d{10})\.checkpoint$/
@@ -49,7 +49,7 @@ export function snapshotFileName({ endOffset, epoch }: SnapshotId): string {
   return `${endOffset.toString().padStart(20, '0')}-${epoch.toString().padStart(10, '0')}.checkpoint`
 }
 
-/** The snapshots in a directory, whatever their state, newest first. */
+/** The snapshots in a directory, valid or not, newest first. */
 export async function listSnapshots(files: FileSystem, directory: string): Promise<SnapshotId[]> {
   const names = await files.list(directory)
   return names
@@ -60,12 +60,10 @@ export async function listSnapshots(files: FileSystem, directory: string): Promi
 }
 
 /**
- * Writes a snapshot so that it survives a power cut once this resolves. The records are taken batch by batch, with
- * other work in between.
- *
- * @param timestampMs - Wall clock at which the last record in it was appended.
- * @param voters - As the log names them at the snapshot's end; null when no record does.
- * @throws {FileError} No snapshot of this name is there then, or it is whole.
+ * Writes a snapshot durably. It consumes the records one batch at a time and yields in between.
+ * @param timestampMs - The wall clock time at which the last covered record was appended.
+ * @param voters - The voter set at the snapshot's end; null if no record lists one.
+ * @throws {FileError} The snapshot is then either absent or complete.
  */
 export async function writeSnapshot(
   files: FileSystem,
@@ -79,7 +77,7 @@ export async function writeSnapshot(
   await writeAtomically(files, directory, snapshotFileName(snapshot), batches)
 }
 
-/** The batches of a snapshot's file, made one by one. */
+/** Generates the batches of a snapshot file lazily. */
 export function* snapshotBatches(
   snapshot: QuorumSnapshot,
   timestampMs: number,
@@ -109,9 +107,8 @@ export function* snapshotBatches(
 }
 
 /**
- * Reads a snapshot, all of it checked before the first record is handed out.
- *
- * @throws {QuorumError} `QUORUM_SNAPSHOT_CORRUPT`, naming file, position, found and expected.
+ * Reads a snapshot, and validates all of it before returning any record.
+ * @throws {QuorumError} `QUORUM_SNAPSHOT_CORRUPT`, with the file, the position and the mismatch.
  */
 export async function readSnapshot(
   files: FileSystem,
@@ -126,11 +123,11 @@ export async function readSnapshot(
 }
 
 export interface ReadSnapshot extends QuorumSnapshot {
-  /** Null when the snapshot names none. */
+  /** Null if the snapshot has no voters record. */
   readonly voters: VoterSet | null
 }
 
-/** The records of a snapshot's file, as views of `bytes`. @throws {QuorumError} `QUORUM_SNAPSHOT_CORRUPT`. */
+/** The records of a snapshot file, as views of `bytes`. @throws {QuorumError} `QUORUM_SNAPSHOT_CORRUPT`. */
 export function parseSnapshot(
   bytes: Uint8Array,
   epoch: number,

@@ -1,15 +1,15 @@
 /**
- * A snapshot that comes from the leader and takes the place of the log: received aside, checked as a whole, and put in
- * place so that a crash at any step leaves either the old state or the way to the new one (MQ-8).
+ * Receives a snapshot from the leader, validates it, and installs it in place of the log. A crash at any step leaves
+ * either the old state or an installation that the next start completes (MQ-8).
  *
- *   1  <name>.checkpoint.part          the pieces, appended in order; then synced, read back and checked
- *   2  <name>.checkpoint.installing    an empty file: the log is about to be replaced
+ *   1  <name>.checkpoint.part          the chunks, appended in order; then synced, read back and validated
+ *   2  <name>.checkpoint.installing    an empty marker file: the log is about to be replaced
  *   3  .part renamed to <name>.checkpoint
- *   4  the log dropped, and begun anew at the snapshot's end
+ *   4  the log emptied and restarted at the snapshot's end offset
  *   5  .installing removed
  *
- * Each step is durable before the next. Without the mark of step 2 a log that ends before a snapshot has lost records and
- * is refused (M11). With it the next start does steps 4 and 5, if step 3 had happened.
+ * Each step is durable before the next. Without the marker, a log that ends before a snapshot has lost records and is
+ * rejected (M11). With it, the next start runs steps 4 and 5 if step 3 was done.
  */
 import { FileError } from '../env/index.ts'
 import type { File, FileSystem } from '../env/index.ts'
@@ -23,7 +23,7 @@ const PART_SUFFIX = '.part'
 const MARK_SUFFIX = '.installing'
 const MARK = /^(\d{20})-(\d{10})\.checkpoint\.installing$/
 
-/** The pieces of one snapshot at a time. Calls must not overlap. */
+/** Receives one snapshot at a time. Calls must not overlap. */
 export class SnapshotReceiver {
   readonly #files: FileSystem
   readonly #directory: string
@@ -34,7 +34,7 @@ export class SnapshotReceiver {
     this.#directory = directory
   }
 
-  /** @param position - 0 begins anew; else where the last piece ended. @throws {FileError} */
+  /** @param position - 0 starts a new file; otherwise the end of the last chunk. @throws {FileError} */
   async write(id: SnapshotId, position: number, chunk: Uint8Array): Promise<void> {
     const name = snapshotFileName(id)
     if (position === 0) {
@@ -44,16 +44,15 @@ export class SnapshotReceiver {
       this.#part = { name, file: await this.#files.open(path, 'create'), size: 0 }
     }
     const part = this.#part
-    if (part?.name !== name || part.size !== position) return // of an attempt that was given up
+    if (part?.name !== name || part.size !== position) return // A chunk of an aborted attempt.
     await part.file.append([chunk])
     part.size += chunk.length
   }
 
   /**
-   * Steps 1 to 5.
-   *
-   * @returns The snapshot, which the log now goes on from; null if it is to be fetched again, and nothing has changed.
-   * @throws {FileError | LogError} The node must stop: the next start finishes or forgets it.
+   * Runs steps 1 to 5.
+   * @returns The snapshot, from which the log now continues; null if nothing has changed and it must be refetched.
+   * @throws {FileError | LogError} The node must stop. The next start completes or discards the installation.
    */
   async install(id: SnapshotId, log: PartitionLog): Promise<ReadSnapshot | null> {
     const part = this.#part
@@ -67,7 +66,7 @@ export class SnapshotReceiver {
       snapshot = await readSnapshot(this.#files, this.#directory, id, part.name + PART_SUFFIX)
       mark = await this.#files.open(path + MARK_SUFFIX, 'append')
     } catch (error) {
-      // The leader's file is damaged, or changed while it was sent; or this process has no file handle left.
+      // The leader's file is corrupt or changed during the transfer, or this process has run out of file handles.
       if (error instanceof QuorumError || isResourceExhausted(error)) return null
       throw error
     }
@@ -79,7 +78,7 @@ export class SnapshotReceiver {
     return snapshot
   }
 
-  /** Lets go of what was received so far, and of its room. @throws {FileError} */
+  /** Deletes the partial file. @throws {FileError} */
   async giveUp(): Promise<void> {
     const part = this.#part
     await this.close()
@@ -93,7 +92,7 @@ export class SnapshotReceiver {
   }
 }
 
-/** The snapshot whose installation the last run began and did not finish, or null. What came to nothing is removed. */
+/** The snapshot whose installation was interrupted after step 3, or null. Removes the remains of earlier steps. */
 export async function findInstall(files: FileSystem, directory: string): Promise<SnapshotId | null> {
   let found: SnapshotId | null = null
   for (const name of await files.list(directory)) {
@@ -115,7 +114,7 @@ export async function finishInstall(
   id: SnapshotId,
   log: PartitionLog,
 ): Promise<void> {
-  // A step 5 that did not become durable brings the mark back: the log has gone on since, and stays.
+  // The marker reappears if step 5 was not durable. The log may have grown since, and must be kept.
   const hasHappened = log.logStartOffset >= id.endOffset
   if (!hasHappened) {
     await log.truncateFullyAndStartAt(id.endOffset)
@@ -125,7 +124,7 @@ export async function finishInstall(
   await files.syncDirectory(directory)
 }
 
-/** Reads a piece of a snapshot for another node; null if there is none at that position. @throws {FileError} */
+/** Reads a snapshot chunk for another node; null if there is none at `position`. @throws {FileError} */
 export async function readSnapshotChunk(
   files: FileSystem,
   directory: string,

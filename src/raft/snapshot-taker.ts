@@ -1,8 +1,9 @@
 /**
- * Takes snapshots when enough of the log has gone by, and lets go of what they make useless.
+ * Takes a snapshot when the log has grown enough, and deletes the log segments and snapshots that become obsolete.
  *
- * Invariant: the log is cut only below the older of the two newest snapshots. If one rots, the other and the log make the
- * same state; when neither does, the node refuses to start: damage is never taken for emptiness (ST-5, KAFKA-14240).
+ * Invariant: the log is deleted only below the older of the two newest snapshots. If one is corrupt, the other and the
+ * log give the same state. If both are, the node does not start, so corruption is never mistaken for an empty state
+ * (ST-5, KAFKA-14240).
  */
 import type { LogPorts } from '../log/log-config.ts'
 import { isResourceExhausted } from '../log/fs/atomic-file.ts'
@@ -12,14 +13,14 @@ import { listSnapshots, snapshotFileName, writeSnapshot } from './snapshot-file.
 import type { SnapshotId } from './snapshot-file.ts'
 import type { VoterHistory, VotersLayout } from './voter-set.ts'
 
-/** A replay of this many records takes about 50 ms. */
+/** Bounds the replay time at startup. */
 const SNAPSHOT_RECORD_COUNT = 20_000
 const SNAPSHOT_BYTES = 8 * 1024 * 1024
 
 export interface SnapshotLimits {
-  /** Records after which a snapshot is taken. */
+  /** The number of records between snapshots. */
   readonly snapshotRecordCount?: number
-  /** Bytes of log after which a snapshot is taken. */
+  /** The number of log bytes between snapshots. */
   readonly snapshotBytes?: number
 }
 
@@ -60,12 +61,12 @@ export class SnapshotTaker {
     this.#failed = options.failed
   }
 
-  /** The snapshots there are, newest first. */
+  /** The stored snapshots, newest first. */
   get ids(): readonly SnapshotId[] {
     return this.#ids
   }
 
-  /** More has been committed and folded; takes a snapshot if one is due and none is under way. */
+  /** Counts newly applied records, and takes a snapshot if one is due and none is in progress. */
   advance(listener: QuorumListener, count: number, bytes: number, timestampMs: number): void {
     this.#recordCount += count
     this.#bytes += bytes
@@ -79,23 +80,23 @@ export class SnapshotTaker {
     })
   }
 
-  /** One came from the leader, or was just taken. */
+  /** Call after taking or installing a snapshot. */
   restartCount(): void {
     this.#recordCount = 0
     this.#bytes = 0
   }
 
-  /** Looks at the directory again. */
+  /** Lists the directory again. */
   async refresh(): Promise<void> {
     this.#ids = await listSnapshots(this.#ports.files, this.#directory)
   }
 
-  /** Resolves when none is being taken. */
+  /** Resolves when no snapshot is in progress. */
   async idle(): Promise<void> {
     await this.#work
   }
 
-  /** Never rejects: without a new snapshot the log is longer, no more. A disk that fails stops the quorum. */
+  /** Never rejects. A full disk only postpones the snapshot; a disk failure stops the quorum. */
   async #take(snapshot: QuorumSnapshot, timestampMs: number): Promise<void> {
     const { files, logger } = this.#ports
     const { endOffset } = snapshot
@@ -123,7 +124,7 @@ export class SnapshotTaker {
     await this.refresh()
     const [newest, older, ...useless] = this.#ids
     if (newest === undefined || older === undefined) return
-    // First the log, then the snapshots below its new start: none of the log's own start is ever uncovered.
+    // Delete the log first, so that a snapshot always covers the log start offset.
     await this.#log.deleteRecordsBefore(older.endOffset)
     this.#voters.startAt(older.endOffset)
     this.#ids = [newest, older]

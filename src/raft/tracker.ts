@@ -1,11 +1,11 @@
 /**
- * What a leader knows of the nodes that fetch from it: how far their disks are, when they were last heard of, and which
- * fetch of theirs waits for news. From it follow the high watermark and whether the leader still has a majority.
+ * The leader's record of each node that fetches from it: its durable end offset, last fetch time and delayed fetch.
+ * These determine the high watermark and whether the leader still has a majority.
  *
- * Nodes are told apart by id and directory id. A node that lost its disk begins at nothing, and what its old disk had
- * no longer counts (MQ-6).
+ * A node is identified by its node ID and directory ID. One that lost its disk starts from nothing, and its old
+ * position no longer counts (MQ-6).
  *
- * Invariant: `endOffset` of one disk never falls, since fetches may be repeated and come late.
+ * Invariant: a replica's `endOffset` never decreases, although fetches may be duplicated or reordered.
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { FetchRequest } from './raft-messages.ts'
@@ -14,20 +14,20 @@ import type { Endpoint, Voter, VoterSet } from './voter-set.ts'
 export interface Replica {
   readonly id: number
   readonly directoryId: string
-  /** All below is durable there, in this leader's log; -1: it has not fetched in this epoch. */
+  /** The replica has this leader's log durably below this offset; -1 until it fetches in this epoch. */
   endOffset: number
-  /** Monotonic ms of its last request; -Infinity: none in this epoch. */
+  /** The monotonic time of its last request; -Infinity until it fetches in this epoch. */
   lastFetchMs: number
-  /** Monotonic ms at which it had all there was. */
+  /** The last monotonic time at which it had the whole log. */
   lastCaughtUpMs: number
-  /** The high watermark that it was told. */
+  /** The high watermark that it knows. */
   highWatermark: number
-  /** Where it said last that it listens; none: it did not say. */
+  /** The endpoints that it last reported; may be empty. */
   endpoints: readonly Endpoint[]
   waiting: { readonly request: FetchRequest; readonly untilMs: number } | null
 }
 
-/** Fetchers remembered beyond the voters; the one silent for longest makes room. A cluster has some hundred brokers. */
+/** The limit on tracked fetchers, far above any cluster's broker count. The least recently active one is evicted. */
 const OBSERVERS_MAX = 1000
 
 export class Tracker {
@@ -37,7 +37,7 @@ export class Tracker {
     return this.#replicas.values()
   }
 
-  /** What is known of a fetcher, from now on. */
+  /** Returns a fetcher's state, creating it if necessary. */
   get(id: number, directoryId: string): Replica {
     const key = `${id}/${directoryId}`
     let replica = this.#replicas.get(key)
@@ -50,7 +50,7 @@ export class Tracker {
     return replica
   }
 
-  /** The fetcher that is this voter; of a voter whose disk is not known yet the last one of that id. */
+  /** The state of a voter. If its directory ID is unknown, that of the latest fetcher with its node ID. */
   find({ id, directoryId }: Voter): Replica | null {
     if (directoryId !== ZERO_UUID) return this.#replicas.get(`${id}/${directoryId}`) ?? null
     let found: Replica | null = null
@@ -62,9 +62,8 @@ export class Tracker {
   }
 
   /**
-   * The largest offset below which all is durable on a majority.
-   *
-   * @param self - The leader; it counts like any other voter, by what is durable (MQ-2), and not if it is none.
+   * The highest offset below which a majority has everything durably.
+   * @param self - The leader. It counts with its durable end offset (MQ-2), and only if it is a voter.
    */
   majorityEndOffset(voters: VoterSet, self: Voter, selfDurableEndOffset: number): number {
     const offsets = voters.voters.map((voter) =>
@@ -74,7 +73,7 @@ export class Tracker {
     return offsets[voters.majority - 1] ?? -1
   }
 
-  /** When a majority, the leader included, was last heard of together: the leader is at most that old. */
+  /** The latest time since which a majority, counting the leader, has fetched. */
   majorityHeardMs(voters: VoterSet, self: Voter, nowMs: number): number {
     const times = voters.voters.map((voter) =>
       voter.id === self.id && voters.has(self) ? nowMs : (this.find(voter)?.lastFetchMs ?? -Infinity),
@@ -83,7 +82,7 @@ export class Tracker {
     return times[voters.majority - 1] ?? -Infinity
   }
 
-  /** Ids of other voters, best log first; of equals the lower id. */
+  /** The other voters' IDs, longest log first, then lowest ID. */
   successors(voters: VoterSet, self: Voter): number[] {
     return voters.voters
       .filter(({ id }) => id !== self.id)

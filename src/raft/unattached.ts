@@ -1,6 +1,6 @@
 /**
- * A node that knows the epoch and no leader of it: after a start, after giving its vote, after its leader left. It looks
- * for the leader and, if it is a voter, stands for election when its deadline passes. Observers look on for ever.
+ * A node that knows the epoch but no leader: after a start, after voting, or after its leader resigned. It searches for
+ * the leader. A voter starts an election at its deadline; an observer searches indefinitely.
  */
 import type { CoreState } from './core-state.ts'
 import { LeaderSearch } from './leader-search.ts'
@@ -39,7 +39,7 @@ export class Unattached extends IdleRole {
     this.#search.onTick()
   }
 
-  /** Gave its vote: the candidate gets its time. */
+  /** Restarts the election timeout, so that the candidate has time to win. */
   onVoted(): void {
     this.#electionMs = this.#state.drawDeadline(this.#state.settings.electionTimeoutMs)
   }

@@ -1,20 +1,21 @@
 /**
- * Who votes: sets of voters, and how the set changed along the log.
+ * Voter sets, and their history in the log.
  *
- * A voter is a node and its disk (KIP-853): a node that lost its disk has another directory id and is a voter no more,
- * so it cannot vote as if it remembered (docs/development/faults.md MQ-6, M10). A directory id of all zeros is not known yet: the set
- * came from a configuration that lists node ids only. The leader replaces it by the one it sees (`leader.ts`).
+ * A voter is a node ID and a directory ID (KIP-853). A node that lost its disk has a new directory ID and is no longer
+ * a voter, so it cannot vote without remembering its earlier votes (docs/development/faults.md MQ-6, M10). A directory
+ * ID of all zeros is unknown, because the configuration listed only node IDs. The leader replaces it with the one that
+ * it observes (`leader.ts`).
  *
- * With each voter goes where it listens, so that a node finds the others by its log alone. That is a hint and no part of who
- * votes: who is at an address proves itself to the transport.
+ * Each voter's endpoints are stored too, so that a node can find the others from its log alone. They are only a hint:
+ * the transport authenticates the node at an address.
  *
- * The set in force is the last one in the log, committed or not. One change at a time, and of one voter, makes any
- * majority of the old set and any of the new one share a voter (M8, Raft dissertation section 4.1).
+ * The last set in the log is in effect, committed or not. Only one change of one voter is in progress at a time, so any
+ * majority of the old set intersects any majority of the new one (M8, Raft dissertation section 4.1).
  */
 import { assert } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 
-/** Where a node listens, under the name of the listener. */
+/** A listener's name and address. */
 export interface Endpoint {
   readonly name: string
   readonly host: string
@@ -23,25 +24,25 @@ export interface Endpoint {
 
 export interface Voter {
   readonly id: number
-  /** 22 characters; `ZERO_UUID` while it is not known. */
+  /** 22 characters; `ZERO_UUID` while unknown. */
   readonly directoryId: string
-  /** Where it said last that it listens; absent while it has not. */
+  /** The endpoints that it last reported, if any. */
   readonly endpoints?: readonly Endpoint[]
 }
 
-/** Kafka's clusters have three or five; more only slow each change down. */
+/** Clusters usually have three or five voters; more only slow down each change. */
 export const VOTERS_MAX = 15
 
 /** The encodings of a voters record; see voters-record.ts. */
 export type VotersLayout = 'kafka' | 'legacy'
 
 export class VoterSet {
-  /** Ascending by id. */
+  /** Ascending by ID. */
   readonly voters: readonly Voter[]
   /** The layout of the record that this set was decoded from, if any. */
   readonly layout: VotersLayout | null
 
-  /** @param voters - At most `VOTERS_MAX`, each id once. */
+  /** @param voters - At most `VOTERS_MAX`, with distinct IDs. */
   constructor(voters: readonly Voter[], layout: VotersLayout | null = null) {
     this.layout = layout
     this.voters = [...voters].sort((a, b) => a.id - b.id)
@@ -49,7 +50,6 @@ export class VoterSet {
     assert(new Set(voters.map(({ id }) => id)).size === voters.length, 'Voter ids must be unique')
   }
 
-  /** How many voters make a majority. */
   get majority(): number {
     return Math.floor(this.voters.length / 2) + 1
   }
@@ -63,7 +63,7 @@ export class VoterSet {
     return voter !== null && (voter.directoryId === directoryId || voter.directoryId === ZERO_UUID)
   }
 
-  /** @param ids - Of voters of this set. */
+  /** @param ids - Must be voters of this set. */
   isMajority(ids: ReadonlySet<number>): boolean {
     return ids.size >= this.majority
   }
@@ -80,9 +80,9 @@ export class VoterSet {
   }
 }
 
-/** A set of voters as a record of the log names it. */
+/** A voter set in the log. */
 export interface VotersRecord {
-  /** Of the record; -1 for the set that the log began with. */
+  /** The record's offset; -1 for the bootstrap set. */
   readonly offset: number
   readonly set: VoterSet
 }
@@ -99,17 +99,17 @@ export class VoterHistory {
     return this.#entries.at(-1)!.set
   }
 
-  /** Offset of the record that brought the latest set; -1 if none did. */
+  /** The offset of the latest set's record; -1 for the bootstrap set. */
   get latestOffset(): number {
     return this.#entries.at(-1)!.offset
   }
 
-  /** The set in force after all records below `endOffset`. */
+  /** The set in effect after all records below `endOffset`. */
   at(endOffset: number): VoterSet {
     return this.#entries.findLast(({ offset }) => offset < endOffset)!.set
   }
 
-  /** Whether the log, not the configuration, says who votes at `endOffset`. */
+  /** Whether the set at `endOffset` comes from the log and not from the configuration. */
   isFromLog(endOffset: number): boolean {
     return this.#entries.findLast(({ offset }) => offset < endOffset)!.offset >= 0
   }
@@ -122,18 +122,18 @@ export class VoterHistory {
     this.#entries.push({ offset, set })
   }
 
-  /** Forgets changes at and above `endOffset`: their records were cut off. */
+  /** Discards the changes at and above `endOffset`, whose records were truncated. */
   truncateTo(endOffset: number): void {
     this.#entries = this.#entries.filter(({ offset }, index) => index === 0 || offset < endOffset)
   }
 
-  /** Begins anew with what a snapshot says; null: it has no set, the first one here stays. */
+  /** Resets the history to a snapshot's voter set. If the snapshot has none, only the first entry is kept. */
   restart(endOffset: number, set: VoterSet | null): void {
     const first = this.#entries[0]!
     this.#entries = set === null ? [first] : [{ offset: endOffset - 1, set }]
   }
 
-  /** Forgets sets that no offset from `startOffset` on needs. */
+  /** Discards the sets that were superseded before `startOffset`. */
   startAt(startOffset: number): void {
     const first = this.#entries.findLastIndex(({ offset }) => offset < startOffset)
     if (first > 0) this.#entries = this.#entries.slice(first)

@@ -1,40 +1,38 @@
 /**
- * Fetch sessions (KIP-227): what a reader wants is remembered here, so that its requests name only what changed. The cache
- * knows ids, epochs and who must go when there are too many; what a session remembers is its owner's.
+ * The cache of fetch sessions (KIP-227), which let a fetch request list only the partitions that changed. The cache
+ * manages session IDs, epochs and eviction; the owner of a session manages its contents.
  *
- *   request            epoch 0              epoch 1, 2, … (int32, then 1 again)      epoch -1
- *   means              begin a session      the next request of it                    no session; end this one
+ *   request epoch   0                  1, 2, … (int32, wraps to 1)     -1
+ *   meaning         create a session   the session's next request      no session; close the given one
  *
  * Invariants:
- * - At most `sessionsMax` sessions, and `partitionsMax` partitions in all those of consumers; who finds no room is served
- *   without a session.
- * - A follower's session goes only when it ends, or for a newer one of the same follower: without it a follower would tell
- *   all its partitions with every fetch. A consumer's goes when a newer one needs its place and it was idle for
- *   `IDLE_MS`.
- * - An id is drawn at random, so that nobody comes upon another's session by chance.
+ * - There are at most `sessionsMax` sessions, and at most `partitionsMax` partitions in all consumer sessions. A
+ *   consumer that does not fit is served without a session.
+ * - A follower's session is never evicted: without one, the follower would list all its partitions in every fetch. A
+ *   consumer's session is evicted when a new one needs the capacity and it has been idle for `IDLE_MS`.
+ * - IDs are random, so that a client does not hit another client's session by accident.
  */
 import type { Clock, Random } from '../env/index.ts'
 
-/** Asks for a full fetch that begins a session; no session has it as its next epoch. */
+/** Requests a full fetch that creates a session. It is never a session's next epoch. */
 export const INITIAL_EPOCH = 0
-/** Asks for a full fetch without a session. */
+/** Requests a full fetch without a session. */
 export const FINAL_EPOCH = -1
 export const NO_SESSION = 0
 
-/** A session that was not used for this long may go, in ms; as in Kafka. */
+/** A session that has been idle this long may be evicted, as in Kafka. */
 const IDLE_MS = 120_000
 const ID_MAX = 2 ** 31 - 1
 const EPOCH_MAX = 2 ** 31 - 1
 
 export type SessionFault = 'FETCH_SESSION_ID_NOT_FOUND' | 'INVALID_FETCH_SESSION_EPOCH'
 
-/** What the cache needs of a session. */
 export interface FetchSession {
-  /** Partitions that it remembers. */
+  /** The number of cached partitions. */
   readonly size: number
-  /** A follower's: never put out for another's sake. */
+  /** True for a follower's session, which is never evicted. */
   readonly isPrivileged: boolean
-  /** It has ended. Called once, not by `end`. */
+  /** Called once on eviction; `remove` does not call it. */
   evicted(): void
 }
 
@@ -53,9 +51,9 @@ export class FetchSessions<S extends FetchSession> {
   readonly #clock: Clock
   readonly #random: Random
   readonly #options: FetchSessionsOptions
-  /** By id, the one that was used longest ago first. */
+  /** By session ID, least recently used first. */
   readonly #slots = new Map<number, Slot<S>>()
-  /** At least as many partitions as all sessions of consumers remember: counted anew only when it would be too many. */
+  /** An upper bound on the partitions in all consumer sessions. Recounted only when it would exceed the limit. */
   #partitionCountMax = 0
 
   constructor(ports: { readonly clock: Clock; readonly random: Random }, options: FetchSessionsOptions) {
@@ -68,7 +66,7 @@ export class FetchSessions<S extends FetchSession> {
     return this.#slots.size
   }
 
-  /** Keeps a session whose next request has epoch 1. @returns Its id, or `NO_SESSION` when there is no room. */
+  /** Adds a session whose next request has epoch 1. @returns Its ID, or `NO_SESSION` if the cache is full. */
   begin(session: S): number {
     if (!session.isPrivileged && !this.#makeRoom(session.size)) return NO_SESSION
     let id = NO_SESSION
@@ -78,12 +76,12 @@ export class FetchSessions<S extends FetchSession> {
     return id
   }
 
-  /** The session of that id, which stays as it is. */
+  /** Looks up a session without advancing its epoch. */
   peek(id: number): S | undefined {
     return this.#slots.get(id)?.session
   }
 
-  /** The session whose next request this is. */
+  /** Validates the epoch of a session's request and advances it. */
   next(id: number, epoch: number): S | SessionFault {
     const slot = this.#slots.get(id)
     if (slot === undefined) return 'FETCH_SESSION_ID_NOT_FOUND'
@@ -95,7 +93,7 @@ export class FetchSessions<S extends FetchSession> {
     return slot.session
   }
 
-  /** Whether a session may remember `count` partitions more; it is taken to do so. */
+  /** Reserves capacity for `count` more partitions. @returns Whether they fit. */
   mayGrow(count: number): boolean {
     const { partitionsMax } = this.#options
     if (this.#partitionCountMax + count > partitionsMax) {
@@ -108,14 +106,14 @@ export class FetchSessions<S extends FetchSession> {
     return true
   }
 
-  /** Forgets a session. @returns It, if it was there. */
+  /** @returns The removed session, if there was one. */
   end(id: number): S | null {
     const slot = this.#slots.get(id)
     this.#slots.delete(id)
     return slot?.session ?? null
   }
 
-  /** Puts out idle sessions of consumers, longest idle first, until one of `size` fits. */
+  /** Evicts idle consumer sessions, least recently used first, until a session of `size` partitions fits. */
   #makeRoom(size: number): boolean {
     const idleSinceMs = this.#clock.monotonicMs() - IDLE_MS
     for (const [id, { session, usedMs }] of this.#slots) {

@@ -1,12 +1,13 @@
 /**
- * One partition that a fetcher fetches: what its leader was told of it, and whether it may be fetched now.
+ * A replica fetcher's state for one partition: the position last reported to the leader, and whether fetching is
+ * paused.
  *
- *   fetching ── error, bad bytes ──► resting (a pause that grows) ──► fetching
- *      ├────── logs have parted ───► cut by epoch ──────────────────► fetching
- *      └────── behind log start ───► dropped, begun anew ───────────► fetching
+ *   fetching ── error, invalid batch ───► exponential backoff ─────────────────► fetching
+ *      ├─────── logs diverged ──────────► truncate by leader epoch ────────────► fetching
+ *      └─────── below the log start ────► restart at the leader's log start ───► fetching
  *
- * Each way back to fetching takes the partition out of the session and in again, and answers to requests from before
- * do not count any more (docs/development/faults.md RP-19).
+ * Each return to fetching removes the partition from the fetch session and adds it again. Responses to earlier requests
+ * are then ignored (docs/development/faults.md RP-19).
  */
 import type { Cancel, Clock, Logger, Random } from '../env/index.ts'
 import { backoffMs } from '../base/backoff.ts'
@@ -19,31 +20,32 @@ import type { FollowerWatcher } from './partition-events.ts'
 
 export type PartitionAnswer = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 
-/** Pause after an error of one partition, in ms. The first is short: mostly the leader is a moment behind the image. */
+/**
+ * Backoff after a partition error. It starts short because the usual cause is that the leader's metadata lags briefly.
+ */
 const PAUSE = { initialMs: 20, maxMs: 1000 }
-/** Pause after there was no room: to fetch, write and undo again and again would be as much as the disk and the network can do. */
+/** Backoff while the disk is full. Without it, fetching, writing and rolling back would saturate disk and network. */
 const NO_ROOM_PAUSE_MS = 250
 
 const NONE = -1
 const NO_BYTES = new Uint8Array(0)
 
-/** What an entry asks of its fetcher. */
 export interface FetchedPartitionHost {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** There is something to tell the leader: a position, or that the partition is in or out. */
+  /** The partition's position or session membership may need reporting to the leader. */
   changed(entry: FetchedPartition): void
 }
 
 export class FetchedPartition implements FollowerWatcher {
   readonly partition: Partition
   readonly #host: FetchedPartitionHost
-  /** Whether the session at the leader has it. */
+  /** Whether the leader's fetch session contains the partition. */
   isInSession = false
-  /** The leader must forget what it knows of it before it takes it anew. */
+  /** The partition must be removed from the session and added again, which resets the leader's state for it. */
   mustBeginAnew = false
-  /** Answers to requests with a smaller number do not concern what is fetched now. */
+  /** Responses to requests with a lower number are stale for this partition. */
   validFrom = Infinity
   /** Why the last fetch failed; null after a successful one. */
   failure: string | null = null
@@ -52,7 +54,7 @@ export class FetchedPartition implements FollowerWatcher {
   #isGone = false
   #failureCount = 0
   #cancelRest: Cancel = () => undefined
-  /** What the leader was told last. */
+  /** The position last reported to the leader. */
   #told: FetchPosition | null = null
   #toldBytesMax = NONE
 
@@ -66,7 +68,7 @@ export class FetchedPartition implements FollowerWatcher {
     return this.#leaderEpoch
   }
 
-  /** Where to fetch from; null while it is not to be fetched. */
+  /** The position to fetch from; null while fetching is paused or stopped. */
   position(): FetchPosition | null {
     if (this.#isGone || this.#isResting || this.partition.stopped !== null) return null
     const position = this.partition.fetchPosition()
@@ -74,9 +76,9 @@ export class FetchedPartition implements FollowerWatcher {
   }
 
   /**
-   * Whether `position` is news to the leader.
-   *
-   * @param isOnlyRequest - No other stands at the leader: this one says also where the log ends, which the leader can infer.
+   * Whether the next request must include this partition.
+   * @param isOnlyRequest - No other request is in flight. Only then is a new fetch offset alone worth reporting, since
+   *   the leader can infer it.
    */
   isNews(position: FetchPosition, bytesMax: number, isOnlyRequest: boolean): boolean {
     const told = this.#told
@@ -91,7 +93,7 @@ export class FetchedPartition implements FollowerWatcher {
     )
   }
 
-  /** Notes what the request of that number tells. */
+  /** Records that request `requestNumber` reports `position`. */
   tell(position: FetchPosition, bytesMax: number, requestNumber: number): void {
     if (!this.isInSession || this.mustBeginAnew) this.validFrom = requestNumber
     this.isInSession = true
@@ -100,14 +102,14 @@ export class FetchedPartition implements FollowerWatcher {
     this.#toldBytesMax = bytesMax
   }
 
-  /** The session is lost: the next one begins with everything. */
+  /** The next session starts with a full fetch. */
   sessionLost(): void {
     this.isInSession = false
     this.mustBeginAnew = false
     this.validFrom = Infinity
   }
 
-  /** The leader goes on in another epoch. */
+  /** Continues with the same leader in a new leader epoch. */
   follow(leaderEpoch: number): void {
     if (leaderEpoch === this.#leaderEpoch) return
     this.#leaderEpoch = leaderEpoch
@@ -115,18 +117,13 @@ export class FetchedPartition implements FollowerWatcher {
     this.#resume()
   }
 
-  /** It is fetched no more. */
   remove(): void {
     this.#isGone = true
     this.validFrom = Infinity
     this.#cancelRest()
   }
 
-  /**
-   * Takes the leader's answer to a request from `validFrom` on.
-   *
-   * @returns Bytes that were appended.
-   */
+  /** Applies the response to a request numbered `firstValidRequest` or later. @returns The number of bytes appended. */
   take(answer: PartitionAnswer): number {
     const position = this.position()
     if (position === null) return 0

@@ -1,13 +1,12 @@
 /**
- * A partition as a follower in one leader epoch: what it tells the leader of its log, and where it cuts when the logs have
- * parted.
+ * A follower's state in one leader epoch: the position that it reports, and where it truncates a diverged log.
  *
  * Invariants (docs/development/faults.md R4, R11, RP-1, RP-2):
- * - The log is cut where leader epochs say that it left the leader's log, never by a high watermark.
- * - Nothing of an epoch's leader is appended before that leader has found the follower's last epoch in its own log: every
- *   fetch names it, and the leader answers with records only if it agrees.
+ * - The log is truncated by leader epoch, never to a high watermark.
+ * - No record is appended before the leader has validated the follower's last epoch against its own log. Every fetch
+ *   carries that epoch, and the leader returns records only if the logs match.
  *
- * @see KIP-101, KIP-279 (cut rule), KIP-595 (diverging epochs in Fetch).
+ * @see KIP-101, KIP-279 (truncation), KIP-595 (diverging epochs in Fetch).
  */
 import type { Logger } from '../env/index.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
@@ -15,29 +14,28 @@ import { baseOffsetAt, lastOffsetAt, BATCH_HEADER_BYTES } from '../records/batch
 import type { FetchPosition } from './leader-state.ts'
 import type { FollowerWatcher } from './partition-events.ts'
 
-/** The end of an epoch in the leader's log, or of the largest older one that it has. */
+/** The end offset of the requested epoch in the leader's log, or of the largest earlier epoch there. */
 export interface EpochEnd {
   readonly epoch: number
   readonly endOffset: number
 }
 
-/** Leader epochs that have records at or after an offset. */
+/** Counts the leader epochs that have records at or after `offset`. */
 function countEpochs(log: EpochHistory, offset: number): number {
   const entries = log.epochEntries()
   const endOf = (index: number): number => entries[index + 1]?.startOffset ?? log.logEndOffset
   return entries.filter(({ startOffset }, index) => endOf(index) > Math.max(offset, startOffset)).length
 }
 
-/** What the cut rule reads of a log. */
 export type EpochHistory = Pick<
   PartitionLog,
   'logStartOffset' | 'logEndOffset' | 'epochEntries' | 'endOffsetForEpoch'
 >
 
 /**
- * Leader epoch of the last record, or -1 if there was none. That of a record that was deleted counts: after an unclean election
- * the leader may have others at its offset. An epoch that this replica led without writing anything does not: the leader may
- * never have heard of it, and asking for it again and again would lead nowhere (RP-16).
+ * The leader epoch of the last record, or -1 if there never was one. A deleted record counts, because after an unclean
+ * election the leader may have a different record at its offset. An epoch in which this replica led but wrote nothing
+ * does not count: the leader may not know that epoch, and the follower would request it forever (RP-16).
  */
 export function lastRecordEpoch(log: EpochHistory): number {
   const entries = log.epochEntries()
@@ -48,14 +46,14 @@ export function lastRecordEpoch(log: EpochHistory): number {
 }
 
 /**
- * Where to cut, given what the leader says of the follower's last epoch.
+ * Computes the truncation offset from the leader's end offset for the follower's last epoch.
  *
- *   leader    |1 1 1|3 3 3 …      asked for epoch 2, says: epoch 1 ends at 3
- *   follower  |1 1|2 2 2          its own epoch 1 ends at 2: cuts there
+ *   leader    |1 1 1|3 3 3 …      request for epoch 2, response: epoch 1 ends at 3
+ *   follower  |1 1|2 2 2          its own epoch 1 ends at 2, so it truncates to 2
  *
- * Past the end of the leader's epoch the leader has only newer epochs than the follower's last one; past the end of
- * its own the follower has only epochs that the leader does not have. So the logs part at the lower one, or below: then the
- * next fetch says so.
+ * Beyond the leader's end offset, the leader has only epochs newer than the follower's last. Beyond the follower's own
+ * end offset, the follower has only epochs that the leader lacks. The logs therefore diverge at the lower of the two,
+ * or earlier, which the next fetch detects.
  */
 export function findCut(log: EpochHistory, leaderEnd: EpochEnd): number {
   const own = log.endOffsetForEpoch(leaderEnd.epoch)
@@ -63,7 +61,7 @@ export function findCut(log: EpochHistory, leaderEnd: EpochEnd): number {
   return Math.max(0, Math.min(ownEndOffset, leaderEnd.endOffset, log.logEndOffset))
 }
 
-/** Whether an empty log ends in the middle of the first of `batches`. */
+/** Whether the log is empty and its end offset falls inside the first of `batches`. */
 export function isCutByLogStart(log: EpochHistory, batches: Uint8Array): boolean {
   if (log.logStartOffset !== log.logEndOffset || batches.length < BATCH_HEADER_BYTES) return false
   return baseOffsetAt(batches, 0) < log.logEndOffset && lastOffsetAt(batches, 0) >= log.logEndOffset
@@ -73,10 +71,10 @@ export class FollowerState {
   readonly leaderEpoch: number
   readonly #log: PartitionLog
   readonly #logger: Logger
-  /** As the leader said last, or -1. */
+  /** The highest value that the leader has sent, or -1. */
   #leaderHighWatermark = -1
   #leaderLogStartOffset = -1
-  /** Where the log was durable when a write was undone for lack of room; -1: none was. */
+  /** The durable end offset when a write was last rolled back because the disk was full, or -1. */
   #undoneAtOffset = -1
 
   constructor(ports: { readonly logger: Logger }, log: PartitionLog, leaderEpoch: number) {
@@ -87,14 +85,13 @@ export class FollowerState {
   }
 
   /**
-   * How far the log is committed, as far as this replica can vouch for it: no more than it has durably. So a write that is
-   * undone for lack of room takes nothing back that a consumer has read here.
+   * The leader's high watermark, capped at the local durable end offset. A rollback on a full disk therefore never
+   * removes a record that a consumer has read from this replica.
    */
   get committedOffset(): number {
     return Math.min(this.#leaderHighWatermark, this.#log.durableEndOffset)
   }
 
-  /** What to tell the leader. */
   get position(): FetchPosition {
     return {
       leaderEpoch: this.leaderEpoch,
@@ -106,28 +103,27 @@ export class FollowerState {
     }
   }
 
-  /** What was appended last is undone: there was no room. The leader hears so until something has found some. */
+  /** Records a rollback on a full disk. Fetches report `isFull` until the durable end offset advances. */
   undone(watcher: FollowerWatcher | null): void {
     this.#undoneAtOffset = this.#log.durableEndOffset
     watcher?.rolledBack()
   }
 
-  /** Committed records that are not here yet, by the leader's last word; null while it has not said anything. */
+  /** The number of committed records that this replica lacks; null before the leader's first response. */
   get lag(): number | null {
     if (this.#leaderHighWatermark < 0) return null
     return Math.max(0, this.#leaderHighWatermark - this.#log.logEndOffset)
   }
 
   /**
-   * Appends what the leader sent, in this turn: all of it or, if it throws, nothing.
-   *
-   * @throws {LogError} as `PartitionLog.appendAsFollower`.
+   * Appends the leader's batches synchronously: all of them or, if it throws, none.
+   * @throws {LogError} As `PartitionLog.appendAsFollower`.
    */
   append(batches: Uint8Array): void {
     this.#log.appendAsFollower(batches)
   }
 
-  /** Takes what an answer tells of the leader's log. @returns Whether any of it is news. */
+  /** Records the offsets in a fetch response. @returns Whether either advanced. */
   heard(highWatermark: number, logStartOffset: number): boolean {
     const isNews = highWatermark > this.#leaderHighWatermark || logStartOffset > this.#leaderLogStartOffset
     this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, highWatermark)
@@ -136,15 +132,15 @@ export class FollowerState {
   }
 
   /**
-   * Deletes what the leader has deleted (KIP-107), as far as it is committed here (docs/development/faults.md R12).
-   *
-   * @param saved - Called when the new log start survives a power cut.
+   * Advances the log start offset to the leader's (KIP-107), but not past the local high watermark
+   * (docs/development/faults.md R12).
+   * @param saved - Called when the new log start offset is durable.
    */
   followLogStart(highWatermark: number, saved: () => void): void {
     const offset = Math.min(this.#leaderLogStartOffset, highWatermark)
     if (offset <= this.#log.logStartOffset) return
     this.#log.deleteRecordsBefore(offset).then(saved, (error: unknown) => {
-      // The log start has moved in memory. The mark on disk is written with the next one; a log that failed says so itself.
+      // The offset has moved in memory, and the next checkpoint saves it. A failed log reports its own failure.
       this.#logger.warn('Cannot save the log start offset received from the leader', {
         event: 'replication.log_start_failed',
         error: error as Error,
@@ -153,15 +149,14 @@ export class FollowerState {
   }
 
   /**
-   * Cuts where the leader says that the logs parted.
+   * Truncates the log to where it diverged from the leader's.
    *
-   * Below the high watermark that is only after an unclean election. What is left of a compacted log then may lack records that
-   * the leader has, since newer ones had taken their place, and those go now: so all of it is fetched anew.
+   * That is below the high watermark only after an unclean election. A compacted log is then refetched in full:
+   * compaction may have removed records in favour of newer ones that the truncation now drops.
    *
-   * Records from before the last unclean election or comparison of logs may have been acknowledged, whatever the local high
-   * watermark says, so they are set aside.
-   *
-   * @param highWatermark - What was committed here.
+   * Records from before the last unclean election or log comparison may have been acknowledged, whatever the local high
+   * watermark is, so they are preserved in a separate file.
+   * @param highWatermark - The local high watermark.
    * @param recoveryEpoch - The leader epoch that began with that election.
    * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`.
    */
@@ -193,17 +188,17 @@ export class FollowerState {
   }
 
   /**
-   * An empty log takes batches that begin below its end: the leader's log begins in the middle of a batch (KIP-107), and a
-   * batch comes whole. The log start follows the leader's as soon as the batch is durable.
-   *
-   * @throws {LogError} As `cut`, and as `append`.
+   * Restarts an empty log at the base offset of `batches`, which is below its end offset. This happens when the
+   * leader's log start offset is inside a batch (KIP-107). The log start offset follows the leader's once the batch is
+   * durable.
+   * @throws {LogError} As `truncate` and `append`.
    */
   async beginWith(batches: Uint8Array): Promise<void> {
     await this.#log.truncateFullyAndStartAt(baseOffsetAt(batches, 0))
     this.#log.appendAsFollower(batches)
   }
 
-  /** See `missed-markers.ts`. @throws {LogError} As `cut`. */
+  /** See `missed-markers.ts`. @throws {LogError} As `truncate`. */
   async refetchForMissedMarker(): Promise<void> {
     const { directory, logStartOffset, logEndOffset } = this.#log
     this.#logger.warn(
@@ -217,7 +212,10 @@ export class FollowerState {
     await this.#log.truncateFullyAndStartAt(logStartOffset)
   }
 
-  /** Drops everything and goes on where the leader's log begins (docs/development/faults.md RP-17). @throws {LogError} As `cut`. */
+  /**
+   * Empties the log and continues at the leader's log start offset (docs/development/faults.md RP-17).
+   * @throws {LogError} As `truncate`.
+   */
   async restartAt(logStartOffset: number): Promise<void> {
     this.#logger.warn(
       'Refetching a log: the log start offset of the leader is past the local log end offset',

@@ -1,59 +1,58 @@
 /**
- * The in-sync replicas of a partition as its leader knows them, in one leader epoch: those that are committed, and those
- * that a change under way may have made so already.
+ * The leader's view of the ISR in one leader epoch: the committed ISR, and the replicas that a pending change may
+ * already have added.
  *
- * The leader proposes, the controller decides, and the answer may be late or lost. Until the outcome of a proposal is known
- * the controller may hold the old set or the new one, and may elect from either. So the leader counts both: the
- * *maximal ISR* is the committed set and everybody who was proposed (docs/development/faults.md R3, RP-6).
+ * The leader proposes and the controller decides, and the response may be late or lost. Until the outcome is known, the
+ * controller may hold the old ISR or the new one, and may elect from either. The leader therefore waits for the
+ * *maximal ISR*: the committed ISR plus every proposed replica (docs/development/faults.md R3, RP-6).
  *
- * When is a proposal dead? Not when its answer is lost, and not even when a repetition of it was refused: an earlier copy
- * may still be on its way. It is dead when every copy of it was certainly refused, or when the partition epoch has moved
- * past the one it was made in, since the controller takes a proposal only in the very epoch that it names.
+ * A proposal stays live when its response is lost, and even when a retry is rejected, because an earlier attempt may
+ * still be in flight. It is dead once every attempt was definitely rejected, or once the partition epoch has advanced:
+ * the controller accepts a proposal only in the partition epoch that it names.
  *
- * Nor may a leader go on alone as soon as the controller has agreed that a member leaves. `min.insync.replicas` may have been
- * raised since the image that is in effect here: then the controller keeps that member eligible, and what the leader commits
- * by the old minimum, a clean election would lose (R2). The image that tells of the smaller set comes after the new minimum,
- * so who left counts until that image is in effect. For the same reason, an ISR that was below the minimum suffices again only
- * once an image shows it: under a raised minimum, replicas that left earlier are still eligible.
+ * A removed replica also counts until a metadata image shows the removal. `min.insync.replicas` may have been raised
+ * since the leader's current image. The controller then keeps the removed replica eligible, and a clean election would
+ * lose what the leader commits under the old minimum (R2). The image with the smaller ISR always follows the new
+ * minimum. For the same reason, an ISR that was below the minimum suffices again only when an image shows it: under a
+ * raised minimum, replicas that left earlier are still eligible.
  *
- *             propose                       altered, or an image with a higher partition epoch
- *   settled ──────────► under way ─────────────────────────────────────────────► settled (nothing doubtful)
- *      ▲                    │ refused, every copy      │ overtaken
- *      └────────────────────┘                          ▼
- *                                         waits for the next image, counting all
+ *            propose               altered, or an image with a higher partition epoch
+ *   settled ─────────► in flight ────────────────────────────────────────────────────► settled (none in doubt)
+ *      ▲                  │    │ stale
+ *      └──────────────────┘    ▼
+ *     every attempt rejected   waits for the next image, counting all proposed replicas
  *
  * Invariants:
- * - `maximal` holds `committed`, the proposal under way, all who were proposed in this partition epoch in copies whose
- *   outcome is unknown, and all whom an answer has taken out and no image yet.
- * - At most one proposal is under way. The partition epoch only rises.
+ * - `maximal` contains `committed`, the proposal in flight, every replica proposed in this partition epoch by an
+ *   attempt with an unknown outcome, and every replica whose removal no image has shown yet.
+ * - At most one proposal is in flight. The partition epoch never decreases.
  *
- * Pure: no clock, no port.
- *
+ * Pure: no clock, no I/O.
  * @see KIP-497 (AlterPartition), KIP-903 (broker epochs), the "maximal ISR" of Kafka's TLA+ model.
  */
 import { assert } from '../base/assert.ts'
 
-/** A replica in a proposal, in one of its incarnations (KIP-903). */
+/** A replica in a proposal, with its broker epoch (KIP-903). */
 export interface IsrMember {
   readonly brokerId: number
-  /** -1: not known, and not checked by the controller. */
+  /** -1 if unknown; the controller then does not check it. */
   readonly brokerEpoch: number
 }
 
-/** What came of a proposal. */
+/** The outcome of one attempt to send a proposal. */
 export type AlterOutcome =
-  /** It is committed. */
+  /** The change is committed. */
   | { readonly kind: 'altered'; readonly partitionEpoch: number; readonly isr: readonly number[] }
-  /** This copy was not applied and never will be; the partition is as it was. */
+  /** This attempt will never be applied, and the partition is unchanged. */
   | { readonly kind: 'refused'; readonly error: string }
-  /** This copy was not applied and never will be: the partition has moved on, as the next image will tell. */
+  /** This attempt will never be applied, because the partition has changed. The next image shows how. */
   | { readonly kind: 'overtaken'; readonly error: string }
-  /** No answer, or one that does not tell: it may be applied, now or later. */
+  /** There was no response, or an inconclusive one. The attempt may be applied, now or later. */
   | { readonly kind: 'unknown'; readonly error: string }
 
-/** A change of the in-sync set that the controller is asked for. */
+/** An ISR change that the leader requests from the controller. */
 export interface Proposal {
-  /** The partition epoch in which alone it can be applied. */
+  /** The only partition epoch in which it can be applied. */
   readonly partitionEpoch: number
   readonly members: readonly IsrMember[]
 }
@@ -63,13 +62,13 @@ export class IsrState {
   #partitionEpoch: number
   #appliedCount: number
   #proposal: Proposal | null = null
-  /** Whether a copy of the proposal under way has an unknown outcome. */
+  /** Whether an attempt of the proposal in flight has an unknown outcome. */
   #isDoubtful = false
-  /** Who was proposed in this partition epoch by copies whose outcome is unknown. */
+  /** Replicas proposed in this partition epoch by attempts with an unknown outcome. */
   #doubtful: readonly number[] = []
-  /** Who counted before the answers that no image has confirmed, and is not committed any more. */
+  /** Replicas that a response has removed from the ISR, until an image confirms it. */
   #leaving: readonly number[] = []
-  /** The controller has refused because the partition has moved on: nothing is proposed before the image that says how. */
+  /** The controller rejected a proposal as stale. No other is made before the next partition epoch is known. */
   #isOvertaken = false
   #maximal: readonly number[]
 
@@ -93,12 +92,12 @@ export class IsrState {
     return this.#appliedCount
   }
 
-  /** Everybody whom the controller may hold to be in sync: whom the high watermark waits for. */
+  /** Every replica that the controller may consider in sync. The high watermark waits for all of them. */
   get maximal(): readonly number[] {
     return this.#maximal
   }
 
-  /** The proposal whose outcome is awaited, or null. */
+  /** The proposal in flight, or null. */
   get proposal(): Proposal | null {
     return this.#proposal
   }
@@ -116,13 +115,12 @@ export class IsrState {
   }
 
   /**
-   * Takes the outcome of one copy of `proposal`.
-   *
-   * @returns Whether it must be sent again: its outcome is still open, and nothing newer is known.
+   * Applies the outcome of one attempt of `proposal`.
+   * @returns Whether to retry: the outcome is still unknown, and no newer state has arrived.
    */
   settle(proposal: Proposal, outcome: AlterOutcome): boolean {
     if (outcome.kind === 'altered') {
-      // Nothing was left to alter: the proposal is what is committed, and so are all copies of it.
+      // An unchanged partition epoch means that the proposal equals the committed ISR, so no attempt can change it.
       const { isr, partitionEpoch } = outcome
       if (partitionEpoch > this.#partitionEpoch) {
         const leaving = this.#maximal.filter((id) => !isr.includes(id))
@@ -135,7 +133,7 @@ export class IsrState {
       this.#isDoubtful = true
       return true
     }
-    // Dead is this copy; earlier ones of unknown outcome go on counting until the partition epoch moves.
+    // Only this attempt is dead. Earlier ones with an unknown outcome count until the partition epoch advances.
     if (this.#isDoubtful) this.#doubtful = union(this.#doubtful, idsOf(proposal))
     if (outcome.kind === 'overtaken') {
       this.#isOvertaken = true
@@ -146,10 +144,8 @@ export class IsrState {
   }
 
   /**
-   * Takes the state of an image that is in effect here, `min.insync.replicas` included. An older one than is known already
-   * changes nothing.
-   *
-   * @returns Whether it was news.
+   * Applies the ISR of an image whose `min.insync.replicas` is in effect too. Ignores an older partition epoch.
+   * @returns Whether anything changed.
    */
   update(isr: readonly number[], partitionEpoch: number): boolean {
     if (partitionEpoch < this.#partitionEpoch) return false
@@ -165,7 +161,7 @@ export class IsrState {
     return true
   }
 
-  /** Another partition epoch: nothing that was proposed before can be applied any more. */
+  /** Enters a new partition epoch, in which no earlier proposal can be applied. */
   #begin(isr: readonly number[], partitionEpoch: number, leaving: readonly number[]): void {
     this.#committed = isr
     this.#partitionEpoch = partitionEpoch

@@ -1,23 +1,23 @@
 /**
- * What the leader of a partition knows in one leader epoch: how far each follower is, who is in sync, and who should be.
+ * The leader's state in one leader epoch: each follower's position, the ISR, and the ISR changes that are due.
  *
- * Changes of the in-sync set go through the controller, one at a time:
- * - A follower joins when its durable end, told in this epoch by its registered incarnation, has reached the high watermark
- *   and the start of the epoch (docs/development/faults.md R14, RP-5), and it has kept up for the lag time: who only just touches a
- *   high watermark that cannot move would be thrown out at once (RP-15). Fenced ones and those about to stop stay out
- *   (KIP-841).
- * - A member leaves when it has not had everything for `replicaLagMsMax`; sooner if it says that it finds no room and the others
- *   suffice for `min.insync.replicas`. Where they do, it joins again when it has had room for that long: not for every bit of it.
+ * ISR changes go through the controller, one at a time:
+ * - A follower joins when its durable end offset has reached both the high watermark and the epoch start offset, as
+ *   reported in this epoch by its registered incarnation (docs/development/faults.md R14, RP-5). It must also have
+ *   caught up within the lag time; one that merely reached a stalled high watermark would be removed at once (RP-15).
+ *   Brokers that are fenced or in controlled shutdown do not join (KIP-841).
+ * - A member leaves when it has not caught up for `replicaLagMsMax`. It leaves sooner if its disk is full and the other
+ *   members satisfy `min.insync.replicas`. While they do, it rejoins only after `replicaLagMsMax` without a full disk.
  * - A member whose disk is far slower than the others leaves, and stays out, while at least two replicas and
  *   `min.insync.replicas` remain without it.
  *
  * Invariants:
- * - Nothing is committed while the last known ELR has members, because an election may rely on them (R20). If the ISR is large
- *   enough, the leader proposes it unchanged, which clears that set.
- * - Lives as long as the leader epoch; every position in it was told in this epoch. The controller raises the epoch whenever
- *   a replica is taken away: so a follower that was, and that came back with an empty log, is not taken for what it was,
- *   and one that has not heard of it yet cannot join with a log that it is about to drop (docs/development/faults.md RP-10).
- * - What comes back from the controller after the epoch has ended changes nothing.
+ * - Nothing is committed while the last known ELR has members, because an election may rely on them (R20). If the ISR
+ *   is large enough, the leader proposes it unchanged, which clears that set.
+ * - Every position was reported in this leader epoch. The controller bumps the epoch whenever it removes a replica. A
+ *   replica that was removed and added again with an empty log therefore does not inherit its old position, and one
+ *   that has not seen its removal cannot join with a log that it is about to delete (RP-10).
+ * - A controller response that arrives after the epoch has ended is ignored.
  */
 import type { Cancel, Clock, Logger } from '../env/index.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
@@ -27,29 +27,31 @@ import { effectiveMinIsr } from './partition-state.ts'
 import type { IsrChange, LeaderOptions, PartitionState } from './partition-state.ts'
 import { commonDurableEnd, NO_POSITION, ReplicaPosition } from './replica-position.ts'
 
-/** A proposal of unknown outcome is repeated after this many ms; the controller may be changing. */
+/** Delay before retrying a proposal with an unknown outcome; the controller may be failing over. */
 const REPEAT_MS = 50
-/** A follower may lack room for so long, in ms, and stay in sync: some comes back by itself, and so do file handles. */
+/**
+ * How long a follower's disk may be full before it leaves the ISR. Space and file handles often free up by themselves.
+ */
 const FULL_MS_MAX = 1000
-/** After a refusal nothing is proposed for this many ms: the image that explains it is usually on its way. */
+/** Delay before the next proposal after a rejection; the image that explains it is usually in flight. */
 const REFUSED_PAUSE_MS = 500
 
-/** A follower, by the connection it came by, in one of its incarnations. */
+/** A follower: the node ID that its connection authenticated, and its broker epoch. */
 export interface ReplicaIdentity {
   readonly nodeId: number
   readonly brokerEpoch: number
 }
 
-/** What a follower's fetch says of its log. */
+/** What a fetch request reports about the follower's log. */
 export interface FetchPosition {
   readonly leaderEpoch: number
-  /** Where its log ends. */
+  /** The follower's log end offset. */
   readonly fetchOffset: number
-  /** What of that is durable there. */
+  /** The follower's durable end offset. */
   readonly durableOffset: number
-  /** It found no room for what comes next. */
+  /** The follower's disk has no space for the next write. */
   readonly isFull: boolean
-  /** Leader epoch of its last record; -1 when it has none. */
+  /** The leader epoch of the follower's last record, or -1. */
   readonly lastFetchedEpoch: number
   readonly logStartOffset: number
 }
@@ -57,10 +59,10 @@ export interface FetchPosition {
 export type FetchVerdict =
   | { readonly kind: 'accepted' }
   | { readonly kind: 'refused'; readonly error: FetchRefusal }
-  /** The logs have parted: the follower cuts at the end of this epoch or below, and asks again (KIP-595). */
+  /** The logs have diverged. The follower truncates to `endOffset` or below and fetches again (KIP-595). */
   | { readonly kind: 'diverging'; readonly epoch: number; readonly endOffset: number }
 
-/** Names of the protocol's error table. */
+/** Protocol error names. */
 export type FetchRefusal =
   | 'NOT_LEADER_OR_FOLLOWER'
   | 'FENCED_LEADER_EPOCH'
@@ -74,17 +76,17 @@ const NOT_A_REPLICA: FetchVerdict = { kind: 'refused', error: 'NOT_LEADER_OR_FOL
 const STALE_INCARNATION: FetchVerdict = { kind: 'refused', error: 'STALE_BROKER_EPOCH' }
 const OUT_OF_RANGE: FetchVerdict = { kind: 'refused', error: 'OFFSET_OUT_OF_RANGE' }
 
-/** What the partition does when its leader state changes. */
+/** The partition, as its leader state sees it. */
 export interface LeaderHost {
   highWatermark(): number
   minInsyncReplicas(): number
-  /** The in-sync set, or what is known of it, has changed: the high watermark may move, or may not move any more. */
+  /** The committed or maximal ISR has changed, which may unblock or block the high watermark. */
   isrChanged(): void
 }
 
 export class LeaderState {
   readonly leaderEpoch: number
-  /** Where the log ended when the epoch began. */
+  /** The log end offset when the epoch began. */
   readonly epochStartOffset: number
   readonly #clock: Clock
   readonly #logger: Logger
@@ -92,7 +94,7 @@ export class LeaderState {
   readonly #options: LeaderOptions
   readonly #host: LeaderHost
   readonly #isr: IsrState
-  /** By broker id: every replica but this one. */
+  /** By broker ID; excludes the leader. */
   readonly #positions = new Map<number, ReplicaPosition>()
   #isRecovering: boolean
   /** As of the newest image. */
@@ -125,12 +127,12 @@ export class LeaderState {
     for (const id of state.replicas) this.#addReplica(id, state.isr.includes(id) ? nowMs : -Infinity)
   }
 
-  /** In-sync replicas as committed. */
+  /** The committed ISR. */
   get isr(): readonly number[] {
     return this.#isr.committed
   }
 
-  /** Whom the high watermark waits for. */
+  /** The replicas that the high watermark waits for. */
   get maximalIsr(): readonly number[] {
     return this.#isr.maximal
   }
@@ -148,7 +150,6 @@ export class LeaderState {
     return this.#positions.get(brokerId)
   }
 
-  /** Followers, for describing the partition. */
   positions(): IterableIterator<ReplicaPosition> {
     return this.#positions.values()
   }
@@ -157,7 +158,7 @@ export class LeaderState {
     return this.#isr.committed.length < effectiveMinIsr(minInsyncReplicas, this.#positions.size + 1)
   }
 
-  /** Offset up to which everything may be committed now; `NO_POSITION` while nothing may. */
+  /** The highest offset that the high watermark may advance to; `NO_POSITION` while it must not advance. */
   committableOffset(minInsyncReplicas: number): number {
     if (this.#mayHaveEligible(minInsyncReplicas)) return NO_POSITION
     return commonDurableEnd(
@@ -169,8 +170,8 @@ export class LeaderState {
   }
 
   /**
-   * First offset that everybody who may lead next still has, this one apart. While too few are in sync those who left may, of whom
-   * nothing is heard: then it is 0.
+   * The lowest log start offset among the followers that could be elected. It is 0 while a replica outside the ISR
+   * could be elected, because that replica's offset is unknown.
    */
   commonLogStart(minInsyncReplicas: number): number {
     if (this.#mayHaveEligible(minInsyncReplicas)) return 0
@@ -181,7 +182,7 @@ export class LeaderState {
     return lowest
   }
 
-  /** Takes a newer image of the same leader epoch. */
+  /** Applies a newer image of the same leader epoch. */
   update(state: PartitionState): void {
     this.#updateReplicas(state.replicas)
     const hadLastKnown = this.#hasLastKnown
@@ -193,25 +194,25 @@ export class LeaderState {
     this.review()
   }
 
-  /** The epoch is over. */
+  /** Ends the epoch. */
   retire(): void {
     this.#isRetired = true
     this.#cancelTimer()
   }
 
-  /** The log is about to grow: see `ReplicaPosition.leaderAppends`. */
+  /** Call before each append; see `ReplicaPosition.beforeLeaderAppend`. */
   appending(): void {
     if (this.#positions.size === 0) return
     const nowMs = this.#clock.monotonicMs()
     for (const position of this.#positions.values()) position.leaderAppends(this.#log.logEndOffset, nowMs)
   }
 
-  /** Judges a follower's fetch; an accepted one is its position from now on. */
+  /** Validates a follower's fetch and, if it is accepted, updates the follower's position. */
   fetched(from: ReplicaIdentity, position: FetchPosition): FetchVerdict {
     const replica = this.#positions.get(from.nodeId)
     if (replica === undefined) return NOT_A_REPLICA
     const registeredEpoch = this.#options.findBroker(from.nodeId)?.epoch ?? -1
-    // A newer one than this broker knows of is taken: its positions are true, only join it may not yet.
+    // A broker epoch newer than the image's is accepted: its position is valid, but it cannot join the ISR yet.
     if (from.brokerEpoch < replica.brokerEpoch || from.brokerEpoch < registeredEpoch) return STALE_INCARNATION
     const { fetchOffset } = position
     const end = this.#findDivergence(position)
@@ -232,7 +233,7 @@ export class LeaderState {
     return ACCEPTED
   }
 
-  /** Proposes what the in-sync set should be, if that is another one than it is. */
+  /** Proposes an ISR change if one is due. */
   review(): void {
     const nowMs = this.#clock.monotonicMs()
     if (this.#isRetired || !this.#isr.mayPropose || nowMs < this.#pausedUntilMs) return
@@ -329,7 +330,7 @@ export class LeaderState {
     return this.#positions.get(id)?.isLagging(this.#log.logEndOffset, nowMs, replicaLagMsMax) ?? false
   }
 
-  /** Those of `members` that do not lack room, if they suffice. */
+  /** Removes the members with a full disk, unless too few would remain. */
   #withRoom(members: readonly number[], nowMs: number): readonly number[] {
     const isFull = (id: number): boolean =>
       nowMs - (this.#positions.get(id)?.fullSinceMs ?? nowMs) > FULL_MS_MAX
@@ -373,14 +374,14 @@ export class LeaderState {
     return { brokerId, brokerEpoch }
   }
 
-  /** Where the follower's log left this one, by the epoch of its last record; null when it did not. */
+  /** Finds where the follower's log diverged, from the epoch of its last record; null if it did not. */
   #findDivergence({
     lastFetchedEpoch,
     fetchOffset,
   }: FetchPosition): { epoch: number; endOffset: number } | null {
     if (lastFetchedEpoch < 0) return null
     const { latestEpoch, logEndOffset } = this.#log
-    // An epoch that is newer than all known here has no place in this log: what the follower wrote in it goes.
+    // This log has no epoch as new as the follower's, so the follower must drop what it wrote in that epoch.
     const end = this.#log.endOffsetForEpoch(lastFetchedEpoch) ?? {
       epoch: latestEpoch,
       endOffset: logEndOffset,

@@ -26,7 +26,7 @@ export class LogCompleteness {
     return this.#log.isIncomplete && !this.#isRestored
   }
 
-  /** Takes every committed state of the partition, in order. */
+  /** Must be called with every committed state of the partition, in order. */
   update({ leader, isr, isRecovering, eligibleLeaderReplicas = [] }: PartitionState): void {
     if (!this.#log.isIncomplete) return
     const id = this.#nodeId
@@ -35,7 +35,9 @@ export class LogCompleteness {
     this.save()
   }
 
-  /** Removes the log's mark once it is restored. Until that succeeds, a restart treats the log as incomplete again. */
+  /**
+   * Removes the log's incomplete marker once it is restored. Until then, a restart treats the log as incomplete again.
+   */
   save(): void {
     if (!this.#isRestored || this.#isSaving || !this.#log.isIncomplete) return
     this.#isSaving = true

@@ -1,30 +1,30 @@
-/** What a partition tells those who serve it: why it refuses, and what has changed. */
+/** The errors and change notifications that a partition gives to the code that serves it. */
 
-/** Why a partition is not served here (any more); names of the protocol's error table. */
+/** Why this broker does not serve a partition, as a protocol error name. */
 export type StopReason = 'UNKNOWN_TOPIC_OR_PARTITION' | 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR'
 
-/** What a follower is told by one that has stopped: it comes again when the image says who leads. */
+/** The error that a stopped partition returns to a follower, which retries when its metadata names the leader. */
 export function refusalOf(reason: StopReason): 'KAFKA_STORAGE_ERROR' | 'NOT_LEADER_OR_FOLLOWER' {
   return reason === 'KAFKA_STORAGE_ERROR' ? reason : 'NOT_LEADER_OR_FOLLOWER'
 }
 
-/** Why a request that names a leader epoch is refused; names of the protocol's error table. */
+/** Why a request's leader epoch is rejected, as a protocol error name. */
 export type EpochFault = 'FENCED_LEADER_EPOCH' | 'UNKNOWN_LEADER_EPOCH'
 
-/** Whoever serves a follower of this leader. Called in the turn of the change, before any consumer hears of it. */
+/** Serves a follower of this leader. Called synchronously on each change, before consumers are notified. */
 export interface ReplicaWatcher {
-  /** The log has grown. */
+  /** The log end offset has advanced. */
   appended(): void
-  /** The high watermark or the log start has moved. */
+  /** The high watermark or the log start offset has advanced. */
   moved(): void
-  /** The leader epoch is over, or the partition is served no more: what the follower told is forgotten. */
+  /** The leader epoch has ended or the partition has stopped; the follower's position is discarded. */
   ended(): void
 }
 
-/** Whoever fetches for this follower. */
+/** Fetches for this follower. */
 export interface FollowerWatcher {
-  /** The durable end or the log start has moved. */
+  /** The durable end offset or the log start offset has advanced. */
   moved(): void
-  /** The end of the log has gone back: a write was undone for lack of room. */
+  /** The log end offset has decreased: a write was rolled back because the disk is full. */
   rolledBack(): void
 }

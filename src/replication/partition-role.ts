@@ -1,4 +1,4 @@
-/** Who a replica is in the leader epoch in effect: see the picture in `partition.ts`. */
+/** A replica's role in the current leader epoch; see the diagram in `partition.ts`. */
 import type { FollowerState } from './follower-state.ts'
 import type { LeaderState } from './leader-state.ts'
 
@@ -9,7 +9,7 @@ export type Role =
 
 export const IDLE: Role = { kind: 'idle' }
 
-/** Committed records that this replica lacks; null while it cannot tell. */
+/** The number of committed records that this replica lacks; null if unknown. */
 export function lagOf(role: Role): number | null {
   switch (role.kind) {
     case 'leader':

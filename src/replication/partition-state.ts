@@ -1,17 +1,17 @@
 /**
- * What a partition is told of the cluster, and what it asks of it. The registry of the broker gives the state of each
- * committed image; the two ports are answered from the image in effect and by the controller.
+ * A partition's inputs from the cluster. The broker's registry supplies the state of each committed metadata image,
+ * broker lookups in the current image, and the connection to the controller.
  */
 import type { AlterOutcome, IsrMember } from './isr-state.ts'
 
-/** A partition as a committed image has it; a `PartitionImage` of `metadata` is one. */
+/** A partition's state in a committed image. `PartitionImage` satisfies it. */
 export interface PartitionState {
   readonly leader: number | null
   readonly leaderEpoch: number
   readonly partitionEpoch: number
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
-  /** True from an unclean election until the leader has made up its mind about its log. */
+  /** True from an unclean election until the leader reports that it has recovered (KIP-704). */
   readonly isRecovering: boolean
   readonly eligibleLeaderReplicas?: readonly number[]
   readonly lastKnownEligibleLeaders?: readonly number[]
@@ -19,9 +19,9 @@ export interface PartitionState {
   readonly recoveryEpoch?: number
 }
 
-/** A broker as the image in effect has it. */
+/** A broker in the current image. */
 export interface ReplicaBroker {
-  /** Epoch of its registration. */
+  /** The broker epoch of its registration. */
   readonly epoch: number
   readonly rack: string | null
   readonly isFenced: boolean
@@ -30,7 +30,7 @@ export interface ReplicaBroker {
   readonly isDiskSlow?: boolean
 }
 
-/** A leader's wish for its partition. */
+/** One partition of an AlterPartition request. */
 export interface IsrChange {
   readonly topic: string
   readonly topicId: string
@@ -41,18 +41,18 @@ export interface IsrChange {
   readonly newIsr: readonly IsrMember[]
 }
 
-/** The way to the controller. */
+/** The leader's connection to the controller. */
 export interface IsrPort {
   /**
-   * Asks for other in-sync replicas, and says that the leader has recovered (KIP-704). Never rejects: what cannot be
-   * told is `unknown`. Of a refusal `INELIGIBLE_REPLICA` is `refused`; `FENCED_LEADER_EPOCH`, `INVALID_UPDATE_VERSION`,
-   * `NEW_LEADER_ELECTED`, `UNKNOWN_TOPIC_ID` and `INVALID_REQUEST` are `overtaken`; all others, `NOT_CONTROLLER` among
-   * them, are `unknown`: a controller that lost its place may yet find its record committed.
+   * Requests a new ISR and reports that the leader has recovered (KIP-704). Never rejects.
+   *
+   * `INELIGIBLE_REPLICA` maps to `rejected`. `FENCED_LEADER_EPOCH`, `INVALID_UPDATE_VERSION`, `NEW_LEADER_ELECTED`,
+   * `UNKNOWN_TOPIC_ID` and `INVALID_REQUEST` map to `stale`. Every other failure maps to `unknown`, including
+   * `NOT_CONTROLLER`: the record of a deposed controller may still commit.
    */
   alterPartition(change: IsrChange): Promise<AlterOutcome>
 }
 
-/** What a leader is made with. */
 export interface LeaderOptions {
   readonly topic: string
   readonly topicId: string
@@ -65,21 +65,20 @@ export interface LeaderOptions {
   readonly comparesLogs?: () => boolean
 }
 
-/** What a partition is made with. */
 export interface PartitionOptions<Partition> extends LeaderOptions {
-  /** The high watermark of an earlier life as it was written down: a lower bound, 0 when there is none. */
+  /** The checkpointed high watermark, which is a lower bound; 0 if there is none. */
   readonly highWatermark: number
-  /** Called when the log takes no more appends in this leader epoch: the controller must give a new one. */
+  /** Called when the log accepts no more appends in this leader epoch. The controller must bump the epoch. */
   readonly onEpochSpent?: () => void
-  /** Called in the turn in which the high watermark rises. */
+  /** Called synchronously when the high watermark advances. */
   readonly onHighWatermark?: ((partition: Partition) => void) | undefined
-  /** Called when the log has failed: this replica serves nothing any more. */
+  /** Called when the log has failed and the replica is offline. */
   readonly onFailed?: () => void
-  /** Called when a read of the log met damage: another should lead, and the log be fetched anew. */
+  /** Called when a read found corruption. Leadership should move, and the log should be refetched. */
   readonly onDamaged?: () => void
 }
 
-/** Replicas that must be in sync for a commit: never more than there are (KIP-966). */
+/** `min.insync.replicas`, capped at the replication factor (KIP-966). */
 export function effectiveMinIsr(minInsyncReplicas: number, replicaCount: number): number {
   return Math.min(minInsyncReplicas, replicaCount)
 }

@@ -1,8 +1,8 @@
 /**
- * Everybody who waits for something to happen to a partition: requests for their acknowledgement, followers for records,
- * consumers for what is committed. Followers are served before consumers.
+ * The requests that wait on a partition: produce and DeleteRecords requests for acknowledgement, followers for appended
+ * records, and consumers for committed records. Followers are notified before consumers.
  *
- * Data plane: nothing is allocated when nobody waits.
+ * Data plane: allocates nothing while no request waits.
  */
 import type { Clock } from '../env/index.ts'
 import type { ReplicaWatcher } from './partition-events.ts'
@@ -10,13 +10,13 @@ import { WaitingAcks } from './waiting-acks.ts'
 import type { AckFailure } from './waiting-acks.ts'
 
 export class PartitionWaiters {
-  /** For an offset to be durable here (acks=1), to be committed (acks=all), to be deleted at all who are in sync. */
+  /** Waiters for an offset to be durable locally (acks=1), committed (acks=all), or deleted on the whole ISR. */
   readonly durable: WaitingAcks
   readonly commit: WaitingAcks
   readonly deletion: WaitingAcks
-  /** Waiting fetches. Called, in order of arrival, when the high watermark moved or the role changed. */
+  /** Delayed consumer fetches. Called in arrival order when the high watermark or the role changes. */
   readonly #consumers = new Set<() => void>()
-  /** Copied when it changes, so that whoever is called may come and go. */
+  /** Copied on write, so that a callback may add or remove watchers. */
   #replicas: readonly ReplicaWatcher[] = []
 
   constructor(clock: Clock) {
@@ -25,7 +25,7 @@ export class PartitionWaiters {
     this.deletion = new WaitingAcks(clock)
   }
 
-  /** Batches appended whose acknowledgement is still due. */
+  /** The number of appended batches that await acknowledgement. */
   get batchCount(): number {
     return this.durable.count + this.commit.count
   }
@@ -50,7 +50,6 @@ export class PartitionWaiters {
     for (const watcher of this.#replicas) watcher.appended()
   }
 
-  /** Everything below `highWatermark` is committed. */
   committed(highWatermark: number): void {
     this.commit.reached(highWatermark)
     this.marksMoved()
@@ -61,7 +60,7 @@ export class PartitionWaiters {
     for (const watcher of this.#replicas) watcher.moved()
   }
 
-  /** Followers must begin anew; none is watched any more. */
+  /** Removes all replica watchers; the followers must report their positions again. */
   dismissReplicas(): void {
     const replicas = this.#replicas
     this.#replicas = []
@@ -73,7 +72,7 @@ export class PartitionWaiters {
     for (const watcher of [...this.#consumers]) watcher()
   }
 
-  /** What lay above `startOffset` is gone. */
+  /** Fails the waiters for records that were removed from `startOffset` on. */
   failFrom(startOffset: number, failure: AckFailure): void {
     this.durable.failFrom(startOffset, failure)
     this.commit.failFrom(startOffset, failure)

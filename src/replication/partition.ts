@@ -1,30 +1,30 @@
 /**
- * One partition as this broker serves it: as its leader, as a follower, or for the moment as neither. Who it is comes with
- * each committed image; how far it is committed, and who waits for that, is here.
+ * One replica of a partition on this broker. Each committed metadata image sets its role. This class owns the high
+ * watermark and the requests that wait for it.
  *
- *            image: leads here              image: another leads
- *   leader ◄───────────────────── idle ─────────────────────► follower
- *      └──── image: leads, in a higher epoch ─► a new LeaderState; who waits goes on waiting
+ *           image: this broker leads        image: another broker leads
+ *   leader ◄───────────────────────── idle ────────────────────────────► follower
+ *      └── image: it leads in a higher epoch ─► a new LeaderState; waiting requests keep waiting
  *
- * A follower whose log is being cut stays idle until that is done, whatever the image says: the start of a leader's epoch is
- * the end of its log, and that must stand still.
+ * A replica stays idle while its log is being truncated, whatever the image says: a leader epoch starts at the log end
+ * offset, which must be stable.
  *
- * The high watermark is the smallest durable end offset over the maximal in-sync set, told in the leader's present epoch, and
- * moves only while the committed set is at least `min.insync.replicas` (KIP-966). A follower's is the leader's, but no
- * more than it has durably itself.
+ * The leader's high watermark is the lowest durable end offset in the maximal ISR, as reported in the current leader
+ * epoch. It advances only while the committed ISR has at least `min.insync.replicas` members (KIP-966). A follower's
+ * high watermark is the leader's, capped at its own durable end offset.
  *
- * A log that a read found damaged is led, or follows, on until the cluster counts on others and another log takes its place: see
- * the registry of the broker.
+ * A replica in which a read found corruption keeps its role until the cluster no longer depends on it. The broker's
+ * registry then replaces the log.
  *
  * Invariants (docs/development/faults.md R7, R8, R12, R13):
- * - `log.logStartOffset <= highWatermark <= log.logEndOffset`. The high watermark never falls, unless a follower cuts
- *   below it after an unclean election.
- * - An acknowledgement is given only for offsets below the durable end (acks=1) or the high watermark (acks=all).
+ * - `log.logStartOffset <= highWatermark <= log.logEndOffset`. The high watermark never decreases, unless a follower
+ *   truncates below it after an unclean election.
+ * - Only offsets below the durable end offset (acks=1) or the high watermark (acks=all) are acknowledged.
  * - An incomplete log does not lead (log-completeness.ts).
- * - Consumers are served nothing at or above the high watermark.
- * - Checking a batch and taking it into the log happen in one turn, with no `await` between (faults.md TX-3).
+ * - Consumers read nothing at or above the high watermark.
+ * - A batch is validated and appended with no `await` in between (TX-3).
  *
- * Data plane: an append costs a loop over the followers, nothing a record.
+ * Data plane: an append costs one loop over the followers, and nothing per record.
  */
 import { assert, broken } from '../base/assert.ts'
 import type { Clock, Logger } from '../env/index.ts'
@@ -70,16 +70,16 @@ export class Partition {
   #isr: readonly number[] = []
   /** The newest committed state. */
   #state: PartitionState | null = null
-  /** Of the same image as the role. */
+  /** From the same image as the role. */
   #minInsyncReplicas = Infinity
   #highWatermark: number
-  /** Set when the partition stops being served here for good; requests then get this answer. */
+  /** Set when this broker permanently stops serving the partition; requests then get this error. */
   #stopped: StopReason | null = null
-  /** A cut or a fresh start of the log under way; never rejects. */
+  /** The truncation or log restart in progress; never rejects. */
   #surgery: Promise<void> | null = null
   readonly #waiters: PartitionWaiters
   #followedEpoch = NO_EPOCH
-  /** Log start that followers were told of. */
+  /** The log start offset last announced to followers. */
   #toldLogStart = 0
   #followerWatcher: FollowerWatcher | null = null
 
@@ -104,12 +104,12 @@ export class Partition {
     log.onDamaged = () => this.#options.onDamaged?.()
   }
 
-  /** Offset after the last record known here to be committed. */
+  /** The offset after the last record that this replica knows to be committed. */
   get highWatermark(): number {
     return this.#highWatermark
   }
 
-  /** Offset after the last record whose transaction is decided; without transactions the high watermark. */
+  /** The first offset of the oldest open transaction, or else the high watermark. */
   get lastStableOffset(): number {
     return this.log.lastStableOffset(this.#highWatermark)
   }
@@ -118,7 +118,7 @@ export class Partition {
     return this.#leaderEpoch
   }
 
-  /** Broker that leads, as of the image in effect. */
+  /** The leader in the current image. */
   get leaderId(): number | null {
     return this.#leaderId
   }
@@ -131,17 +131,17 @@ export class Partition {
     return this.#role.kind === 'follower'
   }
 
-  /** Committed records that this replica lacks; null while it cannot tell. */
+  /** The number of committed records that this replica lacks; null if unknown. */
   get lag(): number | null {
     return lagOf(this.#role)
   }
 
-  /** In-sync replicas as committed; a leader knows its own changes before the image that tells them. */
+  /** The committed ISR. A leader sees its own changes before the image that contains them. */
   get isr(): readonly number[] {
     return this.#role.kind === 'leader' ? this.#role.state.isr : this.#isr
   }
 
-  /** What this broker knows as the leader, or null. */
+  /** Null unless this replica leads. */
   get leaderState(): LeaderState | null {
     return this.#role.kind === 'leader' ? this.#role.state : null
   }
@@ -152,34 +152,34 @@ export class Partition {
   }
 
   /**
-   * A new leader does not know yet how far its predecessor had come: until it has committed up to the start of its epoch,
-   * offsets at the end might go back for those who ask (KIP-207).
+   * True until a new leader's high watermark reaches its epoch start offset. Until then it may be below the previous
+   * leader's, so clients could see the latest offset decrease (KIP-207).
    */
   get isEndUncertain(): boolean {
     return this.#role.kind === 'leader' && this.#highWatermark < this.#role.state.epochStartOffset
   }
 
-  /** The log takes no appends in this epoch any more: it undid batches that a follower may have. */
+  /** The log rolled back batches that a follower may have, so it accepts no more appends in this leader epoch. */
   get isEpochSpent(): boolean {
     return this.#stopped === null && this.isLeader && this.log.leaderEpochMin > this.#leaderEpoch
   }
 
-  /** The last leader epoch in which this replica told a leader of its log; -1 if it never did. */
+  /** The last leader epoch in which this replica was a follower, or -1. */
   get followedEpoch(): number {
     return this.#followedEpoch
   }
 
-  /** The protocol error for every request once the partition is served no more, else null. */
+  /** The protocol error for every request once the partition has stopped, else null. */
   get stopped(): StopReason | null {
     return this.#stopped
   }
 
-  /** Recovery lost synced records, and they have been neither fetched again nor given up. */
+  /** Recovery lost synced records, and they have not been refetched nor their loss accepted. */
   get isIncomplete(): boolean {
     return this.#completeness.isIncomplete
   }
 
-  /** Why this replica cannot be served, if so. */
+  /** Why this replica is offline, if it is. */
   get offlineReason(): string | undefined {
     if (this.log.failure !== null) return this.log.failure.message
     if (!this.isIncomplete || (this.#leaderId !== null && this.#leaderId !== this.#options.nodeId))
@@ -187,22 +187,21 @@ export class Partition {
     return 'its log has lost synced records, and no other replica leads. Start the other replicas, or accept the loss with "millrace topic elect --unclean"'
   }
 
-  /** No truncation or write is in progress, so the log ends where it will stay. */
+  /** No truncation or write is in progress, so the log end offset is stable. */
   get isAtRest(): boolean {
     return this.#surgery === null && this.log.durableEndOffset === this.log.logEndOffset
   }
 
-  /** Batches appended whose acknowledgement is still due. */
+  /** The number of appended batches that await acknowledgement. */
   get waitingCount(): number {
     return this.#waiters.batchCount
   }
 
   /**
-   * Takes the state of a committed image, in the order of the metadata log. An older one changes nothing.
-   *
-   * @param minInsyncReplicas - Of the same image. Taken in the same turn: an in-sync set and the minimum of another image may
-   *   commit what the controller takes for uncommitted (docs/development/faults.md R2).
-   * @returns A promise if the log is being cut: the role changes when that is done.
+   * Applies the state of a committed image, in metadata log order. Ignores an older leader epoch.
+   * @param minInsyncReplicas - From the same image. An ISR combined with another image's minimum could commit records
+   *   that the controller considers uncommitted (docs/development/faults.md R2).
+   * @returns A promise if the log is being truncated; the role changes when it resolves.
    */
   update(state: PartitionState, minInsyncReplicas: number): Promise<void> | undefined {
     if (this.#stopped !== null || state.leaderEpoch < this.#leaderEpoch) return undefined
@@ -227,13 +226,13 @@ export class Partition {
     })
   }
 
-  /** Takes `min.insync.replicas` of the image whose state it has. */
+  /** Applies `min.insync.replicas` from an image in which the partition's state is unchanged. */
   updateMinInsyncReplicas(minInsyncReplicas: number): void {
     this.#minInsyncReplicas = minInsyncReplicas
     this.#isrChanged()
   }
 
-  /** Ends the service of this partition here: all who wait are told, new requests are refused. */
+  /** Stops serving the partition: fails all waiting requests and rejects new ones. */
   stop(reason: StopReason): void {
     if (this.#stopped !== null) return
     this.#stopped = reason
@@ -244,8 +243,7 @@ export class Partition {
   }
 
   /**
-   * Compares the leader epoch that a client or a follower believes in with the real one (KIP-320).
-   *
+   * Validates the leader epoch in a client's or follower's request (KIP-320).
    * @param epoch - -1 skips the check.
    */
   checkEpoch(epoch: number): EpochFault | null {
@@ -253,9 +251,9 @@ export class Partition {
     return epoch < this.#leaderEpoch ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH'
   }
 
-  // As the leader.
+  // Leader role.
 
-  /** Takes a checked batch into the log, in this turn; the bytes are handed over. */
+  /** Appends a validated batch synchronously. The log takes ownership of the bytes. */
   appendAsLeader(batch: Uint8Array, header: BatchHeader): AppendResult {
     if (this.#role.kind !== 'leader') {
       const message = `Cannot append to ${this.topic}-${this.index}: this broker is not the leader`
@@ -268,7 +266,7 @@ export class Partition {
     return result
   }
 
-  /** Ends a producer's transaction in this partition, in this turn, unless the marker is fenced. */
+  /** Appends a transaction marker synchronously, unless it is fenced. */
   appendMarker(marker: TransactionMarker): AppendResult {
     // Fencing is final for the coordinator, so only a leader may report it.
     const check = this.isLeader ? this.log.producers().checkMarker(marker) : null
@@ -282,10 +280,9 @@ export class Partition {
   }
 
   /**
-   * Calls `settle` once when everything below `endOffset` is as safe as `acks` asks, or why it will not be.
-   * Synchronous when that is so already.
-   *
-   * @param deadlineMs - Monotonic ms after which `REQUEST_TIMED_OUT` is the answer.
+   * Calls `settle` once: when all records below `endOffset` satisfy `acks`, or with the reason why they will not. The
+   * call is synchronous if the outcome is already known.
+   * @param deadlineMs - The monotonic time at which the outcome becomes `REQUEST_TIMED_OUT`.
    */
   whenAcked(
     endOffset: number,
@@ -312,9 +309,8 @@ export class Partition {
   }
 
   /**
-   * Takes a follower's fetch: its position moves, and with it perhaps the high watermark and the in-sync set.
-   *
-   * @returns Whether it may be served from its fetch offset.
+   * Applies the position in a follower's fetch, which may advance the high watermark and change the ISR.
+   * @returns Whether the follower may read from its fetch offset.
    */
   onReplicaFetch(from: ReplicaIdentity, position: FetchPosition): FetchVerdict {
     const { kind } = this.#role
@@ -332,28 +328,27 @@ export class Partition {
     return verdict
   }
 
-  /** Reads whole batches up to the end of the log, for a follower. @throws {LogError} as `PartitionLog.read`. */
+  /** Reads whole batches up to the log end offset. @throws {LogError} As `PartitionLog.read`. */
   readForReplica(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
     return this.log.read(offset, Infinity, bytesMax, atLeastOneBatch)
   }
 
   /**
-   * Deletes the records below an offset, here and at all who may lead next, so that no later leader has them (KIP-107).
-   * Resolves with null, or why it is not known to be so.
-   *
+   * Deletes the records below `offset` and waits until every electable replica has done so too (KIP-107).
    * @param offset - At most the high watermark.
-   * @throws {LogError} as `PartitionLog.deleteRecordsBefore`.
+   * @returns Null, or why the deletion is unconfirmed.
+   * @throws {LogError} As `PartitionLog.deleteRecordsBefore`.
    */
   async deleteRecordsBefore(offset: number, deadlineMs: number): Promise<AckFailure | null> {
     await this.log.deleteRecordsBefore(offset)
-    // Re-read: meanwhile another may lead.
+    // Leadership may have changed during the await.
     if (this.#role.kind !== 'leader') return this.#stopped ?? 'NOT_LEADER_OR_FOLLOWER'
     this.#tellLogStart()
     if (this.#role.state.commonLogStart(this.#minInsyncReplicas) >= offset) return null
     return new Promise((settle) => this.#waiters.deletion.add(new AckWaiter(offset, deadlineMs, settle)))
   }
 
-  /** Looks whether followers lag or may join, which time and other brokers decide as much as their fetches do. */
+  /** Call periodically: ISR membership also depends on time and on broker state, not only on fetches. */
   reviewIsr(): void {
     if (this.#stopped === null) this.#completeness.save()
     if (this.#role.kind !== 'leader') return
@@ -369,24 +364,22 @@ export class Partition {
     this.#waiters.removeReplica(watcher)
   }
 
-  // As a follower.
+  // Follower role.
 
-  /** Who fetches for this partition while it is a follower. */
   set followerWatcher(watcher: FollowerWatcher | null) {
     this.#followerWatcher = watcher
   }
 
-  /** What to tell the leader; null while there is none to follow, or the log is being cut. */
+  /** The position to report to the leader; null unless this replica follows and no truncation is in progress. */
   fetchPosition(): FetchPosition | null {
     return this.#role.kind === 'follower' && this.#surgery === null ? this.#role.state.position : null
   }
 
   /**
-   * Takes an answer of the leader of the present epoch that agreed with what `fetchPosition` said.
-   *
-   * @param batches - Continue at the end of the log, or are empty. Handed over.
-   * @returns A promise if the log must begin anew with them; resolves when fetching can go on.
-   * @throws {LogError} `LOG_BAD_BATCH`, `LOG_BUSY`, `LOG_FAILED`, `LOG_CLOSED`: nothing was appended.
+   * Applies a fetch response in which the current leader accepted `fetchPosition`.
+   * @param batches - Empty, or contiguous with the log end offset. The log takes ownership.
+   * @returns A promise if the log must restart first; it resolves when fetching can resume.
+   * @throws {LogError} `LOG_BAD_BATCH`, `LOG_BUSY`, `LOG_FAILED`, `LOG_CLOSED`; nothing was appended.
    */
   appendAsFollower(
     batches: Uint8Array,
@@ -402,31 +395,31 @@ export class Partition {
     return beginsAnew ? this.#operate(() => state.beginWith(batches)) : undefined
   }
 
-  /** Cuts the log where the leader says that it parted from its own. Resolves when fetching can go on; logs failures. */
+  /** Truncates the log to where it diverged from the leader's. Resolves when fetching can resume; logs failures. */
   truncateByEpoch(leaderEnd: EpochEnd): Promise<void> {
     const { state } = this.#following()
     return this.#operate(() => state.cut(leaderEnd, this.#highWatermark, this.#state?.recoveryEpoch))
   }
 
-  /** Drops the log and goes on where the leader's begins. Resolves when fetching can go on; logs failures. */
+  /** Empties the log and continues at the leader's log start offset. Resolves and logs as `truncateByEpoch`. */
   restartAt(leaderLogStartOffset: number): Promise<void> {
     const { state } = this.#following()
     return this.#operate(() => state.restartAt(leaderLogStartOffset))
   }
 
-  // For consumers.
+  // Consumer reads.
 
   /**
-   * Reads whole batches that consumers may see. @throws {LogError} `LOG_OFFSET_OUT_OF_RANGE`.
-   *
+   * Reads whole batches below the high watermark, for isolation level `read_uncommitted`.
    * @param offset - From `log.logStartOffset` to `log.logEndOffset`; the first batch may begin below it.
    * @param atLeastOneBatch - Return the first batch even if it is larger than `bytesMax`.
+   * @throws {LogError} `LOG_OFFSET_OUT_OF_RANGE`.
    */
   readCommitted(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
     return readPastEmpty(this.log, offset, this.#highWatermark, bytesMax, atLeastOneBatch)
   }
 
-  /** As `readCommitted`, for isolation level `read_committed`: up to the last stable offset, with the aborted transactions. */
+  /** Reads up to the last stable offset and lists aborted transactions, for isolation level `read_committed`. */
   readStable(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
     return readStable(this, offset, bytesMax, atLeastOneBatch)
   }
@@ -439,7 +432,7 @@ export class Partition {
     this.#waiters.removeConsumer(watcher)
   }
 
-  /** Ends the present role. Whoever waits for a commit goes on waiting if this broker leads on. */
+  /** Ends the current role. Produce requests keep waiting if this broker remains the leader. */
   #leave(next: PartitionState): void {
     this.#resign()
     if (next.leader !== this.#options.nodeId) this.#waiters.failAll('NOT_LEADER_OR_FOLLOWER')
@@ -484,7 +477,7 @@ export class Partition {
     this.#surgery = operation().then(
       () => this.#operated(),
       (error: unknown) => {
-        // A log that failed has said so; one that was closed is served no more. Anything else is a defect.
+        // A `LogError` means that the log has failed or closed, which is handled elsewhere. Any other error is a bug.
         this.#ports.logger.error('Cannot truncate the log of a follower', {
           event: 'replication.truncation_failed',
           error: error as Error,
@@ -502,7 +495,7 @@ export class Partition {
 
   #wasCut(): void {
     const { logStartOffset, durableEndOffset } = this.log
-    // Only an unclean election, or a leader that deleted what this replica never saw, can move it here.
+    // It changes only after an unclean election, or if the leader deleted records that this replica never had.
     this.#highWatermark = Math.max(logStartOffset, Math.min(this.#highWatermark, durableEndOffset))
   }
 
@@ -516,7 +509,6 @@ export class Partition {
     }
   }
 
-  /** Moves the high watermark of a leader as far as it may go. */
   #advance(): void {
     if (this.#role.kind !== 'leader') return
     const offset = this.#role.state.committableOffset(this.#minInsyncReplicas)
@@ -527,19 +519,18 @@ export class Partition {
     this.#waiters.committed(offset)
   }
 
-  /** Moves the high watermark of a follower after its leader's. */
   #follow(state: FollowerState): void {
     this.log.keepCachedFrom(Infinity)
     const offset = state.committedOffset
     const hasRisen = offset > this.#highWatermark
     if (hasRisen) this.#raiseHighWatermark(offset)
     this.log.producers().transactions.release(this.#highWatermark)
-    // First: what the leader has deleted it could not compare, if it began anew behind it. Nobody may be given that here.
+    // Before waking consumers: the leader could not validate records below its log start, so they must not be served.
     state.followLogStart(this.#highWatermark, () => this.#followerWatcher?.moved())
     if (hasRisen) this.#waiters.wakeConsumers()
   }
 
-  /** The only place where the high watermark rises (docs/development/faults.md R7, R12). */
+  /** The only place where the high watermark advances (docs/development/faults.md R7, R12). */
   #raiseHighWatermark(offset: number): void {
     assert(offset > this.#highWatermark, 'The high watermark must not decrease')
     assert(offset <= this.log.durableEndOffset, 'The high watermark must not pass the durable end offset')
@@ -551,7 +542,8 @@ export class Partition {
 
   #isrChanged(): void {
     this.#advance()
-    // What waits for a commit that may not come is told so now: its records may yet be committed (docs/development/faults.md RP-7).
+    // Fail acks=all requests now instead of at their timeout. Their records may still commit
+    // (docs/development/faults.md RP-7).
     if (this.isUnderMinIsr) this.#waiters.commit.failAll('NOT_ENOUGH_REPLICAS_AFTER_APPEND')
     if (this.#role.kind === 'leader')
       this.#waiters.deletion.reached(this.#role.state.commonLogStart(this.#minInsyncReplicas))

@@ -1,9 +1,8 @@
-/** An answer to a follower while it is gathered. */
+/** Builds a fetch response for a follower, grouping the partitions by topic. */
 import type { ResponseInputOf } from '../protocol/apis.ts'
 import { errorCode } from '../protocol/errors.ts'
 import type { PartitionAnswer } from './replica-entry.ts'
 
-/** Gathers the partitions of an answer under their topics. */
 export class AnswerBuilder {
   readonly #sessionId: number
   readonly #topics: { topic: string; topicId: string; partitions: PartitionAnswer[] }[] = []

@@ -1,11 +1,11 @@
 /**
- * One partition in a follower's session at its leader: where the follower is, what it was sent, and whether there is news
- * for it.
+ * The leader's state for one partition in a follower's fetch session: the follower's position, what was sent to it, and
+ * whether there is more to send.
  *
  * Invariants:
- * - A partition that agreed with what the follower told is watched; one that refused is not, and stays silent until the
- *   follower tells something else.
- * - `nextOffset` only goes back when the follower begins anew.
+ * - The entry watches its partition only while the follower's position is accepted. After an error it sends nothing
+ *   until the follower reports another position.
+ * - `nextOffset` decreases only when the follower resets the partition.
  */
 import type { LogSlice } from '../log/log-slice.ts'
 import type { RequestOf, ResponseInputOf } from '../protocol/apis.ts'
@@ -25,32 +25,31 @@ const NO_LEADER = { leaderId: NONE, leaderEpoch: NONE }
 const NO_SNAPSHOT = { endOffset: NONE, epoch: NONE }
 const NO_RECORDS: readonly Uint8Array[] = []
 
-/** The session of an entry. */
+/** The session that owns an entry. */
 export interface ReplicaEntryHost {
   readonly from: ReplicaIdentity
-  /** Puts an entry that has something to say into the queue; `isUrgent` if it is more than marks. */
+  /** Queues an entry that has something to send. `isUrgent`: records or an error, not only new offsets. */
   enqueue(entry: ReplicaEntry, isUrgent: boolean): void
 }
 
-/** One partition in a follower's session. */
 export class ReplicaEntry implements ReplicaWatcher {
   readonly topicId: string
   readonly index: number
   readonly #session: ReplicaEntryHost
   partition: Partition | null = null
-  /** The follower's word: its leader epoch, and the bytes it will take; 0 for none now. */
+  /** From the follower's last request. A `bytesMax` of 0 requests no records. */
   leaderEpoch = NONE
   bytesMax = 0
-  /** Where the next read begins: the follower has, or was sent, all below. */
+  /** The offset of the next read. The follower has, or was sent, all records below it. */
   nextOffset = 0
   isQueued = false
-  /** Taken out of the session, perhaps while it was in the queue. */
+  /** Removed from the session, possibly while queued. */
   isGone = false
   /** Has records or an error to send, and not just a high watermark. */
   isUrgent = false
   verdict: FetchVerdict | null = null
   error: ErrorName | null = null
-  /** Whose marks go with a refusal: a follower that is out of range learns from them where to go on. */
+  /** The partition that rejected the fetch. Its offsets show an out-of-range follower where to continue. */
   #refusing: Partition | null = null
   #fetchOffset = Infinity
   /** Waits for the leader throttle. The high watermark and errors are still sent. */
@@ -64,7 +63,7 @@ export class ReplicaEntry implements ReplicaWatcher {
     this.index = index
   }
 
-  /** Takes what the follower tells, and passes it on to the partition. */
+  /** Applies one partition of a fetch request. */
   told(request: PartitionRequest, found: Partition | ErrorName, from: ReplicaIdentity): void {
     this.verdict = null
     this.error = null
@@ -133,7 +132,7 @@ export class ReplicaEntry implements ReplicaWatcher {
   ended(): void {
     const { partition } = this
     this.partition = null
-    // The follower backs off, and comes again when the image has told it who leads.
+    // The follower backs off and retries when its metadata names the leader.
     this.#refuse(refusalOf(partition?.stopped ?? 'NOT_LEADER_OR_FOLLOWER'))
   }
 
@@ -142,7 +141,7 @@ export class ReplicaEntry implements ReplicaWatcher {
     this.partition = null
   }
 
-  /** Reads what the follower lacks; null when that is nothing, or it will take nothing. */
+  /** Reads the records that the follower lacks; null if there are none or it accepts none now. */
   read(bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> | null {
     if (this.error !== null || this.verdict !== null || !this.hasRecords) return null
     let wanted = Math.min(this.bytesMax, bytesMax)

@@ -1,19 +1,20 @@
 /**
- * Fetches from one leader broker what this broker follows there, in one session over one channel.
+ * Fetches all partitions that this broker follows on one leader, in one fetch session over one channel.
  *
- * A fetch tells the leader where each log ends and what of it is durable: it *is* the acknowledgement. It leaves at the end
- * of the turn in which something changed, so that everything one answer brought, and one sync made durable, goes in one
- * request. See replica-session.ts for how two requests share the way.
+ * A fetch request reports each log's end offset and durable end offset, so it is also the acknowledgement. It is sent
+ * at the end of the event loop turn, so one request covers all changes from a response or a sync. See
+ * replica-session.ts for how requests are pipelined.
  *
  * Invariants:
- * - Requests beyond the first are sent only if there is something to tell that the leader does not know: what it has sent it
- *   knows, what is durable it does not.
- * - Requests of a session carry consecutive epochs in the order in which they leave; after any failure a new session begins, once
- *   all requests of the old one have ended.
- * - An answer changes a partition only if its request told what is still true of it (`FetchedPartition.validFrom`).
- * - While more than `PENDING_BYTES_MAX` wait for the disk the leader is asked for no records: memory is bounded.
+ * - While a request is in flight, another is sent only to report what the leader cannot infer. The leader knows what it
+ *   has sent, but not what is durable.
+ * - A session's requests carry consecutive epochs in send order. After any failure, a new session starts once all
+ *   requests of the old one have completed.
+ * - A response changes a partition only if the partition was not reset after the request was sent
+ *   (`FetchedPartition.firstValidRequest`).
+ * - While more than `PENDING_BYTES_MAX` await the disk, requests ask for no records. This bounds memory.
  *
- * Data plane: costs what changed, not what is followed.
+ * Data plane: the cost grows with the partitions that changed, not with those that are followed.
  */
 import { backoffMs } from '../base/backoff.ts'
 import type { Cancel, Clock, Logger, Random } from '../env/index.ts'
@@ -25,15 +26,15 @@ import { INITIAL_EPOCH, NO_SESSION } from './fetch-sessions.ts'
 import type { FetchPosition } from './leader-state.ts'
 import type { Partition } from './partition.ts'
 
-/** Requests to one leader: the `replica` channel of `Peers`, in the highest version. */
+/** Sends fetch requests to one leader, over the `replica` channel of `Peers`. */
 export interface FetchLink {
-  /** Rejects when there is no answer. Answers come in the order of the calls. */
+  /** Rejects if there is no response. Responses arrive in request order. */
   call(request: RequestInputOf<'Fetch'>, timeoutMs: number): Promise<ResponseOf<'Fetch'>>
 }
 
 export interface ReplicaFetcherOptions {
   readonly nodeId: number
-  /** Of this broker's registration. */
+  /** The epoch of this broker's registration. */
   readonly brokerEpoch: () => number
   readonly link: FetchLink
   readonly throttle: RateLimiter
@@ -49,18 +50,18 @@ type TopicRequest = RequestInputOf<'Fetch'>['topics'][number]
 type PartitionRequest = TopicRequest['partitions'][number]
 type Forgotten = { readonly topicId: string; readonly partitions: number[] }
 
-/** How long a fetch without news stands at the leader, in ms: an idle pair of brokers exchanges two messages in that time. */
+/** The request's `maxWaitMs`. An idle pair of brokers exchanges one request and one response in this time. */
 const WAIT_MS = 500
-/** More than a fetch may stand; a link that says nothing for so long is dead. */
+/** Far above `WAIT_MS`: a link without a response for this long is dead. */
 const TIMEOUT_MS = 10_000
-/** Two stand at the leader; the third has it answer one of them. */
+/** The leader holds two requests; a third makes it respond to the oldest. */
 const IN_FLIGHT_MAX = 3
-/** Bytes of one answer, and of one partition in it. */
+/** Size limits of one response, and of one partition in it. */
 const ANSWER_BYTES_MAX = 4 * 2 ** 20
 const PARTITION_BYTES_MAX = 2 ** 20
-/** Bytes appended and not yet durable, over all partitions of a leader: what a stalled disk may pile up. */
+/** Limits the bytes appended but not yet durable, over all partitions of a leader, in case the disk stalls. */
 const PENDING_BYTES_MAX = 32 * 2 ** 20
-/** After a failure of the link or the session, in ms. The link has pauses of its own. */
+/** Backoff after a link or session failure. The link has its own reconnect backoff. */
 const PAUSE = { initialMs: 20, maxMs: 1000 }
 
 export class ReplicaFetcher {
@@ -70,16 +71,16 @@ export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
   readonly #entries = new Map<string, Map<number, FetchedPartition>>()
   #size = 0
-  /** Have, or may have, something to tell. */
+  /** Partitions that may have something to report. */
   readonly #changed = new Set<FetchedPartition>()
-  /** Have batches that are not durable. */
+  /** Partitions with batches that are not durable yet. */
   readonly #unsettled = new Set<FetchedPartition>()
-  /** Held back by the throttle. */
+  /** Partitions that wait for a throttle. */
   readonly #throttled = new Set<FetchedPartition>()
   #forgotten: Forgotten[] = []
   #sessionId = NO_SESSION
   #sessionEpoch = INITIAL_EPOCH
-  /** Counts sessions; what an older one brings is ignored. */
+  /** Incremented when a session fails; responses of earlier generations are ignored. */
   #generation = 0
   #requestNumber = 0
   #inFlight = 0
@@ -98,12 +99,12 @@ export class ReplicaFetcher {
     this.#options = options
   }
 
-  /** Partitions that are fetched. */
+  /** The number of partitions. */
   get size(): number {
     return this.#size
   }
 
-  /** Fetches a partition in its present leader epoch from now on. */
+  /** Starts fetching a partition, or updates its leader epoch. */
   add(partition: Partition): void {
     const { topicId, index } = partition
     const known = this.#find(topicId, index)
@@ -169,7 +170,7 @@ export class ReplicaFetcher {
     this.#schedule()
   }
 
-  /** At the end of the turn: what one answer or one sync changed goes in one request. */
+  /** Sends at the end of the turn, so that one request covers all changes from a response or a sync. */
   #schedule(): void {
     if (this.#isScheduled || this.#isClosed) return
     this.#isScheduled = true
@@ -212,7 +213,7 @@ export class ReplicaFetcher {
     )
   }
 
-  /** What changed since the leader was told, by topic. */
+  /** Collects the changes since the last request, by topic. */
   #gather(requestNumber: number): { topics: TopicRequest[]; forgotten: readonly Forgotten[] } {
     const topics: { topicId: string; partitions: PartitionRequest[] }[] = []
     const forgotten = this.#forgotten
@@ -312,7 +313,7 @@ export class ReplicaFetcher {
     else this.#schedule()
   }
 
-  /** The session is over; a new one begins after a pause. */
+  /** Discards the session and starts a new one after a backoff. */
   #fail(reason: string): void {
     this.#generation++
     this.#sessionId = NO_SESSION

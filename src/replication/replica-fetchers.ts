@@ -1,7 +1,7 @@
 /**
- * What this broker follows, by the broker that leads it: one fetcher for each leader. Control plane.
+ * Assigns the partitions that this broker follows to fetchers, one fetcher per leader. Control plane.
  *
- * Invariant: a partition is fetched from one leader at most, in the leader epoch of the image that is in effect.
+ * Invariant: a partition is fetched from at most one leader, in the leader epoch of the current image.
  */
 import { RateLimiter } from './rate-limiter.ts'
 import type { Partition } from './partition.ts'
@@ -10,11 +10,11 @@ import type { FetchLink, ReplicaFetcherPorts } from './replica-fetcher.ts'
 
 export interface ReplicaFetchersOptions {
   readonly nodeId: number
-  /** Of this broker's registration. */
+  /** The epoch of this broker's registration. */
   readonly brokerEpoch: () => number
-  /** The way to a leader. Asked once for each; dials when it is used, again and again. */
+  /** Called once per leader. The link connects, and reconnects, on use. */
   readonly linkTo: (leaderId: number) => FetchLink
-  /** What followers that are out of sync may fetch in all, in bytes a second; Infinity for no bound. */
+  /** The total fetch rate of replicas outside the ISR; Infinity for no limit. */
   readonly catchUpBytesPerSecond: number
 }
 
@@ -32,9 +32,9 @@ export class ReplicaFetchers {
     this.#throttle = new RateLimiter(ports.clock, options.catchUpBytesPerSecond)
   }
 
-  /** Fetches `partition`, which follows, from `leaderId`; again for a new leader epoch. After `close`: does nothing. */
+  /** Fetches a follower partition from `leaderId`. Call it again for each new leader epoch. No effect after `close`. */
   assign(partition: Partition, leaderId: number): void {
-    // What metadata under way still brings while the broker stops.
+    // Metadata updates can still arrive while the broker stops.
     if (this.#isClosed) return
     const before = this.#leaders.get(partition)
     if (before !== undefined && before !== leaderId) this.remove(partition)
@@ -42,7 +42,7 @@ export class ReplicaFetchers {
     this.#fetcherOf(leaderId).add(partition)
   }
 
-  /** Stops to fetch it. Harmless if it was not fetched. */
+  /** No effect if the partition is not being fetched. */
   remove(partition: Partition): void {
     const leaderId = this.#leaders.get(partition)
     if (leaderId === undefined) return

@@ -1,36 +1,38 @@
 /**
- * What one follower fetches from this broker: its partitions, what it was sent of each, and its request that waits.
+ * The leader's side of one follower's fetch session: its partitions, what was sent for each, and its delayed requests.
  *
- * A follower names only what changed, and so only those partitions cost anything: a partition that has news for the follower
- * puts itself into the queue, and an answer is what the queue holds, as much as fits. Two requests may stand, so that each
- * answer with records costs one request and no answer without:
+ * A request lists only the partitions that changed, and only those cost anything. A partition with something to send
+ * queues itself, and a response takes as much from the queue as fits. Two requests may be delayed at once, so each
+ * response with records costs one request and no empty response:
  *
  *   follower                     leader
- *   fetch 1 (at 100)  ─────────► stands: there is nothing at 100
- *                     ◄───────── answers 1 with 100 … 109, in the turn of the append
- *   fetch 2           ─────────► stands; the next records could be sent by it before 100 … 109 are durable
+ *   fetch 1 (at 100)  ─────────► delayed: there is nothing at 100
+ *                     ◄───────── response 1 with 100 … 109, in the turn of the append
+ *   fetch 2           ─────────► delayed; it can carry the next records before 100 … 109 are durable
  *   100 … 109 durable
- *   fetch 3 (durable 110) ─────► moves the high watermark; stands behind 2
- *                     ◄───────── answers 2 with 110 … 119
+ *   fetch 3 (durable 110) ─────► advances the high watermark; delayed behind 2
+ *                     ◄───────── response 2 with 110 … 119
  *   110 … 119 durable
- *   fetch 4 (durable 120) ─────► moves the high watermark; stands behind 3
+ *   fetch 4 (durable 120) ─────► advances the high watermark; delayed behind 3
  *
- * A request that takes partitions in has all older ones answered first: a follower ignores of their answers what concerns
- * partitions that it asked for later. A request may ask for what was just sent. It is not sent again: answers arrive in order, so the follower has it by the
- * time that the next one comes. A follower that could not take what it was sent says so by taking the partition out of the
- * session and in again; forgotten partitions are therefore taken before wanted ones.
+ * A request that adds partitions first completes all older requests, because the follower ignores those partitions in
+ * their responses. A request may ask for records that were just sent. They are not resent: responses arrive in order,
+ * so the follower has them before the next response. A follower that could not append them removes the partition from
+ * the session and adds it again; removals are therefore applied before additions.
  *
- * News of the high watermark alone waits for company, for up to twice `HIGH_WATERMARK_NEWS_MS`: it decides nothing but what
- * readers of a follower may see, and would otherwise cost a second round trip for each record of a quiet topic.
+ * A new high watermark alone is delayed for up to twice `OFFSETS_LINGER_MS`, so that it can travel with records. It
+ * only affects what consumers can read from the follower, and would otherwise cost a second round trip for each record
+ * of a quiet topic.
  *
  * Invariants:
- * - At most `STANDING_MAX` requests stand, but for those that wait for a cold read; one more has the oldest answered.
- *   They are answered in their order.
- * - No answer is begun while another waits for a cold read.
- * - An entry is in the queue if and only if it has something to say: records, another high watermark or log start, an error.
- * - What is read is sent only if the partition is still led in the epoch in which the follower asked.
+ * - At most `DELAYED_MAX` requests are delayed, except behind a disk read; one more completes the oldest. Requests
+ *   complete in order.
+ * - No response is started while another waits for a disk read.
+ * - An entry is queued if and only if it has something to send: records, a new high watermark or log start offset, or
+ *   an error.
+ * - Records are sent only if this broker still leads the partition in the epoch of the follower's request.
  *
- * Data plane: an object for each partition of an answer, nothing a batch.
+ * Data plane: one object per partition of a response, and nothing per batch.
  */
 import { Alarm } from '../base/alarm.ts'
 import { Deque } from '../base/deque.ts'
@@ -49,31 +51,30 @@ import type { ReplicaEntryHost } from './replica-entry.ts'
 export type ReplicaFetchRequest = RequestOf<'Fetch'>
 export type ReplicaFetchResponse = ResponseInputOf<'Fetch'>
 
-/** Ms that a high watermark waits at least for records to travel with. */
+/** The minimum time that a new high watermark waits for records to travel with. */
 const HIGH_WATERMARK_NEWS_MS = 5
 
-/** A follower without news asks anew twice as often, in ms: what is older is no word of today. */
+/** An idle follower fetches twice in this time, so an older request is no evidence that it still follows. */
 const FRESH_MS = 1000
 
-/** One for the next records, and one more that only told what is durable. */
+/** One request for the next records, and one that only reported durable offsets. */
 const STANDING_MAX = 2
 
-/** What the session asks of the broker. */
 export interface ReplicaSessionPorts {
   readonly clock: Clock
-  /** The partition as it is served here, or the protocol's error. */
+  /** The local replica, or the protocol error for it. */
   readonly findPartition: (topicId: string, index: number) => Partition | ErrorName
 }
 
-/** A request that waits for news. */
+/** A request that waits for something to send. */
 interface Standing {
   readonly bytesMax: number
   readonly answer: (response: ReplicaFetchResponse) => void
-  /** Monotonic ms. */
+  /** Monotonic time. */
   readonly deadlineMs: number
 }
 
-/** Whether the other end is still there to be answered. */
+/** Reports when the follower's connection is closing. */
 export interface ReplicaConnection {
   readonly isEnding: boolean
   watchEnd(watcher: () => void): void
@@ -83,7 +84,7 @@ export interface ReplicaConnection {
 export class ReplicaSession implements ReplicaEntryHost {
   readonly isPrivileged = true
   readonly from: ReplicaIdentity
-  /** Set when the cache has given it. */
+  /** Assigned by the session cache. */
   id = 0
   readonly #ports: ReplicaSessionPorts
   readonly #entries = new Map<string, Map<number, ReplicaEntry>>()
@@ -92,17 +93,20 @@ export class ReplicaSession implements ReplicaEntryHost {
   #urgentCount = 0
   /** Oldest first. */
   readonly #standing = new Deque<Standing>()
-  /** Set for the first deadline of those, or for before: one timer for many requests. */
+  /** One timer for all delayed requests, set to the earliest deadline or before it. */
   readonly #alarm: Alarm
-  /** An answer that waits for a cold read; resolves when it is given. */
+  /** The response that waits for a disk read; resolves when it is complete. */
   #reading: Promise<unknown> | null = null
-  /** Of the last request that stood. */
+  /** The connection of the last delayed request. */
   #connection: ReplicaConnection | null = null
   #isWakeScheduled = false
-  /** A high watermark has moved: 'waiting' for company, or 'due'; 'new' is what moved while the timer ran for an older one. */
+  /**
+   * The state of unsent offset updates: 'waiting' for records to travel with, 'due', or 'new' if they arrived while the
+   * timer of an earlier update was running.
+   */
   #marks: 'none' | 'new' | 'waiting' | 'due' = 'none'
   #isMarksTimerSet = false
-  /** Requests that stand and are to be answered whether or not there is news; the oldest are. */
+  /** How many of the oldest delayed requests must complete even if there is nothing to send. */
   #dueCount = 0
   #isEnded = false
   #servedAtMs = -Infinity
@@ -117,18 +121,18 @@ export class ReplicaSession implements ReplicaEntryHost {
     return this.#size
   }
 
-  /** Whether the partition is in the session, and the follower has asked a moment ago. */
+  /** Whether the partition is in the session and the follower has fetched recently. */
   isFollowing(topicId: string, index: number): boolean {
     const isFresh = this.#ports.clock.monotonicMs() - this.#servedAtMs <= FRESH_MS
     return isFresh && this.#entries.get(topicId)?.has(index) === true
   }
 
-  /** Followers' sessions are not put out. */
+  /** The cache never evicts a follower's session. */
   evicted(): void {
     this.end()
   }
 
-  /** The session is over: nothing is watched any more, and a request that stands is answered with nothing. */
+  /** Stops watching all partitions and completes the delayed requests with empty responses. */
   end(): void {
     if (this.#isEnded) return
     this.#isEnded = true
@@ -139,7 +143,7 @@ export class ReplicaSession implements ReplicaEntryHost {
     this.#allDue()
   }
 
-  /** Serves the next request of the session. What it tells takes effect in this turn, whenever it is answered. */
+  /** Handles the session's next request. Its positions take effect synchronously, even if the response is delayed. */
   serve(
     request: ReplicaFetchRequest,
     connection: ReplicaConnection,
@@ -157,7 +161,6 @@ export class ReplicaSession implements ReplicaEntryHost {
     return this.#answerOrWait(request, connection)
   }
 
-  /** Puts an entry that has something to say into the queue. */
   enqueue(entry: ReplicaEntry, isUrgent: boolean): void {
     if (this.#isEnded) return
     if (isUrgent && !entry.isUrgent) {
@@ -178,7 +181,7 @@ export class ReplicaSession implements ReplicaEntryHost {
   ): ReplicaFetchResponse | Promise<ReplicaFetchResponse> {
     const bytesMax = Math.max(0, request.maxBytes)
     const isDue = this.#isEnded || connection.isEnding
-    // One that takes less must not stand before one that takes more.
+    // A request with a lower `maxBytes` must not block one with a higher limit.
     if ((this.#standing.peek()?.bytesMax ?? bytesMax) !== bytesMax) this.#allDue()
     const isAlone = this.#reading === null && this.#standing.count === 0
     if (isAlone && (isDue || this.#hasNews(bytesMax))) return this.#collect(bytesMax)
@@ -194,7 +197,9 @@ export class ReplicaSession implements ReplicaEntryHost {
     })
   }
 
-  /** Of one that the follower has left for another nobody waits for answers; those are given in their turn. */
+  /**
+   * Only the newest connection is watched. Requests from one that the follower has abandoned complete in their turn.
+   */
   #watch(connection: ReplicaConnection | null): void {
     if (connection === this.#connection) return
     this.#connection?.unwatchEnd(this.#allDue)
@@ -228,7 +233,10 @@ export class ReplicaSession implements ReplicaEntryHost {
     else this.#awaitCompany()
   }
 
-  /** One timer at a time, not one a record: what is new when it ends has it run once more, and so waits for twice as long at most. */
+  /**
+   * Uses one timer at a time, not one per record. An update that arrives while it runs restarts it once, and so waits
+   * at most twice as long.
+   */
   #awaitCompany(): void {
     this.#marks = 'waiting'
     this.#isMarksTimerSet = true
@@ -243,13 +251,13 @@ export class ReplicaSession implements ReplicaEntryHost {
     })
   }
 
-  /** All that stands has stood long enough, or has nobody left who waits for it. */
+  /** Completes all delayed requests: one has expired, or the connection is closing. */
   readonly #allDue = (): void => {
     this.#dueCount = this.#standing.count
     this.#answerDue()
   }
 
-  /** Answers what stands as long as there is a reason to. */
+  /** Completes delayed requests, oldest first, while one is due or there is something to send. */
   #answerDue(): void {
     while (this.#reading === null && this.#standing.count > 0) {
       const isRoom = this.#standing.count <= STANDING_MAX
@@ -258,7 +266,7 @@ export class ReplicaSession implements ReplicaEntryHost {
     }
   }
 
-  /** Whether the request takes partitions out or in: what older requests are answered does not concern those any more. */
+  /** Whether the request adds or removes partitions. The follower ignores those in responses to older requests. */
   #beginsAnew({ forgottenTopicsData, topics }: ReplicaFetchRequest): boolean {
     if (forgottenTopicsData.length > 0) return true
     for (const { topicId, partitions } of topics) {
@@ -268,7 +276,7 @@ export class ReplicaSession implements ReplicaEntryHost {
     return false
   }
 
-  /** Answers all that stands in this turn: with nothing, behind a cold read. */
+  /** Completes all delayed requests synchronously. Those behind a disk read get empty responses. */
   #answerAllNow(): void {
     this.#allDue()
     for (let standing = this.#standing.shift(); standing !== undefined; standing = this.#standing.shift()) {
@@ -285,10 +293,10 @@ export class ReplicaSession implements ReplicaEntryHost {
     else standing.answer(response)
   }
 
-  /** Takes from the queue what fits into one answer. Synchronous as long as the tail caches have what is wanted. */
+  /** Builds one response from the queue. Synchronous while the tail caches hold the records. */
   #collect(bytesMax: number): ReplicaFetchResponse | Promise<ReplicaFetchResponse> {
     const answers = new AnswerBuilder(this.id)
-    // Whoever is not sent all of its records goes to the end of the queue: no partition starves another.
+    // An entry with records left over moves to the back of the queue, so no partition starves another.
     for (
       let turns = this.#queue.count;
       turns > 0 && !(answers.bytes > 0 && answers.bytes >= bytesMax);
@@ -308,7 +316,7 @@ export class ReplicaSession implements ReplicaEntryHost {
     return answers.response
   }
 
-  /** As `#collect`, from the first read that was not in memory. Requests that come meanwhile wait for it. */
+  /** Continues `#collect` from the first read that needs the disk. Requests that arrive meanwhile wait for it. */
   #collectRest(
     answers: AnswerBuilder,
     first: ReplicaEntry,
@@ -323,7 +331,7 @@ export class ReplicaSession implements ReplicaEntryHost {
         const { leaderEpoch, partition, nextOffset } = entry
         try {
           const read: LogSlice | null = slice instanceof Promise ? await slice : slice
-          // Re-read: meanwhile the follower may have told another position, or the partition may be led by another.
+          // The follower's position or the leader may have changed during the await.
           const isStale =
             entry.partition !== partition ||
             entry.leaderEpoch !== leaderEpoch ||
@@ -360,7 +368,7 @@ export class ReplicaSession implements ReplicaEntryHost {
   }
 
   #fault(answers: AnswerBuilder, entry: ReplicaEntry, error: unknown): void {
-    // The disk failed, or what is wanted was deleted under the read: the follower asks again.
+    // The disk failed, or the records were deleted during the read. The follower retries.
     if (!(error instanceof LogError || error instanceof FileError)) throw error
     entry.error = error.code === 'LOG_OFFSET_OUT_OF_RANGE' ? 'OFFSET_OUT_OF_RANGE' : 'KAFKA_STORAGE_ERROR'
     answers.add(entry.topicId, entry.answer(null), 0)

@@ -1,12 +1,12 @@
 /**
- * The followers that fetch from this broker, a session each.
+ * The fetch sessions of this broker's followers, one per node.
  *
- * Who a follower is comes from its connection, which has proved it (rpc/peers.ts), never from the request: a client that
- * poses as a replica does not get here (docs/development/faults.md X4). Its incarnation comes with each request (KIP-903).
+ * A follower's node ID comes from its authenticated connection (rpc/peers.ts), never from the request, so a client
+ * cannot pose as a replica (docs/development/faults.md X4). Its broker epoch comes with each request (KIP-903).
  *
  * Invariants:
- * - A node has one session at most: a new one ends the old one, whose positions were told before it.
- * - An incarnation that has been seen ends all older ones of the node.
+ * - A node has at most one session. A new one ends the old one, whose positions are older.
+ * - Once a broker epoch has been seen, the node's older epochs are rejected.
  */
 import { errorCode } from '../protocol/errors.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -23,20 +23,18 @@ import type {
 export class ReplicaSessions {
   readonly #ports: ReplicaSessionPorts
   readonly #cache: FetchSessions<FetchSession>
-  /** By node id. */
+  /** By node ID. */
   readonly #sessions = new Map<number, ReplicaSession>()
 
-  /** @param cache - Shared with the sessions of consumers: it gives ids. */
+  /** @param cache - Shared with consumer sessions; it assigns the session IDs. */
   constructor(ports: ReplicaSessionPorts, cache: FetchSessions<FetchSession>) {
     this.#ports = ports
     this.#cache = cache
   }
 
   /**
-   * Answers a follower's fetch, at once or when there is something for it. The positions that it tells take effect in this
-   * turn.
-   *
-   * @param nodeId - Of the other end of the connection.
+   * Handles a follower's fetch. Its positions take effect synchronously, even if the response is delayed.
+   * @param nodeId - The authenticated peer of the connection.
    */
   serve(
     request: ReplicaFetchRequest,
@@ -61,12 +59,12 @@ export class ReplicaSessions {
     return typeof found === 'string' ? failed(found) : known.serve(request, connection)
   }
 
-  /** Whether a node follows this one in a partition, by its own word, a moment ago: then it does not lead it. */
+  /** Whether the node has recently fetched the partition from this broker, which shows that it does not lead it. */
   isFollowing(nodeId: number, topicId: string, index: number): boolean {
     return this.#sessions.get(nodeId)?.isFollowing(topicId, index) === true
   }
 
-  /** Ends all sessions; requests that stand are answered. */
+  /** Ends all sessions and completes their delayed requests. */
   close(): void {
     for (const session of this.#sessions.values()) this.#end(session)
   }

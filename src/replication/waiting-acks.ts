@@ -1,18 +1,18 @@
 /**
- * Produce requests of one partition that wait for an offset to be safe: durable here (acks=1) or at every in-sync
+ * The produce requests of one partition that wait for an offset to be durable locally (acks=1) or on every in-sync
  * replica (acks=all).
  *
- * Data plane: one object a request, no timer a request. Offsets arrive in ascending order, since the log assigns
- * them so; the queue is therefore served from its head.
+ * Data plane: one object per request, and no timer per request. The log assigns ascending offsets, so the queue is
+ * served from its head.
  *
  * Invariants:
- * - Each waiter is told exactly once: null when its offset was reached, or why it never will be.
- * - One timer at most is armed, for the earliest deadline it knows of.
+ * - Each waiter is settled exactly once: with null when its offset is reached, or with the reason why it will not be.
+ * - At most one timer is armed, for the earliest deadline.
  */
 import { Deque } from '../base/deque.ts'
 import type { Cancel, Clock } from '../env/index.ts'
 
-/** Why a batch was not acknowledged; names of the protocol's error table. */
+/** Why a batch was not acknowledged, as a protocol error name. */
 export type AckFailure =
   | 'REQUEST_TIMED_OUT'
   | 'KAFKA_STORAGE_ERROR'
@@ -20,17 +20,16 @@ export type AckFailure =
   | 'UNKNOWN_TOPIC_OR_PARTITION'
   | 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'
 
-/** One batch that waits for its acknowledgement. */
 export class AckWaiter {
-  /** The log's end offset that must be safe: last offset of the batch plus 1. */
+  /** The last offset of the batch plus 1. */
   readonly endOffset: number
-  /** Monotonic ms. */
+  /** Monotonic time. */
   readonly deadlineMs: number
   readonly settle: (failure: AckFailure | null) => void
   /**
-   * Where the waiter stands in the queue. Invariant: at least `endOffset`, and ascending along the queue. It is
-   * larger only for a duplicate, which asks for the offset of its original after later appends: it settles with
-   * its elders, a little late but never early.
+   * The waiter's sort key. Invariant: at least `endOffset`, and ascending along the queue. It exceeds `endOffset` only
+   * for a duplicate batch, which waits for its original's offset after later appends. Such a waiter settles with those
+   * ahead of it: slightly late, but never early.
    */
   queueEndOffset: number
 
@@ -74,12 +73,12 @@ export class WaitingAcks {
     }
   }
 
-  /** Fails every waiter that needs an offset above `startOffset`: what lay there was cut from the log. */
+  /** Fails every waiter for an offset above `startOffset`, because those records were removed from the log. */
   failFrom(startOffset: number, failure: AckFailure): void {
     this.#take((waiter) => waiter.endOffset > startOffset, failure)
   }
 
-  /** Fails all, and leaves no timer behind. */
+  /** Fails all waiters and cancels the timer. */
   failAll(failure: AckFailure): void {
     this.#timer?.()
     this.#timer = null
@@ -101,7 +100,7 @@ export class WaitingAcks {
     this.#take((waiter) => waiter.deadlineMs <= nowMs, 'REQUEST_TIMED_OUT')
   }
 
-  /** Removes and fails the waiters that match, in order; arms the timer for those that stay. */
+  /** Fails the matching waiters in order, and arms the timer for the rest. */
   #take(matches: (waiter: AckWaiter) => boolean, failure: AckFailure): void {
     const kept = new Deque<AckWaiter>()
     const taken: AckWaiter[] = []
@@ -115,7 +114,7 @@ export class WaitingAcks {
     }
     this.#waiters = kept
     if (nextDeadlineMs < this.#timerDeadlineMs) this.#arm(nextDeadlineMs)
-    // Last, since whoever is told may add a new waiter.
+    // Last, because a callback may add a new waiter.
     for (const waiter of taken) waiter.settle(failure)
   }
 }

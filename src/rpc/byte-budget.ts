@@ -1,8 +1,8 @@
 /**
- * A bound on bytes that many connections share: requests received but not answered, answers not yet taken.
+ * A byte limit that many connections share, for requests in progress or for unsent responses.
  *
- * Invariants: `used` never falls below 0; a holder that was told to wait is called exactly once, in the order in
- * which they began to wait, after `used` fell to the limit or below.
+ * Invariants: `usedBytes` is never negative. Each waiter is called exactly once, in arrival order, after `usedBytes`
+ * has fallen to the limit or below.
  */
 import { broken } from '../base/assert.ts'
 
@@ -41,7 +41,7 @@ export class ByteBudget {
     this.#releaseListeners.push(listener)
   }
 
-  /** Calls `resume` once, when the budget is no longer exhausted. Asking again before that changes nothing. */
+  /** Calls `resume` once, when the budget is no longer exhausted. Registering it again meanwhile has no effect. */
   whenAvailable(resume: () => void): void {
     this.#waiting.add(resume)
   }

@@ -1,16 +1,16 @@
 /**
- * The client's end of one connection: sends requests without waiting for answers, matches the answers, which come in
- * the order of the requests, and gives up on a connection that leaves one unanswered for too long. Before that it
- * tells of a peer that owes an answer and says nothing: whoever knows others may ask them what has become of it.
+ * The client's end of one connection. It pipelines requests, matches the responses, which arrive in request order, and
+ * closes the connection when a request times out. Before that it reports an unresponsive peer, so that the owner can
+ * check on it through other brokers.
  *
- * Data plane: one `Call` a request, which tells its settler; one timer a connection, whatever the number of requests.
+ * Data plane: one `Call` per request, and one timer per connection.
  *
  * Invariants:
- * - Calls settle in the order they were sent. An answer with another correlation id than the oldest call's closes the
- *   connection: from there on nobody can tell which answer belongs to what.
- * - A call that runs out of time closes the connection, since everything behind it waits for the same answer. So a call
- *   that failed by time or by a broken connection may or may not have taken effect.
- * - After the connection closed, every call has settled and no callback comes but `onClose`, once.
+ * - Calls complete in send order. A response whose correlation ID is not the oldest call's closes the connection,
+ *   because later responses could not be matched.
+ * - A timeout closes the connection, because every later call waits behind the same response. A call that failed by
+ *   timeout or disconnection may or may not have taken effect.
+ * - Once the connection has closed, every call has completed, and the only further callback is one `onClose`.
  */
 import { Alarm } from '../base/alarm.ts'
 import { Deque } from '../base/deque.ts'
@@ -19,23 +19,23 @@ import type { Clock, Connection } from '../env/index.ts'
 import type { ApiName, RequestInputOf, ResponseOf } from '../protocol/apis.ts'
 import { decodeResponse, encodeRequest, responseCorrelationId } from '../protocol/frame.ts'
 
-/** Correlation ids are int32 on the wire and go round within the positive ones. */
+/** Correlation IDs are int32 on the wire and wrap to 0. */
 const CORRELATION_ID_MAX = 0x7fff_ffff
 
 export type ChannelErrorCode =
-  /** The connection closed, or had closed, before there was an answer. */
+  /** The connection closed before the response arrived. */
   | 'CHANNEL_CLOSED'
-  /** No answer in time; the connection was closed for it. */
+  /** The request timed out, which closed the connection. */
   | 'CHANNEL_TIMED_OUT'
-  /** The caller's signal; the answer will be dropped when it comes. */
+  /** The caller aborted the call; its response will be dropped. */
   | 'CHANNEL_ABORTED'
-  /** The answer is not what the protocol says; the connection was closed for it. */
+  /** The response was malformed, which closed the connection. */
   | 'CHANNEL_PROTOCOL_VIOLATED'
 
 export class ChannelError extends Error {
   override readonly name = 'ChannelError'
   readonly code: ChannelErrorCode
-  /** Whether the request had left, so that the broker may have acted on it. */
+  /** Whether the request was sent, so that the broker may have acted on it. */
   readonly wasSent: boolean
 
   constructor(code: ChannelErrorCode, message: string, wasSent: boolean, options?: ErrorOptions) {
@@ -46,30 +46,28 @@ export class ChannelError extends Error {
 }
 
 export interface ClientChannelOptions {
-  /** What the client calls itself in every request. */
   readonly clientId: string | null
-  /** Bytes that may lie unsent before `isCongested` says so. */
+  /** `isCongested` is true while more bytes than this are unsent. */
   readonly sendHighWaterBytes: number
-  /** What was unsent has left to a quarter: ask `isCongested` again. */
+  /** Called when the unsent bytes have fallen to a quarter of the limit; check `isCongested` again. */
   readonly onDrain?: () => void
-  /** Silence of a peer that owes an answer, in ms, after which `onSilent` is called. Default: never. */
+  /** How long a response may be overdue before `onUnresponsive` is called. Default: forever. */
   readonly silenceMs?: number
-  /** The peer is silent; called again after each `silenceMs` more. */
+  /** Called again after each further `unresponsiveMs`. */
   readonly onSilent?: () => void
   readonly onClose: (reason: string) => void
 }
 
-/** Hears how a request ended: one of the two, once, and never within the call that sent it. */
+/** Receives a request's outcome. Exactly one method is called, once, and never from within the sending call. */
 export interface Settler<A extends ApiName> {
-  /** @param body - Byte strings in it are views of the received frame, which belongs to the settler. */
+  /** @param body - Its byte strings are views of the received frame, which the handler owns. */
   answered(body: ResponseOf<A>): void
   failed(error: Error): void
 }
 
 export interface CallOptions {
-  /** Time until the answer must be there, in ms. */
   readonly timeoutMs: number
-  /** How long the request itself lets the peer wait with its answer, in ms: no silence counts before. Default 0. */
+  /** How long the request allows the peer to delay its response; this does not count as unresponsive. Default: 0. */
   readonly expectedMs?: number | undefined
   readonly signal?: AbortSignal | undefined
 }
@@ -78,10 +76,10 @@ export class ClientChannel {
   readonly #connection: Connection
   readonly #clock: Clock
   readonly #options: ClientChannelOptions
-  /** Requests without an answer, oldest first. */
+  /** Requests in flight, oldest first. */
   readonly #calls = new Deque<Call>()
   #nextCorrelationId = 0
-  /** Invariant: set for the first deadline and the first silence, or for before. */
+  /** Invariant: set no later than the earliest deadline and the time at which the peer becomes unresponsive. */
   readonly #alarm: Alarm
   readonly #silenceMs: number
   #heardAtMs = -Infinity
@@ -108,17 +106,17 @@ export class ClientChannel {
     return this.#closeReason !== null
   }
 
-  /** Requests that were sent and not answered, aborted ones included. */
+  /** The number of requests without a response, including aborted ones. */
   get inFlight(): number {
     return this.#calls.count
   }
 
-  /** Bytes that the operating system has not taken yet. */
+  /** Bytes that the operating system has not accepted yet. */
   get bufferedBytes(): number {
     return this.#connection.bufferedBytes
   }
 
-  /** The peer does not take what is sent: hold back until `onDrain`. Nothing is refused meanwhile. */
+  /** Callers should wait for `onDrain`, although requests are still accepted. */
   get isCongested(): boolean {
     return this.#held !== null || this.#connection.bufferedBytes > this.#options.sendHighWaterBytes
   }
@@ -151,23 +149,22 @@ export class ClientChannel {
     this.#options.onDrain?.()
   }
 
-  /** When the last answer came, on the monotonic clock; -Infinity before the first. */
+  /** The monotonic time of the last response; -Infinity before the first. */
   get heardAtMs(): number {
     return this.#heardAtMs
   }
 
-  /** The peer owes an answer and has said nothing for `silenceMs`: it is slow, or gone without a word. */
+  /** A response is overdue by `unresponsiveMs`: the peer is slow, or has died without closing the connection. */
   get isSilent(): boolean {
     return this.#silentAtMs() <= this.#clock.monotonicMs()
   }
 
   /**
-   * Sends a request; its bytes are handed over until the answer is there.
-   *
-   * @param version - One that the broker serves.
-   * @returns The answer. Byte strings in it are views of the received frame, which belongs to the caller.
+   * Sends a request. Its bytes must not change until the response arrives.
+   * @param version - A version that the broker supports.
+   * @returns The response. Its byte strings are views of the received frame, which the caller owns.
    * @throws {ChannelError} `CHANNEL_CLOSED`, `CHANNEL_TIMED_OUT`, `CHANNEL_ABORTED`, `CHANNEL_PROTOCOL_VIOLATED`.
-   * @throws {EncodeError} `ENCODE_FAILED`; nothing was sent then.
+   * @throws {EncodeError} `ENCODE_FAILED`; nothing was sent.
    */
   call<A extends ApiName>(
     api: A,
@@ -188,12 +185,10 @@ export class ClientChannel {
   }
 
   /**
-   * As `call`, for those who send many requests: no promise, no closure.
-   *
-   * @param timeoutMs - Time until the answer must be there, in ms.
+   * As `call`, but allocates no promise or closure.
    * @param expectedMs - As `CallOptions.expectedMs`.
-   * @throws {ChannelError} `CHANNEL_CLOSED` when nothing was sent; later failures go to the settler.
-   * @throws {EncodeError} `ENCODE_FAILED`; nothing was sent then.
+   * @throws {ChannelError} `CHANNEL_CLOSED` if nothing was sent; later failures go to the handler.
+   * @throws {EncodeError} `ENCODE_FAILED`; nothing was sent.
    */
   start<A extends ApiName>(
     api: A,
@@ -222,9 +217,9 @@ export class ClientChannel {
   }
 
   /**
-   * Sends a request to which the protocol knows no answer (Produce with acks=0).
-   *
-   * @throws {ChannelError} `CHANNEL_CLOSED`. @throws {EncodeError} `ENCODE_FAILED`.
+   * Sends a request that has no response (Produce with acks=0).
+   * @throws {ChannelError} `CHANNEL_CLOSED`.
+   * @throws {EncodeError} `ENCODE_FAILED`.
    */
   send<A extends ApiName>(api: A, version: number, body: RequestInputOf<A>): void {
     if (this.#closeReason !== null) {
@@ -236,9 +231,8 @@ export class ClientChannel {
   }
 
   /**
-   * Closes; calls without an answer fail with `CHANNEL_CLOSED`.
-   *
-   * @param fault - What the peer did wrong; without one, what was sent leaves before the connection closes.
+   * Closes the connection; calls in flight fail with `CHANNEL_CLOSED`.
+   * @param fault - What the peer did wrong. Without it, buffered requests are flushed first.
    */
   close(fault?: string): void {
     if (this.#closeReason !== null) return
@@ -299,7 +293,9 @@ export class ClientChannel {
     if (this.#closeReason === null) this.#alarm.set(Math.min(nextMs, silentAtMs))
   }
 
-  /** When the peer counts as silent if nothing comes before. Answers come in order, so the oldest call is what it owes. */
+  /**
+   * When the peer becomes unresponsive unless a response arrives. Responses are ordered, so the oldest call decides.
+   */
   #silentAtMs(): number {
     const oldest = this.#calls.peek()
     if (oldest === undefined) return Infinity
@@ -339,7 +335,7 @@ export class ClientChannel {
   }
 }
 
-/** A request without an answer. */
+/** A request in flight. */
 interface Call {
   readonly api: ApiName
   readonly version: number
@@ -350,7 +346,7 @@ interface Call {
   readonly settler: Settler<never>
 }
 
-/** Lets a signal settle a call before its answer does; what comes after that goes unheard. */
+/** Lets `signal` fail a call before its response arrives. The response is then ignored. */
 function watched<A extends ApiName>(settler: Settler<A>, api: A, signal: AbortSignal): Settler<A> {
   const unwatch = onAbort(signal, () => settler.failed(aborted(api, signal, true)))
   return {

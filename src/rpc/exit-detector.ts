@@ -4,11 +4,11 @@
  *   connected ── last connection lost ──> probing ── connection refused ──> exited ── any new connection ──> connected
  *                                            └── accepted, or no refusal in `PROBE_DELAYS_MS` ──> no verdict
  *
- * A firewall that rejects packets, or a proxy that restarts, produces the same evidence for a running node. A verdict may
- * therefore only start what a timeout would start later: an election or a fencing, both of which epochs make safe.
+ * A firewall that rejects packets, or a proxy that restarts, produces the same evidence for a running node. A verdict
+ * may therefore only start what a timeout would start later: an election or a fencing, both of which epochs make safe.
  *
  * Invariants (docs/development/faults.md R18, R19):
- * - A node counts as exited only while it has no connection. Silence is never evidence.
+ * - A node counts as exited only while it has no connection. Unresponsiveness is never evidence.
  * - An incarnation that reconnects after a verdict was suspected falsely. It gets no other verdict until it has lost no
  *   connection for `HOLD_DOWN_MS`, so an unstable link moves leaders once and not at every failure.
  */

@@ -1,22 +1,21 @@
 /**
- * Channels to other nodes for requests of clients that this node passes on. Answers on a channel come in the order of the
- * requests, so whoever passes something on has a channel for itself until nothing of its own is under way; then the next one
- * gets it. A fetch that stands for data therefore holds up nobody else's requests.
+ * A pool of channels for forwarding client requests to other nodes. Responses on a channel are ordered, so each client
+ * leases a channel exclusively while it has requests in flight. A long poll therefore delays no other client.
  *
- *   acquire ──> idle one? ── no ──> room for one more? ── no ──> in line, until one is free or opened, or time is up
- *      │ yes                          │ yes: opened by the first call
- *      └──────────> lease <───────────┘ ──> released: connected? ── yes ──> idle ──> used again, or closed when it was long
- *                                                  └ no: forgotten
+ *   acquire ──> idle channel? ── no ──> below the limits? ── no ──> queued until a channel is free, or timeout
+ *                  │ yes                     │ yes: connects on the first call
+ *                  └────────> lease <────────┘ ──> release: connected? ── yes ──> idle ──> reused, or closed when expired
+ *                                                                      └─ no ───> discarded
  *
- * Control plane but for `acquire` and `release` of an idle channel.
+ * Control plane, except for `acquire` and `release` of an idle channel.
  *
  * Invariants:
- * - At most `forwardsPerNodeMax` channels to a node and `forwardsMax` in all; of those to a node at most
- *   `forwardsStandingMax` are held by requests that stand, so that those never keep out the others.
- * - A restricted user's standing requests take at most `USER_SHARE` of the channels that other users leave, to each node and in
- *   all. Its further ones wait in line, and other users pass them.
- * - A node that cannot be reached is tried by one channel at a time, after a pause that grows; who is in line meanwhile
- *   hears of each failure.
+ * - There are at most `forwardsPerNodeMax` channels per node and `forwardsMax` in total. Long polls hold at most
+ *   `forwardLongPollsMax` per node, so they never lock out other requests.
+ * - A restricted user's long polls take at most `USER_SHARE` of the channels that other users leave, per node and in
+ *   total. Its further ones are queued, and other users overtake them.
+ * - An unreachable node is dialled by one channel at a time, with exponential backoff. Each failure fails the queued
+ *   requests.
  */
 import { backoffMs } from '../base/backoff.ts'
 import { onAbort } from '../base/on-abort.ts'
@@ -25,13 +24,13 @@ import { ChannelError } from './client-channel.ts'
 import type { PeerChannel } from './peer-channel.ts'
 import type { PeerLimits } from './peer-limits.ts'
 
-/** Whether a request waits for something to happen (Fetch), or is answered as soon as it can be. */
+/** Whether a request may wait for an event (Fetch), or completes as soon as possible. */
 export type ForwardKind = 'standing' | 'brief'
 
 /** High, because all visitors of a site often have one user name. */
 const USER_SHARE = 0.9
 
-/** Counts the channels that are leased for standing requests. A null user is not restricted. */
+/** Counts the channels that are leased for long polls. A null user is not restricted. */
 class StandingCounts {
   #total = 0
   readonly #byUser = new Map<string | null, number>()
@@ -53,16 +52,16 @@ class StandingCounts {
   }
 }
 
-/** A channel that nobody else uses. */
+/** Exclusive use of a channel. */
 export interface ForwardLease {
   readonly channel: PeerChannel
-  /** Gives it back. Nothing may be under way on it. */
+  /** Returns the channel to the pool. No request may be in flight on it. */
   release(): void
-  /** Ends it, with what is under way on it: those calls fail. */
+  /** Closes the channel, which fails its calls in flight. */
   abandon(): void
 }
 
-/** A channel and the way to end it for good. */
+/** A channel, and the function that closes it permanently. */
 export interface ForwardWay {
   readonly channel: PeerChannel
   close(): void
@@ -79,7 +78,7 @@ interface Place extends ForwardWay {
   state: 'leased' | 'idle' | 'gone'
   kind: ForwardKind
   user: string | null
-  /** Its first connection has not come about yet. */
+  /** Its first connection is not established yet. */
   isOpening: boolean
   idleSinceMs: number
 }
@@ -91,15 +90,15 @@ interface Waiter {
   readonly fail: (why: string, cause?: unknown) => void
 }
 
-/** What is known of one other node. */
+/** The pool for one other node. */
 interface Node {
   readonly id: number
   readonly places: Set<Place>
-  /** The one used last is at the end. */
+  /** Most recently used last. */
   readonly idle: Place[]
-  /** Longest waiting first. */
+  /** Oldest first. */
   readonly line: Set<Waiter>
-  /** Places that are opening, and those that are leased for requests that stand. */
+  /** The number of channels that are still connecting. */
   openingCount: number
   readonly standing: StandingCounts
   failureCount: number
@@ -117,7 +116,7 @@ export class ForwardChannels {
   #cancelSweep: Cancel | null = null
   #isClosed = false
 
-  /** @param open - Makes a channel that connects when it is called; it tells of its one connection. */
+  /** @param open - Creates a channel that connects on its first call and reports on that one connection. */
   constructor(
     ports: { readonly clock: Clock; readonly random: Random },
     limits: PeerLimits,
@@ -128,17 +127,16 @@ export class ForwardChannels {
     this.#open = open
   }
 
-  /** Channels there are, to whatever node. */
+  /** The number of channels to all nodes. */
   get count(): number {
     return this.#count
   }
 
   /**
-   * A channel of one's own to a node; at once if there is an idle one or room for another.
-   *
-   * @param user - The restricted user whose request it is, if any.
-   * @throws {ChannelError} `CHANNEL_CLOSED` when the node cannot be reached, `CHANNEL_TIMED_OUT` after `forwardWaitMs`,
-   *   `CHANNEL_ABORTED`; `wasSent` is false in each.
+   * Leases a channel to a node. Resolves at once if one is idle or the limits allow another.
+   * @param user - The restricted user who sent the request, if any.
+   * @throws {ChannelError} `CHANNEL_CLOSED` if the node is unreachable, `CHANNEL_TIMED_OUT` after `forwardWaitMs`,
+   *   `CHANNEL_ABORTED`; `wasSent` is always false.
    */
   acquire(
     nodeId: number,
@@ -183,7 +181,7 @@ export class ForwardChannels {
     })
   }
 
-  /** Ends every channel; who waits for one hears so. */
+  /** Closes every channel and fails the queued requests. */
   close(): void {
     this.#isClosed = true
     this.#cancelSweep?.()
@@ -229,7 +227,7 @@ export class ForwardChannels {
     this.#standing.add(user, change)
   }
 
-  /** A channel for the use of one, or null when there is none to be had now. */
+  /** Leases an idle or new channel; null if none is available now. */
   #take(node: Node, kind: ForwardKind, user: string | null): Place | null {
     if (kind === 'standing' && node.standing.total >= this.#limits.forwardsStandingMax) return null
     const place = node.idle.pop() ?? (this.#mayOpen(node) ? this.#add(node) : null)
@@ -320,18 +318,18 @@ export class ForwardChannels {
     place.state = 'idle'
     place.idleSinceMs = this.#ports.clock.monotonicMs()
     place.node.idle.push(place)
-    // The user may wait for another node, at its share of all channels.
+    // The user may be queued for another node because it had reached its share of all channels.
     if (place.kind === 'standing' && place.user !== null)
       for (const other of this.#nodes.values()) if (other !== place.node) this.#serve(other)
     this.#serve(place.node)
     this.#scheduleSweep()
   }
 
-  /** Gives what is to be had to those in line: first to requests that are answered soon. */
+  /** Assigns available channels to queued requests, long polls last. */
   #serve(node: Node): void {
     for (const kind of ['brief', 'standing'] as const) {
       for (const waiter of [...node.line]) {
-        // `take` may make room by closing a channel, which serves others in line before it comes back.
+        // `#tryLease` may close an idle channel, which re-enters this method and serves other waiters.
         if (waiter.kind !== kind || !node.line.has(waiter) || this.#isAtShare(node, waiter)) continue
         const place = this.#take(node, kind, waiter.user)
         if (place === null) break
@@ -351,11 +349,11 @@ export class ForwardChannels {
     this.#count--
     place.close()
     if (this.#isClosed) return
-    // Room in all: others may have waited for it.
+    // Requests for any node may have been waiting for the total to fall.
     for (const other of this.#nodes.values()) if (other.line.size > 0) this.#serve(other)
   }
 
-  /** Makes room in all at the cost of the channel that was idle for longest. */
+  /** Closes the channel that has been idle longest. @returns Whether the total now allows another. */
   #closeIdlest(): boolean {
     let idlest: Place | null = null
     for (const { idle } of this.#nodes.values()) {

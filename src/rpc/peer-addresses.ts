@@ -1,20 +1,20 @@
 /**
- * Which address of a node to try next. Several may be known, from settings and from what nodes say, and any of them may be out
- * of date: none is believed for longer than it works, and who is there proves itself in the handshake.
+ * Chooses which address of a node to dial next. Settings and other nodes may supply several, and any may be stale. An
+ * address is used until it fails, and the handshake verifies which node is behind it.
  *
- * All links to a node share what was found, so that one of them learns it for all. Control plane.
+ * All links to a node share the choice. Control plane.
  */
 export class PeerAddresses {
   readonly #addressesOf: (nodeId: number) => readonly string[]
   /** By node, the address that failed last. */
   readonly #failed = new Map<number, string>()
 
-  /** @param addressesOf - URLs, each once, the likeliest first; asked anew each time. */
+  /** @param addressesOf - Returns distinct URLs, the likeliest first. Called for each attempt. */
   constructor(addressesOf: (nodeId: number) => readonly string[]) {
     this.#addressesOf = addressesOf
   }
 
-  /** The address after the one that failed last, round and round; null while none is known. */
+  /** The address after the one that failed last, wrapping around; null if none is known. */
   next(nodeId: number): string | null {
     const known = this.#addressesOf(nodeId)
     const failedIndex = known.indexOf(this.#failed.get(nodeId) ?? '')

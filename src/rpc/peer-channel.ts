@@ -1,11 +1,11 @@
 /**
- * Requests to one node for one purpose, over whatever connection there is to it at the time.
+ * Sends requests to one node for one purpose, reconnecting as needed.
  *
  * Invariants:
- * - Requests leave in the order of the calls, and none is ever sent twice: a call whose connection breaks fails, and its
- *   caller, who knows whether it may be repeated, decides.
- * - A call that comes while there is no connection waits for one attempt to make one, no longer: so a caller that tries
- *   again at once is slowed by the pauses of the link, and one that does not hears soon that it should look elsewhere.
+ * - Requests are sent in call order, and never twice. A call whose connection breaks fails; only the caller knows
+ *   whether a retry is safe.
+ * - A call made while disconnected waits for one connection attempt and no longer. The link's backoff thus paces a
+ *   caller that retries at once, and other callers learn quickly that they should try another node.
  */
 import { onAbort } from '../base/on-abort.ts'
 import type { Cancel, Clock } from '../env/index.ts'
@@ -28,15 +28,14 @@ export interface PeerChannel {
   readonly isConnected: boolean
 
   /**
-   * Sends a request in a version that the peer serves. Its bytes must not change until the response arrives.
-   *
-   * @throws {UnsupportedByPeerError} if there is no such version.
-   * @throws {ChannelError} As `ClientChannel.call`; `wasSent` tells whether the node may have acted on it. When no
-   *   connection came about it is `CHANNEL_CLOSED` with the `PeerError` as its cause.
+   * Sends a request in a version that the peer supports. Its bytes must not change until the response arrives.
+   * @throws {UnsupportedByPeerError} If there is no such version.
+   * @throws {ChannelError} As `ClientChannel.call`; `wasSent` shows whether the node may have acted on the request. If
+   *   the connection attempt failed, the code is `CHANNEL_CLOSED` and the cause is the `PeerError`.
    */
   call<A extends ApiName>(api: A, body: RequestInputOf<A>, options: PeerCallOptions): Promise<ResponseOf<A>>
 
-  /** Ends the present connection for a fault of the node; the next call opens another. */
+  /** Closes the current connection because the node misbehaved; the next call opens another. */
   disconnect(reason: string): void
 }
 
@@ -48,11 +47,10 @@ export class LinkedChannel implements PeerChannel {
   #channel: ClientChannel | null = null
   /** Negotiated on the connection of `#channel`. */
   #versions: PeerVersions | null = null
-  /** Calls without a connection, oldest first. */
+  /** Calls that wait for a connection, oldest first. */
   readonly #waiting = new Set<WaitingCall>()
   #isClosed = false
 
-  /** @param clientId - What this node calls itself in its requests. */
   constructor(clock: Clock, link: PeerLink, limits: PeerLimits, clientId: string) {
     this.#clock = clock
     this.#link = link
@@ -122,7 +120,7 @@ export class LinkedChannel implements PeerChannel {
     if (this.#channel !== null && !this.#channel.isClosed) this.#channel.close(reason)
   }
 
-  /** Takes a session that the link opened. @param onClose - Told when it has ended. */
+  /** Adopts a session that the link opened. @param onClose - Called when the session ends. */
   opened({ connection, peer }: PeerSession, onClose: (reason: string) => void): void {
     const channel = new ClientChannel(connection, this.#clock, {
       clientId: this.#clientId,
@@ -130,7 +128,7 @@ export class LinkedChannel implements PeerChannel {
       onClose: (reason) => {
         if (this.#channel === channel) this.#channel = null
         onClose(reason)
-        // Calls that came after this end gave the connection up, and before it was closed.
+        // These calls arrived after this end began to close the connection, and before it had closed.
         if (this.#waiting.size > 0) this.#link.want()
       },
     })
@@ -139,12 +137,12 @@ export class LinkedChannel implements PeerChannel {
     for (const call of [...this.#waiting]) call.send(channel)
   }
 
-  /** An attempt to connect failed, or there will be no more: whoever waits for it hears why. */
+  /** Fails the waiting calls, because a connection attempt failed or the channel is closing. */
   failed(error: Error): void {
     for (const call of [...this.#waiting]) call.fail(error.message, error)
   }
 
-  /** What was sent leaves; calls without an answer fail. */
+  /** Flushes buffered requests and fails the calls in flight. */
   close(): void {
     this.#isClosed = true
     this.#channel?.close()

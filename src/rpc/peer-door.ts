@@ -1,9 +1,9 @@
 /**
- * Runs the handshake with other nodes on connections, both ways: nobody gets past it in any other way.
+ * Authenticates inbound and outbound peer connections by running the handshake. No other code creates a peer session.
  *
- * A refusal is sent before the connection closes. Whoever is not through in time is told so and closed; of those in the
- * middle of it there are so many at most, and one more ends the oldest, which by then has had longer than it needs. Until
- * the proof a frame has at most `HANDSHAKE_BYTES_MAX` bytes.
+ * A rejection, including one for a timeout, is sent to the peer before the connection closes. At most `handshakesMax`
+ * inbound handshakes are in progress; one more aborts the oldest. Until the peer is authenticated, a frame has at most
+ * `HANDSHAKE_BYTES_MAX` bytes.
  */
 import type { Cancel, Clock, Connection, Logger, Network, Random } from '../env/index.ts'
 import { PeerError } from './peer-error.ts'
@@ -25,24 +25,24 @@ export interface PeerDoorOptions {
   readonly limits: PeerLimits
   /** As `HandshakeContext.admits`. */
   readonly admits: (peer: PeerIdentity) => string | null
-  /** Takes a session that another node opened, in the turn in which it is proven. */
+  /** Receives an inbound session, synchronously when it is authenticated. */
   readonly onSession: (session: PeerSession) => void
 }
 
-/** Takes the outcome of an attempt to connect, exactly one of the two, once. */
+/** Receives the outcome of a connection attempt. Exactly one method is called, once. */
 export interface DialOutcome {
-  /** In the turn in which it is proven: what comes next on the connection is the session's. */
+  /** Called synchronously on authentication, so that the session receives the connection's next frame. */
   readonly opened: (session: PeerSession) => void
   readonly failed: (error: PeerError) => void
 }
 
-/** The same refusal is a warning only so often, in ms: who is refused tries again and again. */
+/** The minimum interval between warnings with the same code, because a rejected peer keeps retrying. */
 const WARN_PAUSE_MS = 10_000
 
 export class PeerDoor {
   readonly #ports: PeerPorts
   readonly #options: PeerDoorOptions
-  /** Oldest first. */
+  /** Inbound handshakes in progress, oldest first. */
   readonly #accepted = new Set<Greeting>()
   readonly #warnedAtMs = new Map<string, number>()
   #isClosed = false
@@ -52,7 +52,7 @@ export class PeerDoor {
     this.#options = options
   }
 
-  /** Takes a connection whose subprotocol is `millrace-peer`, in the turn in which it was accepted. */
+  /** Call synchronously when a connection with the subprotocol `millrace-peer` is accepted. */
   accept(connection: Connection): void {
     const { self, limits, onSession } = this.#options
     if (this.#isClosed) {
@@ -76,7 +76,7 @@ export class PeerDoor {
     oldest?.refuse({ code: 'PEER_BUSY', reason: 'too many handshakes are in progress' })
   }
 
-  /** @returns Gives the attempt up; nothing is called then. */
+  /** @returns Cancels the attempt; `outcome` is then not called. */
   dial(url: string, toNodeId: number, purpose: PeerPurpose, outcome: DialOutcome): Cancel {
     const { limits } = this.#options
     const giveUp = new AbortController()
@@ -105,7 +105,7 @@ export class PeerDoor {
     }
   }
 
-  /** Ends what is in the middle of a handshake, and refuses what comes. */
+  /** Aborts the inbound handshakes in progress and closes new connections. */
   close(): void {
     this.#isClosed = true
     for (const greeting of [...this.#accepted]) greeting.abandon()
@@ -151,7 +151,7 @@ interface GreetingOptions {
   readonly failed: (error: PeerError) => void
 }
 
-/** One connection in the middle of a handshake. Ends once, with `opened`, with `failed`, or abandoned. */
+/** Drives the handshake on one connection. It ends once: with `opened`, with `failed`, or by `abandon`. */
 class Greeting {
   readonly #limits: PeerLimits
   readonly #connection: Connection
@@ -200,7 +200,7 @@ class Greeting {
     }
   }
 
-  /** Tells the other end why, then closes. */
+  /** Sends the reason to the peer, then closes. */
   refuse(refusal: RefusalReason): void {
     if (this.#isOver) return
     this.#connection.send([encodePeerMessage(refusalMessage(refusal))])

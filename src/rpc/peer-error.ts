@@ -1,19 +1,19 @@
-/** What an attempt to connect to another node of the cluster fails with. */
+/** The failure of an attempt to connect to another node. */
 import type { RefusalCode } from './peer-messages.ts'
 
 export type PeerErrorCode =
   | RefusalCode
-  /** Nobody has said yet where the node is. */
+  /** No address of the node is known yet. */
   | 'PEER_ADDRESS_UNKNOWN'
-  /** No connection came about; `cause` is the `NetworkError`. */
+  /** The connection could not be established; `cause` is the `NetworkError`. */
   | 'PEER_UNREACHABLE'
-  /** The connection broke before the handshake was through. */
+  /** The connection closed during the handshake. */
   | 'PEER_LOST'
 
 export class PeerError extends Error {
   override readonly name = 'PeerError'
   readonly code: PeerErrorCode
-  /** The message without what was attempted; begins in lower case unless the cause is somebody else's error. */
+  /** The message without its "Cannot connect" prefix. It starts in lower case unless it quotes another error. */
   readonly reason: string
 
   constructor(

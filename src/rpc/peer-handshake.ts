@@ -1,14 +1,14 @@
 /**
- * The handshake between two nodes of a cluster, both ends, as pure state machines: a frame in, what to do out.
+ * Both ends of the handshake between two nodes, as pure state machines that map a received frame to the next step.
  *
  * Invariants:
- * - Nothing is believed before it is proven: an acceptor changes no state for a `Hello`, and gives its own proof only to
- *   who gave one, so that nobody can collect proofs by asking for them.
- * - Without a secret nodes talk only over loopback, where who may connect may read the secret, too.
- * - Both ends check everything: a refusal of one is told to the other, in words that say what to do about it.
- * - Any frame that is not the one expected next ends the handshake (docs/development/faults.md X12).
+ * - Nothing is trusted before it is proven. An acceptor changes no shared state for a `Hello`, and sends its proof only
+ *   after verifying the dialler's, so an attacker cannot collect proofs by requesting them.
+ * - Without a secret, nodes connect only over loopback, where any process that can connect could also read a secret.
+ * - Both ends check everything. A rejection is sent to the other end, with a reason that suggests the fix.
+ * - Any unexpected frame ends the handshake (docs/development/faults.md X12).
  *
- * @see peer-messages.ts for the messages. @see peer-door.ts for who runs it, and within which time.
+ * @see peer-messages.ts for the messages, and peer-authenticator.ts for the driver and its timeouts.
  */
 import {
   decodePeerMessage,
@@ -35,12 +35,12 @@ import type { ServedApi } from './peer-versions.ts'
 /** The levels of one feature that a node supports. */
 export type PeerFeature = Readonly<PeerHello['features'][number]>
 
-/** A node as another one knows it once it has proven itself. */
+/** The identity of an authenticated node. */
 export interface PeerIdentity {
   readonly nodeId: number
-  /** Its disk (KIP-853). */
+  /** Identifies its data directory (KIP-853). */
   readonly directoryId: string
-  /** The life of its process. */
+  /** Identifies one run of its process. */
   readonly incarnationId: string
   /** Absent or empty for a node of the first release. */
   readonly features?: readonly PeerFeature[]
@@ -48,45 +48,44 @@ export interface PeerIdentity {
   readonly apis?: readonly ServedApi[]
 }
 
-/** This node, for its handshakes. */
+/** This node's identity and keys. */
 export interface PeerSelf extends PeerIdentity {
   readonly clusterId: string
-  /** Key of proofs; null where the cluster has no secret. */
+  /** The HMAC key; null if the cluster has no secret. */
   readonly key: Uint8Array | null
   /** Further keys that a dialler may use. The acceptor responds with the key that matched. */
   readonly acceptedKeys?: readonly (Uint8Array | null)[]
 }
 
-/** What the driver knows of the connection and of other connections. */
 export interface HandshakeContext {
   readonly isLoopback: boolean
-  /** This end's, never used before. */
+  /** This end's nonce, which must be fresh. */
   readonly nonce: string
-  /** Why a node cannot be admitted beside those that are connected; null when it can. */
+  /** Returns why the node conflicts with a connected one, or null. */
   readonly admits: (peer: PeerIdentity) => string | null
 }
 
 export type HandshakeStep =
   | { readonly kind: 'say'; readonly frame: Uint8Array }
-  /** Said by `frame`, if there is one, after which the connection is the peer's. */
+  /** The peer is authenticated. Send `frame` first, if there is one. */
   | {
       readonly kind: 'done'
       readonly frame: Uint8Array | null
       readonly peer: PeerIdentity
       readonly purpose: PeerPurpose
     }
-  /** This end refuses: to be told to the other, then the connection ends. */
+  /** This end rejects the handshake: send the reason, then close. */
   | { readonly kind: 'refuse'; readonly refusal: RefusalReason }
-  /** The other end has refused. */
+  /** The other end has rejected the handshake. */
   | { readonly kind: 'refused'; readonly refusal: RefusalReason }
 
 export interface Handshake {
-  /** The other end as it calls itself, proven or not; null before it has said so. */
+  /** The identity that the other end claims, authenticated or not; null until it has sent one. */
   readonly claimed: PeerIdentity | null
   receive(frame: Uint8Array): HandshakeStep
 }
 
-/** Characters of a foreign id that a message repeats. */
+/** How much of a peer's cluster ID an error message quotes. */
 const SHOWN_CHARACTERS = 40
 
 /** The end that opened the connection. */
@@ -164,14 +163,14 @@ export class DiallerHandshake implements Handshake {
     const { frame, peer } = this.#challenge!
     const fault = findProofFault(proof, proofOf(this.#self, 'acceptor', this.#hello, frame))
     if (fault !== null) return refuse('PEER_WRONG_PROOF', fault)
-    // Asked again: another node of that id may have come meanwhile.
+    // Check again: another node with that ID may have connected meanwhile.
     const conflict = this.#context.admits(peer)
     if (conflict !== null) return refuse('PEER_DUPLICATE_NODE', conflict)
     return { kind: 'done', frame: null, peer: { ...peer, apis }, purpose: this.#purpose }
   }
 }
 
-/** The end that was connected to. */
+/** The end that accepted the connection. */
 export class AcceptorHandshake implements Handshake {
   readonly #self: PeerSelf
   readonly #context: HandshakeContext

@@ -1,61 +1,64 @@
-/** Every bound on what nodes of a cluster may cost each other, and the sessions that they hold. */
+/** The resource limits and timeouts of connections between nodes. */
 import type { Connection } from '../env/index.ts'
 import type { PeerIdentity } from './peer-handshake.ts'
 import type { PeerPurpose } from './peer-messages.ts'
 
 export interface PeerLimits {
-  /** Time for a connection to open, and again for the handshake on it, in ms. */
+  /** The timeout for opening a connection, and again for its handshake. */
   readonly handshakeMs: number
-  /** Connections that may be in the middle of a handshake; one more ends the oldest. */
+  /** Inbound handshakes in progress; one more aborts the oldest. */
   readonly handshakesMax: number
   /**
-   * A node that was silent for this long, in ms, is pinged, and given up after as long again: a half-open connection is
-   * found within twice this and one sweep of the adapter (at most 1 s).
+   * A connection that is idle this long is pinged, and closed after the same time again. A half-open connection is thus
+   * detected within twice this time plus one sweep of the network adapter (at most 1 s).
    */
   readonly idleMs: number
-  /** Pauses between attempts to connect, in ms. */
+  /** The first and the longest reconnect backoff. */
   readonly retryFirstMs: number
   readonly retryMaxMs: number
-  /** Largest message in bytes after the handshake. */
+  /** The largest message after the handshake. */
   readonly messageBytesMax: number
-  /** Bytes that may lie unsent before the next request of a connection waits. */
+  /** A connection's next request waits while more bytes than this are unsent. */
   readonly sendHighWaterBytes: number
-  /** Frames of the quorum are dropped while this many bytes lie unsent to their receiver. */
+  /** Raft frames are dropped while more bytes than this are unsent to their receiver. */
   readonly mailBytesMax: number
-  /** Frames of the quorum that wait while a connection is being opened; one more drops the oldest. */
+  /** Raft frames queued while a connection opens; one more drops the oldest. */
   readonly mailWaitingMax: number
-  /** Calls to one node and purpose that wait while a connection is being opened. */
+  /** Calls queued per node and purpose while a connection opens. */
   readonly callsWaitingMax: number
-  /** Requests of one connection that may be unanswered before it is read no more. */
+  /** Requests in progress on one connection before reading pauses. */
   readonly inFlightMax: number
-  /** Bytes of unanswered requests of nodes, over all connections; apart from those of clients. */
+  /** Bytes of peer requests in progress, over all connections. Client requests have a separate budget. */
   readonly requestBytesMax: number
-  /** Bytes of answers that lie at slow nodes, over all connections. */
+  /** Bytes of responses unsent to slow nodes, over all connections. */
   readonly responseBytesMax: number
   /**
-   * Forwarding connections that this node opens to one node. Each carries what one client is waiting for, so it bounds the
-   * clients that wait at once; who finds none free waits for one.
+   * Forwarding connections from this node to one other. Each carries one client's requests, so this bounds the clients
+   * that are served at once; the others wait.
    */
   readonly forwardsPerNodeMax: number
-  /** The same in all. */
+  /** Forwarding connections to all nodes. */
   readonly forwardsMax: number
-  /** Of those to one node, how many may stand for data at once: the rest is for requests that are answered soon. */
+  /** How many of the connections to one node long polls may hold. The rest are reserved for short requests. */
   readonly forwardsStandingMax: number
-  /** Forwarding connections to one node that may be opening at once; well below its `handshakesMax`. */
+  /** Forwarding connections to one node that may be opening at once; well below that node's `handshakesMax`. */
   readonly forwardDialsMax: number
-  /** A forwarding connection that nobody needed for this long, in ms, is closed. */
+  /** A forwarding connection that is idle this long is closed. */
   readonly forwardIdleMs: number
-  /** Longest wait for a forwarding connection to be free or open, in ms. */
+  /** The longest wait for a forwarding connection. */
   readonly forwardWaitMs: number
-  /** Bytes of unanswered requests that nodes pass on, over all connections. Apart from those of nodes, see `peers.ts`. */
+  /** Bytes of forwarded requests in progress, over all connections. `peers.ts` explains the separate budget. */
   readonly forwardRequestBytesMax: number
-  /** What is being answered when `close` is called has this long, in ms. */
+  /** How long `close` waits for requests in progress. */
   readonly closeMs: number
 }
 
 const MIB = 1024 * 1024
 
-/** For brokers on one site: silence is noticed before a follower counts as lagging (30 s) or a broker as gone (9 s). */
+/**
+ * For brokers on one site: a dead connection is detected before the replica lag time (30 s) or the broker session
+ * timeout (9 s).
+ */
 export const PEER_LIMITS: PeerLimits = {
   handshakeMs: 5_000,
   handshakesMax: 100,
@@ -80,7 +83,7 @@ export const PEER_LIMITS: PeerLimits = {
   closeMs: 2_000,
 }
 
-/** A connection on which both ends have proven who they are. */
+/** A mutually authenticated connection. */
 export interface PeerSession {
   readonly connection: Connection
   readonly peer: PeerIdentity

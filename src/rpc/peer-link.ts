@@ -1,8 +1,8 @@
 /**
- * This node's way to one other node for one purpose: a connection that is opened when somebody wants it, and again, after
- * a growing pause, when it was lost and is wanted again. Where the node is is asked anew for each attempt (peer-addresses.ts).
+ * This node's outbound connection to one node for one purpose. It connects on demand, and reconnects on demand after an
+ * exponential backoff. The address is looked up for each attempt (peer-addresses.ts).
  *
- *   idle -> waiting (for the pause to end) -> dialling -> up -> idle          closed, from any of them, is final
+ *   idle -> waiting (backoff) -> dialling -> up -> idle          any state -> closed, which is final
  */
 import { backoffMs } from '../base/backoff.ts'
 import { isTlsFailure } from '../env/index.ts'
@@ -18,9 +18,9 @@ export interface PeerLinkOptions {
   readonly purpose: PeerPurpose
   readonly limits: PeerLimits
   readonly addresses: PeerAddresses
-  /** In the turn in which the session is proven. */
+  /** Called synchronously when the session is authenticated. */
   readonly onUp: (session: PeerSession, url: string) => void
-  /** An attempt came to nothing; the next one begins when somebody wants it. */
+  /** An attempt failed. The next one starts at the next `ensureConnected`. */
   readonly onFailed: (error: PeerError) => void
 }
 
@@ -38,11 +38,11 @@ export class PeerLink {
   readonly #door: PeerDoor
   readonly #options: PeerLinkOptions
   #state: LinkState = { kind: 'idle' }
-  /** In a row; a session that did not live as long as the longest pause counts as one. */
+  /** Consecutive failures. A session that was shorter than the longest backoff counts as one. */
   #failureCount = 0
   /** Earliest time of the next attempt. */
   #notBeforeMs = 0
-  /** What the log was told last, so that it is told once. */
+  /** The failure that was logged last, so that repeats are logged at debug level only. */
   #toldCode: string | null = null
 
   constructor(
@@ -65,7 +65,7 @@ export class PeerLink {
     return this.#state.kind === 'dialling'
   }
 
-  /** Sees to it that the link comes up: begins an attempt unless one is under way or due. */
+  /** Starts a connection attempt, unless the link is up or an attempt is in progress or scheduled. */
   want(): void {
     if (this.#state.kind !== 'idle') return
     const pauseMs = this.#notBeforeMs - this.#ports.clock.monotonicMs()
@@ -81,7 +81,7 @@ export class PeerLink {
     this.#pauseAfterFailure(nowMs)
   }
 
-  /** Ends the present session, if there is one, for a fault of the other end. */
+  /** Closes the current session, if any, because the peer misbehaved. */
   disconnect(reason: string): void {
     if (this.#state.kind === 'up') this.#state.session.connection.close(reason)
   }
@@ -128,13 +128,13 @@ export class PeerLink {
     this.#state = { kind: 'idle' }
   }
 
-  /** A node that is down is news once; a refusal is a mistake that somebody has to correct. */
+  /** A node that is down is logged once as information. A rejection is an error that an operator must fix. */
   #tell(error: PeerError): void {
     const kind = isTlsFailure(error.message) ? 'TLS' : error.code
     const isTold = this.#toldCode === kind
     this.#toldCode = kind
     const isPassing = ['PEER_UNREACHABLE', 'PEER_LOST', 'PEER_ADDRESS_UNKNOWN', 'PEER_BUSY'].includes(kind)
-    // A link to forward by is made for one connection: the other links to the node tell that it is down, once.
+    // A forwarding link serves one connection. The node's other links already log that it is down.
     const isNews = !isTold && !(isPassing && this.purpose === 'forward')
     const level = !isNews ? 'debug' : isPassing ? 'info' : 'error'
     this.#ports.logger[level](error.message, {

@@ -1,21 +1,20 @@
 /**
- * Frames to other nodes, one way and unanswered: what the metadata quorum talks through.
+ * The transport of the metadata quorum: one-way frames to other nodes.
  *
- * It promises what the quorum asks for and no more: frames may be lost, late or out of order, but who they are said to
- * come from is who sent them. A node answers on whatever connection there is, so that one whose address is not known yet
- * (an observer that has not registered) can still be talked to. Nothing here ever waits for a slow node: what does not
- * fit between here and there is dropped, and the quorum sends anew what still matters.
+ * Frames may be lost, delayed or reordered, but their sender is authenticated. A frame uses any open connection,
+ * inbound or outbound, so a node can reply to an observer whose address it does not know yet. Nothing waits for a slow
+ * node: frames beyond the buffer limits are dropped, and Raft resends what it still needs.
  */
 import { Deque } from '../base/deque.ts'
 import type { PeerLink } from './peer-link.ts'
 import type { PeerLimits, PeerSession } from './peer-limits.ts'
 import type { PeerSessions } from './peer-sessions.ts'
 
-/** The same shape as the quorum's transport, which is declared a layer above. */
+/** Matches `RaftTransport`, which is declared in a higher layer. */
 export interface PeerTransport {
-  /** Sends a frame, in pieces, or loses it. Never throws, and never calls `onMessage` before it returns. */
+  /** Sends or drops a frame, given in chunks. Never throws, and never calls `onMessage` synchronously. */
   send(toId: number, message: readonly Uint8Array[]): void
-  /** Set by whoever receives. The frame belongs to the receiver. */
+  /** Set by the receiver, which owns each frame. */
   onMessage: (fromId: number, message: Uint8Array) => void
 }
 
@@ -24,18 +23,18 @@ export class PeerMail implements PeerTransport {
   readonly #sessions: PeerSessions
   readonly #limits: PeerLimits
   readonly #linkTo: (nodeId: number) => PeerLink | null
-  /** Frames to nodes that are being connected to. Invariant: at most `mailWaitingMax` to each. */
+  /** Frames for nodes that are being dialled. Invariant: at most `raftFramesQueuedMax` per node. */
   readonly #waiting = new Map<number, Deque<readonly Uint8Array[]>>()
   #droppedCount = 0
 
-  /** @param linkTo - The way to a node, or null when there is none and none can be made. */
+  /** @param linkTo - Returns the link to a node, or null if none can be created. */
   constructor(sessions: PeerSessions, limits: PeerLimits, linkTo: (nodeId: number) => PeerLink | null) {
     this.#sessions = sessions
     this.#limits = limits
     this.#linkTo = linkTo
   }
 
-  /** Frames that were not sent since this node started. */
+  /** The number of frames dropped since this node started. */
   get droppedCount(): number {
     return this.#droppedCount
   }
@@ -53,7 +52,7 @@ export class PeerMail implements PeerTransport {
     else this.#droppedCount++
   }
 
-  /** Takes a session for mail, whoever opened it. @param onClose - Told when it has ended. */
+  /** Adopts an inbound or outbound `raft` session. @param onClose - Called when the session ends. */
   opened({ connection, peer }: PeerSession, onClose: (reason: string) => void): void {
     connection.onMessage = (frame) => this.onMessage(peer.nodeId, frame)
     connection.onDrain = () => undefined
@@ -69,7 +68,7 @@ export class PeerMail implements PeerTransport {
     this.#waiting.delete(nodeId)
   }
 
-  /** The oldest is dropped first: what the quorum says later outdates what it said before. */
+  /** Drops the oldest frame first, because later Raft messages supersede earlier ones. */
   #keep(toId: number, message: readonly Uint8Array[]): void {
     const waiting = this.#waiting.get(toId) ?? new Deque()
     this.#waiting.set(toId, waiting)

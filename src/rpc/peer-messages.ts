@@ -1,19 +1,19 @@
 /**
- * What two nodes of a cluster say before they trust each other, declared in the schema language:
+ * The messages of the peer handshake, declared in the schema language:
  *
  *   frame := 'M' | 'P' | kind: int8 (MESSAGES) | message          at most `HANDSHAKE_BYTES_MAX`
  *
  *   dialler               acceptor
- *   Hello      ------>              who I am, whom I mean, what for, a nonce
- *              <------    Challenge who I am, a nonce
- *   Proof      ------>              that I know the secret
- *              <------    Welcome   that I know it too; from here on the purpose decides what is spoken
+ *   Hello      ------>              identity, target node, purpose, nonce
+ *              <------    Challenge identity, nonce
+ *   Proof      ------>              proof of the secret
+ *              <------    Welcome   proof of the secret; the purpose decides the protocol from here on
  *
- * `Refusal` may come in place of any of them, either way, and ends the connection. The messages themselves do not change
- * between versions of what is spoken later, so that any two nodes can tell each other why they cannot talk; new fields
- * are tagged. Every frame begins with letters, which no request of a client does: nothing is both. Control plane.
+ * Either end may send `Refusal` in place of any message, which ends the connection. These messages are the same in
+ * every peer protocol version, so any two nodes can report why they are incompatible; new fields are tagged. Every
+ * frame starts with two letters, which no client request does. Control plane.
  *
- * @see peer-handshake.ts for what is checked when.
+ * @see peer-handshake.ts for the checks.
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
@@ -22,12 +22,12 @@ import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
 import { array, bytes, int16, int32, int8, message, string, struct, uuid } from '../protocol/schema/fields.ts'
 import type { Infer, Shape } from '../protocol/schema/fields.ts'
 
-/** Versions of what peers speak after the handshake, as far as this node knows them. */
+/** The versions of the protocol after the handshake that this node supports. */
 export const PEER_VERSIONS = { first: 1, last: 1 } as const
 
-/** Bound on a frame of somebody who has proven nothing yet; a `Hello` takes some 120 bytes. */
+/** The size limit of a frame before authentication. A `Hello` has about 120 bytes. */
 export const HANDSHAKE_BYTES_MAX = 512
-/** So that the longest reason, 3 bytes a character, fits with what is around it. */
+/** Keeps a rejection within `HANDSHAKE_BYTES_MAX` at 3 bytes per character. */
 const REASON_CHARACTERS_MAX = 160
 
 const MAGIC = [0x4d, 0x50] as const
@@ -42,18 +42,18 @@ const Hello = message('PeerHello', FIRST, {
   versionMax: int16(),
   clusterId: string(),
   fromNodeId: int32(),
-  /** Names the sender's disk. */
+  /** Identifies the sender's data directory. */
   fromDirectoryId: uuid(),
-  /** Names the life of the sender's process. */
+  /** Identifies one run of the sender's process. */
   fromIncarnationId: uuid(),
-  /** Whom the sender wants to talk to: an address may have been given to somebody else (docs/development/faults.md NW-2). */
+  /** The intended node, because its address may have been reassigned (docs/development/faults.md NW-2). */
   toNodeId: int32(),
   purpose: int8(),
   nonce: uuid(),
   features,
 })
 const Challenge = message('PeerChallenge', FIRST, {
-  /** The highest that both know. */
+  /** The highest version that both nodes support. */
   version: int16(),
   clusterId: string(),
   nodeId: int32(),
@@ -62,7 +62,7 @@ const Challenge = message('PeerChallenge', FIRST, {
   nonce: uuid(),
   features,
 })
-/** Empty where neither end has a secret. */
+/** Empty if the sender has no secret. */
 const Proof = message('PeerProof', FIRST, { proof: bytes() })
 const Welcome = message('PeerWelcome', FIRST, {
   proof: bytes(),
@@ -87,15 +87,21 @@ export type PeerRefusal = { readonly kind: 'PeerRefusal' } & Readonly<Infer<type
 export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | PeerRefusal
 
 /**
- * What a connection between nodes is for. One connection each, so that none waits behind another:
- * `raft` takes frames of the metadata quorum, one way and unanswered; the others take requests, answered in order:
- * `control` those that nodes make of the controller for themselves, `replica` fetches of replicas, `forward` those
- * that a node passes on for its clients, which may stand for long, `admin` those that its clients make of the controller:
- * their answers wait for signs of life that nodes give by `control`.
- * `markers` and `verification` carry WriteTxnMarkers and AddPartitionsToTxn, once the feature level allows transactions.
- * `share-state` and `dead-letters` carry the state and the dead letters of share groups, once it allows those.
- * `offsets` carries the ListOffsets requests with which a group coordinator computes lag.
- * `repair` carries ReadReplica, once the feature level allows it.
+ * What a connection between nodes carries. Each purpose has its own connection, so none blocks another. All but `raft`
+ * carry requests, whose responses are ordered.
+ *
+ * - `raft`: one-way frames of the metadata quorum.
+ * - `control`: a broker's own requests to the controller.
+ * - `admin`: client requests to the controller. Their responses can wait for heartbeats, which use `control`.
+ * - `replica`: replica fetches.
+ * - `forward`: forwarded client requests, including long polls.
+ * - `markers`: WriteTxnMarkers from a transaction coordinator.
+ * - `verification`: AddPartitionsToTxn from a partition leader. It can wait for markers.
+ * - `share-state`, `dead-letters`: the state and the dead letters of share groups.
+ * - `offsets`: the ListOffsets requests with which a group coordinator computes lag.
+ * - `repair`: ReadReplica, from a scrub.
+ *
+ * The purposes for transactions, share groups and repair are used only once the feature level allows them.
  */
 export type PeerPurpose =
   | 'raft'
@@ -128,15 +134,15 @@ export function purposeNumber(purpose: PeerPurpose): number {
   return PURPOSES.get(purpose)!
 }
 
-/** The purpose with a number off the wire, or null. */
+/** The purpose with this wire number, or null. */
 export function findPurpose(number: number): PeerPurpose | null {
   for (const [purpose, own] of PURPOSES) if (own === number) return purpose
   return null
 }
 
-/** Why a handshake ends without a connection, in either's words. */
+/** Why either end rejected a handshake. */
 export type RefusalCode =
-  /** The other end knows more refusals than this one. */
+  /** The peer sent a code that this release does not know. */
   | 'PEER_REFUSED'
   | 'PEER_WRONG_VERSION'
   | 'PEER_WRONG_CLUSTER'
@@ -149,7 +155,7 @@ export type RefusalCode =
   | 'PEER_HANDSHAKE_TIMED_OUT'
   | 'PEER_BUSY'
 
-/** By their number on the wire. */
+/** Indexed by wire number. */
 const REFUSALS: readonly RefusalCode[] = [
   'PEER_REFUSED',
   'PEER_WRONG_VERSION',
@@ -166,7 +172,7 @@ const REFUSALS: readonly RefusalCode[] = [
 
 export interface RefusalReason {
   readonly code: RefusalCode
-  /** For people; begins in lower case. */
+  /** Human-readable; starts in lower case. */
   readonly reason: string
 }
 
@@ -184,7 +190,7 @@ export function encodePeerMessage(sent: PeerMessage): Uint8Array {
   const writer = new ByteWriter()
   for (const letter of MAGIC) writer.int8(letter)
   writer.int8(kind)
-  // The declaration found by the kind is the one that the message's type came from.
+  // `declared` is the declaration from which the type of `sent` was inferred.
   encodeMessage<Shape>(declared, VERSION, sent, writer)
   const pieces = writer.finish()
   if (pieces.length === 1) return pieces[0]!
@@ -197,7 +203,7 @@ export function encodePeerMessage(sent: PeerMessage): Uint8Array {
   return frame
 }
 
-/** @throws {DecodeError} `DECODE_FAILED`: the bytes are no message of a handshake. */
+/** @throws {DecodeError} `DECODE_FAILED` if the frame is not a handshake message. */
 export function decodePeerMessage(frame: Uint8Array): PeerMessage {
   if (frame.length > HANDSHAKE_BYTES_MAX) {
     const message = `Cannot decode a handshake message: ${frame.length} bytes, at most ${HANDSHAKE_BYTES_MAX} are allowed`

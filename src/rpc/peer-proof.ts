@@ -1,13 +1,12 @@
 /**
- * Proof that a node knows the cluster's secret, without telling it: HMAC-SHA-256 (RFC 2104) with the secret as the key
- * over
+ * Proves that a node knows the cluster secret without revealing it. The proof is HMAC-SHA-256 (RFC 2104), keyed with
+ * the secret, over
  *
  *   role: 'D' for the dialler, 'A' for the acceptor | length of Hello: int32 | Hello | Challenge
  *
- * Both messages as they went over the wire: so the proof covers both nonces, both nodes, their disks and processes, the
- * cluster, the purpose and the version, and one that was heard is worth nothing in another handshake. The role keeps an
- * end from being given its own proof back. What follows the handshake is not covered: who can change bytes on the way
- * needs to be kept out by the network or by TLS.
+ * Both messages are taken as sent. The proof thus covers both nonces, both identities, the cluster, the purpose and the
+ * version, and cannot be replayed in another handshake. The role prevents reflecting a proof to its sender. Traffic
+ * after the handshake is not covered; only the network or TLS protects it from tampering.
  */
 import { hmac } from '@noble/hashes/hmac.js'
 import { sha256 } from '@noble/hashes/sha2.js'
@@ -20,7 +19,7 @@ export type ProverRole = 'dialler' | 'acceptor'
 const ROLE_BYTES: Readonly<Record<ProverRole, number>> = { dialler: 0x44, acceptor: 0x41 }
 const PREFIX_BYTES = 5
 
-/** The key that a secret stands for: its UTF-8. */
+/** The HMAC key of a secret: its UTF-8 bytes. */
 export function proofKey(secret: string): Uint8Array {
   const size = utf8Size(secret)
   const key = new Uint8Array(size)
@@ -28,7 +27,7 @@ export function proofKey(secret: string): Uint8Array {
   return key
 }
 
-/** @param hello - Frame as sent. @param challenge - Frame as sent. */
+/** `hello` and `challenge` are the frames as sent. */
 export function makeProof(
   key: Uint8Array,
   role: ProverRole,
@@ -43,7 +42,7 @@ export function makeProof(
   return hmac(sha256, key, text)
 }
 
-/** Whether two proofs are the same; takes as long wherever they differ (docs/development/faults.md X8). */
+/** Compares two proofs in constant time (docs/development/faults.md X8). */
 export function isSameProof(proof: Uint8Array, wanted: Uint8Array): boolean {
   if (proof.length !== wanted.length) return false
   let difference = 0

@@ -1,13 +1,12 @@
 /**
- * The proven connections of this node, and which of them rule each other out.
+ * This node's authenticated peer connections, and the rules for conflicts between them.
  *
  * Invariants:
- * - All sessions of a node id are with one disk: another one that claims the id is refused while the first is there,
- *   and if that is dead, for as long as it takes to notice (`PeerLimits.idleMs`).
- * - All sessions of a node id are with one life of its process: a later life ends those of the earlier one at once.
- * - Of each purpose but `forward`, at most one session that the node opened: a later one ends the earlier one. So nothing is
- *   delivered any more of what the node sent on a connection that it has given up. A `forward` session is one client's, and
- *   the node has as many as it has clients that wait.
+ * - All sessions of a node ID have the same directory ID. Another directory that claims the ID is rejected until those
+ *   sessions end, which for a dead node depends on `PeerLimits.idleMs`.
+ * - All sessions of a node ID have the same incarnation. A new incarnation closes the old one's sessions at once.
+ * - A node has at most one inbound session per purpose, except `forward`. A new one closes the old one, so nothing is
+ *   delivered from a connection that the node has abandoned. There is one `forward` session per waiting client.
  */
 import type { PeerIdentity } from './peer-handshake.ts'
 import type { PeerSession } from './peer-limits.ts'
@@ -26,7 +25,7 @@ export class PeerSessions {
     for (const sessions of this.#byNode.values()) yield* sessions
   }
 
-  /** Why a node cannot be admitted beside those that are connected; null when it can. */
+  /** Why the node conflicts with a connected one, or null. */
   conflictWith({ nodeId, directoryId }: PeerIdentity): string | null {
     for (const { peer, connection } of this.#byNode.get(nodeId) ?? []) {
       if (peer.directoryId === directoryId) continue
@@ -51,7 +50,7 @@ export class PeerSessions {
     }
   }
 
-  /** Sessions for a purpose that a node has opened. */
+  /** The number of inbound sessions from a node for a purpose. */
   countOf(nodeId: number, purpose: PeerPurpose): number {
     let count = 0
     for (const session of this.#byNode.get(nodeId) ?? [])
@@ -65,7 +64,7 @@ export class PeerSessions {
     if (sessions?.size === 0) this.#byNode.delete(session.peer.nodeId)
   }
 
-  /** The newest session with the node for the purpose, whoever opened it: the likeliest to be alive. */
+  /** The newest inbound or outbound session for the purpose, which is the likeliest to be alive. */
   find(nodeId: number, purpose: PeerPurpose): PeerSession | null {
     let found: PeerSession | null = null
     for (const session of this.#byNode.get(nodeId) ?? []) {

@@ -1,14 +1,13 @@
 /**
- * This node among the nodes of its cluster: frames of the metadata quorum, requests to other nodes and requests from
- * them, each over a WebSocket of subprotocol `millrace-peer` on which both ends have proven who they are
- * (peer-handshake.ts). Whoever has not cannot reach anything behind this class, and a client cannot even begin to
- * (docs/development/faults.md X4, X12).
+ * This node's connections to the rest of the cluster: Raft frames, outbound requests and inbound requests. Each
+ * connection is a mutually authenticated WebSocket with the subprotocol `millrace-peer` (peer-handshake.ts). Neither an
+ * unauthenticated peer nor a client can reach anything behind this class (docs/development/faults.md X4, X12).
  *
- * Requests that come from other nodes start as they arrive, and take effect in the turn in which they start; answers leave
- * in the order of the requests. So a fetch that waits for data does not keep a newer one from being seen.
+ * Inbound requests start on arrival and take effect synchronously, while responses are sent in request order. A delayed
+ * fetch therefore does not hide a newer one.
  *
- * What nodes pass on for clients has connections (forward-channels.ts) and bounds of its own: a node that is full of clients'
- * produce requests, which wait for followers, must go on reading the fetches of those followers.
+ * Forwarded client requests have their own connections (forward-channels.ts) and budgets. A node whose budget is full
+ * of produce requests, which wait for followers, must still read those followers' fetches.
  */
 import { assert } from '../base/assert.ts'
 import type { Connection } from '../env/index.ts'
@@ -36,31 +35,28 @@ import type { ServedApi } from './peer-versions.ts'
 import { ServerChannel } from './server-channel.ts'
 import type { Exchange } from './server-channel.ts'
 
-/** All that one peer asks may be under way at the same time. */
+/** All requests of a peer have one overlap kind, so they may all be in progress at once. */
 const OF_ONE_PEER = 1
 
 /** Purposes that carry requests. */
 export type RequestPurpose = Exclude<PeerPurpose, 'raft'>
 
 export interface PeersOptions {
-  /** Id of the cluster; nodes of others are refused. */
+  /** Nodes of other clusters are rejected. */
   readonly clusterId: string
   readonly nodeId: number
-  /** Id of this node's data directory. */
+  /** The ID of this node's data directory. */
   readonly directoryId: string
-  /** What the nodes of the cluster know and nobody else; null: every node is on this machine. */
+  /** The cluster secret; null if every node is on this machine. */
   readonly secret: string | null
   /** Further secrets that connecting nodes may prove, during a rotation; null stands for no secret. */
   readonly acceptedSecrets?: readonly (string | null)[]
   /**
-   * WebSocket (or in-process) URLs at which a node may listen, the likeliest first; asked anew at each attempt, which goes to
-   * one of them; none while it is not known.
+   * Returns a node's WebSocket or in-process URLs, the likeliest first; empty if none is known. Called for each
+   * connection attempt, which dials one of them.
    */
   readonly addressesOf: (nodeId: number) => readonly string[]
-  /**
-   * Told what became of each attempt of this node to connect to another, for whatever purpose, and of those of the other
-   * that came about; null: they are connected.
-   */
+  /** Called after each outbound connection attempt and each successful inbound one. A null error means connected. */
   readonly onAttempt?: (nodeId: number, error: PeerError | null) => void
   /** The feature levels to announce. Default: none, as in the first release. */
   readonly features?: readonly PeerFeature[]
@@ -69,7 +65,7 @@ export interface PeersOptions {
   readonly limits?: Partial<PeerLimits>
 }
 
-/** For metrics and for people. */
+/** For metrics and diagnostics. */
 export interface PeerConnectionInfo {
   readonly nodeId: number
   readonly purpose: PeerPurpose
@@ -79,9 +75,8 @@ export interface PeerConnectionInfo {
 
 export class Peers {
   /**
-   * Takes requests of other nodes. Set by the broker; until then nodes that ask are disconnected.
-   *
-   * @param fromNodeId - Proven.
+   * Handles requests from other nodes. The broker sets it; until then, a request closes its connection.
+   * @param fromNodeId - Authenticated.
    */
   onRequest: (exchange: Exchange, fromNodeId: number, purpose: RequestPurpose) => void = (exchange) => {
     exchange.channel.close('this node is not accepting requests yet')
@@ -101,11 +96,10 @@ export class Peers {
   readonly #requestBudget: ByteBudget
   readonly #responseBudget: ByteBudget
   readonly #forwardRequestBudget: ByteBudget
-  /** Bytes of answers to requests that nodes have passed on, lying at nodes that do not take them. */
+  /** Bytes of responses to forwarded requests that are unsent to slow nodes. */
   readonly forwardResponseBudget: ByteBudget
-  /** For requests of clients that this node passes on. */
+  /** Channels for forwarding client requests. */
   readonly forwards: ForwardChannels
-  /** Which nodes have evidently exited. */
   readonly exits: ExitDetector
   #isClosed = false
   #onAllGone: () => void = () => undefined
@@ -143,7 +137,7 @@ export class Peers {
     this.#mail = new PeerMail(this.#sessions, this.#limits, (toId) => this.#mailLinkTo(toId))
   }
 
-  /** Frames of the metadata quorum; opens connections when it is sent to nodes. */
+  /** The transport of the metadata quorum. It connects on demand. */
   get raft(): PeerTransport {
     return this.#mail
   }
@@ -193,7 +187,7 @@ export class Peers {
     return this.#channelTo(nodeId, 'dead-letters')
   }
 
-  /** Takes over a connection whose subprotocol is `millrace-peer`, in the turn in which it was accepted. */
+  /** Call synchronously when a connection with the subprotocol `millrace-peer` is accepted. */
   accept(connection: Connection): void {
     assert(
       connection.subprotocol === 'millrace-peer',
@@ -202,7 +196,7 @@ export class Peers {
     this.#door.accept(connection)
   }
 
-  /** Proven connections, by no particular order. */
+  /** The authenticated connections, in no particular order. */
   describe(): readonly PeerConnectionInfo[] {
     return [...this.#sessions].map(({ connection, peer, purpose, isDialled }) => ({
       ...{ nodeId: peer.nodeId, purpose, isDialled, remote: connection.remote },
@@ -214,12 +208,12 @@ export class Peers {
     return this.#features.get(nodeId) ?? null
   }
 
-  /** Frames of the quorum that were not sent, since the start: nodes were unreachable or too slow. */
+  /** The number of Raft frames dropped because their receiver was unreachable or too slow. */
   get droppedMailCount(): number {
     return this.#mail.droppedCount
   }
 
-  /** Opens and accepts no more, answers what was begun for `closeMs` at most, and closes every connection. */
+  /** Stops connecting and accepting, waits up to `closeMs` for requests in progress, and closes every connection. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
@@ -258,7 +252,7 @@ export class Peers {
     return channel
   }
 
-  /** A channel of its own for one connection to the node. */
+  /** Creates a channel for one forwarding connection. */
   #forwardWay(nodeId: number, { onUp, onFailed, onDown }: ForwardWayEvents): ForwardWay {
     const link = this.#linkTo(nodeId, 'forward', {
       onUp: (session) => {
@@ -324,7 +318,7 @@ export class Peers {
       return
     }
     const isForward = purpose === 'forward'
-    // Twice: those that the other end has closed may not be gone here yet.
+    // Twice the limit, because connections that the peer has closed may still be open at this end.
     const forwardsMax = 2 * this.#limits.forwardsPerNodeMax
     if (isForward && this.#sessions.countOf(peer.nodeId, purpose) > forwardsMax) {
       connection.onClose = (reason) => this.#ended(session, null, reason)
@@ -373,7 +367,7 @@ export class Peers {
   }
 }
 
-/** Connections to forward by come and go with clients: that is no news. */
+/** Forwarding connections open and close with client activity, so they are logged at debug level. */
 function levelOf(purpose: PeerPurpose): 'debug' | 'info' {
   return purpose === 'forward' ? 'debug' : 'info'
 }

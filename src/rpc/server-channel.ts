@@ -1,32 +1,32 @@
 /**
- * The broker's end of one connection: starts requests in order, answers them in order, and stops reading a peer
- * that asks for more than it takes.
+ * The broker's end of one connection. It starts requests in order, sends responses in order, and applies backpressure
+ * to a peer that does not read its responses.
  *
- * Data plane: one `Exchange` a request, nothing else is allocated here.
+ * Data plane: allocates one `Exchange` per request and nothing else.
  *
  * Invariants:
- * - Answers leave in the order of the requests, whatever order they were completed in.
- * - A request starts when all before it were answered, as in Kafka, so that a client reads its own writes. The one
- *   exception is a run of requests of one `OverlapKind` (such as Produce): they start as they arrive, which lets
- *   one disk sync serve them all, and their handlers apply them in the order they started.
- * - Reading stops while there are `inFlightMax` unanswered requests, while the shared request budget is used up, or
- *   while the peer leaves more than `sendHighWaterBytes` of answers lying (faults.md X19, X20). What one received
- *   chunk held beyond that waits here, unstarted.
+ * - Responses are sent in request order, whatever order they complete in.
+ * - A request starts when all earlier ones have completed, as in Kafka, so a client reads its own writes. The exception
+ *   is a run of requests of one `OverlapKind`, such as Produce. These start on arrival, so that one disk sync can serve
+ *   them all, and their handlers apply them in that order.
+ * - Reading pauses while `inFlightMax` requests lack a response, while the shared request budget is exhausted, or while
+ *   more than `sendHighWaterBytes` of responses are unsent (docs/development/faults.md X19, X20). Further requests from
+ *   a chunk that was already received wait here, unstarted.
  */
 import { Deque } from '../base/deque.ts'
 import type { Cancel, Clock, Connection } from '../env/index.ts'
 import { SHORT_MESSAGE_BYTES } from '../env/network.ts'
 import type { ByteBudget } from './byte-budget.ts'
 
-/** Names the requests that may be under way at the same time: those of one kind. */
+/** Requests of the same kind may be in progress at the same time. */
 export type OverlapKind = number
 
-/** One request and, later, its answer. */
+/** One request and, later, its response. */
 export class Exchange {
-  /** The request message; it belongs to the handler. */
+  /** The request message, which the handler owns. */
   readonly frame: Uint8Array
   readonly channel: ServerChannel
-  /** Null: it is under way alone. */
+  /** Null if the request must run alone. */
   readonly overlap: OverlapKind | null
   /** Invariant: set once, by `respond`. */
   answer: readonly Uint8Array[] | null | undefined = undefined
@@ -44,7 +44,7 @@ export class Exchange {
     return this.overlap !== null && this.frame.length > SHORT_MESSAGE_BYTES ? this.frame.length : 0
   }
 
-  /** Answers the request; null when the protocol wants no answer (Produce with acks=0). */
+  /** @param response - Null if the request has no response (Produce with acks=0). */
   respond(answer: readonly Uint8Array[] | null): void {
     if (this.answer !== undefined) return
     this.answer = answer
@@ -60,18 +60,18 @@ export interface WaitingAccount {
 }
 
 export interface ServerChannelOptions {
-  /** Requests that may be unanswered before reading stops. */
+  /** Requests without a response before reading pauses. */
   readonly inFlightMax: number
-  /** Bytes of answers that may lie unsent before the next request waits. */
+  /** The next request waits while more response bytes than this are unsent. */
   readonly sendHighWaterBytes: number
-  /** Bytes of unanswered requests, shared by all connections. */
+  /** Bytes of requests without a response, shared by all connections. */
   readonly requestBudget: ByteBudget
   /**
    * The part of those bytes that is in large pipelined requests. The listener reads no further large request while this is
    * full. Long polls are left out, because they could keep it full indefinitely.
    */
   readonly writeBudget?: ByteBudget
-  /** Bytes of answers that lie at connections over their high-water mark, shared by all connections. */
+  /** Bytes of unsent responses on connections above their high-water mark, shared by all connections. */
   readonly responseBudget: ByteBudget
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
   readonly onRequest: (exchange: Exchange) => void
@@ -81,20 +81,20 @@ export interface ServerChannelOptions {
 export class ServerChannel {
   readonly connection: Connection
   readonly #options: ServerChannelOptions
-  /** Started and not answered, and behind them those that wait to be started; both in the order they came. */
+  /** Requests in progress, and requests that wait to start, both in arrival order. */
   readonly #started = new Deque<Exchange>()
   readonly #waiting = new Deque<Exchange>()
   #inFlightMax: number
   #requestBytes = 0
   #writeBytes = 0
-  /** What of `responseBudget` this connection holds; 0 unless it is congested. */
+  /** This connection's share of `responseBudget`; 0 unless it is congested. */
   #congestedBytes = 0
   #account: WaitingAccount | null = null
   #accountBytes = 0
   #isPaused = false
   #isClosed = false
   #isStarting = false
-  /** Set by `closeWhenIdle`: no request is started any more. */
+  /** Set by `closeWhenIdle`; no further request starts. */
   #isDraining = false
   /** Set by `close`. */
   #isRejected = false
@@ -114,22 +114,21 @@ export class ServerChannel {
     connection.onClose = (reason) => this.#closed(reason)
   }
 
-  /** The connection is closed or about to close: a request that waits for something should be answered now. */
+  /** The connection is closed or closing, so delayed requests should complete now. */
   get isEnding(): boolean {
     return this.#isClosed || this.#isDraining
   }
 
-  /** The connection is closed: nothing can be answered any more. */
   get isClosed(): boolean {
     return this.#isClosed
   }
 
-  /** Requests received and not answered. */
+  /** The number of received requests whose response has not been sent. */
   get inFlight(): number {
     return this.#started.count + this.#waiting.count
   }
 
-  /** Called by an exchange that got its answer: sends what is now in order, then starts what had to wait. */
+  /** Called by `Exchange.respond`. Sends the responses that are next in order, then starts waiting requests. */
   answered(): void {
     if (this.#isClosed) return
     const startedCount = this.#started.count
@@ -184,13 +183,13 @@ export class ServerChannel {
     this.#regulate()
   }
 
-  /** Closes because of what the peer did. */
+  /** Closes because the peer misbehaved. */
   close(reason: string): void {
     this.#isRejected = true
     this.connection.close(reason)
   }
 
-  /** Closes once the started requests were answered; the waiting ones are dropped, as if never received. */
+  /** Closes once the requests in progress have completed. Waiting ones are dropped, as if never received. */
   closeWhenIdle(): void {
     this.#isDraining = true
     this.#pause()
@@ -242,7 +241,7 @@ export class ServerChannel {
     try {
       for (let next = this.#waiting.peek(); next !== undefined; next = this.#waiting.peek()) {
         if (this.#isCongested() || this.#muted !== null) break
-        // Those that are under way are of one kind.
+        // All requests in progress have the same kind.
         const first = this.#started.peek()
         if (first !== undefined && (next.overlap === null || next.overlap !== first.overlap)) break
         this.#waiting.shift()
@@ -251,7 +250,7 @@ export class ServerChannel {
         this.#options.onRequest(next)
       }
     } finally {
-      // Also when `onRequest` throws, which is whoever called to deal with: the requests behind are not to wait for ever.
+      // Also if `onRequest` throws. The caller handles the exception, and later requests must not wait forever.
       this.#isStarting = false
     }
     this.#regulate()
