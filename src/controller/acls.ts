@@ -6,17 +6,17 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { aclKey, findAclProblem, findFilterProblem, matchesFilter, patternKey } from '../security/acl.ts'
 import type { Acl, AclIndex } from '../security/acl.ts'
-import { outcomeOf, SUCCESS } from './concern.ts'
-import type { Concern, Decision } from './concern.ts'
+import { outcomeOf, SUCCESS } from './operation.ts'
+import type { Operation, Decision } from './operation.ts'
 
 /** Filters times ACLs in one DeleteAcls request, which is decided in one turn of the event loop. */
 const COMPARISONS_MAX = 20_000_000
 
-export const createAcls: Concern<RequestOf<'CreateAcls'>, ResponseOf<'CreateAcls'>> = {
+export const createAcls: Operation<RequestOf<'CreateAcls'>, ResponseOf<'CreateAcls'>> = {
   decide(request, { image, random }) {
     const reject = (error: ErrorName, cause: string): Decision<ResponseOf<'CreateAcls'>> => ({
       records: [],
-      response: createAcls.refuse(request, error, `Cannot create ACLs: ${cause}`),
+      response: createAcls.reject(request, error, `Cannot create ACLs: ${cause}`),
     })
     if (!isVersionFinalized(image, VersionLevel.SECURITY))
       return reject('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.SECURITY))
@@ -36,17 +36,17 @@ export const createAcls: Concern<RequestOf<'CreateAcls'>, ResponseOf<'CreateAcls
     return { records: [...created.values()], response: { throttleTimeMs: 0, results } }
   },
 
-  refuse: ({ creations }, error, message) => ({
+  reject: ({ creations }, error, message) => ({
     throttleTimeMs: 0,
     results: creations.map(() => outcomeOf(error, message)),
   }),
 }
 
-export const deleteAcls: Concern<RequestOf<'DeleteAcls'>, ResponseOf<'DeleteAcls'>> = {
+export const deleteAcls: Operation<RequestOf<'DeleteAcls'>, ResponseOf<'DeleteAcls'>> = {
   decide(request, { image }) {
     const tooLarge = (cause: string): Decision<ResponseOf<'DeleteAcls'>> => ({
       records: [],
-      response: deleteAcls.refuse(
+      response: deleteAcls.reject(
         request,
         'POLICY_VIOLATION',
         `Cannot delete ACLs: ${cause}. Split the request`,
@@ -73,7 +73,7 @@ export const deleteAcls: Concern<RequestOf<'DeleteAcls'>, ResponseOf<'DeleteAcls
     return { records: [...removed.values()], response: { throttleTimeMs: 0, filterResults } }
   },
 
-  refuse: ({ filters }, error, message) => ({
+  reject: ({ filters }, error, message) => ({
     throttleTimeMs: 0,
     filterResults: filters.map(() => ({ ...outcomeOf(error, message), matchingAcls: [] })),
   }),

@@ -14,7 +14,7 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { errorCode } from '../protocol/errors.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import type { Concern, DecisionContext } from './concern.ts'
+import type { Operation, DecisionContext } from './operation.ts'
 import { electionRules, isAvailable } from './elections.ts'
 import { changeOf, stateAfter } from './partition-change.ts'
 import type { ElectionRules } from './partition-change.ts'
@@ -27,26 +27,26 @@ type PartitionResult = AlterPartitionResponse['topics'][number]['partitions'][nu
 const RECOVERED = 0
 const RECOVERING = 1
 
-export const alterPartition: Concern<AlterPartitionRequest, AlterPartitionResponse> = {
+export const alterPartition: Operation<AlterPartitionRequest, AlterPartitionResponse> = {
   decide(request, context) {
     const { image } = context
     const epoch = image.brokers.get(request.brokerId)?.epoch
     if (epoch !== request.brokerEpoch)
-      return { records: [], response: alterPartition.refuse(request, 'STALE_BROKER_EPOCH', '') }
+      return { records: [], response: alterPartition.reject(request, 'STALE_BROKER_EPOCH', '') }
     const records: MetadataRecordInput[] = []
     const seen = new Set<string>()
     const rulesOf = electionRules(context)
     const topics = request.topics.map(({ topicId, partitions }) => {
       const topic = image.topicsById.get(topicId)
-      const results = partitions.map((wanted): PartitionResult => {
-        const { partitionIndex } = wanted
+      const results = partitions.map((requested): PartitionResult => {
+        const { partitionIndex } = requested
         const key = `${topicId}:${partitionIndex}`
         const partition = topic?.partitions[partitionIndex]
         if (topic === undefined) return failed(partitionIndex, 'UNKNOWN_TOPIC_ID')
         if (partition === undefined) return failed(partitionIndex, 'UNKNOWN_TOPIC_OR_PARTITION')
         if (seen.has(key)) return failed(partitionIndex, 'INVALID_REQUEST')
         seen.add(key)
-        return decideOne(request.brokerId, wanted, partition, rulesOf(topic), context, (change) =>
+        return decideOne(request.brokerId, requested, partition, rulesOf(topic), context, (change) =>
           records.push({ kind: 'partitionChange', topicId, partitionId: partitionIndex, ...change }),
         )
       })
@@ -55,29 +55,30 @@ export const alterPartition: Concern<AlterPartitionRequest, AlterPartitionRespon
     return { records, response: { throttleTimeMs: 0, errorCode: 0, topics } }
   },
 
-  refuse: (_request, error) => ({ throttleTimeMs: 0, errorCode: errorCode(error), topics: [] }),
+  reject: (_request, error) => ({ throttleTimeMs: 0, errorCode: errorCode(error), topics: [] }),
 }
 
 function decideOne(
   brokerId: number,
-  wanted: PartitionRequest,
+  requested: PartitionRequest,
   partition: PartitionImage,
   rules: ElectionRules,
   { image }: DecisionContext,
   write: (change: NonNullable<ReturnType<typeof changeOf>>) => void,
 ): PartitionResult {
-  const index = wanted.partitionIndex
-  const isr = wanted.newIsrWithEpochs.map((member) => member.brokerId)
-  const error = findProblem(brokerId, wanted, isr, partition)
+  const index = requested.partitionIndex
+  const isr = requested.newIsrWithEpochs.map((member) => member.brokerId)
+  const error = findProblem(brokerId, requested, isr, partition)
   if (error !== null) return failed(index, error)
-  const isSo = isr.length === partition.isr.length && isr.every((id) => partition.isr.includes(id))
-  const hasRecovered = wanted.leaderRecoveryState === RECOVERED
+  const isUnchanged = isr.length === partition.isr.length && isr.every((id) => partition.isr.includes(id))
+  const hasRecovered = requested.leaderRecoveryState === RECOVERED
   // With an unchanged ISR, the leader asks to commit without the last known ELR.
   const clearsLastKnown = rules.comparison !== undefined && partition.lastKnownEligibleLeaders.length > 0
-  if (isSo && hasRecovered !== partition.isRecovering && !clearsLastKnown) return result(index, partition)
-  if (wanted.partitionEpoch < partition.partitionEpoch) return failed(index, 'INVALID_UPDATE_VERSION')
+  if (isUnchanged && hasRecovered !== partition.isRecovering && !clearsLastKnown)
+    return result(index, partition)
+  if (requested.partitionEpoch < partition.partitionEpoch) return failed(index, 'INVALID_UPDATE_VERSION')
   // A leader in controlled shutdown may add replicas, because it needs one to hand leadership to.
-  const others = wanted.newIsrWithEpochs.filter((member) => member.brokerId !== brokerId)
+  const others = requested.newIsrWithEpochs.filter((member) => member.brokerId !== brokerId)
   if (others.some((member) => !isEligible(image, member))) return failed(index, 'INELIGIBLE_REPLICA')
   const change = changeOf(partition, { isr, hasRecovered, isFromLeader: true }, rules)
   if (change !== null) write(change)
@@ -89,17 +90,18 @@ function decideOne(
 
 function findProblem(
   brokerId: number,
-  wanted: PartitionRequest,
+  requested: PartitionRequest,
   isr: readonly number[],
   { leader, leaderEpoch, partitionEpoch, replicas, isRecovering }: PartitionImage,
 ): ErrorName | null {
   // The sender has newer metadata than this controller, which must have been replaced.
-  if (wanted.leaderEpoch > leaderEpoch || wanted.partitionEpoch > partitionEpoch) return 'NOT_CONTROLLER'
-  if (wanted.leaderEpoch < leaderEpoch) return 'FENCED_LEADER_EPOCH'
+  if (requested.leaderEpoch > leaderEpoch || requested.partitionEpoch > partitionEpoch)
+    return 'NOT_CONTROLLER'
+  if (requested.leaderEpoch < leaderEpoch) return 'FENCED_LEADER_EPOCH'
   if (leader !== brokerId) return 'INVALID_REQUEST'
   if (!isr.includes(brokerId) || new Set(isr).size < isr.length) return 'INVALID_REQUEST'
   if (isr.some((id) => !replicas.includes(id))) return 'INVALID_REQUEST'
-  const state = wanted.leaderRecoveryState
+  const state = requested.leaderRecoveryState
   if (state !== RECOVERED && state !== RECOVERING) return 'INVALID_REQUEST'
   // A recovering leader has not settled its own log, so no other replica can be in sync with it.
   if (state === RECOVERING && (!isRecovering || isr.length > 1)) return 'INVALID_REQUEST'

@@ -15,19 +15,19 @@ import type { Clock } from '../env/index.ts'
 import type { DiskCondition } from './disk-conditions.ts'
 
 interface Session {
-  heardMs: number
+  lastContactMs: number
   /** The offset after the last metadata record that the broker has applied. */
-  knownEndOffset: number
+  appliedEndOffset: number
   /** The offset below which it has also created and removed the logs that the metadata requires. */
   openedEndOffset: number
   /** The last heartbeat that this controller received itself. */
   heartbeat: { readonly atMs: number; readonly disk: DiskCondition } | null
   /** The committed metadata end offset at its last heartbeat. */
-  presentEndOffset: number
+  committedEndOffset: number
   /** When it counts as stalled unless it applies more metadata; null while it makes progress or lacks nothing. */
   stallsAtMs: number | null
   /** During controlled shutdown, the offset after the records that moved its leaderships; otherwise null. */
-  leaveEndOffset: number | null
+  shutdownEndOffset: number | null
 }
 
 export class BrokerSessions {
@@ -36,7 +36,7 @@ export class BrokerSessions {
   readonly #sessionMs: number
   readonly #sessions = new Map<number, Session>()
   readonly #startedMs: number
-  #stillMs = 0
+  #pausedMs = 0
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, nodeId: number, sessionMs: number) {
     this.#clock = clock
@@ -47,11 +47,11 @@ export class BrokerSessions {
 
   /** Renews the session. */
   touch(brokerId: number): void {
-    this.#get(brokerId).heardMs = this.#nowMs
+    this.#get(brokerId).lastContactMs = this.#nowMs
   }
 
   /** Records what a heartbeat reports beside the applied metadata. */
-  beats(brokerId: number, openedEndOffset: number, disk: DiskCondition): void {
+  recordHeartbeat(brokerId: number, openedEndOffset: number, disk: DiskCondition): void {
     const session = this.#get(brokerId)
     session.heartbeat = { atMs: this.#nowMs, disk }
     session.openedEndOffset = Math.max(session.openedEndOffset, openedEndOffset)
@@ -66,7 +66,7 @@ export class BrokerSessions {
   diskConditions(): Map<number, DiskCondition> {
     const conditions = new Map<number, DiskCondition>()
     for (const [id, { heartbeat }] of this.#sessions)
-      if (heartbeat !== null && !this.isSilent(id)) conditions.set(id, heartbeat.disk)
+      if (heartbeat !== null && !this.isExpired(id)) conditions.set(id, heartbeat.disk)
     return conditions
   }
 
@@ -78,8 +78,8 @@ export class BrokerSessions {
    * Records a contact from before this controller became active. The broker keeps at least half a session timeout,
    * because it must find the new controller first.
    */
-  wasHeard(brokerId: number, atMs: number): void {
-    this.#get(brokerId).heardMs = Math.max(atMs, this.#nowMs - this.#sessionMs / 2)
+  recordEarlierContact(brokerId: number, atMs: number): void {
+    this.#get(brokerId).lastContactMs = Math.max(atMs, this.#nowMs - this.#sessionMs / 2)
   }
 
   /** Starts the session of a new incarnation. */
@@ -93,60 +93,60 @@ export class BrokerSessions {
   }
 
   /** Records that the broker has applied the metadata below `endOffset`, while `committedEndOffset` is committed. */
-  knows(brokerId: number, endOffset: number, presentEndOffset: number): void {
+  recordProgress(brokerId: number, endOffset: number, committedEndOffset: number): void {
     const session = this.#get(brokerId)
-    const isStuck = endOffset <= session.knownEndOffset && endOffset < session.presentEndOffset
+    const isStuck = endOffset <= session.appliedEndOffset && endOffset < session.committedEndOffset
     session.stallsAtMs = isStuck ? (session.stallsAtMs ?? this.#nowMs + this.#sessionMs) : null
-    session.presentEndOffset = presentEndOffset
-    session.knownEndOffset = Math.max(session.knownEndOffset, endOffset)
+    session.committedEndOffset = committedEndOffset
+    session.appliedEndOffset = Math.max(session.appliedEndOffset, endOffset)
   }
 
   /** Whether it has applied none of the metadata that it lacks for a session timeout. */
-  isDeaf(brokerId: number): boolean {
+  isMetadataStalled(brokerId: number): boolean {
     return this.#nowMs >= (this.#sessions.get(brokerId)?.stallsAtMs ?? Infinity)
   }
 
   /** The metadata end offset that the broker has reported as applied; 0 before its first report. */
-  knownEndOffset(brokerId: number): number {
-    return this.#sessions.get(brokerId)?.knownEndOffset ?? 0
+  appliedEndOffset(brokerId: number): number {
+    return this.#sessions.get(brokerId)?.appliedEndOffset ?? 0
   }
 
   /** Records that the broker's leaderships were moved by records below `endOffset`. */
-  leaves(brokerId: number, endOffset: number): void {
-    this.#get(brokerId).leaveEndOffset = endOffset
+  recordShutdown(brokerId: number, endOffset: number): void {
+    this.#get(brokerId).shutdownEndOffset = endOffset
   }
 
-  leaveEndOffset(brokerId: number): number | null {
-    return this.#sessions.get(brokerId)?.leaveEndOffset ?? null
+  shutdownEndOffset(brokerId: number): number | null {
+    return this.#sessions.get(brokerId)?.shutdownEndOffset ?? null
   }
 
   /** Whether a full session timeout has passed without a heartbeat. */
-  isSilent(brokerId: number): boolean {
-    const heardMs = this.#sessions.get(brokerId)?.heardMs
-    if (heardMs !== undefined && brokerId === this.#nodeId) return false
-    return this.#nowMs - (heardMs ?? this.#startedMs) >= this.#sessionMs
+  isExpired(brokerId: number): boolean {
+    const lastContactMs = this.#sessions.get(brokerId)?.lastContactMs
+    if (lastContactMs !== undefined && brokerId === this.#nodeId) return false
+    return this.#nowMs - (lastContactMs ?? this.#startedMs) >= this.#sessionMs
   }
 
-  stoodStill(ms: number): void {
-    this.#stillMs += ms
+  recordPause(ms: number): void {
+    this.#pausedMs += ms
   }
 
   /** Monotonic time, excluding pauses of this process. */
   get #nowMs(): number {
-    return this.#clock.monotonicMs() - this.#stillMs
+    return this.#clock.monotonicMs() - this.#pausedMs
   }
 
   #get(brokerId: number): Session {
     let session = this.#sessions.get(brokerId)
     if (session === undefined) {
       session = {
-        heardMs: this.#nowMs,
-        knownEndOffset: 0,
+        lastContactMs: this.#nowMs,
+        appliedEndOffset: 0,
         openedEndOffset: 0,
         heartbeat: null,
-        presentEndOffset: 0,
+        committedEndOffset: 0,
         stallsAtMs: null,
-        leaveEndOffset: null,
+        shutdownEndOffset: null,
       }
       this.#sessions.set(brokerId, session)
     }

@@ -22,11 +22,11 @@ import { REGISTRATION_ITEMS_MAX, REGISTRATION_TEXT_LENGTH_MAX } from '../metadat
 import { NO_LEADER } from '../metadata/partition-fold.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import { Refusal } from './concern.ts'
-import type { Concern, Decision, DecisionContext } from './concern.ts'
+import { Rejection } from './operation.ts'
+import type { Operation, Decision, DecisionContext } from './operation.ts'
 import { isFarSlower, isStalledAlone } from './disk-conditions.ts'
 import type { DiskCondition } from './disk-conditions.ts'
-import { electAway, electBack, electWithout } from './elections.ts'
+import { electForShutdown, electForUnfenced, removeFromPartitions } from './elections.ts'
 import type { Loss } from './elections.ts'
 
 export interface RegisterBroker {
@@ -70,7 +70,7 @@ export interface BrokerHeartbeat {
   readonly wantsShutdown: boolean
 }
 
-export interface BrokerHeartbeatAnswer {
+export interface BrokerHeartbeatResult {
   readonly error: ErrorName
   readonly errorMessage: string | null
   readonly isCaughtUp: boolean
@@ -88,14 +88,14 @@ export interface BrokerUnregistered {
   readonly errorMessage: string | null
 }
 
-export const registerBroker: Concern<RegisterBroker, BrokerRegistered> = {
+export const registerBroker: Operation<RegisterBroker, BrokerRegistered> = {
   decide: (request, context) => attempt(registerBroker, request, () => register(request, context)),
-  refuse: (_request, error, errorMessage) => ({ error, errorMessage, brokerEpoch: -1 }),
+  reject: (_request, error, errorMessage) => ({ error, errorMessage, brokerEpoch: -1 }),
 }
 
-export const brokerHeartbeat: Concern<BrokerHeartbeat, BrokerHeartbeatAnswer> = {
+export const brokerHeartbeat: Operation<BrokerHeartbeat, BrokerHeartbeatResult> = {
   decide: (request, context) => attempt(brokerHeartbeat, request, () => heartbeat(request, context)),
-  refuse: (_request, error, errorMessage) => ({
+  reject: (_request, error, errorMessage) => ({
     error,
     errorMessage,
     isCaughtUp: false,
@@ -104,26 +104,26 @@ export const brokerHeartbeat: Concern<BrokerHeartbeat, BrokerHeartbeatAnswer> = 
   }),
 }
 
-export const unregisterBroker: Concern<UnregisterBroker, BrokerUnregistered> = {
+export const unregisterBroker: Operation<UnregisterBroker, BrokerUnregistered> = {
   decide: (request, context) => attempt(unregisterBroker, request, () => unregister(request, context)),
-  refuse: (_request, error, errorMessage) => ({ error, errorMessage }),
+  reject: (_request, error, errorMessage) => ({ error, errorMessage }),
 }
 
 export interface FenceBroker {
   readonly brokerId: number
   /** Checked when the command is decided: a heartbeat may have arrived while it waited for another change. */
-  readonly isStillSilent: () => boolean
+  readonly isStillExpired: () => boolean
 }
 
 /** Fences a broker whose session has expired. No effect if it is already fenced or unregistered. */
-export const fenceBroker: Concern<FenceBroker, BrokerUnregistered> = {
-  decide({ brokerId, isStillSilent }, context) {
+export const fenceBroker: Operation<FenceBroker, BrokerUnregistered> = {
+  decide({ brokerId, isStillExpired }, context) {
     const broker = context.image.brokers.get(brokerId)
-    const isDue = broker !== undefined && !broker.isFenced && isStillSilent()
+    const isDue = broker !== undefined && !broker.isFenced && isStillExpired()
     const records = isDue ? fence(broker, context) : []
     return { records, response: { error: 'NONE', errorMessage: null } }
   },
-  refuse: (_request, error, errorMessage) => ({ error, errorMessage }),
+  reject: (_request, error, errorMessage) => ({ error, errorMessage }),
 }
 
 export interface FenceExitedBroker {
@@ -138,7 +138,7 @@ export interface FenceExitedBroker {
  *
  * The response is whether the broker was fenced.
  */
-export const fenceExitedBroker: Concern<FenceExitedBroker, boolean> = {
+export const fenceExitedBroker: Operation<FenceExitedBroker, boolean> = {
   decide({ brokerId, hasExited }, context) {
     const broker = context.image.brokers.get(brokerId)
     if (broker === undefined || broker.isFenced || !hasExited()) return { records: [], response: false }
@@ -146,7 +146,7 @@ export const fenceExitedBroker: Concern<FenceExitedBroker, boolean> = {
     const mayLoseRecords = records.some((record) => isUncleanElection(record, context))
     return mayLoseRecords ? { records: [], response: false } : { records, response: true }
   },
-  refuse: () => false,
+  reject: () => false,
 }
 
 function isUncleanElection(record: MetadataRecordInput, { image }: DecisionContext): boolean {
@@ -170,7 +170,7 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
     context.mayBeAlive(brokerId) &&
     !isSameDisk(current, request)
   ) {
-    throw new Refusal(
+    throw new Rejection(
       'DUPLICATE_BROKER_REGISTRATION',
       `Broker ${brokerId} is already registered by another running process`,
     )
@@ -195,7 +195,7 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
     if (!isSame) return 'log'
     return isClean ? 'nothing' : 'memory'
   }
-  const records = [registration, ...electWithout(brokerId, lossOf, context)]
+  const records = [registration, ...removeFromPartitions(brokerId, lossOf, context)]
   return { records, response: { error: 'NONE', errorMessage: null, brokerEpoch } }
 }
 
@@ -218,7 +218,7 @@ function checkFeatures(request: RegisterBroker, { image }: DecisionContext): voi
     const range =
       found === undefined ? 'none' : `${found.minSupportedVersion} to ${found.maxSupportedVersion}`
     const problem = `the cluster runs ${name} at level ${level}, the broker supports ${range}`
-    throw new Refusal('UNSUPPORTED_VERSION', `Cannot register broker ${request.brokerId}: ${problem}`)
+    throw new Rejection('UNSUPPORTED_VERSION', `Cannot register broker ${request.brokerId}: ${problem}`)
   }
 }
 
@@ -233,43 +233,46 @@ function isSameDisk(current: BrokerImage, { logDirs }: RegisterBroker): boolean 
 
 function checkRegistration(request: RegisterBroker): void {
   const { brokerId, incarnationId, listeners, rack, logDirs, features = [] } = request
-  const refuse = (problem: string): never => {
-    throw new Refusal('INVALID_REGISTRATION', `Cannot register broker ${brokerId}: ${problem}`)
+  const reject = (problem: string): never => {
+    throw new Rejection('INVALID_REGISTRATION', `Cannot register broker ${brokerId}: ${problem}`)
   }
   if (!Number.isInteger(brokerId) || brokerId < 0 || brokerId >= 2 ** 31)
-    refuse('its id must be from 0 to 2147483647')
-  if (!isUuidText(incarnationId) || incarnationId === ZERO_UUID) refuse('it has no incarnation id')
-  if (listeners.length === 0) refuse('it has no listener')
+    reject('its id must be from 0 to 2147483647')
+  if (!isUuidText(incarnationId) || incarnationId === ZERO_UUID) reject('it has no incarnation id')
+  if (listeners.length === 0) reject('it has no listener')
   const counts = [listeners.length, logDirs.length, features.length]
   if (counts.some((count) => count > REGISTRATION_ITEMS_MAX))
-    refuse(`it has more than ${REGISTRATION_ITEMS_MAX} listeners, directories or features`)
+    reject(`it has more than ${REGISTRATION_ITEMS_MAX} listeners, directories or features`)
   if (new Set(listeners.map(({ name }) => name)).size < listeners.length)
-    refuse('two listeners have the same name')
+    reject('two listeners have the same name')
   const texts = [
     rack ?? '',
     ...listeners.flatMap(({ name, host }) => [name, host]),
     ...features.map(({ name }) => name),
   ]
   if (texts.some((text) => text.length > REGISTRATION_TEXT_LENGTH_MAX)) {
-    refuse(`a name is longer than ${REGISTRATION_TEXT_LENGTH_MAX} characters`)
+    reject(`a name is longer than ${REGISTRATION_TEXT_LENGTH_MAX} characters`)
   }
-  if (listeners.some(({ port }) => port < 1 || port > 65_535)) refuse('a listener has no port')
+  if (listeners.some(({ port }) => port < 1 || port > 65_535)) reject('a listener has no port')
 }
 
-function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision<BrokerHeartbeatAnswer> {
+function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision<BrokerHeartbeatResult> {
   // This controller has been replaced, or restored from an old copy. Any other error would make the broker exit.
   if (request.brokerEpoch >= context.image.endOffset)
-    throw new Refusal('NOT_CONTROLLER', `Broker ${request.brokerId} has newer metadata than this controller`)
+    throw new Rejection(
+      'NOT_CONTROLLER',
+      `Broker ${request.brokerId} has newer metadata than this controller`,
+    )
   const broker = getBroker(request.brokerId, context)
   if (broker.epoch !== request.brokerEpoch) {
-    throw new Refusal(
+    throw new Rejection(
       'STALE_BROKER_EPOCH',
       `Broker ${broker.id} has epoch ${broker.epoch}, but the heartbeat has epoch ${request.brokerEpoch}`,
     )
   }
   // Having applied its own registration, it has also applied every decision about its previous incarnation.
   const isCaughtUp = request.metadataEndOffset > broker.epoch
-  if (request.wantsShutdown) return leave(broker, isCaughtUp, context)
+  if (request.wantsShutdown) return shutDown(broker, isCaughtUp, context)
   const disks = context.diskConditions()
   const isStalled = isStalledAlone(broker.id, context.image, disks)
   // A broker in controlled shutdown is never unfenced; only its next incarnation is.
@@ -283,7 +286,7 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
         ? fence(broker, context)
         : unfence(broker, context)
   // A broker whose metadata has stalled cannot detect that itself; it reports this flag in /readyz.
-  const isFollowing = isCaughtUp && !context.isDeaf(broker.id)
+  const isFollowing = isCaughtUp && !context.isMetadataStalled(broker.id)
   const isSlow = isVersionFinalized(context.image, VersionLevel.SLOW_DISKS) && isFarSlower(broker, disks)
   if (isSlow !== (broker.isDiskSlow === true)) {
     const { id: brokerId, epoch: brokerEpoch } = broker
@@ -291,7 +294,7 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
   }
   return {
     records,
-    response: beat({ isCaughtUp: isFollowing, isFenced: shouldBeFenced, mayShutDown: false }),
+    response: heartbeatResult({ isCaughtUp: isFollowing, isFenced: shouldBeFenced, mayShutDown: false }),
   }
 }
 
@@ -299,16 +302,16 @@ function heartbeat(request: BrokerHeartbeat, context: DecisionContext): Decision
  * Moves leaderships away. Once all live brokers know that, the broker is fenced, and the partitions that only it could
  * lead go offline.
  */
-function leave(
+function shutDown(
   broker: BrokerImage,
   isCaughtUp: boolean,
   context: DecisionContext,
-): Decision<BrokerHeartbeatAnswer> {
+): Decision<BrokerHeartbeatResult> {
   if (broker.isFenced)
-    return { records: [], response: beat({ isCaughtUp, isFenced: true, mayShutDown: true }) }
-  const moves = electAway(broker.id, context)
+    return { records: [], response: heartbeatResult({ isCaughtUp, isFenced: true, mayShutDown: true }) }
+  const moves = electForShutdown(broker.id, context)
   if (moves.length > 0) {
-    const mark: MetadataRecordInput[] = broker.isInControlledShutdown
+    const shutdownRecords: MetadataRecordInput[] = broker.isInControlledShutdown
       ? []
       : [
           {
@@ -318,31 +321,31 @@ function leave(
             inControlledShutdown: 1,
           },
         ]
-    const records = [...mark, ...moves]
-    return { records, response: beat({ isCaughtUp, isFenced: false, mayShutDown: false }) }
+    const records = [...shutdownRecords, ...moves]
+    return { records, response: heartbeatResult({ isCaughtUp, isFenced: false, mayShutDown: false }) }
   }
-  if (broker.isInControlledShutdown && !context.isLeaveKnown(broker.id))
-    return { records: [], response: beat({ isCaughtUp, isFenced: false, mayShutDown: false }) }
+  if (broker.isInControlledShutdown && !context.isShutdownPropagated(broker.id))
+    return { records: [], response: heartbeatResult({ isCaughtUp, isFenced: false, mayShutDown: false }) }
   return {
     records: fence(broker, context),
-    response: beat({ isCaughtUp, isFenced: true, mayShutDown: true }),
+    response: heartbeatResult({ isCaughtUp, isFenced: true, mayShutDown: true }),
   }
 }
 
-function beat(
-  answer: Pick<BrokerHeartbeatAnswer, 'isCaughtUp' | 'isFenced' | 'mayShutDown'>,
-): BrokerHeartbeatAnswer {
-  return { error: 'NONE', errorMessage: null, ...answer }
+function heartbeatResult(
+  fields: Pick<BrokerHeartbeatResult, 'isCaughtUp' | 'isFenced' | 'mayShutDown'>,
+): BrokerHeartbeatResult {
+  return { error: 'NONE', errorMessage: null, ...fields }
 }
 
 function unregister({ brokerId }: UnregisterBroker, context: DecisionContext): Decision<BrokerUnregistered> {
   const broker = getBroker(brokerId, context)
   if (!broker.isFenced)
-    throw new Refusal('INVALID_REQUEST', `Broker ${brokerId} is still running: stop it first`)
+    throw new Rejection('INVALID_REQUEST', `Broker ${brokerId} is still running: stop it first`)
   const heldCount = replicaCountOf(brokerId, context)
   if (heldCount > 0) {
     const problem = `it holds replicas of ${heldCount} partitions, which must be moved to other brokers first`
-    throw new Refusal('INVALID_REQUEST', `Cannot unregister broker ${brokerId}: ${problem}`)
+    throw new Rejection('INVALID_REQUEST', `Cannot unregister broker ${brokerId}: ${problem}`)
   }
   const record: MetadataRecordInput = { kind: 'unregisterBroker', brokerId, brokerEpoch: broker.epoch }
   return { records: [record], response: { error: 'NONE', errorMessage: null } }
@@ -356,11 +359,11 @@ function replicaCountOf(brokerId: number, { image }: DecisionContext): number {
 }
 
 function fence(broker: BrokerImage, context: DecisionContext): MetadataRecordInput[] {
-  return [change(broker, 1), ...electWithout(broker.id, () => 'nothing', context)]
+  return [change(broker, 1), ...removeFromPartitions(broker.id, () => 'nothing', context)]
 }
 
 function unfence(broker: BrokerImage, context: DecisionContext): MetadataRecordInput[] {
-  return [change(broker, -1), ...electBack(broker.id, context)]
+  return [change(broker, -1), ...electForUnfenced(broker.id, context)]
 }
 
 function change(broker: BrokerImage, fenced: 1 | -1): MetadataRecordInput {
@@ -370,15 +373,15 @@ function change(broker: BrokerImage, fenced: 1 | -1): MetadataRecordInput {
 function getBroker(brokerId: number, { image }: DecisionContext): BrokerImage {
   const broker = image.brokers.get(brokerId)
   if (broker === undefined)
-    throw new Refusal('BROKER_ID_NOT_REGISTERED', `Broker ${brokerId} is not registered`)
+    throw new Rejection('BROKER_ID_NOT_REGISTERED', `Broker ${brokerId} is not registered`)
   return broker
 }
 
-function attempt<Q, R>(concern: Concern<Q, R>, request: Q, task: () => Decision<R>): Decision<R> {
+function attempt<Q, R>(operation: Operation<Q, R>, request: Q, task: () => Decision<R>): Decision<R> {
   try {
     return task()
   } catch (error) {
-    if (!(error instanceof Refusal)) throw error
-    return { records: [], response: concern.refuse(request, error.error, error.message) }
+    if (!(error instanceof Rejection)) throw error
+    return { records: [], response: operation.reject(request, error.error, error.message) }
   }
 }

@@ -6,17 +6,17 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import { CLIENT_ENTITY, entityKey, QUOTA_KEYS, USER_ENTITY } from '../security/quota.ts'
 import type { QuotaEntityParts } from '../security/quota.ts'
-import { outcomeOf, repeated, SUCCESS } from './concern.ts'
-import type { Concern, Decision } from './concern.ts'
+import { outcomeOf, repeated, SUCCESS } from './operation.ts'
+import type { Operation, Decision } from './operation.ts'
 
 type Request = RequestOf<'AlterClientQuotas'>
 type Response = ResponseOf<'AlterClientQuotas'>
 
-export const alterClientQuotas: Concern<Request, Response> = {
+export const alterClientQuotas: Operation<Request, Response> = {
   decide(request, { image }) {
     const reject = (error: ErrorName, cause: string): Decision<Response> => ({
       records: [],
-      response: alterClientQuotas.refuse(request, error, `Cannot alter quotas: ${cause}`),
+      response: alterClientQuotas.reject(request, error, `Cannot alter quotas: ${cause}`),
     })
     if (!isVersionFinalized(image, VersionLevel.SECURITY))
       return reject('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.SECURITY))
@@ -42,7 +42,7 @@ export const alterClientQuotas: Concern<Request, Response> = {
     return { records: request.validateOnly ? [] : records, response: { throttleTimeMs: 0, entries } }
   },
 
-  refuse: ({ entries }, error, message) => ({
+  reject: ({ entries }, error, message) => ({
     throttleTimeMs: 0,
     entries: entries.map(({ entity }) => ({ entity, ...outcomeOf(error, message) })),
   }),

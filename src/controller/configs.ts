@@ -40,15 +40,15 @@ import { decodeMetadataRecord, encodeMetadataRecord } from '../metadata/records.
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { layersBelowTopic, outcomeOf, Refusal, repeated, SUCCESS } from './concern.ts'
-import type { Concern, DecisionContext, Outcome } from './concern.ts'
+import { layersBelowTopic, outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
+import type { Operation, DecisionContext, Outcome } from './operation.ts'
 import { changesIn, isAvailable } from './elections.ts'
 
 type IncrementalRequest = RequestOf<'IncrementalAlterConfigs'>
 type IncrementalResponse = ResponseOf<'IncrementalAlterConfigs'>
 type LegacyRequest = RequestOf<'AlterConfigs'>
 type LegacyResponse = ResponseOf<'AlterConfigs'>
-type Operation = IncrementalRequest['resources'][number]['configs'][number]
+type ConfigOperation = IncrementalRequest['resources'][number]['configs'][number]
 
 interface ResourceRequest<C> {
   readonly resourceType: number
@@ -56,14 +56,14 @@ interface ResourceRequest<C> {
   readonly configs: readonly C[]
 }
 
-export const incrementalAlterConfigs: Concern<IncrementalRequest, IncrementalResponse> = {
+export const incrementalAlterConfigs: Operation<IncrementalRequest, IncrementalResponse> = {
   decide: (request, context) => decideAll(request, context, applyOperations),
-  refuse: refuseAll,
+  reject: rejectAll,
 }
 
-export const alterConfigs: Concern<LegacyRequest, LegacyResponse> = {
+export const alterConfigs: Operation<LegacyRequest, LegacyResponse> = {
   decide: (request, context) => decideAll(request, context, (_before, configs) => replaceAll(configs)),
-  refuse: refuseAll,
+  reject: rejectAll,
 }
 
 const MIN_INSYNC_REPLICAS = topicConfigs.shape.minInsyncReplicas.name
@@ -92,13 +92,13 @@ function decideAll<C extends { readonly name: string }>(
   const responses = request.resources.map((item) => {
     try {
       if (request.resources.length > ITEMS_PER_REQUEST_MAX) {
-        throw new Refusal(
+        throw new Rejection(
           'POLICY_VIOLATION',
           `Cannot alter configs: the request names ${request.resources.length} resources, at most ${ITEMS_PER_REQUEST_MAX} are allowed`,
         )
       }
       if (duplicates.has(keyOf(item)))
-        throw new Refusal(
+        throw new Rejection(
           'INVALID_REQUEST',
           'Cannot alter configs: the resource appears more than once in the request',
         )
@@ -106,7 +106,7 @@ function decideAll<C extends { readonly name: string }>(
       if (!request.validateOnly) for (const record of changes) records.push(record)
       return resultOf(item, SUCCESS)
     } catch (error) {
-      if (error instanceof Refusal) return resultOf(item, outcomeOf(error.error, error.message))
+      if (error instanceof Rejection) return resultOf(item, outcomeOf(error.error, error.message))
       if (error instanceof ConfigError) return resultOf(item, outcomeOf('INVALID_CONFIG', error.message))
       throw error
     }
@@ -146,14 +146,17 @@ function decideOne<C extends { readonly name: string }>(
   const target = findTarget(item, context)
   const { resource, table } = target
   if (item.configs.length > table.definitions.length) {
-    throw new Refusal(
+    throw new Rejection(
       'INVALID_REQUEST',
       `Cannot alter ${item.configs.length} configs: a ${table.resource} has only ${table.definitions.length}`,
     )
   }
-  const twice = [...repeated(item.configs.map(({ name }) => name))]
-  if (twice.length > 0)
-    throw new Refusal('INVALID_REQUEST', `Cannot alter ${quote(twice[0]!)}: the key appears more than once`)
+  const duplicates = [...repeated(item.configs.map(({ name }) => name))]
+  if (duplicates.length > 0)
+    throw new Rejection(
+      'INVALID_REQUEST',
+      `Cannot alter ${quote(duplicates[0]!)}: the key appears more than once`,
+    )
   const before = configsOf(context.image, resource)
   const after = change(before, item.configs, target)
   check(target, before, after, context)
@@ -167,9 +170,9 @@ function findTarget(
   const { image, settings } = context
   if (resourceType === TOPIC_RESOURCE) {
     if (name === '')
-      throw new Refusal('INVALID_REQUEST', 'Cannot alter topic configs: the topic name is empty')
+      throw new Rejection('INVALID_REQUEST', 'Cannot alter topic configs: the topic name is empty')
     if (!image.topicsByName.has(name))
-      throw new Refusal(
+      throw new Rejection(
         'UNKNOWN_TOPIC_OR_PARTITION',
         `Cannot alter configs of topic ${quote(name)}: it does not exist`,
       )
@@ -179,7 +182,7 @@ function findTarget(
   }
   if (resourceType === BROKER_RESOURCE) {
     if (name !== ALL_BROKERS && (!/^\d{1,10}$/.test(name) || !image.brokers.has(Number(name)))) {
-      throw new Refusal(
+      throw new Rejection(
         'INVALID_REQUEST',
         `Cannot alter configs of broker ${quote(name)}: it is not registered. Use an empty name for the cluster default`,
       )
@@ -192,14 +195,14 @@ function findTarget(
   }
   if (resourceType === GROUP_RESOURCE) {
     if (name === '' || name.length > GROUP_ID_LENGTH_MAX)
-      throw new Refusal(
+      throw new Rejection(
         'INVALID_REQUEST',
         `Cannot alter group configs: the group ID must have 1 to ${GROUP_ID_LENGTH_MAX} characters`,
       )
     const inherited = (key: string): string => groupConfigs.get(key).fallback
     return { resource: { type: GROUP_RESOURCE, name }, table: groupConfigs, inherited }
   }
-  throw new Refusal(
+  throw new Rejection(
     'INVALID_REQUEST',
     `Cannot alter configs of resource type ${resourceType}: expected topic (2), broker (4) or group (32)`,
   )
@@ -207,7 +210,7 @@ function findTarget(
 
 function applyOperations(
   before: ConfigEntries,
-  operations: readonly Operation[],
+  operations: readonly ConfigOperation[],
   target: Target,
 ): ConfigEntries {
   const after = new Map(before)
@@ -219,17 +222,17 @@ function applyOperations(
       after.delete(name)
       continue
     }
-    if (value === null) throw new Refusal('INVALID_REQUEST', `Cannot set ${quote(name)}: it has no value`)
+    if (value === null) throw new Rejection('INVALID_REQUEST', `Cannot set ${quote(name)}: it has no value`)
     if (configOperation === SET_OPERATION) {
       after.set(name, value)
     } else if (configOperation === APPEND_OPERATION || configOperation === SUBTRACT_OPERATION) {
       const definition = target.table.get(name)
       if (definition.type !== 'list')
-        throw new Refusal('INVALID_CONFIG', `Cannot append to or subtract from ${name}: it is not a list`)
+        throw new Rejection('INVALID_CONFIG', `Cannot append to or subtract from ${name}: it is not a list`)
       const items = splitList(before.get(name) ?? target.inherited(name))
       after.set(name, combine(items, splitList(value), configOperation === APPEND_OPERATION))
     } else {
-      throw new Refusal(
+      throw new Rejection(
         'INVALID_REQUEST',
         `Cannot apply config operation ${configOperation}: expected SET (0), DELETE (1), APPEND (2) or SUBTRACT (3)`,
       )
@@ -248,7 +251,7 @@ function replaceAll(
 ): ConfigEntries {
   const after = new Map<string, string>()
   for (const { name, value } of configs) {
-    if (value === null) throw new Refusal('INVALID_REQUEST', `Cannot set ${quote(name)}: it has no value`)
+    if (value === null) throw new Rejection('INVALID_REQUEST', `Cannot set ${quote(name)}: it has no value`)
     after.set(name, value)
   }
   return after
@@ -261,14 +264,14 @@ function check(target: Target, before: ConfigEntries, after: ConfigEntries, cont
   for (const [name, value] of changed) {
     if (resource.type === BROKER_RESOURCE && table.find(name) === undefined) {
       // The controller's table lacks the static keys, so it cannot tell them from unknown ones.
-      throw new Refusal(
+      throw new Rejection(
         'INVALID_CONFIG',
         `Cannot change ${quote(name)} at run time: it is not a dynamic broker config. Check the key, or set it in the broker configuration and restart`,
       )
     }
     table.check(name, value)
     if (table.get(name).update === 'read-only') {
-      throw new Refusal(
+      throw new Rejection(
         'INVALID_REQUEST',
         `Cannot change ${name} at run time: it is read-only. Set it in the broker configuration and restart`,
       )
@@ -293,7 +296,7 @@ function checkTopic(
   checkTopicConstraints(config)
   if (isInMemory(before) !== isInMemory(after)) {
     const reason = 'a topic cannot move between memory and disk; create a new topic instead'
-    throw new Refusal('INVALID_CONFIG', `Cannot change durability to ${config.durability}: ${reason}`)
+    throw new Rejection('INVALID_CONFIG', `Cannot change durability to ${config.durability}: ${reason}`)
   }
   if (after.has(MIN_INSYNC_REPLICAS) && before.get(MIN_INSYNC_REPLICAS) !== after.get(MIN_INSYNC_REPLICAS)) {
     const { partitions } = context.image.topicsByName.get(topic)!
@@ -307,14 +310,14 @@ function checkBroker(
   after: ConfigEntries,
   { image, settings }: DecisionContext,
 ): void {
-  const isAnotherMin = before.get(MIN_INSYNC_REPLICAS) !== after.get(MIN_INSYNC_REPLICAS)
-  if (isAnotherMin && broker !== ALL_BROKERS) {
+  const changesMinIsr = before.get(MIN_INSYNC_REPLICAS) !== after.get(MIN_INSYNC_REPLICAS)
+  if (changesMinIsr && broker !== ALL_BROKERS) {
     const reason = 'all brokers must use the same value. Set the cluster default (empty resource name)'
-    throw new Refusal('INVALID_CONFIG', `Cannot change ${MIN_INSYNC_REPLICAS} for one broker: ${reason}`)
+    throw new Rejection('INVALID_CONFIG', `Cannot change ${MIN_INSYNC_REPLICAS} for one broker: ${reason}`)
   }
-  if (isAnotherMin && !after.has(MIN_INSYNC_REPLICAS)) {
+  if (changesMinIsr && !after.has(MIN_INSYNC_REPLICAS)) {
     const reason = 'the static values of the brokers could differ. Set another value instead'
-    throw new Refusal(
+    throw new Rejection(
       'INVALID_CONFIG',
       `Cannot remove the cluster default of ${MIN_INSYNC_REPLICAS}: ${reason}`,
     )
@@ -327,12 +330,12 @@ function checkBroker(
     { source: 'static broker', entries: settings.staticEntries },
   ])
   const lockout = findLockout(limits)
-  if (lockout !== null) throw new Refusal('INVALID_REQUEST', lockout)
+  if (lockout !== null) throw new Rejection('INVALID_REQUEST', lockout)
 }
 
 function checkGroup(before: ConfigEntries, after: ConfigEntries, { image, settings }: DecisionContext): void {
   if (before.size === 0 && after.size > 0 && image.configs.size >= CONFIGURED_RESOURCES_MAX) {
-    throw new Refusal(
+    throw new Rejection(
       'POLICY_VIOLATION',
       `Cannot configure another group: ${CONFIGURED_RESOURCES_MAX} resources have configs. Delete the configs of unused groups`,
     )
@@ -349,7 +352,10 @@ function replicationFactorOf({ replicas, addingReplicas }: PartitionImage): numb
 export function checkMinInsyncReplicas(minInsyncReplicas: number, replicationFactor: number): void {
   if (minInsyncReplicas <= replicationFactor) return
   const problem = `the topic has ${replicationFactor} replicas, so no write with acks=all could succeed`
-  throw new Refusal('INVALID_CONFIG', `Cannot set ${MIN_INSYNC_REPLICAS} to ${minInsyncReplicas}: ${problem}`)
+  throw new Rejection(
+    'INVALID_CONFIG',
+    `Cannot set ${MIN_INSYNC_REPLICAS} to ${minInsyncReplicas}: ${problem}`,
+  )
 }
 
 function changesBetween(
@@ -377,7 +383,7 @@ function resultOf({ resourceType, resourceName }: ResourceRequest<unknown>, outc
   return { ...outcome, resourceType, resourceName }
 }
 
-function refuseAll(
+function rejectAll(
   request: { readonly resources: readonly ResourceRequest<unknown>[] },
   error: Parameters<typeof outcomeOf>[0],
   message: string,

@@ -29,17 +29,17 @@ import {
 } from './brokers.ts'
 import type {
   BrokerHeartbeat,
-  BrokerHeartbeatAnswer,
+  BrokerHeartbeatResult,
   BrokerRegistered,
   BrokerUnregistered,
   RegisterBroker,
 } from './brokers.ts'
-import { Chores } from './chores.ts'
-import { outcomeOf } from './concern.ts'
-import type { Concern, ControllerSettings } from './concern.ts'
+import { PeriodicTasks } from './periodic-tasks.ts'
+import { outcomeOf } from './operation.ts'
+import type { Operation, ControllerSettings } from './operation.ts'
 import { alterConfigs, incrementalAlterConfigs } from './configs.ts'
-import { Decider, NOT_ACTIVE } from './decider.ts'
-import type { ControllerPorts, Sightings } from './decider.ts'
+import { CommandProcessor, NOT_ACTIVE } from './command-processor.ts'
+import type { ControllerPorts, BrokerStatus } from './command-processor.ts'
 import { drainBroker } from './drain.ts'
 import type { BrokerDrained } from './drain.ts'
 import { electLeaders } from './elect-leaders.ts'
@@ -67,8 +67,8 @@ export class Controller {
   readonly #ports: ControllerPorts
   readonly #quorum: MetadataQuorum
   readonly #settings: ControllerSettings
-  readonly #decider: Decider
-  readonly #chores: Chores
+  readonly #processor: CommandProcessor
+  readonly #periodicTasks: PeriodicTasks
   #sessions: BrokerSessions
   #reports = new LogReports()
   /**
@@ -90,28 +90,28 @@ export class Controller {
     this.#quorum = quorum
     this.#settings = settings
     this.#sessions = this.#newSessions()
-    this.#chores = this.#newChores()
-    const sightings: Sightings = {
-      mayBeAlive: (brokerId: number): boolean => !this.#sessions.isSilent(brokerId),
-      isLeaveKnown: (brokerId: number): boolean => {
-        const endOffset = this.#sessions.leaveEndOffset(brokerId)
-        return endOffset !== null && this.#isKnownToLiveBrokers(endOffset)
+    this.#periodicTasks = this.#newPeriodicTasks()
+    const brokerStatus: BrokerStatus = {
+      mayBeAlive: (brokerId: number): boolean => !this.#sessions.isExpired(brokerId),
+      isShutdownPropagated: (brokerId: number): boolean => {
+        const endOffset = this.#sessions.shutdownEndOffset(brokerId)
+        return endOffset !== null && this.#isAppliedByLiveBrokers(endOffset)
       },
-      isDeaf: (brokerId: number): boolean => this.#sessions.isDeaf(brokerId),
+      isMetadataStalled: (brokerId: number): boolean => this.#sessions.isMetadataStalled(brokerId),
       isResponsive: (brokerId) => this.#sessions.isResponsive(brokerId) && !this.hasExited(brokerId),
       diskConditions: () => this.#sessions.diskConditions(),
       reportsOf: (image, topicId, partitionId) => this.#reports.of(image, topicId, partitionId),
     }
-    this.#decider = new Decider(ports, quorum, settings, sightings, {
+    this.#processor = new CommandProcessor(ports, quorum, settings, brokerStatus, {
       activated: (epoch) => this.#activate(epoch),
       deactivated: () => {
-        this.#chores.stop()
+        this.#periodicTasks.stop()
         this.#reports = new LogReports()
         this.onInactive()
       },
       failed: (error) => this.onFailed(error),
     })
-    this.#decider.loader.follow((delta) => this.#noteFenced(delta))
+    this.#processor.loader.follow((delta) => this.#noteFenced(delta))
   }
 
   /**
@@ -120,34 +120,34 @@ export class Controller {
    * @throws {QuorumError | MetadataError} If the log or a snapshot is corrupt; nothing may be served then.
    */
   async start(): Promise<void> {
-    await this.#decider.start()
+    await this.#processor.start()
     // Waits for the bootstrap records, if activation has appended any.
-    if (this.isActive) await this.#decider.run(formatCluster, null)
-    this.#decider.throwIfFailed()
+    if (this.isActive) await this.#processor.run(formatCluster, null)
+    this.#processor.throwIfFailed()
   }
 
   /** Deactivates the controller permanently. The owner of the quorum must call this before closing it. */
   stop(): void {
-    this.#decider.stop()
+    this.#processor.stop()
   }
 
   get isActive(): boolean {
-    return this.#decider.activeEpoch !== null
+    return this.#processor.activeEpoch !== null
   }
 
   /** The active controller known to this node, or null. */
   get leaderId(): number | null {
-    return this.#decider.leaderId
+    return this.#processor.leaderId
   }
 
   /** The newest committed image. */
   get image(): ClusterImage {
-    return this.#decider.loader.image
+    return this.#processor.loader.image
   }
 
   /** The quorum epoch, which is also the controller epoch. */
   get epoch(): number {
-    return this.#decider.epoch
+    return this.#processor.epoch
   }
 
   /**
@@ -157,8 +157,8 @@ export class Controller {
    */
   async reached(endOffset: number): Promise<void> {
     while (this.image.endOffset < endOffset) {
-      this.#decider.throwIfFailed()
-      await this.#decider.nextMove()
+      this.#processor.throwIfFailed()
+      await this.#processor.nextChange()
     }
   }
 
@@ -166,78 +166,78 @@ export class Controller {
    * Calls `follower` with the current state, as one delta from the empty image, and then with each committed change.
    */
   follow(follower: (delta: ImageDelta) => void): void {
-    this.#decider.loader.follow(follower)
+    this.#processor.loader.follow(follower)
   }
 
   /** See `MetadataLoader`. */
   get deletedTopicIds(): ReadonlySet<string> {
-    return this.#decider.loader.deletedTopicIds
+    return this.#processor.loader.deletedTopicIds
   }
 
   createTopics(request: RequestOf<'CreateTopics'>): Promise<ResponseOf<'CreateTopics'>> {
-    return this.#decider.run(createTopics, request, request.timeoutMs)
+    return this.#processor.run(createTopics, request, request.timeoutMs)
   }
 
   deleteTopics(request: RequestOf<'DeleteTopics'>): Promise<ResponseOf<'DeleteTopics'>> {
-    return this.#decider.run(deleteTopics, request, request.timeoutMs)
+    return this.#processor.run(deleteTopics, request, request.timeoutMs)
   }
 
   createPartitions(request: RequestOf<'CreatePartitions'>): Promise<ResponseOf<'CreatePartitions'>> {
-    return this.#decider.run(createPartitions, request, request.timeoutMs)
+    return this.#processor.run(createPartitions, request, request.timeoutMs)
   }
 
   incrementalAlterConfigs(
     request: RequestOf<'IncrementalAlterConfigs'>,
   ): Promise<ResponseOf<'IncrementalAlterConfigs'>> {
-    return this.#decider.run(incrementalAlterConfigs, request)
+    return this.#processor.run(incrementalAlterConfigs, request)
   }
 
   alterConfigs(request: RequestOf<'AlterConfigs'>): Promise<ResponseOf<'AlterConfigs'>> {
-    return this.#decider.run(alterConfigs, request)
+    return this.#processor.run(alterConfigs, request)
   }
 
   async registerBroker(request: RegisterBroker): Promise<BrokerRegistered> {
-    const answer = await this.#decider.run(registerBroker, request)
+    const result = await this.#processor.run(registerBroker, request)
     // A retry after a lost response must not reset the session.
-    if (answer.error === 'NONE' && this.#sessions.knownEndOffset(request.brokerId) <= answer.brokerEpoch)
+    if (result.error === 'NONE' && this.#sessions.appliedEndOffset(request.brokerId) <= result.brokerEpoch)
       this.#sessions.begin(request.brokerId)
-    return answer
+    return result
   }
 
-  async heartbeat(request: BrokerHeartbeat): Promise<BrokerHeartbeatAnswer> {
+  async heartbeat(request: BrokerHeartbeat): Promise<BrokerHeartbeatResult> {
     const { brokerId, brokerEpoch, metadataEndOffset, wantsShutdown } = request
-    const isRegistered = this.isActive && this.#decider.tip.brokers.get(brokerId)?.epoch === brokerEpoch
+    const isRegistered = this.isActive && this.#processor.tip.brokers.get(brokerId)?.epoch === brokerEpoch
     // Renew the session on arrival, so that a slow commit does not count against the broker.
     if (isRegistered) {
       const { openedEndOffset = metadataEndOffset, disk = { isStalled: false, syncMs: 0 } } = request
       this.#sessions.touch(brokerId)
-      this.#sessions.beats(brokerId, openedEndOffset, disk)
-      this.#sessions.knows(brokerId, metadataEndOffset, this.image.endOffset)
-      this.#decider.wake()
+      this.#sessions.recordHeartbeat(brokerId, openedEndOffset, disk)
+      this.#sessions.recordProgress(brokerId, metadataEndOffset, this.image.endOffset)
+      this.#processor.wake()
     }
     const sessions = this.#sessions
-    const beforeEndOffset = this.#decider.tip.endOffset
-    const deciding = this.#decider.run(brokerHeartbeat, request)
-    const { endOffset } = this.#decider.tip
-    const isNews = endOffset > beforeEndOffset || sessions.leaveEndOffset(brokerId) === null
-    if (isRegistered && wantsShutdown && isNews) sessions.leaves(brokerId, endOffset)
-    const answer = await deciding
-    if (answer.mayShutDown) sessions.end(brokerId)
-    return answer
+    const beforeEndOffset = this.#processor.tip.endOffset
+    const deciding = this.#processor.run(brokerHeartbeat, request)
+    const { endOffset } = this.#processor.tip
+    const isNewShutdown = endOffset > beforeEndOffset || sessions.shutdownEndOffset(brokerId) === null
+    if (isRegistered && wantsShutdown && isNewShutdown) sessions.recordShutdown(brokerId, endOffset)
+    const result = await deciding
+    if (result.mayShutDown) sessions.end(brokerId)
+    return result
   }
 
   alterPartition(request: RequestOf<'AlterPartition'>): Promise<ResponseOf<'AlterPartition'>> {
-    return this.#decider.run(alterPartition, request)
+    return this.#processor.run(alterPartition, request)
   }
 
   electLeaders(request: RequestOf<'ElectLeaders'>): Promise<ResponseOf<'ElectLeaders'>> {
-    return this.#decider.run(electLeaders, request, request.timeoutMs)
+    return this.#processor.run(electLeaders, request, request.timeoutMs)
   }
 
   alterPartitionReassignments(
     request: RequestOf<'AlterPartitionReassignments'>,
   ): Promise<ResponseOf<'AlterPartitionReassignments'>> {
-    return this.#decider.run(alterPartitionReassignments, request, request.timeoutMs)
+    return this.#processor.run(alterPartitionReassignments, request, request.timeoutMs)
   }
 
   /** Lists the committed reassignments in progress. */
@@ -253,11 +253,11 @@ export class Controller {
    * stopped and unregistered.
    */
   drainBroker(brokerId: number): Promise<BrokerDrained> {
-    return this.#decider.run(drainBroker, { brokerId })
+    return this.#processor.run(drainBroker, { brokerId })
   }
 
   unregisterBroker(brokerId: number): Promise<BrokerUnregistered> {
-    return this.#decider.run(unregisterBroker, { brokerId })
+    return this.#processor.run(unregisterBroker, { brokerId })
   }
 
   /**
@@ -266,16 +266,17 @@ export class Controller {
    * @param withLogs - Whether the brokers must also have created and removed the logs that the metadata requires.
    * @returns False after `timeoutMs`, or when this controller becomes inactive.
    */
-  async whenKnownToLiveBrokers(endOffset: number, timeoutMs: number, withLogs = false): Promise<boolean> {
-    const epoch = this.#decider.activeEpoch
+  async whenAppliedByLiveBrokers(endOffset: number, timeoutMs: number, withLogs = false): Promise<boolean> {
+    const epoch = this.#processor.activeEpoch
     const deadlineMs = this.#ports.clock.monotonicMs() + timeoutMs
-    const cancel = this.#ports.clock.after(timeoutMs, () => this.#decider.wake())
+    const cancel = this.#ports.clock.after(timeoutMs, () => this.#processor.wake())
     try {
       for (;;) {
-        if (epoch === null || epoch !== this.#decider.activeEpoch) return false
-        if (this.image.endOffset >= endOffset && this.#isKnownToLiveBrokers(endOffset, withLogs)) return true
+        if (epoch === null || epoch !== this.#processor.activeEpoch) return false
+        if (this.image.endOffset >= endOffset && this.#isAppliedByLiveBrokers(endOffset, withLogs))
+          return true
         if (this.#ports.clock.monotonicMs() >= deadlineMs) return false
-        await this.#decider.nextMove()
+        await this.#processor.nextChange()
       }
     } finally {
       cancel()
@@ -283,31 +284,31 @@ export class Controller {
   }
 
   renewLeaderEpochs(request: RenewLeaderEpochs): Promise<LeaderEpochsRenewed> {
-    return this.#decider.run(renewLeaderEpochs, request)
+    return this.#processor.run(renewLeaderEpochs, request)
   }
 
   /** Removes replicas that their broker cannot use from the ISR and the ELR. */
   resignReplicas(request: ResignReplicas): Promise<ReplicasResigned> {
-    return this.#decider.run(resignReplicas, request)
+    return this.#processor.run(resignReplicas, request)
   }
 
   /** Stores where a broker's logs end for partitions without a leader, and elects leaders where the reports suffice. */
   reportLogs(request: RequestOf<'ResignReplicas'>): Promise<ErrorName> {
-    if (this.isActive) this.#reports.add(request, this.#decider.tip)
-    return this.#decider.run(electByReports, request)
+    if (this.isActive) this.#reports.add(request, this.#processor.tip)
+    return this.#processor.run(electByReports, request)
   }
 
   allocateProducerIds(request: AllocateProducerIds): Promise<ProducerIdBlock> {
-    return this.#decider.run(allocateProducerIds, request)
+    return this.#processor.run(allocateProducerIds, request)
   }
 
   updateFeatures(request: RequestOf<'UpdateFeatures'>): Promise<ResponseOf<'UpdateFeatures'>> {
-    return this.#decider.run(updateFeatures, request, request.timeoutMs)
+    return this.#processor.run(updateFeatures, request, request.timeoutMs)
   }
 
   /** Decides a request that needs nothing but the image. Resolves when its records are committed. */
-  decide<Request, Response>(concern: Concern<Request, Response>, request: Request): Promise<Response> {
-    return this.#decider.run(concern, request)
+  decide<Request, Response>(operation: Operation<Request, Response>, request: Request): Promise<Response> {
+    return this.#processor.run(operation, request)
   }
 
   /** Fences the brokers for which `hasExited` holds, if this controller is active. Never rejects. */
@@ -315,7 +316,7 @@ export class Controller {
     for (const { id: brokerId, isFenced } of this.image.brokers.values()) {
       const hasExited = (): boolean => this.hasExited(brokerId)
       if (isFenced || !hasExited()) continue
-      if (!(await this.#decider.run(fenceExitedBroker, { brokerId, hasExited }))) continue
+      if (!(await this.#processor.run(fenceExitedBroker, { brokerId, hasExited }))) continue
       this.#ports.logger.warn(
         'Broker closed its connections and refuses new ones; fenced the broker and elected new partition leaders',
         { event: 'controller.broker_exited', brokerId },
@@ -328,19 +329,21 @@ export class Controller {
     // Whatever ended the previous controller has probably also ended the broker in its process.
     const { lastLeader, nodeId } = this.#quorum
     if (lastLeader !== null && lastLeader.id !== nodeId)
-      this.#sessions.wasHeard(lastLeader.id, lastLeader.heardMs)
+      this.#sessions.recordEarlierContact(lastLeader.id, lastLeader.lastContactMs)
     // Synchronously, so that it precedes any other command. If the disk is full, the next round retries.
-    void this.#decider.run(formatCluster, null)
+    void this.#processor.run(formatCluster, null)
     void this.fenceExitedBrokers()
-    this.#chores.start()
+    this.#periodicTasks.start()
     this.onActive(epoch)
   }
 
-  #isKnownToLiveBrokers(endOffset: number, withLogs = false): boolean {
+  #isAppliedByLiveBrokers(endOffset: number, withLogs = false): boolean {
     for (const { id, isFenced } of this.image.brokers.values()) {
       if (isFenced || id === this.#settings.nodeId) continue
-      const knownEndOffset = withLogs ? this.#sessions.openedEndOffset(id) : this.#sessions.knownEndOffset(id)
-      if (knownEndOffset < endOffset) return false
+      const appliedEndOffset = withLogs
+        ? this.#sessions.openedEndOffset(id)
+        : this.#sessions.appliedEndOffset(id)
+      if (appliedEndOffset < endOffset) return false
     }
     return true
   }
@@ -350,51 +353,51 @@ export class Controller {
     return new BrokerSessions(this.#ports.clock, nodeId, cluster.brokerSessionTimeoutMs)
   }
 
-  #newChores(): Chores {
+  #newPeriodicTasks(): PeriodicTasks {
     const { cluster } = this.#settings
     const rebalanceMs = cluster.autoLeaderRebalanceEnable
       ? cluster.leaderImbalanceCheckIntervalSeconds * 1000
       : -1
-    return new Chores(
+    return new PeriodicTasks(
       this.#ports.clock,
       { brokerSessionMs: cluster.brokerSessionTimeoutMs, rebalanceMs },
       {
-        stoodStill: (ms) => this.#sessions.stoodStill(ms),
+        paused: (ms) => this.#sessions.recordPause(ms),
         round: async () => {
-          if (!this.#decider.mayDecide()) return
-          if (!this.image.features.has(MILLRACE_VERSION)) await this.#decider.run(formatCluster, null)
+          if (!this.#processor.mayDecide()) return
+          if (!this.image.features.has(MILLRACE_VERSION)) await this.#processor.run(formatCluster, null)
           await this.fenceExitedBrokers()
-          await this.#fenceSilentBrokers()
+          await this.#fenceExpiredBrokers()
           await this.#relieveBrokers()
-          this.#reports.prune(this.#decider.tip)
+          this.#reports.prune(this.#processor.tip)
           await this.#replaceLostBrokers()
         },
         rebalance: async () => {
-          await this.#decider.run(balanceLeaders, null)
+          await this.#processor.run(balanceLeaders, null)
         },
       },
     )
   }
 
-  async #fenceSilentBrokers(): Promise<void> {
+  async #fenceExpiredBrokers(): Promise<void> {
     for (const broker of this.image.brokers.values()) {
-      if (broker.isFenced || !this.#sessions.isSilent(broker.id)) continue
+      if (broker.isFenced || !this.#sessions.isExpired(broker.id)) continue
       this.#ports.logger.warn(
         'Broker session expired; fencing the broker and electing new partition leaders',
         { event: 'controller.session_expired', brokerId: broker.id },
       )
-      await this.#decider.run(fenceBroker, {
+      await this.#processor.run(fenceBroker, {
         brokerId: broker.id,
-        isStillSilent: () => this.#sessions.isSilent(broker.id),
+        isStillExpired: () => this.#sessions.isExpired(broker.id),
       })
     }
   }
 
   async #relieveBrokers(): Promise<void> {
     for (const { id: brokerId, isFenced, isDiskSlow = false } of this.image.brokers.values()) {
-      const isStalled = this.#sessions.isDeaf(brokerId)
+      const isStalled = this.#sessions.isMetadataStalled(brokerId)
       if (isFenced || !(isStalled || isDiskSlow)) continue
-      const { movedCount } = await this.#decider.run(relieveBroker, { brokerId })
+      const { movedCount } = await this.#processor.run(relieveBroker, { brokerId })
       if (movedCount === 0) continue
       const { logger } = this.#ports
       if (isStalled)
@@ -420,9 +423,9 @@ export class Controller {
     for (const [id, lost] of [...this.#fenced]) {
       const { image } = this
       // A new controller first waits one session timeout, because its predecessor may have been the partitioned node.
-      const isGone = nowMs - lost.sinceMs >= delayMs && this.#sessions.isSilent(id)
+      const isGone = nowMs - lost.sinceMs >= delayMs && this.#sessions.isExpired(id)
       if (!isGone || lost.settledImage === image) continue
-      const { error, startedCount } = await this.#decider.run(drainBroker, { brokerId: id })
+      const { error, startedCount } = await this.#processor.run(drainBroker, { brokerId: id })
       if (error === 'NONE' && startedCount === 0) lost.settledImage = image
     }
   }

@@ -8,11 +8,11 @@ import { liveBrokers } from '../metadata/cluster-image.ts'
 import { PARTITIONS_PER_MOVE_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import type { Concern } from './concern.ts'
+import type { Operation } from './operation.ts'
 import { electionRules } from './elections.ts'
-import { Neighbours } from './neighbours.ts'
+import { FailureDomains } from './failure-domains.ts'
 import { changeOf } from './partition-change.ts'
-import { moveTo } from './reassignments.ts'
+import { startReassignment } from './reassignments.ts'
 
 export interface DrainBroker {
   readonly brokerId: number
@@ -30,12 +30,12 @@ export interface BrokerDrained {
 }
 
 /** Starts up to `PARTITIONS_PER_MOVE_MAX` reassignments. Repeat until no partition is left. */
-export const drainBroker: Concern<DrainBroker, BrokerDrained> = {
+export const drainBroker: Operation<DrainBroker, BrokerDrained> = {
   decide(request, context) {
     const { image } = context
     const { brokerId } = request
     if (!image.brokers.has(brokerId)) {
-      const response = drainBroker.refuse(
+      const response = drainBroker.reject(
         request,
         'BROKER_ID_NOT_REGISTERED',
         `There is no broker ${brokerId}`,
@@ -57,7 +57,7 @@ export const drainBroker: Concern<DrainBroker, BrokerDrained> = {
         if (substitute === null || records.length >= PARTITIONS_PER_MOVE_MAX) continue
         const kept = partition.replicas.filter((id) => !partition.removingReplicas.includes(id))
         const replicas = kept.map((id) => (id === brokerId ? substitute : id))
-        const change = changeOf(partition, moveTo(partition, replicas, image), rulesOf(topic))
+        const change = changeOf(partition, startReassignment(partition, replicas, image), rulesOf(topic))
         if (change === null) continue
         loads.set(substitute, (loads.get(substitute) ?? 0) + 1)
         records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...change })
@@ -67,7 +67,7 @@ export const drainBroker: Concern<DrainBroker, BrokerDrained> = {
     return { records, response: { error: 'NONE', errorMessage: null, startedCount, leftCount, stuckCount } }
   },
 
-  refuse: (_request, error, errorMessage) => ({
+  reject: (_request, error, errorMessage) => ({
     error,
     errorMessage,
     startedCount: 0,
@@ -92,15 +92,15 @@ function findSubstitute(
   loads: ReadonlyMap<number, number>,
 ): number | null {
   const kept = replicas.filter((id) => id !== brokerId && !removingReplicas.includes(id))
-  const neighbours = new Neighbours(kept.flatMap((id) => image.brokers.get(id) ?? []))
-  let best: { readonly id: number; readonly nearness: number; readonly load: number } | null = null
+  const domains = new FailureDomains(kept.flatMap((id) => image.brokers.get(id) ?? []))
+  let best: { readonly id: number; readonly overlap: number; readonly load: number } | null = null
   for (const broker of liveBrokers(image)) {
     const { id } = broker
     if (id === brokerId || kept.includes(id)) continue
-    const candidate = { id, nearness: neighbours.nearness(broker), load: loads.get(id) ?? 0 }
+    const candidate = { id, overlap: domains.overlap(broker), load: loads.get(id) ?? 0 }
     const isBetter =
       best === null ||
-      (candidate.nearness === best.nearness ? candidate.load < best.load : candidate.nearness < best.nearness)
+      (candidate.overlap === best.overlap ? candidate.load < best.load : candidate.overlap < best.overlap)
     if (isBetter) best = candidate
   }
   return best?.id ?? null

@@ -8,8 +8,8 @@ import { ITEMS_PER_REQUEST_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { errorCode } from '../protocol/errors.ts'
-import { outcomeOf, Refusal, SUCCESS } from './concern.ts'
-import type { Concern, DecisionContext, Outcome } from './concern.ts'
+import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
+import type { Operation, DecisionContext, Outcome } from './operation.ts'
 import { electionRules } from './elections.ts'
 import { changeOf } from './partition-change.ts'
 import type { ElectionRules } from './partition-change.ts'
@@ -20,12 +20,12 @@ type TopicResult = ElectLeadersResponse['replicaElectionResults'][number]
 
 const ELECTIONS = ['preferred', 'unclean'] as const
 
-export const electLeaders: Concern<ElectLeadersRequest, ElectLeadersResponse> = {
+export const electLeaders: Operation<ElectLeadersRequest, ElectLeadersResponse> = {
   decide(request, context) {
     const election = ELECTIONS[request.electionType]
-    if (election === undefined) return refused(request, 'INVALID_REQUEST')
+    if (election === undefined) return rejected(request, 'INVALID_REQUEST')
     const count = request.topicPartitions?.reduce((sum, { partitions }) => sum + partitions.length, 0) ?? 0
-    if (count > ITEMS_PER_REQUEST_MAX) return refused(request, 'POLICY_VIOLATION')
+    if (count > ITEMS_PER_REQUEST_MAX) return rejected(request, 'POLICY_VIOLATION')
     const rulesOf = electionRules(context)
     const records: MetadataRecordInput[] = []
     const elected = new Set<string>()
@@ -34,7 +34,7 @@ export const electLeaders: Concern<ElectLeadersRequest, ElectLeadersResponse> = 
         try {
           const partition = topic?.partitions[partitionId]
           if (topic === undefined || partition === undefined)
-            throw new Refusal(
+            throw new Rejection(
               'UNKNOWN_TOPIC_OR_PARTITION',
               `There is no partition ${quote(name)}-${partitionId}`,
             )
@@ -45,7 +45,7 @@ export const electLeaders: Concern<ElectLeadersRequest, ElectLeadersResponse> = 
           const reports = context.reportsOf(context.image, topic.id, partitionId)
           const change = changeOf(partition, { election, reports }, rules)
           if (change?.leader === undefined)
-            throw new Refusal(
+            throw new Rejection(
               'ELIGIBLE_LEADERS_NOT_AVAILABLE',
               'Cannot elect a leader: no replica of the partition is online',
             )
@@ -53,18 +53,18 @@ export const electLeaders: Concern<ElectLeadersRequest, ElectLeadersResponse> = 
           records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...change })
           return { partitionId, ...SUCCESS }
         } catch (error) {
-          if (!(error instanceof Refusal)) throw error
+          if (!(error instanceof Rejection)) throw error
           return { partitionId, ...outcomeOf(error.error, error.message) }
         }
       })
       return { topic: name, partitionResult }
     })
     // A request for all partitions reports only those that needed an election.
-    const shown = request.topicPartitions === null ? withoutNeedless(results) : results
+    const shown = request.topicPartitions === null ? withoutUnneeded(results) : results
     return { records, response: { throttleTimeMs: 0, errorCode: 0, replicaElectionResults: shown } }
   },
 
-  refuse(request, error, message) {
+  reject(request, error, message) {
     const outcome: Outcome = outcomeOf(error, message)
     const replicaElectionResults = (request.topicPartitions ?? []).map(({ topic, partitions }) => ({
       topic,
@@ -74,12 +74,12 @@ export const electLeaders: Concern<ElectLeadersRequest, ElectLeadersResponse> = 
   },
 }
 
-function refused(request: ElectLeadersRequest, error: 'INVALID_REQUEST' | 'POLICY_VIOLATION') {
+function rejected(request: ElectLeadersRequest, error: 'INVALID_REQUEST' | 'POLICY_VIOLATION') {
   const message =
     error === 'INVALID_REQUEST'
       ? `Unknown election type ${request.electionType}: use 0 (preferred) or 1 (unclean)`
       : `The request names too many partitions, at most ${ITEMS_PER_REQUEST_MAX} are allowed`
-  return { records: [], response: electLeaders.refuse(request, error, message) }
+  return { records: [], response: electLeaders.reject(request, error, message) }
 }
 
 interface Target {
@@ -111,27 +111,27 @@ function checkNeeded(
 ): void {
   if (election === 'unclean') {
     if (leader !== null)
-      throw new Refusal('ELECTION_NOT_NEEDED', `No election is needed: broker ${leader} is the leader`)
+      throw new Rejection('ELECTION_NOT_NEEDED', `No election is needed: broker ${leader} is the leader`)
     return
   }
   const preferred = replicas[0]!
   if (leader === preferred)
-    throw new Refusal(
+    throw new Rejection(
       'ELECTION_NOT_NEEDED',
       `No election is needed: the preferred replica, broker ${leader}, is the leader`,
     )
   if (!isr.includes(preferred) || !rules.mayLead(preferred)) {
     const problem = isr.includes(preferred) ? 'it is shutting down' : 'it is not in sync'
-    throw new Refusal('PREFERRED_LEADER_NOT_AVAILABLE', `Cannot elect broker ${preferred}: ${problem}`)
+    throw new Rejection('PREFERRED_LEADER_NOT_AVAILABLE', `Cannot elect broker ${preferred}: ${problem}`)
   }
 }
 
-function withoutNeedless(results: readonly TopicResult[]): TopicResult[] {
-  const needless = errorCode('ELECTION_NOT_NEEDED')
+function withoutUnneeded(results: readonly TopicResult[]): TopicResult[] {
+  const unneeded = errorCode('ELECTION_NOT_NEEDED')
   return results
     .map(({ topic, partitionResult }) => ({
       topic,
-      partitionResult: partitionResult.filter((each) => each.errorCode !== needless),
+      partitionResult: partitionResult.filter((each) => each.errorCode !== unneeded),
     }))
     .filter(({ partitionResult }) => partitionResult.length > 0)
 }

@@ -13,9 +13,9 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
 import type { RequestOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import { layersBelowTopic } from './concern.ts'
-import type { Concern, DecisionContext } from './concern.ts'
-import { machineOf } from './neighbours.ts'
+import { layersBelowTopic } from './operation.ts'
+import type { Operation, DecisionContext } from './operation.ts'
+import { machineOf } from './failure-domains.ts'
 import { changeOf } from './partition-change.ts'
 import type { ComparisonRules, ElectionRules, PartitionTarget } from './partition-change.ts'
 
@@ -26,8 +26,12 @@ export function isAvailable(image: ClusterImage, brokerId: number): boolean {
 }
 
 /** Whether it is available, applies metadata, and has a disk that keeps up with the others. */
-export function isListening({ image, isDeaf }: DecisionContext, brokerId: number): boolean {
-  return isAvailable(image, brokerId) && !isDeaf(brokerId) && image.brokers.get(brokerId)?.isDiskSlow !== true
+export function isHealthy({ image, isMetadataStalled }: DecisionContext, brokerId: number): boolean {
+  return (
+    isAvailable(image, brokerId) &&
+    !isMetadataStalled(brokerId) &&
+    image.brokers.get(brokerId)?.isDiskSlow !== true
+  )
 }
 
 /** What elections read. Without heartbeats and reports, no broker is responsive and no logs are compared. */
@@ -76,25 +80,25 @@ export type Loss = 'nothing' | 'memory' | 'log'
  * Removes a fenced or newly registered broker from all leaderships and ISRs.
  * @param lossOf - Where the broker may have lost data, it is removed from the ELR too.
  */
-export function electWithout(
+export function removeFromPartitions(
   brokerId: number,
   lossOf: (topic: TopicImage) => Loss,
   context: DecisionContext,
 ): MetadataRecordInput[] {
   const mayLead = (id: number): boolean => id !== brokerId && isAvailable(context.image, id)
   return changesIn(context, mayLead, ({ isr: before, eligibleLeaderReplicas: elr, ...partition }, topic) => {
-    const isCountedOn = before.includes(brokerId) || partition.leader === brokerId
-    if (!isCountedOn && !elr.includes(brokerId) && !partition.lastKnownEligibleLeaders.includes(brokerId))
+    const isInSync = before.includes(brokerId) || partition.leader === brokerId
+    if (!isInSync && !elr.includes(brokerId) && !partition.lastKnownEligibleLeaders.includes(brokerId))
       return null
     const loss = lossOf(topic)
     const isr = before.filter((id) => id !== brokerId)
     if (loss !== 'nothing') return { isr, uncleanId: brokerId, hasLostLog: loss === 'log' }
-    return isCountedOn ? { isr } : null
+    return isInSync ? { isr } : null
   })
 }
 
 /** Removes a broker in controlled shutdown from leaderships and ISRs, wherever another replica can lead. */
-export function electAway(brokerId: number, context: DecisionContext): MetadataRecordInput[] {
+export function electForShutdown(brokerId: number, context: DecisionContext): MetadataRecordInput[] {
   const mayLead = (id: number): boolean => id !== brokerId && isAvailable(context.image, id)
   return changesIn(context, mayLead, ({ isr }) => {
     const others = isr.filter((id) => id !== brokerId)
@@ -106,19 +110,19 @@ export function electAway(brokerId: number, context: DecisionContext): MetadataR
  * Moves leaderships from a broker that is stalled on metadata or has a slow disk, wherever another ISR member can lead. Other
  * elections may choose such a broker, because it is better than no leader; this corrects them.
  */
-export const relieveBroker: Concern<{ readonly brokerId: number }, { readonly movedCount: number }> = {
+export const relieveBroker: Operation<{ readonly brokerId: number }, { readonly movedCount: number }> = {
   decide({ brokerId }, context) {
-    const mayLead = (id: number): boolean => isListening(context, id)
+    const mayLead = (id: number): boolean => isHealthy(context, id)
     const records = changesIn(context, mayLead, ({ leader, isr }) =>
       leader === brokerId && isr.some((id) => id !== brokerId && mayLead(id)) ? {} : null,
     )
     return { records, response: { movedCount: records.length } }
   },
-  refuse: () => ({ movedCount: 0 }),
+  reject: () => ({ movedCount: 0 }),
 }
 
 /** Elects an unfenced broker for the leaderless partitions that it is eligible for. */
-export function electBack(brokerId: number, context: DecisionContext): MetadataRecordInput[] {
+export function electForUnfenced(brokerId: number, context: DecisionContext): MetadataRecordInput[] {
   const mayLead = (id: number): boolean => id === brokerId || isAvailable(context.image, id)
   return changesIn(context, mayLead, ({ leader, replicas }) =>
     leader === null && replicas.includes(brokerId) ? {} : null,
@@ -126,7 +130,7 @@ export function electBack(brokerId: number, context: DecisionContext): MetadataR
 }
 
 /** Elects a leader for each partition without one whose reports now suffice. The reports are stored before this runs. */
-export const electByReports: Concern<RequestOf<'ResignReplicas'>, ErrorName> = {
+export const electByReports: Operation<RequestOf<'ResignReplicas'>, ErrorName> = {
   decide({ brokerId, brokerEpoch }, context) {
     if (context.image.brokers.get(brokerId)?.epoch !== brokerEpoch)
       return { records: [], response: 'STALE_BROKER_EPOCH' }
@@ -136,17 +140,17 @@ export const electByReports: Concern<RequestOf<'ResignReplicas'>, ErrorName> = {
     )
     return { records, response: 'NONE' }
   },
-  refuse: (_request, error) => error,
+  reject: (_request, error) => error,
 }
 
 /**
  * Moves a limited number of partitions to their preferred leader, where that is healthy and in sync
  * (`auto.leader.rebalance.enable`).
  */
-export const balanceLeaders: Concern<null, null> = {
+export const balanceLeaders: Operation<null, null> = {
   decide(_request, context) {
     let count = 0
-    const mayLead = (id: number): boolean => isListening(context, id)
+    const mayLead = (id: number): boolean => isHealthy(context, id)
     const records = changesIn(context, mayLead, ({ leader, replicas, isr }) => {
       const preferred = replicas[0]!
       const isDue = leader !== preferred && isr.includes(preferred) && mayLead(preferred)
@@ -156,7 +160,7 @@ export const balanceLeaders: Concern<null, null> = {
     })
     return { records, response: null }
   },
-  refuse: () => null,
+  reject: () => null,
 }
 
 /** One record for each partition that has a target and changes as a result. */

@@ -18,7 +18,7 @@
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import type { Concern } from './concern.ts'
+import type { Operation } from './operation.ts'
 import { electionRules, isAvailable } from './elections.ts'
 import { candidatesOf, changeOf } from './partition-change.ts'
 import type { ElectionRules } from './partition-change.ts'
@@ -42,7 +42,7 @@ export interface ReplicasResigned {
   readonly errorMessage: string | null
 }
 
-export const resignReplicas: Concern<ResignReplicas, ReplicasResigned> = {
+export const resignReplicas: Operation<ResignReplicas, ReplicasResigned> = {
   decide(request, context) {
     const { brokerId, brokerEpoch } = request
     const { image } = context
@@ -70,9 +70,9 @@ export const resignReplicas: Concern<ResignReplicas, ReplicasResigned> = {
       const { leader, replicas } = partition
       const candidates = rules.comparison === undefined ? [] : candidatesOf(partition)
       const isCandidate = candidates.includes(brokerId)
-      if (leader === null && !countsOn(partition, brokerId) && !isCandidate) continue
+      if (leader === null && !isInIsrOrElr(partition, brokerId) && !isCandidate) continue
       const mayResign = isCandidate && (isIncomplete || candidates.length > 1)
-      if (!replicas.includes(brokerId) || !(mayResign || hasHeir(partition, brokerId, rules))) continue
+      if (!replicas.includes(brokerId) || !(mayResign || hasSuccessor(partition, brokerId, rules))) continue
       const isr = partition.isr.filter((id) => id !== brokerId)
       const reports = context.reportsOf(image, topicId, partitionId)
       // The last candidate stays one: its log may become readable again.
@@ -86,10 +86,10 @@ export const resignReplicas: Concern<ResignReplicas, ReplicasResigned> = {
     return { records, response: { error: 'NONE', errorMessage: null } }
   },
 
-  refuse: (_request, error, errorMessage) => ({ error, errorMessage }),
+  reject: (_request, error, errorMessage) => ({ error, errorMessage }),
 }
 
-function countsOn({ isr, eligibleLeaderReplicas }: PartitionImage, brokerId: number): boolean {
+function isInIsrOrElr({ isr, eligibleLeaderReplicas }: PartitionImage, brokerId: number): boolean {
   return isr.includes(brokerId) || eligibleLeaderReplicas.includes(brokerId)
 }
 
@@ -97,7 +97,7 @@ function countsOn({ isr, eligibleLeaderReplicas }: PartitionImage, brokerId: num
  * Whether another replica has every acknowledged record, or the topic allows unclean elections. A leader from an
  * unclean election that never used its log has no more than the last known ELR; replicas that left earlier have less.
  */
-function hasHeir(
+function hasSuccessor(
   { isr, eligibleLeaderReplicas, lastKnownEligibleLeaders, replicas, isRecovering }: PartitionImage,
   brokerId: number,
   { mayLead, allowsUnclean }: ElectionRules,

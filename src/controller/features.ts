@@ -26,8 +26,8 @@ import type { FeatureRange, NodeFeatures, SupportedFeature } from '../metadata/f
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { layersBelowTopic, outcomeOf, SUCCESS } from './concern.ts'
-import type { Concern, DecisionContext } from './concern.ts'
+import { layersBelowTopic, outcomeOf, SUCCESS } from './operation.ts'
+import type { Operation, DecisionContext } from './operation.ts'
 
 type FeatureUpdate = RequestOf<'UpdateFeatures'>['featureUpdates'][number]
 
@@ -42,7 +42,7 @@ export function initialLevel(name: string, nodes: readonly NodeFeatures[]): numb
 }
 
 /** Writes the bootstrap records of a new metadata log, unless it already has them. */
-export const formatCluster: Concern<null, null> = {
+export const formatCluster: Operation<null, null> = {
   decide(_request, context) {
     const { image } = context
     const nodes = context.settings.nodes?.() ?? []
@@ -67,11 +67,11 @@ export const formatCluster: Concern<null, null> = {
     ]
     return { records, response: null }
   },
-  refuse: () => null,
+  reject: () => null,
 }
 
 /** Applies all updates of a request, or none. */
-export const updateFeatures: Concern<RequestOf<'UpdateFeatures'>, ResponseOf<'UpdateFeatures'>> = {
+export const updateFeatures: Operation<RequestOf<'UpdateFeatures'>, ResponseOf<'UpdateFeatures'>> = {
   decide(request, context) {
     // As in Kafka, the last update of a repeated feature counts.
     const updates = new Map(request.featureUpdates.map((update) => [update.feature, update]))
@@ -81,7 +81,7 @@ export const updateFeatures: Concern<RequestOf<'UpdateFeatures'>, ResponseOf<'Up
       const problem = findProblem(update, context)
       if (problem !== null) {
         const message = `Cannot finalize ${quote(name)} at level ${level}: ${problem}`
-        return { records: [], response: updateFeatures.refuse(request, 'INVALID_UPDATE_VERSION', message) }
+        return { records: [], response: updateFeatures.reject(request, 'INVALID_UPDATE_VERSION', message) }
       }
       if (FEATURES.has(name) && level !== (context.image.features.get(name) ?? 0))
         records.push({ kind: 'featureLevel', name, featureLevel: level })
@@ -95,7 +95,7 @@ export const updateFeatures: Concern<RequestOf<'UpdateFeatures'>, ResponseOf<'Up
     }
   },
 
-  refuse: (_request, error, message) => ({ throttleTimeMs: 0, ...outcomeOf(error, message), results: [] }),
+  reject: (_request, error, message) => ({ throttleTimeMs: 0, ...outcomeOf(error, message), results: [] }),
 }
 
 /**

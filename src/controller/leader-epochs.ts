@@ -7,8 +7,8 @@
  */
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import type { Concern } from './concern.ts'
-import { electionRules, isListening } from './elections.ts'
+import type { Operation } from './operation.ts'
+import { electionRules, isHealthy } from './elections.ts'
 import { changeOf } from './partition-change.ts'
 
 export interface RenewLeaderEpochs {
@@ -27,7 +27,7 @@ export interface LeaderEpochsRenewed {
   readonly errorMessage: string | null
 }
 
-export const renewLeaderEpochs: Concern<RenewLeaderEpochs, LeaderEpochsRenewed> = {
+export const renewLeaderEpochs: Operation<RenewLeaderEpochs, LeaderEpochsRenewed> = {
   decide(request, context) {
     const { image } = context
     const { brokerId, brokerEpoch } = request
@@ -36,7 +36,7 @@ export const renewLeaderEpochs: Concern<RenewLeaderEpochs, LeaderEpochsRenewed> 
       const message = `Stale broker epoch: broker ${brokerId} has epoch ${epoch ?? 'none'}, the request has ${brokerEpoch}`
       return { records: [], response: { error: 'STALE_BROKER_EPOCH', errorMessage: message } }
     }
-    const rulesOf = electionRules(context, (id) => id !== brokerId && isListening(context, id))
+    const rulesOf = electionRules(context, (id) => id !== brokerId && isHealthy(context, id))
     const records = request.partitions.flatMap(
       ({ topicId, partitionId, leaderEpoch }): MetadataRecordInput[] => {
         const topic = image.topicsById.get(topicId)
@@ -51,5 +51,5 @@ export const renewLeaderEpochs: Concern<RenewLeaderEpochs, LeaderEpochsRenewed> 
     return { records, response: { error: 'NONE', errorMessage: null } }
   },
 
-  refuse: (_request, error, errorMessage) => ({ error, errorMessage }),
+  reject: (_request, error, errorMessage) => ({ error, errorMessage }),
 }

@@ -77,7 +77,7 @@ export function changeOf(
   target: PartitionTarget,
   rules: ElectionRules,
 ): PartitionChange | null {
-  const moved = completed(
+  const assignment = completeReassignment(
     {
       replicas: target.replicas ?? before.replicas,
       addingReplicas: target.addingReplicas ?? before.addingReplicas,
@@ -87,11 +87,11 @@ export function changeOf(
     before.leader,
     rules,
   )
-  const { replicas } = moved
-  const elected = elect(before, moved, target, rules)
+  const { replicas } = assignment
+  const elected = elect(before, assignment, target, rules)
   const { leader, isr, isUnclean } = elected
-  const elr = isUnclean ? [] : eligibleAfter(before, moved.replicas, isr, target, rules)
-  const lastKnown = lastKnownOf(before, { ...moved, isr }, { ...elected, elr }, target, rules)
+  const elr = isUnclean ? [] : eligibleAfter(before, assignment.replicas, isr, target, rules)
+  const lastKnown = lastKnownOf(before, { ...assignment, isr }, { ...elected, elr }, target, rules)
   const isRecovering = isUnclean || (before.isRecovering && target.hasRecovered !== true)
   const hasLostReplica = before.replicas.some((id) => !replicas.includes(id))
   const raisesEpoch = leader !== before.leader || isUnclean || (hasLostReplica && leader !== null)
@@ -99,10 +99,12 @@ export function changeOf(
     ...(raisesEpoch ? { leader: leader ?? NO_LEADER } : {}),
     ...(isSame(isr, before.isr) ? {} : { isr }),
     ...(isSame(replicas, before.replicas) ? {} : { replicas }),
-    ...(isSame(moved.addingReplicas, before.addingReplicas) ? {} : { addingReplicas: moved.addingReplicas }),
-    ...(isSame(moved.removingReplicas, before.removingReplicas)
+    ...(isSame(assignment.addingReplicas, before.addingReplicas)
       ? {}
-      : { removingReplicas: moved.removingReplicas }),
+      : { addingReplicas: assignment.addingReplicas }),
+    ...(isSame(assignment.removingReplicas, before.removingReplicas)
+      ? {}
+      : { removingReplicas: assignment.removingReplicas }),
     ...(isRecovering === before.isRecovering ? {} : { leaderRecoveryState: isRecovering ? 1 : 0 }),
     ...(isSame(elr, before.eligibleLeaderReplicas) ? {} : { eligibleLeaderReplicas: elr }),
     ...(isSame(lastKnown, before.lastKnownEligibleLeaders) ? {} : { lastKnownElr: lastKnown }),
@@ -110,7 +112,7 @@ export function changeOf(
   return Object.keys(change).length === 0 ? null : change
 }
 
-interface Moved {
+interface Assignment {
   readonly replicas: readonly number[]
   readonly addingReplicas: readonly number[]
   readonly removingReplicas: readonly number[]
@@ -122,15 +124,19 @@ interface Moved {
  * one of its members can lead. Only then may the removed replicas, and their copies of acknowledged records, be
  * dropped.
  */
-function completed(moved: Moved, leader: number | null, rules: ElectionRules): Moved {
-  const { addingReplicas, removingReplicas } = moved
-  if (addingReplicas.length === 0 && removingReplicas.length === 0) return moved
-  const replicas = moved.replicas.filter((id) => !removingReplicas.includes(id))
-  const isr = moved.isr.filter((id) => !removingReplicas.includes(id))
+function completeReassignment(
+  assignment: Assignment,
+  leader: number | null,
+  rules: ElectionRules,
+): Assignment {
+  const { addingReplicas, removingReplicas } = assignment
+  if (addingReplicas.length === 0 && removingReplicas.length === 0) return assignment
+  const replicas = assignment.replicas.filter((id) => !removingReplicas.includes(id))
+  const isr = assignment.isr.filter((id) => !removingReplicas.includes(id))
   const isDone =
     addingReplicas.every((id) => isr.includes(id) || removingReplicas.includes(id)) &&
     isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
-  if (!isDone || !isr.some((id) => id === leader || rules.mayLead(id))) return moved
+  if (!isDone || !isr.some((id) => id === leader || rules.mayLead(id))) return assignment
   return { replicas, isr, addingReplicas: [], removingReplicas: [] }
 }
 
@@ -143,8 +149,13 @@ interface Elected {
   readonly isProven?: boolean
 }
 
-function elect(before: PartitionImage, moved: Moved, target: PartitionTarget, rules: ElectionRules): Elected {
-  const { replicas, isr } = moved
+function elect(
+  before: PartitionImage,
+  assignment: Assignment,
+  target: PartitionTarget,
+  rules: ElectionRules,
+): Elected {
+  const { replicas, isr } = assignment
   const clean = (leader: number, within = isr): Elected => ({ leader, isr: within, isUnclean: false })
   const mayLeadFrom = (set: readonly number[]) => (id: number) => set.includes(id) && rules.mayLead(id)
   const current = before.leader !== null && isr.includes(before.leader) ? before.leader : null
@@ -160,7 +171,7 @@ function elect(before: PartitionImage, moved: Moved, target: PartitionTarget, ru
 
   const { comparison, mayLead } = rules
   let known: readonly number[]
-  if (comparison === undefined) known = lastKnownAfter(before, moved, target, rules)
+  if (comparison === undefined) known = lastKnownAfter(before, assignment, target, rules)
   else {
     const { reports = [] } = target
     const electorate = { ...comparison, mayLead, candidates: candidatesAfter(before, replicas, target) }
@@ -170,18 +181,18 @@ function elect(before: PartitionImage, moved: Moved, target: PartitionTarget, ru
     known = best === null ? electorate.candidates : [best]
   }
   // Without a comparison, the last leader is the best guess once no replica is known to be complete.
-  const isLastHope = comparison === undefined && isr.length === 0 && elr.length === 0
+  const electsLastKnown = comparison === undefined && isr.length === 0 && elr.length === 0
   const mayBeUnclean = rules.allowsUnclean || target.election === 'unclean'
   // A replica that is being added may be empty, and all others would truncate to match it.
   const candidates = mayBeUnclean
-    ? [...known, ...oldReplicas(moved), ...replicas]
-    : known.slice(0, isLastHope ? 1 : 0)
+    ? [...known, ...oldReplicas(assignment), ...replicas]
+    : known.slice(0, electsLastKnown ? 1 : 0)
   const chosen = candidates.find(rules.mayLead)
   if (chosen === undefined) return { leader: null, isr, isUnclean: false }
   return { leader: chosen, isr: [chosen], isUnclean: true }
 }
 
-function oldReplicas({ replicas, addingReplicas }: Moved): readonly number[] {
+function oldReplicas({ replicas, addingReplicas }: Assignment): readonly number[] {
   return replicas.filter((id) => !addingReplicas.includes(id))
 }
 
@@ -204,15 +215,15 @@ function candidatesAfter(
 
 function lastKnownOf(
   before: PartitionImage,
-  moved: Moved,
+  assignment: Assignment,
   { leader, isUnclean, isProven, elr }: Elected & { readonly elr: readonly number[] },
   target: PartitionTarget,
   rules: ElectionRules,
 ): readonly number[] {
-  const { replicas, isr } = moved
+  const { replicas, isr } = assignment
   const { comparison, minInsyncReplicas } = rules
   if (comparison === undefined) {
-    const known = lastKnownAfter(before, moved, target, rules)
+    const known = lastKnownAfter(before, assignment, target, rules)
     return leader === null ? known : known.filter((id) => !elr.includes(id))
   }
   if (isUnclean && isProven !== true) return []
@@ -231,18 +242,18 @@ function lastKnownOf(
  */
 function lastKnownAfter(
   before: PartitionImage,
-  moved: Moved,
+  assignment: Assignment,
   { uncleanId, hasLostLog }: PartitionTarget,
   { minInsyncReplicas }: ElectionRules,
 ): readonly number[] {
-  const { replicas, isr } = moved
+  const { replicas, isr } = assignment
   if (isr.length >= Math.min(minInsyncReplicas, replicas.length)) return []
   const eligible = [...before.isr, ...before.eligibleLeaderReplicas]
   const stopped = eligible.filter((id) => id === uncleanId)
   const last = before.leader === null ? [] : [before.leader]
   let known = [...last, ...before.lastKnownEligibleLeaders, ...stopped]
   if (hasLostLog === true) {
-    const others = isr.length === 0 ? [...eligible, ...oldReplicas(moved)] : []
+    const others = isr.length === 0 ? [...eligible, ...oldReplicas(assignment)] : []
     const isLost = (id: number): boolean => id === uncleanId
     known = [...[...known, ...others].filter((id) => !isLost(id)), ...others.filter(isLost)]
   }

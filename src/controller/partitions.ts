@@ -10,15 +10,15 @@ import { ITEMS_PER_REQUEST_MAX, PARTITIONS_PER_TOPIC_MAX } from '../metadata/lim
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { isInternalTopic } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { outcomeOf, Refusal, repeated, SUCCESS } from './concern.ts'
-import type { Concern, DecisionContext } from './concern.ts'
+import { outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
+import type { Operation, DecisionContext } from './operation.ts'
 import { checkAssignment, checkedGrowth, newPartitionRecord, placeReplicas } from './placement.ts'
 
 type CreatePartitionsRequest = RequestOf<'CreatePartitions'>
 type CreatePartitionsResponse = ResponseOf<'CreatePartitions'>
 type TopicRequest = CreatePartitionsRequest['topics'][number]
 
-export const createPartitions: Concern<CreatePartitionsRequest, CreatePartitionsResponse> = {
+export const createPartitions: Operation<CreatePartitionsRequest, CreatePartitionsResponse> = {
   decide(request, context) {
     const records: MetadataRecordInput[] = []
     const duplicates = repeated(request.topics.map((topic) => topic.name))
@@ -27,26 +27,26 @@ export const createPartitions: Concern<CreatePartitionsRequest, CreatePartitions
     const results = Array.from(distinct.values(), (topic) => {
       try {
         if (request.topics.length > ITEMS_PER_REQUEST_MAX) {
-          throw new Refusal(
+          throw new Rejection(
             'POLICY_VIOLATION',
             `The request names ${request.topics.length} topics, at most ${ITEMS_PER_REQUEST_MAX} are allowed`,
           )
         }
         if (duplicates.has(topic.name))
-          throw new Refusal('INVALID_REQUEST', 'Duplicate topic name in the request')
+          throw new Rejection('INVALID_REQUEST', 'Duplicate topic name in the request')
         const added = grow(topic, context, addedCount)
         addedCount += added.length
         if (!request.validateOnly) for (const record of added) records.push(record)
         return { name: topic.name, ...SUCCESS }
       } catch (error) {
-        if (!(error instanceof Refusal)) throw error
+        if (!(error instanceof Rejection)) throw error
         return { name: topic.name, ...outcomeOf(error.error, error.message) }
       }
     })
     return { records, response: { throttleTimeMs: 0, results } }
   },
 
-  refuse(request, error, message) {
+  reject(request, error, message) {
     const results = request.topics.map(({ name }) => ({ name, ...outcomeOf(error, message) }))
     return { throttleTimeMs: 0, results }
   },
@@ -56,57 +56,59 @@ function grow(request: TopicRequest, context: DecisionContext, addedCount: numbe
   const { image } = context
   const topic = image.topicsByName.get(request.name)
   if (topic === undefined)
-    throw new Refusal('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${quote(request.name)}`)
+    throw new Rejection('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${quote(request.name)}`)
   if (isInternalTopic(topic.name)) {
     const reason = 'it is an internal topic, and its stored state is located by the partition count'
-    throw new Refusal(
+    throw new Rejection(
       'INVALID_TOPIC_EXCEPTION',
       `Cannot add partitions to topic ${quote(topic.name)}: ${reason}`,
     )
   }
   const currentCount = topic.partitions.length
-  const wanted = request.count
-  if (wanted === currentCount)
-    throw new Refusal('INVALID_PARTITIONS', `The topic has ${currentCount} partitions already`)
-  if (wanted < currentCount) {
-    throw new Refusal(
+  const requested = request.count
+  if (requested === currentCount)
+    throw new Rejection('INVALID_PARTITIONS', `The topic has ${currentCount} partitions already`)
+  if (requested < currentCount) {
+    throw new Rejection(
       'INVALID_PARTITIONS',
-      `Cannot reduce the partition count from ${currentCount} to ${wanted}`,
+      `Cannot reduce the partition count from ${currentCount} to ${requested}`,
     )
   }
-  if (wanted > PARTITIONS_PER_TOPIC_MAX) {
-    throw new Refusal(
+  if (requested > PARTITIONS_PER_TOPIC_MAX) {
+    throw new Rejection(
       'INVALID_PARTITIONS',
-      `Number of partitions is ${wanted}, at most ${PARTITIONS_PER_TOPIC_MAX} are allowed in a topic`,
+      `Number of partitions is ${requested}, at most ${PARTITIONS_PER_TOPIC_MAX} are allowed in a topic`,
     )
   }
-  checkedGrowth(image, addedCount, wanted - currentCount)
+  checkedGrowth(image, addedCount, requested - currentCount)
   const assignments =
-    request.assignments === null ? placed(topic, wanted, context) : given(topic, request, context)
+    request.assignments === null
+      ? placedAssignments(topic, requested, context)
+      : givenAssignments(topic, request, context)
   return assignments.map((replicas, index) =>
     newPartitionRecord(image, topic.id, currentCount + index, replicas),
   )
 }
 
-function given(
+function givenAssignments(
   topic: TopicImage,
   request: TopicRequest,
   { image }: DecisionContext,
 ): readonly (readonly number[])[] {
   const currentCount = topic.partitions.length
   const assignments = (request.assignments ?? []).map(({ brokerIds }) => brokerIds)
-  const wantedCount = request.count - currentCount
-  if (assignments.length !== wantedCount) {
-    throw new Refusal(
+  const requestedCount = request.count - currentCount
+  if (assignments.length !== requestedCount) {
+    throw new Rejection(
       'INVALID_REPLICA_ASSIGNMENT',
-      `Cannot add ${wantedCount} partitions: the request has ${assignments.length} replica assignments`,
+      `Cannot add ${requestedCount} partitions: the request has ${assignments.length} replica assignments`,
     )
   }
   const replicationFactor = targetFactorOf(topic)
   for (const [index, replicas] of assignments.entries()) {
     checkAssignment(image, replicas, currentCount + index)
     if (replicas.length !== replicationFactor) {
-      throw new Refusal(
+      throw new Rejection(
         'INVALID_REPLICA_ASSIGNMENT',
         `Partition ${currentCount + index} has ${replicas.length} replicas, the topic has ${replicationFactor}`,
       )
@@ -122,7 +124,7 @@ function targetFactorOf({ partitions }: TopicImage): number {
 }
 
 /** Continues the placement sequence of the existing partitions. */
-function placed(
+function placedAssignments(
   topic: TopicImage,
   count: number,
   { image }: DecisionContext,
@@ -130,7 +132,7 @@ function placed(
   const brokers = liveBrokers(image)
   const replicationFactor = targetFactorOf(topic)
   if (replicationFactor > brokers.length) {
-    throw new Refusal(
+    throw new Rejection(
       'INVALID_REPLICATION_FACTOR',
       `The topic has ${replicationFactor} replicas, but only ${brokers.length} of ${image.brokers.size} brokers are alive`,
     )

@@ -14,9 +14,9 @@ import {
   REPLICAS_PER_PARTITION_MAX,
 } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
-import { Refusal } from './concern.ts'
+import { Rejection } from './operation.ts'
 import { isAvailable } from './elections.ts'
-import { NEARNESSES, Neighbours } from './neighbours.ts'
+import { OVERLAPS, FailureDomains } from './failure-domains.ts'
 
 /** Counts each broker's preferred leaderships, including those that the current request adds. */
 export class LeaderTally {
@@ -32,7 +32,7 @@ export class LeaderTally {
   }
 
   /** @returns The index of a broker with the lowest count; ties are broken at random. */
-  drawLeast(brokers: readonly BrokerImage[], random: Pick<Random, 'below'>): number {
+  pickLeast(brokers: readonly BrokerImage[], random: Pick<Random, 'below'>): number {
     const counts = brokers.map(({ id }) => this.#known().get(id) ?? 0)
     const least = Math.min(...counts)
     const indexes = [...counts.keys()].filter((index) => counts[index] === least)
@@ -91,13 +91,13 @@ function pickFrom(
     return brokers[(leaderIndex + distance) % brokers.length]!
   })
   const picked = [leader]
-  const neighbours = new Neighbours(picked)
-  for (const nearest of NEARNESSES) {
+  const domains = new FailureDomains(picked)
+  for (const overlapMax of OVERLAPS) {
     for (const broker of others) {
       if (picked.length === count) break
-      if (picked.includes(broker) || neighbours.nearness(broker) > nearest) continue
+      if (picked.includes(broker) || domains.overlap(broker) > overlapMax) continue
       picked.push(broker)
-      neighbours.add(broker)
+      domains.add(broker)
     }
   }
   return picked.map((broker) => broker.id)
@@ -108,23 +108,23 @@ function pickFrom(
  * @throws {Rejection} `INVALID_REPLICA_ASSIGNMENT`.
  */
 export function checkAssignment(image: ClusterImage, replicas: readonly number[], index: number): void {
-  const refuse = (problem: string): never => {
-    throw new Refusal(
+  const reject = (problem: string): never => {
+    throw new Rejection(
       'INVALID_REPLICA_ASSIGNMENT',
       `Cannot assign replicas to partition ${index}: ${problem}`,
     )
   }
-  if (replicas.length === 0) refuse('the replica list is empty')
+  if (replicas.length === 0) reject('the replica list is empty')
   if (replicas.length > image.brokers.size)
-    refuse(`the replica list has ${replicas.length} brokers, the cluster has ${image.brokers.size}`)
-  if (new Set(replicas).size < replicas.length) refuse('the replica list has a duplicate broker')
+    reject(`the replica list has ${replicas.length} brokers, the cluster has ${image.brokers.size}`)
+  if (new Set(replicas).size < replicas.length) reject('the replica list has a duplicate broker')
   const unknown = replicas.filter((id) => !image.brokers.has(id))
-  if (unknown.length > 0) refuse(`there is no broker ${unknown.join(', ')}`)
+  if (unknown.length > 0) reject(`there is no broker ${unknown.join(', ')}`)
   if (replicas.length > REPLICAS_PER_PARTITION_MAX)
-    refuse(
+    reject(
       `the replica list has ${replicas.length} brokers, at most ${REPLICAS_PER_PARTITION_MAX} are allowed`,
     )
-  if (!replicas.some((id) => isAvailable(image, id))) refuse('all brokers in the replica list are offline')
+  if (!replicas.some((id) => isAvailable(image, id))) reject('all brokers in the replica list are offline')
 }
 
 /**
@@ -136,14 +136,14 @@ export function checkAssignment(image: ClusterImage, replicas: readonly number[]
 export function checkedGrowth(image: ClusterImage, alreadyCount: number, addedCount: number): number {
   const inRequest = alreadyCount + addedCount
   if (inRequest > PARTITIONS_PER_REQUEST_MAX) {
-    throw new Refusal(
+    throw new Rejection(
       'POLICY_VIOLATION',
       `The request would create ${inRequest} partitions, at most ${PARTITIONS_PER_REQUEST_MAX} are allowed: split it`,
     )
   }
   const total = image.partitionCount + inRequest
   if (total > PARTITIONS_TOTAL_MAX) {
-    throw new Refusal(
+    throw new Rejection(
       'POLICY_VIOLATION',
       `The cluster would have ${total} partitions, at most ${PARTITIONS_TOTAL_MAX} are allowed`,
     )

@@ -4,7 +4,7 @@
  */
 import { PRODUCER_ID_BLOCK_COUNT } from '../metadata/limits.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import type { Concern } from './concern.ts'
+import type { Operation } from './operation.ts'
 
 export interface AllocateProducerIds {
   readonly brokerId: number
@@ -19,17 +19,17 @@ export interface ProducerIdBlock {
   readonly count: number
 }
 
-export const allocateProducerIds: Concern<AllocateProducerIds, ProducerIdBlock> = {
+export const allocateProducerIds: Operation<AllocateProducerIds, ProducerIdBlock> = {
   decide(request, { image }) {
-    const refused = (error: ErrorName, message: string) => ({
+    const rejected = (error: ErrorName, message: string) => ({
       records: [],
-      response: allocateProducerIds.refuse(request, error, message),
+      response: allocateProducerIds.reject(request, error, message),
     })
     const { brokerId, brokerEpoch } = request
     const broker = image.brokers.get(brokerId)
-    if (broker === undefined) return refused('BROKER_ID_NOT_REGISTERED', `There is no broker ${brokerId}`)
+    if (broker === undefined) return rejected('BROKER_ID_NOT_REGISTERED', `There is no broker ${brokerId}`)
     if (broker.epoch !== brokerEpoch) {
-      return refused(
+      return rejected(
         'STALE_BROKER_EPOCH',
         `Stale broker epoch: broker ${brokerId} has epoch ${broker.epoch}, the request has ${brokerEpoch}`,
       )
@@ -37,12 +37,12 @@ export const allocateProducerIds: Concern<AllocateProducerIds, ProducerIdBlock> 
     const firstId = image.nextProducerId
     const nextProducerId = firstId + PRODUCER_ID_BLOCK_COUNT
     if (!Number.isSafeInteger(nextProducerId))
-      return refused('UNKNOWN_SERVER_ERROR', 'Cannot allocate producer IDs: the ID range is exhausted')
+      return rejected('UNKNOWN_SERVER_ERROR', 'Cannot allocate producer IDs: the ID range is exhausted')
     return {
       records: [{ kind: 'producerIds', brokerId, brokerEpoch, nextProducerId }],
       response: { error: 'NONE', errorMessage: null, firstId, count: PRODUCER_ID_BLOCK_COUNT },
     }
   },
 
-  refuse: (_request, error, errorMessage) => ({ error, errorMessage, firstId: -1, count: 0 }),
+  reject: (_request, error, errorMessage) => ({ error, errorMessage, firstId: -1, count: 0 }),
 }

@@ -11,8 +11,8 @@ import { quote } from '../metadata/config-table.ts'
 import { ITEMS_PER_REQUEST_MAX, REPLICAS_PER_PARTITION_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { outcomeOf, Refusal, SUCCESS } from './concern.ts'
-import type { Concern } from './concern.ts'
+import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
+import type { Operation } from './operation.ts'
 import { electionRules } from './elections.ts'
 import { changeOf } from './partition-change.ts'
 import type { PartitionTarget } from './partition-change.ts'
@@ -21,9 +21,9 @@ type AlterRequest = RequestOf<'AlterPartitionReassignments'>
 type AlterResponse = ResponseOf<'AlterPartitionReassignments'>
 type ListRequest = RequestOf<'ListPartitionReassignments'>
 type ListResponse = ResponseOf<'ListPartitionReassignments'>
-type TopicMoves = ListResponse['topics'][number]
+type TopicReassignments = ListResponse['topics'][number]
 
-export const alterPartitionReassignments: Concern<AlterRequest, AlterResponse> = {
+export const alterPartitionReassignments: Operation<AlterRequest, AlterResponse> = {
   decide(request, context) {
     const { image } = context
     const { allowReplicationFactorChange } = request
@@ -32,7 +32,7 @@ export const alterPartitionReassignments: Concern<AlterRequest, AlterResponse> =
       const message = `The request names ${count} partitions, at most ${ITEMS_PER_REQUEST_MAX} are allowed`
       return {
         records: [],
-        response: alterPartitionReassignments.refuse(request, 'POLICY_VIOLATION', message),
+        response: alterPartitionReassignments.reject(request, 'POLICY_VIOLATION', message),
       }
     }
     const rulesOf = electionRules(context)
@@ -44,18 +44,18 @@ export const alterPartitionReassignments: Concern<AlterRequest, AlterResponse> =
         try {
           const partition = topic?.partitions[partitionIndex]
           if (topic === undefined || partition === undefined)
-            throw new Refusal(
+            throw new Rejection(
               'UNKNOWN_TOPIC_OR_PARTITION',
               `There is no partition ${quote(name)}-${partitionIndex}`,
             )
           const key = `${topic.id}:${partitionIndex}`
-          if (seen.has(key)) throw new Refusal('INVALID_REQUEST', 'Duplicate partition in the request')
+          if (seen.has(key)) throw new Rejection('INVALID_REQUEST', 'Duplicate partition in the request')
           seen.add(key)
           const rules = rulesOf(topic)
           const target =
             replicas === null
-              ? moveBack(partition)
-              : moveTo(partition, replicas, image, allowReplicationFactorChange)
+              ? cancelReassignment(partition)
+              : startReassignment(partition, replicas, image, allowReplicationFactorChange)
           const change = changeOf(partition, target, rules)
           if (change !== null)
             records.push({
@@ -66,7 +66,7 @@ export const alterPartitionReassignments: Concern<AlterRequest, AlterResponse> =
             })
           return { partitionIndex, ...SUCCESS }
         } catch (error) {
-          if (!(error instanceof Refusal)) throw error
+          if (!(error instanceof Rejection)) throw error
           return { partitionIndex, ...outcomeOf(error.error, error.message) }
         }
       })
@@ -75,7 +75,7 @@ export const alterPartitionReassignments: Concern<AlterRequest, AlterResponse> =
     return { records, response: { throttleTimeMs: 0, allowReplicationFactorChange, ...SUCCESS, responses } }
   },
 
-  refuse: ({ allowReplicationFactorChange }, error, message) => ({
+  reject: ({ allowReplicationFactorChange }, error, message) => ({
     throttleTimeMs: 0,
     allowReplicationFactorChange,
     ...outcomeOf(error, message),
@@ -88,34 +88,34 @@ export const alterPartitionReassignments: Concern<AlterRequest, AlterResponse> =
  * omits is listed as both adding and removing: it may be empty, and was not an original replica.
  * @throws {Rejection} `INVALID_REPLICA_ASSIGNMENT`, `INVALID_REPLICATION_FACTOR`.
  */
-export function moveTo(
+export function startReassignment(
   partition: PartitionImage,
   replicas: readonly number[],
   image: ClusterImage,
   allowsFactorChange = true,
 ): PartitionTarget {
-  const refuse = (problem: string): never => {
-    throw new Refusal('INVALID_REPLICA_ASSIGNMENT', `Cannot reassign the partition: ${problem}`)
+  const reject = (problem: string): never => {
+    throw new Rejection('INVALID_REPLICA_ASSIGNMENT', `Cannot reassign the partition: ${problem}`)
   }
-  if (replicas.length === 0) refuse('the replica list is empty')
+  if (replicas.length === 0) reject('the replica list is empty')
   if (replicas.length > REPLICAS_PER_PARTITION_MAX)
-    refuse(
+    reject(
       `the replica list has ${replicas.length} brokers, at most ${REPLICAS_PER_PARTITION_MAX} are allowed`,
     )
-  if (new Set(replicas).size < replicas.length) refuse('the replica list has a duplicate broker')
+  if (new Set(replicas).size < replicas.length) reject('the replica list has a duplicate broker')
   const unknown = replicas.filter((id) => !image.brokers.has(id))
-  if (unknown.length > 0) refuse(`there is no broker ${unknown.join(', ')}`)
+  if (unknown.length > 0) reject(`there is no broker ${unknown.join(', ')}`)
   const { addingReplicas: alreadyAdding } = partition
   const factor = partition.replicas.length - alreadyAdding.length
   if (!allowsFactorChange && replicas.length !== factor) {
     const message = `Cannot change the replication factor from ${factor} to ${replicas.length}: the request does not allow it`
-    throw new Refusal('INVALID_REPLICATION_FACTOR', message)
+    throw new Rejection('INVALID_REPLICATION_FACTOR', message)
   }
   const removingReplicas = partition.replicas.filter((id) => !replicas.includes(id))
   const all = [...replicas, ...removingReplicas]
   const addingReplicas = all.filter((id) => !partition.replicas.includes(id) || alreadyAdding.includes(id))
   if (all.length > 2 * REPLICAS_PER_PARTITION_MAX)
-    refuse('the reassignment in progress has too many replicas; cancel it first')
+    reject('the reassignment in progress has too many replicas; cancel it first')
   return { replicas: all, addingReplicas, removingReplicas }
 }
 
@@ -123,23 +123,23 @@ export function moveTo(
  * Cancels a reassignment and restores the original replicas.
  * @throws {Rejection} `NO_REASSIGNMENT_IN_PROGRESS`; `INVALID_REPLICA_ASSIGNMENT` if none of them is in the ISR or ELR.
  */
-function moveBack(partition: PartitionImage): PartitionTarget {
+function cancelReassignment(partition: PartitionImage): PartitionTarget {
   const { addingReplicas, removingReplicas } = partition
   if (addingReplicas.length === 0 && removingReplicas.length === 0)
-    throw new Refusal('NO_REASSIGNMENT_IN_PROGRESS', 'Cannot cancel the reassignment: none is in progress')
+    throw new Rejection('NO_REASSIGNMENT_IN_PROGRESS', 'Cannot cancel the reassignment: none is in progress')
   const isOld = (id: number): boolean => !addingReplicas.includes(id)
   const replicas = partition.replicas.filter(isOld)
   const isr = partition.isr.filter(isOld)
   if (isr.length === 0 && !partition.eligibleLeaderReplicas.some(isOld)) {
     const problem = 'none of the original replicas is in sync'
-    throw new Refusal('INVALID_REPLICA_ASSIGNMENT', `Cannot cancel the reassignment: ${problem}`)
+    throw new Rejection('INVALID_REPLICA_ASSIGNMENT', `Cannot cancel the reassignment: ${problem}`)
   }
   return { replicas, isr, addingReplicas: [], removingReplicas: [] }
 }
 
 /** Lists the reassignments in progress, for the requested partitions or for all. */
 export function listPartitionReassignments(request: ListRequest, image: ClusterImage): ListResponse {
-  const topics: TopicMoves[] = []
+  const topics: TopicReassignments[] = []
   const add = (topic: TopicImage | undefined, indexes: Iterable<number>): void => {
     if (topic === undefined) return
     const partitions = [...new Set(indexes)].flatMap((partitionIndex) => {

@@ -12,8 +12,8 @@ import type { ErrorName } from '../protocol/errors.ts'
 import { deriveKeys, findScramVariant, ITERATIONS_MAX, ITERATIONS_MIN } from '../security/sasl/scram.ts'
 import type { ScramKeys } from '../security/sasl/scram.ts'
 import { TOKENS_MECHANISM } from '../security/token-format.ts'
-import { outcomeOf, Refusal, repeated, SUCCESS } from './concern.ts'
-import type { Concern } from './concern.ts'
+import { outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
+import type { Operation } from './operation.ts'
 
 type Request = RequestOf<'AlterUserScramCredentials'>
 type Response = ResponseOf<'AlterUserScramCredentials'>
@@ -54,7 +54,7 @@ export function rejectCredentialChanges(
   return { throttleTimeMs: 0, results: Array.from(users, (user) => ({ user, ...outcomeOf(error, message) })) }
 }
 
-export const alterScramCredentials: Concern<CredentialChanges, Response> = {
+export const alterScramCredentials: Operation<CredentialChanges, Response> = {
   decide(request, { image }) {
     const changes: Change[] = [...request.deletions, ...request.upsertions]
     if (!isVersionFinalized(image, VersionLevel.SECURITY)) {
@@ -69,9 +69,9 @@ export const alterScramCredentials: Concern<CredentialChanges, Response> = {
     const records: MetadataRecordInput[] = []
     const results = Array.from(new Map(changes.map((change) => [change.name, change])), ([user, change]) => {
       const record = duplicates.has(user)
-        ? new Refusal('DUPLICATE_RESOURCE', 'The request names the user twice')
+        ? new Rejection('DUPLICATE_RESOURCE', 'The request names the user twice')
         : recordFor(change, request.keys.get(change), image, request.nowMs)
-      if (record instanceof Refusal) return { user, ...outcomeOf(record.error, record.message) }
+      if (record instanceof Rejection) return { user, ...outcomeOf(record.error, record.message) }
       records.push(record)
       const isDeleted =
         record.kind === 'removeUserScramCredential' && image.scramCredentials.get(user)?.size === 1
@@ -82,7 +82,7 @@ export const alterScramCredentials: Concern<CredentialChanges, Response> = {
     return { records, response: { throttleTimeMs: 0, results } }
   },
 
-  refuse: rejectCredentialChanges,
+  reject: rejectCredentialChanges,
 }
 
 function recordFor(
@@ -90,24 +90,24 @@ function recordFor(
   keys: ScramKeys | undefined,
   image: ClusterImage,
   nowMs: number,
-): MetadataRecordInput | Refusal {
+): MetadataRecordInput | Rejection {
   const { name, mechanism } = change
-  const unacceptable = (message: string): Refusal => new Refusal('UNACCEPTABLE_CREDENTIAL', message)
+  const unacceptable = (message: string): Rejection => new Rejection('UNACCEPTABLE_CREDENTIAL', message)
   if (name === '' || name.length > NAME_LENGTH_MAX)
     return unacceptable(`A user name must have 1 to ${NAME_LENGTH_MAX} characters`)
   if (mechanism === TOKENS_MECHANISM && !('salt' in change)) {
     return isVersionFinalized(image, VersionLevel.TOKEN_REVOCATION)
       ? { kind: 'tokenRevocation', name, revokedAtMs: nowMs }
-      : new Refusal(
+      : new Rejection(
           'UNSUPPORTED_VERSION',
           `Cannot revoke tokens: ${upgradeRequired(image, VersionLevel.TOKEN_REVOCATION)}`,
         )
   }
   if (findScramVariant(mechanism) === undefined)
-    return new Refusal('UNSUPPORTED_SASL_MECHANISM', `Unknown SCRAM mechanism ${mechanism}`)
+    return new Rejection('UNSUPPORTED_SASL_MECHANISM', `Unknown SCRAM mechanism ${mechanism}`)
   if (!('salt' in change)) {
     if (image.scramCredentials.get(name)?.has(mechanism) !== true)
-      return new Refusal('RESOURCE_NOT_FOUND', 'The credential does not exist')
+      return new Rejection('RESOURCE_NOT_FOUND', 'The credential does not exist')
     return { kind: 'removeUserScramCredential', name, mechanism }
   }
   const { salt, iterations } = change

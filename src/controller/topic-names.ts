@@ -10,7 +10,7 @@ import {
   topicCollisionKey,
 } from '../metadata/topic-name.ts'
 import type { ErrorName } from '../protocol/errors.ts'
-import { Refusal } from './concern.ts'
+import { Rejection } from './operation.ts'
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 
 /** The names in use while one CreateTopics request is decided. */
@@ -30,15 +30,15 @@ export class TopicNames {
 
   /** @throws {Rejection} If a new topic cannot have this name. */
   check(name: string): void {
-    const rejection = (cause: string, error: ErrorName = 'INVALID_TOPIC_EXCEPTION'): Refusal =>
-      new Refusal(error, `Cannot create topic ${quote(name)}: ${cause}`)
+    const rejection = (cause: string, error: ErrorName = 'INVALID_TOPIC_EXCEPTION'): Rejection =>
+      new Rejection(error, `Cannot create topic ${quote(name)}: ${cause}`)
     if (name === CLUSTER_METADATA_TOPIC)
       throw rejection('it is the name of the metadata log', 'INVALID_REQUEST')
     const problem = findTopicNameProblem(name)
     if (problem !== null)
-      throw new Refusal('INVALID_TOPIC_EXCEPTION', `Topic name ${quote(name)} is not allowed: ${problem}`)
+      throw new Rejection('INVALID_TOPIC_EXCEPTION', `Topic name ${quote(name)} is not allowed: ${problem}`)
     if (this.#image.topicsByName.has(name))
-      throw new Refusal('TOPIC_ALREADY_EXISTS', `Topic ${quote(name)} already exists`)
+      throw new Rejection('TOPIC_ALREADY_EXISTS', `Topic ${quote(name)} already exists`)
 
     const sameLetters = this.#byLowerCase?.get(name.toLowerCase()) ?? name
     if (sameLetters !== name)

@@ -22,8 +22,8 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
 import { CONSUMER_OFFSETS_TOPIC, isInternalTopic } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { layersBelowTopic, outcomeOf, Refusal, repeated, SUCCESS } from './concern.ts'
-import type { Concern, DecisionContext, Outcome } from './concern.ts'
+import { layersBelowTopic, outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
+import type { Operation, DecisionContext, Outcome } from './operation.ts'
 import { checkMinInsyncReplicas } from './configs.ts'
 import {
   checkAssignment,
@@ -42,7 +42,7 @@ type CreateTopicResult = CreateTopicsResponse['topics'][number]
 /** Requests the cluster's default partition count or replication factor. */
 const USE_DEFAULT = -1
 
-export const createTopics: Concern<CreateTopicsRequest, CreateTopicsResponse> = {
+export const createTopics: Operation<CreateTopicsRequest, CreateTopicsResponse> = {
   decide(request, context) {
     const records: MetadataRecordInput[] = []
     const duplicates = repeated(request.topics.map((topic) => topic.name))
@@ -54,13 +54,16 @@ export const createTopics: Concern<CreateTopicsRequest, CreateTopicsResponse> = 
     const results = firstOfEachName(request.topics).map((topic) =>
       attempt(topic.name, () => {
         if (request.topics.length > ITEMS_PER_REQUEST_MAX) {
-          throw new Refusal(
+          throw new Rejection(
             'POLICY_VIOLATION',
             `The request names ${request.topics.length} topics, at most ${ITEMS_PER_REQUEST_MAX} are allowed`,
           )
         }
         if (duplicates.has(topic.name))
-          throw new Refusal('INVALID_REQUEST', `The request names topic ${quote(topic.name)} more than once`)
+          throw new Rejection(
+            'INVALID_REQUEST',
+            `The request names topic ${quote(topic.name)} more than once`,
+          )
         const { topicRecords, result } = create(topic, context, batch)
         if (request.validateOnly) return { ...result, topicId: ZERO_UUID }
         for (const record of topicRecords) records.push(record)
@@ -70,7 +73,7 @@ export const createTopics: Concern<CreateTopicsRequest, CreateTopicsResponse> = 
     return { records, response: { throttleTimeMs: 0, topics: results } }
   },
 
-  refuse(request, error, message) {
+  reject(request, error, message) {
     const topics = firstOfEachName(request.topics).map(({ name }) => failure(name, outcomeOf(error, message)))
     return { throttleTimeMs: 0, topics }
   },
@@ -129,7 +132,7 @@ function create(
 /** Without compaction alone, retention would delete the coordinator's state. */
 function checkInternalTopic(name: string, config: ConfigEntries): void {
   if (config.get('cleanup.policy')?.trim() === 'compact') return
-  throw new Refusal(
+  throw new Rejection(
     'INVALID_TOPIC_EXCEPTION',
     `Cannot create topic ${quote(name)}: the name is reserved for ${name === CONSUMER_OFFSETS_TOPIC ? 'group offsets' : 'transactions'}, which require cleanup.policy=compact`,
   )
@@ -138,7 +141,7 @@ function checkInternalTopic(name: string, config: ConfigEntries): void {
 function checkedConfigs(topic: CreatableTopic, context: DecisionContext): ConfigEntries {
   const entries = new Map<string, string>()
   for (const { name, value } of topic.configs) {
-    if (value === null) throw new Refusal('INVALID_CONFIG', `Cannot set ${quote(name)}: it has no value`)
+    if (value === null) throw new Rejection('INVALID_CONFIG', `Cannot set ${quote(name)}: it has no value`)
     // As in Kafka, the last value of a repeated key applies.
     entries.set(name, value)
   }
@@ -149,7 +152,7 @@ function checkedConfigs(topic: CreatableTopic, context: DecisionContext): Config
 
 function givenAssignments(topic: CreatableTopic, image: ClusterImage): readonly (readonly number[])[] {
   if (topic.numPartitions !== USE_DEFAULT || topic.replicationFactor !== USE_DEFAULT) {
-    throw new Refusal(
+    throw new Rejection(
       'INVALID_REQUEST',
       'Both an assignment and a partition count or replication factor are given; with an assignment both must be -1',
     )
@@ -159,14 +162,14 @@ function givenAssignments(topic: CreatableTopic, image: ClusterImage): readonly 
   const replicationFactor = sorted[0]!.brokerIds.length
   for (const [index, { partitionIndex, brokerIds }] of sorted.entries()) {
     if (partitionIndex !== index) {
-      throw new Refusal(
+      throw new Rejection(
         'INVALID_REPLICA_ASSIGNMENT',
         `Partitions must be numbered from 0 without a gap: partition ${index} is missing or given twice`,
       )
     }
     checkAssignment(image, brokerIds, index)
     if (brokerIds.length !== replicationFactor) {
-      throw new Refusal(
+      throw new Rejection(
         'INVALID_REPLICA_ASSIGNMENT',
         `Partition ${index} has ${brokerIds.length} replicas, partition 0 has ${replicationFactor}: all partitions need the same replication factor`,
       )
@@ -185,40 +188,40 @@ function placedAssignments(
   const replicationFactor =
     topic.replicationFactor === USE_DEFAULT ? defaultReplicationFactor : topic.replicationFactor
   if (replicationFactor < 1) {
-    throw new Refusal(
+    throw new Rejection(
       'INVALID_REPLICATION_FACTOR',
       `Replication factor is ${replicationFactor}, must be at least 1 or -1 for the default`,
     )
   }
   if (partitionCount < 1)
-    throw new Refusal(
+    throw new Rejection(
       'INVALID_PARTITIONS',
       `Number of partitions is ${partitionCount}, must be at least 1 or -1 for the default`,
     )
   if (partitionCount > PARTITIONS_PER_TOPIC_MAX) throw tooManyPartitions(partitionCount)
   if (replicationFactor > REPLICAS_PER_PARTITION_MAX) {
-    throw new Refusal(
+    throw new Rejection(
       'INVALID_REPLICATION_FACTOR',
       `Replication factor is ${replicationFactor}, at most ${REPLICAS_PER_PARTITION_MAX} is allowed`,
     )
   }
   const brokers = liveBrokers(image)
   if (replicationFactor > brokers.length) {
-    throw new Refusal(
+    throw new Rejection(
       'INVALID_REPLICATION_FACTOR',
       `Replication factor is ${replicationFactor}, but only ${brokers.length} of ${image.brokers.size} brokers are alive`,
     )
   }
   return placeReplicas(brokers, {
-    start: leaders.drawLeast(brokers, random),
+    start: leaders.pickLeast(brokers, random),
     firstIndex: 0,
     partitionCount,
     replicationFactor,
   })
 }
 
-function tooManyPartitions(count: number): Refusal {
-  return new Refusal(
+function tooManyPartitions(count: number): Rejection {
+  return new Rejection(
     'INVALID_PARTITIONS',
     `Number of partitions is ${count}, at most ${PARTITIONS_PER_TOPIC_MAX} are allowed in a topic`,
   )
@@ -241,7 +244,7 @@ function attempt(name: string, task: () => CreateTopicResult): CreateTopicResult
   try {
     return task()
   } catch (error) {
-    if (error instanceof Refusal) return failure(name, outcomeOf(error.error, error.message))
+    if (error instanceof Rejection) return failure(name, outcomeOf(error.error, error.message))
     if (error instanceof ConfigError) return failure(name, outcomeOf('INVALID_CONFIG', error.message))
     throw error
   }
@@ -267,7 +270,7 @@ type DeleteTopicsRequest = RequestOf<'DeleteTopics'>
 type DeleteTopicsResponse = ResponseOf<'DeleteTopics'>
 type DeleteTopicResult = DeleteTopicsResponse['responses'][number]
 
-export const deleteTopics: Concern<DeleteTopicsRequest, DeleteTopicsResponse> = {
+export const deleteTopics: Operation<DeleteTopicsRequest, DeleteTopicsResponse> = {
   decide(request, context) {
     const records: MetadataRecordInput[] = []
     const targets = deletionTargets(request)
@@ -278,13 +281,13 @@ export const deleteTopics: Concern<DeleteTopicsRequest, DeleteTopicsResponse> = 
     const results = targets.map(({ name, topicId }): DeleteTopicResult => {
       try {
         if (name !== null && duplicateNames.has(name))
-          throw new Refusal('INVALID_REQUEST', 'Duplicate topic name in the request')
+          throw new Rejection('INVALID_REQUEST', 'Duplicate topic name in the request')
         if (duplicateIds.has(topicId))
-          throw new Refusal('INVALID_REQUEST', 'Duplicate topic ID in the request')
+          throw new Rejection('INVALID_REQUEST', 'Duplicate topic ID in the request')
         const topic = findDeletable(name, topicId, targets.length, context)
         if (isInternalTopic(topic.name)) {
           const reason = `Cannot delete topic ${quote(topic.name)}: it is an internal topic that stores group or transaction state`
-          throw new Refusal('INVALID_TOPIC_EXCEPTION', reason)
+          throw new Rejection('INVALID_TOPIC_EXCEPTION', reason)
         }
         if (ids.has(topic.id) && names.has(topic.name)) {
           const reason = `Cannot delete topic ${quote(topic.name)}: the request lists it both by name and by ID`
@@ -293,7 +296,7 @@ export const deleteTopics: Concern<DeleteTopicsRequest, DeleteTopicsResponse> = 
         records.push({ kind: 'removeTopic', topicId: topic.id })
         return { name: topic.name, topicId: topic.id, ...SUCCESS }
       } catch (error) {
-        if (!(error instanceof Refusal)) throw error
+        if (!(error instanceof Rejection)) throw error
         return { name, topicId, ...outcomeOf(error.error, error.message) }
       }
     })
@@ -303,7 +306,7 @@ export const deleteTopics: Concern<DeleteTopicsRequest, DeleteTopicsResponse> = 
     return { records, response: { throttleTimeMs: 0, responses } }
   },
 
-  refuse(request, error, message) {
+  reject(request, error, message) {
     const responses = deletionTargets(request).map((target) => ({ ...target, ...outcomeOf(error, message) }))
     return { throttleTimeMs: 0, responses }
   },
@@ -316,24 +319,25 @@ function findDeletable(
   { image, settings }: DecisionContext,
 ) {
   if (count > ITEMS_PER_REQUEST_MAX) {
-    throw new Refusal(
+    throw new Rejection(
       'POLICY_VIOLATION',
       `The request names ${count} topics, at most ${ITEMS_PER_REQUEST_MAX} are allowed`,
     )
   }
   if (!settings.cluster.deleteTopicEnable)
-    throw new Refusal('TOPIC_DELETION_DISABLED', 'Topics cannot be deleted: delete.topic.enable is false')
+    throw new Rejection('TOPIC_DELETION_DISABLED', 'Topics cannot be deleted: delete.topic.enable is false')
   if (name !== null && topicId !== ZERO_UUID)
-    throw new Refusal('INVALID_REQUEST', 'Either a topic name or a topic id must be given, not both')
+    throw new Rejection('INVALID_REQUEST', 'Either a topic name or a topic id must be given, not both')
   if (name === null && topicId === ZERO_UUID)
-    throw new Refusal('INVALID_REQUEST', 'Neither a topic name nor a topic id is given')
+    throw new Rejection('INVALID_REQUEST', 'Neither a topic name nor a topic id is given')
   if (name === null) {
     const topic = image.topicsById.get(topicId)
-    if (topic === undefined) throw new Refusal('UNKNOWN_TOPIC_ID', `Topic ID ${topicId} does not exist`)
+    if (topic === undefined) throw new Rejection('UNKNOWN_TOPIC_ID', `Topic ID ${topicId} does not exist`)
     return topic
   }
   const topic = image.topicsByName.get(name)
-  if (topic === undefined) throw new Refusal('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${quote(name)}`)
+  if (topic === undefined)
+    throw new Rejection('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${quote(name)}`)
   return topic
 }
 

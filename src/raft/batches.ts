@@ -83,7 +83,7 @@ export function findVoters(batch: Uint8Array): VoterSet | null {
 }
 
 /** The voter IDs in a leader change batch, or null for any other batch. @throws {RecordError | DecodeError} */
-export function findElectorate(batch: Uint8Array): readonly number[] | null {
+export function findLeaderChangeVoters(batch: Uint8Array): readonly number[] | null {
   if (!isControl(attributesAt(batch, 0))) return null
   const record = readControlRecord(batch)
   if (record?.type !== CONTROL_TYPES.LEADER_CHANGE || record.value === null) return null
@@ -137,13 +137,13 @@ export function readBatch(batch: Uint8Array): BatchContent {
 }
 
 /** Concatenates the chunks. A single chunk is returned without copying. */
-export function joinBytes(pieces: readonly Uint8Array[]): Uint8Array {
-  if (pieces.length === 1) return pieces[0]!
-  const bytes = new Uint8Array(pieces.reduce((size, piece) => size + piece.length, 0))
+export function joinBytes(chunks: readonly Uint8Array[]): Uint8Array {
+  if (chunks.length === 1) return chunks[0]!
+  const bytes = new Uint8Array(chunks.reduce((size, chunk) => size + chunk.length, 0))
   let position = 0
-  for (const piece of pieces) {
-    bytes.set(piece, position)
-    position += piece.length
+  for (const chunk of chunks) {
+    bytes.set(chunk, position)
+    position += chunk.length
   }
   return bytes
 }

@@ -12,7 +12,7 @@ import { assert, broken } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { Random } from '../env/index.ts'
 import type { QuorumState } from './quorum-state.ts'
-import type { HeardLeader } from './metadata-quorum.ts'
+import type { LeaderContact } from './metadata-quorum.ts'
 import type { Envelope, FetchResponse, FetchSnapshotResponse, RaftMessage } from './raft-messages.ts'
 import type { SnapshotId } from './snapshot-file.ts'
 import type { Endpoint, Voter, VoterHistory } from './voter-set.ts'
@@ -51,7 +51,7 @@ export interface RaftSettings {
 }
 
 /** The last batch of a log whose last leader was the only voter. A leader that lacks it belongs to another quorum. */
-export interface LoneEnd {
+export interface SoleVoterEnd {
   readonly voterId: number
   readonly offset: number
   /** The epoch of the record before `offset`. */
@@ -134,18 +134,18 @@ export class CoreState {
   voted: Voter | null
   leaderId: number | null = null
   /** The last leader that this node followed, in any epoch. */
-  lastLeader: HeardLeader | null = null
+  lastLeader: LeaderContact | null = null
   /** The leader of this epoch according to any message, even if this node has not reached it. */
-  namedLeaderId: number | null = null
+  reportedLeaderId: number | null = null
   /** The endpoints of that leader, as another node reported them. */
-  #namedPlace: { readonly id: number; readonly endpoints: readonly Endpoint[] } | null = null
+  #reportedEndpoints: { readonly id: number; readonly endpoints: readonly Endpoint[] } | null = null
   nowMs: number
   /** Null once the leader is known to have this batch, or if there is none to check. */
-  loneEnd: LoneEnd | null
+  soleVoterEnd: SoleVoterEnd | null
   /** The log is being truncated or replaced. The node neither fetches nor becomes a candidate meanwhile. */
-  isCutting = false
+  isTruncating = false
   /** While bootstrapping: the nodes that last reported a different voter list, with that list. */
-  readonly strangers = new Map<number, readonly number[]>()
+  readonly voterMismatches = new Map<number, readonly number[]>()
   /**
    * Recovery lost synced records, which this node may have acknowledged. It neither votes nor becomes a candidate until
    * it has caught up.
@@ -169,7 +169,7 @@ export class CoreState {
     /** The end offset of the newest snapshot, whose content is committed. */
     readonly highWatermark: number
     readonly nowMs: number
-    readonly loneEnd?: LoneEnd | null
+    readonly soleVoterEnd?: SoleVoterEnd | null
     readonly isIncomplete?: boolean
   }) {
     const { state } = options
@@ -179,7 +179,7 @@ export class CoreState {
     this.settings = options.settings
     this.random = options.random
     this.nowMs = options.nowMs
-    this.loneEnd = options.loneEnd ?? null
+    this.soleVoterEnd = options.soleVoterEnd ?? null
     this.isIncomplete = options.isIncomplete ?? false
     this.#highWatermark = options.highWatermark
     this.epoch = state.leaderEpoch
@@ -207,21 +207,21 @@ export class CoreState {
    * No record lists the voters yet, so they come from the configuration, which may be wrong. A configuration that gives
    * every voter's directory ID is taken as verified.
    */
-  get isFounding(): boolean {
+  get isBootstrapping(): boolean {
     const { latest, latestOffset } = this.voters
     return latestOffset < 0 && latest.voters.some(({ directoryId }) => directoryId === ZERO_UUID)
   }
 
   /** The configured voter IDs, ascending; empty unless bootstrapping. */
-  get foundingIds(): number[] {
-    return this.isFounding ? this.voters.latest.voters.map(({ id }) => id) : []
+  get bootstrapVoterIds(): number[] {
+    return this.isBootstrapping ? this.voters.latest.voters.map(({ id }) => id) : []
   }
 
   /** Records another node's bootstrap voter list. @returns Whether this node bootstraps with the same list. */
-  foundsWith(fromId: number, voterIds: readonly number[]): boolean {
-    const isShared = this.isFounding && voterIds.join() === this.foundingIds.join()
-    if (isShared || !this.isFounding || voterIds.length === 0) this.strangers.delete(fromId)
-    else this.strangers.set(fromId, voterIds)
+  matchBootstrapVoters(fromId: number, voterIds: readonly number[]): boolean {
+    const isShared = this.isBootstrapping && voterIds.join() === this.bootstrapVoterIds.join()
+    if (isShared || !this.isBootstrapping || voterIds.length === 0) this.voterMismatches.delete(fromId)
+    else this.voterMismatches.set(fromId, voterIds)
     return isShared
   }
 
@@ -237,8 +237,8 @@ export class CoreState {
 
   /** A node's possible endpoints: those in the log, which may be stale, and those reported for it as the leader. */
   endpointsOf(id: number): Endpoint[] {
-    const said = this.#namedPlace?.id === id ? this.#namedPlace.endpoints : []
-    return [...this.loggedEndpoints(id), ...said]
+    const reported = this.#reportedEndpoints?.id === id ? this.#reportedEndpoints.endpoints : []
+    return [...this.loggedEndpoints(id), ...reported]
   }
 
   get ownEndpoints(): Endpoint[] {
@@ -246,8 +246,8 @@ export class CoreState {
   }
 
   /** Records a leader's endpoints. A node with an empty or old log may have no other way to find it. */
-  heardPlace(id: number, endpoints: readonly Endpoint[]): void {
-    if (endpoints.length > 0) this.#namedPlace = { id, endpoints }
+  recordLeaderEndpoints(id: number, endpoints: readonly Endpoint[]): void {
+    if (endpoints.length > 0) this.#reportedEndpoints = { id, endpoints }
   }
 
   /** The IDs of the other voters. */
@@ -261,7 +261,7 @@ export class CoreState {
     this.epoch = epoch
     this.voted = null
     this.leaderId = null
-    this.namedLeaderId = null
+    this.reportedLeaderId = null
     this.#persist = true
   }
 
@@ -281,7 +281,7 @@ export class CoreState {
   }
 
   /** A random deadline between `ms` and twice `ms` from now, so that nodes do not act in lockstep. */
-  drawDeadline(ms: number): number {
+  randomDeadline(ms: number): number {
     return this.nowMs + ms + this.random.below(Math.max(1, Math.floor(ms)))
   }
 
@@ -295,9 +295,9 @@ export class CoreState {
   }
 
   /** @param request - The request that this message responds to. The response goes to its sender's directory ID. */
-  send(to: number, body: Body, answers: Envelope | null = null): number {
-    const correlationId = answers?.correlationId ?? this.nextCorrelationId()
-    this.effect({ kind: 'send', to, message: this.addressed(to, body, correlationId, answers) })
+  send(to: number, body: Body, request: Envelope | null = null): number {
+    const correlationId = request?.correlationId ?? this.nextCorrelationId()
+    this.effect({ kind: 'send', to, message: this.addressed(to, body, correlationId, request) })
     return correlationId
   }
 
@@ -305,13 +305,13 @@ export class CoreState {
     to: number,
     body: B,
     correlationId: number,
-    answers: Envelope | null = null,
+    request: Envelope | null = null,
   ): Extract<RaftMessage, { kind: B['kind'] }> {
     const message: Envelope & B = {
       ...body,
       fromId: this.self.id,
       fromDirectoryId: this.self.directoryId,
-      toDirectoryId: answers?.fromDirectoryId ?? this.directoryOf(to),
+      toDirectoryId: request?.fromDirectoryId ?? this.directoryOf(to),
       epoch: this.epoch,
       leaderId: this.leaderId ?? -1,
       correlationId,

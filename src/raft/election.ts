@@ -16,15 +16,15 @@
 import type { CoreState } from './core-state.ts'
 import { LeaderSearch } from './leader-search.ts'
 import type { FetchResponse, VoteResponse } from './raft-messages.ts'
-import { IdleRole } from './role.ts'
+import { BaseRole } from './role.ts'
 import type { DiskEvent, Transitions } from './role.ts'
 import type { Voter } from './voter-set.ts'
 
 /** Sends vote requests to the other voters and counts the granted votes. */
-class Poll {
+class VoteRound {
   readonly #state: CoreState
   readonly #isPreVote: boolean
-  readonly #asked = new Map<number, number>()
+  readonly #correlationIds = new Map<number, number>()
   readonly #granted = new Map<number, Voter>()
 
   constructor(state: CoreState, isPreVote: boolean) {
@@ -32,8 +32,8 @@ class Poll {
     this.#isPreVote = isPreVote
     for (const id of state.peers) {
       const { lastEpoch, endOffset: logEndOffset } = state.log
-      const { foundingIds: voterIds } = state
-      this.#asked.set(
+      const { bootstrapVoterIds: voterIds } = state
+      this.#correlationIds.set(
         id,
         state.send(id, { kind: 'VoteRequest', isPreVote, lastEpoch, logEndOffset, voterIds }),
       )
@@ -44,18 +44,19 @@ class Poll {
     this.#granted.set(this.#state.self.id, this.#state.self)
   }
 
-  onVoteResponse(answer: VoteResponse): void {
-    const voter = { id: answer.fromId, directoryId: answer.fromDirectoryId }
-    const isAnswer =
-      answer.isPreVote === this.#isPreVote && answer.correlationId === this.#asked.get(answer.fromId)
-    if (isAnswer) this.#state.foundsWith(answer.fromId, answer.voterIds)
-    if (isAnswer && answer.isGranted && this.#state.voters.latest.has(voter))
+  onVoteResponse(response: VoteResponse): void {
+    const voter = { id: response.fromId, directoryId: response.fromDirectoryId }
+    const isExpected =
+      response.isPreVote === this.#isPreVote &&
+      response.correlationId === this.#correlationIds.get(response.fromId)
+    if (isExpected) this.#state.matchBootstrapVoters(response.fromId, response.voterIds)
+    if (isExpected && response.isGranted && this.#state.voters.latest.has(voter))
       this.#granted.set(voter.id, voter)
   }
 
   get isWon(): boolean {
     const { latest } = this.#state.voters
-    if (this.#isPreVote && this.#state.isFounding) return this.#granted.size === latest.voters.length
+    if (this.#isPreVote && this.#state.isBootstrapping) return this.#granted.size === latest.voters.length
     return latest.isMajority(new Set(this.#granted.keys()))
   }
 
@@ -64,25 +65,25 @@ class Poll {
   }
 }
 
-export class Prospective extends IdleRole {
+export class Prospective extends BaseRole {
   readonly kind = 'prospective'
   readonly #state: CoreState
   readonly #to: Transitions
   readonly #search: LeaderSearch
-  #poll: Poll
-  #pollEndMs: number
+  #round: VoteRound
+  #roundEndMs: number
 
   constructor(state: CoreState, to: Transitions) {
     super()
     this.#state = state
     this.#to = to
     this.#search = new LeaderSearch(state, state.leaderId)
-    this.#poll = this.#ask()
-    this.#pollEndMs = state.drawDeadline(state.settings.electionTimeoutMs)
+    this.#round = this.#startPreVote()
+    this.#roundEndMs = state.randomDeadline(state.settings.electionTimeoutMs)
   }
 
   get deadlineMs(): number {
-    return Math.min(this.#pollEndMs, this.#search.deadlineMs)
+    return Math.min(this.#roundEndMs, this.#search.deadlineMs)
   }
 
   onTick(): void {
@@ -91,39 +92,39 @@ export class Prospective extends IdleRole {
       this.#to.toUnattached(null)
       return
     }
-    if (this.#poll.isWon) {
+    if (this.#round.isWon) {
       this.#to.toCandidate()
       return
     }
-    if (state.nowMs >= this.#pollEndMs) {
-      this.#poll = this.#ask()
-      this.#pollEndMs = state.drawDeadline(state.settings.electionTimeoutMs)
+    if (state.nowMs >= this.#roundEndMs) {
+      this.#round = this.#startPreVote()
+      this.#roundEndMs = state.randomDeadline(state.settings.electionTimeoutMs)
     }
     this.#search.onTick()
   }
 
-  override onVoteResponse(answer: VoteResponse): void {
-    this.#poll.onVoteResponse(answer)
-    if (this.#poll.isWon) this.#to.toCandidate()
+  override onVoteResponse(response: VoteResponse): void {
+    this.#round.onVoteResponse(response)
+    if (this.#round.isWon) this.#to.toCandidate()
   }
 
-  override onFetchResponse(answer: FetchResponse): void {
-    const leaderId = this.#search.onFetchResponse(answer)
+  override onFetchResponse(response: FetchResponse): void {
+    const leaderId = this.#search.onFetchResponse(response)
     if (leaderId !== null) this.#to.toFollower(leaderId)
   }
 
-  #ask(): Poll {
-    const poll = new Poll(this.#state, true)
-    poll.grantSelf()
-    return poll
+  #startPreVote(): VoteRound {
+    const round = new VoteRound(this.#state, true)
+    round.grantSelf()
+    return round
   }
 }
 
-export class Candidate extends IdleRole {
+export class Candidate extends BaseRole {
   readonly kind = 'candidate'
   readonly #state: CoreState
   readonly #to: Transitions
-  readonly #poll: Poll
+  readonly #round: VoteRound
   /** Set once this node's own vote is durable, because the requests are sent only then. */
   deadlineMs = Infinity
 
@@ -132,7 +133,7 @@ export class Candidate extends IdleRole {
     super()
     this.#state = state
     this.#to = to
-    this.#poll = new Poll(state, false)
+    this.#round = new VoteRound(state, false)
   }
 
   onTick(): void {
@@ -146,17 +147,17 @@ export class Candidate extends IdleRole {
     const { leaderEpoch, votedId } = event.state
     if (leaderEpoch !== this.#state.epoch || votedId !== this.#state.self.id) return
     const { settings, diskDelayMs } = this.#state
-    this.deadlineMs = this.#state.drawDeadline(settings.electionTimeoutMs) + 2 * diskDelayMs
-    this.#poll.grantSelf()
+    this.deadlineMs = this.#state.randomDeadline(settings.electionTimeoutMs) + 2 * diskDelayMs
+    this.#round.grantSelf()
     this.#decide()
   }
 
-  override onVoteResponse(answer: VoteResponse): void {
-    this.#poll.onVoteResponse(answer)
+  override onVoteResponse(response: VoteResponse): void {
+    this.#round.onVoteResponse(response)
     this.#decide()
   }
 
   #decide(): void {
-    if (this.#poll.isWon) this.#to.toLeader(this.#poll.granting)
+    if (this.#round.isWon) this.#to.toLeader(this.#round.granting)
   }
 }

@@ -19,24 +19,24 @@
  * One request is in flight at a time. Responses to other requests or from other epochs are dropped.
  */
 import { assert } from '../base/assert.ts'
-import type { CoreState, LoneEnd } from './core-state.ts'
+import type { CoreState, SoleVoterEnd } from './core-state.ts'
 import { QuorumError } from './metadata-quorum.ts'
 import { RAFT_ERRORS } from './raft-messages.ts'
 import type { FetchResponse, FetchSnapshotResponse } from './raft-messages.ts'
-import { IdleRole } from './role.ts'
+import { BaseRole } from './role.ts'
 import type { DiskEvent, Transitions } from './role.ts'
 import { SnapshotFetch } from './snapshot-fetch.ts'
 
-export class Follower extends IdleRole {
+export class Follower extends BaseRole {
   readonly kind = 'follower'
   readonly leaderId: number
   readonly #state: CoreState
   readonly #to: Transitions
   /** When the leader is presumed lost. */
-  #giveUpMs: number
+  #fetchDeadlineMs: number
   #request: { readonly correlationId: number; readonly retryMs: number } | null = null
   /** No request is sent before this time, after an error from the leader or the disk. */
-  #pauseEndMs = 0
+  #backoffEndMs = 0
   #isAppending = false
   #leaderHighWatermark = 0
   #hasLeaderLostRecords = false
@@ -47,83 +47,83 @@ export class Follower extends IdleRole {
     this.#state = state
     this.#to = to
     this.leaderId = leaderId
-    this.#giveUpMs = this.#drawGiveUp()
-    this.#advance()
+    this.#fetchDeadlineMs = this.#nextFetchDeadline()
+    this.#sendNext()
   }
 
   get deadlineMs(): number {
     const retryMs =
-      this.#request?.retryMs ?? (this.#pauseEndMs > this.#state.nowMs ? this.#pauseEndMs : Infinity)
-    return Math.min(this.#giveUpMs, retryMs)
+      this.#request?.retryMs ?? (this.#backoffEndMs > this.#state.nowMs ? this.#backoffEndMs : Infinity)
+    return Math.min(this.#fetchDeadlineMs, retryMs)
   }
 
   onTick(): void {
     const state = this.#state
-    if (state.nowMs >= this.#giveUpMs) {
+    if (state.nowMs >= this.#fetchDeadlineMs) {
       // This node sends no fetch while it waits for its own disk, so the missing response means nothing.
-      if (!state.isCutting && !this.#isWriting) {
+      if (!state.isTruncating && !this.#isWriting) {
         if (state.isVoter) this.#to.toProspective()
         else this.#to.toUnattached(null)
         return
       }
-      this.#giveUpMs = this.#drawGiveUp()
+      this.#fetchDeadlineMs = this.#nextFetchDeadline()
     }
     if (this.#request !== null && state.nowMs >= this.#request.retryMs) this.#request = null
-    this.#advance()
+    this.#sendNext()
   }
 
-  override onFetchResponse(answer: FetchResponse): void {
-    if (!this.#isAwaited(answer)) return
+  override onFetchResponse(response: FetchResponse): void {
+    if (!this.#isAwaited(response)) return
     this.#request = null
-    if (answer.errorCode !== RAFT_ERRORS.NONE) {
+    if (response.errorCode !== RAFT_ERRORS.NONE) {
       // The leader has resigned, and its EndQuorumEpoch was lost.
-      if (answer.errorCode === RAFT_ERRORS.NOT_LEADER) {
+      if (response.errorCode === RAFT_ERRORS.NOT_LEADER) {
         this.#to.toUnattached(null)
         return
       }
-      this.#pause()
+      this.#backOff()
       return
     }
-    this.#heard()
-    this.#state.foundsWith(this.leaderId, answer.voterIds)
-    const { loneEnd } = this.#state
-    if (loneEnd !== null) this.#compare(loneEnd, answer)
-    else if (answer.snapshotEpoch >= 0) {
-      const id = { endOffset: answer.snapshotEndOffset, epoch: answer.snapshotEpoch }
+    this.#recordContact()
+    this.#state.matchBootstrapVoters(this.leaderId, response.voterIds)
+    const { soleVoterEnd } = this.#state
+    if (soleVoterEnd !== null) this.#checkSoleVoterEnd(soleVoterEnd, response)
+    else if (response.snapshotEpoch >= 0) {
+      const id = { endOffset: response.snapshotEndOffset, epoch: response.snapshotEpoch }
       // A leader has every committed record, so its snapshot must end beyond the local high watermark.
       if (id.endOffset <= this.#state.highWatermark) {
         if (this.#isOfSoleVoter(this.#state.log.endOffset)) this.#reportLoss()
-        else this.#pause()
+        else this.#backOff()
         return
       }
       this.#snapshot = new SnapshotFetch(id)
-    } else if (answer.divergingEpoch >= 0) {
-      this.#truncate(answer.divergingEpoch, answer.divergingEndOffset)
+    } else if (response.divergingEpoch >= 0) {
+      this.#truncate(response.divergingEpoch, response.divergingEndOffset)
     } else {
-      this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, answer.highWatermark)
-      if (answer.records.length > 0) {
+      this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, response.highWatermark)
+      if (response.records.length > 0) {
         this.#isAppending = true
-        this.#state.effect({ kind: 'appendRecords', epoch: this.#state.epoch, records: answer.records })
+        this.#state.effect({ kind: 'appendRecords', epoch: this.#state.epoch, records: response.records })
       } else if (this.#state.isIncomplete) {
         this.#state.isIncomplete = false
         this.#state.effect({ kind: 'markComplete' })
       }
       this.#followHighWatermark()
     }
-    this.#advance()
+    this.#sendNext()
   }
 
-  override onFetchSnapshotResponse(answer: FetchSnapshotResponse): void {
-    if (!this.#isAwaited(answer) || this.#snapshot === null) return
+  override onFetchSnapshotResponse(response: FetchSnapshotResponse): void {
+    if (!this.#isAwaited(response) || this.#snapshot === null) return
     this.#request = null
-    if (answer.errorCode === RAFT_ERRORS.NOT_LEADER) {
+    if (response.errorCode === RAFT_ERRORS.NOT_LEADER) {
       this.#to.toUnattached(null)
       return
     }
-    this.#heard()
+    this.#recordContact()
     // If the leader has deleted the snapshot, it has a newer one, which the next fetch response names.
-    if (!this.#snapshot.onChunk(this.#state, answer)) this.#snapshot = null
-    this.#advance()
+    if (!this.#snapshot.onChunk(this.#state, response)) this.#snapshot = null
+    this.#sendNext()
   }
 
   override onDisk(event: DiskEvent): void {
@@ -131,20 +131,20 @@ export class Follower extends IdleRole {
       case 'appended':
         this.#isAppending = false
         break
-      case 'appendRefused':
+      case 'appendRejected':
       case 'rolledBack':
         this.#isAppending = false
         {
-          this.#pause()
+          this.#backOff()
           return
         }
       case 'snapshotInstalled':
         this.#snapshot = null
         break
-      case 'snapshotRefused':
+      case 'snapshotRejected':
         this.#snapshot = null
         {
-          this.#pause()
+          this.#backOff()
           return
         }
       case 'chunkWritten':
@@ -152,13 +152,13 @@ export class Follower extends IdleRole {
         break
       case 'persisted':
       case 'durable':
-        this.#giveUpMs = Math.max(this.#giveUpMs, this.#drawGiveUp())
+        this.#fetchDeadlineMs = Math.max(this.#fetchDeadlineMs, this.#nextFetchDeadline())
         break
       case 'truncated':
         break
     }
     this.#followHighWatermark()
-    this.#advance()
+    this.#sendNext()
   }
 
   get #isWriting(): boolean {
@@ -174,16 +174,16 @@ export class Follower extends IdleRole {
 
   #reportLoss(): void {
     if (this.#hasLeaderLostRecords) {
-      this.#pause()
+      this.#backOff()
       return
     }
     this.#hasLeaderLostRecords = true
     this.#state.effect({ kind: 'leaderStale', leaderId: this.leaderId })
   }
 
-  #heard(): void {
-    this.#giveUpMs = this.#drawGiveUp()
-    this.#state.lastLeader = { id: this.leaderId, heardMs: this.#state.nowMs }
+  #recordContact(): void {
+    this.#fetchDeadlineMs = this.#nextFetchDeadline()
+    this.#state.lastLeader = { id: this.leaderId, lastContactMs: this.#state.nowMs }
   }
 
   /** The local high watermark is the leader's, capped at the local durable end offset. */
@@ -193,11 +193,11 @@ export class Follower extends IdleRole {
   }
 
   /** Sends the next request, unless a request, a write or a backoff is in progress. */
-  #advance(): void {
+  #sendNext(): void {
     const state = this.#state
     const { log, settings } = state
-    if (this.#request !== null || this.#isAppending || state.isCutting) return
-    if (log.durableEndOffset < log.endOffset || state.nowMs < this.#pauseEndMs) return
+    if (this.#request !== null || this.#isAppending || state.isTruncating) return
+    if (log.durableEndOffset < log.endOffset || state.nowMs < this.#backoffEndMs) return
     const correlationId =
       this.#snapshot === null ? this.#fetch() : this.#snapshot.request(state, this.leaderId)
     if (correlationId === null) return
@@ -206,11 +206,11 @@ export class Follower extends IdleRole {
   }
 
   #fetch(): number {
-    const { log, settings, highWatermark, loneEnd } = this.#state
+    const { log, settings, highWatermark, soleVoterEnd } = this.#state
     return this.#state.send(this.leaderId, {
       kind: 'FetchRequest',
-      fetchOffset: loneEnd?.offset ?? log.endOffset,
-      lastFetchedEpoch: loneEnd?.epochBefore ?? log.lastEpoch,
+      fetchOffset: soleVoterEnd?.offset ?? log.endOffset,
+      lastFetchedEpoch: soleVoterEnd?.epochBefore ?? log.lastEpoch,
       highWatermark,
       maxWaitMs: settings.fetchWaitMs,
       maxBytes: settings.fetchBytesMax,
@@ -220,9 +220,12 @@ export class Follower extends IdleRole {
   }
 
   /** @throws {QuorumError} `QUORUM_FOREIGN_LOG`, `QUORUM_LEADER_LOST_LOG` if the leader lacks this log's last batch. */
-  #compare({ voterId, batch }: LoneEnd, { divergingEpoch, snapshotEpoch, records }: FetchResponse): void {
+  #checkSoleVoterEnd(
+    { voterId, batch }: SoleVoterEnd,
+    { divergingEpoch, snapshotEpoch, records }: FetchResponse,
+  ): void {
     if (divergingEpoch < 0 && snapshotEpoch < 0 && records.length === 0) {
-      this.#pause()
+      this.#backOff()
       return
     }
     const isOwn = voterId === this.#state.self.id
@@ -239,7 +242,7 @@ export class Follower extends IdleRole {
       const message = `Cannot follow node ${this.leaderId}: the local metadata belongs to a cluster whose only voter was node ${voterId}, and the leader's log does not contain it`
       throw new QuorumError(isOwn ? 'QUORUM_FOREIGN_LOG' : 'QUORUM_LEADER_LOST_LOG', message)
     }
-    this.#state.loneEnd = null
+    this.#state.soleVoterEnd = null
   }
 
   /**
@@ -262,19 +265,19 @@ export class Follower extends IdleRole {
       offset >= state.highWatermark,
       `Cannot truncate committed records at offset ${offset}: the high watermark is ${state.highWatermark}`,
     )
-    state.isCutting = true
+    state.isTruncating = true
     state.effect({ kind: 'truncate', offset })
   }
 
-  #pause(): void {
-    this.#pauseEndMs = this.#state.nowMs + this.#state.settings.retryMs
+  #backOff(): void {
+    this.#backoffEndMs = this.#state.nowMs + this.#state.settings.retryMs
   }
 
-  #isAwaited(answer: FetchResponse | FetchSnapshotResponse): boolean {
-    return answer.fromId === this.leaderId && answer.correlationId === this.#request?.correlationId
+  #isAwaited(response: FetchResponse | FetchSnapshotResponse): boolean {
+    return response.fromId === this.leaderId && response.correlationId === this.#request?.correlationId
   }
 
-  #drawGiveUp(): number {
+  #nextFetchDeadline(): number {
     return this.#state.nowMs + this.#state.settings.fetchTimeoutMs
   }
 }

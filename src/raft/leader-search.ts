@@ -10,7 +10,7 @@ import type { FetchResponse } from './raft-messages.ts'
 export class LeaderSearch {
   readonly #state: CoreState
   #hint: number | null
-  #asked: { readonly id: number; readonly correlationId: number } | null = null
+  #request: { readonly id: number; readonly correlationId: number } | null = null
   #nextMs: number
 
   constructor(state: CoreState, hint: number | null) {
@@ -29,7 +29,7 @@ export class LeaderSearch {
     this.#nextMs = state.nowMs + state.settings.retryMs
     const { log, peers } = state
     // A fetch is an acknowledgement, so it must not cover records that are unsynced or about to be truncated.
-    if (peers.length === 0 || state.isCutting || log.durableEndOffset < log.endOffset) return
+    if (peers.length === 0 || state.isTruncating || log.durableEndOffset < log.endOffset) return
     const isUsable = this.#hint !== null && this.#hint !== state.self.id
     const id = isUsable ? this.#hint! : peers[state.random.below(peers.length)]!
     this.#hint = null
@@ -43,15 +43,17 @@ export class LeaderSearch {
       endpoints: state.ownEndpoints,
       hasLostRecords: false,
     })
-    this.#asked = { id, correlationId }
+    this.#request = { id, correlationId }
   }
 
   /** @returns The leader's ID, if the response came from the leader. */
-  onFetchResponse(answer: FetchResponse): number | null {
-    if (answer.fromId !== this.#asked?.id || answer.correlationId !== this.#asked.correlationId) return null
-    this.#asked = null
-    if (answer.errorCode === RAFT_ERRORS.NONE && answer.leaderId === answer.fromId) return answer.fromId
-    if (answer.leaderId >= 0) this.#hint = answer.leaderId
+  onFetchResponse(response: FetchResponse): number | null {
+    if (response.fromId !== this.#request?.id || response.correlationId !== this.#request.correlationId)
+      return null
+    this.#request = null
+    if (response.errorCode === RAFT_ERRORS.NONE && response.leaderId === response.fromId)
+      return response.fromId
+    if (response.leaderId >= 0) this.#hint = response.leaderId
     return null
   }
 }

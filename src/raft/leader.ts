@@ -14,19 +14,19 @@ import type { CoreState } from './core-state.ts'
 import { staleVoterError } from './stale-voter.ts'
 import type { FetchRequest, FetchSnapshotRequest } from './raft-messages.ts'
 import { NO_RECORDS, RAFT_ERRORS } from './raft-messages.ts'
-import { IdleRole } from './role.ts'
+import { BaseRole } from './role.ts'
 import type { DiskEvent, Transitions } from './role.ts'
 import { Tracker } from './tracker.ts'
 import type { Replica } from './tracker.ts'
 import type { Voter } from './voter-set.ts'
 
 /** The number of consecutive durable writes that a follower may make between two fetches. */
-const SILENT_WRITES = 3
+const WRITES_BETWEEN_FETCHES = 3
 
 /** Why the voter set cannot be changed now. */
-export type VoterChangeRefusal = 'not-ready' | 'change-pending' | 'too-much' | 'no-change'
+export type VoterChangeError = 'not-ready' | 'change-pending' | 'too-many-changes' | 'no-change'
 
-export class Leader extends IdleRole {
+export class Leader extends BaseRole {
   readonly kind = 'leader'
   readonly tracker = new Tracker()
   readonly #state: CoreState
@@ -34,14 +34,14 @@ export class Leader extends IdleRole {
   readonly #startMs: number
   #epochStartOffset: number | null = null
   #isChangingVoters = false
-  #reminderMs: number
+  #announceMs: number
 
   constructor(state: CoreState, to: Transitions, granting: readonly Voter[]) {
     super()
     this.#state = state
     this.#to = to
     this.#startMs = state.nowMs
-    this.#reminderMs = state.nowMs
+    this.#announceMs = state.nowMs
     const { voters } = state.voters.latest
     state.effect({ kind: 'appendLeaderChange', epoch: state.epoch, voters, granting })
   }
@@ -53,7 +53,7 @@ export class Leader extends IdleRole {
 
   get deadlineMs(): number {
     const isAlone = this.#state.peers.length === 0
-    let deadlineMs = isAlone ? Infinity : Math.min(this.#reminderMs, this.#resignMs())
+    let deadlineMs = isAlone ? Infinity : Math.min(this.#announceMs, this.#resignMs())
     for (const { waiting } of this.tracker.replicas())
       deadlineMs = Math.min(deadlineMs, waiting?.untilMs ?? Infinity)
     return deadlineMs
@@ -65,8 +65,8 @@ export class Leader extends IdleRole {
       this.resign()
       return
     }
-    if (state.nowMs >= this.#reminderMs && state.peers.length > 0) this.#remind()
-    this.#answerWaiting()
+    if (state.nowMs >= this.#announceMs && state.peers.length > 0) this.#announce()
+    this.#completeDelayed()
   }
 
   override onDisk(event: DiskEvent): void {
@@ -82,7 +82,7 @@ export class Leader extends IdleRole {
     }
     if (event.kind === 'rolledBack' || event.kind === 'appended') this.#isChangingVoters = false
     if (event.kind === 'appended') this.#epochStartOffset ??= state.log.endOffset - 1
-    this.#news()
+    this.#onProgress()
   }
 
   /**
@@ -97,14 +97,14 @@ export class Leader extends IdleRole {
     replica.waiting = null
     if (request.endpoints.length > 0) replica.endpoints = request.endpoints
     if (!this.#canContinue(request)) {
-      this.#answerElsewhere(request)
+      this.#sendDivergence(request)
       return true
     }
     replica.endOffset = Math.max(replica.endOffset, request.fetchOffset)
     replica.highWatermark = request.highWatermark
     const waitMs = Math.max(0, Math.min(request.maxWaitMs, this.#state.settings.fetchWaitMs))
     replica.waiting = { request, untilMs: this.#state.nowMs + waitMs }
-    this.#news()
+    this.#onProgress()
     return true
   }
 
@@ -137,36 +137,36 @@ export class Leader extends IdleRole {
    * Appends a new voter set if that is safe now (Raft dissertation section 4.1, and its correction of 2015). The record
    * includes each voter's reported endpoints, and its directory ID if that was unknown.
    */
-  changeVoters(wanted: readonly Voter[], differenceMax: number): VoterChangeRefusal | null {
+  changeVoters(requested: readonly Voter[], differenceMax: number): VoterChangeError | null {
     const state = this.#state
     const { latest, latestOffset } = state.voters
     // An earlier leader's uncommitted voter set can still be truncated until a record of this epoch is committed.
     if (this.#epochStartOffset === null || state.highWatermark <= this.#epochStartOffset) return 'not-ready'
     if (this.#isChangingVoters || latestOffset >= state.highWatermark) return 'change-pending'
-    const voters = wanted.map((voter) => this.#asSeen(voter))
+    const voters = requested.map((voter) => this.#withReportedState(voter))
     const isSame =
       latest.voters.length === voters.length &&
       voters.every((voter) => isSameEntry(latest.find(voter.id), voter))
     if (isSame) return 'no-change'
     // A different directory ID makes a different voter, unless the ID was unknown.
     const moved = voters.filter((voter) => latest.find(voter.id) !== null && !latest.has(voter)).length
-    const come = voters.filter(({ id }) => latest.find(id) === null).length
-    const gone = latest.voters.filter(({ id }) => !voters.some((voter) => voter.id === id)).length
-    if (come + gone + 2 * moved > differenceMax) return 'too-much'
+    const added = voters.filter(({ id }) => latest.find(id) === null).length
+    const removed = latest.voters.filter(({ id }) => !voters.some((voter) => voter.id === id)).length
+    if (added + removed + 2 * moved > differenceMax) return 'too-many-changes'
     this.#isChangingVoters = true
     state.effect({ kind: 'appendVoters', epoch: state.epoch, voters })
     return null
   }
 
   /** Called when the log, a follower's position or the voter set has changed. */
-  #news(): void {
+  #onProgress(): void {
     this.#raiseHighWatermark()
-    this.#answerWaiting()
+    this.#completeDelayed()
     if (this.#hasLeftQuorum()) {
       this.resign()
       return
     }
-    this.#renewVoters()
+    this.#refreshVoters()
   }
 
   #raiseHighWatermark(): void {
@@ -184,7 +184,7 @@ export class Leader extends IdleRole {
   }
 
   /** Rewrites the voter set when a voter's endpoints have changed or its directory ID has become known. */
-  #renewVoters(): void {
+  #refreshVoters(): void {
     const { voters } = this.#state.voters.latest
     if (voters.length > 1) this.changeVoters(voters, 0)
   }
@@ -193,7 +193,7 @@ export class Leader extends IdleRole {
    * Fills in the voter's directory ID, if unknown, and its current endpoints. A voter that reports none, as older
    * releases do, keeps its endpoints.
    */
-  #asSeen(voter: Voter): Voter {
+  #withReportedState(voter: Voter): Voter {
     const seen = voter.id === this.#state.self.id ? this.#state.self : this.tracker.find(voter)
     const directoryId = voter.directoryId === ZERO_UUID ? seen?.directoryId : voter.directoryId
     const { endpoints = [] } = seen ?? {}
@@ -204,9 +204,9 @@ export class Leader extends IdleRole {
   }
 
   /** Completes the delayed fetches that have something to return or have expired. */
-  #answerWaiting(): void {
+  #completeDelayed(): void {
     for (const replica of this.tracker.replicas()) {
-      if (replica.waiting !== null && this.#isDue(replica)) this.#answer(replica)
+      if (replica.waiting !== null && this.#isDue(replica)) this.#complete(replica)
     }
   }
 
@@ -217,7 +217,7 @@ export class Leader extends IdleRole {
     return hasRecords || replica.highWatermark < highWatermark || nowMs >= untilMs
   }
 
-  #answer(replica: Replica): void {
+  #complete(replica: Replica): void {
     const state = this.#state
     const { request } = replica.waiting!
     const { durableEndOffset } = state.log
@@ -259,27 +259,32 @@ export class Leader extends IdleRole {
     )
   }
 
-  #answerElsewhere(request: FetchRequest): void {
+  #sendDivergence(request: FetchRequest): void {
     const { log } = this.#state
     const snapshot = log.snapshots[0]
-    let where: Partial<FetchAnswer>
+    let divergence: Partial<FetchDivergence>
     if (this.#needsSnapshot(request.fetchOffset, request.lastFetchedEpoch) && snapshot !== undefined) {
-      where = { snapshotEndOffset: snapshot.endOffset, snapshotEpoch: snapshot.epoch }
+      divergence = { snapshotEndOffset: snapshot.endOffset, snapshotEpoch: snapshot.epoch }
     } else {
       const end = log.endOffsetForEpoch(request.lastFetchedEpoch)
-      where = { divergingEpoch: end.epoch, divergingEndOffset: end.endOffset }
+      divergence = { divergingEpoch: end.epoch, divergingEndOffset: end.endOffset }
     }
-    this.#state.effect({ kind: 'send', to: request.fromId, message: this.#response(request, where) })
+    this.#state.effect({ kind: 'send', to: request.fromId, message: this.#response(request, divergence) })
   }
 
-  #response(request: FetchRequest, where: Partial<FetchAnswer>) {
-    const nowhere = { divergingEpoch: -1, divergingEndOffset: -1, snapshotEndOffset: -1, snapshotEpoch: -1 }
-    const { highWatermark, foundingIds: voterIds } = this.#state
-    const news = {
+  #response(request: FetchRequest, divergence: Partial<FetchDivergence>) {
+    const noDivergence = {
+      divergingEpoch: -1,
+      divergingEndOffset: -1,
+      snapshotEndOffset: -1,
+      snapshotEpoch: -1,
+    }
+    const { highWatermark, bootstrapVoterIds: voterIds } = this.#state
+    const fields = {
       ...{ errorCode: RAFT_ERRORS.NONE, highWatermark, records: NO_RECORDS, voterIds },
       leaderEndpoints: [],
     }
-    const body = { ...nowhere, ...where, ...news }
+    const body = { ...noDivergence, ...divergence, ...fields }
     return this.#state.addressed(
       request.fromId,
       { kind: 'FetchResponse', ...body },
@@ -289,10 +294,10 @@ export class Leader extends IdleRole {
   }
 
   /** Sends BeginQuorumEpoch to the voters that are not fetching. */
-  #remind(): void {
+  #announce(): void {
     const state = this.#state
     const { fetchTimeoutMs } = state.settings
-    this.#reminderMs = state.nowMs + fetchTimeoutMs / 2
+    this.#announceMs = state.nowMs + fetchTimeoutMs / 2
     for (const voter of state.voters.latest.voters) {
       if (voter.id === state.self.id) continue
       const lastFetchMs = this.tracker.find(voter)?.lastFetchMs ?? -Infinity
@@ -303,13 +308,13 @@ export class Leader extends IdleRole {
 
   #resignMs(): number {
     const { voters, self, nowMs, settings } = this.#state
-    const heardMs = Math.max(this.#startMs, this.tracker.majorityHeardMs(voters.latest, self, nowMs))
+    const contactMs = Math.max(this.#startMs, this.tracker.majorityContactMs(voters.latest, self, nowMs))
     // A follower sends no fetch while it writes its epoch and syncs its log.
-    return heardMs + settings.checkQuorumMs + SILENT_WRITES * this.#state.diskDelayMs
+    return contactMs + settings.checkQuorumMs + WRITES_BETWEEN_FETCHES * this.#state.diskDelayMs
   }
 }
 
-interface FetchAnswer {
+interface FetchDivergence {
   readonly divergingEpoch: number
   readonly divergingEndOffset: number
   readonly snapshotEndOffset: number

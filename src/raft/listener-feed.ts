@@ -42,7 +42,7 @@ export class ListenerFeed {
   #delivery: Promise<void> = Promise.resolve()
   #isDelivering = false
   /** Set while the log is being replaced; nothing is read from it meanwhile. */
-  #isHeld = false
+  #isPaused = false
   #isStopped = false
 
   constructor(log: PartitionLog, snapshot: QuorumSnapshot | null, host: FeedHost) {
@@ -58,7 +58,7 @@ export class ListenerFeed {
   }
 
   /** Everything below this offset is committed and, if there is a listener, delivered. */
-  get seenOffset(): number {
+  get deliveredOffset(): number {
     return this.#listener === null ? this.#highWatermark : this.#nextOffset
   }
 
@@ -85,7 +85,7 @@ export class ListenerFeed {
   }
 
   /** Resolves when every append so far has resolved or rejected. */
-  async answered(): Promise<void> {
+  async drained(): Promise<void> {
     const last = this.#waiters.at(-1)
     if (last === undefined) return
     await new Promise<unknown>((resolve) => {
@@ -120,7 +120,7 @@ export class ListenerFeed {
 
   /** Pauses delivery while `replace` installs a snapshot, then continues from that snapshot. */
   async replaceLog(replace: () => Promise<QuorumSnapshot | null>): Promise<void> {
-    this.#isHeld = true
+    this.#isPaused = true
     try {
       await this.#delivery
       const snapshot = await replace()
@@ -134,14 +134,14 @@ export class ListenerFeed {
       if (this.#listener === null) this.#snapshot = snapshot
       else this.#listener.onSnapshot(snapshot)
     } finally {
-      this.#isHeld = false
+      this.#isPaused = false
     }
     void this.deliver()
   }
 
   /** Delivers up to the high watermark, one run at a time. Never rejects. */
   deliver(): Promise<void> {
-    if (!this.#isDelivering && !this.#isHeld) this.#delivery = this.#deliverAll()
+    if (!this.#isDelivering && !this.#isPaused) this.#delivery = this.#deliverAll()
     return this.#delivery
   }
 
@@ -149,7 +149,7 @@ export class ListenerFeed {
     this.#isDelivering = true
     try {
       if (this.#listener !== null) await this.#deliverBatches(this.#listener)
-      this.#answer()
+      this.#resolveDelivered()
     } catch (error) {
       this.#host.failed('a committed batch could not be applied', error)
     } finally {
@@ -159,7 +159,7 @@ export class ListenerFeed {
 
   async #deliverBatches(listener: QuorumListener): Promise<void> {
     // Re-checked after each await: more may have been committed, or the quorum may have failed.
-    while (this.#nextOffset < this.#highWatermark && !this.#hasStopped() && !this.#isHeld) {
+    while (this.#nextOffset < this.#highWatermark && !this.#hasStopped() && !this.#isPaused) {
       const slice = await this.#log.read(this.#nextOffset, this.#highWatermark, DELIVERY_BYTES, true)
       if (this.#hasStopped()) return
       let count = 0
@@ -171,7 +171,7 @@ export class ListenerFeed {
         timestampMs = batch.timestampMs
       }
       this.#host.delivered(listener, count, slice.bytes, timestampMs)
-      this.#answer()
+      this.#resolveDelivered()
     }
   }
 
@@ -180,8 +180,8 @@ export class ListenerFeed {
   }
 
   /** Resolves the appends below `deliveredOffset`. */
-  #answer(): void {
-    while (this.#waiters.length > 0 && this.#waiters[0]!.lastOffset < this.seenOffset) {
+  #resolveDelivered(): void {
+    while (this.#waiters.length > 0 && this.#waiters[0]!.lastOffset < this.deliveredOffset) {
       const { resolve, lastOffset } = this.#waiters.shift()!
       resolve(lastOffset)
     }

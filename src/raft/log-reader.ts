@@ -11,8 +11,8 @@ import {
   maxTimestampAt,
 } from '../records/batch-header.ts'
 import { findBatchFault } from '../records/batch-validator.ts'
-import { findElectorate, findVoters, joinBytes, readBatch } from './batches.ts'
-import type { LoneEnd } from './core-state.ts'
+import { findLeaderChangeVoters, findVoters, joinBytes, readBatch } from './batches.ts'
+import type { SoleVoterEnd } from './core-state.ts'
 import { QuorumError } from './metadata-quorum.ts'
 import type { CommittedBatch } from './metadata-quorum.ts'
 import type { VotersRecord } from './voter-set.ts'
@@ -73,8 +73,8 @@ const SCAN_BYTES = 1024 * 1024
  * @param chunks - Whole batches with well-formed headers, split anywhere.
  * @throws {RecordError | DecodeError} If a voters record is malformed.
  */
-export function readVotersRecords(pieces: readonly Uint8Array[]): VotersRecord[] {
-  const bytes = joinBytes(pieces)
+export function readVotersRecords(chunks: readonly Uint8Array[]): VotersRecord[] {
+  const bytes = joinBytes(chunks)
   const found: VotersRecord[] = []
   for (let position = 0; position + BATCH_HEADER_BYTES <= bytes.length;) {
     const size = batchSizeAt(bytes, position)
@@ -105,11 +105,11 @@ export async function scanVotersRecords(log: PartitionLog, startOffset: number):
  * @param wasLeader - Whether `quorum-state` names `nodeId` as that epoch's leader. Used if the epoch's first record,
  *   which lists the voters, was deleted after a snapshot.
  */
-export async function findLoneEnd(
+export async function findSoleVoterEnd(
   log: PartitionLog,
   nodeId: number,
   wasLeader: boolean,
-): Promise<LoneEnd | null> {
+): Promise<SoleVoterEnd | null> {
   const { logStartOffset, logEndOffset } = log
   if (logStartOffset === logEndOffset) return null
   const batchAt = async (offset: number): Promise<Uint8Array> => {
@@ -118,8 +118,8 @@ export async function findLoneEnd(
   }
   const entries = log.epochEntries().filter(({ startOffset }) => startOffset < logEndOffset)
   const startOffset = entries.at(-1)?.startOffset ?? 0
-  const electorate = startOffset < logStartOffset ? null : findElectorate(await batchAt(startOffset))
-  const [voterId, ...others] = electorate ?? (wasLeader ? [nodeId] : [])
+  const voterIds = startOffset < logStartOffset ? null : findLeaderChangeVoters(await batchAt(startOffset))
+  const [voterId, ...others] = voterIds ?? (wasLeader ? [nodeId] : [])
   if (voterId === undefined || others.length > 0) return null
   const batch = await batchAt(logEndOffset - 1)
   const offset = baseOffsetAt(batch, 0)

@@ -48,7 +48,7 @@ export interface MetadataLogOptions {
  * never voted.
  * @param dataDirectory - An absolute path, locked by the caller.
  */
-export async function hasNoPart(files: FileSystem, dataDirectory: string): Promise<boolean> {
+export async function hasNeverJoined(files: FileSystem, dataDirectory: string): Promise<boolean> {
   const directory = `${dataDirectory}/${METADATA_DIRECTORY}`
   if ((await files.stat(directory)) === null) return true
   for (const name of await files.list(directory)) {
@@ -70,7 +70,7 @@ export async function openMetadataLog(
   const directory = `${options.directory}/${METADATA_DIRECTORY}`
   await files.makeDirectory(directory)
   await files.syncDirectory(options.directory)
-  if (options.expectsMetadata === true && (await hasNoPart(files, options.directory))) {
+  if (options.expectsMetadata === true && (await hasNeverJoined(files, options.directory))) {
     await writeIncompleteMarker(files, directory)
     logger.error(
       'Cannot find the metadata log of a data directory that has partitions; this node does not vote until it has fetched the log from a leader',
@@ -142,7 +142,7 @@ async function newestUsable(
   logStartOffset: number,
   ids: readonly SnapshotId[],
 ): Promise<ReadSnapshot | null> {
-  let damage: unknown = null
+  let corruption: unknown = null
   for (const id of ids) {
     if (id.endOffset < logStartOffset) break
     try {
@@ -154,15 +154,15 @@ async function newestUsable(
         file: snapshotFileName(id),
         error,
       })
-      damage = error
+      corruption = error
     }
   }
   if (logStartOffset === 0) return null
-  const problem = damage === null ? 'there is no snapshot' : 'every snapshot is damaged'
+  const problem = corruption === null ? 'there is no snapshot' : 'every snapshot is damaged'
   throw new QuorumError(
     'QUORUM_SNAPSHOT_CORRUPT',
     `Cannot start from ${directory}: the log begins at offset ${logStartOffset}, but ${problem}, so earlier metadata is missing`,
-    { cause: damage },
+    { cause: corruption },
   )
 }
 

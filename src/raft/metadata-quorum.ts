@@ -16,10 +16,10 @@ export const METADATA_BATCH_BYTES_MAX = 16 * 1024 * 1024
 export const PENDING_APPENDS_MAX = 1000
 
 /** A leader, as its follower knows it. */
-export interface HeardLeader {
+export interface LeaderContact {
   readonly id: number
   /** The monotonic time of its last response. */
-  readonly heardMs: number
+  readonly lastContactMs: number
 }
 
 export interface MetadataQuorum {
@@ -27,7 +27,7 @@ export interface MetadataQuorum {
   /** The leader known to this node, or null. */
   readonly leaderId: number | null
   /** The last leader that this node has followed since it started, or null. */
-  readonly lastLeader: HeardLeader | null
+  readonly lastLeader: LeaderContact | null
   /** Increases with every leader change, and with every start of a sole voter. */
   readonly leaderEpoch: number
   /** The offset after the last committed record. */

@@ -77,7 +77,7 @@ export function parseQuorumState(text: string, path: string): QuorumState {
   if (fields['data_version'] !== DATA_VERSION) {
     throw corrupt(path, `data_version is ${JSON.stringify(fields['data_version'])}, expected ${DATA_VERSION}`)
   }
-  const whole = (name: string): number => {
+  const integer = (name: string): number => {
     const value = fields[name]
     if (!Number.isInteger(value) || (value as number) < -1)
       throw corrupt(path, `${name} must be an integer of at least -1`)
@@ -85,9 +85,9 @@ export function parseQuorumState(text: string, path: string): QuorumState {
   }
   const votedDirectoryId = fields['votedDirectoryId']
   return {
-    leaderId: whole('leaderId'),
-    leaderEpoch: whole('leaderEpoch'),
-    votedId: whole('votedId'),
+    leaderId: integer('leaderId'),
+    leaderEpoch: integer('leaderEpoch'),
+    votedId: integer('votedId'),
     votedDirectoryId: typeof votedDirectoryId === 'string' ? votedDirectoryId : ZERO_UUID,
   }
 }

@@ -17,7 +17,7 @@ import type { CoreState, Ready } from './core-state.ts'
 import { Candidate, Prospective } from './election.ts'
 import { Follower } from './follower.ts'
 import { Leader } from './leader.ts'
-import type { VoterChangeRefusal } from './leader.ts'
+import type { VoterChangeError } from './leader.ts'
 import { QuorumError } from './metadata-quorum.ts'
 import { NO_RECORDS, RAFT_ERRORS } from './raft-messages.ts'
 import type {
@@ -99,7 +99,7 @@ export class RaftCore {
   }
 
   /** @see Leader.changeVoters */
-  changeVoters(voters: readonly Voter[], nowMs: number): VoterChangeRefusal | 'not-leader' | null {
+  changeVoters(voters: readonly Voter[], nowMs: number): VoterChangeError | 'not-leader' | null {
     this.state.nowMs = Math.max(this.state.nowMs, nowMs)
     return this.leader?.changeVoters(voters, 1) ?? (this.leader === null ? 'not-leader' : null)
   }
@@ -111,23 +111,23 @@ export class RaftCore {
         for (const { offset, set } of event.voters) state.voters.add(offset, set)
         break
       case 'truncated':
-        state.isCutting = false
+        state.isTruncating = false
         state.voters.truncateTo(state.log.endOffset)
         break
       case 'rolledBack':
         state.voters.truncateTo(event.fromOffset)
         break
       case 'snapshotInstalled':
-        state.isCutting = false
+        state.isTruncating = false
         state.voters.restart(event.id.endOffset, event.voters)
         state.raiseHighWatermark(event.id.endOffset)
         break
-      case 'snapshotRefused':
-        state.isCutting = false
+      case 'snapshotRejected':
+        state.isTruncating = false
         break
       case 'persisted':
       case 'durable':
-      case 'appendRefused':
+      case 'appendRejected':
       case 'chunkWritten':
         break
     }
@@ -137,18 +137,18 @@ export class RaftCore {
   #onMessage(message: RaftMessage): void {
     const { state } = this
     if (message.fromId === state.self.id || this.#isFromAnotherQuorum(message)) return
-    if (message.kind === 'BeginQuorumEpochRequest') this.#makeWayFor(message)
-    if (!this.#isMeantForThisDisk(message)) return
+    if (message.kind === 'BeginQuorumEpochRequest') this.#checkNotForeign(message)
+    if (!this.#isForThisDirectory(message)) return
     if (message.epoch > state.epoch) {
       state.enterEpoch(message.epoch)
       this.#toUnattached(message.leaderId >= 0 ? message.leaderId : null)
     }
     const isCurrent = message.epoch === state.epoch
-    const names = message.leaderId >= 0 && isCurrent ? message.leaderId : null
-    if (names !== null) state.namedLeaderId = names
-    if (names !== null && state.leaderId !== null && names !== state.leaderId)
+    const leaderId = message.leaderId >= 0 && isCurrent ? message.leaderId : null
+    if (leaderId !== null) state.reportedLeaderId = leaderId
+    if (leaderId !== null && state.leaderId !== null && leaderId !== state.leaderId)
       broken(
-        `Two leaders in one epoch: node ${message.fromId} reports ${names} in ${state.epoch}, expected ${state.leaderId}`,
+        `Two leaders in one epoch: node ${message.fromId} reports ${leaderId} in ${state.epoch}, expected ${state.leaderId}`,
       )
     switch (message.kind) {
       case 'VoteRequest': {
@@ -156,10 +156,10 @@ export class RaftCore {
         return
       }
       case 'FetchRequest':
-        if (!isCurrent || !this.#role.onFetch(message)) this.#refuseFetch(message)
+        if (!isCurrent || !this.#role.onFetch(message)) this.#rejectFetch(message)
         return
       case 'FetchSnapshotRequest':
-        if (!isCurrent || !this.#role.onFetchSnapshot(message)) this.#refuseSnapshot(message)
+        if (!isCurrent || !this.#role.onFetchSnapshot(message)) this.#rejectSnapshot(message)
         return
       case 'BeginQuorumEpochRequest':
         if (isCurrent && this.#role.kind !== 'follower') this.#toFollower(message.fromId)
@@ -173,13 +173,13 @@ export class RaftCore {
           )
         return
       case 'EndQuorumEpochRequest':
-        if (isCurrent) this.#onLeaderLeft(message)
+        if (isCurrent) this.#onLeaderResigned(message)
         return
       case 'VoteResponse':
         if (isCurrent) this.#role.onVoteResponse(message)
         return
       case 'FetchResponse':
-        if (names !== null) state.heardPlace(names, message.leaderEndpoints)
+        if (leaderId !== null) state.recordLeaderEndpoints(leaderId, message.leaderEndpoints)
         if (isCurrent) this.#role.onFetchResponse(message)
         return
       case 'FetchSnapshotResponse':
@@ -191,7 +191,7 @@ export class RaftCore {
    * A vote request or a leader's message for another directory ID relies on state that this node has lost (KIP-853). A
    * fetcher relies on nothing, and may know only the old ID until it has fetched the newer voter set.
    */
-  #isMeantForThisDisk({ kind, toDirectoryId }: RaftMessage): boolean {
+  #isForThisDirectory({ kind, toDirectoryId }: RaftMessage): boolean {
     if (kind === 'FetchRequest' || kind === 'FetchSnapshotRequest') return true
     return toDirectoryId === ZERO_UUID || toDirectoryId === this.state.self.directoryId
   }
@@ -207,10 +207,10 @@ export class RaftCore {
   }
 
   /** @throws {QuorumError} `QUORUM_FOREIGN_LOG` if this node has restarted alone while its old quorum still runs. */
-  #makeWayFor(message: BeginQuorumEpochRequest): void {
-    const { isFounding, peers, self } = this.state
-    const leadsAnother = this.leader !== null && !this.#isMeantForThisDisk(message)
-    if (!isFounding || (peers.length > 0 && !leadsAnother)) return
+  #checkNotForeign(message: BeginQuorumEpochRequest): void {
+    const { isBootstrapping, peers, self } = this.state
+    const leadsAnother = this.leader !== null && !this.#isForThisDirectory(message)
+    if (!isBootstrapping || (peers.length > 0 && !leadsAnother)) return
     const problem = `Cannot run as a standalone cluster: node ${message.fromId} leads a cluster in which node ${self.id} is a voter`
     throw new QuorumError('QUORUM_FOREIGN_LOG', problem)
   }
@@ -221,15 +221,15 @@ export class RaftCore {
       this.#sharesVoters(request) &&
       isCurrent &&
       !state.isIncomplete &&
-      this.#isLogGoodEnough(request) &&
-      (request.isPreVote ? this.#wouldVote(request) : this.#votes(request))
+      this.#isLogUpToDate(request) &&
+      (request.isPreVote ? this.#grantsPreVote(request) : this.#tryVote(request))
     const { isPreVote } = request
-    const answer = { isPreVote, isGranted, voterIds: state.foundingIds }
-    state.send(request.fromId, { kind: 'VoteResponse', ...answer }, request)
+    const response = { isPreVote, isGranted, voterIds: state.bootstrapVoterIds }
+    state.send(request.fromId, { kind: 'VoteResponse', ...response }, request)
   }
 
   /** Raft section 5.4.1: a candidate that lacks a committed record cannot get a majority. */
-  #isLogGoodEnough({ lastEpoch, logEndOffset }: VoteRequest): boolean {
+  #isLogUpToDate({ lastEpoch, logEndOffset }: VoteRequest): boolean {
     const { log } = this.state
     return lastEpoch > log.lastEpoch || (lastEpoch === log.lastEpoch && logEndOffset >= log.endOffset)
   }
@@ -241,20 +241,20 @@ export class RaftCore {
    */
   #sharesVoters({ fromId, toDirectoryId, voterIds }: VoteRequest): boolean {
     const { state } = this
-    if (voterIds.length > 0) return state.foundsWith(fromId, voterIds) && state.isVoter
+    if (voterIds.length > 0) return state.matchBootstrapVoters(fromId, voterIds) && state.isVoter
     return toDirectoryId !== ZERO_UUID || (state.isVoter && state.voters.latest.find(fromId) !== null)
   }
 
   /**
    * No pre-vote is granted while there is a leader, unless the request comes from that leader, which has then resigned.
    */
-  #wouldVote({ fromId }: VoteRequest): boolean {
+  #grantsPreVote({ fromId }: VoteRequest): boolean {
     const { kind } = this.#role
     return kind !== 'leader' && (kind !== 'follower' || fromId === this.state.leaderId)
   }
 
   /** Grants at most one vote per epoch. A repeated request gets the same response. */
-  #votes({ fromId, fromDirectoryId }: VoteRequest): boolean {
+  #tryVote({ fromId, fromDirectoryId }: VoteRequest): boolean {
     const { state } = this
     if (state.voted !== null) return state.voted.id === fromId && state.voted.directoryId === fromDirectoryId
     if (state.leaderId !== null) return false
@@ -264,19 +264,25 @@ export class RaftCore {
     return true
   }
 
-  #onLeaderLeft({ fromId, preferredSuccessors }: EndQuorumEpochRequest): void {
+  #onLeaderResigned({ fromId, preferredSuccessors }: EndQuorumEpochRequest): void {
     const { state } = this
     if (this.#role.kind === 'leader' || this.#role.kind === 'candidate') return
     state.leaderId = null
-    const place = preferredSuccessors.indexOf(state.self.id)
+    const rank = preferredSuccessors.indexOf(state.self.id)
     // The leader has resigned, so there is none to disrupt: skip the pre-vote, except when bootstrapping.
-    if (place === 0 && state.isVoter && !state.isCutting && !state.isFounding && fromId !== state.self.id) {
+    if (
+      rank === 0 &&
+      state.isVoter &&
+      !state.isTruncating &&
+      !state.isBootstrapping &&
+      fromId !== state.self.id
+    ) {
       this.#toCandidate()
       return
     }
     const { electionTimeoutMs, retryMs } = state.settings
-    const waitMs = place < 0 ? electionTimeoutMs : Math.min(place * retryMs, electionTimeoutMs)
-    this.#toUnattached(null, state.drawDeadline(waitMs))
+    const waitMs = rank < 0 ? electionTimeoutMs : Math.min(rank * retryMs, electionTimeoutMs)
+    this.#toUnattached(null, state.randomDeadline(waitMs))
   }
 
   /**
@@ -287,37 +293,42 @@ export class RaftCore {
     const { state } = this
     if (this.#role.kind !== 'follower' || nodeId !== state.leaderId) return
     const { electionTimeoutMs, retryMs } = state.settings
-    const place = state.peers.filter((id) => id !== nodeId && id < state.self.id).length
-    const waitMs = Math.min((place + FIRST_CANDIDATE_DELAY) * retryMs, electionTimeoutMs)
+    const rank = state.peers.filter((id) => id !== nodeId && id < state.self.id).length
+    const waitMs = Math.min((rank + FIRST_CANDIDATE_DELAY) * retryMs, electionTimeoutMs)
     this.#toUnattached(null, state.nowMs + waitMs)
   }
 
-  #refuseFetch(request: FetchRequest): void {
+  #rejectFetch(request: FetchRequest): void {
     const { state } = this
-    const nowhere = { divergingEpoch: -1, divergingEndOffset: -1, snapshotEndOffset: -1, snapshotEpoch: -1 }
-    const errorCode = this.#refusal(request)
+    const noDivergence = {
+      divergingEpoch: -1,
+      divergingEndOffset: -1,
+      snapshotEndOffset: -1,
+      snapshotEpoch: -1,
+    }
+    const errorCode = this.#errorCodeFor(request)
     const leaderEndpoints = state.loggedEndpoints(state.leaderId ?? -1)
-    const { foundingIds: voterIds } = state
-    const news = { errorCode, highWatermark: -1, records: NO_RECORDS, voterIds, leaderEndpoints }
-    const body = { ...nowhere, ...news }
+    const { bootstrapVoterIds: voterIds } = state
+    const fields = { errorCode, highWatermark: -1, records: NO_RECORDS, voterIds, leaderEndpoints }
+    const body = { ...noDivergence, ...fields }
     state.send(request.fromId, { kind: 'FetchResponse', ...body }, request)
   }
 
-  #refuseSnapshot(request: FetchSnapshotRequest): void {
+  #rejectSnapshot(request: FetchSnapshotRequest): void {
     const { snapshotEndOffset, snapshotEpoch, position } = request
-    const errorCode = this.#refusal(request)
+    const errorCode = this.#errorCodeFor(request)
     const body = { errorCode, snapshotEndOffset, snapshotEpoch, position, size: 0, chunk: NO_RECORDS }
     this.state.send(request.fromId, { kind: 'FetchSnapshotResponse', ...body }, request)
   }
 
-  #refusal({ epoch }: FetchRequest | FetchSnapshotRequest): number {
+  #errorCodeFor({ epoch }: FetchRequest | FetchSnapshotRequest): number {
     return epoch < this.state.epoch ? RAFT_ERRORS.FENCED_EPOCH : RAFT_ERRORS.NOT_LEADER
   }
 
   #toUnattached(hint: number | null, deadlineMs?: number): void {
     const { state } = this
     state.leaderId = null
-    const electionMs = deadlineMs ?? state.drawDeadline(state.settings.electionTimeoutMs)
+    const electionMs = deadlineMs ?? state.randomDeadline(state.settings.electionTimeoutMs)
     this.#become(new Unattached(state, this.#to, hint, electionMs))
   }
 
@@ -333,7 +344,7 @@ export class RaftCore {
 
   #toCandidate(): void {
     const { state } = this
-    assert(!state.isCutting, 'A candidate must have a complete log')
+    assert(!state.isTruncating, 'A candidate must have a complete log')
     state.enterEpoch(state.epoch + 1)
     state.voteFor(state.voters.latest.find(state.self.id)!)
     this.#become(new Candidate(state, this.#to))
@@ -342,7 +353,7 @@ export class RaftCore {
   #toLeader(granting: readonly Voter[]): void {
     const { state } = this
     state.leaderId = state.self.id
-    state.loneEnd = null
+    state.soleVoterEnd = null
     this.#become(new Leader(state, this.#to, granting))
     this.#role.onTick()
   }

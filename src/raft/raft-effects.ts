@@ -78,7 +78,7 @@ export class RaftEffects {
     await this.#receiver.close()
   }
 
-  carryOut(effect: RaftEffect): void {
+  run(effect: RaftEffect): void {
     switch (effect.kind) {
       case 'send': {
         const { to, message } = effect
@@ -96,11 +96,11 @@ export class RaftEffects {
         return
       }
       case 'sendRecords': {
-        this.#answerLater('records could not be read for a follower', () => this.#sendRecords(effect))
+        this.#enqueueRead('records could not be read for a follower', () => this.#sendRecords(effect))
         return
       }
       case 'sendSnapshotChunk': {
-        this.#answerLater('a snapshot could not be read for a follower', () =>
+        this.#enqueueRead('a snapshot could not be read for a follower', () =>
           this.#sendSnapshotChunk(effect),
         )
         return
@@ -124,7 +124,7 @@ export class RaftEffects {
         return
       }
       case 'truncate': {
-        this.#later('its log could not be truncated', async () => {
+        this.#enqueue('its log could not be truncated', async () => {
           const { logEndOffset } = this.#log
           const fields = { nodeId: this.#nodeId, from: logEndOffset, to: effect.offset }
           this.#ports.logger.info('Truncating the metadata log: it diverged from the leader', {
@@ -137,11 +137,11 @@ export class RaftEffects {
         return
       }
       case 'writeSnapshotChunk': {
-        this.#later('a snapshot could not be received', () => this.#writeChunk(effect))
+        this.#enqueue('a snapshot could not be received', () => this.#writeChunk(effect))
         return
       }
       case 'installSnapshot': {
-        this.#later('a snapshot could not be installed', () => this.#install(effect))
+        this.#enqueue('a snapshot could not be installed', () => this.#install(effect))
         return
       }
       case 'commit':
@@ -152,7 +152,7 @@ export class RaftEffects {
         }
       case 'markComplete':
         // If this fails, the next start only catches up again. A failed disk reports itself through the log.
-        this.#later('its log could not be marked complete', () =>
+        this.#enqueue('its log could not be marked complete', () =>
           this.#log.markComplete().catch(() => undefined),
         )
         return
@@ -171,8 +171,8 @@ export class RaftEffects {
     }
   }
 
-  #send(toId: number, message: RaftMessage, pieces: readonly Uint8Array[] | null = null): void {
-    this.#transport?.send(toId, encodeRaftMessage(message, pieces))
+  #send(toId: number, message: RaftMessage, chunks: readonly Uint8Array[] | null = null): void {
+    this.#transport?.send(toId, encodeRaftMessage(message, chunks))
   }
 
   async #sendRecords(effect: Extract<RaftEffect, { kind: 'sendRecords' }>): Promise<void> {
@@ -220,17 +220,17 @@ export class RaftEffects {
       voters = readVotersRecords([records])
       this.#log.appendAsFollower(records)
     } catch (error) {
-      const isRefused =
+      const isRejected =
         !(error instanceof LogError) || error.code === 'LOG_BAD_BATCH' || error.code === 'LOG_BUSY'
       this.#ports.logger.warn('Cannot append metadata records', {
         event: 'raft.append_failed',
         error: error as Error,
       })
-      if (!isRefused) {
+      if (!isRejected) {
         this.#host.failed('its log failed', error)
         return
       }
-      this.#host.step({ kind: 'appendRefused' })
+      this.#host.step({ kind: 'appendRejected' })
       return
     }
     this.#host.step({ kind: 'appended', voters })
@@ -241,8 +241,8 @@ export class RaftEffects {
       await this.#receiver.write(effect.id, effect.position, effect.chunk)
     } catch (error) {
       if (!isResourceExhausted(error)) throw error
-      await this.#receiver.giveUp()
-      this.#host.step({ kind: 'snapshotRefused' })
+      await this.#receiver.abort()
+      this.#host.step({ kind: 'snapshotRejected' })
       return
     }
     this.#host.step({ kind: 'chunkWritten' })
@@ -254,7 +254,7 @@ export class RaftEffects {
       const snapshot = await this.#receiver.install(id, this.#log)
       await this.#snapshots.refresh()
       this.#snapshots.restartCount()
-      if (snapshot === null) this.#host.step({ kind: 'snapshotRefused' })
+      if (snapshot === null) this.#host.step({ kind: 'snapshotRejected' })
       else {
         const fields = { nodeId: this.#nodeId, endOffset: id.endOffset, epoch: id.epoch }
         this.#ports.logger.info('Replaced the metadata log with a snapshot from the leader', {
@@ -268,10 +268,10 @@ export class RaftEffects {
   }
 
   /** Reads for a follower. If no file handle is available, no response is sent and the follower retries. */
-  #answerLater(problem: string, answer: () => Promise<void>): void {
-    this.#later(problem, async () => {
+  #enqueueRead(problem: string, read: () => Promise<void>): void {
+    this.#enqueue(problem, async () => {
       try {
-        await answer()
+        await read()
       } catch (error) {
         if (!isResourceExhausted(error)) throw error
         this.#ports.logger.warn(
@@ -282,7 +282,7 @@ export class RaftEffects {
     })
   }
 
-  #later(problem: string, work: () => Promise<void>): void {
+  #enqueue(problem: string, work: () => Promise<void>): void {
     const run = async (): Promise<void> => {
       if (!this.#host.isStopped()) await work()
     }

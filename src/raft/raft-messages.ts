@@ -174,13 +174,13 @@ export const NO_RECORDS = new Uint8Array(0)
 /** @returns The frame in chunks; records are not copied. @throws {EncodeError} If a field does not fit its type. */
 export function encodeRaftMessage(
   sent: RaftMessage,
-  recordPieces: readonly Uint8Array[] | null = null,
+  recordChunks: readonly Uint8Array[] | null = null,
 ): Uint8Array[] {
   const { key, declared } = MESSAGES.get(sent.kind)!
   const writer = new ByteWriter()
   writer.int8(key)
   writer.int8(VERSION)
-  const body = recordPieces === null ? sent : { ...sent, records: recordPieces }
+  const body = recordChunks === null ? sent : { ...sent, records: recordChunks }
   // `declared` is the declaration from which the type of `sent` was inferred.
   encodeMessage<Shape>(declared, VERSION, body, writer)
   return writer.finish()

@@ -20,12 +20,12 @@ import type { PartitionLog } from '../log/partition-log.ts'
 import { readBatchHeader } from '../records/batch-header.ts'
 import { dataBatch } from './batches.ts'
 import { CoreState } from './core-state.ts'
-import type { LoneEnd, RaftEffect, RoleKind } from './core-state.ts'
-import type { VoterChangeRefusal } from './leader.ts'
+import type { SoleVoterEnd, RaftEffect, RoleKind } from './core-state.ts'
+import type { VoterChangeError } from './leader.ts'
 import { ListenerFeed } from './listener-feed.ts'
-import { findLoneEnd, scanVotersRecords } from './log-reader.ts'
+import { findSoleVoterEnd, scanVotersRecords } from './log-reader.ts'
 import { METADATA_BATCH_BYTES_MAX, PENDING_APPENDS_MAX, QuorumError } from './metadata-quorum.ts'
-import type { HeardLeader, MetadataQuorum, QuorumListener } from './metadata-quorum.ts'
+import type { LeaderContact, MetadataQuorum, QuorumListener } from './metadata-quorum.ts'
 import { MetadataLogView } from './metadata-log-view.ts'
 import { openMetadataLog } from './metadata-log.ts'
 import type { OpenedMetadataLog } from './metadata-log.ts'
@@ -44,7 +44,7 @@ import { VoterHistory, VoterSet } from './voter-set.ts'
 import type { Endpoint, Voter, VotersLayout } from './voter-set.ts'
 
 /** The delay before retrying the `quorum-state` write on a full disk. */
-const NO_ROOM_PAUSE_MS = 250
+const DISK_FULL_RETRY_MS = 250
 
 /**
  * How long a stopping node waits for its appends to commit. If that takes longer, the other voters are probably down.
@@ -77,7 +77,7 @@ export class RaftQuorum implements MetadataQuorum {
   /** Since when the log has had unsynced records. */
   #writingSinceMs: number | null = null
   #timer: { readonly atMs: number; readonly cancel: Cancel } | null = null
-  #roleCarriedOut: RoleKind = 'unattached'
+  #appliedRole: RoleKind = 'unattached'
   /** Called when this node's role, the epoch or the leader has changed. */
   onRole: (role: RoleKind, epoch: number, leaderId: number | null) => void = () => undefined
 
@@ -86,7 +86,7 @@ export class RaftQuorum implements MetadataQuorum {
     options: RaftQuorumOptions,
     opened: OpenedMetadataLog,
     voters: VoterHistory,
-    loneEnd: LoneEnd | null,
+    soleVoterEnd: SoleVoterEnd | null,
   ) {
     const { log, directory, snapshot } = opened
     this.nodeId = options.nodeId
@@ -131,7 +131,7 @@ export class RaftQuorum implements MetadataQuorum {
         state: opened.state,
         highWatermark: snapshot?.endOffset ?? 0,
         nowMs: ports.clock.monotonicMs(),
-        loneEnd,
+        soleVoterEnd,
         isIncomplete: log.isIncomplete,
       }),
     )
@@ -191,9 +191,11 @@ export class RaftQuorum implements MetadataQuorum {
         const message = `Cannot start from ${opened.directory}: corruption has removed synced metadata, and no other voter has a copy. To continue without it, run "millrace cluster quorum recover"`
         throw new QuorumError('QUORUM_LOG_CORRUPT', message)
       }
-      const isNamed = voters.latestOffset >= 0
-      const loneEnd = isNamed ? null : await findLoneEnd(log, nodeId, opened.state.leaderId === nodeId)
-      quorum = new RaftQuorum(ports, options, opened, voters, loneEnd)
+      const hasVotersRecord = voters.latestOffset >= 0
+      const soleVoterEnd = hasVotersRecord
+        ? null
+        : await findSoleVoterEnd(log, nodeId, opened.state.leaderId === nodeId)
+      quorum = new RaftQuorum(ports, options, opened, voters, soleVoterEnd)
       await quorum.#start()
       return quorum
     } catch (error) {
@@ -209,13 +211,13 @@ export class RaftQuorum implements MetadataQuorum {
    */
   get leaderId(): number | null {
     if (this.#failure !== null || this.#isClosing) return null
-    const { leaderId, loneEnd } = this.#core.state
-    if (leaderId !== this.nodeId) return loneEnd === null ? leaderId : null
+    const { leaderId, soleVoterEnd } = this.#core.state
+    if (leaderId !== this.nodeId) return soleVoterEnd === null ? leaderId : null
     const startOffset = this.#core.leader?.epochStartOffset ?? null
-    return startOffset !== null && this.#feed.seenOffset > startOffset ? leaderId : null
+    return startOffset !== null && this.#feed.deliveredOffset > startOffset ? leaderId : null
   }
 
-  get lastLeader(): HeardLeader | null {
+  get lastLeader(): LeaderContact | null {
     return this.#core.state.lastLeader
   }
 
@@ -241,7 +243,8 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   describe(): QuorumDescription {
-    const { leaderId, namedLeaderId, epoch, highWatermark, voters, isFounding, strangers } = this.#core.state
+    const { leaderId, reportedLeaderId, epoch, highWatermark, voters, isBootstrapping, voterMismatches } =
+      this.#core.state
     const replicas = [...(this.#core.leader?.tracker.replicas() ?? [])].map((replica) => ({
       id: replica.id,
       directoryId: replica.directoryId,
@@ -256,7 +259,7 @@ export class RaftQuorum implements MetadataQuorum {
       durableEndOffset: this.#log.durableEndOffset,
       voters: voters.latest.voters,
       committedVoters: voters.at(highWatermark).voters,
-      ...{ isFounding, namedLeaderId, strangers, replicas },
+      ...{ isBootstrapping, reportedLeaderId, voterMismatches, replicas },
     }
   }
 
@@ -293,10 +296,10 @@ export class RaftQuorum implements MetadataQuorum {
    * @returns Null once the change is committed, or why nothing was changed.
    * @throws {QuorumError} As `append`.
    */
-  async changeVoters(voters: readonly Voter[]): Promise<VoterChangeRefusal | 'not-leader' | null> {
+  async changeVoters(voters: readonly Voter[]): Promise<VoterChangeError | 'not-leader' | null> {
     this.#throwIfFailed()
-    const refusal = this.#core.changeVoters(voters, this.#ports.clock.monotonicMs())
-    if (refusal !== null) return refusal
+    const error = this.#core.changeVoters(voters, this.#ports.clock.monotonicMs())
+    if (error !== null) return error
     // Register before the append. If the log rejects it, this leader resigns, which fails all registered waiters.
     const committed = this.#feed.committed(this.#log.logEndOffset)
     this.#pump()
@@ -317,7 +320,7 @@ export class RaftQuorum implements MetadataQuorum {
   async close(): Promise<void> {
     if (this.#isClosing) return
     this.#isClosing = true
-    await this.#answeredInTime()
+    await this.#drainAppends()
     // The voter with the longest log then takes over at once, without waiting for a timeout.
     this.#step({ kind: 'resign' })
     this.#isStopped = true
@@ -336,13 +339,13 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   /** Waits for pending appends to commit, for at most `CLOSE_WAIT_MS` if that depends on other voters. */
-  async #answeredInTime(): Promise<void> {
+  async #drainAppends(): Promise<void> {
     let cancel: Cancel = () => undefined
-    const tooLate = new Promise<void>((resolve) => {
+    const timeout = new Promise<void>((resolve) => {
       const isAlone = this.#core.state.peers.length === 0
       if (!isAlone) cancel = this.#ports.clock.after(CLOSE_WAIT_MS, resolve)
     })
-    await Promise.race([this.#feed.answered(), tooLate])
+    await Promise.race([this.#feed.drained(), timeout])
     cancel()
   }
 
@@ -404,7 +407,7 @@ export class RaftQuorum implements MetadataQuorum {
       while (this.#persisting === null && !this.#isStopped) {
         const ready = this.#core.takeReady()
         if (ready === null) break
-        if (ready.persist === null) for (const effect of ready.effects) this.#effects.carryOut(effect)
+        if (ready.persist === null) for (const effect of ready.effects) this.#effects.run(effect)
         else this.#persisting = this.#persist(ready.persist, ready.effects)
       }
     } catch (error) {
@@ -447,7 +450,7 @@ export class RaftQuorum implements MetadataQuorum {
     this.#isPumping = true
     try {
       this.#core.step({ kind: 'persisted', state }, this.#ports.clock.monotonicMs())
-      for (const effect of effects) this.#effects.carryOut(effect)
+      for (const effect of effects) this.#effects.run(effect)
     } catch (error) {
       this.#fail('a state transition could not be applied', error)
     } finally {
@@ -473,14 +476,14 @@ export class RaftQuorum implements MetadataQuorum {
           epoch: state.leaderEpoch,
           error,
         })
-        await new Promise<void>((resolve) => this.#ports.clock.after(NO_ROOM_PAUSE_MS, resolve))
+        await new Promise<void>((resolve) => this.#ports.clock.after(DISK_FULL_RETRY_MS, resolve))
       }
     }
   }
 
   #changeRole({ role, epoch, leaderId }: Extract<RaftEffect, { kind: 'role' }>): void {
-    const hasLost = this.#roleCarriedOut === 'leader' && role !== 'leader'
-    this.#roleCarriedOut = role
+    const hasLost = this.#appliedRole === 'leader' && role !== 'leader'
+    this.#appliedRole = role
     this.#ports.logger.info('Metadata quorum role', {
       event: 'raft.role_changed',
       nodeId: this.nodeId,

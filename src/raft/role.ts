@@ -25,12 +25,12 @@ export type DiskEvent =
   | { readonly kind: 'durable' }
   | { readonly kind: 'appended'; readonly voters: readonly VotersRecord[] }
   /** Nothing was appended: the leader's records do not continue the log, or the disk is full. */
-  | { readonly kind: 'appendRefused' }
+  | { readonly kind: 'appendRejected' }
   | { readonly kind: 'truncated' }
   | { readonly kind: 'chunkWritten' }
   /** `voters` is the snapshot's voter set; null if it predates the first voters record. */
   | { readonly kind: 'snapshotInstalled'; readonly id: SnapshotId; readonly voters: VoterSet | null }
-  | { readonly kind: 'snapshotRefused' }
+  | { readonly kind: 'snapshotRejected' }
   /** The unsynced records from `fromOffset` on were rolled back, because the disk was full. */
   | { readonly kind: 'rolledBack'; readonly fromOffset: number }
 
@@ -41,9 +41,9 @@ export interface Role {
   /** May be called at any time; runs whatever is due. */
   onTick(): void
   onDisk(event: DiskEvent): void
-  onVoteResponse(answer: VoteResponse): void
-  onFetchResponse(answer: FetchResponse): void
-  onFetchSnapshotResponse(answer: FetchSnapshotResponse): void
+  onVoteResponse(response: VoteResponse): void
+  onFetchResponse(response: FetchResponse): void
+  onFetchSnapshotResponse(response: FetchSnapshotResponse): void
   /** @returns False unless this node leads. */
   onFetch(request: FetchRequest): boolean
   onFetchSnapshot(request: FetchSnapshotRequest): boolean
@@ -62,7 +62,7 @@ export interface Transitions {
 }
 
 /** A base class whose event handlers do nothing. */
-export abstract class IdleRole implements Role {
+export abstract class BaseRole implements Role {
   abstract readonly kind: RoleKind
   abstract readonly deadlineMs: number
   abstract onTick(): void
@@ -70,15 +70,15 @@ export abstract class IdleRole implements Role {
   onDisk(): void {
     return
   }
-  onVoteResponse(answer: VoteResponse): void
+  onVoteResponse(response: VoteResponse): void
   onVoteResponse(): void {
     return
   }
-  onFetchResponse(answer: FetchResponse): void
+  onFetchResponse(response: FetchResponse): void
   onFetchResponse(): void {
     return
   }
-  onFetchSnapshotResponse(answer: FetchSnapshotResponse): void
+  onFetchSnapshotResponse(response: FetchSnapshotResponse): void
   onFetchSnapshotResponse(): void {
     return
   }

@@ -32,25 +32,25 @@ export class SnapshotFetch {
   }
 
   /** @returns False if this snapshot must be abandoned. */
-  onChunk(state: CoreState, answer: FetchSnapshotResponse): boolean {
+  onChunk(state: CoreState, response: FetchSnapshotResponse): boolean {
     const isNext =
-      answer.errorCode === RAFT_ERRORS.NONE &&
-      answer.snapshotEndOffset === this.#id.endOffset &&
-      answer.snapshotEpoch === this.#id.epoch &&
-      answer.position === this.#position &&
-      answer.size === (this.#size ?? answer.size) &&
-      answer.chunk.length > 0 &&
-      this.#position + answer.chunk.length <= answer.size
+      response.errorCode === RAFT_ERRORS.NONE &&
+      response.snapshotEndOffset === this.#id.endOffset &&
+      response.snapshotEpoch === this.#id.epoch &&
+      response.position === this.#position &&
+      response.size === (this.#size ?? response.size) &&
+      response.chunk.length > 0 &&
+      this.#position + response.chunk.length <= response.size
     if (!isNext) return false
-    this.#size = answer.size
+    this.#size = response.size
     this.#isWriting = true
     state.effect({
       kind: 'writeSnapshotChunk',
       id: this.#id,
       position: this.#position,
-      chunk: answer.chunk,
+      chunk: response.chunk,
     })
-    this.#position += answer.chunk.length
+    this.#position += response.chunk.length
     return true
   }
 
@@ -60,7 +60,7 @@ export class SnapshotFetch {
       return
     }
     // `#isWriting` stays set, so no request is sent while the log is replaced.
-    state.isCutting = true
+    state.isTruncating = true
     state.effect({ kind: 'installSnapshot', id: this.#id })
   }
 }

@@ -137,9 +137,9 @@ export function parseSnapshot(
   let voters: VoterSet | null = null
   let position = 0
   let offset = 0
-  let isWhole = false
+  let hasFooter = false
   while (position < bytes.length) {
-    if (isWhole) throw corrupt(path, position, `${bytes.length - position} bytes follow the footer`)
+    if (hasFooter) throw corrupt(path, position, `${bytes.length - position} bytes follow the footer`)
     const fault = findBatchFault(bytes, position, bytes.length - position)
     if (fault !== null) throw corrupt(path, position, fault)
     if (baseOffsetAt(bytes, position) !== offset || leaderEpochAt(bytes, position) !== epoch) {
@@ -158,12 +158,12 @@ export function parseSnapshot(
       const expected = position === 0 ? CONTROL_TYPES.SNAPSHOT_HEADER : CONTROL_TYPES.SNAPSHOT_FOOTER
       if (content.type !== expected)
         throw corrupt(path, position, `control record ${content.type}, expected ${expected}`)
-      isWhole = position > 0
+      hasFooter = position > 0
     }
     offset += recordCountAt(bytes, position)
     position += size
   }
-  if (!isWhole) throw corrupt(path, position, 'the file ends without a footer')
+  if (!hasFooter) throw corrupt(path, position, 'the file ends without a footer')
   return { records, voters }
 }
 

@@ -20,8 +20,8 @@ import { readSnapshot, snapshotFileName } from './snapshot-file.ts'
 import type { ReadSnapshot, SnapshotId } from './snapshot-file.ts'
 
 const PART_SUFFIX = '.part'
-const MARK_SUFFIX = '.installing'
-const MARK = /^(\d{20})-(\d{10})\.checkpoint\.installing$/
+const MARKER_SUFFIX = '.installing'
+const MARKER = /^(\d{20})-(\d{10})\.checkpoint\.installing$/
 
 /** Receives one snapshot at a time. Calls must not overlap. */
 export class SnapshotReceiver {
@@ -38,7 +38,7 @@ export class SnapshotReceiver {
   async write(id: SnapshotId, position: number, chunk: Uint8Array): Promise<void> {
     const name = snapshotFileName(id)
     if (position === 0) {
-      await this.giveUp()
+      await this.abort()
       const path = `${this.#directory}/${name}${PART_SUFFIX}`
       await this.#files.remove(path)
       this.#part = { name, file: await this.#files.open(path, 'create'), size: 0 }
@@ -61,16 +61,16 @@ export class SnapshotReceiver {
     await this.close()
     const path = `${this.#directory}/${part.name}`
     let snapshot
-    let mark
+    let marker
     try {
       snapshot = await readSnapshot(this.#files, this.#directory, id, part.name + PART_SUFFIX)
-      mark = await this.#files.open(path + MARK_SUFFIX, 'append')
+      marker = await this.#files.open(path + MARKER_SUFFIX, 'append')
     } catch (error) {
       // The leader's file is corrupt or changed during the transfer, or this process has run out of file handles.
       if (error instanceof QuorumError || isResourceExhausted(error)) return null
       throw error
     }
-    await mark.close()
+    await marker.close()
     await this.#files.syncDirectory(this.#directory)
     await this.#files.rename(path + PART_SUFFIX, path)
     await this.#files.syncDirectory(this.#directory)
@@ -79,7 +79,7 @@ export class SnapshotReceiver {
   }
 
   /** Deletes the partial file. @throws {FileError} */
-  async giveUp(): Promise<void> {
+  async abort(): Promise<void> {
     const part = this.#part
     await this.close()
     if (part !== null) await this.#files.remove(`${this.#directory}/${part.name}${PART_SUFFIX}`)
@@ -97,11 +97,11 @@ export async function findInstall(files: FileSystem, directory: string): Promise
   let found: SnapshotId | null = null
   for (const name of await files.list(directory)) {
     if (name.endsWith(PART_SUFFIX)) await files.remove(`${directory}/${name}`)
-    const match = MARK.exec(name)
+    const match = MARKER.exec(name)
     if (match === null) continue
     const id = { endOffset: Number(match[1]), epoch: Number(match[2]) }
-    const isThere = (await files.stat(`${directory}/${snapshotFileName(id)}`)) !== null
-    if (!isThere) await files.remove(`${directory}/${name}`)
+    const exists = (await files.stat(`${directory}/${snapshotFileName(id)}`)) !== null
+    if (!exists) await files.remove(`${directory}/${name}`)
     else if (found === null || id.endOffset > found.endOffset) found = id
   }
   return found
@@ -120,7 +120,7 @@ export async function finishInstall(
     await log.truncateFullyAndStartAt(id.endOffset)
     log.startEpoch(id.epoch, id.endOffset)
   }
-  await files.remove(`${directory}/${snapshotFileName(id)}${MARK_SUFFIX}`)
+  await files.remove(`${directory}/${snapshotFileName(id)}${MARKER_SUFFIX}`)
   await files.syncDirectory(directory)
 }
 

@@ -103,7 +103,7 @@ export class SnapshotTaker {
     const voters = this.#voters.isFromLog(endOffset) ? this.#voters.at(endOffset) : null
     try {
       await writeSnapshot(files, this.#directory, snapshot, timestampMs, voters, this.#votersLayout())
-      await this.#dropOld()
+      await this.#deleteObsolete()
       logger.debug('Wrote a metadata snapshot', {
         event: 'raft.snapshot_written',
         directory: this.#directory,
@@ -120,14 +120,14 @@ export class SnapshotTaker {
   }
 
   /** Keeps the two newest snapshots, and the log from the older one on. */
-  async #dropOld(): Promise<void> {
+  async #deleteObsolete(): Promise<void> {
     await this.refresh()
-    const [newest, older, ...useless] = this.#ids
+    const [newest, older, ...obsolete] = this.#ids
     if (newest === undefined || older === undefined) return
     // Delete the log first, so that a snapshot always covers the log start offset.
     await this.#log.deleteRecordsBefore(older.endOffset)
     this.#voters.startAt(older.endOffset)
     this.#ids = [newest, older]
-    for (const id of useless) await this.#ports.files.remove(`${this.#directory}/${snapshotFileName(id)}`)
+    for (const id of obsolete) await this.#ports.files.remove(`${this.#directory}/${snapshotFileName(id)}`)
   }
 }

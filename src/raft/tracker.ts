@@ -42,9 +42,9 @@ export class Tracker {
     const key = `${id}/${directoryId}`
     let replica = this.#replicas.get(key)
     if (replica === undefined) {
-      if (this.#replicas.size >= OBSERVERS_MAX) this.#forgetMostSilent()
-      const heard = { lastFetchMs: -Infinity, lastCaughtUpMs: -Infinity }
-      replica = { id, directoryId, endOffset: -1, highWatermark: -1, endpoints: [], waiting: null, ...heard }
+      if (this.#replicas.size >= OBSERVERS_MAX) this.#evictOldest()
+      const times = { lastFetchMs: -Infinity, lastCaughtUpMs: -Infinity }
+      replica = { id, directoryId, endOffset: -1, highWatermark: -1, endpoints: [], waiting: null, ...times }
       this.#replicas.set(key, replica)
     }
     return replica
@@ -74,7 +74,7 @@ export class Tracker {
   }
 
   /** The latest time since which a majority, counting the leader, has fetched. */
-  majorityHeardMs(voters: VoterSet, self: Voter, nowMs: number): number {
+  majorityContactMs(voters: VoterSet, self: Voter, nowMs: number): number {
     const times = voters.voters.map((voter) =>
       voter.id === self.id && voters.has(self) ? nowMs : (this.find(voter)?.lastFetchMs ?? -Infinity),
     )
@@ -91,11 +91,11 @@ export class Tracker {
       .map(({ id }) => id)
   }
 
-  #forgetMostSilent(): void {
-    let silent: Replica | null = null
+  #evictOldest(): void {
+    let oldest: Replica | null = null
     for (const replica of this.#replicas.values()) {
-      if (silent === null || replica.lastFetchMs < silent.lastFetchMs) silent = replica
+      if (oldest === null || replica.lastFetchMs < oldest.lastFetchMs) oldest = replica
     }
-    if (silent !== null) this.#replicas.delete(`${silent.id}/${silent.directoryId}`)
+    if (oldest !== null) this.#replicas.delete(`${oldest.id}/${oldest.directoryId}`)
   }
 }

@@ -5,10 +5,10 @@
 import type { CoreState } from './core-state.ts'
 import { LeaderSearch } from './leader-search.ts'
 import type { FetchResponse } from './raft-messages.ts'
-import { IdleRole } from './role.ts'
+import { BaseRole } from './role.ts'
 import type { DiskEvent, Transitions } from './role.ts'
 
-export class Unattached extends IdleRole {
+export class Unattached extends BaseRole {
   readonly kind = 'unattached'
   readonly #state: CoreState
   readonly #to: Transitions
@@ -30,18 +30,18 @@ export class Unattached extends IdleRole {
   onTick(): void {
     const state = this.#state
     if (state.nowMs >= this.#electionMs) {
-      if (state.isVoter && !state.isCutting) {
+      if (state.isVoter && !state.isTruncating) {
         this.#to.toProspective()
         return
       }
-      this.#electionMs = state.drawDeadline(state.settings.electionTimeoutMs)
+      this.#electionMs = state.randomDeadline(state.settings.electionTimeoutMs)
     }
     this.#search.onTick()
   }
 
   /** Restarts the election timeout, so that the candidate has time to win. */
   onVoted(): void {
-    this.#electionMs = this.#state.drawDeadline(this.#state.settings.electionTimeoutMs)
+    this.#electionMs = this.#state.randomDeadline(this.#state.settings.electionTimeoutMs)
   }
 
   /** The vote is sent only now, so the candidate's time starts again. */
@@ -51,8 +51,8 @@ export class Unattached extends IdleRole {
     this.#electionMs = Math.max(this.#electionMs, nowMs + settings.electionTimeoutMs + diskDelayMs)
   }
 
-  override onFetchResponse(answer: FetchResponse): void {
-    const leaderId = this.#search.onFetchResponse(answer)
+  override onFetchResponse(response: FetchResponse): void {
+    const leaderId = this.#search.onFetchResponse(response)
     if (leaderId !== null) this.#to.toFollower(leaderId)
   }
 }

@@ -25,7 +25,7 @@ const IDLE_MS = 120_000
 const ID_MAX = 2 ** 31 - 1
 const EPOCH_MAX = 2 ** 31 - 1
 
-export type SessionFault = 'FETCH_SESSION_ID_NOT_FOUND' | 'INVALID_FETCH_SESSION_EPOCH'
+export type SessionError = 'FETCH_SESSION_ID_NOT_FOUND' | 'INVALID_FETCH_SESSION_EPOCH'
 
 export interface FetchSession {
   /** The number of cached partitions. */
@@ -67,8 +67,8 @@ export class FetchSessions<S extends FetchSession> {
   }
 
   /** Adds a session whose next request has epoch 1. @returns Its ID, or `NO_SESSION` if the cache is full. */
-  begin(session: S): number {
-    if (!session.isPrivileged && !this.#makeRoom(session.size)) return NO_SESSION
+  create(session: S): number {
+    if (!session.isPrivileged && !this.#evictIdle(session.size)) return NO_SESSION
     let id = NO_SESSION
     do id = 1 + this.#random.below(ID_MAX)
     while (this.#slots.has(id))
@@ -82,7 +82,7 @@ export class FetchSessions<S extends FetchSession> {
   }
 
   /** Validates the epoch of a session's request and advances it. */
-  next(id: number, epoch: number): S | SessionFault {
+  next(id: number, epoch: number): S | SessionError {
     const slot = this.#slots.get(id)
     if (slot === undefined) return 'FETCH_SESSION_ID_NOT_FOUND'
     if (slot.nextEpoch !== epoch) return 'INVALID_FETCH_SESSION_EPOCH'
@@ -94,7 +94,7 @@ export class FetchSessions<S extends FetchSession> {
   }
 
   /** Reserves capacity for `count` more partitions. @returns Whether they fit. */
-  mayGrow(count: number): boolean {
+  tryReserve(count: number): boolean {
     const { partitionsMax } = this.#options
     if (this.#partitionCountMax + count > partitionsMax) {
       this.#partitionCountMax = 0
@@ -107,25 +107,25 @@ export class FetchSessions<S extends FetchSession> {
   }
 
   /** @returns The removed session, if there was one. */
-  end(id: number): S | null {
+  remove(id: number): S | null {
     const slot = this.#slots.get(id)
     this.#slots.delete(id)
     return slot?.session ?? null
   }
 
   /** Evicts idle consumer sessions, least recently used first, until a session of `size` partitions fits. */
-  #makeRoom(size: number): boolean {
+  #evictIdle(size: number): boolean {
     const idleSinceMs = this.#clock.monotonicMs() - IDLE_MS
     for (const [id, { session, usedMs }] of this.#slots) {
-      if (this.#hasRoom(size) || usedMs > idleSinceMs) break
+      if (this.#hasCapacity(size) || usedMs > idleSinceMs) break
       if (session.isPrivileged) continue
       this.#slots.delete(id)
       session.evicted()
     }
-    return this.#hasRoom(size)
+    return this.#hasCapacity(size)
   }
 
-  #hasRoom(size: number): boolean {
-    return this.#slots.size < this.#options.sessionsMax && this.mayGrow(size)
+  #hasCapacity(size: number): boolean {
+    return this.#slots.size < this.#options.sessionsMax && this.tryReserve(size)
   }
 }

@@ -18,14 +18,14 @@ import type { FetchPosition } from './leader-state.ts'
 import type { Partition } from './partition.ts'
 import type { FollowerWatcher } from './partition-events.ts'
 
-export type PartitionAnswer = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
+export type PartitionResponse = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 
 /**
  * Backoff after a partition error. It starts short because the usual cause is that the leader's metadata lags briefly.
  */
-const PAUSE = { initialMs: 20, maxMs: 1000 }
+const BACKOFF = { initialMs: 20, maxMs: 1000 }
 /** Backoff while the disk is full. Without it, fetching, writing and rolling back would saturate disk and network. */
-const NO_ROOM_PAUSE_MS = 250
+const DISK_FULL_BACKOFF_MS = 250
 
 const NONE = -1
 const NO_BYTES = new Uint8Array(0)
@@ -44,19 +44,19 @@ export class FetchedPartition implements FollowerWatcher {
   /** Whether the leader's fetch session contains the partition. */
   isInSession = false
   /** The partition must be removed from the session and added again, which resets the leader's state for it. */
-  mustBeginAnew = false
+  needsReset = false
   /** Responses to requests with a lower number are stale for this partition. */
-  validFrom = Infinity
+  firstValidRequest = Infinity
   /** Why the last fetch failed; null after a successful one. */
   failure: string | null = null
   #leaderEpoch: number
-  #isResting = false
-  #isGone = false
+  #isPaused = false
+  #isRemoved = false
   #failureCount = 0
-  #cancelRest: Cancel = () => undefined
+  #cancelBackoff: Cancel = () => undefined
   /** The position last reported to the leader. */
-  #told: FetchPosition | null = null
-  #toldBytesMax = NONE
+  #reported: FetchPosition | null = null
+  #reportedBytesMax = NONE
 
   constructor(host: FetchedPartitionHost, partition: Partition) {
     this.#host = host
@@ -70,7 +70,7 @@ export class FetchedPartition implements FollowerWatcher {
 
   /** The position to fetch from; null while fetching is paused or stopped. */
   position(): FetchPosition | null {
-    if (this.#isGone || this.#isResting || this.partition.stopped !== null) return null
+    if (this.#isRemoved || this.#isPaused || this.partition.stopped !== null) return null
     const position = this.partition.fetchPosition()
     return position?.leaderEpoch === this.#leaderEpoch ? position : null
   }
@@ -80,37 +80,37 @@ export class FetchedPartition implements FollowerWatcher {
    * @param isOnlyRequest - No other request is in flight. Only then is a new fetch offset alone worth reporting, since
    *   the leader can infer it.
    */
-  isNews(position: FetchPosition, bytesMax: number, isOnlyRequest: boolean): boolean {
-    const told = this.#told
+  needsReport(position: FetchPosition, bytesMax: number, isOnlyRequest: boolean): boolean {
+    const reported = this.#reported
     return (
       !this.isInSession ||
-      this.mustBeginAnew ||
-      told === null ||
-      (isOnlyRequest && told.fetchOffset !== position.fetchOffset) ||
-      told.durableOffset !== position.durableOffset ||
-      told.logStartOffset !== position.logStartOffset ||
-      bytesMax !== this.#toldBytesMax
+      this.needsReset ||
+      reported === null ||
+      (isOnlyRequest && reported.fetchOffset !== position.fetchOffset) ||
+      reported.durableOffset !== position.durableOffset ||
+      reported.logStartOffset !== position.logStartOffset ||
+      bytesMax !== this.#reportedBytesMax
     )
   }
 
   /** Records that request `requestNumber` reports `position`. */
-  tell(position: FetchPosition, bytesMax: number, requestNumber: number): void {
-    if (!this.isInSession || this.mustBeginAnew) this.validFrom = requestNumber
+  markReported(position: FetchPosition, bytesMax: number, requestNumber: number): void {
+    if (!this.isInSession || this.needsReset) this.firstValidRequest = requestNumber
     this.isInSession = true
-    this.mustBeginAnew = false
-    this.#told = position
-    this.#toldBytesMax = bytesMax
+    this.needsReset = false
+    this.#reported = position
+    this.#reportedBytesMax = bytesMax
   }
 
   /** The next session starts with a full fetch. */
   sessionLost(): void {
     this.isInSession = false
-    this.mustBeginAnew = false
-    this.validFrom = Infinity
+    this.needsReset = false
+    this.firstValidRequest = Infinity
   }
 
   /** Continues with the same leader in a new leader epoch. */
-  follow(leaderEpoch: number): void {
+  setLeaderEpoch(leaderEpoch: number): void {
     if (leaderEpoch === this.#leaderEpoch) return
     this.#leaderEpoch = leaderEpoch
     this.#failureCount = 0
@@ -118,39 +118,39 @@ export class FetchedPartition implements FollowerWatcher {
   }
 
   remove(): void {
-    this.#isGone = true
-    this.validFrom = Infinity
-    this.#cancelRest()
+    this.#isRemoved = true
+    this.firstValidRequest = Infinity
+    this.#cancelBackoff()
   }
 
   /** Applies the response to a request numbered `firstValidRequest` or later. @returns The number of bytes appended. */
-  take(answer: PartitionAnswer): number {
+  applyResponse(response: PartitionResponse): number {
     const position = this.position()
     if (position === null) return 0
-    const { name } = errorByCode(answer.errorCode)
-    if (name === 'OFFSET_OUT_OF_RANGE' && answer.logStartOffset > position.fetchOffset) {
-      this.#operate(this.partition.restartAt(answer.logStartOffset))
+    const { name } = errorByCode(response.errorCode)
+    if (name === 'OFFSET_OUT_OF_RANGE' && response.logStartOffset > position.fetchOffset) {
+      this.#pauseDuring(this.partition.restartAt(response.logStartOffset))
       return 0
     }
     if (name !== 'NONE') {
-      this.#rest(name)
+      this.#backOff(name)
       return 0
     }
-    if (answer.divergingEpoch.epoch >= 0) {
-      this.#operate(this.partition.truncateByEpoch(answer.divergingEpoch))
+    if (response.divergingEpoch.epoch >= 0) {
+      this.#pauseDuring(this.partition.truncateByEpoch(response.divergingEpoch))
       return 0
     }
-    const batches = answer.records instanceof Uint8Array ? answer.records : NO_BYTES
+    const batches = response.records instanceof Uint8Array ? response.records : NO_BYTES
     try {
-      const { highWatermark, logStartOffset } = answer
+      const { highWatermark, logStartOffset } = response
       const operation = this.partition.appendAsFollower(batches, highWatermark, logStartOffset)
       if (operation !== undefined) {
-        this.#operate(operation)
+        this.#pauseDuring(operation)
         return 0
       }
     } catch (error) {
       if (!(error instanceof LogError)) throw error
-      this.#rest(error.message)
+      this.#backOff(error.message)
       return 0
     }
     this.#failureCount = 0
@@ -164,11 +164,11 @@ export class FetchedPartition implements FollowerWatcher {
   }
 
   rolledBack(): void {
-    if (this.#isResting) this.#beginAnew()
-    else this.#rest('the disk is full', NO_ROOM_PAUSE_MS)
+    if (this.#isPaused) this.#reset()
+    else this.#backOff('the disk is full', DISK_FULL_BACKOFF_MS)
   }
 
-  #rest(reason: string, pauseMs = backoffMs(PAUSE, ++this.#failureCount, this.#host.random)): void {
+  #backOff(reason: string, pauseMs = backoffMs(BACKOFF, ++this.#failureCount, this.#host.random)): void {
     this.failure = reason
     const { topic, index } = this.partition
     const fields = { partition: `${topic}-${index}`, reason, againInMs: pauseMs }
@@ -176,31 +176,31 @@ export class FetchedPartition implements FollowerWatcher {
       event: 'replication.partition_backoff',
       ...fields,
     })
-    this.#isResting = true
-    this.#beginAnew()
-    this.#cancelRest()
-    this.#cancelRest = this.#host.clock.after(pauseMs, () => this.#resume())
+    this.#isPaused = true
+    this.#reset()
+    this.#cancelBackoff()
+    this.#cancelBackoff = this.#host.clock.after(pauseMs, () => this.#resume())
   }
 
-  #operate(operation: Promise<void>): void {
+  #pauseDuring(operation: Promise<void>): void {
     const leaderEpoch = this.#leaderEpoch
-    this.#isResting = true
-    this.#beginAnew()
-    this.#cancelRest()
+    this.#isPaused = true
+    this.#reset()
+    this.#cancelBackoff()
     void operation.then(() => {
       if (leaderEpoch === this.#leaderEpoch) this.#resume()
     })
   }
 
   #resume(): void {
-    this.#cancelRest()
-    this.#isResting = false
-    this.#beginAnew()
+    this.#cancelBackoff()
+    this.#isPaused = false
+    this.#reset()
   }
 
-  #beginAnew(): void {
-    this.mustBeginAnew = this.isInSession
-    this.validFrom = Infinity
-    if (!this.#isGone) this.#host.changed(this)
+  #reset(): void {
+    this.needsReset = this.isInSession
+    this.firstValidRequest = Infinity
+    if (!this.#isRemoved) this.#host.changed(this)
   }
 }

@@ -55,14 +55,14 @@ export function lastRecordEpoch(log: EpochHistory): number {
  * end offset, the follower has only epochs that the leader lacks. The logs therefore diverge at the lower of the two,
  * or earlier, which the next fetch detects.
  */
-export function findCut(log: EpochHistory, leaderEnd: EpochEnd): number {
+export function findTruncationOffset(log: EpochHistory, leaderEnd: EpochEnd): number {
   const own = log.endOffsetForEpoch(leaderEnd.epoch)
   const ownEndOffset = own === null ? log.logEndOffset : own.endOffset
   return Math.max(0, Math.min(ownEndOffset, leaderEnd.endOffset, log.logEndOffset))
 }
 
 /** Whether the log is empty and its end offset falls inside the first of `batches`. */
-export function isCutByLogStart(log: EpochHistory, batches: Uint8Array): boolean {
+export function endsInsideFirstBatch(log: EpochHistory, batches: Uint8Array): boolean {
   if (log.logStartOffset !== log.logEndOffset || batches.length < BATCH_HEADER_BYTES) return false
   return baseOffsetAt(batches, 0) < log.logEndOffset && lastOffsetAt(batches, 0) >= log.logEndOffset
 }
@@ -75,7 +75,7 @@ export class FollowerState {
   #leaderHighWatermark = -1
   #leaderLogStartOffset = -1
   /** The durable end offset when a write was last rolled back because the disk was full, or -1. */
-  #undoneAtOffset = -1
+  #rolledBackAtOffset = -1
 
   constructor(ports: { readonly logger: Logger }, log: PartitionLog, leaderEpoch: number) {
     this.#logger = ports.logger
@@ -97,15 +97,15 @@ export class FollowerState {
       leaderEpoch: this.leaderEpoch,
       fetchOffset: this.#log.logEndOffset,
       durableOffset: this.#log.durableEndOffset,
-      isFull: this.#log.durableEndOffset <= this.#undoneAtOffset || this.#log.isOutOfSpace,
+      isFull: this.#log.durableEndOffset <= this.#rolledBackAtOffset || this.#log.isOutOfSpace,
       lastFetchedEpoch: lastRecordEpoch(this.#log),
       logStartOffset: this.#log.logStartOffset,
     }
   }
 
   /** Records a rollback on a full disk. Fetches report `isFull` until the durable end offset advances. */
-  undone(watcher: FollowerWatcher | null): void {
-    this.#undoneAtOffset = this.#log.durableEndOffset
+  rolledBack(watcher: FollowerWatcher | null): void {
+    this.#rolledBackAtOffset = this.#log.durableEndOffset
     watcher?.rolledBack()
   }
 
@@ -124,11 +124,12 @@ export class FollowerState {
   }
 
   /** Records the offsets in a fetch response. @returns Whether either advanced. */
-  heard(highWatermark: number, logStartOffset: number): boolean {
-    const isNews = highWatermark > this.#leaderHighWatermark || logStartOffset > this.#leaderLogStartOffset
+  updateLeaderOffsets(highWatermark: number, logStartOffset: number): boolean {
+    const hasAdvanced =
+      highWatermark > this.#leaderHighWatermark || logStartOffset > this.#leaderLogStartOffset
     this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, highWatermark)
     this.#leaderLogStartOffset = Math.max(this.#leaderLogStartOffset, logStartOffset)
-    return isNews
+    return hasAdvanced
   }
 
   /**
@@ -160,8 +161,8 @@ export class FollowerState {
    * @param recoveryEpoch - The leader epoch that began with that election.
    * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`.
    */
-  async cut(leaderEnd: EpochEnd, highWatermark: number, recoveryEpoch = -1): Promise<void> {
-    const offset = findCut(this.#log, leaderEnd)
+  async truncate(leaderEnd: EpochEnd, highWatermark: number, recoveryEpoch = -1): Promise<void> {
+    const offset = findTruncationOffset(this.#log, leaderEnd)
     const firstEpoch =
       this.#log.epochEntries().findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
     const preserve = offset < highWatermark || firstEpoch < recoveryEpoch
@@ -193,7 +194,7 @@ export class FollowerState {
    * durable.
    * @throws {LogError} As `truncate` and `append`.
    */
-  async beginWith(batches: Uint8Array): Promise<void> {
+  async restartWith(batches: Uint8Array): Promise<void> {
     await this.#log.truncateFullyAndStartAt(baseOffsetAt(batches, 0))
     this.#log.appendAsFollower(batches)
   }

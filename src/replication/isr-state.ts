@@ -44,9 +44,9 @@ export type AlterOutcome =
   /** The change is committed. */
   | { readonly kind: 'altered'; readonly partitionEpoch: number; readonly isr: readonly number[] }
   /** This attempt will never be applied, and the partition is unchanged. */
-  | { readonly kind: 'refused'; readonly error: string }
+  | { readonly kind: 'rejected'; readonly error: string }
   /** This attempt will never be applied, because the partition has changed. The next image shows how. */
-  | { readonly kind: 'overtaken'; readonly error: string }
+  | { readonly kind: 'stale'; readonly error: string }
   /** There was no response, or an inconclusive one. The attempt may be applied, now or later. */
   | { readonly kind: 'unknown'; readonly error: string }
 
@@ -63,13 +63,13 @@ export class IsrState {
   #appliedCount: number
   #proposal: Proposal | null = null
   /** Whether an attempt of the proposal in flight has an unknown outcome. */
-  #isDoubtful = false
+  #isInDoubt = false
   /** Replicas proposed in this partition epoch by attempts with an unknown outcome. */
-  #doubtful: readonly number[] = []
+  #inDoubt: readonly number[] = []
   /** Replicas that a response has removed from the ISR, until an image confirms it. */
   #leaving: readonly number[] = []
   /** The controller rejected a proposal as stale. No other is made before the next partition epoch is known. */
-  #isOvertaken = false
+  #isStale = false
   #maximal: readonly number[]
 
   constructor(isr: readonly number[], partitionEpoch: number) {
@@ -103,14 +103,14 @@ export class IsrState {
   }
 
   get mayPropose(): boolean {
-    return this.#proposal === null && !this.#isOvertaken
+    return this.#proposal === null && !this.#isStale
   }
 
   propose(members: readonly IsrMember[]): Proposal {
     assert(this.mayPropose, 'Expected no other ISR change to be in flight')
     this.#proposal = { partitionEpoch: this.#partitionEpoch, members }
-    this.#isDoubtful = false
-    this.#count()
+    this.#isInDoubt = false
+    this.#updateMaximal()
     return this.#proposal
   }
 
@@ -124,22 +124,22 @@ export class IsrState {
       const { isr, partitionEpoch } = outcome
       if (partitionEpoch > this.#partitionEpoch) {
         const leaving = this.#maximal.filter((id) => !isr.includes(id))
-        this.#begin(isr, partitionEpoch, leaving)
-      } else if (proposal === this.#proposal) this.#drop()
+        this.#enterEpoch(isr, partitionEpoch, leaving)
+      } else if (proposal === this.#proposal) this.#dropProposal()
       return false
     }
     if (proposal !== this.#proposal) return false
     if (outcome.kind === 'unknown') {
-      this.#isDoubtful = true
+      this.#isInDoubt = true
       return true
     }
     // Only this attempt is dead. Earlier ones with an unknown outcome count until the partition epoch advances.
-    if (this.#isDoubtful) this.#doubtful = union(this.#doubtful, idsOf(proposal))
-    if (outcome.kind === 'overtaken') {
-      this.#isOvertaken = true
-      this.#doubtful = union(this.#doubtful, idsOf(proposal))
+    if (this.#isInDoubt) this.#inDoubt = union(this.#inDoubt, idsOf(proposal))
+    if (outcome.kind === 'stale') {
+      this.#isStale = true
+      this.#inDoubt = union(this.#inDoubt, idsOf(proposal))
     }
-    this.#drop()
+    this.#dropProposal()
     return false
   }
 
@@ -152,35 +152,35 @@ export class IsrState {
     const isResized = isr.length !== this.#appliedCount
     this.#appliedCount = isr.length
     if (partitionEpoch > this.#partitionEpoch) {
-      this.#begin(isr, partitionEpoch, [])
+      this.#enterEpoch(isr, partitionEpoch, [])
       return true
     }
     if (this.#leaving.length === 0 && !isResized) return false
     this.#leaving = []
-    this.#count()
+    this.#updateMaximal()
     return true
   }
 
   /** Enters a new partition epoch, in which no earlier proposal can be applied. */
-  #begin(isr: readonly number[], partitionEpoch: number, leaving: readonly number[]): void {
+  #enterEpoch(isr: readonly number[], partitionEpoch: number, leaving: readonly number[]): void {
     this.#committed = isr
     this.#partitionEpoch = partitionEpoch
     this.#leaving = leaving
     this.#proposal = null
-    this.#isDoubtful = false
-    this.#isOvertaken = false
-    this.#doubtful = []
-    this.#count()
+    this.#isInDoubt = false
+    this.#isStale = false
+    this.#inDoubt = []
+    this.#updateMaximal()
   }
 
-  #drop(): void {
+  #dropProposal(): void {
     this.#proposal = null
-    this.#count()
+    this.#updateMaximal()
   }
 
-  #count(): void {
+  #updateMaximal(): void {
     const proposed = this.#proposal === null ? [] : idsOf(this.#proposal)
-    this.#maximal = union(union(union(this.#committed, this.#leaving), this.#doubtful), proposed)
+    this.#maximal = union(union(union(this.#committed, this.#leaving), this.#inDoubt), proposed)
   }
 }
 

@@ -28,13 +28,13 @@ import type { IsrChange, LeaderOptions, PartitionState } from './partition-state
 import { commonDurableEnd, NO_POSITION, ReplicaPosition } from './replica-position.ts'
 
 /** Delay before retrying a proposal with an unknown outcome; the controller may be failing over. */
-const REPEAT_MS = 50
+const RETRY_MS = 50
 /**
  * How long a follower's disk may be full before it leaves the ISR. Space and file handles often free up by themselves.
  */
-const FULL_MS_MAX = 1000
+const DISK_FULL_MS_MAX = 1000
 /** Delay before the next proposal after a rejection; the image that explains it is usually in flight. */
-const REFUSED_PAUSE_MS = 500
+const REJECTED_BACKOFF_MS = 500
 
 /** A follower: the node ID that its connection authenticated, and its broker epoch. */
 export interface ReplicaIdentity {
@@ -58,12 +58,12 @@ export interface FetchPosition {
 
 export type FetchVerdict =
   | { readonly kind: 'accepted' }
-  | { readonly kind: 'refused'; readonly error: FetchRefusal }
+  | { readonly kind: 'rejected'; readonly error: FetchError }
   /** The logs have diverged. The follower truncates to `endOffset` or below and fetches again (KIP-595). */
   | { readonly kind: 'diverging'; readonly epoch: number; readonly endOffset: number }
 
 /** Protocol error names. */
-export type FetchRefusal =
+export type FetchError =
   | 'NOT_LEADER_OR_FOLLOWER'
   | 'FENCED_LEADER_EPOCH'
   | 'UNKNOWN_LEADER_EPOCH'
@@ -72,9 +72,9 @@ export type FetchRefusal =
   | 'KAFKA_STORAGE_ERROR'
 
 const ACCEPTED: FetchVerdict = { kind: 'accepted' }
-const NOT_A_REPLICA: FetchVerdict = { kind: 'refused', error: 'NOT_LEADER_OR_FOLLOWER' }
-const STALE_INCARNATION: FetchVerdict = { kind: 'refused', error: 'STALE_BROKER_EPOCH' }
-const OUT_OF_RANGE: FetchVerdict = { kind: 'refused', error: 'OFFSET_OUT_OF_RANGE' }
+const NOT_A_REPLICA: FetchVerdict = { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER' }
+const STALE_INCARNATION: FetchVerdict = { kind: 'rejected', error: 'STALE_BROKER_EPOCH' }
+const OUT_OF_RANGE: FetchVerdict = { kind: 'rejected', error: 'OFFSET_OUT_OF_RANGE' }
 
 /** The partition, as its leader state sees it. */
 export interface LeaderHost {
@@ -122,7 +122,7 @@ export class LeaderState {
     this.epochStartOffset = log.logEndOffset
     this.#isr = new IsrState(state.isr, state.partitionEpoch)
     this.#isRecovering = state.isRecovering
-    this.#hasLastKnown = this.#findsLastKnown(state)
+    this.#hasLastKnown = this.#isLastKnownElrBinding(state)
     const nowMs = this.#clock.monotonicMs()
     for (const id of state.replicas) this.#addReplica(id, state.isr.includes(id) ? nowMs : -Infinity)
   }
@@ -186,7 +186,7 @@ export class LeaderState {
   update(state: PartitionState): void {
     this.#updateReplicas(state.replicas)
     const hadLastKnown = this.#hasLastKnown
-    this.#hasLastKnown = this.#findsLastKnown(state)
+    this.#hasLastKnown = this.#isLastKnownElrBinding(state)
     if (!this.#hasLastKnown) this.#clearAtMs = 0
     if (this.#isr.update(state.isr, state.partitionEpoch)) this.#isRecovering = state.isRecovering
     else if (hadLastKnown === this.#hasLastKnown) return
@@ -201,10 +201,11 @@ export class LeaderState {
   }
 
   /** Call before each append; see `ReplicaPosition.beforeLeaderAppend`. */
-  appending(): void {
+  beforeAppend(): void {
     if (this.#positions.size === 0) return
     const nowMs = this.#clock.monotonicMs()
-    for (const position of this.#positions.values()) position.leaderAppends(this.#log.logEndOffset, nowMs)
+    for (const position of this.#positions.values())
+      position.beforeLeaderAppend(this.#log.logEndOffset, nowMs)
   }
 
   /** Validates a follower's fetch and, if it is accepted, updates the follower's position. */
@@ -228,7 +229,7 @@ export class LeaderState {
       logEndOffset,
       nowMs,
     )
-    replica.toldRoom(position.isFull, nowMs)
+    replica.reportDisk(position.isFull, nowMs)
     if (position.isFull || !this.#isr.committed.includes(from.nodeId)) this.review()
     return ACCEPTED
   }
@@ -238,19 +239,19 @@ export class LeaderState {
     const nowMs = this.#clock.monotonicMs()
     if (this.#isRetired || !this.#isr.mayPropose || nowMs < this.#pausedUntilMs) return
     const { committed } = this.#isr
-    const keepingUp = committed.filter((id) => !this.#isLagging(id, nowMs))
-    const staying = this.#withoutSlowDisks(this.#withRoom(keepingUp, nowMs))
+    const caughtUp = committed.filter((id) => !this.#isLagging(id, nowMs))
+    const staying = this.#withoutSlowDisks(this.#withoutFullDisks(caughtUp, nowMs))
     const joining = [...this.#positions.values()].filter(
       (position) => !committed.includes(position.brokerId) && this.#mayJoin(position, nowMs),
     )
     if (staying.length === committed.length && joining.length === 0 && !this.#isRecovering) {
-      if (!this.#hasLastKnown || !this.#suffice(committed.length)) return
+      if (!this.#hasLastKnown || !this.#meetsMinIsr(committed.length)) return
       if (nowMs < this.#clearAtMs) {
-        this.#later(this.#clearAtMs - nowMs, () => this.review())
+        this.#schedule(this.#clearAtMs - nowMs, () => this.review())
         return
       }
     }
-    if (this.#hasLastKnown) this.#clearAtMs = nowMs + REFUSED_PAUSE_MS
+    if (this.#hasLastKnown) this.#clearAtMs = nowMs + REJECTED_BACKOFF_MS
     const ids = [...staying, ...joining.map(({ brokerId }) => brokerId)]
     const proposal = this.#isr.propose(ids.map((id) => this.#memberOf(id)))
     this.#logger.debug('Proposing an ISR change', {
@@ -269,7 +270,7 @@ export class LeaderState {
     return this.#hasLastKnown || count < effectiveMinIsr(minInsyncReplicas, this.#positions.size + 1)
   }
 
-  #findsLastKnown({ lastKnownEligibleLeaders = [] }: PartitionState): boolean {
+  #isLastKnownElrBinding({ lastKnownEligibleLeaders = [] }: PartitionState): boolean {
     if (lastKnownEligibleLeaders.length === 0 || this.#log.config.durability === 'memory') return false
     return this.#options.comparesLogs?.() === true
   }
@@ -291,7 +292,7 @@ export class LeaderState {
     if (this.#isRetired) return
     const isCurrent = proposal === this.#isr.proposal
     if (this.#isr.settle(proposal, outcome)) {
-      this.#later(REPEAT_MS, () => {
+      this.#schedule(RETRY_MS, () => {
         if (proposal === this.#isr.proposal) this.#send(proposal)
       })
       return
@@ -304,14 +305,14 @@ export class LeaderState {
         partition: `${topic}-${index}`,
         error: outcome.error,
       })
-      this.#pausedUntilMs = this.#clock.monotonicMs() + REFUSED_PAUSE_MS
-      this.#later(REFUSED_PAUSE_MS, () => this.review())
+      this.#pausedUntilMs = this.#clock.monotonicMs() + REJECTED_BACKOFF_MS
+      this.#schedule(REJECTED_BACKOFF_MS, () => this.review())
     }
     this.#host.isrChanged()
     this.review()
   }
 
-  #later(delayMs: number, task: () => void): void {
+  #schedule(delayMs: number, task: () => void): void {
     this.#cancelTimer()
     this.#cancelTimer = this.#clock.after(delayMs, task)
   }
@@ -331,23 +332,23 @@ export class LeaderState {
   }
 
   /** Removes the members with a full disk, unless too few would remain. */
-  #withRoom(members: readonly number[], nowMs: number): readonly number[] {
+  #withoutFullDisks(members: readonly number[], nowMs: number): readonly number[] {
     const isFull = (id: number): boolean =>
-      nowMs - (this.#positions.get(id)?.fullSinceMs ?? nowMs) > FULL_MS_MAX
+      nowMs - (this.#positions.get(id)?.fullSinceMs ?? nowMs) > DISK_FULL_MS_MAX
     const others = members.filter((id) => !isFull(id))
-    return this.#suffice(others.length) ? others : members
+    return this.#meetsMinIsr(others.length) ? others : members
   }
 
   #withoutSlowDisks(members: readonly number[]): readonly number[] {
     const others = members.filter((id) => !this.#hasSlowDisk(id))
-    return others.length >= 2 && this.#suffice(others.length) ? others : members
+    return others.length >= 2 && this.#meetsMinIsr(others.length) ? others : members
   }
 
   #hasSlowDisk(id: number): boolean {
     return id !== this.#options.nodeId && this.#options.findBroker(id)?.isDiskSlow === true
   }
 
-  #suffice(count: number): boolean {
+  #meetsMinIsr(count: number): boolean {
     return count >= effectiveMinIsr(this.#host.minInsyncReplicas(), this.#positions.size + 1)
   }
 
@@ -357,7 +358,7 @@ export class LeaderState {
     if (durableEndOffset < Math.max(this.#host.highWatermark(), this.epochStartOffset)) return false
     if (position.isLagging(this.#log.logEndOffset, nowMs, this.#options.replicaLagMsMax)) return false
     const wasFull = nowMs - position.fullAtMs <= this.#options.replicaLagMsMax
-    if (wasFull && this.#suffice(this.#isr.committed.length)) return false
+    if (wasFull && this.#meetsMinIsr(this.#isr.committed.length)) return false
     if (
       this.#hasSlowDisk(brokerId) &&
       !this.#withoutSlowDisks([...this.#isr.committed, brokerId]).includes(brokerId)
@@ -369,8 +370,9 @@ export class LeaderState {
   }
 
   #memberOf(brokerId: number): IsrMember {
-    const told = this.#positions.get(brokerId)?.brokerEpoch ?? NO_POSITION
-    const brokerEpoch = told === NO_POSITION ? (this.#options.findBroker(brokerId)?.epoch ?? -1) : told
+    const reported = this.#positions.get(brokerId)?.brokerEpoch ?? NO_POSITION
+    const brokerEpoch =
+      reported === NO_POSITION ? (this.#options.findBroker(brokerId)?.epoch ?? -1) : reported
     return { brokerId, brokerEpoch }
   }
 

@@ -4,12 +4,12 @@
 export type StopReason = 'UNKNOWN_TOPIC_OR_PARTITION' | 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR'
 
 /** The error that a stopped partition returns to a follower, which retries when its metadata names the leader. */
-export function refusalOf(reason: StopReason): 'KAFKA_STORAGE_ERROR' | 'NOT_LEADER_OR_FOLLOWER' {
+export function followerErrorOf(reason: StopReason): 'KAFKA_STORAGE_ERROR' | 'NOT_LEADER_OR_FOLLOWER' {
   return reason === 'KAFKA_STORAGE_ERROR' ? reason : 'NOT_LEADER_OR_FOLLOWER'
 }
 
 /** Why a request's leader epoch is rejected, as a protocol error name. */
-export type EpochFault = 'FENCED_LEADER_EPOCH' | 'UNKNOWN_LEADER_EPOCH'
+export type EpochError = 'FENCED_LEADER_EPOCH' | 'UNKNOWN_LEADER_EPOCH'
 
 /** Serves a follower of this leader. Called synchronously on each change, before consumers are notified. */
 export interface ReplicaWatcher {

@@ -52,16 +52,16 @@ export class PartitionWaiters {
 
   committed(highWatermark: number): void {
     this.commit.reached(highWatermark)
-    this.marksMoved()
+    this.offsetsMoved()
     this.wakeConsumers()
   }
 
-  marksMoved(): void {
+  offsetsMoved(): void {
     for (const watcher of this.#replicas) watcher.moved()
   }
 
   /** Removes all replica watchers; the followers must report their positions again. */
-  dismissReplicas(): void {
+  removeAllReplicas(): void {
     const replicas = this.#replicas
     this.#replicas = []
     for (const watcher of replicas) watcher.ended()

@@ -36,13 +36,13 @@ import type { TransactionMarker } from '../log/state/producer-state.ts'
 import { hasMissedMarker } from '../log/state/missed-markers.ts'
 import { type BatchHeader, readBatchHeader } from '../records/batch-header.ts'
 import { buildEndTransactionMarker } from '../records/control-batch.ts'
-import { FollowerState, isCutByLogStart } from './follower-state.ts'
+import { FollowerState, endsInsideFirstBatch } from './follower-state.ts'
 import type { EpochEnd } from './follower-state.ts'
 import { LeaderState } from './leader-state.ts'
 import type { FetchPosition, FetchVerdict, ReplicaIdentity } from './leader-state.ts'
 import { LogCompleteness } from './log-completeness.ts'
-import { refusalOf } from './partition-events.ts'
-import type { EpochFault, FollowerWatcher, ReplicaWatcher, StopReason } from './partition-events.ts'
+import { followerErrorOf } from './partition-events.ts'
+import type { EpochError, FollowerWatcher, ReplicaWatcher, StopReason } from './partition-events.ts'
 import { IDLE, lagOf } from './partition-role.ts'
 import type { Role } from './partition-role.ts'
 import type { PartitionOptions, PartitionState } from './partition-state.ts'
@@ -76,11 +76,11 @@ export class Partition {
   /** Set when this broker permanently stops serving the partition; requests then get this error. */
   #stopped: StopReason | null = null
   /** The truncation or log restart in progress; never rejects. */
-  #surgery: Promise<void> | null = null
+  #truncation: Promise<void> | null = null
   readonly #waiters: PartitionWaiters
   #followedEpoch = NO_EPOCH
   /** The log start offset last announced to followers. */
-  #toldLogStart = 0
+  #announcedLogStart = 0
   #followerWatcher: FollowerWatcher | null = null
 
   constructor(
@@ -97,8 +97,8 @@ export class Partition {
     this.#waiters = new PartitionWaiters(ports.clock)
     this.#completeness = new LogCompleteness(ports.logger, log, options.nodeId)
     this.#highWatermark = Math.max(log.logStartOffset, Math.min(options.highWatermark, log.durableEndOffset))
-    log.onDurable = (durableEndOffset) => this.#durable(durableEndOffset)
-    log.onCut = () => this.#wasCut()
+    log.onDurable = (durableEndOffset) => this.#onDurable(durableEndOffset)
+    log.onCut = () => this.#clampHighWatermark()
     log.onRolledBack = (fromOffset) => this.#rolledBack(fromOffset)
     log.onFailed = () => this.stop('KAFKA_STORAGE_ERROR')
     log.onDamaged = () => this.#options.onDamaged?.()
@@ -188,8 +188,8 @@ export class Partition {
   }
 
   /** No truncation or write is in progress, so the log end offset is stable. */
-  get isAtRest(): boolean {
-    return this.#surgery === null && this.log.durableEndOffset === this.log.logEndOffset
+  get isQuiescent(): boolean {
+    return this.#truncation === null && this.log.durableEndOffset === this.log.logEndOffset
   }
 
   /** The number of appended batches that await acknowledgement. */
@@ -213,16 +213,17 @@ export class Partition {
       if (this.#role.kind === 'leader') this.#role.state.update(state)
       return undefined
     }
-    this.#leave(state)
+    this.#leaveRole(state)
     this.#leaderEpoch = state.leaderEpoch
     this.#leaderId = state.leader
-    if (this.#surgery === null) {
-      this.#enter(state)
+    if (this.#truncation === null) {
+      this.#enterRole(state)
       return undefined
     }
     // Later images may arrive meanwhile. Only the newest belongs to `#minInsyncReplicas`.
-    return this.#surgery.then(() => {
-      if (this.#stopped === null && this.#role.kind === 'idle' && state === this.#state) this.#enter(state)
+    return this.#truncation.then(() => {
+      if (this.#stopped === null && this.#role.kind === 'idle' && state === this.#state)
+        this.#enterRole(state)
     })
   }
 
@@ -246,7 +247,7 @@ export class Partition {
    * Validates the leader epoch in a client's or follower's request (KIP-320).
    * @param epoch - -1 skips the check.
    */
-  checkEpoch(epoch: number): EpochFault | null {
+  checkEpoch(epoch: number): EpochError | null {
     if (epoch === NO_EPOCH || epoch === this.#leaderEpoch) return null
     return epoch < this.#leaderEpoch ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH'
   }
@@ -259,7 +260,7 @@ export class Partition {
       const message = `Cannot append to ${this.topic}-${this.index}: this broker is not the leader`
       return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER', message }
     }
-    this.#role.state.appending()
+    this.#role.state.beforeAppend()
     const result = this.log.appendAsLeader(batch, header, this.#leaderEpoch)
     if (result.kind === 'appended') this.#waiters.appended()
     else if (this.isr.length > 1 && this.log.yieldForSpace(this.#leaderEpoch)) this.#options.onEpochSpent?.()
@@ -290,9 +291,9 @@ export class Partition {
     deadlineMs: number,
     settle: (failure: AckFailure | null) => void,
   ): void {
-    const refusal = this.#stopped ?? (this.isLeader ? null : 'NOT_LEADER_OR_FOLLOWER')
-    if (refusal !== null) {
-      settle(refusal)
+    const error = this.#stopped ?? (this.isLeader ? null : 'NOT_LEADER_OR_FOLLOWER')
+    if (error !== null) {
+      settle(error)
       return
     }
     const safeOffset = acks === 1 ? this.log.durableEndOffset : this.#highWatermark
@@ -314,15 +315,15 @@ export class Partition {
    */
   onReplicaFetch(from: ReplicaIdentity, position: FetchPosition): FetchVerdict {
     const { kind } = this.#role
-    if (this.#stopped !== null) return { kind: 'refused', error: refusalOf(this.#stopped) }
+    if (this.#stopped !== null) return { kind: 'rejected', error: followerErrorOf(this.#stopped) }
     if (position.leaderEpoch !== this.#leaderEpoch) {
       const isOld = position.leaderEpoch < this.#leaderEpoch
-      return { kind: 'refused', error: isOld ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH' }
+      return { kind: 'rejected', error: isOld ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH' }
     }
-    if (kind !== 'leader') return { kind: 'refused', error: 'NOT_LEADER_OR_FOLLOWER' }
+    if (kind !== 'leader') return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER' }
     const verdict = this.#role.state.fetched(from, position)
     if (verdict.kind !== 'accepted') return verdict
-    this.#advance()
+    this.#advanceLeaderHighWatermark()
     const { deletion } = this.#waiters
     if (deletion.count > 0) deletion.reached(this.#role.state.commonLogStart(this.#minInsyncReplicas))
     return verdict
@@ -343,7 +344,7 @@ export class Partition {
     await this.log.deleteRecordsBefore(offset)
     // Leadership may have changed during the await.
     if (this.#role.kind !== 'leader') return this.#stopped ?? 'NOT_LEADER_OR_FOLLOWER'
-    this.#tellLogStart()
+    this.#announceLogStart()
     if (this.#role.state.commonLogStart(this.#minInsyncReplicas) >= offset) return null
     return new Promise((settle) => this.#waiters.deletion.add(new AckWaiter(offset, deadlineMs, settle)))
   }
@@ -353,7 +354,7 @@ export class Partition {
     if (this.#stopped === null) this.#completeness.save()
     if (this.#role.kind !== 'leader') return
     this.#role.state.review()
-    this.#tellLogStart()
+    this.#announceLogStart()
   }
 
   watchAsReplica(watcher: ReplicaWatcher): void {
@@ -372,7 +373,7 @@ export class Partition {
 
   /** The position to report to the leader; null unless this replica follows and no truncation is in progress. */
   fetchPosition(): FetchPosition | null {
-    return this.#role.kind === 'follower' && this.#surgery === null ? this.#role.state.position : null
+    return this.#role.kind === 'follower' && this.#truncation === null ? this.#role.state.position : null
   }
 
   /**
@@ -386,25 +387,28 @@ export class Partition {
     leaderHighWatermark: number,
     leaderLogStartOffset: number,
   ): Promise<void> | undefined {
-    const { state } = this.#following()
+    const { state } = this.#getFollowerRole()
     if (hasMissedMarker(this.log.producers(), batches))
-      return this.#operate(() => state.refetchForMissedMarker())
-    const beginsAnew = isCutByLogStart(this.log, batches)
-    if (batches.length > 0 && !beginsAnew) state.append(batches)
-    if (state.heard(leaderHighWatermark, leaderLogStartOffset)) this.#follow(state)
-    return beginsAnew ? this.#operate(() => state.beginWith(batches)) : undefined
+      return this.#runTruncation(() => state.refetchForMissedMarker())
+    const needsRestart = endsInsideFirstBatch(this.log, batches)
+    if (batches.length > 0 && !needsRestart) state.append(batches)
+    if (state.updateLeaderOffsets(leaderHighWatermark, leaderLogStartOffset))
+      this.#advanceFollowerHighWatermark(state)
+    return needsRestart ? this.#runTruncation(() => state.restartWith(batches)) : undefined
   }
 
   /** Truncates the log to where it diverged from the leader's. Resolves when fetching can resume; logs failures. */
   truncateByEpoch(leaderEnd: EpochEnd): Promise<void> {
-    const { state } = this.#following()
-    return this.#operate(() => state.cut(leaderEnd, this.#highWatermark, this.#state?.recoveryEpoch))
+    const { state } = this.#getFollowerRole()
+    return this.#runTruncation(() =>
+      state.truncate(leaderEnd, this.#highWatermark, this.#state?.recoveryEpoch),
+    )
   }
 
   /** Empties the log and continues at the leader's log start offset. Resolves and logs as `truncateByEpoch`. */
   restartAt(leaderLogStartOffset: number): Promise<void> {
-    const { state } = this.#following()
-    return this.#operate(() => state.restartAt(leaderLogStartOffset))
+    const { state } = this.#getFollowerRole()
+    return this.#runTruncation(() => state.restartAt(leaderLogStartOffset))
   }
 
   // Consumer reads.
@@ -415,7 +419,11 @@ export class Partition {
    * @param atLeastOneBatch - Return the first batch even if it is larger than `bytesMax`.
    * @throws {LogError} `LOG_OFFSET_OUT_OF_RANGE`.
    */
-  readCommitted(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
+  readToHighWatermark(
+    offset: number,
+    bytesMax: number,
+    atLeastOneBatch: boolean,
+  ): LogSlice | Promise<LogSlice> {
     return readPastEmpty(this.log, offset, this.#highWatermark, bytesMax, atLeastOneBatch)
   }
 
@@ -433,7 +441,7 @@ export class Partition {
   }
 
   /** Ends the current role. Produce requests keep waiting if this broker remains the leader. */
-  #leave(next: PartitionState): void {
+  #leaveRole(next: PartitionState): void {
     this.#resign()
     if (next.leader !== this.#options.nodeId) this.#waiters.failAll('NOT_LEADER_OR_FOLLOWER')
   }
@@ -441,10 +449,10 @@ export class Partition {
   #resign(): void {
     if (this.#role.kind === 'leader') this.#role.state.retire()
     this.#role = IDLE
-    this.#waiters.dismissReplicas()
+    this.#waiters.removeAllReplicas()
   }
 
-  #enter(state: PartitionState): void {
+  #enterRole(state: PartitionState): void {
     if (state.leader === this.#options.nodeId) {
       if (this.isIncomplete) return
       this.log.startEpoch(state.leaderEpoch, this.log.logEndOffset)
@@ -465,51 +473,51 @@ export class Partition {
     this.#waiters.wakeConsumers()
   }
 
-  #following(): { readonly kind: 'follower'; readonly state: FollowerState } {
+  #getFollowerRole(): { readonly kind: 'follower'; readonly state: FollowerState } {
     const role = this.#role
     if (role.kind !== 'follower') broken(`Expected ${this.topic}-${this.index} to follow: it is ${role.kind}`)
-    if (this.#surgery !== null)
+    if (this.#truncation !== null)
       broken(`Expected ${this.topic}-${this.index} to have no truncation in progress`)
     return role
   }
 
-  #operate(operation: () => Promise<void>): Promise<void> {
-    this.#surgery = operation().then(
-      () => this.#operated(),
+  #runTruncation(operation: () => Promise<void>): Promise<void> {
+    this.#truncation = operation().then(
+      () => this.#truncationEnded(),
       (error: unknown) => {
         // A `LogError` means that the log has failed or closed, which is handled elsewhere. Any other error is a bug.
         this.#ports.logger.error('Cannot truncate the log of a follower', {
           event: 'replication.truncation_failed',
           error: error as Error,
         })
-        this.#operated()
+        this.#truncationEnded()
         if (!(error instanceof LogError)) this.stop('KAFKA_STORAGE_ERROR')
       },
     )
-    return this.#surgery
+    return this.#truncation
   }
 
-  #operated(): void {
-    this.#surgery = null
+  #truncationEnded(): void {
+    this.#truncation = null
   }
 
-  #wasCut(): void {
+  #clampHighWatermark(): void {
     const { logStartOffset, durableEndOffset } = this.log
     // It changes only after an unclean election, or if the leader deleted records that this replica never had.
     this.#highWatermark = Math.max(logStartOffset, Math.min(this.#highWatermark, durableEndOffset))
   }
 
-  #durable(durableEndOffset: number): void {
+  #onDurable(durableEndOffset: number): void {
     if (this.#stopped !== null) return
     this.#waiters.durable.reached(durableEndOffset)
-    if (this.#role.kind === 'leader') this.#advance()
+    if (this.#role.kind === 'leader') this.#advanceLeaderHighWatermark()
     else if (this.#role.kind === 'follower') {
-      this.#follow(this.#role.state)
+      this.#advanceFollowerHighWatermark(this.#role.state)
       this.#followerWatcher?.moved()
     }
   }
 
-  #advance(): void {
+  #advanceLeaderHighWatermark(): void {
     if (this.#role.kind !== 'leader') return
     const offset = this.#role.state.committableOffset(this.#minInsyncReplicas)
     this.log.keepCachedFrom(Math.max(offset, this.#highWatermark))
@@ -519,7 +527,7 @@ export class Partition {
     this.#waiters.committed(offset)
   }
 
-  #follow(state: FollowerState): void {
+  #advanceFollowerHighWatermark(state: FollowerState): void {
     this.log.keepCachedFrom(Infinity)
     const offset = state.committedOffset
     const hasRisen = offset > this.#highWatermark
@@ -541,7 +549,7 @@ export class Partition {
   }
 
   #isrChanged(): void {
-    this.#advance()
+    this.#advanceLeaderHighWatermark()
     // Fail acks=all requests now instead of at their timeout. Their records may still commit
     // (docs/development/faults.md RP-7).
     if (this.isUnderMinIsr) this.#waiters.commit.failAll('NOT_ENOUGH_REPLICAS_AFTER_APPEND')
@@ -549,15 +557,15 @@ export class Partition {
       this.#waiters.deletion.reached(this.#role.state.commonLogStart(this.#minInsyncReplicas))
   }
 
-  #tellLogStart(): void {
-    if (this.log.logStartOffset === this.#toldLogStart) return
-    this.#toldLogStart = this.log.logStartOffset
-    this.#waiters.marksMoved()
+  #announceLogStart(): void {
+    if (this.log.logStartOffset === this.#announcedLogStart) return
+    this.#announcedLogStart = this.log.logStartOffset
+    this.#waiters.offsetsMoved()
   }
 
   #rolledBack(fromOffset: number): void {
     this.#waiters.failFrom(fromOffset, 'KAFKA_STORAGE_ERROR')
-    if (this.#role.kind === 'follower') this.#role.state.undone(this.#followerWatcher)
+    if (this.#role.kind === 'follower') this.#role.state.rolledBack(this.#followerWatcher)
     if (this.isEpochSpent) this.#options.onEpochSpent?.()
   }
 }

@@ -13,11 +13,11 @@ import { errorCode } from '../protocol/errors.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import type { FetchVerdict, ReplicaIdentity } from './leader-state.ts'
 import type { Partition } from './partition.ts'
-import { refusalOf } from './partition-events.ts'
+import { followerErrorOf } from './partition-events.ts'
 import type { ReplicaWatcher } from './partition-events.ts'
 
 type PartitionRequest = RequestOf<'Fetch'>['topics'][number]['partitions'][number]
-export type PartitionAnswer = ResponseInputOf<'Fetch'>['responses'][number]['partitions'][number]
+export type PartitionResponse = ResponseInputOf<'Fetch'>['responses'][number]['partitions'][number]
 
 const NONE = -1
 const NO_EPOCH_END = { epoch: NONE, endOffset: NONE }
@@ -44,13 +44,13 @@ export class ReplicaEntry implements ReplicaWatcher {
   nextOffset = 0
   isQueued = false
   /** Removed from the session, possibly while queued. */
-  isGone = false
+  isRemoved = false
   /** Has records or an error to send, and not just a high watermark. */
   isUrgent = false
   verdict: FetchVerdict | null = null
   error: ErrorName | null = null
   /** The partition that rejected the fetch. Its offsets show an out-of-range follower where to continue. */
-  #refusing: Partition | null = null
+  #rejectedBy: Partition | null = null
   #fetchOffset = Infinity
   /** Waits for the leader throttle. The high watermark and errors are still sent. */
   #isThrottled = false
@@ -64,15 +64,15 @@ export class ReplicaEntry implements ReplicaWatcher {
   }
 
   /** Applies one partition of a fetch request. */
-  told(request: PartitionRequest, found: Partition | ErrorName, from: ReplicaIdentity): void {
+  applyRequest(request: PartitionRequest, found: Partition | ErrorName, from: ReplicaIdentity): void {
     this.verdict = null
     this.error = null
-    this.#refusing = null
+    this.#rejectedBy = null
     this.#isThrottled = false // This fetch may add the follower to the ISR.
     this.bytesMax = Math.max(0, request.partitionMaxBytes)
     if (typeof found === 'string') {
       this.release()
-      this.#refuse(found)
+      this.#reject(found)
       return
     }
     const verdict = found.onReplicaFetch(from, {
@@ -85,27 +85,27 @@ export class ReplicaEntry implements ReplicaWatcher {
     })
     if (verdict.kind !== 'accepted') {
       this.release()
-      this.#refusing = found
+      this.#rejectedBy = found
       this.verdict = verdict
-      if (verdict.kind === 'refused') this.#refuse(verdict.error)
+      if (verdict.kind === 'rejected') this.#reject(verdict.error)
       else this.#session.enqueue(this, true)
       return
     }
-    const isFresh =
+    const isReset =
       this.partition !== found ||
       request.currentLeaderEpoch !== this.leaderEpoch ||
       request.fetchOffset < this.#fetchOffset
     this.leaderEpoch = request.currentLeaderEpoch
     this.#fetchOffset = request.fetchOffset
-    this.nextOffset = isFresh ? request.fetchOffset : Math.max(this.nextOffset, request.fetchOffset)
-    if (isFresh) {
+    this.nextOffset = isReset ? request.fetchOffset : Math.max(this.nextOffset, request.fetchOffset)
+    if (isReset) {
       this.release()
       this.partition = found
       found.watchAsReplica(this)
       this.#sentHighWatermark = NONE
     }
     if (this.hasRecords) this.#session.enqueue(this, true)
-    else if (this.#hasMarks()) this.#session.enqueue(this, false)
+    else if (this.#hasNewOffsets()) this.#session.enqueue(this, false)
   }
 
   get hasRecords(): boolean {
@@ -113,7 +113,7 @@ export class ReplicaEntry implements ReplicaWatcher {
     return this.bytesMax > 0 && this.partition !== null && this.nextOffset < this.partition.log.logEndOffset
   }
 
-  #hasMarks(): boolean {
+  #hasNewOffsets(): boolean {
     return (
       this.partition !== null &&
       (this.partition.highWatermark !== this.#sentHighWatermark ||
@@ -133,7 +133,7 @@ export class ReplicaEntry implements ReplicaWatcher {
     const { partition } = this
     this.partition = null
     // The follower backs off and retries when its metadata names the leader.
-    this.#refuse(refusalOf(partition?.stopped ?? 'NOT_LEADER_OR_FOLLOWER'))
+    this.#reject(followerErrorOf(partition?.stopped ?? 'NOT_LEADER_OR_FOLLOWER'))
   }
 
   release(): void {
@@ -144,7 +144,7 @@ export class ReplicaEntry implements ReplicaWatcher {
   /** Reads the records that the follower lacks; null if there are none or it accepts none now. */
   read(bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> | null {
     if (this.error !== null || this.verdict !== null || !this.hasRecords) return null
-    let wanted = Math.min(this.bytesMax, bytesMax)
+    let readBytesMax = Math.min(this.bytesMax, bytesMax)
     const throttle = this.partition!.leaderThrottle
     if (throttle !== null && !this.#isInSync()) {
       if (throttle.isExhausted) {
@@ -152,14 +152,14 @@ export class ReplicaEntry implements ReplicaWatcher {
         throttle.whenAvailable(this.#unthrottle)
         return null
       }
-      wanted = Math.min(wanted, throttle.burstBytes)
+      readBytesMax = Math.min(readBytesMax, throttle.burstBytes)
     }
-    return this.partition!.readForReplica(this.nextOffset, wanted, atLeastOneBatch)
+    return this.partition!.readForReplica(this.nextOffset, readBytesMax, atLeastOneBatch)
   }
 
-  answer(slice: LogSlice | null): PartitionAnswer {
+  buildResponse(slice: LogSlice | null): PartitionResponse {
     const { partition, verdict, error } = this
-    const marks = error === null || error === 'OFFSET_OUT_OF_RANGE' ? (partition ?? this.#refusing) : null
+    const source = error === null || error === 'OFFSET_OUT_OF_RANGE' ? (partition ?? this.#rejectedBy) : null
     if (error === null && verdict === null && partition !== null) {
       this.#sentHighWatermark = partition.highWatermark
       this.#sentLogStartOffset = partition.log.logStartOffset
@@ -169,9 +169,9 @@ export class ReplicaEntry implements ReplicaWatcher {
     return {
       partitionIndex: this.index,
       errorCode: errorCode(error ?? 'NONE'),
-      highWatermark: marks?.highWatermark ?? NONE,
-      lastStableOffset: marks?.lastStableOffset ?? NONE,
-      logStartOffset: marks?.log.logStartOffset ?? NONE,
+      highWatermark: source?.highWatermark ?? NONE,
+      lastStableOffset: source?.lastStableOffset ?? NONE,
+      logStartOffset: source?.log.logStartOffset ?? NONE,
       divergingEpoch:
         verdict?.kind === 'diverging' ? { epoch: verdict.epoch, endOffset: verdict.endOffset } : NO_EPOCH_END,
       currentLeader: NO_LEADER,
@@ -192,7 +192,7 @@ export class ReplicaEntry implements ReplicaWatcher {
     if (this.hasRecords) this.#session.enqueue(this, true)
   }
 
-  #refuse(error: ErrorName): void {
+  #reject(error: ErrorName): void {
     this.error = error
     this.#session.enqueue(this, true)
   }

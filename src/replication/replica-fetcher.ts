@@ -57,12 +57,12 @@ const TIMEOUT_MS = 10_000
 /** The leader holds two requests; a third makes it respond to the oldest. */
 const IN_FLIGHT_MAX = 3
 /** Size limits of one response, and of one partition in it. */
-const ANSWER_BYTES_MAX = 4 * 2 ** 20
+const RESPONSE_BYTES_MAX = 4 * 2 ** 20
 const PARTITION_BYTES_MAX = 2 ** 20
 /** Limits the bytes appended but not yet durable, over all partitions of a leader, in case the disk stalls. */
 const PENDING_BYTES_MAX = 32 * 2 ** 20
 /** Backoff after a link or session failure. The link has its own reconnect backoff. */
-const PAUSE = { initialMs: 20, maxMs: 1000 }
+const BACKOFF = { initialMs: 20, maxMs: 1000 }
 
 export class ReplicaFetcher {
   readonly #clock: Clock
@@ -74,7 +74,7 @@ export class ReplicaFetcher {
   /** Partitions that may have something to report. */
   readonly #changed = new Set<FetchedPartition>()
   /** Partitions with batches that are not durable yet. */
-  readonly #unsettled = new Set<FetchedPartition>()
+  readonly #unsynced = new Set<FetchedPartition>()
   /** Partitions that wait for a throttle. */
   readonly #throttled = new Set<FetchedPartition>()
   #forgotten: Forgotten[] = []
@@ -84,13 +84,13 @@ export class ReplicaFetcher {
   #generation = 0
   #requestNumber = 0
   #inFlight = 0
-  #toldBytesMax = 0
+  #reportedBytesMax = 0
   #failureCount = 0
   #failure: string | null = 'the leader has not responded yet'
-  #isResting = false
+  #isBackingOff = false
   #isScheduled = false
   #isClosed = false
-  #cancelRest: Cancel = () => undefined
+  #cancelBackoff: Cancel = () => undefined
 
   constructor(ports: ReplicaFetcherPorts, options: ReplicaFetcherOptions) {
     this.#clock = ports.clock
@@ -109,8 +109,8 @@ export class ReplicaFetcher {
     const { topicId, index } = partition
     const known = this.#find(topicId, index)
     if (known?.partition === partition) {
-      known.follow(partition.leaderEpoch)
-      if (this.#throttled.has(known)) this.#tell(known) // It may have joined the ISR.
+      known.setLeaderEpoch(partition.leaderEpoch)
+      if (this.#throttled.has(known)) this.#markChanged(known) // It may have joined the ISR.
       return
     }
     if (known !== undefined) this.remove(known.partition)
@@ -118,14 +118,14 @@ export class ReplicaFetcher {
       clock: this.#clock,
       random: this.#random,
       logger: this.#logger,
-      changed: (entry: FetchedPartition) => this.#tell(entry),
+      changed: (entry: FetchedPartition) => this.#markChanged(entry),
     }
     const entry = new FetchedPartition(host, partition)
     const entries = this.#entries.get(topicId) ?? new Map<number, FetchedPartition>()
     this.#entries.set(topicId, entries.set(index, entry))
     this.#size++
     partition.followerWatcher = entry
-    this.#tell(entry)
+    this.#markChanged(entry)
   }
 
   remove(partition: Partition): void {
@@ -136,7 +136,7 @@ export class ReplicaFetcher {
     entries.delete(index)
     if (entries.size === 0) this.#entries.delete(topicId)
     this.#size--
-    for (const set of [this.#changed, this.#unsettled, this.#throttled]) set.delete(entry)
+    for (const set of [this.#changed, this.#unsynced, this.#throttled]) set.delete(entry)
     partition.followerWatcher = null
     entry.remove()
     if (!entry.isInSession) return
@@ -151,7 +151,7 @@ export class ReplicaFetcher {
 
   close(): void {
     this.#isClosed = true
-    this.#cancelRest()
+    this.#cancelBackoff()
     for (const entries of this.#entries.values()) {
       for (const entry of entries.values()) {
         entry.partition.followerWatcher = null
@@ -165,7 +165,7 @@ export class ReplicaFetcher {
     return this.#entries.get(topicId)?.get(index)
   }
 
-  #tell(entry: FetchedPartition): void {
+  #markChanged(entry: FetchedPartition): void {
     this.#changed.add(entry)
     this.#schedule()
   }
@@ -181,18 +181,18 @@ export class ReplicaFetcher {
   }
 
   #send(): void {
-    if (this.#isClosed || this.#isResting || this.#inFlight >= IN_FLIGHT_MAX) return
+    if (this.#isClosed || this.#isBackingOff || this.#inFlight >= IN_FLIGHT_MAX) return
     if (this.#size === 0 && this.#forgotten.length === 0) return
     const beginsSession = this.#sessionId === NO_SESSION
     if (beginsSession && this.#inFlight > 0) return
-    if (beginsSession) this.#tellAll()
-    const bytesMax = this.#pendingBytes() > PENDING_BYTES_MAX ? 0 : ANSWER_BYTES_MAX
+    if (beginsSession) this.#markAllChanged()
+    const bytesMax = this.#pendingBytes() > PENDING_BYTES_MAX ? 0 : RESPONSE_BYTES_MAX
     const requestNumber = this.#requestNumber + 1
-    const { topics, forgotten } = this.#gather(requestNumber)
-    const hasNews = topics.length > 0 || forgotten.length > 0 || bytesMax !== this.#toldBytesMax
-    if (!hasNews && (this.#inFlight > 0 || beginsSession)) return
+    const { topics, forgotten } = this.#collectChanges(requestNumber)
+    const hasChanges = topics.length > 0 || forgotten.length > 0 || bytesMax !== this.#reportedBytesMax
+    if (!hasChanges && (this.#inFlight > 0 || beginsSession)) return
     this.#requestNumber = requestNumber
-    this.#toldBytesMax = bytesMax
+    this.#reportedBytesMax = bytesMax
     const { nodeId, brokerEpoch, link } = this.#options
     const request: RequestInputOf<'Fetch'> = {
       replicaState: { replicaId: nodeId, replicaEpoch: brokerEpoch() },
@@ -208,27 +208,27 @@ export class ReplicaFetcher {
     this.#inFlight++
     const generation = this.#generation
     link.call(request, TIMEOUT_MS).then(
-      (response) => this.#answered(generation, requestNumber, response),
-      (error: unknown) => this.#unanswered(generation, error),
+      (response) => this.#onResponse(generation, requestNumber, response),
+      (error: unknown) => this.#onFailure(generation, error),
     )
   }
 
   /** Collects the changes since the last request, by topic. */
-  #gather(requestNumber: number): { topics: TopicRequest[]; forgotten: readonly Forgotten[] } {
+  #collectChanges(requestNumber: number): { topics: TopicRequest[]; forgotten: readonly Forgotten[] } {
     const topics: { topicId: string; partitions: PartitionRequest[] }[] = []
     const forgotten = this.#forgotten
     this.#forgotten = []
     for (const entry of this.#changed) {
       const { topicId, index } = entry.partition
       const position = entry.position()
-      if (entry.isInSession && (position === null || entry.mustBeginAnew)) {
+      if (entry.isInSession && (position === null || entry.needsReset)) {
         forgotten.push({ topicId, partitions: [index] })
         entry.isInSession = false
       }
       if (position === null) continue
       const bytesMax = this.#bytesMaxOf(entry)
-      if (!entry.isNews(position, bytesMax, this.#inFlight === 0)) continue
-      entry.tell(position, bytesMax, requestNumber)
+      if (!entry.needsReport(position, bytesMax, this.#inFlight === 0)) continue
+      entry.markReported(position, bytesMax, requestNumber)
       const last = topics.at(-1)
       if (last?.topicId === topicId) last.partitions.push(requestOf(index, position, bytesMax))
       else topics.push({ topicId, partitions: [requestOf(index, position, bytesMax)] })
@@ -237,7 +237,7 @@ export class ReplicaFetcher {
     return { topics, forgotten }
   }
 
-  #tellAll(): void {
+  #markAllChanged(): void {
     this.#forgotten = []
     for (const entries of this.#entries.values()) {
       for (const entry of entries.values()) {
@@ -266,15 +266,15 @@ export class ReplicaFetcher {
 
   #pendingBytes(): number {
     let bytes = 0
-    for (const entry of this.#unsettled) {
+    for (const entry of this.#unsynced) {
       const { pendingBytes } = entry.partition.log
-      if (pendingBytes === 0) this.#unsettled.delete(entry)
+      if (pendingBytes === 0) this.#unsynced.delete(entry)
       bytes += pendingBytes
     }
     return bytes
   }
 
-  #answered(generation: number, requestNumber: number, response: ResponseOf<'Fetch'>): void {
+  #onResponse(generation: number, requestNumber: number, response: ResponseOf<'Fetch'>): void {
     this.#inFlight--
     if (this.#isClosed) return
     if (generation !== this.#generation) {
@@ -292,12 +292,12 @@ export class ReplicaFetcher {
       this.#sessionEpoch = 1
     }
     for (const topic of response.responses) {
-      for (const answer of topic.partitions) {
-        const entry = this.#find(topic.topicId, answer.partitionIndex)
-        if (entry === undefined || requestNumber < entry.validFrom) continue
-        const bytes = entry.take(answer)
+      for (const result of topic.partitions) {
+        const entry = this.#find(topic.topicId, result.partitionIndex)
+        if (entry === undefined || requestNumber < entry.firstValidRequest) continue
+        const bytes = entry.applyResponse(result)
         if (bytes === 0) continue
-        this.#unsettled.add(entry)
+        this.#unsynced.add(entry)
         const isInSync = entry.partition.isr.includes(this.#options.nodeId)
         if (!isInSync) this.#options.throttle.take(bytes)
         entry.partition.followerThrottle?.take(bytes, isInSync)
@@ -306,7 +306,7 @@ export class ReplicaFetcher {
     this.#schedule()
   }
 
-  #unanswered(generation: number, error: unknown): void {
+  #onFailure(generation: number, error: unknown): void {
     this.#inFlight--
     if (this.#isClosed) return
     if (generation === this.#generation) this.#fail(error instanceof Error ? error.message : String(error))
@@ -320,16 +320,16 @@ export class ReplicaFetcher {
     this.#sessionEpoch = INITIAL_EPOCH
     this.#failureCount++
     this.#failure = reason
-    const pauseMs = backoffMs(PAUSE, this.#failureCount, this.#random)
+    const pauseMs = backoffMs(BACKOFF, this.#failureCount, this.#random)
     this.#logger.debug('Cannot fetch from a leader; backing off', {
       event: 'replication.fetcher_backoff',
       reason,
       againInMs: pauseMs,
     })
-    this.#isResting = true
-    this.#cancelRest()
-    this.#cancelRest = this.#clock.after(pauseMs, () => {
-      this.#isResting = false
+    this.#isBackingOff = true
+    this.#cancelBackoff()
+    this.#cancelBackoff = this.#clock.after(pauseMs, () => {
+      this.#isBackingOff = false
       this.#schedule()
     })
   }

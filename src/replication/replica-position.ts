@@ -28,7 +28,7 @@ export class ReplicaPosition {
   fullSinceMs = Infinity
   /** The monotonic time of the last report of a full disk. */
   fullAtMs = -Infinity
-  #hasToldRoom = false
+  #hasReportedDisk = false
   #lastFetchMs = -Infinity
   /** The leader's log end offset at the last fetch. */
   #leaderEndOffset = Infinity
@@ -64,11 +64,13 @@ export class ReplicaPosition {
   }
 
   /** Records the `isFull` flag of the same fetch. */
-  toldRoom(isFull: boolean, nowMs: number): void {
+  reportDisk(isFull: boolean, nowMs: number): void {
     // A disk that is full at the first fetch was full before this epoch, typically as the leader's. That replica must
     // not be elected again.
-    this.fullSinceMs = isFull ? Math.min(this.fullSinceMs, this.#hasToldRoom ? nowMs : -Infinity) : Infinity
-    this.#hasToldRoom = true
+    this.fullSinceMs = isFull
+      ? Math.min(this.fullSinceMs, this.#hasReportedDisk ? nowMs : -Infinity)
+      : Infinity
+    this.#hasReportedDisk = true
     if (isFull) this.fullAtMs = nowMs
   }
 
@@ -76,7 +78,7 @@ export class ReplicaPosition {
    * A follower that has the whole log was caught up until this append. Without this, the first record after an idle
    * period would make every follower look lagging.
    */
-  leaderAppends(leaderEndOffset: number, nowMs: number): void {
+  beforeLeaderAppend(leaderEndOffset: number, nowMs: number): void {
     if (this.durableEndOffset >= leaderEndOffset) this.caughtUpMs = nowMs
   }
 

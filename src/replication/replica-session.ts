@@ -44,7 +44,7 @@ import type { RequestOf, ResponseInputOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import type { ReplicaIdentity } from './leader-state.ts'
 import type { Partition } from './partition.ts'
-import { AnswerBuilder } from './replica-answer.ts'
+import { ReplicaResponseBuilder } from './replica-response-builder.ts'
 import { ReplicaEntry } from './replica-entry.ts'
 import type { ReplicaEntryHost } from './replica-entry.ts'
 
@@ -52,13 +52,13 @@ export type ReplicaFetchRequest = RequestOf<'Fetch'>
 export type ReplicaFetchResponse = ResponseInputOf<'Fetch'>
 
 /** The minimum time that a new high watermark waits for records to travel with. */
-const HIGH_WATERMARK_NEWS_MS = 5
+const OFFSETS_LINGER_MS = 5
 
 /** An idle follower fetches twice in this time, so an older request is no evidence that it still follows. */
-const FRESH_MS = 1000
+const RECENT_MS = 1000
 
 /** One request for the next records, and one that only reported durable offsets. */
-const STANDING_MAX = 2
+const DELAYED_MAX = 2
 
 export interface ReplicaSessionPorts {
   readonly clock: Clock
@@ -67,9 +67,9 @@ export interface ReplicaSessionPorts {
 }
 
 /** A request that waits for something to send. */
-interface Standing {
+interface DelayedFetch {
   readonly bytesMax: number
-  readonly answer: (response: ReplicaFetchResponse) => void
+  readonly respond: (response: ReplicaFetchResponse) => void
   /** Monotonic time. */
   readonly deadlineMs: number
 }
@@ -92,7 +92,7 @@ export class ReplicaSession implements ReplicaEntryHost {
   readonly #queue = new Deque<ReplicaEntry>()
   #urgentCount = 0
   /** Oldest first. */
-  readonly #standing = new Deque<Standing>()
+  readonly #delayed = new Deque<DelayedFetch>()
   /** One timer for all delayed requests, set to the earliest deadline or before it. */
   readonly #alarm: Alarm
   /** The response that waits for a disk read; resolves when it is complete. */
@@ -104,8 +104,8 @@ export class ReplicaSession implements ReplicaEntryHost {
    * The state of unsent offset updates: 'waiting' for records to travel with, 'due', or 'new' if they arrived while the
    * timer of an earlier update was running.
    */
-  #marks: 'none' | 'new' | 'waiting' | 'due' = 'none'
-  #isMarksTimerSet = false
+  #offsetUpdate: 'none' | 'new' | 'waiting' | 'due' = 'none'
+  #isLingerTimerSet = false
   /** How many of the oldest delayed requests must complete even if there is nothing to send. */
   #dueCount = 0
   #isEnded = false
@@ -123,8 +123,8 @@ export class ReplicaSession implements ReplicaEntryHost {
 
   /** Whether the partition is in the session and the follower has fetched recently. */
   isFollowing(topicId: string, index: number): boolean {
-    const isFresh = this.#ports.clock.monotonicMs() - this.#servedAtMs <= FRESH_MS
-    return isFresh && this.#entries.get(topicId)?.has(index) === true
+    const isRecent = this.#ports.clock.monotonicMs() - this.#servedAtMs <= RECENT_MS
+    return isRecent && this.#entries.get(topicId)?.has(index) === true
   }
 
   /** The cache never evicts a follower's session. */
@@ -140,7 +140,7 @@ export class ReplicaSession implements ReplicaEntryHost {
     this.#entries.clear()
     this.#alarm.clear()
     this.#watch(null)
-    this.#allDue()
+    this.#completeAll()
   }
 
   /** Handles the session's next request. Its positions take effect synchronously, even if the response is delayed. */
@@ -149,16 +149,16 @@ export class ReplicaSession implements ReplicaEntryHost {
     connection: ReplicaConnection,
   ): ReplicaFetchResponse | Promise<ReplicaFetchResponse> {
     this.#servedAtMs = this.#ports.clock.monotonicMs()
-    if (this.#beginsAnew(request)) this.#answerAllNow()
+    if (this.#changesPartitions(request)) this.#completeAllNow()
     for (const topic of request.forgottenTopicsData)
       for (const index of topic.partitions) this.#forget(topic.topicId, index)
     for (const topic of request.topics) {
       for (const partition of topic.partitions) {
         const found = this.#ports.findPartition(topic.topicId, partition.partition)
-        this.#entryOf(topic.topicId, partition.partition).told(partition, found, this.from)
+        this.#entryOf(topic.topicId, partition.partition).applyRequest(partition, found, this.from)
       }
     }
-    return this.#answerOrWait(request, connection)
+    return this.#respondOrDelay(request, connection)
   }
 
   enqueue(entry: ReplicaEntry, isUrgent: boolean): void {
@@ -175,24 +175,24 @@ export class ReplicaSession implements ReplicaEntryHost {
     else this.#wakeLater()
   }
 
-  #answerOrWait(
+  #respondOrDelay(
     request: ReplicaFetchRequest,
     connection: ReplicaConnection,
   ): ReplicaFetchResponse | Promise<ReplicaFetchResponse> {
     const bytesMax = Math.max(0, request.maxBytes)
     const isDue = this.#isEnded || connection.isEnding
     // A request with a lower `maxBytes` must not block one with a higher limit.
-    if ((this.#standing.peek()?.bytesMax ?? bytesMax) !== bytesMax) this.#allDue()
-    const isAlone = this.#reading === null && this.#standing.count === 0
-    if (isAlone && (isDue || this.#hasNews(bytesMax))) return this.#collect(bytesMax)
+    if ((this.#delayed.peek()?.bytesMax ?? bytesMax) !== bytesMax) this.#completeAll()
+    const isAlone = this.#reading === null && this.#delayed.count === 0
+    if (isAlone && (isDue || this.#hasUpdates(bytesMax))) return this.#collect(bytesMax)
     return new Promise((resolve) => {
       const deadlineMs = this.#servedAtMs + Math.max(0, request.maxWaitMs)
-      this.#standing.push({ bytesMax, answer: resolve, deadlineMs })
-      if (isDue) this.#allDue()
+      this.#delayed.push({ bytesMax, respond: resolve, deadlineMs })
+      if (isDue) this.#completeAll()
       else {
         this.#alarm.set(deadlineMs)
         this.#watch(connection)
-        this.#answerDue()
+        this.#completeDue()
       }
     })
   }
@@ -202,72 +202,72 @@ export class ReplicaSession implements ReplicaEntryHost {
    */
   #watch(connection: ReplicaConnection | null): void {
     if (connection === this.#connection) return
-    this.#connection?.unwatchEnd(this.#allDue)
+    this.#connection?.unwatchEnd(this.#completeAll)
     this.#connection = connection
-    connection?.watchEnd(this.#allDue)
+    connection?.watchEnd(this.#completeAll)
   }
 
   #expire(): void {
     let deadlineMs = Infinity
-    for (const standing of this.#standing) deadlineMs = Math.min(deadlineMs, standing.deadlineMs)
-    if (deadlineMs <= this.#ports.clock.monotonicMs()) this.#allDue()
+    for (const delayed of this.#delayed) deadlineMs = Math.min(deadlineMs, delayed.deadlineMs)
+    if (deadlineMs <= this.#ports.clock.monotonicMs()) this.#completeAll()
     else this.#alarm.set(deadlineMs)
   }
 
-  #hasNews(bytesMax: number): boolean {
-    return this.#queue.count > 0 && ((this.#urgentCount > 0 && bytesMax > 0) || this.#marks === 'due')
+  #hasUpdates(bytesMax: number): boolean {
+    return this.#queue.count > 0 && ((this.#urgentCount > 0 && bytesMax > 0) || this.#offsetUpdate === 'due')
   }
 
   #wakeAtEndOfTurn(): void {
-    if (this.#isWakeScheduled || this.#standing.count === 0) return
+    if (this.#isWakeScheduled || this.#delayed.count === 0) return
     this.#isWakeScheduled = true
     this.#ports.clock.endOfTurn(() => {
       this.#isWakeScheduled = false
-      this.#answerDue()
+      this.#completeDue()
     })
   }
 
   #wakeLater(): void {
-    if (this.#marks !== 'none') return
-    if (this.#isMarksTimerSet) this.#marks = 'new'
-    else this.#awaitCompany()
+    if (this.#offsetUpdate !== 'none') return
+    if (this.#isLingerTimerSet) this.#offsetUpdate = 'new'
+    else this.#linger()
   }
 
   /**
    * Uses one timer at a time, not one per record. An update that arrives while it runs restarts it once, and so waits
    * at most twice as long.
    */
-  #awaitCompany(): void {
-    this.#marks = 'waiting'
-    this.#isMarksTimerSet = true
-    this.#ports.clock.after(HIGH_WATERMARK_NEWS_MS, () => {
-      this.#isMarksTimerSet = false
-      if (this.#marks === 'new') {
-        this.#awaitCompany()
-      } else if (this.#marks === 'waiting') {
-        this.#marks = 'due'
-        this.#answerDue()
+  #linger(): void {
+    this.#offsetUpdate = 'waiting'
+    this.#isLingerTimerSet = true
+    this.#ports.clock.after(OFFSETS_LINGER_MS, () => {
+      this.#isLingerTimerSet = false
+      if (this.#offsetUpdate === 'new') {
+        this.#linger()
+      } else if (this.#offsetUpdate === 'waiting') {
+        this.#offsetUpdate = 'due'
+        this.#completeDue()
       }
     })
   }
 
   /** Completes all delayed requests: one has expired, or the connection is closing. */
-  readonly #allDue = (): void => {
-    this.#dueCount = this.#standing.count
-    this.#answerDue()
+  readonly #completeAll = (): void => {
+    this.#dueCount = this.#delayed.count
+    this.#completeDue()
   }
 
   /** Completes delayed requests, oldest first, while one is due or there is something to send. */
-  #answerDue(): void {
-    while (this.#reading === null && this.#standing.count > 0) {
-      const isRoom = this.#standing.count <= STANDING_MAX
-      if (isRoom && this.#dueCount === 0 && !this.#hasNews(this.#standing.peek()!.bytesMax)) break
-      this.#answerOldest()
+  #completeDue(): void {
+    while (this.#reading === null && this.#delayed.count > 0) {
+      const isWithinLimit = this.#delayed.count <= DELAYED_MAX
+      if (isWithinLimit && this.#dueCount === 0 && !this.#hasUpdates(this.#delayed.peek()!.bytesMax)) break
+      this.#completeOldest()
     }
   }
 
   /** Whether the request adds or removes partitions. The follower ignores those in responses to older requests. */
-  #beginsAnew({ forgottenTopicsData, topics }: ReplicaFetchRequest): boolean {
+  #changesPartitions({ forgottenTopicsData, topics }: ReplicaFetchRequest): boolean {
     if (forgottenTopicsData.length > 0) return true
     for (const { topicId, partitions } of topics) {
       const entries = this.#entries.get(topicId)
@@ -277,57 +277,58 @@ export class ReplicaSession implements ReplicaEntryHost {
   }
 
   /** Completes all delayed requests synchronously. Those behind a disk read get empty responses. */
-  #answerAllNow(): void {
-    this.#allDue()
-    for (let standing = this.#standing.shift(); standing !== undefined; standing = this.#standing.shift()) {
-      standing.answer(new AnswerBuilder(this.id).response)
+  #completeAllNow(): void {
+    this.#completeAll()
+    for (let delayed = this.#delayed.shift(); delayed !== undefined; delayed = this.#delayed.shift()) {
+      delayed.respond(new ReplicaResponseBuilder(this.id).response)
     }
     this.#dueCount = 0
   }
 
-  #answerOldest(): void {
-    const standing = this.#standing.shift()!
+  #completeOldest(): void {
+    const delayed = this.#delayed.shift()!
     if (this.#dueCount > 0) this.#dueCount--
-    const response = this.#collect(standing.bytesMax)
-    if (response instanceof Promise) void response.then(standing.answer)
-    else standing.answer(response)
+    const response = this.#collect(delayed.bytesMax)
+    if (response instanceof Promise) void response.then(delayed.respond)
+    else delayed.respond(response)
   }
 
   /** Builds one response from the queue. Synchronous while the tail caches hold the records. */
   #collect(bytesMax: number): ReplicaFetchResponse | Promise<ReplicaFetchResponse> {
-    const answers = new AnswerBuilder(this.id)
+    const builder = new ReplicaResponseBuilder(this.id)
     // An entry with records left over moves to the back of the queue, so no partition starves another.
     for (
-      let turns = this.#queue.count;
-      turns > 0 && !(answers.bytes > 0 && answers.bytes >= bytesMax);
-      turns--
+      let entryCount = this.#queue.count;
+      entryCount > 0 && !(builder.bytes > 0 && builder.bytes >= bytesMax);
+      entryCount--
     ) {
       const entry = this.#dequeue()
-      if (entry.isGone) continue
+      if (entry.isRemoved) continue
       try {
-        const slice = bytesMax === 0 ? null : entry.read(bytesMax - answers.bytes, answers.bytes === 0)
-        if (slice instanceof Promise) return this.#collectRest(answers, entry, slice, bytesMax, turns - 1)
-        this.#add(answers, entry, slice)
+        const slice = bytesMax === 0 ? null : entry.read(bytesMax - builder.bytes, builder.bytes === 0)
+        if (slice instanceof Promise)
+          return this.#collectRest(builder, entry, slice, bytesMax, entryCount - 1)
+        this.#add(builder, entry, slice)
       } catch (error) {
-        this.#fault(answers, entry, error)
+        this.#addError(builder, entry, error)
       }
     }
-    this.#marks = this.#queue.count === 0 ? 'none' : 'due'
-    return answers.response
+    this.#offsetUpdate = this.#queue.count === 0 ? 'none' : 'due'
+    return builder.response
   }
 
   /** Continues `#collect` from the first read that needs the disk. Requests that arrive meanwhile wait for it. */
   #collectRest(
-    answers: AnswerBuilder,
+    builder: ReplicaResponseBuilder,
     first: ReplicaEntry,
     firstSlice: Promise<LogSlice>,
     bytesMax: number,
-    turns: number,
+    entryCount: number,
   ): Promise<ReplicaFetchResponse> {
     const rest = async (): Promise<ReplicaFetchResponse> => {
       let entry = first
       let slice: LogSlice | Promise<LogSlice> | null = firstSlice
-      for (let turnsLeft = turns; ; turnsLeft--) {
+      for (let entriesLeft = entryCount; ; entriesLeft--) {
         const { leaderEpoch, partition, nextOffset } = entry
         try {
           const read: LogSlice | null = slice instanceof Promise ? await slice : slice
@@ -336,42 +337,42 @@ export class ReplicaSession implements ReplicaEntryHost {
             entry.partition !== partition ||
             entry.leaderEpoch !== leaderEpoch ||
             entry.nextOffset !== nextOffset
-          if (!entry.isGone) this.#add(answers, entry, isStale ? null : read)
+          if (!entry.isRemoved) this.#add(builder, entry, isStale ? null : read)
         } catch (error) {
-          this.#fault(answers, entry, error)
+          this.#addError(builder, entry, error)
         }
-        if (turnsLeft <= 0 || this.#queue.count === 0 || answers.bytes >= bytesMax) break
+        if (entriesLeft <= 0 || this.#queue.count === 0 || builder.bytes >= bytesMax) break
         entry = this.#dequeue()
         try {
-          slice = entry.read(bytesMax - answers.bytes, answers.bytes === 0)
+          slice = entry.read(bytesMax - builder.bytes, builder.bytes === 0)
         } catch (error) {
           slice = null
-          this.#fault(answers, entry, error)
+          this.#addError(builder, entry, error)
         }
       }
-      this.#marks = this.#queue.count === 0 ? 'none' : 'due'
-      return answers.response
+      this.#offsetUpdate = this.#queue.count === 0 ? 'none' : 'due'
+      return builder.response
     }
     const reading = rest()
     this.#reading = reading
     const done = (): void => {
       this.#reading = null
-      this.#answerDue()
+      this.#completeDue()
     }
     reading.then(done, done)
     return reading
   }
 
-  #add(answers: AnswerBuilder, entry: ReplicaEntry, slice: LogSlice | null): void {
-    answers.add(entry.topicId, entry.answer(slice), slice?.bytes ?? 0)
+  #add(builder: ReplicaResponseBuilder, entry: ReplicaEntry, slice: LogSlice | null): void {
+    builder.add(entry.topicId, entry.buildResponse(slice), slice?.bytes ?? 0)
     if (entry.error === null && entry.verdict === null && entry.hasRecords) this.enqueue(entry, true)
   }
 
-  #fault(answers: AnswerBuilder, entry: ReplicaEntry, error: unknown): void {
+  #addError(builder: ReplicaResponseBuilder, entry: ReplicaEntry, error: unknown): void {
     // The disk failed, or the records were deleted during the read. The follower retries.
     if (!(error instanceof LogError || error instanceof FileError)) throw error
     entry.error = error.code === 'LOG_OFFSET_OUT_OF_RANGE' ? 'OFFSET_OUT_OF_RANGE' : 'KAFKA_STORAGE_ERROR'
-    answers.add(entry.topicId, entry.answer(null), 0)
+    builder.add(entry.topicId, entry.buildResponse(null), 0)
   }
 
   #dequeue(): ReplicaEntry {
@@ -398,7 +399,7 @@ export class ReplicaSession implements ReplicaEntryHost {
     const entry = entries?.get(index)
     if (entries === undefined || entry === undefined) return
     entry.release()
-    entry.isGone = true
+    entry.isRemoved = true
     entries.delete(index)
     if (entries.size === 0) this.#entries.delete(topicId)
     this.#size--

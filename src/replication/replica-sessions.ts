@@ -49,7 +49,7 @@ export class ReplicaSessions {
       this.#end(known)
       if (request.sessionEpoch === FINAL_EPOCH) return failed('NONE')
       const session = new ReplicaSession(this.#ports, { nodeId, brokerEpoch: replicaEpoch })
-      session.id = this.#cache.begin(session)
+      session.id = this.#cache.create(session)
       this.#sessions.set(nodeId, session)
       return session.serve(request, connection)
     }
@@ -71,7 +71,7 @@ export class ReplicaSessions {
 
   #end(session: ReplicaSession | undefined): void {
     if (session === undefined) return
-    this.#cache.end(session.id)
+    this.#cache.remove(session.id)
     this.#sessions.delete(session.from.nodeId)
     session.end()
   }

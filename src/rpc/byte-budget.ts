@@ -28,7 +28,7 @@ export class ByteBudget {
     this.#usedBytes += bytes
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     this.#usedBytes -= bytes
     if (this.#usedBytes < 0)
       broken(`Cannot release ${bytes} bytes: the budget would fall to ${this.#usedBytes}`)

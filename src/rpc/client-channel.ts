@@ -52,17 +52,17 @@ export interface ClientChannelOptions {
   /** Called when the unsent bytes have fallen to a quarter of the limit; check `isCongested` again. */
   readonly onDrain?: () => void
   /** How long a response may be overdue before `onUnresponsive` is called. Default: forever. */
-  readonly silenceMs?: number
+  readonly unresponsiveMs?: number
   /** Called again after each further `unresponsiveMs`. */
-  readonly onSilent?: () => void
+  readonly onUnresponsive?: () => void
   readonly onClose: (reason: string) => void
 }
 
 /** Receives a request's outcome. Exactly one method is called, once, and never from within the sending call. */
-export interface Settler<A extends ApiName> {
+export interface ResponseHandler<A extends ApiName> {
   /** @param body - Its byte strings are views of the received frame, which the handler owns. */
-  answered(body: ResponseOf<A>): void
-  failed(error: Error): void
+  onResponse(body: ResponseOf<A>): void
+  onError(error: Error): void
 }
 
 export interface CallOptions {
@@ -81,17 +81,17 @@ export class ClientChannel {
   #nextCorrelationId = 0
   /** Invariant: set no later than the earliest deadline and the time at which the peer becomes unresponsive. */
   readonly #alarm: Alarm
-  readonly #silenceMs: number
-  #heardAtMs = -Infinity
+  readonly #unresponsiveMs: number
+  #lastResponseMs = -Infinity
   #closeReason: string | null = null
   /** Encoded requests that wait for `release`; null unless the channel is held. */
   #held: { readonly call: Call | null; readonly frame: readonly Uint8Array[] }[] | null = null
 
   constructor(connection: Connection, clock: Clock, options: ClientChannelOptions) {
-    this.#silenceMs = options.silenceMs ?? Infinity
+    this.#unresponsiveMs = options.unresponsiveMs ?? Infinity
     this.#connection = connection
     this.#clock = clock
-    this.#alarm = new Alarm(clock, () => this.#lookAtTimes())
+    this.#alarm = new Alarm(clock, () => this.#checkDeadlines())
     this.#options = options
     connection.onMessage = (frame) => this.#receive(frame)
     connection.onDrain = () => options.onDrain?.()
@@ -150,13 +150,13 @@ export class ClientChannel {
   }
 
   /** The monotonic time of the last response; -Infinity before the first. */
-  get heardAtMs(): number {
-    return this.#heardAtMs
+  get lastResponseMs(): number {
+    return this.#lastResponseMs
   }
 
   /** A response is overdue by `unresponsiveMs`: the peer is slow, or has died without closing the connection. */
-  get isSilent(): boolean {
-    return this.#silentAtMs() <= this.#clock.monotonicMs()
+  get isUnresponsive(): boolean {
+    return this.#unresponsiveAtMs() <= this.#clock.monotonicMs()
   }
 
   /**
@@ -178,9 +178,9 @@ export class ClientChannel {
         reject(aborted(api, signal, false))
         return
       }
-      const settler: Settler<A> = { answered: resolve, failed: reject }
-      const heard = signal === undefined ? settler : watched(settler, api, signal)
-      this.start(api, version, body, timeoutMs, heard, expectedMs)
+      const handler: ResponseHandler<A> = { onResponse: resolve, onError: reject }
+      const abortable = signal === undefined ? handler : withAbort(handler, api, signal)
+      this.start(api, version, body, timeoutMs, abortable, expectedMs)
     })
   }
 
@@ -195,18 +195,18 @@ export class ClientChannel {
     version: number,
     body: RequestInputOf<A>,
     timeoutMs: number,
-    settler: Settler<A>,
+    handler: ResponseHandler<A>,
     expectedMs = 0,
   ): void {
     if (this.#closeReason !== null) {
       throw new ChannelError('CHANNEL_CLOSED', this.#failure(api, this.#closeReason), false)
     }
-    const correlationId = this.#drawCorrelationId()
+    const correlationId = this.#takeCorrelationId()
     const frame = encodeRequest(api, version, correlationId, this.#options.clientId, body)
     const sentMs = this.#clock.monotonicMs()
     const deadlineMs = sentMs + timeoutMs
-    const call: Call = { api, version, correlationId, sentMs, expectedMs, deadlineMs, settler }
-    const wakeAtMs = Math.min(deadlineMs, sentMs + expectedMs + this.#silenceMs)
+    const call: Call = { api, version, correlationId, sentMs, expectedMs, deadlineMs, handler }
+    const wakeAtMs = Math.min(deadlineMs, sentMs + expectedMs + this.#unresponsiveMs)
     this.#alarm.set(wakeAtMs)
     if (this.#held !== null && api !== 'SaslHandshake' && api !== 'SaslAuthenticate') {
       this.#held.push({ call, frame })
@@ -225,7 +225,7 @@ export class ClientChannel {
     if (this.#closeReason !== null) {
       throw new ChannelError('CHANNEL_CLOSED', this.#failure(api, this.#closeReason), false)
     }
-    const frame = encodeRequest(api, version, this.#drawCorrelationId(), this.#options.clientId, body)
+    const frame = encodeRequest(api, version, this.#takeCorrelationId(), this.#options.clientId, body)
     if (this.#held === null) this.#connection.send(frame)
     else this.#held.push({ call: null, frame })
   }
@@ -237,11 +237,11 @@ export class ClientChannel {
   close(fault?: string): void {
     if (this.#closeReason !== null) return
     const reason = fault ?? 'closed by the client'
-    this.#shut(reason, (call) => this.#closedError(call, reason))
+    this.#failAll(reason, (call) => this.#closedError(call, reason))
     this.#connection.close(fault)
   }
 
-  #drawCorrelationId(): number {
+  #takeCorrelationId(): number {
     const id = this.#nextCorrelationId
     this.#nextCorrelationId = id === CORRELATION_ID_MAX ? 0 : id + 1
     return id
@@ -263,20 +263,20 @@ export class ClientChannel {
       return
     }
     this.#calls.shift()
-    this.#heardAtMs = this.#clock.monotonicMs()
-    call.settler.answered(body as never)
+    this.#lastResponseMs = this.#clock.monotonicMs()
+    call.handler.onResponse(body as never)
   }
 
   #violated(cause: Error): void {
     const reason = `protocol violation: ${cause.message}`
-    this.#shut(reason, (call) => {
+    this.#failAll(reason, (call) => {
       const message = this.#failure(call.api, reason)
       return new ChannelError('CHANNEL_PROTOCOL_VIOLATED', message, true, { cause })
     })
     this.#connection.close(reason)
   }
 
-  #lookAtTimes(): void {
+  #checkDeadlines(): void {
     const nowMs = this.#clock.monotonicMs()
     let nextMs = Infinity
     for (const call of this.#calls) nextMs = Math.min(nextMs, call.deadlineMs)
@@ -285,26 +285,26 @@ export class ClientChannel {
       this.#timedOut()
       return
     }
-    let silentAtMs = this.#silentAtMs()
-    if (silentAtMs <= nowMs) {
-      silentAtMs = nowMs + this.#silenceMs
-      this.#options.onSilent?.()
+    let unresponsiveAtMs = this.#unresponsiveAtMs()
+    if (unresponsiveAtMs <= nowMs) {
+      unresponsiveAtMs = nowMs + this.#unresponsiveMs
+      this.#options.onUnresponsive?.()
     }
-    if (this.#closeReason === null) this.#alarm.set(Math.min(nextMs, silentAtMs))
+    if (this.#closeReason === null) this.#alarm.set(Math.min(nextMs, unresponsiveAtMs))
   }
 
   /**
    * When the peer becomes unresponsive unless a response arrives. Responses are ordered, so the oldest call decides.
    */
-  #silentAtMs(): number {
+  #unresponsiveAtMs(): number {
     const oldest = this.#calls.peek()
     if (oldest === undefined) return Infinity
-    return Math.max(oldest.sentMs, this.#heardAtMs) + oldest.expectedMs + this.#silenceMs
+    return Math.max(oldest.sentMs, this.#lastResponseMs) + oldest.expectedMs + this.#unresponsiveMs
   }
 
   #timedOut(): void {
     const reason = 'a request timed out'
-    this.#shut(reason, (call) => {
+    this.#failAll(reason, (call) => {
       const message = this.#failure(call.api, reason)
       return new ChannelError('CHANNEL_TIMED_OUT', message, true)
     })
@@ -312,17 +312,17 @@ export class ClientChannel {
   }
 
   #closed(reason: string): void {
-    if (this.#closeReason === null) this.#shut(reason, (call) => this.#closedError(call, reason))
+    if (this.#closeReason === null) this.#failAll(reason, (call) => this.#closedError(call, reason))
     this.#options.onClose(this.#closeReason ?? reason)
   }
 
-  #shut(reason: string, errorFor: (call: Call) => ChannelError): void {
+  #failAll(reason: string, errorFor: (call: Call) => ChannelError): void {
     this.#closeReason = reason
     this.#alarm.clear()
     for (const { call } of this.#held ?? []) if (call !== null) this.#calls.push(call)
     this.#held = null
     for (let call = this.#calls.shift(); call !== undefined; call = this.#calls.shift()) {
-      call.settler.failed(errorFor(call))
+      call.handler.onError(errorFor(call))
     }
   }
 
@@ -343,20 +343,24 @@ interface Call {
   readonly sentMs: number
   readonly expectedMs: number
   readonly deadlineMs: number
-  readonly settler: Settler<never>
+  readonly handler: ResponseHandler<never>
 }
 
 /** Lets `signal` fail a call before its response arrives. The response is then ignored. */
-function watched<A extends ApiName>(settler: Settler<A>, api: A, signal: AbortSignal): Settler<A> {
-  const unwatch = onAbort(signal, () => settler.failed(aborted(api, signal, true)))
+function withAbort<A extends ApiName>(
+  handler: ResponseHandler<A>,
+  api: A,
+  signal: AbortSignal,
+): ResponseHandler<A> {
+  const unwatch = onAbort(signal, () => handler.onError(aborted(api, signal, true)))
   return {
-    answered: (body) => {
+    onResponse: (body) => {
       unwatch()
-      settler.answered(body)
+      handler.onResponse(body)
     },
-    failed: (error) => {
+    onError: (error) => {
       unwatch()
-      settler.failed(error)
+      handler.onError(error)
     },
   }
 }

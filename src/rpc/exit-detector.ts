@@ -15,7 +15,7 @@
 import { ConnectionRefusedError } from '../env/connection-refused.ts'
 import type { Cancel, Clock, Logger } from '../env/index.ts'
 import type { PeerAddresses } from './peer-addresses.ts'
-import type { PeerDoor } from './peer-door.ts'
+import type { PeerAuthenticator } from './peer-authenticator.ts'
 import type { PeerSession } from './peer-limits.ts'
 
 /** Delay before each probe, in ms. The first can reach the listener of a dying process, which the kernel closes last. */
@@ -42,7 +42,7 @@ export class ExitDetector {
   onExited: (nodeId: number) => void = () => undefined
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #door: Pick<PeerDoor, 'dial'>
+  readonly #authenticator: Pick<PeerAuthenticator, 'dial'>
   readonly #addresses: PeerAddresses
   /** By id, the latest incarnation of each node that has connected. */
   readonly #nodes = new Map<number, WatchedNode>()
@@ -50,12 +50,12 @@ export class ExitDetector {
 
   constructor(
     ports: { readonly clock: Clock; readonly logger: Logger },
-    door: Pick<PeerDoor, 'dial'>,
+    authenticator: Pick<PeerAuthenticator, 'dial'>,
     addresses: PeerAddresses,
   ) {
     this.#clock = ports.clock
     this.#logger = ports.logger
-    this.#door = door
+    this.#authenticator = authenticator
     this.#addresses = addresses
   }
 
@@ -114,7 +114,7 @@ export class ExitDetector {
   /** Dials `urls` in turn for as long as they refuse. */
   #probe(nodeId: number, node: WatchedNode, [url, ...rest]: readonly string[], attempt: number): void {
     if (url === undefined) return
-    node.cancelProbe = this.#door.dial(url, nodeId, 'forward', {
+    node.cancelProbe = this.#authenticator.dial(url, nodeId, 'forward', {
       opened: ({ connection }) => connection.close(),
       failed: ({ cause }) => {
         if (!(cause instanceof ConnectionRefusedError)) this.#scheduleProbe(nodeId, node, attempt + 1)

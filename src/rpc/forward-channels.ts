@@ -25,13 +25,13 @@ import type { PeerChannel } from './peer-channel.ts'
 import type { PeerLimits } from './peer-limits.ts'
 
 /** Whether a request may wait for an event (Fetch), or completes as soon as possible. */
-export type ForwardKind = 'standing' | 'brief'
+export type ForwardKind = 'long-poll' | 'short'
 
 /** High, because all visitors of a site often have one user name. */
 const USER_SHARE = 0.9
 
 /** Counts the channels that are leased for long polls. A null user is not restricted. */
-class StandingCounts {
+class LongPollCounts {
   #total = 0
   readonly #byUser = new Map<string | null, number>()
 
@@ -62,20 +62,20 @@ export interface ForwardLease {
 }
 
 /** A channel, and the function that closes it permanently. */
-export interface ForwardWay {
+export interface ForwardLink {
   readonly channel: PeerChannel
   close(): void
 }
 
-export interface ForwardWayEvents {
+export interface ForwardLinkEvents {
   readonly onUp: () => void
   readonly onFailed: (error: Error) => void
   readonly onDown: () => void
 }
 
-interface Place extends ForwardWay {
-  readonly node: Node
-  state: 'leased' | 'idle' | 'gone'
+interface PooledChannel extends ForwardLink {
+  readonly node: NodePool
+  state: 'leased' | 'idle' | 'closed'
   kind: ForwardKind
   user: string | null
   /** Its first connection is not established yet. */
@@ -86,21 +86,21 @@ interface Place extends ForwardWay {
 interface Waiter {
   readonly kind: ForwardKind
   readonly user: string | null
-  readonly give: (place: Place) => void
-  readonly fail: (why: string, cause?: unknown) => void
+  readonly grant: (pooled: PooledChannel) => void
+  readonly fail: (reason: string, cause?: unknown) => void
 }
 
 /** The pool for one other node. */
-interface Node {
+interface NodePool {
   readonly id: number
-  readonly places: Set<Place>
+  readonly channels: Set<PooledChannel>
   /** Most recently used last. */
-  readonly idle: Place[]
+  readonly idle: PooledChannel[]
   /** Oldest first. */
-  readonly line: Set<Waiter>
+  readonly queue: Set<Waiter>
   /** The number of channels that are still connecting. */
   openingCount: number
-  readonly standing: StandingCounts
+  readonly longPolls: LongPollCounts
   failureCount: number
   notBeforeMs: number
   cancelRetry: Cancel | null
@@ -109,9 +109,9 @@ interface Node {
 export class ForwardChannels {
   readonly #ports: { readonly clock: Clock; readonly random: Random }
   readonly #limits: PeerLimits
-  readonly #open: (nodeId: number, events: ForwardWayEvents) => ForwardWay
-  readonly #nodes = new Map<number, Node>()
-  readonly #standing = new StandingCounts()
+  readonly #open: (nodeId: number, events: ForwardLinkEvents) => ForwardLink
+  readonly #nodes = new Map<number, NodePool>()
+  readonly #longPolls = new LongPollCounts()
   #count = 0
   #cancelSweep: Cancel | null = null
   #isClosed = false
@@ -120,7 +120,7 @@ export class ForwardChannels {
   constructor(
     ports: { readonly clock: Clock; readonly random: Random },
     limits: PeerLimits,
-    open: (nodeId: number, events: ForwardWayEvents) => ForwardWay,
+    open: (nodeId: number, events: ForwardLinkEvents) => ForwardLink,
   ) {
     this.#ports = ports
     this.#limits = limits
@@ -146,38 +146,38 @@ export class ForwardChannels {
   ): Promise<ForwardLease> {
     const node = this.#nodeOf(nodeId)
     return new Promise((resolve, reject) => {
-      const fail = (code: ChannelError['code'], why: string, cause?: unknown): void =>
-        reject(new ChannelError(code, `Cannot forward to node ${nodeId}: ${why}`, false, { cause }))
+      const fail = (code: ChannelError['code'], reason: string, cause?: unknown): void =>
+        reject(new ChannelError(code, `Cannot forward to node ${nodeId}: ${reason}`, false, { cause }))
       if (this.#isClosed) {
         fail('CHANNEL_CLOSED', 'this node is stopping')
         return
       }
-      const place =
-        this.#isAtShare(node, { kind, user }) || this.#hasOneInLine(node, kind)
+      const pooled =
+        this.#isAtShare(node, { kind, user }) || this.#hasQueued(node, kind)
           ? null
-          : this.#take(node, kind, user)
-      if (place !== null) {
-        resolve(this.#leaseOf(place))
+          : this.#tryLease(node, kind, user)
+      if (pooled !== null) {
+        resolve(this.#leaseOf(pooled))
         return
       }
       const settle = (outcome: () => void): void => {
-        node.line.delete(waiter)
+        node.queue.delete(waiter)
         cancelTimer()
-        forget()
+        unwatchAbort()
         outcome()
       }
       const waiter: Waiter = {
         kind,
         user,
-        give: (given) => settle(() => resolve(this.#leaseOf(given))),
-        fail: (why, cause) => settle(() => fail('CHANNEL_CLOSED', why, cause)),
+        grant: (granted) => settle(() => resolve(this.#leaseOf(granted))),
+        fail: (reason, cause) => settle(() => fail('CHANNEL_CLOSED', reason, cause)),
       }
       const { forwardWaitMs } = this.#limits
       const cancelTimer = this.#ports.clock.after(forwardWaitMs, () =>
         settle(() => fail('CHANNEL_TIMED_OUT', `no channel was free within ${forwardWaitMs} ms`)),
       )
-      const forget = onAbort(signal, () => settle(() => fail('CHANNEL_ABORTED', 'aborted')))
-      node.line.add(waiter)
+      const unwatchAbort = onAbort(signal, () => settle(() => fail('CHANNEL_ABORTED', 'aborted')))
+      node.queue.add(waiter)
     })
   }
 
@@ -187,19 +187,19 @@ export class ForwardChannels {
     this.#cancelSweep?.()
     for (const node of this.#nodes.values()) {
       node.cancelRetry?.()
-      for (const place of [...node.places]) this.#forget(place)
-      for (const waiter of [...node.line]) waiter.fail('this node is stopping')
+      for (const pooled of [...node.channels]) this.#discard(pooled)
+      for (const waiter of [...node.queue]) waiter.fail('this node is stopping')
     }
   }
 
-  #nodeOf(id: number): Node {
+  #nodeOf(id: number): NodePool {
     let node = this.#nodes.get(id)
     if (node === undefined) {
       node = {
-        ...{ id, places: new Set(), idle: [], line: new Set() },
+        ...{ id, channels: new Set(), idle: [], queue: new Set() },
         ...{
           openingCount: 0,
-          standing: new StandingCounts(),
+          longPolls: new LongPollCounts(),
           failureCount: 0,
           notBeforeMs: -Infinity,
           cancelRetry: null,
@@ -210,158 +210,158 @@ export class ForwardChannels {
     return node
   }
 
-  #hasOneInLine(node: Node, kind: ForwardKind): boolean {
-    for (const waiter of node.line) if (waiter.kind === kind && !this.#isAtShare(node, waiter)) return true
+  #hasQueued(node: NodePool, kind: ForwardKind): boolean {
+    for (const waiter of node.queue) if (waiter.kind === kind && !this.#isAtShare(node, waiter)) return true
     return false
   }
 
-  #isAtShare(node: Node, { kind, user }: Pick<Waiter, 'kind' | 'user'>): boolean {
-    if (kind === 'brief' || user === null) return false
-    const { forwardsStandingMax, forwardsMax } = this.#limits
-    return node.standing.isAtShare(user, forwardsStandingMax) || this.#standing.isAtShare(user, forwardsMax)
+  #isAtShare(node: NodePool, { kind, user }: Pick<Waiter, 'kind' | 'user'>): boolean {
+    if (kind === 'short' || user === null) return false
+    const { forwardLongPollsMax, forwardsMax } = this.#limits
+    return node.longPolls.isAtShare(user, forwardLongPollsMax) || this.#longPolls.isAtShare(user, forwardsMax)
   }
 
-  #countStanding({ kind, node, user }: Place, change: 1 | -1): void {
-    if (kind !== 'standing') return
-    node.standing.add(user, change)
-    this.#standing.add(user, change)
+  #countLongPoll({ kind, node, user }: PooledChannel, change: 1 | -1): void {
+    if (kind !== 'long-poll') return
+    node.longPolls.add(user, change)
+    this.#longPolls.add(user, change)
   }
 
   /** Leases an idle or new channel; null if none is available now. */
-  #take(node: Node, kind: ForwardKind, user: string | null): Place | null {
-    if (kind === 'standing' && node.standing.total >= this.#limits.forwardsStandingMax) return null
-    const place = node.idle.pop() ?? (this.#mayOpen(node) ? this.#add(node) : null)
-    if (place === null) return null
-    place.state = 'leased'
-    place.kind = kind
-    place.user = user
-    this.#countStanding(place, 1)
-    return place
+  #tryLease(node: NodePool, kind: ForwardKind, user: string | null): PooledChannel | null {
+    if (kind === 'long-poll' && node.longPolls.total >= this.#limits.forwardLongPollsMax) return null
+    const pooled = node.idle.pop() ?? (this.#mayOpen(node) ? this.#add(node) : null)
+    if (pooled === null) return null
+    pooled.state = 'leased'
+    pooled.kind = kind
+    pooled.user = user
+    this.#countLongPoll(pooled, 1)
+    return pooled
   }
 
-  #mayOpen(node: Node): boolean {
+  #mayOpen(node: NodePool): boolean {
     const { forwardsPerNodeMax, forwardsMax, forwardDialsMax } = this.#limits
-    if (node.places.size >= forwardsPerNodeMax) return false
+    if (node.channels.size >= forwardsPerNodeMax) return false
     if (node.openingCount >= (node.failureCount > 0 ? 1 : forwardDialsMax)) return false
     const pauseMs = node.notBeforeMs - this.#ports.clock.monotonicMs()
     if (pauseMs > 0) {
       node.cancelRetry ??= this.#ports.clock.after(pauseMs, () => {
         node.cancelRetry = null
-        this.#serve(node)
+        this.#serveQueue(node)
       })
       return false
     }
     return this.#count < forwardsMax || this.#closeIdlest()
   }
 
-  #add(node: Node): Place {
-    const way = this.#open(node.id, {
+  #add(node: NodePool): PooledChannel {
+    const link = this.#open(node.id, {
       onUp: () => {
-        this.#opened(place)
+        this.#opened(pooled)
         node.failureCount = 0
-        this.#serve(node)
+        this.#serveQueue(node)
       },
       onFailed: (error) => {
-        if (place.state === 'gone') return
+        if (pooled.state === 'closed') return
         this.#failed(node, error)
-        this.#forget(place)
+        this.#discard(pooled)
       },
       onDown: () => {
-        if (place.state === 'idle') this.#forget(place)
+        if (pooled.state === 'idle') this.#discard(pooled)
       },
     })
-    const place: Place = {
-      ...way,
+    const pooled: PooledChannel = {
+      ...link,
       node,
       state: 'leased',
-      kind: 'brief',
+      kind: 'short',
       user: null,
       isOpening: true,
       idleSinceMs: 0,
     }
-    node.places.add(place)
+    node.channels.add(pooled)
     node.openingCount++
     this.#count++
-    return place
+    return pooled
   }
 
-  #opened(place: Place): void {
-    if (!place.isOpening) return
-    place.isOpening = false
-    place.node.openingCount--
+  #opened(pooled: PooledChannel): void {
+    if (!pooled.isOpening) return
+    pooled.isOpening = false
+    pooled.node.openingCount--
   }
 
-  #failed(node: Node, error: Error): void {
+  #failed(node: NodePool, error: Error): void {
     const { retryFirstMs, retryMaxMs } = this.#limits
     node.failureCount++
     const pause = { initialMs: retryFirstMs, maxMs: retryMaxMs }
     node.notBeforeMs =
       this.#ports.clock.monotonicMs() + backoffMs(pause, node.failureCount, this.#ports.random)
-    for (const waiter of [...node.line]) waiter.fail(error.message, error)
+    for (const waiter of [...node.queue]) waiter.fail(error.message, error)
   }
 
-  #leaseOf(place: Place): ForwardLease {
+  #leaseOf(pooled: PooledChannel): ForwardLease {
     return {
-      channel: place.channel,
-      release: () => this.#release(place),
-      abandon: () => this.#forget(place),
+      channel: pooled.channel,
+      release: () => this.#release(pooled),
+      abandon: () => this.#discard(pooled),
     }
   }
 
-  #release(place: Place): void {
-    if (place.state !== 'leased') return
-    if (!place.channel.isConnected) {
-      this.#forget(place)
+  #release(pooled: PooledChannel): void {
+    if (pooled.state !== 'leased') return
+    if (!pooled.channel.isConnected) {
+      this.#discard(pooled)
       return
     }
-    this.#countStanding(place, -1)
-    place.state = 'idle'
-    place.idleSinceMs = this.#ports.clock.monotonicMs()
-    place.node.idle.push(place)
+    this.#countLongPoll(pooled, -1)
+    pooled.state = 'idle'
+    pooled.idleSinceMs = this.#ports.clock.monotonicMs()
+    pooled.node.idle.push(pooled)
     // The user may be queued for another node because it had reached its share of all channels.
-    if (place.kind === 'standing' && place.user !== null)
-      for (const other of this.#nodes.values()) if (other !== place.node) this.#serve(other)
-    this.#serve(place.node)
+    if (pooled.kind === 'long-poll' && pooled.user !== null)
+      for (const other of this.#nodes.values()) if (other !== pooled.node) this.#serveQueue(other)
+    this.#serveQueue(pooled.node)
     this.#scheduleSweep()
   }
 
   /** Assigns available channels to queued requests, long polls last. */
-  #serve(node: Node): void {
-    for (const kind of ['brief', 'standing'] as const) {
-      for (const waiter of [...node.line]) {
+  #serveQueue(node: NodePool): void {
+    for (const kind of ['short', 'long-poll'] as const) {
+      for (const waiter of [...node.queue]) {
         // `#tryLease` may close an idle channel, which re-enters this method and serves other waiters.
-        if (waiter.kind !== kind || !node.line.has(waiter) || this.#isAtShare(node, waiter)) continue
-        const place = this.#take(node, kind, waiter.user)
-        if (place === null) break
-        waiter.give(place)
+        if (waiter.kind !== kind || !node.queue.has(waiter) || this.#isAtShare(node, waiter)) continue
+        const pooled = this.#tryLease(node, kind, waiter.user)
+        if (pooled === null) break
+        waiter.grant(pooled)
       }
     }
   }
 
-  #forget(place: Place): void {
-    if (place.state === 'gone') return
-    const { node } = place
-    if (place.state === 'idle') node.idle.splice(node.idle.indexOf(place), 1)
-    else this.#countStanding(place, -1)
-    place.state = 'gone'
-    node.places.delete(place)
-    this.#opened(place)
+  #discard(pooled: PooledChannel): void {
+    if (pooled.state === 'closed') return
+    const { node } = pooled
+    if (pooled.state === 'idle') node.idle.splice(node.idle.indexOf(pooled), 1)
+    else this.#countLongPoll(pooled, -1)
+    pooled.state = 'closed'
+    node.channels.delete(pooled)
+    this.#opened(pooled)
     this.#count--
-    place.close()
+    pooled.close()
     if (this.#isClosed) return
     // Requests for any node may have been waiting for the total to fall.
-    for (const other of this.#nodes.values()) if (other.line.size > 0) this.#serve(other)
+    for (const other of this.#nodes.values()) if (other.queue.size > 0) this.#serveQueue(other)
   }
 
   /** Closes the channel that has been idle longest. @returns Whether the total now allows another. */
   #closeIdlest(): boolean {
-    let idlest: Place | null = null
+    let idlest: PooledChannel | null = null
     for (const { idle } of this.#nodes.values()) {
       const [first] = idle
       if (first !== undefined && (idlest === null || first.idleSinceMs < idlest.idleSinceMs)) idlest = first
     }
     if (idlest === null) return false
-    this.#forget(idlest)
+    this.#discard(idlest)
     return this.#count < this.#limits.forwardsMax
   }
 
@@ -371,7 +371,7 @@ export class ForwardChannels {
       const idleSinceMs = this.#ports.clock.monotonicMs() - this.#limits.forwardIdleMs
       let idleCount = 0
       for (const { idle } of this.#nodes.values()) {
-        for (const place of [...idle]) if (place.idleSinceMs <= idleSinceMs) this.#forget(place)
+        for (const pooled of [...idle]) if (pooled.idleSinceMs <= idleSinceMs) this.#discard(pooled)
         idleCount += idle.length
       }
       if (idleCount > 0) this.#scheduleSweep()

@@ -71,8 +71,8 @@ export class LinkedChannel implements PeerChannel {
     if (channel !== null && !channel.isClosed) return this.#send(channel, api, body, options)
     const { signal, timeoutMs, version } = options
     return new Promise((resolve, reject) => {
-      const fail = (code: ChannelError['code'], why: string, cause?: unknown): void => {
-        const message = `Cannot send ${api} to node ${this.nodeId}: ${why}`
+      const fail = (code: ChannelError['code'], reason: string, cause?: unknown): void => {
+        const message = `Cannot send ${api} to node ${this.nodeId}: ${reason}`
         reject(new ChannelError(code, message, false, { cause }))
       }
       if (signal?.aborted === true) {
@@ -94,7 +94,7 @@ export class LinkedChannel implements PeerChannel {
       const settle = (outcome: () => void): void => {
         this.#waiting.delete(waiting)
         waiting.cancelTimer()
-        forget()
+        unwatchAbort()
         outcome()
       }
       const waiting: WaitingCall = {
@@ -106,13 +106,13 @@ export class LinkedChannel implements PeerChannel {
             const leftMs = Math.max(0, deadlineMs - this.#clock.monotonicMs())
             resolve(this.#send(opened, api, body, { timeoutMs: leftMs, signal, version }))
           }),
-        fail: (why, cause) => settle(() => fail('CHANNEL_CLOSED', why, cause)),
+        fail: (reason, cause) => settle(() => fail('CHANNEL_CLOSED', reason, cause)),
       }
-      const forget = onAbort(signal, () =>
+      const unwatchAbort = onAbort(signal, () =>
         settle(() => fail('CHANNEL_ABORTED', 'aborted by the caller', signal?.reason)),
       )
       this.#waiting.add(waiting)
-      this.#link.want()
+      this.#link.ensureConnected()
     })
   }
 
@@ -129,7 +129,7 @@ export class LinkedChannel implements PeerChannel {
         if (this.#channel === channel) this.#channel = null
         onClose(reason)
         // These calls arrived after this end began to close the connection, and before it had closed.
-        if (this.#waiting.size > 0) this.#link.want()
+        if (this.#waiting.size > 0) this.#link.ensureConnected()
       },
     })
     this.#channel = channel
@@ -164,5 +164,5 @@ export class LinkedChannel implements PeerChannel {
 interface WaitingCall {
   readonly cancelTimer: Cancel
   readonly send: (channel: ClientChannel) => void
-  readonly fail: (why: string, cause: unknown) => void
+  readonly fail: (reason: string, cause: unknown) => void
 }

@@ -1,8 +1,8 @@
 /** The failure of an attempt to connect to another node. */
-import type { RefusalCode } from './peer-messages.ts'
+import type { RejectionCode } from './peer-messages.ts'
 
 export type PeerErrorCode =
-  | RefusalCode
+  | RejectionCode
   /** No address of the node is known yet. */
   | 'PEER_ADDRESS_UNKNOWN'
   /** The connection could not be established; `cause` is the `NetworkError`. */

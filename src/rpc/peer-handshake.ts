@@ -16,7 +16,7 @@ import {
   findPurpose,
   PEER_VERSIONS,
   purposeNumber,
-  refusalReason,
+  rejectionReason,
 } from './peer-messages.ts'
 import type {
   PeerChallenge,
@@ -25,8 +25,8 @@ import type {
   PeerPurpose,
   PeerRefusal,
   PeerWelcome,
-  RefusalCode,
-  RefusalReason,
+  RejectionCode,
+  RejectionReason,
 } from './peer-messages.ts'
 import { isSameProof, makeProof } from './peer-proof.ts'
 import type { ProverRole } from './peer-proof.ts'
@@ -66,7 +66,7 @@ export interface HandshakeContext {
 }
 
 export type HandshakeStep =
-  | { readonly kind: 'say'; readonly frame: Uint8Array }
+  | { readonly kind: 'send'; readonly frame: Uint8Array }
   /** The peer is authenticated. Send `frame` first, if there is one. */
   | {
       readonly kind: 'done'
@@ -75,9 +75,9 @@ export type HandshakeStep =
       readonly purpose: PeerPurpose
     }
   /** This end rejects the handshake: send the reason, then close. */
-  | { readonly kind: 'refuse'; readonly refusal: RefusalReason }
+  | { readonly kind: 'reject'; readonly rejection: RejectionReason }
   /** The other end has rejected the handshake. */
-  | { readonly kind: 'refused'; readonly refusal: RefusalReason }
+  | { readonly kind: 'rejected'; readonly rejection: RejectionReason }
 
 export interface Handshake {
   /** The identity that the other end claims, authenticated or not; null until it has sent one. */
@@ -124,13 +124,13 @@ export class DiallerHandshake implements Handshake {
       nonce: this.#context.nonce,
       features: [...(this.#self.features ?? [])],
     })
-    return { kind: 'say', frame: this.#hello }
+    return { kind: 'send', frame: this.#hello }
   }
 
   receive(frame: Uint8Array): HandshakeStep {
-    const message = decodeOrRefuse(frame)
-    if (message.kind === 'refuse') return message
-    if (message.kind === 'PeerRefusal') return refusedBy(message)
+    const message = decodeOrReject(frame)
+    if (message.kind === 'reject') return message
+    if (message.kind === 'PeerRefusal') return rejectedBy(message)
     if (this.#challenge === null && message.kind === 'PeerChallenge') return this.#onChallenge(message, frame)
     if (this.#challenge !== null && message.kind === 'PeerWelcome') return this.#onWelcome(message)
     return unexpected(message)
@@ -141,7 +141,7 @@ export class DiallerHandshake implements Handshake {
     if (version < PEER_VERSIONS.first || version > PEER_VERSIONS.last) return wrongVersion(version, version)
     if (clusterId !== this.#self.clusterId) return wrongCluster(clusterId, this.#self)
     if (nodeId !== this.#toNodeId) {
-      return refuse(
+      return reject(
         'PEER_WRONG_NODE',
         `the address belongs to node ${nodeId}, expected node ${this.#toNodeId}`,
       )
@@ -153,19 +153,19 @@ export class DiallerHandshake implements Handshake {
       features: message.features,
     }
     const conflict = this.#context.admits(peer)
-    if (conflict !== null) return refuse('PEER_DUPLICATE_NODE', conflict)
+    if (conflict !== null) return reject('PEER_DUPLICATE_NODE', conflict)
     this.#challenge = { frame, peer }
     const proof = proofOf(this.#self, 'dialler', this.#hello, frame)
-    return { kind: 'say', frame: encodePeerMessage({ kind: 'PeerProof', proof }) }
+    return { kind: 'send', frame: encodePeerMessage({ kind: 'PeerProof', proof }) }
   }
 
   #onWelcome({ proof, apis }: PeerWelcome): HandshakeStep {
     const { frame, peer } = this.#challenge!
     const fault = findProofFault(proof, proofOf(this.#self, 'acceptor', this.#hello, frame))
-    if (fault !== null) return refuse('PEER_WRONG_PROOF', fault)
+    if (fault !== null) return reject('PEER_WRONG_PROOF', fault)
     // Check again: another node with that ID may have connected meanwhile.
     const conflict = this.#context.admits(peer)
-    if (conflict !== null) return refuse('PEER_DUPLICATE_NODE', conflict)
+    if (conflict !== null) return reject('PEER_DUPLICATE_NODE', conflict)
     return { kind: 'done', frame: null, peer: { ...peer, apis }, purpose: this.#purpose }
   }
 }
@@ -191,9 +191,9 @@ export class AcceptorHandshake implements Handshake {
   }
 
   receive(frame: Uint8Array): HandshakeStep {
-    const message = decodeOrRefuse(frame)
-    if (message.kind === 'refuse') return message
-    if (message.kind === 'PeerRefusal') return refusedBy(message)
+    const message = decodeOrReject(frame)
+    if (message.kind === 'reject') return message
+    if (message.kind === 'PeerRefusal') return rejectedBy(message)
     if (this.#hello === null && message.kind === 'PeerHello') return this.#onHello(message, frame)
     if (this.#hello !== null && message.kind === 'PeerProof') return this.#onProof(message.proof)
     return unexpected(message)
@@ -207,15 +207,15 @@ export class AcceptorHandshake implements Handshake {
     }
     if (message.clusterId !== clusterId) return wrongCluster(message.clusterId, this.#self)
     if (message.toNodeId !== nodeId) {
-      return refuse('PEER_WRONG_NODE', `this is node ${nodeId}, not node ${message.toNodeId}`)
+      return reject('PEER_WRONG_NODE', `this is node ${nodeId}, not node ${message.toNodeId}`)
     }
     const purpose = findPurpose(message.purpose)
     if (purpose === null) {
-      return refuse('PEER_UNKNOWN_PURPOSE', `unknown connection purpose ${message.purpose}`)
+      return reject('PEER_UNKNOWN_PURPOSE', `unknown connection purpose ${message.purpose}`)
     }
-    if (message.fromNodeId < 0) return refuse('PEER_BROKEN_HANDSHAKE', 'the node id must not be negative')
+    if (message.fromNodeId < 0) return reject('PEER_BROKEN_HANDSHAKE', 'the node id must not be negative')
     if (message.fromNodeId === nodeId) {
-      return refuse('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)
+      return reject('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)
     }
     if (this.#self.key === null && !this.#context.isLoopback) return secretNeeded
     const peer = {
@@ -236,7 +236,7 @@ export class AcceptorHandshake implements Handshake {
       nonce,
       features: [...(this.#self.features ?? [])],
     })
-    return { kind: 'say', frame: this.#challenge }
+    return { kind: 'send', frame: this.#challenge }
   }
 
   #onProof(proof: Uint8Array): HandshakeStep {
@@ -248,9 +248,9 @@ export class AcceptorHandshake implements Handshake {
       accepted.find((each) => isSameProof(proof, proofOf(each, 'dialler', frame, this.#challenge))) ??
       this.#self
     const fault = findProofFault(proof, proofOf(prover, 'dialler', frame, this.#challenge))
-    if (fault !== null) return refuse('PEER_WRONG_PROOF', fault)
+    if (fault !== null) return reject('PEER_WRONG_PROOF', fault)
     const conflict = this.#context.admits(peer)
-    if (conflict !== null) return refuse('PEER_DUPLICATE_NODE', conflict)
+    if (conflict !== null) return reject('PEER_DUPLICATE_NODE', conflict)
     const own = proofOf(prover, 'acceptor', frame, this.#challenge)
     const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: own, apis: [...(this.#self.apis ?? [])] })
     return { kind: 'done', frame: welcome, peer, purpose }
@@ -266,50 +266,51 @@ function proofOf(
   return self.key === null ? new Uint8Array(0) : makeProof(self.key, role, hello, challenge)
 }
 
-function findProofFault(proof: Uint8Array, wanted: Uint8Array): string | null {
-  if (isSameProof(proof, wanted)) return null
-  if (wanted.length === 0) return 'only one of the two nodes has cluster.secret: the rejecting node has none'
+function findProofFault(proof: Uint8Array, expected: Uint8Array): string | null {
+  if (isSameProof(proof, expected)) return null
+  if (expected.length === 0)
+    return 'only one of the two nodes has cluster.secret: the rejecting node has none'
   if (proof.length === 0) return 'only one of the two nodes has cluster.secret: the rejecting node has it'
   return 'the two nodes do not have the same cluster.secret'
 }
 
-type Refuse = Extract<HandshakeStep, { kind: 'refuse' }>
+type RejectStep = Extract<HandshakeStep, { kind: 'reject' }>
 
-function refuse(code: RefusalCode, reason: string): Refuse {
-  return { kind: 'refuse', refusal: { code, reason } }
+function reject(code: RejectionCode, reason: string): RejectStep {
+  return { kind: 'reject', rejection: { code, reason } }
 }
 
-const secretNeeded = refuse(
+const secretNeeded = reject(
   'PEER_SECRET_NEEDED',
   'nodes on different machines need cluster.secret, the same on every node',
 )
 
-function wrongVersion(first: number, last: number): Refuse {
+function wrongVersion(first: number, last: number): RejectStep {
   const own = `${PEER_VERSIONS.first} to ${PEER_VERSIONS.last}`
-  return refuse(
+  return reject(
     'PEER_WRONG_VERSION',
     `peer versions ${first} to ${last} were offered, but this node supports ${own}`,
   )
 }
 
-function wrongCluster(clusterId: string, self: PeerSelf): Refuse {
+function wrongCluster(clusterId: string, self: PeerSelf): RejectStep {
   const shown = JSON.stringify(clusterId.slice(0, SHOWN_CHARACTERS))
   const reason = `cluster ${shown} does not match node ${self.nodeId} of cluster ${JSON.stringify(self.clusterId)}`
-  return refuse('PEER_WRONG_CLUSTER', reason)
+  return reject('PEER_WRONG_CLUSTER', reason)
 }
 
-function refusedBy(message: PeerRefusal): HandshakeStep {
-  return { kind: 'refused', refusal: refusalReason(message) }
+function rejectedBy(message: PeerRefusal): HandshakeStep {
+  return { kind: 'rejected', rejection: rejectionReason(message) }
 }
 
-function unexpected(message: PeerMessage): Refuse {
-  return refuse('PEER_BROKEN_HANDSHAKE', `unexpected ${message.kind}`)
+function unexpected(message: PeerMessage): RejectStep {
+  return reject('PEER_BROKEN_HANDSHAKE', `unexpected ${message.kind}`)
 }
 
-function decodeOrRefuse(frame: Uint8Array): PeerMessage | Refuse {
+function decodeOrReject(frame: Uint8Array): PeerMessage | RejectStep {
   try {
     return decodePeerMessage(frame)
   } catch (error) {
-    return refuse('PEER_BROKEN_HANDSHAKE', `invalid handshake frame: ${(error as Error).message}`)
+    return reject('PEER_BROKEN_HANDSHAKE', `invalid handshake frame: ${(error as Error).message}`)
   }
 }

@@ -21,9 +21,9 @@ export interface PeerLimits {
   /** A connection's next request waits while more bytes than this are unsent. */
   readonly sendHighWaterBytes: number
   /** Raft frames are dropped while more bytes than this are unsent to their receiver. */
-  readonly mailBytesMax: number
+  readonly raftBytesMax: number
   /** Raft frames queued while a connection opens; one more drops the oldest. */
-  readonly mailWaitingMax: number
+  readonly raftFramesQueuedMax: number
   /** Calls queued per node and purpose while a connection opens. */
   readonly callsWaitingMax: number
   /** Requests in progress on one connection before reading pauses. */
@@ -40,7 +40,7 @@ export interface PeerLimits {
   /** Forwarding connections to all nodes. */
   readonly forwardsMax: number
   /** How many of the connections to one node long polls may hold. The rest are reserved for short requests. */
-  readonly forwardsStandingMax: number
+  readonly forwardLongPollsMax: number
   /** Forwarding connections to one node that may be opening at once; well below that node's `handshakesMax`. */
   readonly forwardDialsMax: number
   /** A forwarding connection that is idle this long is closed. */
@@ -67,15 +67,15 @@ export const PEER_LIMITS: PeerLimits = {
   retryMaxMs: 1_000,
   messageBytesMax: 128 * MIB,
   sendHighWaterBytes: MIB,
-  mailBytesMax: 4 * MIB,
-  mailWaitingMax: 32,
+  raftBytesMax: 4 * MIB,
+  raftFramesQueuedMax: 32,
   callsWaitingMax: 1_000,
   inFlightMax: 100,
   requestBytesMax: 64 * MIB,
   responseBytesMax: 64 * MIB,
   forwardsPerNodeMax: 1_000,
   forwardsMax: 2_000,
-  forwardsStandingMax: 900,
+  forwardLongPollsMax: 900,
   forwardDialsMax: 16,
   forwardIdleMs: 30_000,
   forwardWaitMs: 10_000,

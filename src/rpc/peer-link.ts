@@ -8,7 +8,7 @@ import { backoffMs } from '../base/backoff.ts'
 import { isTlsFailure } from '../env/index.ts'
 import type { Cancel } from '../env/index.ts'
 import type { PeerAddresses } from './peer-addresses.ts'
-import type { PeerDoor, PeerPorts } from './peer-door.ts'
+import type { PeerAuthenticator, PeerPorts } from './peer-authenticator.ts'
 import { PeerError } from './peer-error.ts'
 import type { PeerLimits, PeerSession } from './peer-limits.ts'
 import type { PeerPurpose } from './peer-messages.ts'
@@ -35,7 +35,7 @@ export class PeerLink {
   readonly nodeId: number
   readonly purpose: PeerPurpose
   readonly #ports: Pick<PeerPorts, 'clock' | 'random' | 'logger'>
-  readonly #door: PeerDoor
+  readonly #authenticator: PeerAuthenticator
   readonly #options: PeerLinkOptions
   #state: LinkState = { kind: 'idle' }
   /** Consecutive failures. A session that was shorter than the longest backoff counts as one. */
@@ -43,15 +43,15 @@ export class PeerLink {
   /** Earliest time of the next attempt. */
   #notBeforeMs = 0
   /** The failure that was logged last, so that repeats are logged at debug level only. */
-  #toldCode: string | null = null
+  #loggedCode: string | null = null
 
   constructor(
     ports: Pick<PeerPorts, 'clock' | 'random' | 'logger'>,
-    door: PeerDoor,
+    authenticator: PeerAuthenticator,
     options: PeerLinkOptions,
   ) {
     this.#ports = ports
-    this.#door = door
+    this.#authenticator = authenticator
     this.#options = options
     this.nodeId = options.nodeId
     this.purpose = options.purpose
@@ -66,7 +66,7 @@ export class PeerLink {
   }
 
   /** Starts a connection attempt, unless the link is up or an attempt is in progress or scheduled. */
-  want(): void {
+  ensureConnected(): void {
     if (this.#state.kind !== 'idle') return
     const pauseMs = this.#notBeforeMs - this.#ports.clock.monotonicMs()
     if (pauseMs <= 0) this.#dial()
@@ -78,7 +78,7 @@ export class PeerLink {
     if (this.#state.kind !== 'up' || this.#state.session !== session) return
     const nowMs = this.#ports.clock.monotonicMs()
     if (nowMs - this.#state.sinceMs >= this.#options.limits.retryMaxMs) this.#failureCount = 0
-    this.#pauseAfterFailure(nowMs)
+    this.#backOff(nowMs)
   }
 
   /** Closes the current session, if any, because the peer misbehaved. */
@@ -100,10 +100,10 @@ export class PeerLink {
       this.#failed(new PeerError('PEER_ADDRESS_UNKNOWN', 'its address is not known', { attempt }))
       return
     }
-    const cancel = this.#door.dial(url, this.nodeId, this.purpose, {
+    const cancel = this.#authenticator.dial(url, this.nodeId, this.purpose, {
       opened: (session) => {
         this.#state = { kind: 'up', session, sinceMs: this.#ports.clock.monotonicMs() }
-        this.#toldCode = null
+        this.#loggedCode = null
         onUp(session, url)
       },
       failed: (error) => {
@@ -115,12 +115,12 @@ export class PeerLink {
   }
 
   #failed(error: PeerError): void {
-    this.#pauseAfterFailure(this.#ports.clock.monotonicMs())
-    this.#tell(error)
+    this.#backOff(this.#ports.clock.monotonicMs())
+    this.#logFailure(error)
     this.#options.onFailed(error)
   }
 
-  #pauseAfterFailure(nowMs: number): void {
+  #backOff(nowMs: number): void {
     const { retryFirstMs, retryMaxMs } = this.#options.limits
     this.#failureCount++
     const pause = { initialMs: retryFirstMs, maxMs: retryMaxMs }
@@ -129,14 +129,14 @@ export class PeerLink {
   }
 
   /** A node that is down is logged once as information. A rejection is an error that an operator must fix. */
-  #tell(error: PeerError): void {
+  #logFailure(error: PeerError): void {
     const kind = isTlsFailure(error.message) ? 'TLS' : error.code
-    const isTold = this.#toldCode === kind
-    this.#toldCode = kind
-    const isPassing = ['PEER_UNREACHABLE', 'PEER_LOST', 'PEER_ADDRESS_UNKNOWN', 'PEER_BUSY'].includes(kind)
+    const isLogged = this.#loggedCode === kind
+    this.#loggedCode = kind
+    const isTransient = ['PEER_UNREACHABLE', 'PEER_LOST', 'PEER_ADDRESS_UNKNOWN', 'PEER_BUSY'].includes(kind)
     // A forwarding link serves one connection. The node's other links already log that it is down.
-    const isNews = !isTold && !(isPassing && this.purpose === 'forward')
-    const level = !isNews ? 'debug' : isPassing ? 'info' : 'error'
+    const isNew = !isLogged && !(isTransient && this.purpose === 'forward')
+    const level = !isNew ? 'debug' : isTransient ? 'info' : 'error'
     this.#ports.logger[level](error.message, {
       event: 'peer.connect_failed',
       nodeId: this.nodeId,

@@ -141,7 +141,7 @@ export function findPurpose(number: number): PeerPurpose | null {
 }
 
 /** Why either end rejected a handshake. */
-export type RefusalCode =
+export type RejectionCode =
   /** The peer sent a code that this release does not know. */
   | 'PEER_REFUSED'
   | 'PEER_WRONG_VERSION'
@@ -156,7 +156,7 @@ export type RefusalCode =
   | 'PEER_BUSY'
 
 /** Indexed by wire number. */
-const REFUSALS: readonly RefusalCode[] = [
+const REJECTIONS: readonly RejectionCode[] = [
   'PEER_REFUSED',
   'PEER_WRONG_VERSION',
   'PEER_WRONG_CLUSTER',
@@ -170,19 +170,19 @@ const REFUSALS: readonly RefusalCode[] = [
   'PEER_BUSY',
 ]
 
-export interface RefusalReason {
-  readonly code: RefusalCode
+export interface RejectionReason {
+  readonly code: RejectionCode
   /** Human-readable; starts in lower case. */
   readonly reason: string
 }
 
-export function refusalMessage({ code, reason }: RefusalReason): PeerRefusal {
+export function rejectionMessage({ code, reason }: RejectionReason): PeerRefusal {
   const text = reason.slice(0, REASON_CHARACTERS_MAX)
-  return { kind: 'PeerRefusal', code: REFUSALS.indexOf(code), reason: text }
+  return { kind: 'PeerRefusal', code: REJECTIONS.indexOf(code), reason: text }
 }
 
-export function refusalReason({ code, reason }: PeerRefusal): RefusalReason {
-  return { code: REFUSALS[code] ?? 'PEER_REFUSED', reason }
+export function rejectionReason({ code, reason }: PeerRefusal): RejectionReason {
+  return { code: REJECTIONS[code] ?? 'PEER_REFUSED', reason }
 }
 
 export function encodePeerMessage(sent: PeerMessage): Uint8Array {

@@ -43,9 +43,9 @@ export function makeProof(
 }
 
 /** Compares two proofs in constant time (docs/development/faults.md X8). */
-export function isSameProof(proof: Uint8Array, wanted: Uint8Array): boolean {
-  if (proof.length !== wanted.length) return false
+export function isSameProof(proof: Uint8Array, expected: Uint8Array): boolean {
+  if (proof.length !== expected.length) return false
   let difference = 0
-  for (let index = 0; index < wanted.length; index++) difference |= proof[index]! ^ wanted[index]!
+  for (let index = 0; index < expected.length; index++) difference |= proof[index]! ^ expected[index]!
   return difference === 0
 }

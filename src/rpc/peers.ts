@@ -14,19 +14,19 @@ import type { Connection } from '../env/index.ts'
 import { ByteBudget } from './byte-budget.ts'
 import { ExitDetector } from './exit-detector.ts'
 import { ForwardChannels } from './forward-channels.ts'
-import type { ForwardWay, ForwardWayEvents } from './forward-channels.ts'
+import type { ForwardLink, ForwardLinkEvents } from './forward-channels.ts'
 import type { PeerChannel } from './peer-channel.ts'
 import { LinkedChannel } from './peer-channel.ts'
 import { PeerAddresses } from './peer-addresses.ts'
-import { PeerDoor } from './peer-door.ts'
-import type { PeerPorts } from './peer-door.ts'
+import { PeerAuthenticator } from './peer-authenticator.ts'
+import type { PeerPorts } from './peer-authenticator.ts'
 import type { PeerError } from './peer-error.ts'
 import type { PeerFeature } from './peer-handshake.ts'
 import { PEER_LIMITS } from './peer-limits.ts'
 import type { PeerLimits, PeerSession } from './peer-limits.ts'
 import { PeerLink } from './peer-link.ts'
-import { PeerMail } from './peer-mail.ts'
-import type { PeerTransport } from './peer-mail.ts'
+import { PeerRaftTransport } from './peer-raft-transport.ts'
+import type { PeerTransport } from './peer-raft-transport.ts'
 import type { PeerPurpose } from './peer-messages.ts'
 import { proofKey } from './peer-proof.ts'
 import { PeerSessions } from './peer-sessions.ts'
@@ -36,7 +36,7 @@ import { ServerChannel } from './server-channel.ts'
 import type { Exchange } from './server-channel.ts'
 
 /** All requests of a peer have one overlap kind, so they may all be in progress at once. */
-const OF_ONE_PEER = 1
+const PEER_OVERLAP_KIND = 1
 
 /** Purposes that carry requests. */
 export type RequestPurpose = Exclude<PeerPurpose, 'raft'>
@@ -85,12 +85,12 @@ export class Peers {
   readonly #ports: PeerPorts
   readonly #options: PeersOptions
   readonly #limits: PeerLimits
-  readonly #door: PeerDoor
+  readonly #authenticator: PeerAuthenticator
   readonly #addresses: PeerAddresses
   readonly #sessions = new PeerSessions()
   readonly #features = new Map<number, readonly PeerFeature[]>()
-  readonly #mail: PeerMail
-  readonly #mailLinks = new Map<number, PeerLink>()
+  readonly #raft: PeerRaftTransport
+  readonly #raftLinks = new Map<number, PeerLink>()
   readonly #channels = new Map<string, { readonly link: PeerLink; readonly channel: LinkedChannel }>()
   readonly #serving = new Set<ServerChannel>()
   readonly #requestBudget: ByteBudget
@@ -102,7 +102,7 @@ export class Peers {
   readonly forwards: ForwardChannels
   readonly exits: ExitDetector
   #isClosed = false
-  #onAllGone: () => void = () => undefined
+  #onAllClosed: () => void = () => undefined
 
   constructor(ports: PeerPorts, options: PeersOptions) {
     this.#ports = ports
@@ -112,13 +112,15 @@ export class Peers {
     this.#responseBudget = new ByteBudget(this.#limits.responseBytesMax)
     this.#forwardRequestBudget = new ByteBudget(this.#limits.forwardRequestBytesMax)
     this.forwardResponseBudget = new ByteBudget(this.#limits.responseBytesMax)
-    this.forwards = new ForwardChannels(ports, this.#limits, (toId, events) => this.#forwardWay(toId, events))
+    this.forwards = new ForwardChannels(ports, this.#limits, (toId, events) =>
+      this.#forwardLink(toId, events),
+    )
     this.#addresses = new PeerAddresses(options.addressesOf)
     const { clusterId, nodeId, directoryId, secret, features = [], apis = SERVED_APIS } = options
     const [key = null, ...acceptedKeys] = [secret, ...(options.acceptedSecrets ?? [])].map((each) =>
       each === null ? null : proofKey(each),
     )
-    this.#door = new PeerDoor(ports, {
+    this.#authenticator = new PeerAuthenticator(ports, {
       self: {
         clusterId,
         nodeId,
@@ -133,13 +135,13 @@ export class Peers {
       admits: (peer) => this.#sessions.conflictWith(peer),
       onSession: (session) => this.#accepted(session),
     })
-    this.exits = new ExitDetector(ports, this.#door, this.#addresses)
-    this.#mail = new PeerMail(this.#sessions, this.#limits, (toId) => this.#mailLinkTo(toId))
+    this.exits = new ExitDetector(ports, this.#authenticator, this.#addresses)
+    this.#raft = new PeerRaftTransport(this.#sessions, this.#limits, (toId) => this.#raftLinkTo(toId))
   }
 
   /** The transport of the metadata quorum. It connects on demand. */
   get raft(): PeerTransport {
-    return this.#mail
+    return this.#raft
   }
 
   /** Requests that this node makes for itself of the controller on another one. */
@@ -193,7 +195,7 @@ export class Peers {
       connection.subprotocol === 'millrace-peer',
       'A peer connection must use the millrace-peer subprotocol',
     )
-    this.#door.accept(connection)
+    this.#authenticator.accept(connection)
   }
 
   /** The authenticated connections, in no particular order. */
@@ -209,30 +211,30 @@ export class Peers {
   }
 
   /** The number of Raft frames dropped because their receiver was unreachable or too slow. */
-  get droppedMailCount(): number {
-    return this.#mail.droppedCount
+  get droppedRaftFrameCount(): number {
+    return this.#raft.droppedCount
   }
 
   /** Stops connecting and accepting, waits up to `closeMs` for requests in progress, and closes every connection. */
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#door.close()
+    this.#authenticator.close()
     this.exits.close()
-    for (const link of this.#mailLinks.values()) link.close()
+    for (const link of this.#raftLinks.values()) link.close()
     for (const { link, channel } of this.#channels.values()) {
       link.close()
       channel.close()
     }
     this.forwards.close()
-    const allGone = new Promise<void>((resolve) => (this.#onAllGone = resolve))
+    const allClosed = new Promise<void>((resolve) => (this.#onAllClosed = resolve))
     for (const { connection, purpose } of [...this.#sessions]) if (purpose === 'raft') connection.close()
     for (const channel of [...this.#serving]) channel.closeWhenIdle()
     if (this.#sessions.count === 0) return
     const cancel = this.#ports.clock.after(this.#limits.closeMs, () => {
       for (const { connection } of [...this.#sessions]) connection.close('this node is stopping')
     })
-    await allGone
+    await allClosed
     cancel()
   }
 
@@ -253,7 +255,7 @@ export class Peers {
   }
 
   /** Creates a channel for one forwarding connection. */
-  #forwardWay(nodeId: number, { onUp, onFailed, onDown }: ForwardWayEvents): ForwardWay {
+  #forwardLink(nodeId: number, { onUp, onFailed, onDown }: ForwardLinkEvents): ForwardLink {
     const link = this.#linkTo(nodeId, 'forward', {
       onUp: (session) => {
         channel.opened(session, (reason) => {
@@ -275,17 +277,17 @@ export class Peers {
     return { channel, close }
   }
 
-  #mailLinkTo(nodeId: number): PeerLink | null {
+  #raftLinkTo(nodeId: number): PeerLink | null {
     if (nodeId === this.#options.nodeId || this.#isClosed) return null
-    let link = this.#mailLinks.get(nodeId)
+    let link = this.#raftLinks.get(nodeId)
     if (link === undefined) {
       if (this.#addresses.next(nodeId) === null) return null
       const made = this.#linkTo(nodeId, 'raft', {
-        onUp: (session) => this.#mail.opened(session, (reason) => this.#ended(session, made, reason)),
-        onFailed: () => this.#mail.failed(nodeId),
+        onUp: (session) => this.#raft.opened(session, (reason) => this.#ended(session, made, reason)),
+        onFailed: () => this.#raft.failed(nodeId),
       })
       link = made
-      this.#mailLinks.set(nodeId, link)
+      this.#raftLinks.set(nodeId, link)
     }
     return link
   }
@@ -295,7 +297,7 @@ export class Peers {
     purpose: PeerPurpose,
     on: { onUp: (session: PeerSession) => void; onFailed: (error: Error) => void },
   ): PeerLink {
-    const link = new PeerLink(this.#ports, this.#door, {
+    const link = new PeerLink(this.#ports, this.#authenticator, {
       ...{ nodeId, purpose, limits: this.#limits, addresses: this.#addresses },
       onUp: (session, url) => {
         this.#began(session, url)
@@ -314,7 +316,7 @@ export class Peers {
     const { connection, peer, purpose } = session
     this.#began(session, null)
     if (purpose === 'raft') {
-      this.#mail.opened(session, (reason) => this.#ended(session, null, reason))
+      this.#raft.opened(session, (reason) => this.#ended(session, null, reason))
       return
     }
     const isForward = purpose === 'forward'
@@ -330,7 +332,7 @@ export class Peers {
       sendHighWaterBytes: this.#limits.sendHighWaterBytes,
       requestBudget: isForward ? this.#forwardRequestBudget : this.#requestBudget,
       responseBudget: isForward ? this.forwardResponseBudget : this.#responseBudget,
-      overlapOf: () => OF_ONE_PEER,
+      overlapOf: () => PEER_OVERLAP_KIND,
       onRequest: (exchange) => this.onRequest(exchange, peer.nodeId, purpose),
       onClose: (reason) => {
         this.#serving.delete(channel)
@@ -363,7 +365,7 @@ export class Peers {
       isDialled,
       reason,
     })
-    if (this.#sessions.count === 0) this.#onAllGone()
+    if (this.#sessions.count === 0) this.#onAllClosed()
   }
 }
 

@@ -29,7 +29,7 @@ export class Exchange {
   /** Null if the request must run alone. */
   readonly overlap: OverlapKind | null
   /** Invariant: set once, by `respond`. */
-  answer: readonly Uint8Array[] | null | undefined = undefined
+  response: readonly Uint8Array[] | null | undefined = undefined
   /** What its frame counts against: the shared budgets, the channel's `WaitingAccount`, or an account of the channel's owner. */
   chargedTo: 'budgets' | 'account' | 'owner' | null = null
 
@@ -45,10 +45,10 @@ export class Exchange {
   }
 
   /** @param response - Null if the request has no response (Produce with acks=0). */
-  respond(answer: readonly Uint8Array[] | null): void {
-    if (this.answer !== undefined) return
-    this.answer = answer
-    this.channel.answered()
+  respond(response: readonly Uint8Array[] | null): void {
+    if (this.response !== undefined) return
+    this.response = response
+    this.channel.onResponse()
   }
 }
 
@@ -56,7 +56,7 @@ export class Exchange {
 export interface WaitingAccount {
   /** @returns Why the connection must close instead, or null. */
   readonly take: (bytes: number) => string | null
-  readonly give: (bytes: number) => void
+  readonly release: (bytes: number) => void
 }
 
 export interface ServerChannelOptions {
@@ -129,13 +129,13 @@ export class ServerChannel {
   }
 
   /** Called by `Exchange.respond`. Sends the responses that are next in order, then starts waiting requests. */
-  answered(): void {
+  onResponse(): void {
     if (this.#isClosed) return
     const startedCount = this.#started.count
-    for (let next = this.#started.peek(); next?.answer !== undefined; next = this.#started.peek()) {
+    for (let next = this.#started.peek(); next?.response !== undefined; next = this.#started.peek()) {
       this.#started.shift()
-      if (next.chargedTo === 'budgets') this.#give(next.frame.length, next.writeBytes)
-      if (next.answer !== null) this.connection.send(next.answer)
+      if (next.chargedTo === 'budgets') this.#release(next.frame.length, next.writeBytes)
+      if (next.response !== null) this.connection.send(next.response)
     }
     if (this.#started.count === startedCount) return
     const isCongested = this.#isCongested()
@@ -229,7 +229,7 @@ export class ServerChannel {
   #unpark(exchange: Exchange): void {
     if (exchange.chargedTo === 'account') {
       this.#accountBytes -= exchange.frame.length
-      this.#account!.give(exchange.frame.length)
+      this.#account!.release(exchange.frame.length)
     }
     if (exchange.overlap === null) exchange.chargedTo = 'owner'
     else this.#take(exchange)
@@ -273,7 +273,7 @@ export class ServerChannel {
   #accountCongestion(): void {
     const bytes = this.#account === null && this.#isCongested() ? this.connection.bufferedBytes : 0
     if (bytes > this.#congestedBytes) this.#options.responseBudget.take(bytes - this.#congestedBytes)
-    else this.#options.responseBudget.give(this.#congestedBytes - bytes)
+    else this.#options.responseBudget.release(this.#congestedBytes - bytes)
     this.#congestedBytes = bytes
   }
 
@@ -303,11 +303,11 @@ export class ServerChannel {
     this.connection.pause()
   }
 
-  #give(bytes: number, writeBytes: number): void {
+  #release(bytes: number, writeBytes: number): void {
     this.#writeBytes -= writeBytes
-    this.#options.writeBudget?.give(writeBytes)
+    this.#options.writeBudget?.release(writeBytes)
     this.#requestBytes -= bytes
-    this.#options.requestBudget.give(bytes)
+    this.#options.requestBudget.release(bytes)
   }
 
   #closed(reason: string): void {
@@ -315,16 +315,16 @@ export class ServerChannel {
     this.#muted?.cancel()
     if (this.#muted !== null && !this.#isDraining && !this.#isRejected) this.#startHeldBack()
     this.#options.requestBudget.forget(this.#resume)
-    this.#give(this.#requestBytes, 0)
-    this.#account?.give(this.#accountBytes)
+    this.#release(this.#requestBytes, 0)
+    this.#account?.release(this.#accountBytes)
     this.#accountBytes = 0
-    this.#options.responseBudget.give(this.#congestedBytes)
+    this.#options.responseBudget.release(this.#congestedBytes)
     this.#congestedBytes = 0
     this.#started.clear()
     this.#waiting.clear()
     this.#wakeEndWatchers()
     // After the watchers, which may take over some of these bytes.
-    this.#give(0, this.#writeBytes)
+    this.#release(0, this.#writeBytes)
     this.#options.onClose(reason)
   }
 }

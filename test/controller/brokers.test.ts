@@ -303,7 +303,7 @@ describe('brokers', () => {
     await create(controller, [topicRequest('t')])
     const { endOffset } = controller.image
     const outcomes: boolean[] = []
-    void controller.whenKnownToLiveBrokers(endOffset, 20_000).then((isKnown) => outcomes.push(isKnown))
+    void controller.whenAppliedByLiveBrokers(endOffset, 20_000).then((isKnown) => outcomes.push(isKnown))
     await heartbeat(controller, 2, controller.image.brokers.get(2)!.epoch)
     await settle()
     expect(outcomes).toEqual([])
@@ -314,7 +314,7 @@ describe('brokers', () => {
     }
     expect(controller.image.brokers.get(3)!.isFenced).toBe(true)
     expect(outcomes).toEqual([true])
-    const late = controller.whenKnownToLiveBrokers(endOffset + 100, 500)
+    const late = controller.whenAppliedByLiveBrokers(endOffset + 100, 500)
     await clock.pass(600)
     expect(await late).toBe(false)
   })

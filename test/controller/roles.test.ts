@@ -82,7 +82,7 @@ describe('Controller roles', () => {
     ] as const) {
       const { controller, quorum, clock } = await startController({ brokerCount: 3 })
       quorum.loseLeadership(3)
-      quorum.lastLeader = { id: 3, heardMs: clock.monotonicMs() }
+      quorum.lastLeader = { id: 3, lastContactMs: clock.monotonicMs() }
       await clock.pass(silentMs)
       await quorum.win()
       const isFenced = (id: number): boolean => controller.image.brokers.get(id)!.isFenced

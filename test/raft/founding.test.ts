@@ -26,7 +26,7 @@ function live(world: World, without: readonly number[] = []): void {
 
 const leadersOf = (world: World): number[] =>
   world.nodes.filter(({ core }) => core.leader !== null).map(({ id }) => id)
-const strangersOf = (world: World, id: number) => [...world.node(id).core.state.strangers]
+const strangersOf = (world: World, id: number) => [...world.node(id).core.state.voterMismatches]
 const hasLog = (world: World, id: number): boolean => world.node(id).log.endOffset > 0
 
 describe('a new quorum', () => {

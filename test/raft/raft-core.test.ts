@@ -380,7 +380,7 @@ describe('RaftCore', () => {
     const { core } = world.node(1)
     const with4 = [...world.bootstrap, { id: 4, directoryId: world.node(4).core.state.self.directoryId }]
     const with45 = [...with4, { id: 5, directoryId: world.node(5).core.state.self.directoryId }]
-    expect(core.changeVoters(with45, world.nowMs)).toBe('too-much')
+    expect(core.changeVoters(with45, world.nowMs)).toBe('too-many-changes')
     expect(core.changeVoters(world.bootstrap, world.nowMs)).toBe('no-change')
     expect(core.changeVoters(with4, world.nowMs)).toBeNull()
     world.node(1).pump()

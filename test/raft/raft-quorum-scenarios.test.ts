@@ -117,7 +117,7 @@ describe('RaftQuorum', () => {
     const replaced = cluster.bootstrap.map((voter) =>
       voter.id === lost.id ? { id: lost.id, directoryId: directoryId(lost.id, 2) } : voter,
     )
-    expect(await quorum.changeVoters(replaced)).toBe('too-much')
+    expect(await quorum.changeVoters(replaced)).toBe('too-many-changes')
     const without = cluster.bootstrap.filter(({ id }) => id !== lost.id)
     expect(await cluster.simulation.runUntil(quorum.changeVoters(without), 2000)).toBeNull()
     expect(await cluster.simulation.runUntil(quorum.changeVoters(replaced), 2000)).toBeNull()

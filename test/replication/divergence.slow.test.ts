@@ -77,12 +77,12 @@ async function leaveWithTail(cluster: ReplicaCluster) {
 }
 
 /** What a consumer gets of a replica, from the beginning to its high watermark. */
-async function readCommitted(cluster: ReplicaCluster, id: number): Promise<Buffer> {
+async function readToHighWatermark(cluster: ReplicaCluster, id: number): Promise<Buffer> {
   const partition = cluster.life(id)!.partition(0)!
   const { highWatermark } = partition
   const chunks: Uint8Array[] = []
   for (let offset = partition.log.logStartOffset; offset < highWatermark;) {
-    const reading = partition.readCommitted(offset, 10_000, true)
+    const reading = partition.readToHighWatermark(offset, 10_000, true)
     const slice: LogSlice = reading instanceof Promise ? await cluster.simulation.runUntil(reading) : reading
     chunks.push(...slice.chunks)
     offset = slice.endOffset
@@ -107,7 +107,7 @@ describe('Replicas whose logs part', () => {
       await cluster.produceOnce(0)
       await settle(cluster)
       for (const id of cluster.nodeIds) {
-        const now = await readCommitted(cluster, id)
+        const now = await readToHighWatermark(cluster, id)
         expect(now.subarray(0, seen.length).equals(seen), `node ${id} after ${next} was elected`).toBe(true)
         if (id === cluster.nodeIds.at(-1)) seen = now
       }

@@ -1,7 +1,7 @@
 /** The cut rule of followers, for all pairs of short logs (docs/development/faults.md RP-2; KIP-279). */
 import { describe, expect, it } from 'vitest'
 import { LeaderEpochCache } from '../../src/log/state/leader-epoch-cache.ts'
-import { findCut, lastRecordEpoch } from '../../src/replication/follower-state.ts'
+import { findTruncationOffset, lastRecordEpoch } from '../../src/replication/follower-state.ts'
 import type { EpochHistory } from '../../src/replication/follower-state.ts'
 
 /** The leader epoch of each record of a log. */
@@ -40,7 +40,7 @@ function reconcile(leader: History, leaderEpoch: number, follower: History, led:
     const asked = lastRecordEpoch(own)
     const end = asked < 0 ? null : historyOf(leader, [leaderEpoch]).endOffsetForEpoch(asked)
     if (asked < 0 || (end !== null && end.epoch === asked && end.endOffset >= log.length)) return log
-    const cut = findCut(own, end ?? { epoch: leaderEpoch, endOffset: leader.length })
+    const cut = findTruncationOffset(own, end ?? { epoch: leaderEpoch, endOffset: leader.length })
     expect(cut, 'each cut takes something').toBeLessThan(log.length)
     log = log.slice(0, cut)
     stillLed = []

@@ -40,7 +40,10 @@ describe('IsrState', () => {
 
   it('forgets a proposal that was certainly refused', () => {
     const state = new IsrState([1], 5)
-    const again = state.settle(state.propose(members(1, 2)), { kind: 'refused', error: 'INELIGIBLE_REPLICA' })
+    const again = state.settle(state.propose(members(1, 2)), {
+      kind: 'rejected',
+      error: 'INELIGIBLE_REPLICA',
+    })
     expect([again, state.maximal, state.mayPropose]).toEqual([false, [1], true])
   })
 
@@ -48,7 +51,7 @@ describe('IsrState', () => {
     const state = new IsrState([1], 5)
     const proposal = state.propose(members(1, 2))
     expect(state.settle(proposal, { kind: 'unknown', error: 'timed out' })).toBe(true)
-    expect(state.settle(proposal, { kind: 'refused', error: 'INELIGIBLE_REPLICA' })).toBe(false)
+    expect(state.settle(proposal, { kind: 'rejected', error: 'INELIGIBLE_REPLICA' })).toBe(false)
     // The first copy may still arrive, and find replica 2 eligible.
     expect([state.maximal, state.mayPropose]).toEqual([[1, 2], true])
     state.propose(members(1, 3))
@@ -59,7 +62,7 @@ describe('IsrState', () => {
 
   it('waits for the image when it was overtaken, counting everybody until then', () => {
     const state = new IsrState([1], 5)
-    state.settle(state.propose(members(1, 2)), { kind: 'overtaken', error: 'INVALID_UPDATE_VERSION' })
+    state.settle(state.propose(members(1, 2)), { kind: 'stale', error: 'INVALID_UPDATE_VERSION' })
     expect([state.maximal, state.mayPropose]).toEqual([[1, 2], false])
     expect(state.update([1, 3], 7)).toBe(true)
     expect([state.maximal, state.mayPropose]).toEqual([[1, 3], true])
@@ -70,7 +73,7 @@ describe('IsrState', () => {
     const proposal = state.propose(members(1))
     state.update([1, 2, 3], 6)
     const next = state.propose(members(1, 2))
-    expect(state.settle(proposal, { kind: 'refused', error: 'INELIGIBLE_REPLICA' })).toBe(false)
+    expect(state.settle(proposal, { kind: 'rejected', error: 'INELIGIBLE_REPLICA' })).toBe(false)
     expect(state.settle(proposal, { kind: 'altered', partitionEpoch: 6, isr: [1, 2, 3] })).toBe(false)
     expect([state.proposal, state.maximal]).toEqual([next, [1, 2, 3]])
   })

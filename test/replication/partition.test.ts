@@ -55,10 +55,10 @@ describe('Partition', () => {
     wait(endOffset, -1)
     wait(endOffset, 1)
     expect([partition.highWatermark, partition.log.logEndOffset, settled]).toEqual([0, 1, []])
-    expect((await partition.readCommitted(0, 1000, true)).bytes).toBe(0)
+    expect((await partition.readToHighWatermark(0, 1000, true)).bytes).toBe(0)
     await pass(1000)
     expect([partition.highWatermark, settled]).toEqual([1, [null, null]])
-    expect((await partition.readCommitted(0, 1000, true)).bytes).toBeGreaterThan(0)
+    expect((await partition.readToHighWatermark(0, 1000, true)).bytes).toBeGreaterThan(0)
     expect(partition.waitingCount).toBe(0)
   })
 

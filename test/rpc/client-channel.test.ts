@@ -21,9 +21,9 @@ function open() {
   const channel = new ClientChannel(connection, simulation.env('client').clock, {
     clientId: 'test',
     sendHighWaterBytes: 1000,
-    silenceMs: SILENCE_MS,
+    unresponsiveMs: SILENCE_MS,
     onDrain: () => drainCount++,
-    onSilent: () => silentCount++,
+    onUnresponsive: () => silentCount++,
     onClose: (reason) => closed.push(reason),
   })
   const call = (timeoutMs = 1000, signal?: AbortSignal, expectedMs = 0) =>
@@ -126,13 +126,13 @@ describe('ClientChannel', () => {
     expect(silences()).toBe(0)
     const calls = [call(5_000), call(5_000)]
     await simulation.run(1299)
-    expect([silences(), channel.isSilent]).toEqual([0, false])
+    expect([silences(), channel.isUnresponsive]).toEqual([0, false])
     await simulation.run(1301)
-    expect([silences(), channel.isSilent]).toEqual([1, true])
+    expect([silences(), channel.isUnresponsive]).toEqual([1, true])
     await simulation.run(1601)
     expect(silences()).toBe(2)
     answer(idOf(0)) // A word, though it still owes the other answer.
-    expect(channel.isSilent).toBe(false)
+    expect(channel.isUnresponsive).toBe(false)
     await simulation.run(1899)
     expect(silences()).toBe(2)
     await simulation.run(1902)
@@ -140,7 +140,7 @@ describe('ClientChannel', () => {
     answer(idOf(1))
     await Promise.all(calls)
     await simulation.run(4_000)
-    expect([silences(), channel.isSilent]).toEqual([3, false])
+    expect([silences(), channel.isUnresponsive]).toEqual([3, false])
   })
 
   it('counts no silence for as long as the request itself lets the peer wait', async () => {

@@ -3,14 +3,14 @@ import { describe, expect, it } from 'vitest'
 import { Simulation } from '../../src/env/sim/simulation.ts'
 import type { ChannelError } from '../../src/rpc/client-channel.ts'
 import { ForwardChannels } from '../../src/rpc/forward-channels.ts'
-import type { ForwardKind, ForwardLease, ForwardWayEvents } from '../../src/rpc/forward-channels.ts'
+import type { ForwardKind, ForwardLease, ForwardLinkEvents } from '../../src/rpc/forward-channels.ts'
 import type { PeerChannel } from '../../src/rpc/peer-channel.ts'
 import { PEER_LIMITS } from '../../src/rpc/peer-limits.ts'
 import type { PeerLimits } from '../../src/rpc/peer-limits.ts'
 
 interface FakeWay {
   readonly nodeId: number
-  readonly events: ForwardWayEvents
+  readonly events: ForwardLinkEvents
   isConnected: boolean
   isClosed: boolean
 }
@@ -46,7 +46,7 @@ class World {
     }
   }
 
-  acquire(nodeId = 2, kind: ForwardKind = 'brief', signal = this.#never): Promise<ForwardLease> {
+  acquire(nodeId = 2, kind: ForwardKind = 'short', signal = this.#never): Promise<ForwardLease> {
     return this.channels.acquire(nodeId, kind, signal)
   }
 
@@ -132,22 +132,22 @@ describe('ForwardChannels', () => {
   })
 
   it('are kept for requests that are answered soon: those that stand never take all', async () => {
-    const world = new World({ forwardsPerNodeMax: 3, forwardsStandingMax: 2 })
-    const standing = [2, 2, 2].map((nodeId) => world.acquire(nodeId, 'standing'))
+    const world = new World({ forwardsPerNodeMax: 3, forwardLongPollsMax: 2 })
+    const standing = [2, 2, 2].map((nodeId) => world.acquire(nodeId, 'long-poll'))
     expect(await world.settled(standing)).toEqual(['has one', 'has one', 'in line'])
-    expect(await world.settled([world.acquire(2, 'brief')])).toEqual(['has one'])
+    expect(await world.settled([world.acquire(2, 'short')])).toEqual(['has one'])
     world.up(...world.ways)
     ;(await standing[0]!).release()
     expect(await world.settled(standing)).toEqual(['has one', 'has one', 'has one'])
   })
 
   it.each([
-    ['to a node', { forwardsStandingMax: 10 }, 2],
+    ['to a node', { forwardLongPollsMax: 10 }, 2],
     ['in all', { forwardsMax: 10 }, 3],
   ])('leave other users some of the standing ones %s', async (_, limits, lastNodeId) => {
     const world = new World(limits)
     const poll = (user: string, nodeId = 2) =>
-      world.channels.acquire(nodeId, 'standing', new AbortController().signal, user)
+      world.channels.acquire(nodeId, 'long-poll', new AbortController().signal, user)
     const held = Array.from({ length: 9 }, () => poll('greedy'))
     const more = [poll('greedy', lastNodeId), poll('modest', lastNodeId)]
     expect(await world.settled(more)).toEqual(['in line', 'has one'])
@@ -196,7 +196,7 @@ describe('ForwardChannels', () => {
     const lease = await world.acquire()
     world.up(...world.ways)
     const giveUp = new AbortController()
-    const line = [world.acquire(2, 'brief', giveUp.signal), world.acquire()]
+    const line = [world.acquire(2, 'short', giveUp.signal), world.acquire()]
     await world.pass(1)
     giveUp.abort()
     lease.release()

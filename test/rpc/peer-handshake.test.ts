@@ -33,16 +33,16 @@ function shake(
   let atAcceptor: HandshakeStep | null = null
   const pass = (frame: Uint8Array): Uint8Array => encodePeerMessage(tamper(decodePeerMessage(frame)))
   for (;;) {
-    if (atDialler.kind !== 'say') return { dialler: atDialler, acceptor: atAcceptor }
+    if (atDialler.kind !== 'send') return { dialler: atDialler, acceptor: atAcceptor }
     atAcceptor = acceptor.receive(pass(atDialler.frame))
-    const answer = atAcceptor.kind === 'say' || atAcceptor.kind === 'done' ? atAcceptor.frame : null
+    const answer = atAcceptor.kind === 'send' || atAcceptor.kind === 'done' ? atAcceptor.frame : null
     if (answer === null) return { dialler: atDialler, acceptor: atAcceptor }
     atDialler = dialler.receive(pass(answer))
   }
 }
 
 const refusalOf = (step: HandshakeStep | null): string | null =>
-  step?.kind === 'refuse' || step?.kind === 'refused' ? step.refusal.code : null
+  step?.kind === 'reject' || step?.kind === 'rejected' ? step.rejection.code : null
 
 describe('a handshake', () => {
   test('ends with each knowing the other and what for', () => {
@@ -176,7 +176,7 @@ describe('a handshake', () => {
       tamper,
     )
     expect(refusalOf(steps[by])).toBe(code)
-    expect(steps[by === 'dialler' ? 'acceptor' : 'dialler']?.kind ?? 'say').not.toBe('refuse')
+    expect(steps[by === 'dialler' ? 'acceptor' : 'dialler']?.kind ?? 'send').not.toBe('reject')
   })
 
   test('X12: any change on the way of what was said is found by the proofs', () => {
@@ -212,26 +212,26 @@ describe('a handshake', () => {
       record,
     )
     const victim = new AcceptorHandshake(self(2), context())
-    expect(victim.receive(heard[0]!).kind).toBe('say')
+    expect(victim.receive(heard[0]!).kind).toBe('send')
     expect(refusalOf(victim.receive(heard[2]!))).toBe('PEER_WRONG_PROOF')
   })
 
   test('X12: an acceptor’s proof is not a dialler’s: it cannot be asked for and given back', () => {
     const victim = new AcceptorHandshake(self(2), context())
     const hello = new DiallerHandshake(self(1), context(), 2, 'raft').start()
-    if (hello.kind !== 'say') throw new Error('A dialler begins')
+    if (hello.kind !== 'send') throw new Error('A dialler begins')
     const challenge = victim.receive(hello.frame)
-    expect(challenge.kind).toBe('say')
+    expect(challenge.kind).toBe('send')
     // It has said all it says without a proof.
     for (const kind of ['PeerProof', 'PeerWelcome'] as const) {
       const step = victim.receive(encodePeerMessage({ kind, proof: new Uint8Array(32) }))
-      expect(step.kind).toBe('refuse')
+      expect(step.kind).toBe('reject')
     }
   })
 
   test('X12: each end takes only what comes next', () => {
     const hello = new DiallerHandshake(self(1), context(), 2, 'raft').start()
-    if (hello.kind !== 'say') throw new Error('A dialler begins')
+    if (hello.kind !== 'send') throw new Error('A dialler begins')
     const proof = encodePeerMessage({ kind: 'PeerProof', proof: new Uint8Array(32) })
     const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: new Uint8Array(32) })
     const nonsense = Uint8Array.from([0, 18, 0, 3])

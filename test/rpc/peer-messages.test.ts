@@ -6,8 +6,8 @@ import {
   decodePeerMessage,
   encodePeerMessage,
   HANDSHAKE_BYTES_MAX,
-  refusalMessage,
-  refusalReason,
+  rejectionMessage,
+  rejectionReason,
 } from '../../src/rpc/peer-messages.ts'
 import type { PeerMessage } from '../../src/rpc/peer-messages.ts'
 import { seedFromEnv } from '../support/seed.ts'
@@ -53,14 +53,14 @@ describe('messages of the handshake', () => {
 
   test('a refusal keeps its code, and its reason fits the bound in any script', () => {
     const refusal = { code: 'PEER_WRONG_CLUSTER', reason: '箱'.repeat(1000) } as const
-    const frame = encodePeerMessage(refusalMessage(refusal))
+    const frame = encodePeerMessage(rejectionMessage(refusal))
     expect(frame.length).toBeLessThanOrEqual(HANDSHAKE_BYTES_MAX)
     const back = decodePeerMessage(frame)
-    expect(back.kind === 'PeerRefusal' && refusalReason(back).code).toBe('PEER_WRONG_CLUSTER')
+    expect(back.kind === 'PeerRefusal' && rejectionReason(back).code).toBe('PEER_WRONG_CLUSTER')
   })
 
   test('a refusal that is not known here is one all the same', () => {
-    expect(refusalReason({ kind: 'PeerRefusal', code: 999, reason: 'news' })).toEqual({
+    expect(rejectionReason({ kind: 'PeerRefusal', code: 999, reason: 'news' })).toEqual({
       code: 'PEER_REFUSED',
       reason: 'news',
     })

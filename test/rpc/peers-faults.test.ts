@@ -15,7 +15,7 @@ const LIMITS: Partial<PeerLimits> = {
   idleMs: 50,
   retryFirstMs: 5,
   retryMaxMs: 80,
-  mailBytesMax: 100_000,
+  raftBytesMax: 100_000,
 }
 
 async function start(count: number, seed: number | string = SEED, limits = LIMITS) {
@@ -141,11 +141,11 @@ describe('Peers under faults', () => {
     }
     await simulation.run(simulation.nowMs + 100)
     expect(three!.mail).toHaveLength(201)
-    expect(one.peers.droppedMailCount).toBeGreaterThan(100)
+    expect(one.peers.droppedRaftFrameCount).toBeGreaterThan(100)
     simulation.node('n2').resume()
     await simulation.run(simulation.nowMs + 100)
     const kept = two.mail.slice(1).map((line) => Number(/: (\d+)/.exec(line)![1]))
-    expect(kept.length + one.peers.droppedMailCount).toBe(200)
+    expect(kept.length + one.peers.droppedRaftFrameCount).toBe(200)
     expect(
       [...kept].sort((a, b) => a - b),
       'in order',
@@ -156,12 +156,12 @@ describe('Peers under faults', () => {
   })
 
   test('mail to a node that is being dialled waits, the newest of it', async () => {
-    const { simulation, nodes } = await start(2, SEED, { ...LIMITS, mailWaitingMax: 3 })
+    const { simulation, nodes } = await start(2, SEED, { ...LIMITS, raftFramesQueuedMax: 3 })
     const [one, two] = nodes
     for (const text of ['a', 'b', 'c', 'd', 'e']) one.post(2, text)
     await simulation.run(simulation.nowMs + 100)
     expect(two.mail).toEqual(['1: c', '1: d', '1: e'])
-    expect(one.peers.droppedMailCount).toBe(2)
+    expect(one.peers.droppedRaftFrameCount).toBe(2)
   })
 
   test('what is still under way on a connection that a node gave up reaches nobody once it has another', async () => {

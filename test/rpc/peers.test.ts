@@ -139,7 +139,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
       if (number !== 1) answer(exchange, number)
     }
     const body = (number: number) => ({ transactionalId: null, transactionTimeoutMs: number })
-    const lease = await one.peers.forwards.acquire(2, 'standing', new AbortController().signal)
+    const lease = await one.peers.forwards.acquire(2, 'long-poll', new AbortController().signal)
     const standing = lease.channel.call('InitProducerId', body(1), { timeoutMs: 60_000 })
     await one.peers.replica(2).call('InitProducerId', body(2), { timeoutMs: 10_000 })
     expect(await one.ask(2, 3)).toBe(3)
@@ -171,7 +171,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
       await heard
       expect(two.mail).toEqual(['1: a', '1: b', '1: c'])
       expect(one.mail).toEqual(['2: heard'])
-      expect(two.peers.droppedMailCount).toBe(1)
+      expect(two.peers.droppedRaftFrameCount).toBe(1)
     },
   )
 
@@ -217,7 +217,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
           2,
           'control',
         ).start()
-        if (hello.kind === 'say') stranger.say(hello.frame)
+        if (hello.kind === 'send') stranger.say(hello.frame)
         expect(await stranger.refusal()).toMatch(reason)
       } else {
         const error = await failure(from.ask(2, 1))
@@ -286,7 +286,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
   tell('X12: nothing that comes before the handshake is over reaches anybody', async () => {
     const two = await cluster.start(2)
     const hello = dialler(2).start()
-    if (hello.kind !== 'say') throw new Error('A dialler begins')
+    if (hello.kind !== 'send') throw new Error('A dialler begins')
     const proof = encodePeerMessage({ kind: 'PeerProof', proof: new Uint8Array(32) })
     const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: new Uint8Array(32) })
     const attacks: Record<string, Uint8Array[]> = {
@@ -321,7 +321,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
     const two = await cluster.start(2, { limits: { handshakeMs: 60 } })
     const [silent, halfway] = [await Stranger.to(world, two), await Stranger.to(world, two)]
     const hello = dialler(2).start()
-    if (hello.kind === 'say') halfway.say(hello.frame)
+    if (hello.kind === 'send') halfway.say(hello.frame)
     expect((await halfway.next()).kind).toBe('PeerChallenge')
     for (const stranger of [silent, halfway]) {
       expect(await stranger.refusal()).toBe('the handshake timed out after 60 ms')
@@ -411,7 +411,7 @@ describe('Peers without a secret', () => {
         headers: { 'X-Forwarded-For': '203.0.113.9' },
       })
       proxied.on('open', () => {
-        if (hello.kind === 'say') proxied.send(hello.frame)
+        if (hello.kind === 'send') proxied.send(hello.frame)
       })
       const told = new Promise<Buffer>((resolve) => proxied.once('message', resolve))
       expect(decodePeerMessage(await told)).toMatchObject({ kind: 'PeerRefusal' })

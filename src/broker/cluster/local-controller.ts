@@ -1,6 +1,6 @@
 /**
  * The controller of this node behind the protocol: each request that the active controller decides, as a call of it, and the
- * answer that refuses it. Control plane.
+ * response that rejects it. Control plane.
  *
  * A change that clients build on is answered when every live broker has it in effect: a topic that was created is found
  * wherever one asks next.
@@ -42,7 +42,7 @@ export interface LocalControllerParts {
 
 interface Served<A extends ControllerApi> {
   decide(parts: LocalControllerParts, request: RequestOf<A>): Promise<ResponseOf<A>> | ResponseOf<A>
-  refuse(request: RequestOf<A>, error: ErrorName, message: string): ResponseOf<A>
+  reject(request: RequestOf<A>, error: ErrorName, message: string): ResponseOf<A>
 }
 
 /** How long a change may take to reach every live broker, in ms; one that takes longer is fenced before. */
@@ -73,7 +73,7 @@ const CHANGES_LOGS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
 const served: { readonly [A in ControllerApi]: Served<A> } = {
   AddRaftVoter: {
     decide: (parts, request) => addVoter(parts, request),
-    refuse: (_request, error, errorMessage) => ({
+    reject: (_request, error, errorMessage) => ({
       ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage },
     }),
   },
@@ -85,7 +85,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
         ...{ producerIdStart: firstId, producerIdLen: count },
       }
     },
-    refuse: (_request, error) => ({
+    reject: (_request, error) => ({
       ...{ throttleTimeMs: 0, errorCode: errorCode(error), producerIdStart: -1, producerIdLen: 0 },
     }),
   },
@@ -111,7 +111,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
         alterScramCredentials,
         await withDerivedKeys(cryptography, request, Math.floor(clock.wallTimeMs())),
       ),
-    refuse: rejectCredentialChanges,
+    reject: rejectCredentialChanges,
   },
   BrokerHeartbeat: {
     decide: async ({ controller }, request) => {
@@ -128,7 +128,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       const { isCaughtUp, isFenced, mayShutDown: shouldShutDown } = answer
       return { throttleTimeMs: 0, errorCode: errorCode(answer.error), isCaughtUp, isFenced, shouldShutDown }
     },
-    refuse: (_request, error) => ({
+    reject: (_request, error) => ({
       throttleTimeMs: 0,
       errorCode: errorCode(error),
       ...{ isCaughtUp: false, isFenced: true, shouldShutDown: false },
@@ -139,7 +139,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       const { error, brokerEpoch } = await controller.registerBroker(request)
       return { throttleTimeMs: 0, errorCode: errorCode(error), brokerEpoch }
     },
-    refuse: (_request, error) => ({ throttleTimeMs: 0, errorCode: errorCode(error), brokerEpoch: -1 }),
+    reject: (_request, error) => ({ throttleTimeMs: 0, errorCode: errorCode(error), brokerEpoch: -1 }),
   },
   CreateAcls: {
     decide: ({ controller }, request) => controller.decide(createAcls, request),
@@ -164,7 +164,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   DescribeQuorum: {
     decide: ({ clock, controller, quorum }, request) =>
       describeQuorum(request, controller.isActive ? quorum.describe() : null, controller.image, clock),
-    refuse: (request, error, message) => ({
+    reject: (request, error, message) => ({
       ...describeQuorum(request, null, null, null),
       errorCode: errorCode(error),
       errorMessage: message,
@@ -175,7 +175,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       const { error, ...drained } = await controller.drainBroker(request.brokerId)
       return { throttleTimeMs: 0, errorCode: errorCode(error), ...drained }
     },
-    refuse: (_request, error, errorMessage) => ({
+    reject: (_request, error, errorMessage) => ({
       ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage },
       ...{ startedCount: 0, leftCount: 0, stuckCount: 0 },
     }),
@@ -190,13 +190,13 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   },
   ListPartitionReassignments: {
     decide: ({ controller }, request) => controller.listPartitionReassignments(request),
-    refuse: (_request, error, errorMessage) => ({
+    reject: (_request, error, errorMessage) => ({
       ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage, topics: [] },
     }),
   },
   RemoveRaftVoter: {
     decide: (parts, request) => removeVoter(parts, request),
-    refuse: (_request, error, errorMessage) => ({
+    reject: (_request, error, errorMessage) => ({
       ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage },
     }),
   },
@@ -205,7 +205,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       const { error, errorMessage } = await controller.renewLeaderEpochs(request)
       return { throttleTimeMs: 0, errorCode: errorCode(error), errorMessage }
     },
-    refuse: (_request, error, errorMessage) => ({
+    reject: (_request, error, errorMessage) => ({
       throttleTimeMs: 0,
       errorCode: errorCode(error),
       errorMessage,
@@ -219,7 +219,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
           : await controller.resignReplicas(request)
       return { throttleTimeMs: 0, errorCode: errorCode(error), errorMessage }
     },
-    refuse: (_request, error, errorMessage) => ({
+    reject: (_request, error, errorMessage) => ({
       ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage },
     }),
   },
@@ -228,7 +228,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       const { error, errorMessage } = await controller.unregisterBroker(request.brokerId)
       return { throttleTimeMs: 0, errorCode: errorCode(error), errorMessage }
     },
-    refuse: (_request, error, errorMessage) => ({
+    reject: (_request, error, errorMessage) => ({
       throttleTimeMs: 0,
       errorCode: errorCode(error),
       errorMessage,
@@ -253,21 +253,21 @@ export function localController(parts: LocalControllerParts): LocalController {
       const response = await (served[api] as Served<A>).decide(parts, request)
       if (SPREADS.has(api) && controller.image.endOffset > endOffset) {
         const withLogs = CHANGES_LOGS.has(api)
-        await controller.whenKnownToLiveBrokers(controller.image.endOffset, SPREAD_MS, withLogs)
+        await controller.whenAppliedByLiveBrokers(controller.image.endOffset, SPREAD_MS, withLogs)
         await parts.metadataInEffect(withLogs)
       }
       return response
     },
     refuse: (api, request, error, message) =>
-      (served[api] as Served<typeof api>).refuse(request, error, message),
+      (served[api] as Served<typeof api>).reject(request, error, message),
   }
 }
 
 /** The refusal of a concern, without its `this`. */
 function refusal<Q, R>(concern: {
-  refuse(request: Q, error: ErrorName, message: string): R
+  reject(request: Q, error: ErrorName, message: string): R
 }): {
-  refuse(request: Q, error: ErrorName, message: string): R
+  reject(request: Q, error: ErrorName, message: string): R
 } {
-  return { refuse: (request, error, message) => concern.refuse(request, error, message) }
+  return { reject: (request, error, message) => concern.reject(request, error, message) }
 }

@@ -22,7 +22,7 @@ import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { encodeMetadataRecord } from '../../metadata/records.ts'
 import { RECOVERY_EPOCH_STEP } from '../../raft/core-state.ts'
 import { committedBatches, scanVotersRecords } from '../../raft/log-reader.ts'
-import { hasNoPart, openMetadataLog } from '../../raft/metadata-log.ts'
+import { hasNeverJoined, openMetadataLog } from '../../raft/metadata-log.ts'
 import type { OpenedMetadataLog } from '../../raft/metadata-log.ts'
 import { QuorumError } from '../../raft/metadata-quorum.ts'
 import { NO_STATE, writeQuorumState } from '../../raft/quorum-state.ts'
@@ -78,7 +78,7 @@ export async function recoverQuorum(
   if (directoryId === null) throw cannotRecover(directory, `it has no valid ${META_PROPERTIES}`)
   const lock = await files.lock(directory)
   try {
-    if (await hasNoPart(files, directory)) throw cannotRecover(directory, 'it has no metadata')
+    if (await hasNeverJoined(files, directory)) throw cannotRecover(directory, 'it has no metadata')
     const survivor = { directory, nodeId, directoryId }
     try {
       return await recoverFrom(ports, survivor, { isDryRun, isSalvaged: false })

@@ -5,7 +5,7 @@
 import type { FileSystem, LogFields } from '../../env/index.ts'
 import { META_PROPERTIES } from '../../log/fs/file-names.ts'
 import { ConfigError } from '../../metadata/config-table.ts'
-import { hasNoPart, METADATA_DIRECTORY } from '../../raft/metadata-log.ts'
+import { hasNeverJoined, METADATA_DIRECTORY } from '../../raft/metadata-log.ts'
 import type { Endpoint } from '../../raft/voter-set.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import { BrokerError } from '../broker-error.ts'
@@ -80,7 +80,7 @@ export async function isUnusedDirectory(files: FileSystem, directory: string): P
     const isDirectory = (await files.stat(`${directory}/${name}`))?.kind === 'directory'
     if (isDirectory && name !== METADATA_DIRECTORY) return false
   }
-  return hasNoPart(files, directory)
+  return hasNeverJoined(files, directory)
 }
 
 /**

@@ -225,7 +225,7 @@ export class ForwardingClient {
     const forwarding = forwardingOf(request)
     const waitMs = Math.max(0, forwarding.maxWaitMs(request.body))
     const isFetch = request.name === 'Fetch' || request.name === 'ShareFetch'
-    const kind = forwarding.isLongPoll ? 'standing' : 'brief'
+    const kind = forwarding.isLongPoll ? 'long-poll' : 'short'
     if (isFetch && services.responseBudget.isExhausted)
       await responseBudgetAvailable(services, clock.monotonicMs() + waitMs)
     const answerBytesMax = isFetch ? answerRoom.take(request.body.maxBytes) : 0
@@ -296,7 +296,7 @@ export class ForwardingClient {
   #watchEnd(): void {
     this.#channel.watchEnd(() => {
       const way = this.#way
-      if (way !== null && (this.#channel.isClosed || way.kind === 'standing')) this.#abandon(way)
+      if (way !== null && (this.#channel.isClosed || way.kind === 'long-poll')) this.#abandon(way)
       if (!this.#channel.isClosed) this.#watchEnd()
     })
   }

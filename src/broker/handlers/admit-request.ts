@@ -69,7 +69,7 @@ export function waitingAccount({ requests }: ClientLimits, user: string): Waitin
       requests.add(user, bytes)
       return null
     },
-    give: (bytes) => requests.add(user, -bytes),
+    release: (bytes) => requests.add(user, -bytes),
   }
 }
 

@@ -3,7 +3,7 @@
  *
  * @see docs/reference/limits.md
  */
-import { outcomeOf } from '../../controller/concern.ts'
+import { outcomeOf } from '../../controller/operation.ts'
 import { clientApiList } from '../../protocol/apis.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'

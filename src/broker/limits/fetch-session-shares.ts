@@ -32,7 +32,7 @@ export class FetchSessionShares {
     let sessionCount = 0
     let partitionCount = 0
     for (const [id, use] of this.#uses) {
-      if (use.user === user && nowMs - use.usedAtMs >= IDLE_MS) this.#sessions.end(id)
+      if (use.user === user && nowMs - use.usedAtMs >= IDLE_MS) this.#sessions.remove(id)
       if (this.#sessions.peek(id) === undefined) this.#uses.delete(id)
       else if (use.user === user) {
         sessionCount++
@@ -40,7 +40,7 @@ export class FetchSessionShares {
       }
     }
     if (sessionCount <= this.#share.sessionsMax && partitionCount <= this.#share.partitionsMax) return true
-    this.#sessions.end(sessionId)
+    this.#sessions.remove(sessionId)
     return false
   }
 }

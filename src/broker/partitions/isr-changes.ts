@@ -64,7 +64,7 @@ export class IsrChanges implements IsrPort {
       (each) => each.change.topicId === change.topicId && each.change.index === change.index,
     )
     for (const { settle } of old < 0 ? [] : this.#waiting.splice(old, 1))
-      settle({ kind: 'refused', error: 'INVALID_UPDATE_VERSION' })
+      settle({ kind: 'rejected', error: 'INVALID_UPDATE_VERSION' })
     return new Promise((settle) => {
       this.#waiting.push({ change, settle })
       if (this.#isSending) return
@@ -113,6 +113,6 @@ function outcomeOf(code: number, answer: PartitionAnswer | null): AlterOutcome {
   const error = errorByCode(code).name
   if (error === 'NONE' && answer !== null)
     return { kind: 'altered', partitionEpoch: answer.partitionEpoch, isr: answer.isr }
-  if (REFUSED.has(error)) return { kind: 'refused', error }
-  return { kind: OVERTAKEN.has(error) ? 'overtaken' : 'unknown', error }
+  if (REFUSED.has(error)) return { kind: 'rejected', error }
+  return { kind: OVERTAKEN.has(error) ? 'stale' : 'unknown', error }
 }

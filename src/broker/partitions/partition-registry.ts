@@ -69,7 +69,7 @@ export interface PartitionRegistryOptions {
 
 /** For a broker that is alone: nobody lags, nobody joins. */
 const ALONE: ClusterLinks = {
-  isr: { alterPartition: () => Promise.resolve({ kind: 'overtaken', error: 'NOT_CONTROLLER' }) },
+  isr: { alterPartition: () => Promise.resolve({ kind: 'stale', error: 'NOT_CONTROLLER' }) },
   fetchers: { assign: () => undefined, remove: () => undefined },
   replicaLagMsMax: Infinity,
 }

@@ -69,7 +69,7 @@ export function findLogEnds({ image, partitions }: ReplicaSource): {
   for (const partition of partitions.partitions()) {
     const { topicId, index: partitionId, leaderEpoch, leaderId, stopped, log } = partition
     if (leaderId !== null || stopped !== null || log.config.durability === 'memory') continue
-    if (!partition.isAtRest) isPartial = true
+    if (!partition.isQuiescent) isPartial = true
     else
       ends.push({
         ...{

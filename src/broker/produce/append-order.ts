@@ -38,7 +38,7 @@ export class AppendOrder {
       if (backlog.last !== last) return
       this.#backlogs.delete(channel)
       channel.unwatchEnd(backlog.onEnd)
-      this.budget.give(backlog.chargedBytes)
+      this.budget.release(backlog.chargedBytes)
     })
     backlog.last = last
     return last

@@ -18,6 +18,6 @@ export function chargeUntilWritten(
     if (isCharged) return
     isCharged = true
     budget.take(bytes)
-    partition.whenAcked(endOffset, 1, Infinity, () => budget.give(bytes))
+    partition.whenAcked(endOffset, 1, Infinity, () => budget.release(bytes))
   }
 }

@@ -50,7 +50,7 @@ export class ValidationScheduler {
   }
 
   release(growthBytes: number): void {
-    this.#growth.give(growthBytes)
+    this.#growth.release(growthBytes)
   }
 
   async #recompress(job: RecordsJob): Promise<RecordsResult> {

@@ -286,7 +286,7 @@ export class SharePartition {
     const { partition, config } = this.#options
     return config().isolationLevel === 'read_committed'
       ? partition.readStable(offset, bytesMax, atLeastOneBatch)
-      : partition.readCommitted(offset, bytesMax, atLeastOneBatch)
+      : partition.readToHighWatermark(offset, bytesMax, atLeastOneBatch)
   }
 
   #visibleEndOffset(): number {

@@ -87,7 +87,7 @@ export class BrokerLink {
 
   /** The broker owes an answer, or a connection, and has said nothing for `SILENCE_MS`. */
   get isSilent(): boolean {
-    if (this.#ready !== null) return this.#ready.channel.isSilent
+    if (this.#ready !== null) return this.#ready.channel.isUnresponsive
     const sinceMs = this.#openingSinceMs
     return sinceMs !== null && this.#ports.clock.monotonicMs() - sinceMs >= SILENCE_MS
   }
@@ -213,14 +213,14 @@ export class BrokerLink {
     const channel = new ClientChannel(connection, clock, {
       clientId,
       sendHighWaterBytes: SEND_HIGH_WATER_BYTES,
-      silenceMs: SILENCE_MS,
+      unresponsiveMs: SILENCE_MS,
       onDrain: () => this.#notify(),
-      onSilent: () => {
+      onUnresponsive: () => {
         if (this.#ready?.channel === channel) this.onSilent()
       },
       onClose: (reason) => {
         login?.stop()
-        this.#mayRequireSasl = channel.heardAtMs === negotiatedAtMs
+        this.#mayRequireSasl = channel.lastResponseMs === negotiatedAtMs
         if (this.#ready?.channel === channel) this.#lost(reason)
       },
     })
@@ -234,7 +234,7 @@ export class BrokerLink {
       } else if (this.#mayRequireSasl && versions.has(apis.SaslAuthenticate.key)) {
         await abortable(checkSaslNotRequired(channel, label, connectTimeoutMs), this.#attempted(), signal)
       }
-      negotiatedAtMs = channel.heardAtMs
+      negotiatedAtMs = channel.lastResponseMs
       if (this.#closing.signal.aborted) throw this.#closedError()
       // SCRAM verifies the last response asynchronously, and `onClose` ignores a link that is not ready.
       if (channel.isClosed) throw new ChannelError('CHANNEL_CLOSED', 'the connection closed', false)
@@ -394,7 +394,7 @@ export class ReadyLink {
    * @throws {ClientError} As `request`.
    */
   async prove(signal?: AbortSignal): Promise<void> {
-    if (this.#ports.clock.monotonicMs() - this.channel.heardAtMs < SILENCE_MS) return
+    if (this.#ports.clock.monotonicMs() - this.channel.lastResponseMs < SILENCE_MS) return
     await this.request('ApiVersions', SOFTWARE, { signal })
   }
 

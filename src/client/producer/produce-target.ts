@@ -4,7 +4,7 @@
  *
  * Invariant: every request that was handed to the connection is in `unanswered` until its outcome was told.
  */
-import type { Settler } from '../../rpc/client-channel.ts'
+import type { ResponseHandler } from '../../rpc/client-channel.ts'
 import type { BrokerLink, ReadyLink } from '../cluster/broker-link.ts'
 import { HEDGE_PATIENCE_MS } from '../client-options.ts'
 import { deliveryTimedOut } from './delivery-errors.ts'
@@ -68,7 +68,7 @@ export class ProduceTarget {
 
 type Finished = (self: UnansweredRequest, answer: ProduceAnswer | null, error: Error | null) => void
 
-export class UnansweredRequest implements Settler<'Produce'> {
+export class UnansweredRequest implements ResponseHandler<'Produce'> {
   readonly target: ProduceTarget
   readonly ready: ReadyLink
   readonly request: ProduceRequest
@@ -90,11 +90,11 @@ export class UnansweredRequest implements Settler<'Produce'> {
     this.#finished = finished
   }
 
-  answered(answer: ProduceAnswer): void {
+  onResponse(answer: ProduceAnswer): void {
     this.#finished(this, answer, null)
   }
 
-  failed(error: Error): void {
+  onError(error: Error): void {
     this.#finished(this, null, error)
   }
 }

@@ -10,7 +10,13 @@ const FOUNDING = 'Waiting for the voters 1, 2, 3: a new cluster begins when all 
 
 function viewOf(strangers: ReadonlyMap<number, readonly number[]> = new Map()): AdmissionView {
   return {
-    quorum: () => ({ isFounding: true, leaderId: null, namedLeaderId: null, strangers, voters: VOTERS }),
+    quorum: () => ({
+      isBootstrapping: true,
+      leaderId: null,
+      reportedLeaderId: null,
+      voterMismatches: strangers,
+      voters: VOTERS,
+    }),
     obstacle: () => null,
     isRegistered: () => false,
     signal: undefined,
@@ -50,7 +56,7 @@ describe('what a node says that it waits for', () => {
 
   it('names the quorum recovery when no voter is out of reach and none leads', () => {
     const view = viewOf()
-    const quorum = (): ReturnType<AdmissionView['quorum']> => ({ ...view.quorum(), isFounding: false })
+    const quorum = (): ReturnType<AdmissionView['quorum']> => ({ ...view.quorum(), isBootstrapping: false })
 
     expect(admissionOfNode1().obstacles({ ...view, quorum })).toEqual([
       'Waiting for a majority of the voters 1, 2, 3',
@@ -60,7 +66,7 @@ describe('what a node says that it waits for', () => {
 
   it('is the address of the node that leads, where neither settings nor other nodes say it', () => {
     const view = viewOf()
-    const led = (): ReturnType<AdmissionView['quorum']> => ({ ...view.quorum(), namedLeaderId: 4 })
+    const led = (): ReturnType<AdmissionView['quorum']> => ({ ...view.quorum(), reportedLeaderId: 4 })
 
     expect(admissionOfNode1().obstacles({ ...view, quorum: led })).toEqual([
       'Waiting for a majority of the voters 1, 2, 3',

@@ -371,7 +371,7 @@ async function forward(
   toId: number,
   frame: readonly Uint8Array[],
 ): Promise<ResponseOf<'Forward'>> {
-  const lease = await cluster.run(peers.forwards.acquire(toId, 'brief', new AbortController().signal))
+  const lease = await cluster.run(peers.forwards.acquire(toId, 'short', new AbortController().signal))
   const body = { listenerName: 'any', answerBytesMax: 1_000_000, request: frame }
   const answer = await cluster.run(lease.channel.call('Forward', body, { timeoutMs: 5000 }))
   lease.release()

@@ -56,7 +56,7 @@ describe('Changes of in-sync sets', () => {
     ])
     expect(outcomes).toEqual([
       { kind: 'altered', partitionEpoch: 2, isr: [1] },
-      { kind: 'refused', error: 'INVALID_UPDATE_VERSION' },
+      { kind: 'rejected', error: 'INVALID_UPDATE_VERSION' },
       { kind: 'altered', partitionEpoch: 6, isr: [1] },
       { kind: 'altered', partitionEpoch: 4, isr: [1] },
     ])

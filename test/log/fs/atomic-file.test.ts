@@ -31,6 +31,6 @@ it('ST-8: a snapshot that is received in the place of another leaves nothing of 
   expect(await simulation.runUntil(env.files.list('/data'))).toEqual([
     '00000000000000000009-0000000001.checkpoint.part',
   ])
-  await simulation.runUntil(receiver.giveUp())
+  await simulation.runUntil(receiver.abort())
   expect(await simulation.runUntil(env.files.list('/data'))).toEqual([])
 })

@@ -138,19 +138,19 @@ export class OracleController {
 
   alterPartition(from: number, brokerEpoch: number, change: IsrChange): AlterOutcome {
     const partition = change.topicId === this.topicId ? this.partitions[change.index] : undefined
-    if (partition === undefined) return { kind: 'overtaken', error: 'UNKNOWN_TOPIC_ID' }
+    if (partition === undefined) return { kind: 'stale', error: 'UNKNOWN_TOPIC_ID' }
     if (this.brokers.get(from)?.epoch !== brokerEpoch) return { kind: 'unknown', error: 'STALE_BROKER_EPOCH' }
     if (partition.leader !== from || partition.leaderEpoch !== change.leaderEpoch) {
       this.counts.fencedProposals++
-      return { kind: 'overtaken', error: 'FENCED_LEADER_EPOCH' }
+      return { kind: 'stale', error: 'FENCED_LEADER_EPOCH' }
     }
     if (partition.partitionEpoch !== change.partitionEpoch) {
       this.counts.overtaken++
-      return { kind: 'overtaken', error: 'INVALID_UPDATE_VERSION' }
+      return { kind: 'stale', error: 'INVALID_UPDATE_VERSION' }
     }
     const isr = change.newIsr.map(({ brokerId }) => brokerId)
     if (isr.some((id) => !partition.replicas.includes(id)) || !isr.includes(from))
-      return { kind: 'overtaken', error: 'INVALID_REQUEST' }
+      return { kind: 'stale', error: 'INVALID_REQUEST' }
     const areEligible = change.newIsr.every((member) => {
       const broker = this.brokers.get(member.brokerId)
       const isSame = member.brokerEpoch === -1 || member.brokerEpoch === broker?.epoch
@@ -158,7 +158,7 @@ export class OracleController {
     })
     if (!areEligible) {
       this.counts.ineligible++
-      return { kind: 'refused', error: 'INELIGIBLE_REPLICA' }
+      return { kind: 'rejected', error: 'INELIGIBLE_REPLICA' }
     }
     if (isr.some((id) => !partition.isr.includes(id))) this.counts.growths++
     if (partition.isr.some((id) => !isr.includes(id))) this.counts.shrinks++

@@ -8,7 +8,7 @@ import type { BrokerError } from '../../../src/broker/broker-error.ts'
 import type { Connection, Env } from '../../../src/env/index.ts'
 import { encodeRequest } from '../../../src/protocol/frame.ts'
 import { DiallerHandshake } from '../../../src/rpc/peer-handshake.ts'
-import { decodePeerMessage, encodePeerMessage, refusalMessage } from '../../../src/rpc/peer-messages.ts'
+import { decodePeerMessage, encodePeerMessage, rejectionMessage } from '../../../src/rpc/peer-messages.ts'
 import type { PeerHello, PeerMessage } from '../../../src/rpc/peer-messages.ts'
 import { proofKey } from '../../../src/rpc/peer-proof.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'
@@ -113,7 +113,7 @@ describe('F-UPG: a node of another version', () => {
     const context = { isLoopback: false, nonce: id('nonce'), admits: () => null }
     const handshake = new DiallerHandshake({ ...self, key }, context, 1, 'control')
     let step = handshake.start()
-    while (step.kind === 'say') {
+    while (step.kind === 'send') {
       const count = frames.length
       connection.send([step.frame])
       await cluster.run(() => frames.length > count)
@@ -152,7 +152,7 @@ describe('F-UPG: a node of another version', () => {
         { host: name, port: PORT, protocols: ['websocket'], origins: [], limits, takesPeers: true },
         (connection) => {
           connection.onMessage = () => {
-            connection.send([encodePeerMessage(refusalMessage(refusal))])
+            connection.send([encodePeerMessage(rejectionMessage(refusal))])
             connection.close()
           }
         },

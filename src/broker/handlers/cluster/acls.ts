@@ -1,5 +1,5 @@
 /** DescribeAcls (API key 29), from this broker's metadata; CreateAcls (30) and DeleteAcls (31), through the controller. */
-import { outcomeOf, SUCCESS } from '../../../controller/concern.ts'
+import { outcomeOf, SUCCESS } from '../../../controller/operation.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { findFilterProblem, matchesFilter } from '../../../security/acl.ts'
 import type { BrokerServices } from '../../services.ts'

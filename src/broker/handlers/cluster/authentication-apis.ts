@@ -1,5 +1,5 @@
 /** The SASL and SCRAM credential APIs. Logins are handled before the dispatcher, in `authentication/sasl-gate.ts`. */
-import { outcomeOf, repeated, SUCCESS } from '../../../controller/concern.ts'
+import { outcomeOf, repeated, SUCCESS } from '../../../controller/operation.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { Handler } from '../../services.ts'
 import { anyBroker } from '../api-declaration.ts'

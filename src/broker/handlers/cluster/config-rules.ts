@@ -1,5 +1,5 @@
 /** Authorization of the config APIs. Every resource type but topics and groups belongs to the cluster. */
-import type { Outcome } from '../../../controller/concern.ts'
+import type { Outcome } from '../../../controller/operation.ts'
 import { GROUP_RESOURCE, TOPIC_RESOURCE } from '../../../metadata/cluster-image.ts'
 import { DELETE_OPERATION, SET_OPERATION } from '../../../metadata/config-codes.ts'
 import { shareConfigShape } from '../../../metadata/config-share.ts'

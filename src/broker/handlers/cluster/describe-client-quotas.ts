@@ -1,6 +1,6 @@
 /** DescribeClientQuotas (API key 48), from this broker's metadata. */
-import { outcomeOf, repeated, SUCCESS } from '../../../controller/concern.ts'
-import type { Outcome } from '../../../controller/concern.ts'
+import { outcomeOf, repeated, SUCCESS } from '../../../controller/operation.ts'
+import type { Outcome } from '../../../controller/operation.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { QuotaMatch } from '../../../protocol/messages/client-quotas.ts'
 import { CLIENT_ENTITY, USER_ENTITY } from '../../../security/quota.ts'

@@ -1,5 +1,5 @@
 /** Authorization of the group APIs. */
-import type { Outcome } from '../../../controller/concern.ts'
+import type { Outcome } from '../../../controller/operation.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import { GROUP_OPERATIONS } from '../authorized-operations.ts'

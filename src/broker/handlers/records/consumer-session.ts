@@ -114,11 +114,11 @@ export function openFetch(
   // A session would retain names that no topic can have.
   const hasBadName = request.topics.some(({ topic }) => topic.length > TOPIC_NAME_LENGTH_MAX)
   if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
-    if (isOwn) sessions.end(sessionId)
+    if (isOwn) sessions.remove(sessionId)
     if (sessionEpoch === FINAL_EPOCH || hasBadName) return withoutSession(request)
     const session = new ConsumerSession(principal)
     session.update(request)
-    const id = sessions.begin(session)
+    const id = sessions.create(session)
     const isKept = id !== NO_SESSION && mayKeep(id, session)
     return { wanted: session.wanted, sessionId: isKept ? id : NO_SESSION, session, isIncremental: false }
   }
@@ -127,10 +127,10 @@ export function openFetch(
   if (typeof found === 'string') return found
   if (
     hasBadName ||
-    !sessions.mayGrow(request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0))
+    !sessions.tryReserve(request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0))
   ) {
     // The consumer sends a full fetch, and is served without a session if there is still no room.
-    sessions.end(sessionId)
+    sessions.remove(sessionId)
     return 'FETCH_SESSION_ID_NOT_FOUND'
   }
   known.update(request)

@@ -317,7 +317,7 @@ function readAll(
     const wanted = Math.min(Math.max(0, target.request.partitionMaxBytes), bytesMax - bytes)
     if (isolationLevel === READ_COMMITTED)
       return target.partition.readStable(target.request.fetchOffset, wanted, bytes === 0)
-    return target.partition.readCommitted(target.request.fetchOffset, wanted, bytes === 0)
+    return target.partition.readToHighWatermark(target.request.fetchOffset, wanted, bytes === 0)
   }
   const fault = (error: unknown): void => {
     slices.push(storageErrorOf(services.logger, error))

@@ -3,7 +3,7 @@
  * topic name whether or not the topic exists (docs/development/faults.md X27).
  */
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
-import { outcomeOf } from '../../../controller/concern.ts'
+import { outcomeOf } from '../../../controller/operation.ts'
 import type { ResponseInputOf } from '../../../protocol/apis.ts'
 import { TOPIC_OPERATIONS } from '../authorized-operations.ts'
 import { allowsAutoCreation, asksForAllTopics } from './metadata.ts'

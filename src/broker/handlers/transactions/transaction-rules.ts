@@ -1,6 +1,6 @@
 /** Authorization of producer ids and the transaction APIs. */
 import { errorCode } from '../../../protocol/errors.ts'
-import type { Outcome } from '../../../controller/concern.ts'
+import type { Outcome } from '../../../controller/operation.ts'
 import type { Access } from '../../authorization/authorizer.ts'
 import {
   checkTopic,

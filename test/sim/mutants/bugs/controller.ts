@@ -35,7 +35,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   {
     id: 'partition-epoch-unchecked',
     file: 'src/controller/alter-partition.ts',
-    find: "if (wanted.partitionEpoch < partition.partitionEpoch) return failed(index, 'INVALID_UPDATE_VERSION')",
+    find: "if (requested.partitionEpoch < partition.partitionEpoch) return failed(index, 'INVALID_UPDATE_VERSION')",
     replace: '',
     what: 'the controller takes a change of an in-sync set that has changed since it was proposed',
     breaks: ['R2', 'R3'],
@@ -50,7 +50,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   {
     id: 'leader-epoch-of-a-change-unchecked',
     file: 'src/controller/alter-partition.ts',
-    find: "if (wanted.leaderEpoch < leaderEpoch) return 'FENCED_LEADER_EPOCH'",
+    find: "if (requested.leaderEpoch < leaderEpoch) return 'FENCED_LEADER_EPOCH'",
     replace: '',
     what: 'the controller takes a change of an in-sync set from a leader of an earlier epoch',
     breaks: ['R6', 'R2'],
@@ -92,7 +92,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   {
     id: 'back-before-anybody-noticed',
     file: 'src/controller/brokers.ts',
-    find: 'const records = [registration, ...electWithout(brokerId, lossOf, context)]',
+    find: 'const records = [registration, ...removeFromPartitions(brokerId, lossOf, context)]',
     replace: 'const records = [registration]',
     what: 'a broker that comes back within its session goes on leading in the same leader epoch, with what it has left',
     breaks: ['R6', 'R1', 'R2'],
@@ -163,7 +163,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'answered-before-it-is-committed',
-    file: 'src/controller/decider.ts',
+    file: 'src/controller/command-processor.ts',
     find: 'if (committed === undefined) return response',
     replace: `if (committed !== undefined) committed.catch(() => undefined)
     return response
@@ -196,8 +196,8 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   {
     id: 'sessions-by-the-wall-clock',
     file: 'src/controller/broker-sessions.ts',
-    find: 'return this.#clock.monotonicMs() - this.#stillMs',
-    replace: 'return (this.#clock as unknown as { wallTimeMs(): number }).wallTimeMs() - this.#stillMs',
+    find: 'return this.#clock.monotonicMs() - this.#pausedMs',
+    replace: 'return (this.#clock as unknown as { wallTimeMs(): number }).wallTimeMs() - this.#pausedMs',
     what: 'sessions of brokers are measured by a clock that may jump',
     breaks: ['S8', 'S6', 'S3'],
     scenarios: [],
@@ -225,7 +225,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'too-late-is-done',
-    file: 'src/controller/decider.ts',
+    file: 'src/controller/command-processor.ts',
     find: 'cancel = this.#ports.clock.after(delayMs, () => resolve(false))',
     replace: 'cancel = this.#ports.clock.after(delayMs, () => resolve(delayMs >= 0))',
     what: 'a command whose deadline has passed while its commit was waited for is answered as if it were committed',

@@ -5,9 +5,9 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
   {
     id: 'vote-answered-before-it-is-durable',
     file: 'src/raft/raft-quorum.ts',
-    find: `        if (ready.persist === null) for (const effect of ready.effects) this.#effects.carryOut(effect)
+    find: `        if (ready.persist === null) for (const effect of ready.effects) this.#effects.run(effect)
         else this.#persisting = this.#persist(ready.persist, ready.effects)`,
-    replace: `        for (const effect of ready.effects) this.#effects.carryOut(effect)
+    replace: `        for (const effect of ready.effects) this.#effects.run(effect)
         if (ready.persist !== null) this.#persisting = this.#persist(ready.persist, [])`,
     what: 'a vote is answered while it is being written',
     breaks: ['M1', 'M2'],
@@ -86,8 +86,8 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
   {
     id: 'follower-acknowledges-before-its-disk',
     file: 'src/raft/follower.ts',
-    find: 'if (log.durableEndOffset < log.endOffset || state.nowMs < this.#pauseEndMs) return',
-    replace: 'if (state.nowMs < this.#pauseEndMs) return',
+    find: 'if (log.durableEndOffset < log.endOffset || state.nowMs < this.#backoffEndMs) return',
+    replace: 'if (state.nowMs < this.#backoffEndMs) return',
     what: 'a follower of the quorum fetches on, which acknowledges, before its disk has what it appended',
     breaks: ['M4', 'M5', 'M11'],
     scenarios: ['MQ-2'],
@@ -173,9 +173,9 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
   {
     id: 'voters-outlive-a-cut',
     file: 'src/raft/raft-core.ts',
-    find: `        state.isCutting = false
+    find: `        state.isTruncating = false
         state.voters.truncateTo(state.log.endOffset)`,
-    replace: '        state.isCutting = false',
+    replace: '        state.isTruncating = false',
     what: 'voters of a record that was cut off go on counting',
     breaks: ['M8'],
     scenarios: ['MQ-7'],

@@ -47,11 +47,11 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'leader-cuts-at-its-high-watermark',
     file: 'src/replication/partition.ts',
-    find: `      this.#enter(state)
+    find: `      this.#enterRole(state)
       return undefined
     }`,
-    replace: `      this.#enter(state)
-      if (this.isFollower) return this.#operate(() => this.log.truncateTo(this.#highWatermark))
+    replace: `      this.#enterRole(state)
+      if (this.isFollower) return this.#runTruncation(() => this.log.truncateTo(this.#highWatermark))
       return undefined
     }`,
     what: 'who begins to follow cuts its log at its own high watermark, since what lies above is not committed',
@@ -146,8 +146,8 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'shrinks-before-the-controller-agrees',
     file: 'src/replication/isr-state.ts',
-    find: 'this.#maximal = union(union(union(this.#committed, this.#leaving), this.#doubtful), proposed)',
-    replace: 'this.#maximal = proposed.length > 0 ? proposed : union(this.#committed, this.#doubtful)',
+    find: 'this.#maximal = union(union(union(this.#committed, this.#leaving), this.#inDoubt), proposed)',
+    replace: 'this.#maximal = proposed.length > 0 ? proposed : union(this.#committed, this.#inDoubt)',
     what: 'the leader goes by the smaller in-sync set as soon as it has proposed it',
     breaks: ['R3', 'R2', 'R7'],
     scenarios: ['RP-6'],
@@ -161,7 +161,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'repetition-refused-proposal-dead',
     file: 'src/replication/isr-state.ts',
-    find: 'if (this.#isDoubtful) this.#doubtful = union(this.#doubtful, idsOf(proposal))',
+    find: 'if (this.#isInDoubt) this.#inDoubt = union(this.#inDoubt, idsOf(proposal))',
     replace: '',
     what: 'a proposal is given up when its repetition is refused, though the first copy may still be on its way',
     breaks: ['R3'],
@@ -242,7 +242,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'high-watermark-above-a-log-that-begins-anew',
     file: 'src/replication/partition.ts',
-    find: '    log.onCut = () => this.#wasCut()\n',
+    find: '    log.onCut = () => this.#clampHighWatermark()\n',
     replace: '',
     what: 'a follower that begins anew in the middle of a batch keeps its high watermark, above the end of its log',
     breaks: ['R12'],

@@ -1,21 +1,21 @@
 /** Builds a fetch response for a follower, grouping the partitions by topic. */
 import type { ResponseInputOf } from '../protocol/apis.ts'
 import { errorCode } from '../protocol/errors.ts'
-import type { PartitionAnswer } from './replica-entry.ts'
+import type { PartitionResponse } from './replica-entry.ts'
 
-export class AnswerBuilder {
+export class ReplicaResponseBuilder {
   readonly #sessionId: number
-  readonly #topics: { topic: string; topicId: string; partitions: PartitionAnswer[] }[] = []
+  readonly #topics: { topic: string; topicId: string; partitions: PartitionResponse[] }[] = []
   bytes = 0
 
   constructor(sessionId: number) {
     this.#sessionId = sessionId
   }
 
-  add(topicId: string, answer: PartitionAnswer, bytes: number): void {
+  add(topicId: string, response: PartitionResponse, bytes: number): void {
     const last = this.#topics.at(-1)
-    if (last?.topicId === topicId) last.partitions.push(answer)
-    else this.#topics.push({ topic: '', topicId, partitions: [answer] })
+    if (last?.topicId === topicId) last.partitions.push(response)
+    else this.#topics.push({ topic: '', topicId, partitions: [response] })
     this.bytes += bytes
   }
 

@@ -24,7 +24,7 @@ import { decodeMetadataRecord, encodeMetadataRecord } from '../metadata/records.
 import type { ErrorName } from '../protocol/errors.ts'
 import { METADATA_BATCH_BYTES_MAX, QuorumError } from '../raft/metadata-quorum.ts'
 import type { MetadataQuorum } from '../raft/metadata-quorum.ts'
-import type { Concern, ControllerSettings, DecisionContext } from './concern.ts'
+import type { Operation, ControllerSettings, DecisionContext } from './operation.ts'
 import { MetadataLoader } from './metadata-loader.ts'
 
 export interface ControllerPorts {
@@ -52,25 +52,30 @@ interface PendingChange {
 }
 
 /** The broker state that decisions need and that the image lacks. */
-export type Sightings = Pick<
+export type BrokerStatus = Pick<
   DecisionContext,
-  'mayBeAlive' | 'isLeaveKnown' | 'isDeaf' | 'isResponsive' | 'diskConditions' | 'reportsOf'
+  | 'mayBeAlive'
+  | 'isShutdownPropagated'
+  | 'isMetadataStalled'
+  | 'isResponsive'
+  | 'diskConditions'
+  | 'reportsOf'
 >
 
-export interface DeciderHost {
+export interface CommandProcessorHost {
   /** The controller has become active. Commands run from this call precede all others. */
   activated(epoch: number): void
   deactivated(): void
   failed(error: QuorumError): void
 }
 
-export class Decider {
+export class CommandProcessor {
   readonly loader = new MetadataLoader()
   readonly #ports: ControllerPorts
   readonly #quorum: MetadataQuorum
   readonly #settings: ControllerSettings
-  readonly #sightings: Sightings
-  readonly #host: DeciderHost
+  readonly #brokerStatus: BrokerStatus
+  readonly #host: CommandProcessorHost
   #pending: PendingChange[] = []
   #failure: QuorumError | null = null
   #isStopped = false
@@ -82,22 +87,22 @@ export class Decider {
     ports: ControllerPorts,
     quorum: MetadataQuorum,
     settings: ControllerSettings,
-    sightings: Sightings,
-    host: DeciderHost,
+    brokerStatus: BrokerStatus,
+    host: CommandProcessorHost,
   ) {
     this.#ports = ports
     this.#quorum = quorum
     this.#settings = settings
-    this.#sightings = sightings
+    this.#brokerStatus = brokerStatus
     this.#host = host
     this.loader.onImage = ({ endOffset }) => {
       this.#pending = this.#pending.filter((change) => change.endOffset > endOffset)
       // The quorum counts the batch as seen only after this call, and may make this node the leader by that.
-      void Promise.resolve().then(() => this.#moved())
+      void Promise.resolve().then(() => this.#changed())
     }
     this.loader.onRolledBack = (fromOffset) => {
       this.#pending = this.#pending.filter((change) => change.endOffset <= fromOffset)
-      this.#moved()
+      this.#changed()
     }
     this.loader.onFailed = (error) => this.#fail(error)
   }
@@ -105,13 +110,13 @@ export class Decider {
   /** Resolves when everything committed is replayed. The processor activates when this node leads the quorum. */
   async start(): Promise<void> {
     await this.#quorum.subscribe(this.loader)
-    this.#moved()
+    this.#changed()
   }
 
   /** Deactivates the processor permanently. */
   stop(): void {
     this.#isStopped = true
-    this.#moved()
+    this.#changed()
   }
 
   throwIfFailed(): void {
@@ -133,32 +138,32 @@ export class Decider {
   }
 
   /** Decides a command, and resolves with its response once that is committed. Never rejects. */
-  async run<Q, R>(concern: Concern<Q, R>, request: Q, timeoutMs = COMMAND_TIMEOUT_MS): Promise<R> {
+  async run<Q, R>(operation: Operation<Q, R>, request: Q, timeoutMs = COMMAND_TIMEOUT_MS): Promise<R> {
     const deadlineMs = this.#ports.clock.monotonicMs() + Math.min(timeoutMs, COMMAND_TIMEOUT_MS_MAX)
     // The quorum's own records, such as a voter change, must be applied before anything is decided.
     while (this.mayDecide() && this.tip.endOffset < this.#quorum.logEndOffset) {
-      if (!(await this.#settled(this.nextMove(), deadlineMs)))
-        return concern.refuse(
+      if (!(await this.#resolvesBefore(this.nextChange(), deadlineMs)))
+        return operation.reject(
           request,
           'REQUEST_TIMED_OUT',
           'Timed out waiting for a pending quorum change to commit',
         )
     }
-    if (!this.mayDecide()) return concern.refuse(request, 'NOT_CONTROLLER', NOT_ACTIVE)
+    if (!this.mayDecide()) return operation.reject(request, 'NOT_CONTROLLER', NOT_ACTIVE)
     const image = this.tip
     if (image.endOffset > this.#quorum.logEndOffset) {
       // The quorum is rolling back an append on a full disk, and has not reported the offset yet.
-      return concern.refuse(request, 'KAFKA_STORAGE_ERROR', STORAGE_FULL)
+      return operation.reject(request, 'KAFKA_STORAGE_ERROR', STORAGE_FULL)
     }
     let response: R
     let committed: Promise<number> | undefined
     try {
-      const decision = concern.decide(request, {
+      const decision = operation.decide(request, {
         image,
         nextOffset: image.endOffset,
         random: this.#ports.random,
         settings: this.#settings,
-        ...this.#sightings,
+        ...this.#brokerStatus,
       })
       response = decision.response
       const encoded = decision.records.map(encodeMetadataRecord)
@@ -168,7 +173,7 @@ export class Decider {
         event: 'controller.operation_failed',
         error: error instanceof Error ? error : String(error),
       })
-      return concern.refuse(
+      return operation.reject(
         request,
         'UNKNOWN_SERVER_ERROR',
         'Internal controller error; see the log of the active controller',
@@ -176,15 +181,15 @@ export class Decider {
     }
     if (committed === undefined) return response
     try {
-      if (await this.#settled(committed, deadlineMs)) return response
-      return concern.refuse(
+      if (await this.#resolvesBefore(committed, deadlineMs)) return response
+      return operation.reject(
         request,
         'REQUEST_TIMED_OUT',
         'Timed out waiting for the change to commit; it may still take effect',
       )
     } catch (error) {
-      const { name, message } = refusalOf(error)
-      return concern.refuse(request, name, message)
+      const { name, message } = errorOf(error)
+      return operation.reject(request, name, message)
     }
   }
 
@@ -214,7 +219,7 @@ export class Decider {
     this.wake()
   }
 
-  #moved(): void {
+  #changed(): void {
     this.#checkRole()
     this.wake()
   }
@@ -225,7 +230,7 @@ export class Decider {
   }
 
   /** Resolves when the image, the role or a broker's metadata progress has changed. */
-  nextMove(): Promise<void> {
+  nextChange(): Promise<void> {
     return new Promise((resolve) => this.#waiters.push(resolve))
   }
 
@@ -250,14 +255,14 @@ export class Decider {
   }
 
   /** Whether `promise` resolves before the monotonic `deadlineMs`. Rejects if `promise` does. */
-  async #settled(promise: Promise<unknown>, deadlineMs: number): Promise<boolean> {
+  async #resolvesBefore(promise: Promise<unknown>, deadlineMs: number): Promise<boolean> {
     let cancel: Cancel = () => undefined
-    const tooLate = new Promise<boolean>((resolve) => {
+    const timeout = new Promise<boolean>((resolve) => {
       const delayMs = Math.max(deadlineMs - this.#ports.clock.monotonicMs(), 0)
       cancel = this.#ports.clock.after(delayMs, () => resolve(false))
     })
     try {
-      return await Promise.race([promise.then(() => true), tooLate])
+      return await Promise.race([promise.then(() => true), timeout])
     } finally {
       cancel()
     }
@@ -267,13 +272,13 @@ export class Decider {
     if (this.#failure !== null) return
     this.#failure = error
     this.#pending = []
-    this.#moved()
+    this.#changed()
     this.#host.failed(error)
   }
 }
 
 /** The client's error for an append that was not committed. */
-function refusalOf(error: unknown): { readonly name: ErrorName; readonly message: string } {
+function errorOf(error: unknown): { readonly name: ErrorName; readonly message: string } {
   if (!(error instanceof QuorumError))
     return { name: 'UNKNOWN_SERVER_ERROR', message: 'The metadata log failed' }
   switch (error.code) {

@@ -16,10 +16,10 @@ import type { ErrorName } from '../protocol/errors.ts'
 import type { DiskCondition } from './disk-conditions.ts'
 import type { LogReport } from './log-comparison.ts'
 
-export interface Concern<Request, Response> {
+export interface Operation<Request, Response> {
   decide(request: Request, context: DecisionContext): Decision<Response>
   /** Builds the error response for a request that was not decided, or whose records are not known to be committed. */
-  refuse(request: Request, error: ErrorName, message: string): Response
+  reject(request: Request, error: ErrorName, message: string): Response
 }
 
 export interface Decision<Response> {
@@ -39,9 +39,9 @@ export interface DecisionContext {
   /** Whether the broker's session has not expired. */
   readonly mayBeAlive: (brokerId: number) => boolean
   /** Whether all live brokers have applied the leader changes of this broker's controlled shutdown. */
-  readonly isLeaveKnown: (brokerId: number) => boolean
+  readonly isShutdownPropagated: (brokerId: number) => boolean
   /** Whether the broker sends heartbeats but applies no metadata; see broker-sessions.ts. */
-  readonly isDeaf: (brokerId: number) => boolean
+  readonly isMetadataStalled: (brokerId: number) => boolean
   /** Whether this controller has had a recent heartbeat from the registered process of the broker. */
   readonly isResponsive: (brokerId: number) => boolean
   /** What the responsive brokers report of their disks, by broker id. */
@@ -62,8 +62,8 @@ export interface ControllerSettings {
 }
 
 /** Fails one item of a request with a protocol error and a message. */
-export class Refusal extends Error {
-  override readonly name = 'Refusal'
+export class Rejection extends Error {
+  override readonly name = 'Rejection'
   readonly error: ErrorName
 
   constructor(error: ErrorName, message: string) {

@@ -18,7 +18,7 @@ export interface PeerTransport {
   onMessage: (fromId: number, message: Uint8Array) => void
 }
 
-export class PeerMail implements PeerTransport {
+export class PeerRaftTransport implements PeerTransport {
   onMessage: (fromId: number, message: Uint8Array) => void = () => undefined
   readonly #sessions: PeerSessions
   readonly #limits: PeerLimits
@@ -42,13 +42,13 @@ export class PeerMail implements PeerTransport {
   send(toId: number, message: readonly Uint8Array[]): void {
     const session = this.#sessions.find(toId, 'raft')
     if (session !== null) {
-      if (session.connection.bufferedBytes > this.#limits.mailBytesMax) this.#droppedCount++
+      if (session.connection.bufferedBytes > this.#limits.raftBytesMax) this.#droppedCount++
       else session.connection.send(message)
       return
     }
     const link = this.#linkTo(toId)
-    link?.want()
-    if (link?.isDialling === true) this.#keep(toId, message)
+    link?.ensureConnected()
+    if (link?.isDialling === true) this.#enqueue(toId, message)
     else this.#droppedCount++
   }
 
@@ -69,11 +69,11 @@ export class PeerMail implements PeerTransport {
   }
 
   /** Drops the oldest frame first, because later Raft messages supersede earlier ones. */
-  #keep(toId: number, message: readonly Uint8Array[]): void {
+  #enqueue(toId: number, message: readonly Uint8Array[]): void {
     const waiting = this.#waiting.get(toId) ?? new Deque()
     this.#waiting.set(toId, waiting)
     waiting.push(message)
-    if (waiting.count <= this.#limits.mailWaitingMax) return
+    if (waiting.count <= this.#limits.raftFramesQueuedMax) return
     waiting.shift()
     this.#droppedCount++
   }

@@ -12,31 +12,31 @@ const ROUNDS_PER_SESSION = 16
 const ROUND_MS_MAX = 500
 const ROUND_MS_MIN = 10
 
-export interface ChoreSettings {
+export interface PeriodicTaskSettings {
   readonly brokerSessionMs: number
   /** The interval of leader rebalancing; -1 disables it. */
   readonly rebalanceMs: number
 }
 
-export interface ChoreHost {
+export interface PeriodicTaskHost {
   /** Called when a timer fired `ms` late, which means that this process was paused. */
-  stoodStill(ms: number): void
+  paused(ms: number): void
   /** Called every round; never rejects. */
   round(): Promise<void>
   /** Called every `rebalanceMs`; never rejects. */
   rebalance(): Promise<void>
 }
 
-export class Chores {
+export class PeriodicTasks {
   readonly #clock: Clock
-  readonly #settings: ChoreSettings
-  readonly #host: ChoreHost
+  readonly #settings: PeriodicTaskSettings
+  readonly #host: PeriodicTaskHost
   #cancel: Cancel = () => undefined
   /** Incremented by `start` and `stop`. A round of an earlier generation schedules no successor. */
-  #turn = 0
+  #generation = 0
   #nextRebalanceMs = Infinity
 
-  constructor(clock: Clock, settings: ChoreSettings, host: ChoreHost) {
+  constructor(clock: Clock, settings: PeriodicTaskSettings, host: PeriodicTaskHost) {
     this.#clock = clock
     this.#settings = settings
     this.#host = host
@@ -46,15 +46,15 @@ export class Chores {
     this.stop()
     const { rebalanceMs } = this.#settings
     this.#nextRebalanceMs = rebalanceMs < 0 ? Infinity : this.#clock.monotonicMs() + rebalanceMs
-    this.#wait(this.#turn)
+    this.#schedule(this.#generation)
   }
 
   stop(): void {
-    this.#turn++
+    this.#generation++
     this.#cancel()
   }
 
-  #wait(turn: number): void {
+  #schedule(generation: number): void {
     const periodMs = Math.min(
       ROUND_MS_MAX,
       Math.max(ROUND_MS_MIN, this.#settings.brokerSessionMs / ROUNDS_PER_SESSION),
@@ -62,18 +62,18 @@ export class Chores {
     const dueMs = this.#clock.monotonicMs() + periodMs
     this.#cancel = this.#clock.after(periodMs, () => {
       const lateMs = this.#clock.monotonicMs() - dueMs
-      if (lateMs > periodMs) this.#host.stoodStill(lateMs)
-      void this.#round(turn)
+      if (lateMs > periodMs) this.#host.paused(lateMs)
+      void this.#round(generation)
     })
   }
 
-  async #round(turn: number): Promise<void> {
+  async #round(generation: number): Promise<void> {
     await this.#host.round()
-    if (turn !== this.#turn) return
+    if (generation !== this.#generation) return
     if (this.#clock.monotonicMs() >= this.#nextRebalanceMs) {
       this.#nextRebalanceMs = this.#clock.monotonicMs() + this.#settings.rebalanceMs
       await this.#host.rebalance()
     }
-    if (turn === this.#turn) this.#wait(turn)
+    if (generation === this.#generation) this.#schedule(generation)
   }
 }

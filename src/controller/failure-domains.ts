@@ -8,10 +8,10 @@
 import type { BrokerImage } from '../metadata/cluster-image.ts'
 
 /** From the best location for another replica to the worst; see `FailureDomains.overlap`. */
-export const NEARNESSES = [0, 1, 2, 3] as const
-export type Nearness = (typeof NEARNESSES)[number]
+export const OVERLAPS = [0, 1, 2, 3] as const
+export type Overlap = (typeof OVERLAPS)[number]
 
-export class Neighbours {
+export class FailureDomains {
   readonly #racks = new Set<string>()
   readonly #machines = new Set<string>()
 
@@ -25,7 +25,7 @@ export class Neighbours {
   }
 
   /** What the broker shares with the existing replicas: 0 nothing, 1 a machine, 2 a rack, 3 both. */
-  nearness(broker: BrokerImage): Nearness {
+  overlap(broker: BrokerImage): Overlap {
     const sharesMachine = this.#machines.has(machineOf(broker))
     if (this.#racks.has(rackOf(broker))) return sharesMachine ? 3 : 2
     return sharesMachine ? 1 : 0

@@ -10,8 +10,8 @@ import { PeerError } from './peer-error.ts'
 import { AcceptorHandshake, DiallerHandshake } from './peer-handshake.ts'
 import type { Handshake, HandshakeContext, HandshakeStep, PeerIdentity, PeerSelf } from './peer-handshake.ts'
 import type { PeerLimits, PeerSession } from './peer-limits.ts'
-import { encodePeerMessage, HANDSHAKE_BYTES_MAX, refusalMessage } from './peer-messages.ts'
-import type { PeerPurpose, RefusalReason } from './peer-messages.ts'
+import { encodePeerMessage, HANDSHAKE_BYTES_MAX, rejectionMessage } from './peer-messages.ts'
+import type { PeerPurpose, RejectionReason } from './peer-messages.ts'
 
 export interface PeerPorts {
   readonly clock: Clock
@@ -20,7 +20,7 @@ export interface PeerPorts {
   readonly logger: Logger
 }
 
-export interface PeerDoorOptions {
+export interface PeerAuthenticatorOptions {
   readonly self: PeerSelf
   readonly limits: PeerLimits
   /** As `HandshakeContext.admits`. */
@@ -37,17 +37,17 @@ export interface DialOutcome {
 }
 
 /** The minimum interval between warnings with the same code, because a rejected peer keeps retrying. */
-const WARN_PAUSE_MS = 10_000
+const WARN_INTERVAL_MS = 10_000
 
-export class PeerDoor {
+export class PeerAuthenticator {
   readonly #ports: PeerPorts
-  readonly #options: PeerDoorOptions
+  readonly #options: PeerAuthenticatorOptions
   /** Inbound handshakes in progress, oldest first. */
-  readonly #accepted = new Set<Greeting>()
+  readonly #accepted = new Set<HandshakeDriver>()
   readonly #warnedAtMs = new Map<string, number>()
   #isClosed = false
 
-  constructor(ports: PeerPorts, options: PeerDoorOptions) {
+  constructor(ports: PeerPorts, options: PeerAuthenticatorOptions) {
     this.#ports = ports
     this.#options = options
   }
@@ -59,63 +59,68 @@ export class PeerDoor {
       connection.close()
       return
     }
-    const greeting = new Greeting(this.#ports, limits, connection, {
+    const driver = new HandshakeDriver(this.#ports, limits, connection, {
       handshake: new AcceptorHandshake(self, this.#contextOf(connection)),
       opened: (peer, purpose) => {
-        this.#accepted.delete(greeting)
+        this.#accepted.delete(driver)
         onSession({ connection, peer, purpose, isDialled: false })
       },
       failed: (error) => {
-        this.#accepted.delete(greeting)
+        this.#accepted.delete(driver)
         this.#warn('Rejected a peer connection', error, connection.remote)
       },
     })
-    this.#accepted.add(greeting)
+    this.#accepted.add(driver)
     if (this.#accepted.size <= limits.handshakesMax) return
     const [oldest] = this.#accepted
-    oldest?.refuse({ code: 'PEER_BUSY', reason: 'too many handshakes are in progress' })
+    oldest?.reject({ code: 'PEER_BUSY', reason: 'too many handshakes are in progress' })
   }
 
   /** @returns Cancels the attempt; `outcome` is then not called. */
   dial(url: string, toNodeId: number, purpose: PeerPurpose, outcome: DialOutcome): Cancel {
     const { limits } = this.#options
-    const giveUp = new AbortController()
-    let greeting: Greeting | null = null
+    const abort = new AbortController()
+    let driver: HandshakeDriver | null = null
     const attempt = this.#ports.network.connect(url, {
       timeoutMs: limits.handshakeMs,
       messageBytesMax: limits.messageBytesMax,
       sendHighWaterBytes: limits.sendHighWaterBytes,
       subprotocol: 'millrace-peer',
-      signal: giveUp.signal,
+      signal: abort.signal,
     })
     const onConnected = (connection: Connection): void => {
-      if (giveUp.signal.aborted) connection.close()
-      else greeting = this.#greet(connection, toNodeId, purpose, outcome)
+      if (abort.signal.aborted) connection.close()
+      else driver = this.#startHandshake(connection, toNodeId, purpose, outcome)
     }
     const onFailed = (cause: unknown): void => {
-      if (giveUp.signal.aborted) return
-      const why = cause instanceof Error ? cause.message : String(cause)
+      if (abort.signal.aborted) return
+      const reason = cause instanceof Error ? cause.message : String(cause)
       const attempt = `Cannot connect to node ${toNodeId} for ${purpose}`
-      outcome.failed(new PeerError('PEER_UNREACHABLE', why, { cause, attempt }))
+      outcome.failed(new PeerError('PEER_UNREACHABLE', reason, { cause, attempt }))
     }
     attempt.then(onConnected, onFailed)
     return () => {
-      giveUp.abort()
-      greeting?.abandon()
+      abort.abort()
+      driver?.abandon()
     }
   }
 
   /** Aborts the inbound handshakes in progress and closes new connections. */
   close(): void {
     this.#isClosed = true
-    for (const greeting of [...this.#accepted]) greeting.abandon()
+    for (const driver of [...this.#accepted]) driver.abandon()
     this.#accepted.clear()
   }
 
-  #greet(connection: Connection, toNodeId: number, purpose: PeerPurpose, outcome: DialOutcome): Greeting {
+  #startHandshake(
+    connection: Connection,
+    toNodeId: number,
+    purpose: PeerPurpose,
+    outcome: DialOutcome,
+  ): HandshakeDriver {
     const { self, limits } = this.#options
     const handshake = new DiallerHandshake(self, this.#contextOf(connection), toNodeId, purpose)
-    const greeting = new Greeting(this.#ports, limits, connection, {
+    const driver = new HandshakeDriver(this.#ports, limits, connection, {
       handshake,
       opened: (peer) => outcome.opened({ connection, peer, purpose, isDialled: true }),
       failed: (error) => {
@@ -124,19 +129,19 @@ export class PeerDoor {
         outcome.failed(new PeerError(code, reason, { cause, attempt }))
       },
     })
-    greeting.go(handshake.start())
-    return greeting
+    driver.advance(handshake.start())
+    return driver
   }
 
   #contextOf({ isLoopback }: Connection): HandshakeContext {
     return { isLoopback, nonce: this.#ports.random.uuid(), admits: this.#options.admits }
   }
 
-  #warn(what: string, error: PeerError, remote: string): void {
+  #warn(message: string, error: PeerError, remote: string): void {
     const nowMs = this.#ports.clock.monotonicMs()
-    const isFresh = nowMs - (this.#warnedAtMs.get(error.code) ?? -Infinity) >= WARN_PAUSE_MS
+    const isFresh = nowMs - (this.#warnedAtMs.get(error.code) ?? -Infinity) >= WARN_INTERVAL_MS
     if (isFresh) this.#warnedAtMs.set(error.code, nowMs)
-    this.#ports.logger[isFresh ? 'warn' : 'debug'](what, {
+    this.#ports.logger[isFresh ? 'warn' : 'debug'](message, {
       event: 'peer.rejected',
       remote,
       code: error.code,
@@ -145,48 +150,48 @@ export class PeerDoor {
   }
 }
 
-interface GreetingOptions {
+interface HandshakeDriverOptions {
   readonly handshake: Handshake
   readonly opened: (peer: PeerIdentity, purpose: PeerPurpose) => void
   readonly failed: (error: PeerError) => void
 }
 
 /** Drives the handshake on one connection. It ends once: with `opened`, with `failed`, or by `abandon`. */
-class Greeting {
+class HandshakeDriver {
   readonly #limits: PeerLimits
   readonly #connection: Connection
-  readonly #options: GreetingOptions
+  readonly #options: HandshakeDriverOptions
   readonly #cancelDeadline: Cancel
   #isOver = false
 
-  constructor(ports: PeerPorts, limits: PeerLimits, connection: Connection, options: GreetingOptions) {
+  constructor(ports: PeerPorts, limits: PeerLimits, connection: Connection, options: HandshakeDriverOptions) {
     this.#limits = limits
     this.#connection = connection
     this.#options = options
     connection.setBounds({ messageBytesMax: HANDSHAKE_BYTES_MAX })
-    connection.onMessage = (frame) => this.go(options.handshake.receive(frame))
+    connection.onMessage = (frame) => this.advance(options.handshake.receive(frame))
     connection.onClose = (reason) =>
       this.#fail('PEER_LOST', `the connection closed during the handshake: ${reason}`)
     this.#cancelDeadline = ports.clock.after(limits.handshakeMs, () =>
-      this.refuse({
+      this.reject({
         code: 'PEER_HANDSHAKE_TIMED_OUT',
         reason: `the handshake timed out after ${limits.handshakeMs} ms`,
       }),
     )
   }
 
-  go(step: HandshakeStep): void {
+  advance(step: HandshakeStep): void {
     if (this.#isOver) return
     switch (step.kind) {
-      case 'say':
+      case 'send':
         this.#connection.send([step.frame])
         return
-      case 'refuse':
-        this.refuse(step.refusal)
+      case 'reject':
+        this.reject(step.rejection)
         return
-      case 'refused':
+      case 'rejected':
         this.#connection.close()
-        this.#fail(step.refusal.code, `the peer rejected the handshake: ${step.refusal.reason}`)
+        this.#fail(step.rejection.code, `the peer rejected the handshake: ${step.rejection.reason}`)
         return
       case 'done':
         if (step.frame !== null) this.#connection.send([step.frame])
@@ -201,11 +206,11 @@ class Greeting {
   }
 
   /** Sends the reason to the peer, then closes. */
-  refuse(refusal: RefusalReason): void {
+  reject(rejection: RejectionReason): void {
     if (this.#isOver) return
-    this.#connection.send([encodePeerMessage(refusalMessage(refusal))])
+    this.#connection.send([encodePeerMessage(rejectionMessage(rejection))])
     this.#connection.close()
-    this.#fail(refusal.code, refusal.reason)
+    this.#fail(rejection.code, rejection.reason)
   }
 
   abandon(): void {
@@ -214,12 +219,12 @@ class Greeting {
     this.#connection.close()
   }
 
-  #fail(code: PeerError['code'], why: string): void {
+  #fail(code: PeerError['code'], reason: string): void {
     if (this.#isOver) return
     this.#end()
     const { claimed } = this.#options.handshake
-    const who = claimed === null ? '' : ` (claims to be node ${claimed.nodeId})`
-    this.#options.failed(new PeerError(code, `${why}${who}`))
+    const claim = claimed === null ? '' : ` (claims to be node ${claimed.nodeId})`
+    this.#options.failed(new PeerError(code, `${reason}${claim}`))
   }
 
   #end(): void {
