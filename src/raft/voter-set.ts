@@ -68,13 +68,6 @@ export class VoterSet {
     return ids.size >= this.majority
   }
 
-  /** Voters that are in one of the sets only, by id. */
-  differsBy(other: VoterSet): number {
-    const gone = this.voters.filter(({ id }) => other.find(id) === null)
-    const come = other.voters.filter(({ id }) => this.find(id) === null)
-    return gone.length + come.length
-  }
-
   toString(): string {
     return this.voters.map(({ id }) => id).join(',')
   }

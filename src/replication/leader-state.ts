@@ -137,11 +137,6 @@ export class LeaderState {
     return this.#isr.maximal
   }
 
-  /** Whether a response has enlarged the ISR, and no image has shown that yet. */
-  get isAheadOfImage(): boolean {
-    return this.#isr.appliedCount < this.#isr.committed.length
-  }
-
   get partitionEpoch(): number {
     return this.#isr.partitionEpoch
   }

@@ -57,10 +57,6 @@ export class PeerLink {
     this.purpose = options.purpose
   }
 
-  get isUp(): boolean {
-    return this.#state.kind === 'up'
-  }
-
   get isDialling(): boolean {
     return this.#state.kind === 'dialling'
   }
@@ -79,11 +75,6 @@ export class PeerLink {
     const nowMs = this.#ports.clock.monotonicMs()
     if (nowMs - this.#state.sinceMs >= this.#options.limits.retryMaxMs) this.#failureCount = 0
     this.#backOff(nowMs)
-  }
-
-  /** Closes the current session, if any, because the peer misbehaved. */
-  disconnect(reason: string): void {
-    if (this.#state.kind === 'up') this.#state.session.connection.close(reason)
   }
 
   close(): void {

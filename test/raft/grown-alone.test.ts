@@ -8,7 +8,7 @@ import { Simulation } from '../../src/env/sim/simulation.ts'
 import type { CommittedBatch, QuorumListener, QuorumSnapshot } from '../../src/raft/metadata-quorum.ts'
 import { RaftQuorum } from '../../src/raft/raft-quorum.ts'
 import type { RaftQuorumOptions } from '../../src/raft/raft-options.ts'
-import { InProcessRaftHub } from '../../src/raft/raft-transport.ts'
+import { InProcessRaftHub } from './support/in-process-raft-hub.ts'
 import { directoryId, SIM_SETTINGS } from './support/raft-cluster.ts'
 
 const ALL = [1, 2, 3]

@@ -7,7 +7,7 @@ import { clusterConfigShape } from '../../src/metadata/broker-config.ts'
 import { resolveConfigs } from '../../src/metadata/config-resolution.ts'
 import { imageHash } from '../support/image-hash.ts'
 import { RaftQuorum } from '../../src/raft/raft-quorum.ts'
-import { InProcessRaftHub } from '../../src/raft/raft-transport.ts'
+import { InProcessRaftHub } from './support/in-process-raft-hub.ts'
 import { directoryId, RaftCluster, SIM_SETTINGS } from './support/raft-cluster.ts'
 import type { Member } from './support/raft-cluster.ts'
 
