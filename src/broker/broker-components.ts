@@ -20,7 +20,7 @@ import { ControllerGateway } from './cluster/controller-gateway.ts'
 import { connectEarlyFailover } from './cluster/early-failover.ts'
 import type { FeatureSupport } from './cluster/feature-support.ts'
 import { GroupCoordination } from './coordinator/group-coordination.ts'
-import { handleAsBroker } from './handlers/share/share-peer-requests.ts'
+import { handleAsBroker } from './handlers/share/handle-as-broker.ts'
 import { ShareCoordination } from './share/share-coordination.ts'
 import { TransactionCoordination } from './transactions/transaction-coordination.ts'
 import type { BrokerObserver } from './broker-view.ts'
@@ -109,8 +109,8 @@ export class BrokerComponents {
         quorum,
         metadataInEffect: (withLogs) => this.metadataInEffect(withLogs),
       }),
-      control: (nodeId) => peers!.control(nodeId),
-      admin: (nodeId) => peers!.admin(nodeId),
+      control: (nodeId) => peers!.channel(nodeId, 'control'),
+      admin: (nodeId) => peers!.channel(nodeId, 'admin'),
     })
     this.membership = new Membership(env, this.gateway, {
       registration: registrationOf(config, logs, resources.listeners.bound, env.random, features.own),
@@ -193,7 +193,7 @@ export class BrokerComponents {
       nodeId: config.nodeId,
       image: () => this.follower.image,
       committedOffsets: () => this.groups.positions(),
-      channelTo: (nodeId) => peers!.offsets(nodeId),
+      channelTo: (nodeId) => peers!.channel(nodeId, 'offsets'),
       diskSpace: () => logs.space(),
     })
     this.scrubber = new Scrubber(env, {

@@ -144,49 +144,21 @@ export class Peers {
     return this.#raft
   }
 
-  /** Requests that this node makes for itself of the controller on another one. */
-  control(nodeId: number): PeerChannel {
-    return this.#channelTo(nodeId, 'control')
-  }
-
-  /** Requests of clients that the controller on another node decides. */
-  admin(nodeId: number): PeerChannel {
-    return this.#channelTo(nodeId, 'admin')
-  }
-
-  /** Fetches of this node as a follower. */
-  replica(nodeId: number): PeerChannel {
-    return this.#channelTo(nodeId, 'replica')
-  }
-
-  /** Transaction markers that this node sends as a coordinator. */
-  markers(nodeId: number): PeerChannel {
-    return this.#channelTo(nodeId, 'markers')
-  }
-
-  /** Requests of this node, as a partition leader, to a transaction coordinator. They can wait for markers. */
-  verification(nodeId: number): PeerChannel {
-    return this.#channelTo(nodeId, 'verification')
-  }
-
-  /** Requests of this node, as a group coordinator, for the high watermarks of a partition leader. */
-  offsets(nodeId: number): PeerChannel {
-    return this.#channelTo(nodeId, 'offsets')
-  }
-
-  /** Reads of this node's scrub from the other node's replicas. */
-  repair(nodeId: number): PeerChannel {
-    return this.#channelTo(nodeId, 'repair')
-  }
-
-  /** Requests of this node, as a partition leader, to the coordinator of a share group. */
-  shareState(nodeId: number): PeerChannel {
-    return this.#channelTo(nodeId, 'share-state')
-  }
-
-  /** Dead letters that this node sends to a partition leader for share groups. */
-  deadLetters(nodeId: number): PeerChannel {
-    return this.#channelTo(nodeId, 'dead-letters')
+  /** The channel for this node's requests to another. There is one per node and purpose; it connects on demand. */
+  channel(nodeId: number, purpose: Exclude<RequestPurpose, 'forward'>): PeerChannel {
+    assert(nodeId !== this.#options.nodeId, 'A node must not connect to itself')
+    const name = `${nodeId} ${purpose}`
+    const known = this.#channels.get(name)
+    if (known !== undefined) return known.channel
+    const { clock } = this.#ports
+    const link = this.#linkTo(nodeId, purpose, {
+      onUp: (session) => channel.opened(session, (reason) => this.#ended(session, link, reason)),
+      onFailed: (error) => channel.failed(error),
+    })
+    const channel = new LinkedChannel(clock, link, this.#limits, `node-${this.#options.nodeId}`)
+    this.#channels.set(name, { link, channel })
+    if (this.#isClosed) channel.close()
+    return channel
   }
 
   /** Call synchronously when a connection with the subprotocol `millrace-peer` is accepted. */
@@ -236,22 +208,6 @@ export class Peers {
     })
     await allClosed
     cancel()
-  }
-
-  #channelTo(nodeId: number, purpose: Exclude<RequestPurpose, 'forward'>): PeerChannel {
-    assert(nodeId !== this.#options.nodeId, 'A node must not connect to itself')
-    const name = `${nodeId} ${purpose}`
-    const known = this.#channels.get(name)
-    if (known !== undefined) return known.channel
-    const { clock } = this.#ports
-    const link = this.#linkTo(nodeId, purpose, {
-      onUp: (session) => channel.opened(session, (reason) => this.#ended(session, link, reason)),
-      onFailed: (error) => channel.failed(error),
-    })
-    const channel = new LinkedChannel(clock, link, this.#limits, `node-${this.#options.nodeId}`)
-    this.#channels.set(name, { link, channel })
-    if (this.#isClosed) channel.close()
-    return channel
   }
 
   /** Creates a channel for one forwarding connection. */

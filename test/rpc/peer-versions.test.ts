@@ -20,7 +20,7 @@ it('S3: uses the highest common version, and negotiates again after a reconnect'
       cluster.addresses.set(2, peer.url)
       peer.onRequest = (exchange) => answer(exchange, decodeRequest(exchange.frame).header.apiVersion)
       received.push(await caller.ask(2, 0))
-      caller.peers.control(2).disconnect('upgraded')
+      caller.peers.channel(2, 'control').disconnect('upgraded')
       await peer.peers.close()
     }
     expect(received).toEqual([2, versions.last, 1])
@@ -34,7 +34,7 @@ it('does not send what the peer does not serve, and keeps the connection', async
     const cluster = new PeerCluster(world)
     const caller = await cluster.start(1)
     const peer = await cluster.start(2, { apis: [{ key, first: 1, last: 2 }] })
-    const channel = caller.peers.control(2)
+    const channel = caller.peers.channel(2, 'control')
     for (const [api, version] of [['UpdateFeatures'], ['InitProducerId', 0], ['InitProducerId', 3]]) {
       const error = await channel.call(api, {}, { timeoutMs: 1000, version }).catch((cause) => cause)
       expect(error).toBeInstanceOf(UnsupportedByPeerError)

@@ -171,7 +171,7 @@ describe('Peers under faults', () => {
     simulation.network.delay('n1', 'n2', [100, 100])
     const givenUp = settled(one.ask(2, 2))
     await simulation.run(simulation.nowMs + 1)
-    one.peers.control(2).disconnect('the test wants so')
+    one.peers.channel(2, 'control').disconnect('the test wants so')
     expect(await simulation.runUntil(givenUp)).toMatchObject({ code: 'CHANNEL_CLOSED', wasSent: true })
     simulation.network.heal()
     expect(await simulation.runUntil(one.ask(2, 3), 50)).toBe(3)
@@ -228,7 +228,7 @@ describe('Peers under faults', () => {
           lives.push(await simulation.runUntil(cluster.start(2, { limits: LIMITS })))
         } else if (fault <= 8) {
           if (fault === 7) simulation.network.delay('n1', 'n2', [0, random.below(200)])
-          one.peers.control(2).disconnect('the test wants so')
+          one.peers.channel(2, 'control').disconnect('the test wants so')
         }
         await simulation.run(simulation.nowMs + random.below(15))
       }

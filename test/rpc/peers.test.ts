@@ -141,9 +141,9 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
     const body = (number: number) => ({ transactionalId: null, transactionTimeoutMs: number })
     const lease = await one.peers.forwards.acquire(2, 'long-poll', new AbortController().signal)
     const standing = lease.channel.call('InitProducerId', body(1), { timeoutMs: 60_000 })
-    await one.peers.replica(2).call('InitProducerId', body(2), { timeoutMs: 10_000 })
+    await one.peers.channel(2, 'replica').call('InitProducerId', body(2), { timeoutMs: 10_000 })
     expect(await one.ask(2, 3)).toBe(3)
-    expect(one.peers.control(2)).toBe(one.peers.control(2))
+    expect(one.peers.channel(2, 'control')).toBe(one.peers.channel(2, 'control'))
     const purposes = two.peers.describe().map(({ purpose, nodeId }) => `${nodeId} ${purpose}`)
     expect(purposes.sort()).toEqual(['1 control', '1 forward', '1 replica'])
     lease.abandon()
@@ -364,7 +364,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
       const giveUp = new AbortController()
       const body = { transactionalId: null, transactionTimeoutMs: 1 }
       const call = one.peers
-        .control(2)
+        .channel(2, 'control')
         .call('InitProducerId', body, { timeoutMs: 1000, signal: giveUp.signal })
       giveUp.abort()
       expect(await failure(call)).toMatchObject({ code: 'CHANNEL_ABORTED', wasSent: false })

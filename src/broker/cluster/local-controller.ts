@@ -241,9 +241,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
 }
 
 /** What the active controller decides, as its name on the wire. */
-export function isControllerApi(api: string): api is ControllerApi {
-  return Object.hasOwn(served, api)
-}
+export const CONTROLLER_APIS = Object.keys(served) as readonly ControllerApi[]
 
 export function localController(parts: LocalControllerParts): LocalController {
   return {

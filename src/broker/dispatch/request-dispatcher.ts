@@ -26,7 +26,7 @@ import type { BrokerCounters } from '../http/metrics.ts'
 import { admitRequest, waitingAccount } from '../handlers/admit-request.ts'
 import { responseSizeMax } from '../handlers/api-limits.ts'
 import { encodeOrReject, reject, requestTooLarge } from '../handlers/rejections.ts'
-import { answerPeer } from './peer-requests.ts'
+import { handlePeerRequest } from './peer-apis.ts'
 import type { RequestForwarding } from '../forwarding/request-forwarding.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { ANONYMOUS } from '../../security/principal.ts'
@@ -140,12 +140,18 @@ export class RequestDispatcher {
       return
     }
     const { name, body } = request
-    const from = { nodeId: fromNodeId, purpose, apiVersion: header.apiVersion, connection: exchange.channel }
+    const from = {
+      nodeId: fromNodeId,
+      purpose,
+      apiVersion: header.apiVersion,
+      connection: exchange.channel,
+      forwardedServices: this.#forwarded,
+    }
     const durations = this.#counters.requestDurations.histogramOf('peer', name)
     const encode = (response: ResponseInputOf<ApiName>): Uint8Array[] =>
       encodeResponse(name, header.apiVersion, header.correlationId, response)
     this.#run({ exchange, name, header, encode, user: null }, durations, startMs, () => {
-      const answer = answerPeer(this.#services, this.#forwarded, name, body, from)
+      const answer = handlePeerRequest(this.#services, name, body, from)
       if (answer === null)
         this.#violation(
           exchange,

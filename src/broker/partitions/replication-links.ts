@@ -49,7 +49,8 @@ export class ReplicationLinks implements ClusterLinks {
       ...{ nodeId, brokerEpoch },
       catchUpBytesPerSecond: config.catchUpBytesPerSecond < 0 ? Infinity : config.catchUpBytesPerSecond,
       linkTo: (leaderId) => ({
-        call: (request, timeoutMs) => peers!.replica(leaderId).call('Fetch', request, { timeoutMs }),
+        call: (request, timeoutMs) =>
+          peers!.channel(leaderId, 'replica').call('Fetch', request, { timeoutMs }),
       }),
     })
     this.fetchSessions = new FetchSessions(env, {

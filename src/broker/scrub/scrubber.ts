@@ -149,7 +149,7 @@ export class Scrubber {
     const replicas = image.topicsById.get(partition.topicId)?.partitions[partition.index]?.replicas ?? []
     return replicas
       .filter((id) => id !== config.nodeId && image.brokers.get(id)?.isFenced === false)
-      .map((id) => new RemoteReplica(peers.repair(id), partition))
+      .map((id) => new RemoteReplica(peers.channel(id, 'repair'), partition))
   }
 
   #throttle(bytes: number, signal?: AbortSignal): Promise<void> {

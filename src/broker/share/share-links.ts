@@ -63,7 +63,10 @@ export class ShareLinks {
     const brokerId = groups.findCoordinator(request.groupId)
     if (brokerId === null || brokerId === config.nodeId || peers === null) return this.handleOpen(request)
     const options = { timeoutMs: config.offsetsCommitTimeoutMs + NETWORK_MS }
-    return orElse<Opened>(peers.shareState(brokerId).call('OpenShareState', request, options), UNREACHABLE)
+    return orElse<Opened>(
+      peers.channel(brokerId, 'share-state').call('OpenShareState', request, options),
+      UNREACHABLE,
+    )
   }
 
   /** As a partition leader. */
@@ -74,7 +77,7 @@ export class ShareLinks {
     const call =
       brokerId === null || brokerId === config.nodeId || peers === null
         ? this.handleWrite(request)
-        : peers.shareState(brokerId).call('WriteShareState', request, options)
+        : peers.channel(brokerId, 'share-state').call('WriteShareState', request, options)
     return errorByCode((await orElse(call, UNREACHABLE)).errorCode).name
   }
 
@@ -140,7 +143,8 @@ export class ShareLinks {
   ): Promise<ResponseInputOf<A> | null> {
     const { config, peers } = this.#parts
     if (brokerId === config.nodeId || peers === null) return this.callLocally(api, request)
-    const channel = api === 'Produce' ? peers.deadLetters(brokerId) : peers.offsets(brokerId)
+    const channel =
+      api === 'Produce' ? peers.channel(brokerId, 'dead-letters') : peers.channel(brokerId, 'offsets')
     // The decoded and the encodable form of a message have the same fields.
     const call = channel.call(api, request as never, { timeoutMs: PRODUCE_TIMEOUT_MS + NETWORK_MS })
     return orElse<ResponseInputOf<A> | null>(call as never, null)

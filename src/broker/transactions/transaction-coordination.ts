@@ -185,7 +185,7 @@ export class TransactionCoordination {
     if (brokerId === config.nodeId) return this.addPartitions(request)
     if (brokerId === null || peers === null) return null
     const call = peers
-      .verification(brokerId)
+      .channel(brokerId, 'verification')
       .call('AddPartitionsToTxn', { transactions: [request] }, PEER_CALL)
     return (await orNull(call))?.resultsByTransaction[0]?.topicResults ?? null
   }
@@ -196,7 +196,9 @@ export class TransactionCoordination {
   ): Promise<ResponseOf<'WriteTxnMarkers'> | null> {
     const { config, peers } = this.#parts
     if (brokerId === config.nodeId) return writeMarkers(this.#parts, request)
-    return peers === null ? null : orNull(peers.markers(brokerId).call('WriteTxnMarkers', request, PEER_CALL))
+    return peers === null
+      ? null
+      : orNull(peers.channel(brokerId, 'markers').call('WriteTxnMarkers', request, PEER_CALL))
   }
 }
 

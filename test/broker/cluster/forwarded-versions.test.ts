@@ -1,6 +1,6 @@
 /** A request for the controller has the same result at every broker, in every version. */
 import { beforeAll, expect, it } from 'vitest'
-import { isControllerApi } from '../../../src/broker/cluster/local-controller.ts'
+import { CONTROLLER_APIS } from '../../../src/broker/cluster/local-controller.ts'
 import { clientApiList } from '../../../src/protocol/apis.ts'
 import { errorCode } from '../../../src/protocol/errors.ts'
 import { SimCluster } from '../../sim/support/sim-cluster.ts'
@@ -22,7 +22,7 @@ it.each([1, 2, 3, 4, 5, 6])('DeleteTopics v%i to a non-controller deletes the to
   expect(cluster.image.topicsByName.get(name)).toBeUndefined()
 })
 
-it.each(clientApiList.filter(({ name }) => isControllerApi(name)))(
+it.each(clientApiList.filter(({ name }) => CONTROLLER_APIS.some((api) => api === name)))(
   '$name gets the same response when it is forwarded',
   async ({ name, request, versions }) => {
     for (let version = versions.first; version <= versions.last; version++) {

@@ -117,7 +117,9 @@ export class PeerNode {
   /** Asks a node for a number, which it answers with. */
   async ask(toId: number, number: number, timeoutMs = 10_000): Promise<number> {
     const body = { transactionalId: null, transactionTimeoutMs: number }
-    const { producerId } = await this.peers.control(toId).call('InitProducerId', body, { timeoutMs })
+    const { producerId } = await this.peers
+      .channel(toId, 'control')
+      .call('InitProducerId', body, { timeoutMs })
     return producerId
   }
 

@@ -100,7 +100,9 @@ describe('UpdateFeatures', () => {
         features,
       })
       for (const id of [1, 2])
-        await cluster.run(peers.admin(id).call('DescribeQuorum', { topics: [] }, { timeoutMs: 1000 }))
+        await cluster.run(
+          peers.channel(id, 'admin').call('DescribeQuorum', { topics: [] }, { timeoutMs: 1000 }),
+        )
       return peers
     }
     const old = await connectVoter([])

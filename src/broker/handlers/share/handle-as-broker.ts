@@ -1,6 +1,6 @@
-/** What other brokers, and this one, request for share groups (share/share-links.ts). No client's rights apply. */
+/** Runs a client API's handler for a broker's own request on behalf of a share group (share/share-links.ts). No ACL applies. */
 import { apis } from '../../../protocol/apis.ts'
-import type { ApiName, RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { ANONYMOUS } from '../../../security/principal.ts'
 import type { BrokerServices, Handler, RequestContext } from '../../services.ts'
 import type { RecordsApi } from '../../share/share-links.ts'
@@ -10,24 +10,6 @@ import { produceApi } from '../records/produce.ts'
 const handlers: { readonly [A in RecordsApi]: Handler<A> } = {
   Produce: produceApi.handle,
   ListOffsets: listOffsetsApi.handle,
-}
-
-/** @returns Null if the connection is not for this request. */
-export function handleSharePeer(
-  services: BrokerServices,
-  api: ApiName,
-  request: unknown,
-  { purpose, apiVersion }: { readonly purpose: string; readonly apiVersion: number },
-): Promise<ResponseInputOf<ApiName>> | null {
-  const { links } = services.shares
-  // The name and the request were decoded together; the compiler cannot follow that through a union.
-  if (purpose === 'share-state' && api === 'OpenShareState')
-    return links.handleOpen(request as RequestOf<typeof api>)
-  if (purpose === 'share-state' && api === 'WriteShareState')
-    return links.handleWrite(request as RequestOf<typeof api>)
-  if (purpose === 'dead-letters' && api === 'Produce')
-    return handleAsBroker(services, api, request as RequestOf<typeof api>, apiVersion)
-  return null
 }
 
 /** Uses the handler for clients, so that a dead letter is subject to the rules of its topic. The sender has checked its size. */
