@@ -125,13 +125,13 @@ describe('ForwardingClient', () => {
     const stage = new Stage()
     const answers = [stage.produce(0), stage.produce(1)]
     await stage.settle()
-    expect(stage.leases).toEqual(['2 brief'])
+    expect(stage.leases).toEqual(['2 short'])
     stage.calls[0]!.answer(Uint8Array.of(1))
     await answers[0]
-    expect(stage.leases).toEqual(['2 brief'])
+    expect(stage.leases).toEqual(['2 short'])
     stage.calls[1]!.answer(Uint8Array.of(2))
     expect(((await answers[1]) as PassedAnswer).frame).toEqual(Uint8Array.of(2))
-    expect(stage.leases).toEqual(['2 brief', 'released 2'])
+    expect(stage.leases).toEqual(['2 short', 'released 2'])
   })
 
   it('passes the frame on as it came, the same bytes and no copy of them', async () => {
@@ -178,7 +178,7 @@ describe('ForwardingClient', () => {
     stage.calls[1]!.answer(Uint8Array.of(2))
     await Promise.all(answers.slice(0, 2))
     await stage.settle()
-    expect(stage.leases).toEqual(['2 brief', 'released 2', '3 brief'])
+    expect(stage.leases).toEqual(['2 short', 'released 2', '3 short'])
     stage.calls[2]!.answer(Uint8Array.of(3))
     expect(((await answers[2]) as PassedAnswer).frame).toEqual(Uint8Array.of(3))
   })
@@ -190,7 +190,7 @@ describe('ForwardingClient', () => {
     stage.calls[0]!.fail(false)
     expect(await answer).toEqual({ responses: [] })
     expect(stage.answeredHere).toEqual(['Fetch'])
-    expect(stage.leases).toEqual(['2 standing', 'abandoned 2'])
+    expect(stage.leases).toEqual(['2 long-poll', 'abandoned 2'])
   })
 
   it('ends what stands elsewhere when the client is gone, and when this broker stops', async () => {
@@ -201,7 +201,7 @@ describe('ForwardingClient', () => {
       if (end === 'gone') stage.connection.close()
       else stage.channel.closeWhenIdle()
       await stage.settle()
-      expect(stage.leases, end).toEqual(['2 standing', 'abandoned 2'])
+      expect(stage.leases, end).toEqual(['2 long-poll', 'abandoned 2'])
       await answer
     }
   })
@@ -214,10 +214,10 @@ describe('ForwardingClient', () => {
     await stage.settle()
     stage.channel.closeWhenIdle()
     await stage.settle()
-    expect(stage.leases).toEqual(['2 brief'])
+    expect(stage.leases).toEqual(['2 short'])
     stage.connection.onClose('the client is gone')
     await stage.settle()
-    expect(stage.leases).toEqual(['2 brief', 'abandoned 2'])
+    expect(stage.leases).toEqual(['2 short', 'abandoned 2'])
     expect(await answer).toMatchObject({ responses: [{ partitionResponses: [{ index: 0, errorCode: 7 }] }] })
   })
 

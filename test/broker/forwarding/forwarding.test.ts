@@ -448,7 +448,8 @@ describe('X4: a node that has proven who it is', () => {
     const leave = { currentMetadataOffset: 0, wantFence: false, wantShutDown: true, brokerEpoch: epoch }
     const outcomeOf = (toId: number, way: 'control' | 'admin', brokerId: number): Promise<string> =>
       cluster.run(
-        peers[way](toId)
+        peers
+          .channel(toId, way)
           .call('BrokerHeartbeat', { ...leave, brokerId }, { timeoutMs: 5000 })
           .then(
             ({ errorCode }) => nameOf(errorCode),
