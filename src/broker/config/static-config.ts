@@ -296,7 +296,7 @@ export const staticConfigShape = {
     fallback: String(32 * MIB),
     update: 'read-only',
     documentation:
-      'Maximum memory of a compaction pass, at 32 bytes per key. A partition with more keys takes several passes.',
+      'Maximum memory of a compaction pass, at 32 bytes per key. A partition with more dirty keys also uses a temporary file, of up to 24 bytes per record.',
   }),
   cleanerBytesPerSecond: doubleConfig({
     name: 'log.cleaner.io.max.bytes.per.second',

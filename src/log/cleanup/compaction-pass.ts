@@ -1,9 +1,13 @@
 /**
- * One compaction pass over one log. It has two phases, both in steps of `STEP_BYTES`:
+ * One compaction pass over one log. It has two phases, and pauses after each read:
  *
  *   map      put the latest offset of each dirty key into an `OffsetMap`, until the map is full or the dirty range ends;
  *            add the expired tombstones of the clean range
  *   rewrite  rewrite all segments up to that offset, oldest first, and swap in each group of adjacent segments
+ *
+ * If the map fills up, each further pass would rewrite the clean range again, at quadratic cost. The pass therefore maps
+ * all keys through a scratch file instead (`spilled-keys.ts`). Only if the disk lacks space for that does it stop where
+ * the map was full.
  *
  * Removed (docs/development/faults.md ST-17, T6):
  * - A record whose key has a higher offset in the map. The map holds only committed data: nothing from an aborted
@@ -26,6 +30,7 @@ import {
   attributesAt,
   baseOffsetAt,
   baseTimestampAt,
+  BATCH_HEADER_BYTES,
   batchSizeAt,
   hasDeleteHorizon,
   isControl,
@@ -40,13 +45,17 @@ import type { CodecName } from '../../records/compression/codec.ts'
 import { RecordError } from '../../records/record-error.ts'
 import { RecordSpans } from '../../records/record-span.ts'
 import type { SipKey } from '../../bytes/siphash.ts'
-import { isDeviceFailure } from '../fs/atomic-file.ts'
+import type { File } from '../../env/index.ts'
+import { isDeviceFailure, isResourceExhausted } from '../fs/atomic-file.ts'
+import { CLEANED_SUFFIX, OFFSET_INDEX_SUFFIX, offsetFileName } from '../fs/file-names.ts'
 import { CleanedSegmentWriter } from './cleaned-segment.ts'
 import { type CompactionPlan, groupSegments } from './compaction-plan.ts'
 import { type LogConfig, RELATIVE_OFFSET_MAX, SEGMENT_BYTES_MAX } from '../log-config.ts'
 import type { LogCore } from '../log-core.ts'
 import { corruptAt } from '../log-error.ts'
 import { OffsetMap } from './offset-map.ts'
+import { SpillFile } from './spill-stack.ts'
+import { SPILL_BYTES_PER_RECORD, SpilledKeys } from './spilled-keys.ts'
 import type { ProducerState } from '../state/producer-state.ts'
 import type { Segment } from '../segment/segment.ts'
 import { replaceSegments } from './segment-swap.ts'
@@ -54,8 +63,12 @@ import { isMarker } from '../../records/control-batch.ts'
 import { CleanedTransactions } from './cleaned-transactions.ts'
 import { NO_EPOCH } from '../state/leader-epoch-cache.ts'
 
-/** Bytes read, and bytes of output buffered, before the pass yields to the event loop. */
-const STEP_BYTES = 2 ** 21
+/** The scratch file. Startup removes every `.cleaned` file, also in Kafka and in older releases. */
+const SPILL_NAME = offsetFileName(0, OFFSET_INDEX_SUFFIX) + CLEANED_SUFFIX
+/** The share of the free disk space that the scratch file may take. */
+const SPILL_SPACE_SHARE = 0.5
+/** Unwritten blocks are flushed at this size, because compressed batches can yield more than was read. */
+const SPILL_PENDING_BYTES_MAX = 2 ** 20
 
 /**
  * A longer `delete.retention.ms` (100 years) sets no horizon, so tombstones stay until it is lowered. Record timestamps are
@@ -75,7 +88,7 @@ export interface CompactionContext {
 }
 
 export interface CompactionResult {
-  /** Records below it are compacted. It is below the plan's end offset if the map was full. */
+  /** Records below it are compacted. It is below the plan's end offset if not all keys could be mapped. */
   readonly cleanedEndOffset: number
   readonly bytesBefore: number
   readonly bytesAfter: number
@@ -88,6 +101,12 @@ export class CompactionAborted extends Error {
   override readonly name = 'CompactionAborted'
 }
 
+interface CleanCounts {
+  readonly recordCount: number
+  /** The records in batches whose delete horizon has passed. */
+  readonly expiredCount: number
+}
+
 export class CompactionPass {
   readonly #core: LogCore
   readonly #plan: CompactionPlan
@@ -98,6 +117,9 @@ export class CompactionPass {
   #map: OffsetMap
   /** The map holds every dirty key below it. */
   #mapEndOffset: number
+  /** Replaces the map if that was too small. */
+  #spilled: SpilledKeys | null = null
+  #spillFile: File | null = null
   #producers: ProducerState | null = null
   #unreadableCount = 0
 
@@ -126,7 +148,18 @@ export class CompactionPass {
    * @throws {FileError} If the disk is full or a read fails.
    */
   async run(): Promise<CompactionResult> {
-    await this.#buildOffsetMap()
+    try {
+      const counts = await this.#countCleanRecords()
+      await this.#buildOffsetMap(counts.expiredCount)
+      if (this.#mapEndOffset < this.#plan.endOffset) await this.#trySpill(counts)
+      return await this.#rewriteSegments()
+    } finally {
+      // Best effort: the next spill or the next startup removes a leftover file.
+      await this.#discardSpill().catch(() => undefined)
+    }
+  }
+
+  async #rewriteSegments(): Promise<CompactionResult> {
     this.#producers = await this.#core.replayProducers(this.#mapEndOffset)
     this.#throwIfAborted()
     const { config } = this.#core
@@ -155,18 +188,29 @@ export class CompactionPass {
     }
   }
 
-  async #buildOffsetMap(): Promise<void> {
-    const { segments, firstDirtyOffset, endOffset } = this.#plan
-    const { mapBytesMax, hashKey } = this.#context
-    const clean = segments.filter(({ baseOffset }) => baseOffset < firstDirtyOffset)
+  /** The segments that start below the first dirty offset. */
+  get #cleanSegments(): readonly Segment[] {
+    return this.#plan.segments.filter(({ baseOffset }) => baseOffset < this.#plan.firstDirtyOffset)
+  }
+
+  async #countCleanRecords(): Promise<CleanCounts> {
+    let recordCount = 0
     let expiredCount = 0
-    for (const segment of clean) {
+    for (const segment of this.#cleanSegments) {
       await segment.walk(0, (bytes, at) => {
+        recordCount += recordCountAt(bytes, at)
         if (this.#isExpired(bytes, at)) expiredCount += recordCountAt(bytes, at)
         return true
       })
       await this.#step(0)
     }
+    return { recordCount, expiredCount }
+  }
+
+  async #buildOffsetMap(expiredCount: number): Promise<void> {
+    const { segments, firstDirtyOffset, endOffset } = this.#plan
+    const { mapBytesMax, hashKey } = this.#context
+    this.#mapEndOffset = endOffset
     this.#map = new OffsetMap(mapBytesMax, endOffset - firstDirtyOffset + expiredCount, hashKey)
     for (const [index, segment] of segments.entries()) {
       const end = segments[index + 1]?.baseOffset ?? endOffset
@@ -174,8 +218,9 @@ export class CompactionPass {
       await this.#walk(segment, (batch) => this.#mapDirtyBatch(batch))
       if (this.#mapEndOffset < endOffset) break
     }
-    if (expiredCount === 0) return
-    for (const segment of clean) {
+    // A full map has no space for tombstones.
+    if (expiredCount === 0 || this.#mapEndOffset < endOffset) return
+    for (const segment of this.#cleanSegments) {
       await this.#walk(segment, (batch) => {
         if (lastOffsetAt(batch, 0) < firstDirtyOffset && this.#isExpired(batch, 0))
           this.#mapExpiredTombstones(batch)
@@ -200,6 +245,77 @@ export class CompactionPass {
     if (!this.#isCommittedData(batch)) return
     for (const { key, offset, isTombstone } of this.#keysOf(batch))
       if (isTombstone) this.#map.put(key, offset)
+  }
+
+  /** Without disk space for the scratch file, the pass continues with the full map. */
+  async #trySpill({ recordCount, expiredCount }: CleanCounts): Promise<void> {
+    const { files, directory, logger } = this.#core.ports
+    const { firstDirtyOffset, endOffset } = this.#plan
+    const { usableBytes } = await files.space(directory)
+    const spillBytes = (recordCount + endOffset - firstDirtyOffset) * SPILL_BYTES_PER_RECORD
+    if (spillBytes <= usableBytes * SPILL_SPACE_SHARE) {
+      try {
+        this.#spilled = await this.#spill(expiredCount)
+        return
+      } catch (error) {
+        if (!isResourceExhausted(error)) throw error
+        await this.#discardSpill()
+        await this.#buildOffsetMap(expiredCount)
+      }
+    }
+    logger.warn(
+      'Cannot compact a log in one pass: its keys fit neither into memory nor onto the disk; free disk space or raise log.cleaner.dedupe.buffer.size',
+      { event: 'log.compaction_spill_skipped', directory, usableBytes },
+    )
+  }
+
+  /** Advances `#mapEndOffset`, normally to the plan's end offset. */
+  async #spill(expiredCount: number): Promise<SpilledKeys> {
+    const { files, directory } = this.#core.ports
+    const { segments, firstDirtyOffset, endOffset } = this.#plan
+    const path = `${directory}/${SPILL_NAME}`
+    this.#spillFile = await this.#guardWrite(async () => {
+      await files.remove(path)
+      return files.open(path, 'create')
+    })
+    const file = new SpillFile(this.#spillFile, path)
+    const flush = (): Promise<void> => this.#guardWrite(() => file.flush())
+    // The full map has shown how many keys are below this offset. Each later record may add one.
+    const fullOffset = this.#mapEndOffset
+    let keyCount = this.#map.capacity
+    const keyCountMax = keyCount + endOffset - fullOffset + expiredCount
+    const spilled = new SpilledKeys(file, this.#map, keyCountMax, this.#context.hashKey)
+    this.#mapEndOffset = endOffset
+    const add = async (batch: Uint8Array): Promise<boolean> => {
+      if (!this.#isCommittedData(batch)) return true
+      const isExpired = this.#isExpired(batch, 0)
+      for (const { key, offset, isTombstone } of this.#keysOf(batch)) {
+        if (offset >= fullOffset && ++keyCount > spilled.capacity) {
+          this.#mapEndOffset = offset
+          return false
+        }
+        spilled.add(key, offset, isTombstone && isExpired)
+      }
+      if (file.pendingBytes >= SPILL_PENDING_BYTES_MAX) await flush()
+      return true
+    }
+    for (const segment of segments)
+      if (segment.baseOffset < this.#mapEndOffset) await this.#walk(segment, add)
+    await spilled.resolve(firstDirtyOffset, async (bytes) => {
+      await flush()
+      await this.#step(bytes)
+    })
+    return spilled
+  }
+
+  async #discardSpill(): Promise<void> {
+    const file = this.#spillFile
+    if (file === null) return
+    this.#spillFile = null
+    const { files, directory } = this.#core.ports
+    await file.close()
+    if (this.#core.state.kind !== 'failed')
+      await this.#guardWrite(() => files.remove(`${directory}/${SPILL_NAME}`))
   }
 
   /** The keys of a batch; none if any of its records is unreadable. */
@@ -245,7 +361,11 @@ export class CompactionPass {
       for (const segment of group) {
         await this.#walk(
           segment,
-          (batch) => this.#cleanBatch(batch, writer),
+          async (batch) => {
+            await this.#spilled?.load(baseOffsetAt(batch, 0), lastOffsetAt(batch, 0))
+            this.#cleanBatch(batch, writer)
+            return true
+          },
           () => this.#guardWrite(() => writer.flush()),
         )
       }
@@ -268,24 +388,22 @@ export class CompactionPass {
     }
   }
 
-  /** @returns True, to continue the walk. */
-  #cleanBatch(batch: Uint8Array, writer: CleanedSegmentWriter): boolean {
+  #cleanBatch(batch: Uint8Array, writer: CleanedSegmentWriter): void {
     const header = readBatchHeader(batch)
     if (isMarker(header.attributes)) this.#cleanMarker(batch, writer)
-    else if (isControl(header.attributes)) writer.add(batch.slice())
+    else if (isControl(header.attributes)) writer.add(batch)
     else if (isFiller(header)) writer.drop(batch, replacesMarker(header))
     else if (header.recordCount === 0) this.#keepHeader(batch, writer)
     else {
       const filtered = this.#filter(batch)
       if (filtered.kind !== 'empty') this.#transactions.keep(batch)
-      if (filtered.kind === 'whole') writer.add(batch.slice())
+      if (filtered.kind === 'whole') writer.add(batch)
       else if (filtered.kind === 'empty') this.#keepHeader(batch, writer)
       else {
         writer.hasChanged = true
         writer.add(filtered.batch)
       }
     }
-    return true
   }
 
   /**
@@ -296,7 +414,7 @@ export class CompactionPass {
     const { producerId, baseOffset } = readBatchHeader(batch)
     const hasBatches = this.#transactions.end(producerId)
     if (hasBatches || baseOffset >= this.#mapEndOffset) {
-      writer.add(batch.slice())
+      writer.add(batch)
       return
     }
     if (this.#transactions.isAborted(batch)) writer.emptyTransactions.add(baseOffset)
@@ -309,7 +427,7 @@ export class CompactionPass {
     }
     const stamped = filterBatch(batch, this.#context.codecs, () => true, this.#horizonMs())
     if (stamped.kind === 'rewritten') writer.hasChanged = true
-    writer.add(stamped.kind === 'rewritten' ? stamped.batch : batch.slice())
+    writer.add(stamped.kind === 'rewritten' ? stamped.batch : batch)
   }
 
   #filter(batch: Uint8Array): ReturnType<typeof filterBatch> {
@@ -324,8 +442,8 @@ export class CompactionPass {
         this.#context.codecs,
         ({ key, offset, isTombstone }) => {
           if (key === null || offset >= this.#mapEndOffset) return true
-          const newestOffset = this.#map.get(key)
-          return newestOffset <= offset && !(isTombstone && mayDropTombstones && newestOffset === offset)
+          const verdict = this.#spilled?.verdict(offset) ?? this.#map.verdict(key, offset)
+          return verdict !== 'superseded' && !(isTombstone && mayDropTombstones && verdict === 'latest')
         },
         horizonMs,
       )
@@ -348,38 +466,42 @@ export class CompactionPass {
     } else {
       this.#transactions.keep(batch)
       if (header.recordCount > 0) writer.hasChanged = true
-      writer.add(header.recordCount > 0 ? emptiedBatch(header) : batch.slice())
+      writer.add(header.recordCount > 0 ? emptiedBatch(header) : batch)
     }
   }
 
-  /** Visits each batch of a segment until `visit` returns false. `flush` runs after each step. */
+  /** Visits each batch of a segment until `visit` returns false. The batch is handed over. `flush` runs after each step. */
   async #walk(
     segment: Segment,
-    visit: (batch: Uint8Array) => boolean,
+    visit: (batch: Uint8Array) => boolean | Promise<boolean>,
     flush: () => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
     const { codecs } = this.#context
     const endPosition = segment.writtenBytes
     let position = 0
     let nextOffset = segment.baseOffset
-    const seen: { isEnded: boolean; missing: CodecName | null } = { isEnded: false, missing: null }
-    while (position < endPosition && !seen.isEnded) {
+    let continues = true
+    while (position < endPosition && continues) {
       const startPosition = position
+      const batches: Uint8Array[] = []
       const scan = await segment.scan(startPosition, true, (bytes, at, where) => {
-        if (where - startPosition >= STEP_BYTES) return false
-        seen.missing = findMissing(codecs, bytes, at)
-        if (seen.missing !== null) return false
         const fault = this.#findChainFault(bytes, at, nextOffset)
         if (fault !== null) throw corruptAt(segment.path, where, fault)
         nextOffset = lastOffsetAt(bytes, at) + 1
-        seen.isEnded = !visit(bytes.subarray(at, at + batchSizeAt(bytes, at)))
-        return !seen.isEnded
+        const end = at + batchSizeAt(bytes, at)
+        batches.push(bytes.slice(at, end))
+        position += end - at
+        // A step ends with the scan's buffer, so that no bytes are read and then discarded.
+        return end + BATCH_HEADER_BYTES <= bytes.length && end + batchSizeAt(bytes, end) <= bytes.length
       })
       this.#throwIfAborted()
       if (scan.fault !== null) throw corruptAt(segment.path, scan.position, scan.fault)
-      position = scan.position
-      if (seen.missing !== null) await codecs.load(seen.missing)
-      seen.missing = null
+      for (const batch of batches) {
+        const missing = findMissing(codecs, batch, 0)
+        if (missing !== null) await codecs.load(missing)
+        continues = await visit(batch)
+        if (!continues) break
+      }
       await flush()
       await this.#step(position - startPosition)
     }

@@ -26,9 +26,13 @@ const TWO_TO_32 = 0x1_0000_0000
 /** A smaller map would make no useful progress. */
 const OFFSET_MAP_BYTES_MIN = 4096
 
+/** Whether a record has a later one with the same key. `latest` also means that all earlier ones are `superseded`. */
+export type KeyVerdict = 'superseded' | 'latest' | 'unknown'
+
 export class OffsetMap {
+  /** The number of keys that fit. */
+  readonly capacity: number
   readonly #slotCount: number
-  readonly #keysMax: number
   readonly #slots: Uint32Array
   readonly #hash: SipHash
   readonly #identity = new Uint32Array(4)
@@ -42,7 +46,7 @@ export class OffsetMap {
   constructor(bytesMax: number, keys: number, hashKey: SipKey) {
     const slotsMax = Math.floor(Math.max(bytesMax, OFFSET_MAP_BYTES_MIN) / SLOT_BYTES)
     this.#slotCount = Math.min(slotsMax, Math.ceil((keys + 1) / LOAD_MAX) + 1)
-    this.#keysMax = Math.max(1, Math.floor(this.#slotCount * LOAD_MAX))
+    this.capacity = Math.max(1, Math.floor(this.#slotCount * LOAD_MAX))
     this.#slots = new Uint32Array(this.#slotCount * SLOT_WORDS)
     this.#hash = new SipHash(hashKey)
   }
@@ -52,7 +56,7 @@ export class OffsetMap {
     const slots = this.#slots
     const at = this.#find(key)
     if (!isUsed(slots, at)) {
-      if (this.#count >= this.#keysMax) return false
+      if (this.#count >= this.capacity) return false
       slots.set(this.#identity, at)
       this.#count++
     } else if (offsetAt(slots, at) >= offset) return true
@@ -61,10 +65,21 @@ export class OffsetMap {
     return true
   }
 
-  /** The latest offset of `key`, or -1. */
-  get(key: Uint8Array): number {
+  verdict(key: Uint8Array, offset: number): KeyVerdict {
     const at = this.#find(key)
-    return isUsed(this.#slots, at) ? offsetAt(this.#slots, at) : -1
+    const latestOffset = isUsed(this.#slots, at) ? offsetAt(this.#slots, at) : -1
+    if (latestOffset > offset) return 'superseded'
+    return latestOffset === offset ? 'latest' : 'unknown'
+  }
+
+  /** The map's memory, to borrow while the map is not in use. Call `clear` before using the map again. */
+  get memory(): Uint8Array {
+    return new Uint8Array(this.#slots.buffer)
+  }
+
+  clear(): void {
+    this.#slots.fill(0)
+    this.#count = 0
   }
 
   /** The position of the key's slot, or of the free slot for it. Leaves the key's identity in `#identity`. */

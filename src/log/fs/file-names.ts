@@ -9,6 +9,7 @@
  *     <20 digits>.txnindex                    the aborted transactions that end in the segment, if any
  *     <20 digits>.snapshot                    the producer state at that offset
  *     <20 digits>.log.cleaned                 a segment that compaction is writing, or left unfinished
+ *     <20 zeros>.index.cleaned                the scratch file of a compaction pass: `spilled-keys.ts`
  *     <20 digits>.log.swap                    a segment that takes the place of others: `segment-swap.ts`
  *     *.set-aside                             bytes that recovery or a truncation removed: `set-aside-name.ts`
  *     .millrace_incomplete                    the log may have lost synced records

@@ -37,6 +37,32 @@ describe('A log whose compaction is cut short', () => {
     })
   }
 
+  it.each(Object.entries(CUTS))(
+    'ST-12 ST-17: survives %s at any point of a pass that spills its keys',
+    async (name, modes) => {
+      let spillCrashes = 0
+      for (let operation = 0; ; operation++) {
+        const life = await grown(`${SEED} spill ${name} ${operation}`, true)
+        life.model.judgedEndOffset = life.log.logEndOffset
+        const compact = async () => {
+          const { disk } = life.node
+          const crash = disk.onOperation
+          disk.onOperation = (number, kind, path) => {
+            crash(number, kind, path)
+            if (!life.node.isUp && path.endsWith('.index.cleaned')) spillCrashes++
+          }
+          await life.manager.maintenance.compact()
+        }
+        if (!(await crashWhile(life, compact, operation, modes))) break
+        await life.run(async () => {
+          await life.manager.maintenance.compact()
+          await life.check()
+        })
+      }
+      expect(spillCrashes).toBeGreaterThan(3)
+    },
+  )
+
   it('ST-12: survives a power cut before each operation of the recovery that finishes a swap', async () => {
     for (let operation = 12; ; operation += 3) {
       const life = await grown(`${SEED} recovery ${operation}`)
@@ -72,13 +98,13 @@ describe('A log whose compaction is cut short', () => {
 })
 
 /** A log of several segments, part clean, part dirty, with tombstones whose time is over. */
-async function grown(seed: string): Promise<Life> {
-  const life = new Life(seed)
+async function grown(seed: string, spills = false): Promise<Life> {
+  const life = spills ? new Life(seed, { segmentBytes: 5_000 }, 4096) : new Life(seed)
   const draw = new Simulation({ seed: `${SEED} grown` }).stream('life')
   await life.run(async () => {
     await life.open()
     for (let round = 0; round < 2; round++) {
-      for (let count = 0; count < 12; count++) life.append(draw, 8)
+      for (let count = 0; count < (spills ? 110 : 12); count++) life.append(draw, spills ? 200 : 8)
       life.log.startEpoch(life.log.latestEpoch + 1, life.log.logEndOffset)
       await life.settle()
       life.highWatermark = life.log.logEndOffset
@@ -87,7 +113,7 @@ async function grown(seed: string): Promise<Life> {
     }
     await life.manager.maintenance.checkpoint()
     // So that a pass makes one segment of several, and there are old ones to remove.
-    life.log.updateConfig({ ...life.config, segmentBytes: 2_500 })
+    life.log.updateConfig({ ...life.config, segmentBytes: spills ? 20_000 : 2_500 })
   })
   return life
 }

@@ -367,22 +367,6 @@ describe('A compacted log', () => {
     })
   })
 
-  it('takes several passes when the keys do not fit into memory', async () => {
-    await withCompacted(
-      'passes',
-      { segmentBytes: 2000 },
-      async (scene) => {
-        for (let index = 0; index < 600; index++) scene.put([`key ${index % 300}`, `${index}`])
-        fill(scene, 30)
-        expect(await scene.clean()).toBeGreaterThan(2)
-        const kept = (await scene.keys()).filter((line) => line.includes('key '))
-        expect(new Set(kept.map((line) => line.split('=')[0]!.split(' key')[1])).size).toBe(300)
-        expect(kept.length).toBeLessThan(330)
-      },
-      { cleanerMapBytes: 4096 },
-    )
-  })
-
   it('waits for the dirty share, but no longer than max.compaction.lag.ms', async () => {
     await withCompacted(
       'ratio',
