@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Settings } from './cluster-settings.ts'
-import { PARENT_VARIABLE, PORT_TAKEN, STOP_ALL } from './parent-channel.ts'
+import { PARENT_VARIABLE, PORT_TAKEN, STOP, STOP_ALL } from './parent-channel.ts'
 import type { Place } from './place.ts'
 
 export interface LaunchOptions {
@@ -19,8 +19,8 @@ export interface LaunchOptions {
   readonly flags: readonly string[]
   /** They override a `--set` in `flags`. Other users can read a command line: pass secrets in `variables`. */
   readonly settings: Settings
-  /** Added to the environment; `undefined` removes a variable. */
-  readonly variables?: NodeJS.ProcessEnv
+  /** Added to the environment. */
+  readonly variables?: Settings
   readonly nodeFlags?: readonly string[]
   /** A command that runs Node, such as `ip netns exec`. */
   readonly prefix?: readonly string[]
@@ -119,9 +119,10 @@ export class BrokerChild {
     return this.exited
   }
 
-  /** Stops the broker cleanly without transferring leadership. @returns `exited`. */
-  stopWithCluster(): Promise<Exit> {
-    if (this.#process.connected) this.#process.send(STOP_ALL, () => undefined) // It fails only if the broker is exiting.
+  /** Stops the broker cleanly. @param handsOver - Whether to transfer leadership first. @returns `exited`. */
+  stop(handsOver: boolean): Promise<Exit> {
+    // Sending fails only if the broker is exiting.
+    if (this.#process.connected) this.#process.send(handsOver ? STOP : STOP_ALL, () => undefined)
     return this.exited
   }
 }

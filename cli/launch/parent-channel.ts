@@ -4,16 +4,18 @@
 export const PARENT_VARIABLE = 'MILLRACE_PARENT'
 /** To the broker: the whole cluster is stopping, so there is no broker to transfer leadership to. */
 export const STOP_ALL = 'stop all'
+/** To the broker: stop after transferring leadership. Unlike a second SIGTERM, it never cuts short a stop in progress. */
+export const STOP = 'stop'
 /** From the broker: another process listens on its port. */
 export const PORT_TAKEN = 'port taken'
 
-/** The broker's end: calls `stop` when the parent stops the cluster or exits, also if it has exited already. */
-export function followParent(stop: () => void): void {
-  process.on('disconnect', stop)
+/** The broker's end: calls `stop` when the parent asks for it or exits, also if it has exited already. */
+export function followParent(stop: (handsOver: boolean) => void): void {
+  process.on('disconnect', () => stop(false))
   process.on('message', (message) => {
-    if (message === STOP_ALL) stop()
+    if (message === STOP || message === STOP_ALL) stop(message === STOP)
   })
   process.channel?.unref()
   // Messages wait for a listener, but the event `disconnect` does not.
-  if (process.send !== undefined && !process.connected) stop()
+  if (process.send !== undefined && !process.connected) stop(false)
 }

@@ -9,6 +9,7 @@ import { counted, humanBytes } from '../terminal/format.ts'
 import { addOutputOption, formatJson, outputFormat, printRows, toObject } from '../terminal/output.ts'
 import type { Column, OutputFormat } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
+import { listProcesses, processDirectory } from '../server/process-directories.ts'
 
 const COLUMNS: readonly Column<VerifiedLog>[] = [
   { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
@@ -54,6 +55,8 @@ async function verify(context: Context, path: string, format: OutputFormat): Pro
     }
   }
   err.overwrite('')
+  for (const number of (await listProcesses(path)).toReversed())
+    await err.note(`${processDirectory(path, number)} belongs to another process; verify it separately`)
   const isEmpty = logs.length === 0 && directory?.faults.length === 0
   if (isEmpty && directory?.clusterId === null) throw notFound(path, 'it is not a broker data directory')
   const faults = [...(directory?.faults ?? []), ...logs.flatMap((log) => log.faults)]

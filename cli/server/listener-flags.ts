@@ -1,16 +1,12 @@
-/** Derives listener settings for `--host`, `--port` and the brokers of `--brokers`. */
+/** Derives listener settings for `--host`, `--port` and the brokers of `--brokers` and `--processes`. */
 import type { BrokerConfig } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
+import type { Settings } from '../launch/cluster-settings.ts'
 import { freePorts } from '../launch/free-ports.ts'
 
-type Listener = BrokerConfig['listeners'][number]
+export type Listener = BrokerConfig['listeners'][number]
 export type ListenerSettings = Pick<BrokerConfig, 'listeners' | 'advertisedListeners'>
-
-export interface NodeAddresses extends ListenerSettings {
-  /** `HOST:PORT` at which the other brokers connect. */
-  readonly peerAddress: string
-}
 
 const PORT_MAX = 65_535
 /** Added when no configured listener accepts the WebSocket connections that nodes use. */
@@ -35,36 +31,78 @@ export function formatListeners(listeners: readonly Listener[]): string {
     .join(',')
 }
 
-/**
- * The addresses of each broker of a local cluster. Bound and advertised ports count up from the configured ones.
- *
- * @throws {CommandError} If port ranges overlap or end above 65535.
- */
-export async function planAddresses(settings: ListenerSettings, brokers: number): Promise<NodeAddresses[]> {
-  const acceptsPeers = ({ protocol }: Listener): boolean => protocol !== 'kafka'
-  const templates = settings.listeners.some(acceptsPeers)
-    ? settings.listeners
-    : [...settings.listeners, PEER_LISTENER]
-  checkPortRanges(templates, brokers)
-  const free = await Promise.all(templates.map(({ host, port }) => freePorts(port === 0 ? brokers : 0, host)))
-  return Array.from({ length: brokers }, (_, index) => {
-    const listeners = templates.map((each, position) => ({
-      ...each,
-      port: free[position]![index] ?? each.port + index,
-    }))
-    const { host, port } = listeners.find(acceptsPeers)!
-    return {
-      listeners,
-      advertisedListeners: settings.advertisedListeners.map((each) => ({
-        ...each,
-        port: each.port === 0 ? 0 : each.port + index,
-      })),
-      peerAddress: formatAddress(WILDCARD_LOOPBACKS.get(host) ?? host, port),
-    }
-  })
+export function listenerSettings({ listeners, advertisedListeners }: ListenerSettings): Settings {
+  return {
+    listeners: formatListeners(listeners),
+    'advertised.listeners': formatListeners(advertisedListeners),
+  }
 }
 
-function checkPortRanges(listeners: readonly Listener[], brokers: number): void {
+const acceptsPeers = ({ protocol }: Listener): boolean => protocol !== 'kafka'
+
+export function withPeerListener(listeners: readonly Listener[]): readonly Listener[] {
+  return listeners.some(acceptsPeers) ? listeners : [...listeners, PEER_LISTENER]
+}
+
+/** The `HOST:PORT` at which other brokers on this machine connect. */
+export function peerAddressOf({ listeners }: ListenerSettings): string {
+  const { host, port } = listeners.find(acceptsPeers)!
+  return formatAddress(WILDCARD_LOOPBACKS.get(host) ?? host, port)
+}
+
+/**
+ * The listeners of each broker on one machine. The first has the configured ports. For each further broker, a listener's bound
+ * and advertised ports move up together to the next that no listener has, so a broker's ports do not depend on `count`.
+ * Port 0 becomes a free port, which the broker keeps when it restarts.
+ *
+ * @throws {CommandError} If a port would be above 65535.
+ */
+export async function planAddresses(settings: ListenerSettings, count: number): Promise<ListenerSettings[]> {
+  const nodes: ListenerSettings[] = [settings]
+  const bound = [...settings.listeners]
+  const advertised = [...settings.advertisedListeners]
+  while (nodes.length < count) {
+    const previous = nodes.at(-1)!
+    const node = { listeners: [] as Listener[], advertisedListeners: [] as Listener[] }
+    for (const listener of previous.listeners) {
+      const alias = previous.advertisedListeners.filter(({ name }) => name === listener.name)
+      const isTaken = (step: number): boolean =>
+        isInUse(moved(listener, step), bound) || alias.some((each) => isInUse(moved(each, step), advertised))
+      let step = 1
+      while (isTaken(step)) step++
+      const [next, nextAlias] = [moved(listener, step), alias.map((each) => moved(each, step))]
+      if ([next, ...nextAlias].some(({ port }) => port > PORT_MAX))
+        throw new CommandError(
+          EXIT.usage,
+          `Cannot start ${count} brokers: listener ${listener.name} needs ports above ${PORT_MAX}`,
+          'Choose lower ports',
+        )
+      for (const list of [bound, node.listeners]) list.push(next)
+      for (const list of [advertised, node.advertisedListeners]) list.push(...nextAlias)
+    }
+    nodes.push(node)
+  }
+  const free = await Promise.all(
+    settings.listeners.map(({ host, port }) => freePorts(port === 0 ? count : 0, host)),
+  )
+  return nodes.map(({ listeners, advertisedListeners }, index) => ({
+    listeners: listeners.map((each, position) => ({ ...each, port: free[position]![index] ?? each.port })),
+    advertisedListeners,
+  }))
+}
+
+function moved(listener: Listener, step: number): Listener {
+  return listener.port === 0 ? listener : { ...listener, port: listener.port + step }
+}
+
+function isInUse({ host, port }: Listener, others: readonly Listener[]): boolean {
+  const overlaps = (other: string): boolean =>
+    other === host || [host, other].some((each) => WILDCARD_LOOPBACKS.has(each))
+  return port !== 0 && others.some((other) => other.port === port && overlaps(other.host))
+}
+
+/** @throws {CommandError} If the consecutive ports of two listeners overlap, or end above 65535. */
+export function checkPortRanges(listeners: readonly Listener[], brokers: number): void {
   for (const { name, host, port } of listeners) {
     if (port === 0) continue
     const last = port + brokers - 1

@@ -12,9 +12,12 @@ import { codeOf, CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
 import { followParent, PARENT_VARIABLE, PORT_TAKEN } from '../launch/parent-channel.ts'
+import type { Place } from '../launch/place.ts'
 import { JsonTerminal } from './json-terminal.ts'
+import { checkNoProcessOmitted } from './process-directories.ts'
 import { bootstrapOf, describePlace, printClusterPlace, printPlace } from './startup-banner.ts'
 import { BROKERS_MAX, runCluster } from './start-cluster.ts'
+import { PROCESSES_MAX, runProcesses } from './start-processes.ts'
 import { prepareSecureStart, warnIfSecuredBefore, writeClientAccess } from './start-secure.ts'
 import type { SecureStart } from './start-secure.ts'
 
@@ -22,6 +25,7 @@ const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'silent'] as const
 
 interface StartOptions extends BrokerOptions {
   readonly brokers?: number
+  readonly processes?: number
   readonly ephemeral?: boolean
   readonly secure?: boolean
   readonly logLevel?: (typeof LOG_LEVELS)[number]
@@ -41,6 +45,14 @@ export function startCommand(context: Context): Command {
         '--brokers <number>',
         'run a local cluster with one process per broker, on consecutive ports starting at --port',
       ).argParser((text) => parseWhole(text, 1, BROKERS_MAX)),
+    )
+    .addOption(
+      new Option(
+        '--processes <number>',
+        'use several cores: run this many brokers as one machine, on consecutive ports (default: 1)',
+      )
+        .argParser((text) => parseWhole(text, 1, PROCESSES_MAX))
+        .conflicts('brokers'),
     )
     .option('--secure', 'require TLS, SASL and ACLs; creates a local CA, an admin user and a CLI profile')
     .option('--ephemeral', 'keep everything in memory; nothing is read from or written to disk')
@@ -88,8 +100,9 @@ async function start(context: Context, options: StartOptions): Promise<void> {
       ? await prepareSecureStart(loadBrokerConfig(await brokerSources(options, context.environment)))
       : undefined
   const effective = { ...options, set: new Map([...(options.set ?? []), ...(secure?.set ?? [])]) }
-  if (options.brokers === undefined) await startSingle(context, effective, secure)
-  else await startCluster(context, effective, options.brokers, secure)
+  if (options.brokers === undefined && (options.processes ?? 1) === 1)
+    await startSingle(context, effective, secure)
+  else await startSeveral(context, effective, secure)
 }
 
 async function startSingle(
@@ -99,11 +112,13 @@ async function startSingle(
 ): Promise<void> {
   const { err } = context
   const sources = await brokerSources(options, { ...context.environment, ...secure?.variables })
-  const { startBroker } = await import('../../src/index.ts')
+  const { loadBrokerConfig, startBroker } = await import('../../src/index.ts')
+  const hasParent = context.environment[PARENT_VARIABLE] !== undefined
+  if (!hasParent && options.ephemeral !== true) await checkNoProcessOmitted(loadBrokerConfig(sources), 1)
   const startOptions: StartBrokerOptions = {
     ...sources,
     ephemeral: options.ephemeral ?? false,
-    logLevel: options.logLevel ?? (err.isTty ? 'warn' : 'info'),
+    logLevel: options.logLevel ?? defaultLogLevel(context),
     logFormat: options.logFormat ?? 'text',
   }
   let broker: Broker | null = null
@@ -116,7 +131,7 @@ async function startSingle(
     broker?.close({ handsOver }).catch(() => undefined) // It is told below, where it is awaited too.
   }
   const release = onInterrupt(() => stop(true))
-  if (context.environment[PARENT_VARIABLE] !== undefined) followParent(() => stop(false))
+  if (hasParent) followParent(stop)
   try {
     broker = await startBroker({ ...startOptions, ownsProcess: true, signal: starting.signal })
     const place = await describePlace(broker, sources, options.ephemeral === true)
@@ -124,7 +139,7 @@ async function startSingle(
       await warnIfSecuredBefore(context, place.dataDirectory, broker.listeners)
     const security = secure && (await writeClientAccess(context, secure.security, bootstrapOf([place])))
     if (options.output === 'json') await context.out.line(JSON.stringify({ ...place, security }))
-    else await printPlace(context, place, security)
+    else await printPlace(context, [place], security)
     if (asked.toStop) stop(true)
     const reason = await broker.stopped
     const unsaved = await broker.close().then(
@@ -155,16 +170,17 @@ async function startSingle(
   }
 }
 
-async function startCluster(
+/** Runs `--brokers` or `--processes`. */
+async function startSeveral(
   context: Context,
   options: StartOptions,
-  brokers: number,
   secure: SecureStart | undefined,
 ): Promise<void> {
+  const { brokers, processes = 1 } = options
   if (options.ephemeral === true) {
     throw new CommandError(
       EXIT.usage,
-      'Cannot start: --brokers stores data on disk and conflicts with --ephemeral',
+      `Cannot start: ${brokers === undefined ? '--processes' : '--brokers'} stores data on disk and conflicts with --ephemeral`,
       'Remove one of the options; set durability=memory on topics that need no persistence',
     )
   }
@@ -172,32 +188,32 @@ async function startCluster(
   const config = loadBrokerConfig(
     await brokerSources(options, { ...context.environment, ...secure?.variables }),
   )
-  await warnIfSecuredBefore(context, config.dataDirectory, config.listeners)
-  const passedOn = [
+  const flags = [
     ...(options.config === undefined ? [] : ['--config', options.config]),
     ...(options.kafkaEnv === true ? ['--kafka-env'] : []),
     ...[...(options.set ?? [])].flatMap(([key, value]) => ['--set', `${key}=${value}`]),
-    ...['--log-level', options.logLevel ?? 'warn'],
+    ...['--log-level', options.logLevel ?? (brokers === undefined ? defaultLogLevel(context) : 'warn')],
     ...['--log-format', options.logFormat ?? 'text'],
   ]
-  await runCluster(
-    context,
-    {
-      brokers,
-      listeners: config.listeners,
-      advertisedListeners: config.advertisedListeners,
-      dataDirectory: config.dataDirectory,
-      clusterId: config.clusterId,
-      given: config.given,
-      passedOn,
-      variables: secure?.variables,
-    },
-    async (place) => {
-      const security =
-        secure && (await writeClientAccess(context, secure.security, bootstrapOf(place.brokers)))
-      if (options.output === 'json') await context.out.line(JSON.stringify({ ...place, security }))
-      else await printClusterPlace(context, place, config.dataDirectory, security)
-    },
-  )
+  const inherited = { flags, variables: secure?.variables ?? {} }
+  const print = async (places: readonly Place[]): Promise<void> => {
+    const first = places[0]!
+    const security = secure && (await writeClientAccess(context, secure.security, bootstrapOf(places)))
+    const summary = brokers === undefined ? { ...first, pid: process.pid } : { clusterId: first.clusterId }
+    if (options.output === 'json')
+      await context.out.line(JSON.stringify({ ...summary, brokers: places, security }))
+    else if (brokers === undefined) await printPlace(context, places, security)
+    else await printClusterPlace(context, places, config.dataDirectory, security)
+  }
+  if (brokers === undefined) {
+    await runProcesses(context, processes, config, inherited, print)
+    return
+  }
+  await warnIfSecuredBefore(context, config.dataDirectory, config.listeners)
+  await runCluster(context, brokers, config, inherited, print)
   await context.err.line(`Stopped: ${brokers} brokers`)
+}
+
+function defaultLogLevel({ err }: Context): 'warn' | 'info' {
+  return err.isTty ? 'warn' : 'info'
 }

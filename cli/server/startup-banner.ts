@@ -6,7 +6,6 @@ import { resolve } from 'node:path'
 import type { Broker, BrokerConfig, ConfigSources } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import type { Place } from '../launch/place.ts'
-import type { ClusterPlace } from './start-cluster.ts'
 import type { ClientAccess } from './start-secure.ts'
 import { packageVersion } from '../version.ts'
 
@@ -98,7 +97,13 @@ function shellWord(text: string): string {
   return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }
 
-export async function printPlace({ out }: Context, place: Place, access?: ClientAccess): Promise<void> {
+/** Prints the processes of one machine. Clients find the others through the first. */
+export async function printPlace(
+  { out }: Context,
+  places: readonly Place[],
+  access?: ClientAccess,
+): Promise<void> {
+  const place = places[0]!
   const row = (title: string, value: string): Promise<void> =>
     out.line(`  ${out.style('dim', title.padEnd(12))}${value}`)
   await out.line(`${out.style('bold', 'Millrace')} ${place.version}`)
@@ -113,6 +118,11 @@ export async function printPlace({ out }: Context, place: Place, access?: Client
   if (dataDirectory !== null)
     await row('Durability', `${durability}: ${DURABILITY_MEANINGS.get(durability) ?? ''}`)
   await row('Cluster', `${place.clusterId}, node ${place.nodeId}`)
+  for (const [index, { nodeId, pid, listeners }] of places.length > 1 ? places.entries() : [])
+    await row(
+      `Process ${index + 1}`,
+      `node ${nodeId}, port ${listeners.map(({ port }) => port).join(' and ')}, pid ${pid}`,
+    )
   for (const [title, value] of securityRows(access, bootstrapOf([place]))) await row(title, value)
   await out.line()
   const [first] = place.listeners
@@ -129,7 +139,7 @@ export async function printPlace({ out }: Context, place: Place, access?: Client
 /** Prints a cluster of one machine: the addresses that lead to any of its brokers. */
 export async function printClusterPlace(
   { out }: Context,
-  { clusterId, brokers }: ClusterPlace,
+  brokers: readonly Place[],
   dataDirectory: string,
   access?: ClientAccess,
 ): Promise<void> {
@@ -151,7 +161,7 @@ export async function printClusterPlace(
     'Durability',
     `${durability}, at every in-sync replica: ${DURABILITY_MEANINGS.get(durability) ?? ''}`,
   )
-  await row('Cluster', `${clusterId}, processes ${brokers.map(({ pid }) => pid).join(', ')}`)
+  await row('Cluster', `${brokers[0]!.clusterId}, processes ${brokers.map(({ pid }) => pid).join(', ')}`)
   for (const [title, value] of securityRows(access, bootstrap)) await row(title, value)
   await out.line()
   const where = profileFlag(access) ?? (listeners[0]?.port === KAFKA_PORT ? '' : ` -b ${bootstrap}`)

@@ -39,11 +39,17 @@ export class SupervisedBroker {
     )
   }
 
-  stop(): void {
+  /** @param handsOver - Whether to transfer leadership first. */
+  stop(handsOver: boolean): void {
     if (this.#isStopping) return
     this.#isStopping = true
     this.#wake()
-    void this.#child.stopWithCluster()
+    void this.#child.stop(handsOver)
+  }
+
+  /** For a supervisor that is exiting. */
+  kill(): void {
+    void this.#child.kill('SIGKILL')
   }
 
   async #supervise(): Promise<Exit> {

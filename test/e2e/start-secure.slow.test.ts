@@ -13,6 +13,7 @@ const MAIN = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
 it.each([
   ['one broker', []],
   ['three brokers', ['--brokers', '3']],
+  ['two processes', ['--processes', '2']],
 ])(
   'X33: starts %s with credentials that survive a restart and stay private',
   { timeout: 120_000 },

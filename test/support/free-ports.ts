@@ -25,6 +25,16 @@ export async function reservePorts(count: number): Promise<readonly number[]> {
   return [...held.keys()]
 }
 
+/** The first of `count` consecutive ports on which nobody listens. */
+export async function reservePortRange(count: number): Promise<number> {
+  for (;;) {
+    const first = randomInt(FIRST_PORT, END_PORT - count)
+    const servers = await Promise.all(Array.from({ length: count }, (_, index) => tryListen(first + index)))
+    await Promise.all(servers.map((server) => server && new Promise((resolve) => server.close(resolve))))
+    if (!servers.includes(null)) return first
+  }
+}
+
 function tryListen(port: number): Promise<Server | null> {
   return new Promise((resolve) => {
     const server = createServer()

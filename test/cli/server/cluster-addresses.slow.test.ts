@@ -2,7 +2,7 @@
 import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { planAddresses } from '../../../cli/server/listener-flags.ts'
+import { checkPortRanges, peerAddressOf, planAddresses } from '../../../cli/server/listener-flags.ts'
 import { flagsOf, loadBrokerConfig } from '../../../src/broker/config/broker-config.ts'
 import { LineProcess } from '../../support/child-process.ts'
 import { reservePorts } from '../../support/free-ports.ts'
@@ -86,11 +86,11 @@ it.each([
   ['[::]', '[::1]:9093'],
 ])('reaches brokers bound to %s over loopback, and advertises a port for each', async (host, peerAddress) => {
   const [, second] = await plan({ listeners: `any://${host}:9092`, 'advertised.listeners': 'any://out:100' })
-  expect(second).toMatchObject({ peerAddress, advertisedListeners: [{ host: 'out', port: 101 }] })
+  expect(peerAddressOf(second)).toBe(peerAddress)
+  expect(second.advertisedListeners).toMatchObject([{ host: 'out', port: 101 }])
 })
 
-it('rejects overlapping port ranges', async () => {
-  await expect(plan({ listeners: 'kafka://h:1,http://h:2' })).rejects.toThrow(
-    'needs ports 1 to 2, but listener http uses 2',
-  )
+it('rejects overlapping port ranges', () => {
+  const { listeners } = loadBrokerConfig({ flags: flagsOf({ listeners: 'kafka://h:1,http://h:2' }) })
+  expect(() => checkPortRanges(listeners, 2)).toThrow('needs ports 1 to 2, but listener http uses 2')
 })

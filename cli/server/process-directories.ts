@@ -1,0 +1,54 @@
+/**
+ * The node IDs and data directories of `start --processes`. The first process keeps the configured ones, so a single broker
+ * becomes the first of several without a migration.
+ *
+ *   process 1: node.id            log.dir
+ *   process 2: node.id + 10000    log.dir/process2
+ *   process 3: node.id + 20000    log.dir/process3
+ */
+import { readdir } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import type { BrokerConfig } from '../../src/index.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { counted } from '../terminal/format.ts'
+
+/** Machines have node IDs below this, so the IDs of their processes never collide. */
+export const NODE_ID_STRIDE = 10_000
+
+/** The name has no dash, so the first process does not take it for a partition. */
+const PROCESS_DIRECTORY = /^process([1-9]\d*)$/
+const PARTITION_DIRECTORY = /^(?!__cluster_metadata-).+-\d+$/
+
+/** @param number - From 1. */
+export function processNodeId({ nodeId }: BrokerConfig, number: number): number {
+  return nodeId + (number - 1) * NODE_ID_STRIDE
+}
+
+export function processDirectory(dataDirectory: string, number: number): string {
+  return number === 1 ? resolve(dataDirectory) : resolve(dataDirectory, `process${number}`)
+}
+
+/** The numbers of the processes after the first that have a directory, in descending order. */
+export async function listProcesses(dataDirectory: string): Promise<number[]> {
+  // The broker reports a directory that it cannot read.
+  const names = await readdir(dataDirectory).catch(() => [])
+  const numbers = names.map((name) => Number(PROCESS_DIRECTORY.exec(name)?.[1]))
+  return numbers.filter((number) => number > 1).sort((a, b) => b - a)
+}
+
+/** @throws {CommandError} If a process beyond `count` holds partitions, which would go offline. */
+export async function checkNoProcessOmitted(config: BrokerConfig, count: number): Promise<void> {
+  for (const number of await listProcesses(config.dataDirectory)) {
+    if (number <= count) return
+    const directory = join(config.dataDirectory, `process${number}`)
+    const entries = await readdir(directory, { withFileTypes: true })
+    const partitions = entries.filter((entry) => !entry.isFile() && PARTITION_DIRECTORY.test(entry.name))
+    if (partitions.length === 0) continue
+    throw new CommandError(
+      EXIT.usage,
+      `Cannot start ${count === 1 ? '1 process' : `${count} processes`}: process ${number} holds ${counted(partitions.length, 'partition')} in ${resolve(directory)}`,
+      `Start with --processes ${number}. To run fewer, first run \`millrace broker decommission ${processNodeId(config, number)}\``,
+    )
+  }
+}

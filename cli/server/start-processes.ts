@@ -1,0 +1,73 @@
+/** `millrace start --processes N`: N brokers that start, stop and count as one machine. `process-plan.ts` derives their settings. */
+import { availableParallelism } from 'node:os'
+import type { BrokerConfig } from '../../src/index.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { describeExit } from '../launch/broker-child.ts'
+import type { Place } from '../launch/place.ts'
+import type { Inherited } from './child-settings.ts'
+import { checkNoProcessOmitted } from './process-directories.ts'
+import { describeNodeProcess, nodeFlagsOf } from './process-heap.ts'
+import { planProcesses, PROCESS_LISTENER } from './process-plan.ts'
+import { StartupError, supervise } from './supervisor.ts'
+
+/** Every process connects to every other in the cluster, so more would cost more than they serve. */
+export const PROCESSES_MAX = 64
+
+/**
+ * Runs the brokers until they are told to stop.
+ *
+ * @param onReady - Called once, when every broker serves.
+ * @throws {CommandError} If a broker exits during startup, or does not stop cleanly.
+ */
+export async function runProcesses(
+  context: Context,
+  count: number,
+  config: BrokerConfig,
+  inherited: Inherited,
+  onReady: (places: readonly Place[]) => Promise<void>,
+): Promise<void> {
+  const { err } = context
+  await checkNoProcessOmitted(config, count)
+  const nodeFlags = nodeFlagsOf(count, describeNodeProcess())
+  try {
+    const exits = await supervise(context, {
+      plan: async () =>
+        (await planProcesses(count, config, inherited)).map((plan) => ({ ...plan, nodeFlags })),
+      hasFreePorts: config.listeners.some(({ port }) => port === 0),
+      handsOver: config.quorumVoters.length > 0,
+      onReady: async (places) => {
+        if (count > availableParallelism())
+          await err.note(
+            `${count} processes share ${availableParallelism()} cores; more than one per core adds no speed`,
+          )
+        await onReady(places.map(withoutProcessListener))
+      },
+    })
+    // A broker that was restarting when the stop came exits as interrupted.
+    const failures = [...exits]
+      .filter(([, { code }]) => code !== EXIT.ok && code !== EXIT.interrupted)
+      .map(([nodeId, exit]) => `broker ${nodeId} ended ${describeExit(exit)}`)
+    if (failures.length > 0)
+      throw new CommandError(
+        EXIT.failed,
+        `Cannot stop cleanly: ${failures.join(', ')}`,
+        'The next start checks the logs',
+      )
+    await err.line(`Stopped cleanly: ${count} processes`)
+  } catch (error) {
+    if (!(error instanceof StartupError)) throw error
+    if (!error.wasInterrupted) {
+      // A service manager does not restart after an invalid setting.
+      const exitCode = error.launch.exit.code === EXIT.usage ? EXIT.usage : EXIT.failed
+      throw new CommandError(exitCode, `Cannot start ${count} processes: ${error.message}`)
+    }
+    await err.line('Stopped during startup')
+    context.exitCode = EXIT.interrupted
+  }
+}
+
+function withoutProcessListener(place: Place): Place {
+  return { ...place, listeners: place.listeners.filter(({ name }) => name !== PROCESS_LISTENER.name) }
+}

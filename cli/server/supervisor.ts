@@ -1,0 +1,123 @@
+/** Runs broker processes until Ctrl-C, for `start --brokers` and `start --processes`. This process serves no clients. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Context } from '../context.ts'
+import { onInterrupt } from '../interrupts.ts'
+import { describeExit, LaunchError } from '../launch/broker-child.ts'
+import type { Exit, LaunchOptions } from '../launch/broker-child.ts'
+import { followParent, PARENT_VARIABLE } from '../launch/parent-channel.ts'
+import type { Place } from '../launch/place.ts'
+import { SupervisedBroker } from './supervised-broker.ts'
+
+export interface BrokerPlan extends Pick<LaunchOptions, 'directory' | 'flags' | 'settings' | 'variables'> {
+  readonly nodeId: number
+  readonly nodeFlags?: readonly string[]
+  /** It starts once the first broker serves, with that broker's cluster ID. */
+  readonly followsFirst?: boolean
+}
+
+export interface Supervision {
+  /** Called again if another process takes a port and `hasFreePorts` is set. */
+  readonly plan: () => Promise<readonly BrokerPlan[]>
+  /** Whether `plan` chooses free ports. */
+  readonly hasFreePorts: boolean
+  /** Whether brokers on other machines can take over leadership at a stop. */
+  readonly handsOver: boolean
+  /** Called once, when every broker serves. */
+  readonly onReady: (places: readonly Place[]) => Promise<void>
+}
+
+/** A broker exited before all of them served. The others have stopped. */
+export class StartupError extends Error {
+  override readonly name = 'StartupError'
+  readonly code = 'BROKER_STARTUP_FAILED'
+  readonly launch: LaunchError
+  readonly wasInterrupted: boolean
+
+  constructor(nodeId: number, launch: LaunchError, wasInterrupted: boolean) {
+    super(`broker ${nodeId} ended ${describeExit(launch.exit)}, see above`)
+    this.launch = launch
+    this.wasInterrupted = wasInterrupted
+  }
+}
+
+const PORT_TRIES_MAX = 5
+/** The first broker stops after the others, but does not wait longer for one that hangs. */
+const HANDOVER_MS_MAX = 30_000
+
+/** @returns The last exit of each broker, by node ID. @throws {StartupError} */
+export async function supervise(context: Context, supervision: Supervision): Promise<Map<number, Exit>> {
+  for (let tries = 1; ; tries++) {
+    try {
+      return await run(context, await supervision.plan(), supervision)
+    } catch (error) {
+      const isPortTaken = error instanceof StartupError && error.launch.isPortTaken && !error.wasInterrupted
+      if (!isPortTaken || !supervision.hasFreePorts || tries === PORT_TRIES_MAX) throw error
+      await context.err.line('Another process took a selected port; retrying on other ports')
+    }
+  }
+}
+
+async function run(
+  context: Context,
+  plans: readonly BrokerPlan[],
+  { handsOver, onReady }: Supervision,
+): Promise<Map<number, Exit>> {
+  const brokers: SupervisedBroker[] = []
+  let stopping: Promise<void> | null = null
+  let wasInterrupted = false
+  const stop = (): Promise<void> => (stopping ??= stopAll(brokers, handsOver))
+  const interrupt = (): void => {
+    if (context.err.isTty) void context.err.line() // The terminal shows ^C on the line that the cursor is on.
+    wasInterrupted = true
+    void stop()
+  }
+  const start = async (plan: BrokerPlan, clusterId?: string): Promise<Place> => {
+    const settings = { ...plan.settings, ...(clusterId !== undefined && { 'cluster.id': clusterId }) }
+    const broker = new SupervisedBroker(context, plan.nodeId, { ...plan, settings, main: process.argv[1]! })
+    brokers.push(broker)
+    if (stopping !== null) broker.stop(false)
+    try {
+      return await broker.ready
+    } catch (error) {
+      throw error instanceof LaunchError ? new StartupError(plan.nodeId, error, wasInterrupted) : error
+    }
+  }
+  // A second signal exits this process at once.
+  const killAll = (): void => brokers.forEach((broker) => broker.kill())
+  process.once('exit', killAll)
+  const release = onInterrupt(interrupt)
+  if (context.environment[PARENT_VARIABLE] !== undefined) followParent(interrupt)
+
+  const first = start(plans[0]!)
+  const others = plans
+    .slice(1)
+    .map((plan) =>
+      plan.followsFirst === true ? first.then(({ clusterId }) => start(plan, clusterId)) : start(plan),
+    )
+  try {
+    await onReady(await Promise.all([first, ...others]))
+  } catch (error) {
+    await stop()
+    await Promise.allSettled(others)
+    throw error
+  } finally {
+    await Promise.all(brokers.map(({ stopped }) => stopped))
+    release()
+    process.off('exit', killAll)
+  }
+  return new Map(
+    await Promise.all(brokers.map(async ({ nodeId, stopped }) => [nodeId, await stopped] as const)),
+  )
+}
+
+/** A handover needs the controller, so the first broker, which may be the only voter, stops last. */
+async function stopAll(brokers: readonly SupervisedBroker[], handsOver: boolean): Promise<void> {
+  const [first, ...others] = brokers
+  for (const broker of others) broker.stop(handsOver)
+  if (handsOver)
+    await Promise.race([
+      Promise.all(others.map(({ stopped }) => stopped)),
+      sleep(HANDOVER_MS_MAX, null, { ref: false }),
+    ])
+  first!.stop(handsOver)
+}
