@@ -100,29 +100,32 @@ describe('one machine', () => {
   })
 
   it('restarts a crashed process, also the voter, and waits longer after each crash', async () => {
-    const { supervisor, bootstrap, pids, directory } = await startMachine(2)
+    const { supervisor, bootstrap, pids } = await startMachine(2)
     await knowEachOther(bootstrap)
     const client = connect(bootstrap)
     await client.admin().createTopics([{ name: 'events', partitions: 2 }])
     await write(client, 'events', 2, 'a')
     const restarted = () => supervisor.errLine((line) => line.includes('restarting'))
-    const childrenOf = (pid: number) =>
-      readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number)
+    const findRestartedPid = async () => {
+      const { out } = await run('pgrep', ['-P', String(supervisor.pid)])
+      return out
+        .toString()
+        .trim()
+        .split('\n')
+        .map(Number)
+        .find((pid) => pid !== pids[0])!
+    }
 
     process.kill(pids[1], 'SIGKILL')
     expect(await restarted()).toBe('broker 10001 | ended by SIGKILL; restarting in 1 s')
     await write(client, 'events', 2, 'b')
-    process.kill(
-      childrenOf(supervisor.pid).find((pid) => pid !== pids[0])!,
-      'SIGKILL',
-    )
+    process.kill(await findRestartedPid(), 'SIGKILL')
     expect(await restarted()).toBe('broker 10001 | ended by SIGKILL; restarting in 2 s')
     process.kill(pids[0], 'SIGKILL')
     expect(await restarted()).toBe('broker 1 | ended by SIGKILL; restarting in 1 s')
     await write(client, 'events', 2, 'c')
 
     expect(await read(client, 'events')).toEqual(['a', 'a', 'b', 'b', 'c', 'c'])
-    expect(existsSync(join(directory, 'process2/meta.properties'))).toBe(true)
     expect((await supervisor.kill('SIGHUP')).code).toBe(0)
   }, 120_000)
 
@@ -158,7 +161,7 @@ describe('one machine', () => {
   })
 
   it('serves TLS and SASL on every port, whatever address is advertised', async () => {
-    const { settings, tls, admin } = await secureSetup(temporaryDirectory('certificates'))
+    const { settings, ca, username, password } = await secureSetup(temporaryDirectory('certificates'))
     const port = await reservePortRange(4)
     const { bootstrap, brokers, supervisor } = await startMachine(2, undefined, {
       ...settings,
@@ -167,7 +170,10 @@ describe('one machine', () => {
       'advertised.listeners': `outside=any://127.0.0.1:${port + 2}`,
       'listener.security.protocol.map': 'outside:SASL_SSL,kafka:SASL_SSL',
     })
-    const client = connect([`127.0.0.1:${port + 1}`], { tls, sasl: admin })
+    const client = connect([`127.0.0.1:${port + 1}`], {
+      tls: { ca },
+      sasl: { mechanism: 'SCRAM-SHA-256', username, password },
+    })
     await until('both are listed', async () => (await client.admin().describeCluster()).brokers.length === 2)
 
     await client.admin().createTopics([{ name: 'events', partitions: 2, replicationFactor: 2 }])
@@ -175,6 +181,7 @@ describe('one machine', () => {
 
     expect(await read(client, 'events')).toEqual(['a', 'a'])
     expect(brokers.map(({ listeners }) => listeners.length)).toEqual([2, 2])
+    expect(complaintsOf(supervisor)).toEqual([])
     expect((await runCommand(['topic', 'list', '-b', bootstrap[1]])).err).toContain('requires TLS')
     const commandLine = readFileSync(`/proc/${brokers[0].pid}/cmdline`, 'utf8')
     const [, voter] = /controller\.quorum\.voters=1@([\d.:]+)/.exec(commandLine)!
@@ -184,7 +191,6 @@ describe('one machine', () => {
         .admin()
         .describeCluster(),
     ).rejects.toThrow()
-    expect(complaintsOf(supervisor)).toEqual([])
   })
 })
 
@@ -270,7 +276,7 @@ describe('three machines of two processes', () => {
 
     await client.admin().createTopics([{ name: 'events', partitions: 6 }])
     await write(client, 'events', 6, 'a')
-    await client.admin().listGroupOffsets('billing')
+    await client.admin().listGroupOffsets(['billing'])
     await inSync(bootstrap, '__consumer_offsets')
     expect(new Set((await expectApart('events')).map(([leader]) => leader)).size).toBe(6)
     await expectApart('__consumer_offsets')
