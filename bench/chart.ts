@@ -1,5 +1,5 @@
 /** Selects the charts of a report. `core/svg-charts.ts` draws them. */
-import { contestsOf, type Contest } from './comparison.ts'
+import { contestsOf, type Contest } from './compare/contests.ts'
 import { drawBars, drawLatency, LINES_MAX } from './core/svg-charts.ts'
 import type { Report } from './report.ts'
 import type { MetricResult } from './runner.ts'

@@ -12,23 +12,27 @@ import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { drawCharts, drawPictures } from './chart.ts'
-import { compareWorkload, SYSTEMS } from './compare.ts'
-import { formatComparison } from './comparison.ts'
-import { formatTable } from './core/format.ts'
+import type { CompareOptions } from './compare/arena.ts'
+import { kafkaSuite } from './compare/kafka-suite.ts'
+import { mixedSuite } from './compare/mixed-suite.ts'
+import { SUITES, type SuiteName } from './compare/names.ts'
+import { SYSTEMS, systemsSuite } from './compare/systems-suite.ts'
 import { diffReports } from './diff.ts'
 import { describeEnvironment } from './environment.ts'
-import { writeDocument } from './markdown.ts'
+import { CLIENTS, type ClientName } from './generators/generator.ts'
+import { formatMarkdown, writeDocument } from './markdown.ts'
 import { installPeers } from './peers/install.ts'
 import { formatProfiles } from './profile/profile.ts'
 import { formatReport, formatTargets, readReport, writeReport, type Absence, type Report } from './report.ts'
 import { runWorkload, type CaseResult } from './runner.ts'
-import { versusKafka } from './versus/versus-kafka.ts'
-import { VERSUS_LEGEND, versusTables } from './versus/versus-tables.ts'
 import type { Durability, Workload } from './workload.ts'
 import { workloads } from './workloads.ts'
 
 /** Rounds of a real run: an odd number, so that the median is a figure that was measured. */
 const REPETITIONS_DEFAULT = 5
+const SECONDS_DEFAULT = 2
+const TOY_SECONDS = 0.3
+const WARM_UP_SECONDS_DEFAULT = 50
 const RESULTS_DIRECTORY = 'bench-results'
 const PACKAGES_DIRECTORY = 'bench-results/packages'
 /** Of a shell's convention: 128 and the number of SIGINT. */
@@ -85,10 +89,21 @@ program
   .addOption(
     new Option(
       '--suite <name>',
-      'kafka: partitions, mixed loads and the targets; systems: all systems on one partition; both by default',
-    ).choices(['kafka', 'systems']),
+      'kafka: with fsync beside Kafka without; mixed: further loads beside Kafka; systems: all systems on one partition; all by default',
+    ).choices(SUITES),
   )
-  .option('--baseline <path>', 'a built checkout of an earlier commit, for the kafka suite')
+  .addOption(
+    new Option('--client <name>', 'the load generator of the kafka and mixed suites')
+      .choices(CLIENTS)
+      .default('franz-go'),
+  )
+  .option(
+    '--seconds <number>',
+    `of each timed run (${SECONDS_DEFAULT}; ${TOY_SECONDS} at toy size)`,
+    parseDuration,
+  )
+  .option('--warm-up <seconds>', `of each system (${WARM_UP_SECONDS_DEFAULT}; 0 at toy size)`, parseSeconds)
+  .option('--baseline <path>', 'a built checkout of another commit, for the kafka and mixed suites')
   .option('--only <text>', 'only cases whose names contain this; | separates alternatives', '')
   .option(
     '--data-dir <path>',
@@ -142,7 +157,10 @@ const interruption = new AbortController()
 
 interface CompareCommandOptions extends Omit<RunCommandOptions, 'profile'> {
   readonly packages: string
-  readonly suite?: 'kafka' | 'systems'
+  readonly suite?: SuiteName
+  readonly client: ClientName
+  readonly seconds?: number
+  readonly warmUp?: number
   readonly baseline?: string
 }
 
@@ -164,22 +182,29 @@ async function compare(wanted: readonly string[], options: CompareCommandOptions
   const onAbsent = (absence: Absence): void => {
     if (!absent.some(({ system }) => system === absence.system)) absent.push(absence)
   }
-  const packages = resolve(options.packages)
-  const baseline = options.baseline === undefined ? null : resolve(options.baseline)
-  const suites = [
-    ...(options.suite === 'systems' ? [] : [versusKafka({ packages, wanted, baseline, onAbsent })]),
-    ...(options.suite === 'kafka' ? [] : [compareWorkload(packages, wanted, onAbsent)]),
-  ]
-  const { report, path } = await measure(suites, { ...options, profile: false }, null, absent)
-  console.log(`${formatReport({ ...report, cases: [] })}\n`)
-  for (const { header, rows } of versusTables(report.cases))
-    console.log(`${formatTable(header, rows)}\n${VERSUS_LEGEND}\n`)
-  if (options.suite !== 'kafka') {
-    console.log(`${formatComparison(report.cases)}\n`)
-    for (const { name, settings } of SYSTEMS) console.log(`${name}: ${settings}`)
+  const shared: CompareOptions = {
+    ...{ wanted, onAbsent, client: options.client, packages: resolve(options.packages) },
+    baseline: options.baseline === undefined ? null : resolve(options.baseline),
+    durationMs: 1e3 * (options.seconds ?? (options.toy ? TOY_SECONDS : SECONDS_DEFAULT)),
+    warmUpMs: 1e3 * (options.warmUp ?? (options.toy ? 0 : WARM_UP_SECONDS_DEFAULT)),
   }
-  if (!options.toy) console.log(`${formatTargets(report)}\n`)
+  const suites = { kafka: kafkaSuite, mixed: mixedSuite, systems: systemsSuite }
+  const chosen = options.suite === undefined ? SUITES : [options.suite]
+  const { report, path } = await measure(
+    chosen.map((name) => suites[name](shared)),
+    { ...options, profile: false },
+    null,
+    absent,
+  )
+  const markdownPath = path.replace(/\.json$/, '.md')
+  writeFileSync(markdownPath, `${formatMarkdown(report, [])}\n`)
+  console.log(formatMarkdown({ ...report, absent: [] }, []))
+  if (chosen.includes('systems')) {
+    for (const { name, settings } of SYSTEMS) console.log(`\n${name}: ${settings}`)
+    if (!options.toy) console.log(`\n${formatTargets(report)}`)
+  }
   tellFiles(report, path)
+  console.log(markdownPath)
 }
 
 /** Draws the report's pictures beside it and says where all is. */
@@ -256,6 +281,17 @@ function parseCount(text: string): number {
   const count = Number(text)
   if (!Number.isInteger(count) || count < 1) throw new InvalidArgumentError('wanted a whole number from 1')
   return count
+}
+
+function parseSeconds(text: string): number {
+  if (!/^\d+(\.\d+)?$/.test(text)) throw new InvalidArgumentError('wanted a number of seconds')
+  return Number(text)
+}
+
+function parseDuration(text: string): number {
+  const seconds = parseSeconds(text)
+  if (seconds < 0.1) throw new InvalidArgumentError('wanted at least 0.1 seconds')
+  return seconds
 }
 
 try {

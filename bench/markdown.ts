@@ -5,12 +5,11 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { drawPictures } from './chart.ts'
-import { COMPARE_WORKLOAD, contestsOf, tableOf, type Contest } from './comparison.ts'
+import { comparisonTable, TABLE_LEGEND } from './compare/comparison-table.ts'
+import { SUITE_WORKLOADS } from './compare/names.ts'
 import { formatNumber, formatSpread } from './core/format.ts'
 import { formatConditions, type Report } from './report.ts'
 import type { CaseResult } from './runner.ts'
-import { VERSUS_WORKLOAD } from './versus/names.ts'
-import { VERSUS_LEGEND, versusTables } from './versus/versus-tables.ts'
 
 export const BEGIN_MARKER = '<!-- measured: begin -->'
 export const END_MARKER = '<!-- measured: end -->'
@@ -19,7 +18,7 @@ export const COMPARED_END_MARKER = '<!-- compared: end -->'
 
 const HEADLINE_METRICS: readonly string[] = ['throughput', 'p50', 'p99', 'without acks']
 
-const COMPARISONS: readonly string[] = [COMPARE_WORKLOAD, VERSUS_WORKLOAD]
+const COMPARISONS: readonly string[] = Object.values(SUITE_WORKLOADS)
 
 const isComparison = ({ cases }: Report): boolean =>
   cases.length > 0 && cases.every(({ workload }) => COMPARISONS.includes(workload))
@@ -81,8 +80,7 @@ export function formatMarkdown(report: Report, pictures: readonly string[], note
       : []),
     ...(note === undefined ? [] : [note]),
     ...pictures.map((name) => `![${name.replace(/\.svg$/, '').replaceAll('-', ' ')}](${name})`),
-    ...formatVersus(cases),
-    ...(isComparison(report) ? contestsOf(cases).flatMap(formatContest) : []),
+    ...formatComparison(cases),
     ...absent.map(({ system, why }) => `Left out: ${system}: ${why}.`),
     ...workloads
       .filter((workload) => !COMPARISONS.includes(workload))
@@ -93,20 +91,9 @@ export function formatMarkdown(report: Report, pictures: readonly string[], note
   ].join('\n\n')
 }
 
-function formatVersus(cases: readonly CaseResult[]): string[] {
-  const tables = versusTables(cases).map(({ header, rows }) => markdownTable(header, rows))
-  return tables.length === 0 ? [] : ['### Figures', VERSUS_LEGEND, ...tables]
-}
-
-/** Conditions are those of the first: the others have the same, but for who acknowledges. */
-function formatContest(contest: Contest): string[] {
-  const { header, rows } = tableOf(contest)
-  const [first] = contest.results
-  return [
-    `#### ${contest.what}`,
-    `${formatConditions({ ...first!.result.conditions, acks: null })}; median (min–max) of ${first!.result.repetitions}.`,
-    markdownTable(header, rows),
-  ]
+function formatComparison(cases: readonly CaseResult[]): string[] {
+  const { header, rows } = comparisonTable(cases)
+  return rows.length === 0 ? [] : [TABLE_LEGEND, markdownTable(header, rows)]
 }
 
 /** One row per case. The JSON report has the metrics that are left out. */

@@ -11,6 +11,11 @@ export abstract class ProcessGroup implements Measured {
     return sum(this.pids.map(findCpuMs))
   }
 
+  findCpuMsOfEach(): number[] | null {
+    const each = this.pids.flatMap((pid) => findCpuMs(pid) ?? [])
+    return each.length === this.pids.length ? each : null
+  }
+
   /** The peaks need not coincide, so their sum is an upper bound. */
   findResidentSet(): ResidentSet | null {
     const sets = this.pids.map(findResidentSet)

@@ -3,14 +3,13 @@
  * machine does not make a slow broker look good. Medians count, but for memory, where the largest peak does.
  */
 import { findClusterTargets } from './cluster-targets.ts'
-import { findComparisonTargets } from './comparison-targets.ts'
+import { findComparisonTargets } from './compare/contest-targets.ts'
 import { formatNumber } from './core/format.ts'
 import type { Report } from './report.ts'
 import { findSecurityTargets } from './security-targets.ts'
 import { atLeast, below, type Reader, type TargetResult } from './target.ts'
 import { findQueueTargets } from './queue-targets.ts'
 import { findTransactionTargets } from './transaction-targets.ts'
-import { findVersusTargets } from './versus/versus-targets.ts'
 
 /** The machine's limits that writing is held against; they are measured in the same rounds. */
 export const LIMIT_CASES = ['WebSocket one way, 64 KiB', 'append, group commit'] as const
@@ -34,7 +33,6 @@ export function findTargets(report: Report): TargetResult[] {
     ...memoryTargets(report, get),
     ...openTargets(get),
     ...findSecurityTargets(get),
-    ...findVersusTargets(report.cases),
     ...findClusterTargets(get),
     ...findComparisonTargets(report.cases),
     ...findTransactionTargets(get),

@@ -6,6 +6,7 @@ import { consumerLoad } from './load/consumer-load.ts'
 import { embedded } from './load/embedded.ts'
 import { failOverLoad } from './load/fail-over-load.ts'
 import { groupLoad } from './load/group-load.ts'
+import { floodLoad } from './load/flood-load.ts'
 import { frameLoad } from './load/frame-load.ts'
 import { openLoopLoad } from './load/open-loop-load.ts'
 import { producerLoad } from './load/producer-load.ts'
@@ -25,6 +26,7 @@ export const tasks = {
   'consumer-load': consumerLoad,
   embedded,
   'fail-over-load': failOverLoad,
+  'flood-load': floodLoad,
   'frame-load': frameLoad,
   'group-load': groupLoad,
   'kafka-load': kafkaLoad,

@@ -66,7 +66,7 @@ function cpuMetrics(who: string, cpuMs: number, records: number, bytes: number):
 }
 
 /** Runs `work` and tells how long it took and what it cost this process, in ms. */
-export async function timed(work: () => Promise<void>): Promise<{ elapsedMs: number; cpuMs: number }> {
+export async function timed(work: () => Promise<unknown>): Promise<{ elapsedMs: number; cpuMs: number }> {
   const cpuStart = process.cpuUsage()
   const startMs = performance.now()
   await work()

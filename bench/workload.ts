@@ -3,7 +3,7 @@
  * what it needs (brokers, files, load generators in processes of their own) and gives cases, which the runner repeats
  * in turn, so that a machine that changes its mood changes it for all of them.
  *
- * Work is given as an amount, never as a time: every repetition of a case does the same work and proves it by a hash.
+ * Every repetition of a case does the same work, and proves it by a hash. Work is an amount, except in the timed cases of `compare`.
  */
 import type { Histogram } from './core/histogram.ts'
 

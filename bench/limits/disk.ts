@@ -5,7 +5,8 @@
  * in the thread pool, each covering all that was written before it began, and at most a window of bytes not yet
  * synced. Every run writes a new file: page cache that is new to the machine is the slow part on virtual ones.
  */
-import { closeSync, fdatasync, fdatasyncSync, openSync, unlinkSync, writeSync, writevSync } from 'node:fs'
+import { closeSync, fdatasync, fdatasyncSync, openSync, writeSync, writevSync } from 'node:fs'
+import { unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { Histogram } from '../core/histogram.ts'
@@ -27,22 +28,11 @@ const WRITES_PER_TURN = 4
 export function diskCases({ isToy, directory }: WorkloadContext): Case[] {
   const path = join(directory, 'append.log')
   const totalBytes = isToy ? 2 ** 24 : 2 ** 29
-  const syncCount = isToy ? 50 : 1000
-  /** Runs on a fresh file, which is removed afterwards so that the next run does not inherit its pages. */
-  const onFreshFile = async (measure: (file: number) => Measurement | Promise<Measurement>) => {
-    const file = openSync(path, 'wx')
-    try {
-      return await measure(file)
-    } finally {
-      closeSync(file)
-      unlinkSync(path)
-    }
-  }
   return [
     {
       name: 'append, page cache',
       conditions: { ...NO_CONDITIONS, durability: 'os', recordBytes: WRITE_BYTES },
-      run: () => onFreshFile((file) => append(file, totalBytes)),
+      run: () => onFreshFile(path, (file) => append(file, totalBytes)),
     },
     {
       name: 'append, group commit',
@@ -52,14 +42,49 @@ export function diskCases({ isToy, directory }: WorkloadContext): Case[] {
         recordBytes: WRITE_BYTES,
         inFlightBytesMax: WINDOW_BYTES,
       },
-      run: () => onFreshFile((file) => groupCommit(file, totalBytes)),
+      run: () => onFreshFile(path, (file) => groupCommit(file, totalBytes)),
     },
     {
       name: 'append, a sync each',
       conditions: { ...NO_CONDITIONS, durability: 'disk', recordBytes: SMALL_WRITE_BYTES, inFlightMax: 1 },
-      run: () => onFreshFile((file) => syncEach(file, syncCount)),
+      run: () => measureSyncs(path, isToy),
     },
   ]
+}
+
+/** One small write and its fdatasync after another. */
+export function measureSyncs(path: string, isToy: boolean): Promise<Measurement> {
+  return onFreshFile(path, (file) => syncEach(file, isToy ? 50 : 1000))
+}
+
+/** Group commit to one file for each replica at once. The throughput is that of one copy: the limit for replicas on one disk. */
+export async function measureSharedDisk(
+  path: string,
+  replicas: number,
+  isToy: boolean,
+): Promise<Measurement> {
+  const totalBytes = isToy ? 2 ** 22 : 2 ** 28
+  const copies = await Promise.all(
+    Array.from({ length: replicas }, (_, index) =>
+      onFreshFile(`${path}-${index}`, (file) => groupCommit(file, totalBytes)),
+    ),
+  )
+  const [slowest] = copies.map(({ metrics }) => metrics[0]!).sort((a, b) => a.value - b.value)
+  return { metrics: [slowest!], work: `${replicas} times ${totalBytes} bytes` }
+}
+
+/** The file is removed afterwards, so that the next run does not inherit its pages. */
+async function onFreshFile(
+  path: string,
+  measure: (file: number) => Measurement | Promise<Measurement>,
+): Promise<Measurement> {
+  const file = openSync(path, 'wx')
+  try {
+    return await measure(file)
+  } finally {
+    closeSync(file)
+    await unlink(path)
+  }
 }
 
 function append(file: number, totalBytes: number): Measurement {

@@ -31,22 +31,36 @@ export async function frameLoad(address: string): Promise<{
   }
 }
 
-/** Sends `count` requests, which are `requests` in turn; resolves when the broker has taken all of them. */
+/**
+ * Sends `requests` in turn, until `countMax` are sent or `durationMs` has passed.
+ *
+ * @returns How many were sent, once the broker has acknowledged all of them.
+ */
 export function sendWindowed(
   socket: Socket,
   requests: readonly Buffer[],
   topic: string,
-  count: number,
+  countMax: number,
   inFlightMax: number,
-): Promise<void> {
+  durationMs = Infinity,
+): Promise<number> {
+  const endMs = performance.now() + durationMs
+  const errorOffset = ERROR_CODE_OFFSET + Buffer.byteLength(topic)
+  // One write for many small requests costs far less than a write for each.
+  const window = requests.length === 1 ? Buffer.concat(Array<Buffer>(inFlightMax).fill(requests[0]!)) : null
   return new Promise((resolve, reject) => {
+    let count = countMax
     let sent = 0
     let answered = 0
     let rest: Buffer = Buffer.alloc(0)
     const send = (wanted: number): void => {
+      const end = Math.min(sent + wanted, count)
+      if (window !== null && end > sent) {
+        socket.write(window.subarray(0, (end - sent) * requests[0]!.length))
+        sent = end
+      }
       socket.cork()
-      for (const end = Math.min(sent + wanted, count); sent < end; sent++)
-        socket.write(requests[sent % requests.length]!)
+      for (; sent < end; sent++) socket.write(requests[sent % requests.length]!)
       socket.uncork()
     }
     const onData = (chunk: Buffer): void => {
@@ -56,7 +70,7 @@ export function sendWindowed(
       while (position + SIZE_BYTES <= bytes.length) {
         const end = position + SIZE_BYTES + bytes.readInt32BE(position)
         if (end > bytes.length) break
-        const error = bytes.readInt16BE(position + ERROR_CODE_OFFSET + Buffer.byteLength(topic))
+        const error = bytes.readInt16BE(position + errorOffset)
         if (error !== 0) {
           fail(new Error(`Cannot produce frames: the broker returned error ${error}`))
           return
@@ -65,13 +79,14 @@ export function sendWindowed(
         position = end
       }
       rest = bytes.subarray(position)
+      if (performance.now() >= endMs) count = sent
       if (answered === count) finish()
       else send(answered - before)
     }
     const onClose = (): void => fail(new Error('Cannot produce frames: the broker closed the connection'))
     const finish = (): void => {
       socket.off('data', onData).off('close', onClose)
-      resolve()
+      resolve(answered)
     }
     const fail = (error: Error): void => {
       socket.off('data', onData).off('close', onClose)

@@ -1,10 +1,11 @@
 /**
  * Installs what `compare` needs and no package manager of the system has: Kafka's jars from Maven Central, librdkafka's
- * Python package from PyPI. Servers that Debian packages are left to `apt-get`, and named.
+ * Python package from PyPI, and the franz-go load generator, which it builds. Servers that Debian packages are left to `apt-get`, and named.
  */
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { findCommand } from './server-process.ts'
 
 const KAFKA_VERSION = '4.3.0'
@@ -12,6 +13,7 @@ const KAFKA_VERSION = '4.3.0'
 /** In the folder of packages. */
 export const KAFKA_JARS = `kafka-${KAFKA_VERSION}-jars`
 export const PYTHON_FOLDER = 'python'
+export const FRANZ_GO_PROGRAM = 'franz-go-load'
 
 const DEBIAN_PACKAGES = ['redis-server', 'nats-server', 'rabbitmq-server'] as const
 const INSTALL_MS_MAX = 600_000
@@ -51,10 +53,35 @@ export function installPeers(packages: string, say: (text: string) => void): voi
   attempt('confluent-kafka for Python', () => {
     const python = join(packages, PYTHON_FOLDER)
     run('python3', ['-m', 'venv', python])
-    run(join(python, 'bin/pip'), ['install', '--quiet', '--only-binary', ':all:', 'confluent-kafka'])
+    run(join(python, 'bin/pip'), [
+      'install',
+      '--quiet',
+      '--disable-pip-version-check',
+      '--only-binary',
+      ':all:',
+      'confluent-kafka',
+    ])
+  })
+  attempt('the franz-go load generator', () => {
+    run('go', [
+      'build',
+      '-C',
+      generatorSource('franz-go'),
+      '-buildvcs=false',
+      '-o',
+      join(packages, FRANZ_GO_PROGRAM),
+    ])
   })
   const missing = DEBIAN_PACKAGES.filter((name) => findCommand(name) === null)
   if (missing.length > 0) say(`Still to be installed, as root: apt-get install ${missing.join(' ')}`)
+}
+
+/** The path of a file in `bench/generators/` that the build does not copy to `dist/`. */
+export function generatorSource(name: string): string {
+  const paths = ['../generators/', '../../../bench/generators/'].map((folder) =>
+    fileURLToPath(new URL(folder + name, import.meta.url)),
+  )
+  return paths.find((path) => existsSync(path)) ?? paths[0]!
 }
 
 function run(command: string, commandLine: readonly string[]): void {

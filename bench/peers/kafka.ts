@@ -10,9 +10,8 @@ import { freePorts } from '../../cli/launch/free-ports.ts'
 import { awaitServing } from './await-serving.ts'
 import { KAFKA_JARS } from './install.ts'
 import type { KafkaLoadParameters } from './kafka-load.ts'
-import { connectLibrdkafka, findLibrdkafkaObstacle, LIBRDKAFKA } from './librdkafka.ts'
 import { findCommand, ServerGroup, ServerProcess } from './server-process.ts'
-import { ENCODED_ONCE, REPLICAS, type PeerContext, type System } from './system.ts'
+import { ENCODED_ONCE, REPLICAS, type PeerContext, type PeerLoad, type System } from './system.ts'
 import { connectWorker } from './worker-load.ts'
 
 const JVM_FLAGS = [
@@ -32,31 +31,36 @@ export const kafka: System = {
   name: 'Apache Kafka',
   acks: 'all',
   settings:
-    'three KRaft nodes with 1 GiB of heap each; acks=all, min.insync.replicas=2; flush.messages=1 where durability is disk; driven by Millrace’s own client and by librdkafka',
-  clients: ['', ENCODED_ONCE, LIBRDKAFKA],
+    'three KRaft nodes with 1 GiB of heap each; acks=all, min.insync.replicas=2; flush.messages=1 where durability is disk; driven by Millrace’s own client',
+  clients: ['', ENCODED_ONCE],
   findObstacle: async (context) => {
     if (findCommand('java') === null) return 'there is no java: install a Java 17 runtime'
     return existsSync(jarsOf(context)) ? null : 'its jars are missing: npm run bench -- install-peers'
   },
-  findClientObstacle: (context, client) => (client === LIBRDKAFKA ? findLibrdkafkaObstacle(context) : null),
   start: async (context, directory) => {
-    const { servers, bootstrap } = await startKafka(context, directory)
+    const servers = await startServingKafka(context, directory)
     const { durability } = context
-    const configs = durability === 'disk' ? { 'flush.messages': 1 } : {}
-    const spec = {
-      partitions: 1,
-      durability,
-      replicas: REPLICAS,
-      configs: { ...configs, 'retention.ms': -1 },
-    }
-    const parameters: KafkaLoadParameters = { bootstrap, spec }
-    const connect = (client: string) =>
-      client === LIBRDKAFKA
-        ? connectLibrdkafka(context, bootstrap, configs)
-        : connectWorker(context, 'kafka-load', { ...parameters, isEncodedOnce: client === ENCODED_ONCE })
-    await awaitServing(servers, connect)
+    const configs = { ...(durability === 'disk' && { 'flush.messages': 1 }), 'retention.ms': -1 }
+    const spec = { partitions: 1, durability, replicas: REPLICAS, configs }
+    const parameters: KafkaLoadParameters = { bootstrap: servers.bootstrap, spec }
+    const connect = (client: string): Promise<PeerLoad> =>
+      connectWorker(context, 'kafka-load', { ...parameters, isEncodedOnce: client === ENCODED_ONCE })
     return { servers, connect, stop: () => servers.stop() }
   },
+}
+
+/** Starts three nodes, and waits until they replicate a topic. */
+export async function startServingKafka(
+  context: PeerContext,
+  directory: string,
+): Promise<ServerGroup & { readonly bootstrap: string }> {
+  const { servers, bootstrap } = await startKafka(context, directory)
+  const parameters: KafkaLoadParameters = {
+    bootstrap,
+    spec: { partitions: 1, durability: 'os', replicas: REPLICAS, configs: {} },
+  }
+  await awaitServing(servers, () => connectWorker(context, 'kafka-load', parameters))
+  return Object.assign(servers, { bootstrap })
 }
 
 export interface KafkaOptions {

@@ -1,7 +1,6 @@
 /** Millrace itself: three brokers, each a process, driven over TCP as every other system is. */
 import { ClusterProcess } from '../cluster-process.ts'
 import type { KafkaLoadParameters } from './kafka-load.ts'
-import { connectLibrdkafka, findLibrdkafkaObstacle, LIBRDKAFKA } from './librdkafka.ts'
 import { ENCODED_ONCE, REPLICAS, type System } from './system.ts'
 import { connectWorker } from './worker-load.ts'
 
@@ -9,9 +8,8 @@ export const millrace: System = {
   name: 'Millrace',
   acks: 'all',
   settings: 'defaults of broker, producer and consumer',
-  clients: ['', ENCODED_ONCE, LIBRDKAFKA],
+  clients: ['', ENCODED_ONCE],
   findObstacle: async () => null,
-  findClientObstacle: (context, client) => (client === LIBRDKAFKA ? findLibrdkafkaObstacle(context) : null),
   start: async (context, directory) => {
     const cluster = await ClusterProcess.start(context, { directory })
     const { durability } = context
@@ -20,9 +18,7 @@ export const millrace: System = {
     return {
       servers: cluster,
       connect: (client) =>
-        client === LIBRDKAFKA
-          ? connectLibrdkafka(context, cluster.bootstrap, { durability })
-          : connectWorker(context, 'kafka-load', { ...parameters, isEncodedOnce: client === ENCODED_ONCE }),
+        connectWorker(context, 'kafka-load', { ...parameters, isEncodedOnce: client === ENCODED_ONCE }),
       stop: () => cluster.stop(),
     }
   },

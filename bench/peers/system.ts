@@ -32,8 +32,6 @@ export interface System {
   start(context: PeerContext, directory: string): Promise<RunningSystem>
   /** Names of the clients that drive it; each gets cases of its own. The first is the one whose name goes unsaid. */
   readonly clients: readonly string[]
-  /** Why one of the clients cannot be had here; null when it can. */
-  readonly findClientObstacle?: (context: PeerContext, client: string) => string | null
 }
 
 /** @param wanted - Parts of systems' names; empty: all. */

@@ -14,7 +14,14 @@ import type { FailOverResult, FailOverSetup, FailOverWork } from '../load/fail-o
 import { startLoad } from '../load/start-load.ts'
 import type { TopicSpec } from '../load/topics.ts'
 import type { Worker } from '../worker.ts'
-import { NO_CONDITIONS, type Case, type Workload, type WorkloadContext } from '../workload.ts'
+import {
+  NO_CONDITIONS,
+  type Conditions,
+  type Durability,
+  type Measurement,
+  type Workload,
+  type WorkloadContext,
+} from '../workload.ts'
 
 const RATE_PER_SECOND = 1000
 const RECORD_BYTES = 100
@@ -32,12 +39,15 @@ export const failOver: Workload = {
   open: async (context) => {
     const cluster = await ClusterProcess.start(context, { directory: join(context.directory, 'cluster') })
     const load = await startLoad(context, 'fail-over-load', cluster.url)
-    const endings: Ending[] = [
-      { name: 'leader killed', isController: false, end: (broker) => broker.kill() },
-      { name: 'leader and controller killed', isController: true, end: (broker) => broker.kill() },
+    const endings: readonly Ending[] = [
+      ...KILLINGS,
       { name: 'leader shut down', isController: false, end: (broker) => broker.stop() },
     ]
-    return endings.map((ending) => failOverCase(context, cluster, load, ending))
+    return endings.map((ending) => ({
+      name: ending.name,
+      conditions: failOverConditions('os'),
+      run: () => measureFailOver(context, cluster, load, ending, 'os'),
+    }))
   },
 }
 
@@ -48,53 +58,57 @@ interface Ending {
   readonly end: (broker: BrokerProcess) => Promise<void>
 }
 
+export const KILLINGS: readonly Ending[] = [
+  { name: 'leader killed', isController: false, end: (broker) => broker.kill() },
+  { name: 'leader and controller killed', isController: true, end: (broker) => broker.kill() },
+]
+
+export function failOverConditions(durability: Durability): Conditions {
+  return {
+    ...NO_CONDITIONS,
+    durability,
+    acks: 'all',
+    recordBytes: RECORD_BYTES,
+    replicas: CLUSTER_SIZE,
+    partitions: 1,
+    transport: 'WebSocket',
+    ratePerSecond: RATE_PER_SECOND,
+  }
+}
+
 let topicCount = 0
 
-function failOverCase(
-  context: WorkloadContext,
+/** @param load - A `fail-over-load` worker. */
+export async function measureFailOver(
+  { isToy }: WorkloadContext,
   cluster: ClusterProcess,
   load: Worker,
-  { name, isController, end }: Ending,
-): Case {
-  const durability = 'os'
-  const beforeMs = context.isToy ? TOY_BEFORE_MS : BEFORE_MS
-  const afterMs = context.isToy ? TOY_AFTER_MS : AFTER_MS
+  { isController, end }: Ending,
+  durability: Durability,
+): Promise<Measurement> {
+  const [beforeMs, afterMs] = isToy ? [TOY_BEFORE_MS, TOY_AFTER_MS] : [BEFORE_MS, AFTER_MS]
   const records = (RATE_PER_SECOND * (beforeMs + afterMs)) / 1000
+  const spec: TopicSpec = {
+    topic: `fail-over-${topicCount++}`,
+    partitions: 1,
+    durability,
+    replicas: CLUSTER_SIZE,
+  }
+  const { leader, sessionTimeoutMs } = (await load.call('prepare', { spec, isController })) as FailOverSetup
+  const work: FailOverWork = { recordBytes: RECORD_BYTES, records, ratePerSecond: RATE_PER_SECOND }
+  const running = load.call('run', work) as Promise<FailOverResult>
+  running.catch(() => undefined) // It is awaited below; the ending may fail first.
+  await sleep(beforeMs)
+  await end(cluster.get(leader))
+  const result = await running
+  await cluster.restart(leader)
+  await load.call('remove')
   return {
-    name,
-    conditions: {
-      ...NO_CONDITIONS,
-      durability,
-      acks: 'all',
-      recordBytes: RECORD_BYTES,
-      replicas: CLUSTER_SIZE,
-      partitions: 1,
-      transport: 'WebSocket',
-      ratePerSecond: RATE_PER_SECOND,
-    },
-    run: async () => {
-      const topic = `fail-over-${topicCount++}`
-      const spec: TopicSpec = { topic, partitions: 1, durability, replicas: CLUSTER_SIZE }
-      const { leader, sessionTimeoutMs } = (await load.call('prepare', {
-        spec,
-        isController,
-      })) as FailOverSetup
-      const work: FailOverWork = { recordBytes: RECORD_BYTES, records, ratePerSecond: RATE_PER_SECOND }
-      const running = load.call('run', work) as Promise<FailOverResult>
-      running.catch(() => undefined) // it is awaited below; the ending may fail first
-      await sleep(beforeMs)
-      await end(cluster.get(leader))
-      const result = await running
-      await cluster.restart(leader)
-      await load.call('remove')
-      return {
-        metrics: [
-          { name: 'without acks', unit: 'ms', value: result.gapMs, better: 'lower' },
-          { name: 'session timeout', unit: 'ms', value: sessionTimeoutMs, better: 'lower' },
-        ],
-        latency: Histogram.fromData(result.latency),
-        work: result.work,
-      }
-    },
+    metrics: [
+      { name: 'without acks', unit: 'ms', value: result.gapMs, better: 'lower' },
+      { name: 'session timeout', unit: 'ms', value: sessionTimeoutMs, better: 'lower' },
+    ],
+    latency: Histogram.fromData(result.latency),
+    work: result.work,
   }
 }

@@ -20,4 +20,6 @@ export interface Place {
   readonly dataDirectory: string | null
   /** Default of new topics: `disk`, `os` or `memory`. */
   readonly durability: string
+  /** With `--processes`: every process. `pid` is then the supervisor's, and the other fields are those of the first. */
+  readonly brokers?: readonly Place[]
 }

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { findComparisonTargets } from '../../bench/comparison-targets.ts'
-import { SEPARATOR } from '../../bench/comparison.ts'
-import type { CaseResult } from '../../bench/runner.ts'
-import { NO_CONDITIONS } from '../../bench/workload.ts'
+import { findComparisonTargets } from '../../../bench/compare/contest-targets.ts'
+import { SEPARATOR } from '../../../bench/compare/names.ts'
+import type { CaseResult } from '../../../bench/runner.ts'
+import { NO_CONDITIONS } from '../../../bench/workload.ts'
 
 const resultOf = (system: string, name: string, better: 'higher' | 'lower', median: number): CaseResult => ({
   workload: 'compare',

@@ -2,10 +2,10 @@
  * What Millrace set out to reach beside other systems: to be ahead of each of them in everything that is compared, at the median
  * of one run.
  */
-import { contestsOf, type Contest } from './comparison.ts'
-import { formatNumber } from './core/format.ts'
-import type { CaseResult } from './runner.ts'
-import type { TargetResult } from './target.ts'
+import { contestsOf, type Contest } from './contests.ts'
+import { formatNumber } from '../core/format.ts'
+import type { CaseResult } from '../runner.ts'
+import type { TargetResult } from '../target.ts'
 
 /** What decides: all of those that were measured. */
 const DECIDING = [

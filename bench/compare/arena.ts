@@ -1,0 +1,148 @@
+/**
+ * Runs the cases of a comparison. Each system starts when a case first needs it and stays up, idle while another is measured: a
+ * restart would discard its compiled code, and a pause would expire its sessions. Before each case the arena waits for the systems
+ * to go idle and syncs the volume, so that no case pays for the one before.
+ */
+import { spawnSync } from 'node:child_process'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { PeerContext } from '../peers/system.ts'
+import type { Absence } from '../report.ts'
+import type { Measured } from '../usage.ts'
+import type { Case, Conditions, Measurement, Workload } from '../workload.ts'
+import type { ClientName } from '../generators/generator.ts'
+import { caseName, SUITE_WORKLOADS, type SuiteName } from './names.ts'
+
+export interface CompareOptions {
+  readonly packages: string
+  /** Parts of systems' names; empty: all. */
+  readonly wanted: readonly string[]
+  /** A built checkout of another commit. */
+  readonly baseline: string | null
+  /** For the cases that name no client. */
+  readonly client: ClientName
+  /** Of each system. */
+  readonly warmUpMs: number
+  /** Of each timed run. */
+  readonly durationMs: number
+  /** Told of each system or client that cannot be measured here. */
+  readonly onAbsent: (absence: Absence) => void
+}
+
+export interface CaseSpec<T> {
+  readonly system: string
+  readonly what: string
+  /** Default: `what`, so that the systems take turns. */
+  readonly section?: string | undefined
+  readonly conditions: Conditions
+  /** Starts what the case needs. Neither measured nor under the deadline. */
+  readonly open: () => Promise<T>
+  readonly run: (opened: T) => Promise<Measurement>
+  /** Stops the load of a run that missed its deadline. */
+  readonly abort?: (opened: T) => Promise<void>
+}
+
+const CASE_MS_MAX = 150_000
+const IDLE_CORES = 0.3
+const IDLE_SAMPLE_MS = 200
+const SETTLE_MS_MAX = 3000
+/** The topics of a section are deleted at its end, and those of the next are created. */
+const SECTION_SETTLE_MS_MAX = 15_000
+
+export function suiteOf(
+  name: SuiteName,
+  options: CompareOptions,
+  open: (arena: Arena) => Promise<readonly Case[]>,
+): Workload {
+  return {
+    name: SUITE_WORKLOADS[name],
+    summary: `the ${name} suite of compare`,
+    warmsItself: true,
+    open: (context) => open(new Arena({ ...context, packages: options.packages }, options)),
+  }
+}
+
+export class Arena {
+  readonly context: PeerContext
+  readonly options: CompareOptions
+  readonly #running: Measured[] = []
+  readonly #atSectionEnd: (() => Promise<void>)[] = []
+  #section: string | null = null
+
+  constructor(context: PeerContext, options: CompareOptions) {
+    this.context = context
+    this.options = options
+  }
+
+  /** @returns What starts the system at its first call. */
+  enter<T extends { readonly servers: Measured }>(start: () => Promise<T>): () => Promise<T> {
+    return once(async () => {
+      const started = await start()
+      this.#running.push(started.servers)
+      return started
+    })
+  }
+
+  /** Calls `turn` until the warm-up time has passed, which is the same for every system. */
+  async warmUp(turn: (index: number) => Promise<void>, durationMs = this.options.warmUpMs): Promise<void> {
+    const endMs = performance.now() + durationMs
+    for (let index = 0; performance.now() < endMs; index++) await this.#withDeadline(turn(index))
+  }
+
+  /** Runs `task` before the first case of another section. */
+  atSectionEnd(task: () => Promise<void>): void {
+    this.#atSectionEnd.push(task)
+  }
+
+  caseOf<T>({ system, what, section = what, conditions, open, run, abort }: CaseSpec<T>): Case {
+    return {
+      name: caseName(system, what),
+      section,
+      conditions,
+      run: async () => {
+        const isNewSection = section !== this.#section
+        this.#section = section
+        for (const task of isNewSection ? this.#atSectionEnd.splice(0) : []) await task()
+        const opened = await open()
+        await this.#settle(isNewSection ? SECTION_SETTLE_MS_MAX : SETTLE_MS_MAX)
+        try {
+          return await this.#withDeadline(run(opened))
+        } catch (error) {
+          await abort?.(opened)
+          throw error
+        }
+      },
+    }
+  }
+
+  async #withDeadline<T>(work: Promise<T>): Promise<T> {
+    const limitMs = CASE_MS_MAX + this.options.durationMs
+    const finished = new AbortController()
+    const expire = async (): Promise<never> => {
+      await sleep(limitMs, null, { signal: finished.signal, ref: false })
+      throw new Error(`Cannot finish the case: it took more than ${limitMs / 1e3} s`)
+    }
+    try {
+      return await Promise.race([work, expire()])
+    } finally {
+      finished.abort()
+    }
+  }
+
+  async #settle(waitMsMax: number): Promise<void> {
+    if (this.context.isToy) return
+    const cpuMs = (): number => this.#running.reduce((sum, servers) => sum + (servers.findCpuMs() ?? 0), 0)
+    const endMs = performance.now() + waitMsMax
+    for (let isIdle = false; !isIdle && performance.now() < endMs;) {
+      const beforeMs = cpuMs()
+      await sleep(IDLE_SAMPLE_MS)
+      isIdle = cpuMs() - beforeMs <= IDLE_CORES * IDLE_SAMPLE_MS
+    }
+    spawnSync('sync', ['-f', this.context.directory]) // Where the command is missing, writeback is left to the system.
+  }
+}
+
+/** @returns A function that calls `create` at most once. */
+export function once<T>(create: () => Promise<T>): () => Promise<T> {
+  let created: Promise<T> | null = null
+  return () => (created ??= create())
+}

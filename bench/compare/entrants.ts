@@ -1,0 +1,128 @@
+/** The clusters of the kafka and mixed suites: Millrace, Kafka, and optionally another build of Millrace. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { ClusterProcess } from '../cluster-process.ts'
+import type { ClientName, Generator } from '../generators/generator.ts'
+import { findGenerator } from '../generators/open-generator.ts'
+import { kafka, startServingKafka } from '../peers/kafka.ts'
+import { millrace } from '../peers/millrace.ts'
+import { isWanted } from '../peers/system.ts'
+import { once, type Arena } from './arena.ts'
+import { SYSTEM, type SystemName } from './names.ts'
+import { TopicCluster, type Servers, type TopicSettings, type Write } from './topic-cluster.ts'
+
+/** A cluster with the settings of its topics. */
+export interface Entrant<S extends Servers = Servers> {
+  readonly name: SystemName
+  readonly settings: TopicSettings
+  /** Starts the cluster and warms it up, at the first call. */
+  readonly open: () => Promise<TopicCluster<S>>
+  /** Null if the client is not installed. */
+  readonly findGenerator: (client: ClientName) => Generator | null
+}
+
+export interface MillraceEntrant extends Entrant<ClusterProcess> {
+  /** The `main.js` of the baseline. */
+  readonly main: string | undefined
+}
+
+export interface Entrants {
+  readonly builds: readonly MillraceEntrant[]
+  readonly all: readonly Entrant[]
+}
+
+export const BULK: Write = {
+  recordBytes: 1024,
+  compression: 'none',
+  producers: 1,
+  inFlightBytes: 8 * 2 ** 20,
+  ratePerSecond: null,
+}
+
+/** A just-in-time compiler needs to see each path often. `millrace` warms up the process of that generator too. */
+const WARM_UP: readonly { partitions: number; load: Write; reads?: true; client?: ClientName }[] = [
+  { partitions: 3, load: BULK, reads: true },
+  { partitions: 16, load: { ...BULK, producers: 32, inFlightBytes: 2 ** 18 } },
+  { partitions: 3, load: { ...BULK, ratePerSecond: 4000 } },
+  { partitions: 64, load: { ...BULK, recordBytes: 100 } },
+  { partitions: 3, load: { ...BULK, compression: 'lz4' } },
+  { partitions: 3, load: { ...BULK, compression: 'zstd' } },
+  { partitions: 3, load: BULK, reads: true, client: 'millrace' },
+]
+const WARM_UP_TURN_MS = 1500
+
+const DISK: TopicSettings = { durability: 'disk' }
+const OS: TopicSettings = { durability: 'os' }
+const KAFKA_DEFAULT: TopicSettings = { durability: 'os', configs: {} }
+const KAFKA_FLUSH: TopicSettings = { durability: 'disk', configs: { 'flush.messages': 1 } }
+
+/** Starts nothing yet. @throws {Error} If the baseline is not built. */
+export async function findEntrants(arena: Arena): Promise<Entrants> {
+  const { context, options } = arena
+  const builds = [
+    ...(isWanted(millrace, options.wanted) ? buildEntrants(arena, null, SYSTEM.disk, SYSTEM.os) : []),
+    ...(options.baseline === null
+      ? []
+      : buildEntrants(arena, options.baseline, SYSTEM.baselineDisk, SYSTEM.baselineOs)),
+  ]
+  if (!isWanted(kafka, options.wanted)) return { builds, all: builds }
+  const why = await kafka.findObstacle(context)
+  if (why !== null) {
+    options.onAbsent({ system: kafka.name, why })
+    return { builds, all: builds }
+  }
+  const cluster = enter(arena, null, KAFKA_DEFAULT, () =>
+    startServingKafka(context, join(context.directory, 'kafka')),
+  )
+  const kafkas = [
+    { ...cluster, name: SYSTEM.kafka, settings: KAFKA_DEFAULT },
+    { ...cluster, name: SYSTEM.kafkaFlush, settings: KAFKA_FLUSH },
+  ]
+  return { builds, all: [...builds, ...kafkas] }
+}
+
+function buildEntrants(
+  arena: Arena,
+  checkout: string | null,
+  disk: SystemName,
+  os: SystemName,
+): MillraceEntrant[] {
+  const { context } = arena
+  if (checkout !== null && !existsSync(join(checkout, 'dist/lib/index.js')))
+    throw new Error(`Cannot use the baseline ${checkout}: it has no build; run npm run build there`)
+  const main = checkout === null ? undefined : join(checkout, 'dist/cli/main.js')
+  const library = checkout === null ? null : join(checkout, 'dist/src/index.js')
+  const directory = join(context.directory, checkout === null ? 'millrace' : 'baseline')
+  const cluster = enter(arena, library, DISK, () => ClusterProcess.start(context, { directory, main }))
+  return [
+    { ...cluster, main, name: disk, settings: DISK },
+    { ...cluster, main, name: os, settings: OS },
+  ]
+}
+
+function enter<S extends Servers>(
+  arena: Arena,
+  library: string | null,
+  settings: TopicSettings,
+  start: () => Promise<S>,
+): Pick<Entrant<S>, 'open' | 'findGenerator'> {
+  const generators = new Map<ClientName, Generator | null>()
+  const generatorOf = (client: ClientName): Generator | null => {
+    if (!generators.has(client)) generators.set(client, findGenerator(arena.context, client, library))
+    return generators.get(client)!
+  }
+  const started = arena.enter(async () => new TopicCluster(arena.context, await start()))
+  const open = once(async () => {
+    const cluster = await started()
+    await arena.warmUp(async (turn) => {
+      const { partitions, load, reads, client = arena.options.client } = WARM_UP[turn % WARM_UP.length]!
+      const generator = generatorOf(client) ?? generatorOf('millrace')!
+      await cluster.withTopic(settings, partitions, async (spec) => {
+        await cluster.write(generator, spec, load, { leadInMs: 0, durationMs: WARM_UP_TURN_MS })
+        if (reads === true) await (await cluster.prepareRead(generator, spec, 0))()
+      })
+    })
+    return cluster
+  })
+  return { open, findGenerator: generatorOf }
+}

@@ -1,0 +1,89 @@
+/** The headline figures: Millrace with fsync beside Apache Kafka without it, three replicas, driven by a foreign client. */
+import { join } from 'node:path'
+import { CLIENTS } from '../generators/generator.ts'
+import { measureSharedDisk, measureSyncs } from '../limits/disk.ts'
+import { startLoad } from '../load/start-load.ts'
+import { REPLICAS } from '../peers/system.ts'
+import { NO_CONDITIONS, type Case, type Measurement, type Workload } from '../workload.ts'
+import { failOverConditions, KILLINGS, measureFailOver } from '../workloads/fail-over.ts'
+import { once, suiteOf, type Arena, type CompareOptions } from './arena.ts'
+import { BULK, findEntrants, type MillraceEntrant } from './entrants.ts'
+import { SYSTEM } from './names.ts'
+import { processCases } from './process-cases.ts'
+import { nameOf, TopicCases, type Plan } from './topic-cases.ts'
+import type { Write } from './topic-cluster.ts'
+
+const systems = [SYSTEM.disk, SYSTEM.kafka, SYSTEM.baselineDisk]
+const PACED: Partial<Write> = { ratePerSecond: 2000 }
+
+const partitionsOf = (count: number): string => (count === 1 ? '1 partition' : `${count} partitions`)
+
+function write(what: string, partitions: number, load: Partial<Write> = {}): Plan {
+  return { what: `${what}, ${partitionsOf(partitions)}`, systems, partitions, write: { ...BULK, ...load } }
+}
+
+function read(partitions: number): Plan {
+  const what = `read 1 KiB, ${partitionsOf(partitions)}`
+  return { what, section: what, systems, partitions, reads: true }
+}
+
+export function kafkaSuite(options: CompareOptions): Workload {
+  return suiteOf('kafka', options, async (arena) => {
+    const { builds, all } = await findEntrants(arena)
+    const cases = new TopicCases(arena, all)
+    const others = CLIENTS.filter((client) => client !== options.client)
+    const [bulk, paced] = [write('produce 1 KiB', 1), write('ack at 2,000/s', 1, PACED)]
+    const path = join(arena.context.directory, 'disk-alone')
+    // Kafka keeps getting faster after its warm-up, so the case that is quoted most does not run first.
+    return [
+      ...cases.of(write('produce 100 B', 16, { recordBytes: 100 })),
+      ...cases.of(write('produce lz4 JSON', 16, { compression: 'lz4' })),
+      ...cases.of(write('produce zstd JSON', 16, { compression: 'zstd' })),
+      ...cases.of(write('100 producers', 16, { producers: 100 })),
+      ...cases.of(write('produce 1 KiB', 128)),
+      ...cases.of(bulk),
+      diskCase(arena, bulk, () => measureSharedDisk(path, REPLICAS, arena.context.isToy)),
+      ...others.flatMap((client) => cases.of({ ...bulk, client })),
+      ...[options.client, ...others].flatMap((client) => cases.of({ ...read(1), client })),
+      ...cases.of(read(128)),
+      ...cases.of(paced),
+      diskCase(arena, paced, () => measureSyncs(path, arena.context.isToy)),
+      ...cases.of(write('ack at 2,000/s', 128, PACED)),
+      ...processCases(arena, builds),
+      // A broker that is killed comes back cold, and deleting this many partitions keeps a cluster busy.
+      ...cases.of(write('produce 1 KiB', 1280)),
+      ...builds
+        .filter(({ settings }) => settings.durability === 'disk')
+        .flatMap((build) => failOverCases(arena, build)),
+    ]
+  })
+}
+
+/** Plain writes and fdatasync on the same volume, in turn with the systems of `plan`. */
+function diskCase(arena: Arena, plan: Plan, run: () => Promise<Measurement>): Case {
+  const conditions = { ...NO_CONDITIONS, durability: 'disk' as const }
+  return arena.caseOf({
+    system: 'Disk alone',
+    what: nameOf(arena, plan),
+    conditions,
+    open: async () => null,
+    run,
+  })
+}
+
+function failOverCases(arena: Arena, { name, open }: MillraceEntrant): Case[] {
+  const { context } = arena
+  const prepare = once(async () => {
+    const { servers } = await open()
+    return { servers, load: await startLoad(context, 'fail-over-load', servers.bootstrap) }
+  })
+  return KILLINGS.map((ending) =>
+    arena.caseOf({
+      system: name,
+      what: `failover, ${ending.name}, own client`,
+      conditions: { ...failOverConditions('disk'), transport: 'TCP' },
+      open: prepare,
+      run: ({ servers, load }) => measureFailOver(context, servers, load, ending, 'disk'),
+    }),
+  )
+}

@@ -1,0 +1,32 @@
+/** The names of a comparison. A case is named `<system>: <what>`. */
+
+export const SUITES = ['kafka', 'mixed', 'systems'] as const
+export type SuiteName = (typeof SUITES)[number]
+
+/** The `workload` of each suite's results. */
+export const SUITE_WORKLOADS: Readonly<Record<SuiteName, string>> = {
+  kafka: 'versus-kafka',
+  mixed: 'mixed',
+  systems: 'compare',
+}
+
+export const SEPARATOR = ': '
+
+/** The baseline is another build of Millrace. `disk` syncs before it acknowledges; `os` and Kafka's default do not. */
+export const SYSTEM = {
+  disk: 'Millrace disk',
+  os: 'Millrace os',
+  kafka: 'Kafka',
+  kafkaFlush: 'Kafka flush.messages=1',
+  baselineDisk: 'Baseline disk',
+  baselineOs: 'Baseline os',
+} as const
+
+export type SystemName = (typeof SYSTEM)[keyof typeof SYSTEM]
+
+export const caseName = (system: string, what: string): string => `${system}${SEPARATOR}${what}`
+
+export function splitName(name: string): { readonly system: string; readonly what: string } {
+  const at = name.indexOf(SEPARATOR)
+  return { system: name.slice(0, at), what: name.slice(at + SEPARATOR.length) }
+}

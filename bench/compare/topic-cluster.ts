@@ -1,0 +1,132 @@
+/** A running cluster that speaks Kafka's protocol. It creates the topics of a comparison and checks what the generators report. */
+import { Client } from '../../src/index.ts'
+import { Histogram } from '../core/histogram.ts'
+import { awaitOffsetRanges } from '../core/offset-ranges.ts'
+import type { Generator, Order, Outcome, WriteLoad } from '../generators/generator.ts'
+import { createTopic, deleteTopic, requireInSync, type TopicSpec } from '../load/topics.ts'
+import { REPLICAS } from '../peers/system.ts'
+import type { ProcessGroup } from '../process-group.ts'
+import { measureUsage } from '../usage.ts'
+import type { Measurement, Metric, WorkloadContext } from '../workload.ts'
+
+export type TopicSettings = Pick<TopicSpec, 'durability' | 'configs'>
+export type Timing = Pick<Order, 'leadInMs' | 'durationMs'>
+
+/** `url` is for WebSocket. */
+export type Servers = ProcessGroup & { readonly bootstrap: string; readonly url?: string }
+
+export interface Write extends WriteLoad {
+  /** Falls back to TCP on a cluster without WebSocket. */
+  readonly isWebSocket?: true
+}
+
+const NEVER = new AbortController().signal
+const BOOTSTRAP_MS_MAX = 90_000
+
+let topicCount = 0
+
+export class TopicCluster<S extends Servers = Servers> {
+  readonly servers: S
+  readonly #admin: Client
+
+  constructor(context: Pick<WorkloadContext, 'onClose'>, servers: S) {
+    this.servers = servers
+    this.#admin = new Client({ bootstrap: servers.bootstrap, bootstrapTimeoutMs: BOOTSTRAP_MS_MAX })
+    context.onClose(() => this.#admin.close())
+  }
+
+  async createTopic(settings: TopicSettings, partitions: number): Promise<TopicSpec> {
+    const spec = { ...settings, topic: `compare-${topicCount++}`, partitions, replicas: REPLICAS }
+    await createTopic(this.#admin, spec)
+    await this.#countRecords(spec) // Every leader responds.
+    return spec
+  }
+
+  deleteTopic({ topic }: TopicSpec): Promise<void> {
+    return deleteTopic(this.#admin, topic)
+  }
+
+  async withTopic<T>(
+    settings: TopicSettings,
+    partitions: number,
+    work: (spec: TopicSpec) => Promise<T>,
+  ): Promise<T> {
+    const spec = await this.createTopic(settings, partitions)
+    try {
+      return await work(spec)
+    } finally {
+      await this.deleteTopic(spec)
+    }
+  }
+
+  /** @throws {Error} If the topic did not grow by the acknowledged records, or a replica left the ISR. */
+  async write(generator: Generator, spec: TopicSpec, load: Write, timing: Timing): Promise<Measurement> {
+    const { topic, partitions } = spec
+    const { bootstrap: tcp, url = tcp } = this.servers
+    const bootstrap = load.isWebSocket === true ? url : tcp
+    const run = await generator.prepare({ kind: 'write', ...load, ...timing, bootstrap, topic, partitions })
+    const countBefore = await this.#countRecords(spec)
+    const { outcome, measurement } = await measureOutcome(this.servers, run, timing)
+    // With consumers, the outcome counts deliveries.
+    const acknowledged = outcome.records / (load.consumers ?? 1)
+    const stored = (await this.#countRecords(spec)) - countBefore
+    if (stored !== acknowledged)
+      throw new Error(
+        `Cannot measure '${topic}': ${acknowledged} records were acknowledged, but ${stored} are stored`,
+      )
+    await requireInSync(this.#admin, spec)
+    return measurement
+  }
+
+  /** Connects and reads the topic once. @returns What measures further reads; it throws if one is incomplete. */
+  async prepareRead(
+    generator: Generator,
+    spec: TopicSpec,
+    durationMs: number,
+  ): Promise<() => Promise<Measurement>> {
+    const { topic, partitions } = spec
+    const records = await this.#countRecords(spec)
+    const order = { bootstrap: this.servers.bootstrap, topic, partitions, records, leadInMs: 0, durationMs }
+    const run = await generator.prepare({ kind: 'read', ...order })
+    return async () => {
+      const { outcome, measurement } = await measureOutcome(this.servers, run, order)
+      if (outcome.records % records !== 0)
+        throw new Error(
+          `Cannot measure '${topic}': ${outcome.records} records were read, expected a multiple of ${records}`,
+        )
+      return measurement
+    }
+  }
+
+  async #countRecords({ topic, partitions }: TopicSpec): Promise<number> {
+    const ranges = await awaitOffsetRanges(this.#admin, topic, partitions, NEVER)
+    return ranges.reduce((sum, { endOffset }) => sum + endOffset, 0)
+  }
+}
+
+/** Rates, latency, and the CPU and memory of the brokers while `run` runs. */
+export async function measureOutcome(
+  servers: ProcessGroup,
+  run: () => Promise<Outcome>,
+  { durationMs }: Pick<Timing, 'durationMs'>,
+): Promise<{ outcome: Outcome; measurement: Measurement }> {
+  const beforeMs = servers.findCpuMsOfEach()
+  const running = run()
+  const { metrics, work } = await measureUsage(servers, async () => ({
+    ...(await running),
+    work: `${durationMs} ms`,
+  }))
+  const outcome = await running
+  // The busiest first, because leadership differs between repetitions.
+  const each = (servers.findCpuMsOfEach() ?? [])
+    .map((afterMs, index) => (1e3 * (afterMs - beforeMs![index]!)) / outcome.records)
+    .sort((a, b) => b - a)
+    .map((value, index): Metric => ({
+      name: `process ${index + 1} CPU`,
+      unit: 's/M records',
+      value,
+      better: 'lower',
+    }))
+  const latency = outcome.latency === null ? {} : { latency: Histogram.fromData(outcome.latency) }
+  return { outcome, measurement: { metrics: [...metrics, ...each], work, ...latency } }
+}

@@ -1,0 +1,181 @@
+// The franz-go load generator. See ../program.ts for its protocol, and ../generator.ts for the order.
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+type order struct {
+	Kind, Bootstrap, Topic, Compression                        string
+	Partitions, RecordBytes, InFlightBytes, Producers, Records int
+	RatePerSecond, RecordsMax                                  int
+	DurationMs, LeadInMs                                       float64
+}
+
+type result struct {
+	Records   int     `json:"records"`
+	Bytes     int     `json:"bytes"`
+	ElapsedMs float64 `json:"elapsedMs"`
+	CPUMs     float64 `json:"cpuMs"`
+	LatencyNs []int64 `json:"latencyNs"`
+}
+
+// Without a rate, the latency of one record in this many is sampled. A prime, so that it visits all partitions.
+const sampleEvery = 61
+
+// More bytes than a batch holds, so that a codec finds no repeated value.
+const poolBytes = 4 << 20
+
+var ctx = context.Background()
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func (o order) client(options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(strings.Split(o.Bootstrap, ",")...), kgo.DisableClientMetrics())...)
+	check(err)
+	return client
+}
+
+// Random bytes, or JSON if there is a codec.
+func (o order) values() [][]byte {
+	random := rand.NewChaCha8([32]byte{})
+	values := make([][]byte, max(1, poolBytes/o.RecordBytes))
+	for index := range values {
+		value := make([]byte, o.RecordBytes)
+		random.Read(value)
+		if o.Compression != "none" {
+			value = nil
+			for len(value) < o.RecordBytes {
+				value = fmt.Appendf(value, `{"user":"%012x","event":"page_view","status":200,"region":"eu-west"},`, random.Uint64()>>16)
+			}
+		}
+		values[index] = value[:o.RecordBytes]
+	}
+	return values
+}
+
+// Connects the producers. The returned function writes for a time and waits for every acknowledgement.
+func (o order) writer() func(time.Duration) result {
+	codec := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}[o.Compression]
+	values := o.values()
+	record := func(index int) *kgo.Record {
+		return &kgo.Record{Partition: int32(index % o.Partitions), Key: []byte(strconv.Itoa(index)), Value: values[index%len(values)]}
+	}
+	acknowledged := func(_ *kgo.Record, err error) { check(err) }
+	clients := make([]*kgo.Client, o.Producers)
+	for index := range clients {
+		clients[index] = o.client(kgo.DefaultProduceTopic(o.Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+			kgo.ProducerBatchCompression(codec), kgo.MaxBufferedRecords(max(1, o.InFlightBytes/o.RecordBytes/o.Producers)))
+		for partition := range o.Partitions {
+			clients[index].Produce(ctx, record(partition), acknowledged)
+		}
+	}
+	for _, client := range clients {
+		check(client.Flush(ctx))
+	}
+	return func(duration time.Duration) (total result) {
+		var lock sync.Mutex
+		var group sync.WaitGroup
+		timed := func(since time.Time) func(*kgo.Record, error) {
+			return func(_ *kgo.Record, err error) {
+				check(err)
+				lock.Lock()
+				defer lock.Unlock()
+				total.LatencyNs = append(total.LatencyNs, int64(time.Since(since)))
+			}
+		}
+		start := time.Now()
+		for number, client := range clients {
+			group.Go(func() {
+				count := 0
+				for ; ; count++ {
+					promise := acknowledged
+					if o.RatePerSecond > 0 {
+						due := time.Duration(count*o.Producers+number) * time.Second / time.Duration(o.RatePerSecond)
+						if due >= duration {
+							break
+						}
+						time.Sleep(time.Until(start.Add(due)))
+						promise = timed(start.Add(due))
+					} else if count%sampleEvery == 0 {
+						if time.Since(start) >= duration || (o.RecordsMax > 0 && count >= o.RecordsMax) {
+							break
+						}
+						promise = timed(time.Now())
+					}
+					client.Produce(ctx, record(count+number), promise)
+				}
+				check(client.Flush(ctx))
+				lock.Lock()
+				defer lock.Unlock()
+				total.Records += count
+			})
+		}
+		group.Wait()
+		total.Bytes = total.Records * o.RecordBytes
+		return total
+	}
+}
+
+// Reads the whole topic, at least once, until the time has passed.
+func (o order) read(duration time.Duration) (total result) {
+	for start := time.Now(); total.Records == 0 || time.Since(start) < duration; {
+		client := o.client(kgo.ConsumeTopics(o.Topic))
+		for end := total.Records + o.Records; total.Records < end; {
+			fetches := client.PollFetches(ctx)
+			check(fetches.Err())
+			fetches.EachRecord(func(record *kgo.Record) {
+				total.Records++
+				total.Bytes += len(record.Value)
+			})
+		}
+		go client.Close()
+	}
+	return total
+}
+
+func cpuMs() float64 {
+	var usage syscall.Rusage
+	check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e6
+}
+
+func main() {
+	var o order
+	check(json.Unmarshal([]byte(os.Args[1]), &o))
+	started := make(chan bool)
+	go func() {
+		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+			started <- true
+		}
+		os.Exit(1)
+	}()
+	run := o.read
+	if o.Kind == "write" {
+		run = o.writer()
+	}
+	run(time.Duration(o.LeadInMs * 1e6))
+	fmt.Println("ready")
+	<-started
+	start, startCPUMs := time.Now(), cpuMs()
+	total := run(time.Duration(o.DurationMs * 1e6))
+	total.ElapsedMs, total.CPUMs = time.Since(start).Seconds()*1e3, cpuMs()-startCPUMs
+	check(json.NewEncoder(os.Stdout).Encode(total))
+}
