@@ -144,7 +144,7 @@ class Drain {
     if (leftCount > 0 && stuckCount === leftCount) {
       throw new CommandError(
         EXIT.failed,
-        `Cannot move ${counted(leftCount, 'partition')} away from broker ${this.#id}: every other live broker has a replica already`,
+        `Cannot move ${counted(leftCount, 'partition')} away from broker ${this.#id}: every other live broker has a replica already, or shares a machine with one while another machine is down`,
         'Start one more broker, or lower the replication factor with `millrace topic reassign TOPIC --spread --replication-factor N`',
       )
     }

@@ -47,6 +47,11 @@ export function spread(
   return withLeaders(plan, brokers)
 }
 
+/** Brokers behind one host count as different machines if their racks differ. */
+export function countMachines(brokers: readonly Pick<SpreadBroker, 'rack' | 'host'>[]): number {
+  return new Set(brokers.map(({ rack, host }) => `${host} ${rack}`)).size
+}
+
 class Places {
   readonly #brokers: ReadonlyMap<number, SpreadBroker>
   /** Replicas of the plan. */

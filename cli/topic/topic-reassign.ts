@@ -15,7 +15,7 @@ import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import { waitFor } from '../terminal/progress.ts'
-import { spread } from './spread.ts'
+import { countMachines, spread } from './spread.ts'
 
 interface ReassignOptions extends OutputOptions {
   readonly partitions?: readonly number[]
@@ -186,6 +186,14 @@ async function plan(
         EXIT.usage,
         `Cannot spread ${counted(factor, 'replica')} over ${counted(allowed.length, 'broker')}: each replica needs a different broker`,
         'Start more brokers, or lower --replication-factor',
+      )
+    }
+    const machineCount = countMachines(allowed)
+    if (options.brokers === undefined && machineCount < Math.min(factor, countMachines(brokers))) {
+      throw new CommandError(
+        EXIT.failed,
+        `Cannot spread ${counted(factor, 'replica')} over ${counted(machineCount, 'machine')}: another machine is down`,
+        'Start it, or name the brokers with --brokers to put several replicas on one machine',
       )
     }
     const places = allowed.map(({ id, rack, host }) => ({

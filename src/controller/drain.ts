@@ -1,17 +1,18 @@
 /**
  * Moves all replicas off one broker, because it is being decommissioned or has been down for too long. Each goes to a
  * broker without a replica of the partition. A rack and a machine without one are preferred, and then the broker with
- * the fewest replicas.
+ * the fewest replicas. A replica waits for a machine that is down rather than join another on the same machine.
  */
-import type { ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
+import type { BrokerImage, ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
 import { liveBrokers } from '../metadata/cluster-image.ts'
 import { PARTITIONS_PER_MOVE_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import type { Operation } from './operation.ts'
 import { electionRules } from './elections.ts'
-import { FailureDomains } from './failure-domains.ts'
+import { FailureDomains, FULL_OVERLAP } from './failure-domains.ts'
 import { changeOf } from './partition-change.ts'
+import { offlineBrokers } from './placement.ts'
 import { startReassignment } from './reassignments.ts'
 
 export interface DrainBroker {
@@ -84,7 +85,7 @@ function replicaCounts(image: ClusterImage): Map<number, number> {
   return counts
 }
 
-/** The broker to take over the replica of `brokerId`; null if every live broker already has one. */
+/** The broker to take over the replica of `brokerId`; null if no live broker is suitable. */
 function findSubstitute(
   { replicas, removingReplicas }: PartitionImage,
   brokerId: number,
@@ -103,5 +104,8 @@ function findSubstitute(
       (candidate.overlap === best.overlap ? candidate.load < best.load : candidate.overlap < best.overlap)
     if (isBetter) best = candidate
   }
+  const isApart = (broker: BrokerImage): boolean =>
+    broker.id !== brokerId && domains.overlap(broker) < FULL_OVERLAP
+  if (best?.overlap === FULL_OVERLAP && offlineBrokers(image).some(isApart)) return null
   return best?.id ?? null
 }

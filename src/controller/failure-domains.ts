@@ -11,6 +11,9 @@ import type { BrokerImage } from '../metadata/cluster-image.ts'
 export const OVERLAPS = [0, 1, 2, 3] as const
 export type Overlap = (typeof OVERLAPS)[number]
 
+/** A replica there would add no protection against the loss of a machine. */
+export const FULL_OVERLAP: Overlap = 3
+
 export class FailureDomains {
   readonly #racks = new Set<string>()
   readonly #machines = new Set<string>()

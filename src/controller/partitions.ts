@@ -12,7 +12,13 @@ import { isInternalTopic } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
 import type { Operation, DecisionContext } from './operation.ts'
-import { checkAssignment, checkedGrowth, newPartitionRecord, placeReplicas } from './placement.ts'
+import {
+  checkAssignment,
+  checkedGrowth,
+  newPartitionRecord,
+  offlineBrokers,
+  placeReplicas,
+} from './placement.ts'
 
 type CreatePartitionsRequest = RequestOf<'CreatePartitions'>
 type CreatePartitionsResponse = ResponseOf<'CreatePartitions'>
@@ -142,10 +148,14 @@ function placedAssignments(
     brokers.findIndex((broker) => broker.id === topic.partitions[0]!.replicas[0]),
   )
   const firstIndex = topic.partitions.length
-  return placeReplicas(brokers, {
-    start,
-    firstIndex,
-    partitionCount: count - firstIndex,
-    replicationFactor,
-  })
+  return placeReplicas(
+    brokers,
+    {
+      start,
+      firstIndex,
+      partitionCount: count - firstIndex,
+      replicationFactor,
+    },
+    offlineBrokers(image),
+  )
 }

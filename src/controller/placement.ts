@@ -2,7 +2,7 @@
  * Replica placement. Leaders are assigned round-robin over the live brokers, starting at one with the fewest preferred
  * leaderships, so that many small topics spread evenly. Followers come after the leader, shifted by one in each round,
  * so that a failed broker's load spreads over all others. Two replicas of a partition share a rack only if no rack is
- * without one, and likewise for machines.
+ * without one, and likewise for machines. A machine that is down counts: its replica starts out of sync and catches up.
  */
 import { assert } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -15,8 +15,9 @@ import {
 } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { Rejection } from './operation.ts'
+import type { Overlap } from './failure-domains.ts'
 import { isAvailable } from './elections.ts'
-import { OVERLAPS, FailureDomains } from './failure-domains.ts'
+import { FailureDomains, FULL_OVERLAP, OVERLAPS } from './failure-domains.ts'
 
 /** Counts each broker's preferred leaderships, including those that the current request adds. */
 export class LeaderTally {
@@ -58,11 +59,13 @@ function addTo(counts: Map<number, number>, [leader]: readonly number[]): void {
  * @param brokers - The candidates, ordered by ID.
  * @param start - The index of the broker that leads partition 0.
  * @param firstIndex - The index of the first partition to place.
+ * @param offline - Used only instead of a second replica on one machine.
  * @returns The replicas of each partition, the leader first.
  */
 export function placeReplicas(
   brokers: readonly BrokerImage[],
   options: { start: number; firstIndex: number; partitionCount: number; replicationFactor: number },
+  offline: readonly BrokerImage[] = [],
 ): number[][] {
   const { start, firstIndex, partitionCount, replicationFactor } = options
   assert(
@@ -73,13 +76,19 @@ export function placeReplicas(
   for (let index = firstIndex; index < firstIndex + partitionCount; index++) {
     const leaderIndex = (start + index) % brokers.length
     const round = Math.floor((start + index) / brokers.length)
-    placed.push(pickFrom(brokers, leaderIndex, round, replicationFactor))
+    placed.push(pickFrom(brokers, offline, leaderIndex, round, replicationFactor))
   }
   return placed
 }
 
+/** The registered brokers that are fenced or shutting down, ordered by ID. */
+export function offlineBrokers(image: ClusterImage): readonly BrokerImage[] {
+  return [...image.brokers.values()].filter(({ id }) => !isAvailable(image, id)).sort((a, b) => a.id - b.id)
+}
+
 function pickFrom(
   brokers: readonly BrokerImage[],
+  offline: readonly BrokerImage[],
   leaderIndex: number,
   round: number,
   count: number,
@@ -92,14 +101,18 @@ function pickFrom(
   })
   const picked = [leader]
   const domains = new FailureDomains(picked)
-  for (const overlapMax of OVERLAPS) {
-    for (const broker of others) {
-      if (picked.length === count) break
+  const pick = (candidates: readonly BrokerImage[], overlapMax: Overlap): void => {
+    for (const broker of candidates) {
+      if (picked.length === count) return
       if (picked.includes(broker) || domains.overlap(broker) > overlapMax) continue
       picked.push(broker)
       domains.add(broker)
     }
   }
+  const shift = round * brokers.length + leaderIndex
+  for (const candidates of [others, offline.map((_, index) => offline[(index + shift) % offline.length]!)])
+    for (const overlapMax of OVERLAPS) if (overlapMax < FULL_OVERLAP) pick(candidates, overlapMax)
+  pick(others, FULL_OVERLAP)
   return picked.map((broker) => broker.id)
 }
 

@@ -30,6 +30,7 @@ import {
   checkedGrowth,
   LeaderTally,
   newPartitionRecord,
+  offlineBrokers,
   placeReplicas,
 } from './placement.ts'
 import { TopicNames } from './topic-names.ts'
@@ -212,12 +213,16 @@ function placedAssignments(
       `Replication factor is ${replicationFactor}, but only ${brokers.length} of ${image.brokers.size} brokers are alive`,
     )
   }
-  return placeReplicas(brokers, {
-    start: leaders.pickLeast(brokers, random),
-    firstIndex: 0,
-    partitionCount,
-    replicationFactor,
-  })
+  return placeReplicas(
+    brokers,
+    {
+      start: leaders.pickLeast(brokers, random),
+      firstIndex: 0,
+      partitionCount,
+      replicationFactor,
+    },
+    offlineBrokers(image),
+  )
 }
 
 function tooManyPartitions(count: number): Rejection {

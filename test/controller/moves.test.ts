@@ -413,3 +413,53 @@ describe('placement', () => {
     }
   })
 })
+
+describe('three machines of two brokers, one of them down', () => {
+  const machineOf = (id: number) => 'abc'[(id - 1) % 3]!
+  const machinesOf = ({ replicas }: { replicas: readonly number[] }) =>
+    replicas.map(machineOf).sort().join('')
+
+  async function startMachines() {
+    const { controller } = await startAtLevel2({ brokerCount: 0 })
+    for (const id of [1, 2, 3, 4, 5, 6]) await joinBroker(controller, id, 'I', { host: machineOf(id) })
+    for (const id of [3, 6]) await heartbeat(controller, id, epochOf(controller, id), { wantsFence: true })
+    return controller
+  }
+
+  it('gives the machine that is down its replica of new partitions', async () => {
+    const controller = await startMachines()
+
+    await create(controller, [topicRequest('t', { numPartitions: 4, replicationFactor: 3 })])
+    await controller.createPartitions({
+      topics: [{ name: 't', count: 8, assignments: null }],
+      timeoutMs: 1000,
+      validateOnly: false,
+    })
+
+    const partitions = partitionsOf(controller.image, 't')
+    expect(partitions.map(machinesOf)).toEqual(Array(8).fill('abc'))
+    expect(partitions.map(({ isr }) => machinesOf({ replicas: isr }))).toEqual(Array(8).fill('ab'))
+    expect(partitions.filter(({ replicas }) => replicas.includes(3))).toHaveLength(4)
+  })
+
+  it('uses only live machines while there are enough', async () => {
+    const controller = await startMachines()
+
+    await create(controller, [topicRequest('t', { numPartitions: 8, replicationFactor: 2 })])
+
+    expect(partitionsOf(controller.image, 't').map(machinesOf)).toEqual(Array(8).fill('ab'))
+  })
+
+  it('drains a replica only to a machine without one', async () => {
+    const controller = await startMachines()
+    await create(controller, [topicRequest('t', { numPartitions: 1, replicationFactor: 3 })])
+    const [, , drained] = partition(controller).replicas
+    const sibling = 9 - drained!
+
+    expect(await controller.drainBroker(drained!)).toMatchObject({ startedCount: 0, stuckCount: 1 })
+    await heartbeat(controller, sibling, epochOf(controller, sibling))
+
+    expect(await controller.drainBroker(drained!)).toMatchObject({ startedCount: 1, stuckCount: 0 })
+    expect(partition(controller).addingReplicas).toEqual([sibling])
+  })
+})

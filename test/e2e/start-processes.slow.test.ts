@@ -286,6 +286,8 @@ describe('three machines of two processes', () => {
     await client.admin().createTopics([{ name: 'late', partitions: 6 }])
     await write(client, 'late', 6, 'b')
     await expectApart('late')
+    const spread = await runCommand(['topic', 'reassign', 'events', '--spread', '-b', bootstrap[0]])
+    expect(spread).toMatchObject({ code: 1, err: expect.stringContaining('another machine is down') })
     await start(3, machines[2].directory)
     await inSync(bootstrap, 'late')
 
