@@ -8,6 +8,8 @@ image:
 
 # Pod N is node N. Decommission the highest brokers before you lower this.
 replicas: 3
+# Broker processes in each pod, on consecutive ports from `port`. Give each a core, and raise the memory limit.
+processes: 1
 # The first pods form the metadata quorum. Fixed at installation; later use `millrace cluster quorum`.
 voters: 3
 # Default: derived from the namespace and the release name.
@@ -58,7 +60,8 @@ resources:
   limits:
     memory: 4Gi
 
-# The JavaScript heap, from which the memory budgets derive. The memory limit must be 1.75 times this, plus 2.1 GiB.
+# The JavaScript heap of each process, from which the memory budgets derive. The memory limit must be 1.75 times this
+# plus 2.1 GiB, for each process.
 heapMiB: 1024
 
 # Time for log recovery and catching up, after which the container restarts. A rollout waits meanwhile.

@@ -5,7 +5,7 @@ import { parseAllDocuments } from 'yaml'
 import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
 import { Client } from '../../../src/index.ts'
 import { run } from '../../support/child-process.ts'
-import { reservePorts } from '../../support/free-ports.ts'
+import { reservePortRange } from '../../support/free-ports.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { LoopbackPod, podAddress } from './loopback-pod.ts'
 import { DEPLOY, PATIENTLY, tool, useHosts } from './support.ts'
@@ -13,6 +13,8 @@ import { DEPLOY, PATIENTLY, tool, useHosts } from './support.ts'
 const CHART = join(DEPLOY, 'helm/millrace')
 const BOOTSTRAP_HOST = 'log-millrace.data.svc.cluster.local'
 const POD_DOMAIN = 'log-millrace-headless.data.svc.cluster.local'
+
+const TWO_PROCESSES = { processes: 2, resources: { limits: { memory: '8Gi' } } }
 
 async function render(values: object = {}) {
   const args = ['template', 'log', CHART, '--namespace', 'data', '--kube-version', '1.30.0', '--values', '-']
@@ -25,7 +27,7 @@ async function render(values: object = {}) {
 
 /** Creates the pods and the DNS records that Kubernetes would, and starts nothing. */
 async function install(values: object, extraSecrets = {}) {
-  const [port] = await reservePorts(1)
+  const port = await reservePortRange(2)
   const find = await render({ ...values, port })
   const statefulSet = find('StatefulSet')
   const { serviceName, replicas } = statefulSet.spec
@@ -105,6 +107,32 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect(spec.ingress).toEqual([{ ports, from: [{ podSelector: spec.podSelector }, peer] }])
   })
 
+  it('opens, admits and scrapes the port of each process', async () => {
+    const find = await render({
+      ...TWO_PROCESSES,
+      podMonitor: { enabled: true, endpoint: { interval: '5s' } },
+    })
+    const [{ args, ports }] = find('StatefulSet').spec.template.spec.containers
+    expect(args).toContain('--processes=2')
+    expect(ports).toEqual([
+      { name: 'broker', containerPort: 9092 },
+      { name: 'broker-2', containerPort: 9093 },
+    ])
+    expect(find('Service', 'log-millrace-headless').spec.ports.map(({ port }) => port)).toEqual([9092, 9093])
+    expect(find('NetworkPolicy').spec.ingress).toEqual([
+      { ports: [{ port: 'broker' }, { port: 'broker-2' }] },
+    ])
+    const endpoints = find('PodMonitor').spec.podMetricsEndpoints
+    expect(endpoints).toMatchObject([
+      { port: 'broker', interval: '5s' },
+      { port: 'broker-2', interval: '5s' },
+    ])
+    expect(endpoints.map(({ relabelings }) => relabelings.at(-1).replacement)).toEqual([
+      undefined,
+      '${1}:9093',
+    ])
+  })
+
   it('forbids passwords without TLS on request', async () => {
     const auth = { enabled: true, requireTls: true }
     await expect(render({ auth })).rejects.toThrow('auth.requireTls')
@@ -132,6 +160,9 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     [{ replicas: 2 }, 'Cannot run fewer replicas than voters'],
     [{ tls: { clientAuth: 'required' } }, 'TLS is off'],
     [{ tls: { enabled: true } }, 'enabled'],
+    [{ processes: 0 }, 'processes'],
+    [{ processes: 2 }, 'Cannot run 2 processes within a memory limit of 4Gi: they can use 7828Mi'],
+    [{ ...TWO_PROCESSES, port: 65_535 }, 'above 65535'],
     [{ settings: { 'node.id': 7 } }, 'Cannot set node.id'],
     [{ auth: { enabled: true }, podMonitor: { enabled: true } }, 'no credentials'],
   ])('rejects %j', async (values, message) => {
@@ -174,6 +205,28 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     await expect(stranger.admin().describeCluster()).rejects.toMatchObject({
       code: 'SASL_AUTHENTICATION_FAILED',
     })
+  })
+
+  it('forms a secured cluster of pods with two processes, and probes both', async () => {
+    const secret = await tlsSecret()
+    const values = { ...TWO_PROCESSES, tls: { secretName: 'certificate' }, auth: { enabled: true } }
+    const { pods, connect, password } = await install(values, { certificate: secret })
+    await startAll(pods)
+    const sasl = { mechanism: 'SCRAM-SHA-256', username: 'admin', password }
+    const client = connect({ tls: { ca: secret['ca.crt'] }, sasl })
+    const brokerIds = async () =>
+      (await client.admin().describeCluster()).brokers.filter(({ isFenced }) => !isFenced).map(({ id }) => id)
+    await expect.poll(brokerIds, PATIENTLY).toEqual([0, 1, 2, 10_000, 10_001, 10_002])
+    await client.admin().createTopics([{ name: 'events', partitions: 6 }])
+    await client.producer().send({ topic: 'events', value: 'secured' })
+    expect(await readAll(client, 'events')).toEqual(['secured'])
+
+    const second = await pods[0].process.line((line) => line.includes('"brokers"'))
+    process.kill(JSON.parse(second).brokers[1].pid, 'SIGTERM')
+    await pods[0].process.errLine((line) => line.includes('will not be restarted'))
+    expect([await pods[0].probe('readiness'), await pods[0].probe('liveness')]).toEqual([false, true])
+    expect(await pods[0].process.kill('SIGTERM')).toEqual({ code: 0, signal: null })
+    expect(await pods[0].probe('liveness')).toBe(false)
   })
 
   it('probes a single broker that requires client certificates', async () => {

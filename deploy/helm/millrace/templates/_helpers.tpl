@@ -32,6 +32,15 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{ if .Values.auth.enabled }}SASL_{{ end }}{{ if .Values.tls.secretName }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- end -}}
 
+{{/* The name and number of each process's port, as a YAML map under `ports`. */}}
+{{- define "millrace.ports" -}}
+ports:
+{{- range until (int .Values.processes) }}
+  - name: broker{{ if . }}-{{ add1 . }}{{ end }}
+    port: {{ add $.Values.port . }}
+{{- end }}
+{{- end -}}
+
 {{/* The settings that the chart derives, as YAML. None depends on replicas, so scaling restarts no broker. */}}
 {{- define "millrace.settings" -}}
 {{- $name := include "millrace.name" . -}}
@@ -72,18 +81,34 @@ super.users: User:admin
 {{- define "millrace.probe" -}}
 {{- $values := (index . 0).Values -}}
 {{- $path := index . 1 -}}
-{{- if eq $values.tls.clientAuth "required" -}}
-{{- /* The kubelet cannot present a certificate, so the probe uses the broker's own. */ -}}
+{{- if or (eq $values.tls.clientAuth "required") (gt (int $values.processes) 1) -}}
+{{- /* The kubelet probes one port, and cannot present a certificate. This probe uses the broker's own. */ -}}
 exec:
   command:
     - node
     - -e
     - |
-      const read = (name) => require('node:fs').readFileSync('/etc/millrace/tls/' + name)
-      const url = 'https://' + process.env.POD_NAME + '.{{ include "millrace.podDomain" (index . 0) }}:{{ int $values.port }}{{ $path }}'
+      const host = process.env.POD_NAME + '.{{ include "millrace.podDomain" (index . 0) }}'
       const lookup = (name, options, done) => require('node:dns').lookup(process.env.POD_IP, options, done)
-      const options = { lookup, cert: read('tls.crt'), key: read('tls.key'), ca: read('ca.crt') }
-      require('node:https').get(url, options, ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1))
+      const options = { host, lookup, path: '{{ $path }}' }
+      {{- if eq $values.tls.clientAuth "required" }}
+      const read = (name) => require('node:fs').readFileSync('/etc/millrace/tls/' + name)
+      Object.assign(options, { cert: read('tls.crt'), key: read('tls.key'), ca: read('ca.crt') })
+      {{- else if $values.tls.secretName }}
+      options.rejectUnauthorized = false // As in the kubelet's own probes.
+      {{- end }}
+      const ask = (port) => new Promise((resolve) => {
+        require('node:http{{ if $values.tls.secretName }}s{{ end }}')
+          .get({ ...options, port }, ({ statusCode }) => resolve(statusCode))
+          .on('error', ({ code }) => resolve(code))
+      })
+      Promise.all(Array.from({ length: {{ int $values.processes }} }, (_, index) => ask({{ int $values.port }} + index))).then((answers) => {
+        {{- if eq $path "/healthz" }}
+        // A process that crashed is being restarted within the pod; one that hangs makes this probe time out.
+        answers = answers.includes(200) ? answers.filter((answer) => answer !== 'ECONNREFUSED') : answers
+        {{- end }}
+        process.exit(answers.every((answer) => answer === 200) ? 0 : 1)
+      })
 {{- else -}}
 httpGet:
   path: {{ $path }}
@@ -101,6 +126,17 @@ httpGet:
 {{- end -}}
 {{- if and .Values.auth.enabled .Values.auth.requireTls (not .Values.tls.secretName) -}}
 {{- fail "Cannot enable auth without TLS: auth.requireTls forbids it. Set tls.secretName" -}}
+{{- end -}}
+{{- if gt (int .Values.processes) 1 -}}
+{{- if gt (add .Values.port .Values.processes) 65536 -}}
+{{- fail "Cannot give each process a port: the last would be above 65535. Lower port" -}}
+{{- end -}}
+{{- $limit := dig "limits" "memory" "" .Values.resources | toString -}}
+{{- $limitMiB := mul (regexFind "^[0-9]+" $limit) (hasSuffix "Gi" $limit | ternary 1024 1) -}}
+{{- $neededMiB := mul .Values.processes (add (div (mul .Values.heapMiB 7) 4) 2122) -}}
+{{- if and (regexMatch "^[0-9]+[MG]i$" $limit) (lt $limitMiB $neededMiB) -}}
+{{- fail (printf "Cannot run %d processes within a memory limit of %s: they can use %dMi. Raise resources.limits.memory or lower heapMiB" (int .Values.processes) $limit $neededMiB) -}}
+{{- end -}}
 {{- end -}}
 {{- $derived := include "millrace.settings" . | fromYaml -}}
 {{- range $key, $_ := .Values.settings -}}

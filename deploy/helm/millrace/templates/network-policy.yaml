@@ -11,7 +11,9 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports:
-        - port: broker
+        {{- range (include "millrace.ports" . | fromYaml).ports }}
+        - port: {{ .name }}
+        {{- end }}
       {{- with .Values.networkPolicy.from }}
       from:
         - podSelector:

@@ -11,6 +11,16 @@
 {{- if and .Values.auth.enabled (not .Values.podMonitor.endpoint.basicAuth) (not .Values.podMonitor.endpoint.authorization) }}
 {{- fail "Cannot scrape brokers with auth.enabled: no credentials. Set podMonitor.endpoint.basicAuth to a user with DESCRIBE on the cluster" }}
 {{- end }}
+{{- $endpoints := list }}
+{{- range $index, $each := (include "millrace.ports" . | fromYaml).ports }}
+{{- $own := mergeOverwrite (deepCopy $endpoint) (deepCopy $.Values.podMonitor.endpoint) }}
+{{- if $index }}
+{{- /* Each further process of a pod is an instance of its own. */}}
+{{- $suffix := dict "targetLabel" "instance" "sourceLabels" (list "__meta_kubernetes_pod_name") "replacement" (printf "${1}:%d" (int $each.port)) }}
+{{- $own = merge (dict "port" $each.name "relabelings" (append $own.relabelings $suffix)) $own }}
+{{- end }}
+{{- $endpoints = append $endpoints $own }}
+{{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -24,5 +34,5 @@ metadata:
 spec:
   selector:
     matchLabels: {{- include "millrace.selector" . | nindent 6 }}
-  podMetricsEndpoints: {{- list (mergeOverwrite $endpoint .Values.podMonitor.endpoint) | toYaml | nindent 4 }}
+  podMetricsEndpoints: {{- $endpoints | toYaml | nindent 4 }}
 {{- end }}

@@ -10,9 +10,11 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "millrace.selector" . | nindent 4 }}
   ports:
-    - name: broker
-      port: {{ int .Values.port }}
-      targetPort: broker
+    {{- range (include "millrace.ports" . | fromYaml).ports }}
+    - name: {{ .name }}
+      port: {{ int .port }}
+      targetPort: {{ .name }}
+    {{- end }}
 ---
 # The bootstrap address for clients.
 apiVersion: v1

@@ -52,6 +52,9 @@ spec:
           command: [millrace]
           args:
             - start
+            {{- if gt (int .Values.processes) 1 }}
+            - --processes={{ int .Values.processes }}
+            {{- end }}
             - --log-level={{ .Values.logLevel }}
             - --log-format={{ .Values.logFormat }}
             {{- range $key, $value := include "millrace.settings" . | fromYaml }}
@@ -94,8 +97,10 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
-            - name: broker
-              containerPort: {{ int .Values.port }}
+            {{- range (include "millrace.ports" . | fromYaml).ports }}
+            - name: {{ .name }}
+              containerPort: {{ int .port }}
+            {{- end }}
           # A pod is not ready until it is back in every ISR, so rollouts and drains wait for that.
           startupProbe:
             {{- include "millrace.probe" (list . "/syncz") | nindent 12 }}
