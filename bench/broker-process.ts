@@ -91,7 +91,13 @@ export function launchOptionsOf(
   { profileDirectory }: BrokerContext,
   { directory, settings = {}, main = MAIN }: BrokerProcessOptions,
 ): LocalClusterOptions {
-  return { main, directory, settings, nodeFlags: profileFlags(profileDirectory, 'broker') }
+  return {
+    main,
+    directory,
+    settings,
+    sharesSession: true,
+    nodeFlags: profileFlags(profileDirectory, 'broker'),
+  }
 }
 
 export async function stopChild(child: BrokerChild): Promise<void> {

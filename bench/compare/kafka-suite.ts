@@ -83,7 +83,11 @@ function failOverCases(arena: Arena, { name, open }: MillraceEntrant): Case[] {
       what: `failover, ${ending.name}, own client`,
       conditions: { ...failOverConditions('disk'), transport: 'TCP' },
       open: prepare,
-      run: ({ servers, load }) => measureFailOver(context, servers, load, ending, 'disk'),
+      run: async ({ servers, load }) => {
+        // Its unbatched records queue behind the syncs, so their latency says nothing about the failover.
+        const { metrics, work } = await measureFailOver(context, servers, load, ending, 'disk')
+        return { metrics, work }
+      },
     }),
   )
 }

@@ -1,5 +1,5 @@
 /** A running cluster that speaks Kafka's protocol. It creates the topics of a comparison and checks what the generators report. */
-import { Client } from '../../src/index.ts'
+import { Client, silentLogger } from '../../src/index.ts'
 import { Histogram } from '../core/histogram.ts'
 import { awaitOffsetRanges } from '../core/offset-ranges.ts'
 import type { Generator, Order, Outcome, WriteLoad } from '../generators/generator.ts'
@@ -31,7 +31,11 @@ export class TopicCluster<S extends Servers = Servers> {
 
   constructor(context: Pick<WorkloadContext, 'onClose'>, servers: S) {
     this.servers = servers
-    this.#admin = new Client({ bootstrap: servers.bootstrap, bootstrapTimeoutMs: BOOTSTRAP_MS_MAX })
+    this.#admin = new Client({
+      bootstrap: servers.bootstrap,
+      bootstrapTimeoutMs: BOOTSTRAP_MS_MAX,
+      logger: silentLogger,
+    })
     context.onClose(() => this.#admin.close())
   }
 

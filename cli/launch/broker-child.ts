@@ -1,8 +1,8 @@
 /**
  * One run of `millrace start` in a child process. The command, the benchmarks and the tests all launch brokers through it.
  *
- * The child has its own process group, so Ctrl-C reaches only the parent, which decides how the child stops. It never outlives the
- * parent: see `parent-channel.ts`.
+ * By default the child has its own session, so Ctrl-C reaches only the parent, which decides how the child stops. It never outlives
+ * the parent: see `parent-channel.ts`.
  */
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
@@ -24,6 +24,8 @@ export interface LaunchOptions {
   readonly nodeFlags?: readonly string[]
   /** A command that runs Node, such as `ip netns exec`. */
   readonly prefix?: readonly string[]
+  /** Keeps the child in this process's session. Linux can schedule by session, which would favour it in a comparison. */
+  readonly sharesSession?: boolean
   /** Receives each line of standard error. */
   readonly onLog?: (line: string) => void
 }
@@ -71,7 +73,7 @@ export class BrokerChild {
     const child = spawn(command!, commandLine, {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       env: { ...process.env, ...options.variables, [PARENT_VARIABLE]: String(process.pid) },
-      detached: true,
+      detached: options.sharesSession !== true,
     })
     this.#process = child
     const logTail: string[] = []

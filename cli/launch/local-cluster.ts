@@ -6,7 +6,10 @@ import { memberSettings, newClusterId } from './cluster-settings.ts'
 import { freePorts, LOOPBACK } from './free-ports.ts'
 
 /** `directory` holds a folder for each broker. */
-export type LocalClusterOptions = Pick<LaunchOptions, 'main' | 'directory' | 'settings' | 'nodeFlags'>
+export type LocalClusterOptions = Pick<
+  LaunchOptions,
+  'main' | 'directory' | 'settings' | 'nodeFlags' | 'sharesSession'
+>
 
 export class LocalCluster {
   readonly #options: LocalClusterOptions
