@@ -11,7 +11,6 @@ import { join } from 'node:path'
 import type { Environment } from './environment.ts'
 import { formatBytes, formatNumber, formatSpread, formatTable } from './core/format.ts'
 import type { CaseResult } from './runner.ts'
-import { findTargets } from './targets.ts'
 import type { Conditions } from './workload.ts'
 
 export interface Report {
@@ -43,14 +42,6 @@ export function formatReport({ environment, isToy, startedAt, cases }: Report): 
     lines.push('', workload, formatCases(cases.filter((each) => each.workload === workload)))
   }
   return lines.join('\n')
-}
-
-/** The targets that this run measured something for; empty when there is none. */
-export function formatTargets(report: Report): string {
-  const rows = findTargets(report).flatMap(({ target, measured, isReached }) =>
-    measured === null ? [] : [[isReached ? 'yes' : 'NO', target, measured]],
-  )
-  return rows.length === 0 ? '' : formatTable(['reached?', 'target', 'measured'], rows)
 }
 
 function formatCases(cases: readonly CaseResult[]): string {

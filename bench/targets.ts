@@ -4,7 +4,7 @@
  */
 import { findClusterTargets } from './cluster-targets.ts'
 import { findComparisonTargets } from './compare/contest-targets.ts'
-import { formatNumber } from './core/format.ts'
+import { formatNumber, formatTable } from './core/format.ts'
 import type { Report } from './report.ts'
 import { findSecurityTargets } from './security-targets.ts'
 import { atLeast, below, type Reader, type TargetResult } from './target.ts'
@@ -18,6 +18,14 @@ export const LIMIT_CASES = ['WebSocket one way, 64 KiB', 'append, group commit']
 const LIMIT_SHARE = 0.45
 /** How much faster than writing reading is to be. */
 const CONSUME_FACTOR = 1.5
+
+/** The targets that this run measured something for; empty when there is none. */
+export function formatTargets(report: Report): string {
+  const rows = findTargets(report).flatMap(({ target, measured, isReached }) =>
+    measured === null ? [] : [[isReached ? 'yes' : 'NO', target, measured]],
+  )
+  return rows.length === 0 ? '' : formatTable(['reached?', 'target', 'measured'], rows)
+}
 
 /** All targets, in the order in which they are stated. */
 export function findTargets(report: Report): TargetResult[] {

@@ -9,7 +9,7 @@ import type { PeerContext } from '../peers/system.ts'
 import type { Absence } from '../report.ts'
 import type { Measured } from '../usage.ts'
 import type { Case, Conditions, Measurement, Workload } from '../workload.ts'
-import type { ClientName } from '../generators/generator.ts'
+import type { ClientName } from '../load/generator.ts'
 import { caseName, SUITE_WORKLOADS, type SuiteName } from './names.ts'
 
 export interface CompareOptions {

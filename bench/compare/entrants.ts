@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { ClusterProcess } from '../cluster-process.ts'
-import type { ClientName, Generator } from '../generators/generator.ts'
+import type { ClientName, Generator } from '../load/generator.ts'
 import { findGenerator } from '../generators/open-generator.ts'
 import { kafka, startServingKafka } from '../peers/kafka.ts'
 import { millrace } from '../peers/millrace.ts'

@@ -1,6 +1,6 @@
 /** The headline figures: Millrace with fsync beside Apache Kafka without it, three replicas, driven by a foreign client. */
 import { join } from 'node:path'
-import { CLIENTS } from '../generators/generator.ts'
+import { CLIENTS } from '../load/generator.ts'
 import { measureSharedDisk, measureSyncs } from '../limits/disk.ts'
 import { startLoad } from '../load/start-load.ts'
 import { REPLICAS } from '../peers/system.ts'

@@ -1,5 +1,5 @@
 /** Turns the plans of the kafka and mixed suites into cases, one for each system. */
-import type { ClientName, Generator } from '../generators/generator.ts'
+import type { ClientName, Generator } from '../load/generator.ts'
 import type { TopicSpec } from '../load/topics.ts'
 import { REPLICAS } from '../peers/system.ts'
 import { NO_CONDITIONS, type Case, type Conditions, type Measurement } from '../workload.ts'

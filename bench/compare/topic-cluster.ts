@@ -2,7 +2,7 @@
 import { Client, silentLogger } from '../../src/index.ts'
 import { Histogram } from '../core/histogram.ts'
 import { awaitOffsetRanges } from '../core/offset-ranges.ts'
-import type { Generator, Order, Outcome, WriteLoad } from '../generators/generator.ts'
+import type { Generator, Order, Outcome, WriteLoad } from '../load/generator.ts'
 import { createTopic, deleteTopic, requireInSync, type TopicSpec } from '../load/topics.ts'
 import { REPLICAS } from '../peers/system.ts'
 import type { ProcessGroup } from '../process-group.ts'

@@ -1,4 +1,4 @@
-"""The librdkafka load generator, through its Python package. See program.ts for its protocol, and generator.ts for the order."""
+"""The librdkafka load generator, through its Python package. See program.ts for its protocol, and ../load/generator.ts for the order."""
 
 import json
 import math

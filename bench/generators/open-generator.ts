@@ -6,7 +6,7 @@ import { startLoad } from '../load/start-load.ts'
 import { FRANZ_GO_PROGRAM, generatorSource, PYTHON_FOLDER } from '../peers/install.ts'
 import type { PeerContext } from '../peers/system.ts'
 import type { Worker } from '../worker.ts'
-import type { ClientName, Generator, Order, Outcome } from './generator.ts'
+import type { ClientName, Generator, Order, Outcome } from '../load/generator.ts'
 import { ProgramGenerator } from './program.ts'
 
 const IMPORT_MS_MAX = 20_000

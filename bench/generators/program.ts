@@ -9,7 +9,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { Histogram } from '../core/histogram.ts'
-import type { Generator, Order, Outcome } from './generator.ts'
+import type { Generator, Order, Outcome } from '../load/generator.ts'
 
 interface ProgramResult extends Omit<Outcome, 'latency'> {
   readonly latencyNs?: readonly number[] | null

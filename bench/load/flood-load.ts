@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { patternedBytes } from '../core/pattern.ts'
-import type { Outcome } from '../generators/generator.ts'
+import type { Outcome } from './generator.ts'
 import { timed } from '../usage.ts'
 import { sendWindowed } from './frame-load.ts'
 import { produceFrame, recordBatch } from './frames.ts'

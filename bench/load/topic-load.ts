@@ -6,7 +6,7 @@ import { Meter } from '../core/meter.ts'
 import { awaitOffsetRanges, following } from '../core/offset-ranges.ts'
 import { Readers } from '../core/readers.ts'
 import { Writers } from '../core/writers.ts'
-import type { Order, Outcome, ReadOrder, WriteOrder } from '../generators/generator.ts'
+import type { Order, Outcome, ReadOrder, WriteOrder } from './generator.ts'
 
 type Connect = (count: number) => Promise<current.Client[]>
 type Run = (durationMs: number) => Promise<Outcome>

@@ -12,7 +12,8 @@ import {
   replaceBlock,
   writeDocument,
 } from '../../bench/markdown.ts'
-import { formatTargets, type Report } from '../../bench/report.ts'
+import { type Report } from '../../bench/report.ts'
+import { formatTargets } from '../../bench/targets.ts'
 import { NO_CONDITIONS } from '../../bench/workload.ts'
 
 let directory = ''

@@ -1,4 +1,4 @@
-// The franz-go load generator. See ../program.ts for its protocol, and ../generator.ts for the order.
+// The franz-go load generator. See ../program.ts for its protocol, and ../../load/generator.ts for the order.
 package main
 
 import (

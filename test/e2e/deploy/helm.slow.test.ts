@@ -14,6 +14,7 @@ const CHART = join(DEPLOY, 'helm/millrace')
 const BOOTSTRAP_HOST = 'log-millrace.data.svc.cluster.local'
 const POD_DOMAIN = 'log-millrace-headless.data.svc.cluster.local'
 
+const PORT_MAX = 65_535
 const TWO_PROCESSES = { processes: 2, resources: { limits: { memory: '8Gi' } } }
 
 async function render(values: object = {}) {
@@ -162,7 +163,7 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     [{ tls: { enabled: true } }, 'enabled'],
     [{ processes: 0 }, 'processes'],
     [{ processes: 2 }, 'Cannot run 2 processes within a memory limit of 4Gi: they can use 7828Mi'],
-    [{ ...TWO_PROCESSES, port: 65_535 }, 'above 65535'],
+    [{ ...TWO_PROCESSES, port: PORT_MAX }, 'above 65535'],
     [{ settings: { 'node.id': 7 } }, 'Cannot set node.id'],
     [{ auth: { enabled: true }, podMonitor: { enabled: true } }, 'no credentials'],
   ])('rejects %j', async (values, message) => {
