@@ -118,6 +118,7 @@ export class BrokerComponents {
       isAlone: peers === null,
       heartbeatMs: config.brokerHeartbeatIntervalMs,
       sessionMs: config.brokerSessionTimeoutMs,
+      controllerEpoch: () => quorum.leaderEpoch,
       metadataEndOffset: () => this.follower.image.endOffset,
       openedEndOffset: () => this.follower.endOffset,
       disk: () => disk.condition,

@@ -32,6 +32,8 @@ export interface MembershipOptions {
   readonly isAlone: boolean
   readonly heartbeatMs: number
   readonly sessionMs: number
+  /** The quorum's leader epoch, as far as this node knows it. */
+  readonly controllerEpoch: () => number
   /** Offset after the last metadata record that is in effect here. */
   readonly metadataEndOffset: () => number
   /** Offset below which the logs that the metadata asks for are created and removed too. Default: the same. */
@@ -159,7 +161,7 @@ export class Membership {
    */
   async join(): Promise<void> {
     const { registration, previousBrokerEpoch, sessionMs } = this.#options
-    let takenSinceMs = Infinity
+    let taken = { controllerEpoch: -1, sinceMs: Infinity }
     let pauseMs = RETRY_MIN_MS
     while (!this.#isStopped) {
       const sentMs = this.#clock.monotonicMs()
@@ -176,11 +178,12 @@ export class Membership {
           this.#heardAtMs = sentMs
           return
         }
-        // A process of this id that has died is alive to the controller until its session ends; a new controller begins that anew.
+        // The session of a dead process with this ID must expire first, and every new controller restarts it.
         const isTaken = name === 'DUPLICATE_BROKER_REGISTRATION'
         const nowMs = this.#clock.monotonicMs()
-        if (isTaken) takenSinceMs = Math.min(takenSinceMs, nowMs)
-        const isTemporary = isTaken ? nowMs - takenSinceMs < 2 * sessionMs : retriable
+        const controllerEpoch = this.#options.controllerEpoch()
+        if (isTaken && controllerEpoch !== taken.controllerEpoch) taken = { controllerEpoch, sinceMs: nowMs }
+        const isTemporary = isTaken ? nowMs - taken.sinceMs < 2 * sessionMs : retriable
         if (!isTemporary) throw refused(registration.brokerId, name)
         this.#obstacle = OBSTACLES.get(name) ?? null
       }

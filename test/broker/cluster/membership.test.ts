@@ -15,12 +15,13 @@ const answer = (error: 'NONE' | 'NOT_CONTROLLER', shouldShutDown = false): Answe
   ...{ isCaughtUp: true, isFenced: false, shouldShutDown },
 })
 
-const optionsOf = (cluster: { readonly hasHeirs: boolean }): MembershipOptions => ({
+const optionsOf = (cluster: { readonly hasHeirs: boolean; controllerEpoch?: number }): MembershipOptions => ({
   registration: {
     ...{ brokerId: 1, clusterId: 'c', incarnationId: 'i', listeners: [], features: [], rack: null },
     ...{ isMigratingZkBroker: false, logDirs: [] },
   },
   ...{ previousBrokerEpoch: -1, isAlone: false, heartbeatMs: 100, sessionMs: 1000 },
+  controllerEpoch: () => cluster.controllerEpoch ?? 1,
   metadataEndOffset: () => 10,
   hasHeirs: () => cluster.hasHeirs,
   onReplaced: () => undefined,
@@ -119,11 +120,11 @@ describe('Membership.join()', () => {
 })
 
 describe('Membership.join()', () => {
-  const joined = async (error: ErrorName) => {
+  const joined = async (error: ErrorName, cluster = { hasHeirs: true }) => {
     const clock = new ManualClock()
     const refusal = { throttleTimeMs: 0, errorCode: errorCode(error), brokerEpoch: -1 }
     const gateway = { call: () => Promise.resolve(refusal) } as unknown as MembershipGateway
-    const membership = new Membership({ clock, logger: silentLogger }, gateway, optionsOf({ hasHeirs: true }))
+    const membership = new Membership({ clock, logger: silentLogger }, gateway, optionsOf(cluster))
     let outcome: string | null = null
     membership.join().catch((failure: unknown) => (outcome = (failure as Error).message))
     await settle()
@@ -143,6 +144,15 @@ describe('Membership.join()', () => {
     expect(outcomeOf()).toBeNull()
     expect(membership.obstacle).toBe('the controller’s disk is full: free disk space on that node')
     membership.stop()
+  })
+
+  it('waits again for the session of a dead process after each controller failover', async () => {
+    const cluster = { hasHeirs: true, controllerEpoch: 1 }
+    const { clock, outcomeOf } = await joined('DUPLICATE_BROKER_REGISTRATION', cluster)
+    for (; cluster.controllerEpoch < 5; cluster.controllerEpoch++) await clock.pass(1500, 10)
+    expect(outcomeOf()).toBeNull()
+    await clock.pass(4000, 10)
+    expect(outcomeOf()).toContain('another process runs under this node.id')
   })
 
   it('waits for the session of an earlier life to end, says so, and fails when it is no earlier life', async () => {

@@ -280,4 +280,16 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
       },
     },
   },
+  {
+    id: 'registration-ignores-failover',
+    file: 'src/broker/cluster/membership.ts',
+    find: 'controllerEpoch !== taken.controllerEpoch',
+    replace: 'taken.controllerEpoch < 0',
+    what: 'a restarted broker exits if a new controller extends the session of its previous process',
+    breaks: ['S4'],
+    scenarios: [],
+    catcher: {
+      test: { file: 'test/broker/cluster/membership.test.ts', name: 'waits again for the session' },
+    },
+  },
 ]
