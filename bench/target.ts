@@ -68,22 +68,6 @@ export function atLeastShare(
   }
 }
 
-/** Two figures of one run against each other: how many times the other the one must be. */
-export function atLeastTimes(
-  what: string,
-  ofWhat: string,
-  wanted: number,
-  unit: string,
-  value: number | null,
-  base: number | null,
-): TargetResult {
-  return {
-    target: `${what}: at least ${formatNumber(wanted)} times ${ofWhat}`,
-    measured: atMostTimes(what, ofWhat, wanted, unit, value, base).measured,
-    isReached: value !== null && base !== null && value / base >= wanted,
-  }
-}
-
 /** Two figures of one run against each other: how many times the one may be the other. */
 export function atMostTimes(
   what: string,

@@ -22,6 +22,7 @@ export interface Write extends WriteLoad {
 
 const NEVER = new AbortController().signal
 const BOOTSTRAP_MS_MAX = 90_000
+const LEADER_TRIES_MAX = 4
 
 let topicCount = 0
 
@@ -39,11 +40,19 @@ export class TopicCluster<S extends Servers = Servers> {
     context.onClose(() => this.#admin.close())
   }
 
+  /** Resolves when every leader responds. */
   async createTopic(settings: TopicSettings, partitions: number): Promise<TopicSpec> {
     const spec = { ...settings, topic: `compare-${topicCount++}`, partitions, replicas: REPLICAS }
     await createTopic(this.#admin, spec)
-    await this.#countRecords(spec) // Every leader responds.
-    return spec
+    // Brokers can take longer to open a thousand logs than the client retries.
+    for (let tries = 1; ; tries++) {
+      try {
+        await this.#countRecords(spec)
+        return spec
+      } catch (error) {
+        if (tries === LEADER_TRIES_MAX) throw error
+      }
+    }
   }
 
   deleteTopic({ topic }: TopicSpec): Promise<void> {

@@ -46,11 +46,6 @@ export class Histogram {
     return this.#maxNs
   }
 
-  /** Mean of the recorded values, exact; 0 when there is none. */
-  get meanNs(): number {
-    return this.#count === 0 ? 0 : this.#sumNs / this.#count
-  }
-
   /** @param valueNs - Duration in ns, 0 or more; fractions are rounded. @param count - Operations that took this long. */
   record(valueNs: number, count = 1): void {
     const value = Math.min(Math.round(valueNs), 2 ** RANGE_BITS - 1)

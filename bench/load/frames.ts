@@ -14,9 +14,6 @@ const FETCH = { key: 1, version: 4 }
 const API_VERSIONS = { key: 18, version: 0 }
 const CLIENT_ID = 'bench'
 
-/** Where the correlation id stands in a frame. */
-export const CORRELATION_ID_POSITION = 8
-
 /** Bytes of a frame before its size counts. */
 export const SIZE_BYTES = 4
 

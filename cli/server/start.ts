@@ -191,7 +191,10 @@ async function startSeveral(
   const flags = [
     ...(options.config === undefined ? [] : ['--config', options.config]),
     ...(options.kafkaEnv === true ? ['--kafka-env'] : []),
-    ...[...(options.set ?? [])].flatMap(([key, value]) => ['--set', `${key}=${value}`]),
+    // Each broker gets its own node.id, which its alias must not contradict.
+    ...[...(options.set ?? [])]
+      .filter(([key]) => key !== 'broker.id')
+      .flatMap(([key, value]) => ['--set', `${key}=${value}`]),
     ...['--log-level', options.logLevel ?? (brokers === undefined ? defaultLogLevel(context) : 'warn')],
     ...['--log-format', options.logFormat ?? 'text'],
   ]

@@ -34,11 +34,11 @@ describe('Histogram', () => {
     fc.assert(check, { seed: SEED, numRuns: 500 })
   })
 
-  it('keeps least, greatest, mean and count exact', () => {
+  it('keeps least, greatest, sum and count exact', () => {
     const histogram = histogramOf([1_000_001, 3, 2 ** 40 + 1])
 
     expect(histogram).toMatchObject({ count: 3, minNs: 3, maxNs: 2 ** 40 + 1 })
-    expect(histogram.meanNs).toBe((1_000_001 + 3 + 2 ** 40 + 1) / 3)
+    expect(histogram.toData().sumNs).toBe(1_000_001 + 3 + 2 ** 40 + 1)
     expect(histogram.percentile(100)).toBe(2 ** 40 + 1)
   })
 
@@ -54,7 +54,7 @@ describe('Histogram', () => {
 
   it('is empty without complaint', () => {
     const empty = Histogram.fromData(new Histogram().toData())
-    expect(empty).toMatchObject({ count: 0, minNs: 0, maxNs: 0, meanNs: 0 })
+    expect(empty).toMatchObject({ count: 0, minNs: 0, maxNs: 0 })
     expect(empty.percentile(99)).toBe(0)
     empty.merge(histogramOf([7]))
     expect(empty.minNs).toBe(7)

@@ -129,6 +129,47 @@ describe('one machine', () => {
     expect((await supervisor.kill('SIGHUP')).code).toBe(0)
   }, 120_000)
 
+  it("runs from Kafka's server.properties, and later admits a second machine", async () => {
+    const port = await reservePortRange(5)
+    const settings = {
+      'broker.id': 1,
+      'process.roles': 'broker,controller',
+      listeners: `PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${port + 1}`,
+      'controller.listener.names': 'CONTROLLER',
+      'inter.broker.listener.name': 'PLAINTEXT',
+      'controller.quorum.bootstrap.servers': `localhost:${port + 1}`,
+    }
+    const alone = await startMachine(2, undefined, settings)
+    await knowEachOther(alone.bootstrap)
+    await connect(alone.bootstrap)
+      .admin()
+      .createTopics([{ name: 'events', partitions: 2 }])
+    await write(connect(alone.bootstrap), 'events', 2, 'a')
+    await alone.stop()
+
+    const voters = {
+      'controller.quorum.voters': `1@127.0.0.1:${port + 1}`,
+      'cluster.id': alone.place.clusterId,
+    }
+    const first = await startMachine(2, alone.directory, { ...settings, ...voters })
+    const second = await startMachine(1, undefined, {
+      ...voters,
+      'node.id': 2,
+      listeners: `PLAINTEXT://127.0.0.1:${port + 4}`,
+    })
+    await knowEachOther([...first.bootstrap, ...second.bootstrap])
+    const flags = ['--spread', '--replication-factor', '2', '--wait', '-b', second.bootstrap[0]]
+    expect(await runCommand(['topic', 'reassign', 'events', ...flags])).toMatchObject({ code: 0 })
+
+    const client = connect(second.bootstrap)
+    expect(first.bootstrap).toEqual([`127.0.0.1:${port}`, `127.0.0.1:${port + 2}`])
+    expect((await replicasOf(client, 'events')).map((ids) => ids.sort().join()).sort()).toEqual([
+      '1,2',
+      '10001,2',
+    ])
+    expect(await read(client, 'events')).toEqual(['a', 'a'])
+  })
+
   it('stops cleanly when every process gets SIGTERM at once', async () => {
     const { supervisor, pids } = await startMachine(2)
 
