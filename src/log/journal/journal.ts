@@ -14,20 +14,21 @@
  * - A failed write or sync, other than for lack of space, stops the journal and leaves its files for the next startup (D4).
  * - The files and the queue together stay within `bytesMax`, apart from revocations and frame headers.
  *
- * Data plane: one object and one copy per write.
+ * Data plane: one copy per write, and no object that outlives it.
  */
 import type { Clock, FileSystem, Logger } from '../../env/index.ts'
 import { isResourceExhausted } from '../fs/atomic-file.ts'
 import { LogError } from '../log-error.ts'
+import { JournalCommit, weightOf } from './journal-commit.ts'
 import { type JournalFile, JournalFiles } from './journal-files.ts'
-import { encodedSize, FrameBuilder, type JournalEntry } from './journal-format.ts'
+import type { FrameBuilder, JournalEntry } from './journal-format.ts'
 import type { JournalMember } from './journal-member.ts'
 import { WriteActivity } from './write-activity.ts'
 
 /** A larger write syncs its segment: at 64 KiB, writing the bytes twice already costs about as much as the sync that it saves. */
 const WRITE_BYTES_MAX = 128 * 2 ** 10
-/** The least that an entry counts against the bound. This limits the number of entries, which replay indexes in memory. */
-const ENTRY_WEIGHT_MIN = 512
+/** Frames of 1 MiB that are kept for reuse: allocating them for each commit would trigger full garbage collections. */
+const SPARE_FRAMES_MAX = 8
 /** Retiring a file costs one sync per log, so a file grows with the number of its logs. */
 const FILE_BYTES_MIN = 64 * 2 ** 20
 const FILE_BYTES_PER_LOG = 512 * 2 ** 10
@@ -54,10 +55,6 @@ export interface JournalOwner {
   failed(error: unknown): void
 }
 
-interface QueuedEntry extends JournalEntry {
-  readonly member: JournalMember
-}
-
 export class Journal {
   readonly #clock: Clock
   readonly #logger: Logger
@@ -65,10 +62,10 @@ export class Journal {
   readonly #owner: JournalOwner
   readonly #files: JournalFiles
   readonly #activity = new WriteActivity()
-  #builder: FrameBuilder | null = null
-  #queue: QueuedEntry[] = []
-  /** The entries of the commit in progress. */
-  #committing: readonly QueuedEntry[] = []
+  readonly #spareFrames: FrameBuilder[] = []
+  /** The next commit, which takes new entries. */
+  #queue = new JournalCommit(this.#spareFrames)
+  #committing: JournalCommit | null = null
   /** The weight of the entries that are not in a file yet. */
   #queuedWeight = 0
   /** Resolves when the commit loop ends; null while none runs. */
@@ -106,7 +103,7 @@ export class Journal {
   /**
    * Offers the journal a write that is in the log's segment. The member is notified when it is committed or dropped.
    *
-   * @param chunks - Borrowed until then.
+   * @param chunks - Borrowed until this returns.
    * @returns False if the log must sync its segment instead.
    */
   add(
@@ -121,10 +118,10 @@ export class Journal {
     if (this.#activity.record(member, nowMs) < this.#options.activeLogsMin) return false
     this.#isAllowed ||= this.#options.isAllowed()
     if (!this.#isAllowed || nowMs < this.#pausedUntilMs) return false
-    const entry = { member, owner: member.owner, baseOffset, endOffset, chunks, size }
+    const entry = { owner: member.owner, baseOffset, endOffset, chunks, size }
     if (this.#files.weight + this.#queuedWeight + weightOf(entry) > this.#options.bytesMax) return false
     member.queued(baseOffset, endOffset, size)
-    this.#enqueue(entry)
+    this.#enqueue(member, entry)
     return true
   }
 
@@ -139,9 +136,9 @@ export class Journal {
         // Removing the files needs no disk space.
         await this.drain()
       } else {
-        const entry = { member, owner: member.owner, baseOffset: 0, endOffset: 0, chunks: [], size: 0 }
-        this.#enqueue(entry)
-        while (this.#isPending(entry)) await new Promise<void>((resolve) => this.#waiting.push(resolve))
+        const commit = this.#queue
+        this.#enqueue(member, { owner: member.owner, baseOffset: 0, endOffset: 0, chunks: [], size: 0 })
+        while (this.#isPending(commit)) await new Promise<void>((resolve) => this.#waiting.push(resolve))
       }
     }
     this.#assertRunning()
@@ -150,7 +147,7 @@ export class Journal {
 
   /** Resolves when the logs have synced all earlier entries and their files are removed, or the journal has stopped. */
   drain(): Promise<void> {
-    if (this.#running === null && this.#queue.length === 0) return this.#files.retire()
+    if (this.#running === null && this.#queue.isEmpty) return this.#files.retire()
     return new Promise((resolve) => {
       this.#drains.push(resolve)
       this.#start()
@@ -176,12 +173,18 @@ export class Journal {
     return this.drain()
   }
 
-  #isPending(entry: QueuedEntry): boolean {
-    return this.#queue.includes(entry) || this.#committing.includes(entry)
+  #isPending(commit: JournalCommit): boolean {
+    return commit === this.#queue || commit === this.#committing
   }
 
-  #enqueue(entry: QueuedEntry): void {
-    this.#queue.push(entry)
+  #takeQueue(): JournalCommit {
+    const commit = this.#queue
+    this.#queue = new JournalCommit(this.#spareFrames)
+    return commit
+  }
+
+  #enqueue(member: JournalMember, entry: JournalEntry): void {
+    this.#queue.add(member, entry)
     this.#queuedWeight += weightOf(entry)
     if (this.#running !== null || this.#isScheduled) return
     this.#isScheduled = true
@@ -194,7 +197,7 @@ export class Journal {
   }
 
   #start(): void {
-    if (this.#running !== null || (this.#queue.length === 0 && this.#drains.length === 0)) return
+    if (this.#running !== null || (this.#queue.isEmpty && this.#drains.length === 0)) return
     this.#running = this.#commitQueue().finally(() => {
       this.#running = null
       this.#start()
@@ -203,18 +206,17 @@ export class Journal {
 
   /** One commit. It alone uses the current file, so the file is retired here. */
   async #commitQueue(): Promise<void> {
-    const entries = this.#queue
+    const commit = this.#takeQueue()
     const drains = this.#drains
-    this.#queue = []
     this.#drains = []
-    this.#committing = entries
+    this.#committing = commit
     try {
-      if (entries.length > 0 && !this.#isStopped) await this.#commit(entries)
+      if (!commit.isEmpty && !this.#isStopped) await this.#commit(commit)
     } catch (error) {
-      if (isResourceExhausted(error)) this.#drop(entries, error)
+      if (isResourceExhausted(error)) this.#drop(commit, error)
       else this.#fail(error)
     }
-    this.#committing = []
+    this.#committing = null
     if (drains.length > 0 || this.#isFileFull()) {
       const removed = this.#files.retire()
       for (const resolve of drains) resolve(removed)
@@ -222,32 +224,30 @@ export class Journal {
     for (const resolve of this.#waiting.splice(0)) resolve()
   }
 
-  async #commit(entries: readonly QueuedEntry[]): Promise<void> {
+  async #commit(commit: JournalCommit): Promise<void> {
     const file = this.#files.current ?? (await this.#createFile())
-    for (const entry of entries) {
-      const weight = weightOf(entry)
-      file.weight += weight
-      this.#queuedWeight -= weight
-      if (entry.size > 0) file.members.set(entry.member, entry.endOffset)
-    }
-    const builder = (this.#builder ??= new FrameBuilder())
+    file.weight += commit.weight
+    this.#queuedWeight -= commit.weight
+    commit.forEach((member, endOffset, size) => {
+      if (size > 0) file.members.set(member, endOffset)
+    })
     // Every earlier commit ended with a sync.
     const syncedBytes = this.#options.allowsSyncProof?.() === true ? file.size : null
-    for (let index = 0; index < entries.length;) {
+    for (const builder of commit.frames) {
       if (this.isStopped) return
-      do builder.add(entries[index++]!)
-      while (index < entries.length && builder.hasSpaceFor(entries[index]!))
       const frame = builder.seal(file.sequence, syncedBytes)
       file.size += frame.length
       const appending = file.handle.append([frame])
       if (appending !== undefined) await appending
+      // Only now: the file borrows the frame until the append has completed.
+      if (this.#spareFrames.length < SPARE_FRAMES_MAX) this.#spareFrames.push(builder)
     }
     await file.handle.sync()
     if (this.isStopped) return
-    for (const { member, endOffset, size } of entries) {
+    commit.forEach((member, endOffset, size) => {
       if (size > 0) member.committed(endOffset, size)
       else this.#files.revoked(member)
-    }
+    })
   }
 
   async #createFile(): Promise<JournalFile> {
@@ -264,7 +264,7 @@ export class Journal {
   }
 
   /** The file may end in a torn frame, which would hide later ones. It is retired at once, and the queue is dropped too. */
-  #drop(entries: readonly QueuedEntry[], error: Error): void {
+  #drop(failed: JournalCommit, error: Error): void {
     this.#logger.warn(
       'Cannot write to the journal: no disk space or file descriptor is available; logs sync separately',
       {
@@ -272,13 +272,15 @@ export class Journal {
         error,
       },
     )
-    const dropped = [...entries, ...this.#queue]
-    this.#queue = []
+    const dropped = [failed, this.#takeQueue()]
     this.#queuedWeight = 0
     this.releaseSpace()
     void this.#files.retire()
     if (this.#isStopped) return
-    for (const { member, size } of dropped) if (size > 0) member.dropped(size)
+    for (const commit of dropped)
+      commit.forEach((member, _endOffset, size) => {
+        if (size > 0) member.dropped(size)
+      })
   }
 
   #fail(error: unknown): void {
@@ -292,8 +294,4 @@ export class Journal {
     const message = `Cannot update the journal of ${this.#owner.directory}: the data directory is offline`
     throw new LogError('LOG_DIRECTORY_FAILED', message)
   }
-}
-
-function weightOf(entry: JournalEntry): number {
-  return Math.max(ENTRY_WEIGHT_MIN, encodedSize(entry))
 }

@@ -8,10 +8,15 @@
 import type { TailBuffer } from './tail-buffer.ts'
 import type { CachedBatch } from './tail-cache.ts'
 
-export function gather(
-  batches: readonly CachedBatch[],
-  tailBuffer: TailBuffer,
-): { readonly chunks: Uint8Array[]; readonly bytes: number } {
+export interface GatheredWrite {
+  readonly baseOffset: number
+  readonly endOffset: number
+  readonly chunks: readonly Uint8Array[]
+  readonly bytes: number
+}
+
+/** @param batches - At least one, with contiguous offsets. */
+export function gather(batches: readonly CachedBatch[], tailBuffer: TailBuffer): GatheredWrite {
   const chunks: Uint8Array[] = []
   let bytes = 0
   let index = 0
@@ -31,7 +36,7 @@ export function gather(
     bytes += size
     index = end
   }
-  return { chunks, bytes }
+  return { baseOffset: batches[0]!.baseOffset, endOffset: batches[index - 1]!.endOffset, chunks, bytes }
 }
 
 function followsInBuffer(batch: CachedBatch, next: CachedBatch): boolean {

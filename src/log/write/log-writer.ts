@@ -17,16 +17,16 @@
  * - A failed sync or write stops the writer permanently (D4). Lack of disk space or file descriptors only stops it until
  *   `resume`; `LogTruncation` removes the partial write.
  *
- * Data plane.
+ * Data plane. The writers of all logs run back to back at the end of the turn, followed by one journal commit. A write that the
+ * file completes within the call makes no promise.
  */
 import { Deque } from '../../base/deque.ts'
-import type { Clock, FileSystem, Logger } from '../../env/index.ts'
-import type { FileError } from '../../env/index.ts'
+import type { Clock, File, FileError, FileSystem, Logger } from '../../env/index.ts'
 import { isResourceExhausted } from '../fs/atomic-file.ts'
 import type { Journal } from '../journal/journal.ts'
 import { JournalMember } from '../journal/journal-member.ts'
 import { LogError } from '../log-error.ts'
-import { gather } from './gather-write.ts'
+import { gather, type GatheredWrite } from './gather-write.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogSpace } from '../space/log-space.ts'
 import { FlushLimits, UnsyncedBytes, type UnsyncedBudget } from './flush-policy.ts'
@@ -81,8 +81,10 @@ export class LogWriter {
   readonly #flushLimits: FlushLimits
   #state: State = 'open'
   readonly #queue = new Deque<CachedBatch>()
-  /** Resolves when the write loop ends; null while none runs. */
+  /** The step that the write loop waits for, if any. The loop continues before this resolves. */
   #writing: Promise<void> | null = null
+  /** The write loop is on the stack, so a callback of the host must not enter it again. */
+  #isInLoop = false
   #isScheduled = false
   #syncing: Promise<void> | null = null
   #wantsSync = false
@@ -207,18 +209,17 @@ export class LogWriter {
   /** Resolves when all that was enqueued before the call is written, or the writer has stopped. */
   async drain(): Promise<void> {
     const total = this.#enqueuedTotal
-    while (this.#state === 'open' && this.#writtenTotal < total) {
-      if (this.#writing === null) this.#startWriting()
-      await this.#nextProgress()
-    }
+    while (this.#state === 'open' && this.#writtenTotal < total) await this.#nextWrite()
   }
 
   /** Resolves when all below `endOffset` is synced, or the writer has stopped: compare `syncedEndOffset`. */
   async flushTo(endOffset: number): Promise<void> {
     while (this.#state === 'open' && this.#syncedEndOffset < endOffset) {
       if (this.#writtenEndOffset < endOffset) {
-        if (this.#writing === null) this.#startWriting()
-      } else if (this.#syncing === null || this.#syncTargetOffset < endOffset) this.#requestSync()
+        await this.#nextWrite()
+        continue
+      }
+      if (this.#syncing === null || this.#syncTargetOffset < endOffset) this.#requestSync()
       await this.#nextProgress()
     }
   }
@@ -324,6 +325,13 @@ export class LogWriter {
     return new Promise((resolve) => this.#waiters.push(resolve))
   }
 
+  /** Starts writing without waiting for the end of the turn. The waiter comes first: the write may complete within the call. */
+  #nextWrite(): Promise<void> {
+    const progress = this.#nextProgress()
+    this.#write()
+    return progress
+  }
+
   #notifyWaiters(): void {
     if (this.#waiters.length === 0) return
     const waiters = this.#waiters
@@ -333,58 +341,86 @@ export class LogWriter {
 
   readonly #writeScheduled = (): void => {
     this.#isScheduled = false
-    if (this.#writing === null && this.#state === 'open') this.#startWriting()
+    this.#write()
   }
 
-  #startWriting(): void {
-    this.#writing = this.#write().finally(() => {
-      this.#writing = null
-      // `enqueue` scheduled no write for batches that arrived after the loop's last check.
-      if (this.#queue.count > 0 && this.#state === 'open') this.#startWriting()
-    })
-  }
-
-  async #write(): Promise<void> {
+  /** Writes the queue, synchronously until a step has to wait. */
+  #write(): void {
+    if (this.#writing !== null || this.#isInLoop) return
+    this.#isInLoop = true
     try {
       while (this.#queue.count > 0 && this.#state === 'open') {
-        if (this.#barrier !== null) {
-          const barrier = this.#barrier
-          await barrier
-          if (this.#barrier === barrier) this.#barrier = null
-          continue
-        }
-        if (this.#unsyncedBytes.bytes > UNSYNCED_BYTES_MAX && this.#isSyncDue()) {
-          this.#requestSync()
-          await this.#syncing
-          continue
-        }
-        if (this.#queue.peek()!.segment !== this.#active && this.#hasJournaledWrites(Infinity)) {
-          await this.syncJournaled()
-          continue
-        }
-        await this.#writeOnce()
+        const pending = this.#writeNext()
+        if (pending === undefined) continue
+        this.#writing = pending.then(this.#continueWriting, (error: unknown) => {
+          this.#writeFailed(error)
+          this.#continueWriting()
+        })
+        return
       }
     } catch (error) {
       this.#writeFailed(error)
+    } finally {
+      this.#isInLoop = false
     }
   }
 
-  async #writeOnce(): Promise<void> {
-    const segment = this.#queue.peek()!.segment
-    const batches = this.#take(segment)
-    const { chunks, bytes } = gather(batches, this.#tailBuffer)
-    this.#space?.claim(segment.path, bytes)
-    const file = segment.appendFile ?? (await this.#openSegment(segment))
+  readonly #continueWriting = (): void => {
+    this.#writing = null
+    this.#write()
+  }
+
+  /** One write, or one wait that must precede it. @returns Undefined if the step is complete. */
+  #writeNext(): Promise<void> | undefined {
+    const barrier = this.#barrier
+    if (barrier !== null) return this.#pass(barrier)
+    if (this.#unsyncedBytes.bytes > UNSYNCED_BYTES_MAX && this.#isSyncDue()) {
+      this.#requestSync()
+      return this.#syncing!
+    }
+    const { segment } = this.#queue.peek()!
+    if (segment !== this.#active && this.#hasJournaledWrites(Infinity)) return this.syncJournaled()
+    const write = gather(this.#take(segment), this.#tailBuffer)
+    this.#space?.claim(segment.path, write.bytes)
+    if (segment.appendFile === null) return this.#openAndAppend(segment, write)
+    return this.#append(segment, segment.appendFile, write)
+  }
+
+  async #pass(barrier: Promise<void>): Promise<void> {
+    await barrier
+    if (this.#barrier === barrier) this.#barrier = null
+  }
+
+  async #openAndAppend(segment: Segment, write: GatheredWrite): Promise<void> {
+    const isNew = segment.writtenBytes === 0
+    const file = await this.#files.open(segment.path, 'append')
+    if (isNew) this.#isDirectoryDirty = true
+    segment.appendFile = file
+    await this.#append(segment, file, write)
+  }
+
+  #append(segment: Segment, file: File, write: GatheredWrite): Promise<void> | undefined {
     // Only after the open: if that failed, nothing is torn, and the rollback must not need to open the file.
     segment.mayBeTorn = true
-    const appending = file.append(chunks)
-    // Report a synchronous write in this turn, so that a follower's next fetch already acknowledges it.
-    if (appending !== undefined) await appending
+    const appending = file.append(write.chunks)
+    if (appending !== undefined) return this.#completeAfter(appending, segment, write)
+    // In this turn, so that a follower's next fetch already acknowledges the write.
+    this.#complete(segment, write)
+    return undefined
+  }
+
+  async #completeAfter(appending: Promise<void>, segment: Segment, write: GatheredWrite): Promise<void> {
+    await appending
+    this.#complete(segment, write)
+  }
+
+  #complete(segment: Segment, write: GatheredWrite): void {
+    const { bytes } = write
     segment.mayBeTorn = false
     segment.writtenBytes += bytes
     this.#writtenTotal += bytes
     this.#unsyncedBytes.add(bytes)
-    this.#writtenEndOffset = batches.at(-1)!.endOffset
+    this.#writtenEndOffset = write.endOffset
     if (!segment.needsSync) {
       segment.needsSync = true
       this.#unsyncedSegments.push(segment)
@@ -395,15 +431,15 @@ export class LogWriter {
     }
     this.#host.written(this.#writtenEndOffset)
     if (!this.#isSyncDue()) this.#flushLimits.startTimer()
-    else if (!this.#addToJournal(batches[0]!.baseOffset, chunks, bytes)) this.#requestSync()
+    else if (!this.#addToJournal(write)) this.#requestSync()
     this.#notifyWaiters()
   }
 
   /** @returns False if the write needs a sync of the segment, as it does when that is new. */
-  #addToJournal(baseOffset: number, chunks: readonly Uint8Array[], bytes: number): boolean {
+  #addToJournal({ baseOffset, endOffset, chunks, bytes }: GatheredWrite): boolean {
     if (this.#journal === null || !this.#syncsWrites) return false
     if (this.#isDirectoryDirty || this.#closing.length > 0) return false
-    return this.#journal.add(this.#member, baseOffset, this.#writtenEndOffset, chunks, bytes)
+    return this.#journal.add(this.#member, baseOffset, endOffset, chunks, bytes)
   }
 
   /** Whether a write below `endOffset` went to the journal and is not synced in its segment. */
@@ -436,14 +472,6 @@ export class LogWriter {
       this.#queue.shift()
     }
     return batches
-  }
-
-  async #openSegment(segment: Segment): Promise<NonNullable<Segment['appendFile']>> {
-    const isNew = segment.writtenBytes === 0
-    const file = await this.#files.open(segment.path, 'append')
-    if (isNew) this.#isDirectoryDirty = true
-    segment.appendFile = file
-    return file
   }
 
   #requestSync(): void {

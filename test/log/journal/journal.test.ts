@@ -1,5 +1,6 @@
 /** When logs use the journal, and what startup makes of it. `faults.slow.test.ts` injects faults at every operation. */
 import { describe, expect, it } from 'vitest'
+import { FRAME_BYTES_MAX } from '../../../src/log/journal/journal-format.ts'
 import { SAVED_JOURNAL } from '../../../src/log/journal/journal-replay.ts'
 import { readBatchHeader } from '../../../src/records/batch-header.ts'
 import { faultsIn, makeBatch, whenDurable } from '../support.ts'
@@ -37,6 +38,24 @@ describe('Group commit', () => {
     await fixture.run(fixture.round(3))
     expect(fixture.journalFiles()).toEqual([])
     expect(textOf(fixture, 'meta.properties')).toContain('version=1')
+    await fixture.checkAfterPowerCut()
+  })
+
+  it('D1: restores commits of several frames, whose memory later commits reuse', async () => {
+    const fixture = await started()
+    const { disk } = fixture.node
+    // Entries arrive while a frame is being written, and more than one frame fills during a sync.
+    disk.latency = { ...disk.latency, write: [1, 3], sync: [40, 40] }
+    for (let step = 0; step < 36; step++) {
+      for (const partition of fixture.models.keys()) fixture.append(partition, 25_000)
+      await fixture.run(fixture.sleep(3.5))
+    }
+    await fixture.run(fixture.settle())
+    const journal = Buffer.from(disk.contents(`${HOME}/${fixture.journalFiles()[0]}`)!)
+    const frameSizes: number[] = []
+    for (let at = 0; at < journal.length; at += frameSizes.at(-1)!)
+      frameSizes.push(journal.readUInt32BE(at + 4))
+    expect(frameSizes.filter((size) => size > FRAME_BYTES_MAX - 51_000).length).toBeGreaterThanOrEqual(2)
     await fixture.checkAfterPowerCut()
   })
 

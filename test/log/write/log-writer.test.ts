@@ -4,8 +4,9 @@ import { MemoryFileSystem } from '../../../src/env/memory/memory-file-system.ts'
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
 import { EPOCH_CHECKPOINT } from '../../../src/log/fs/file-names.ts'
 import { LogManager } from '../../../src/log/manager/log-manager.ts'
+import type { PartitionLog } from '../../../src/log/partition-log.ts'
 import { batchSizeAt, leaderEpochAt } from '../../../src/records/batch-header.ts'
-import { TOPIC_ID, append, logConfig, openLog, readAll, simulate } from '../support.ts'
+import { TOPIC_ID, append, logConfig, openLog, readAll, simulate, whenDurable } from '../support.ts'
 
 /** A sync that ends after the log was cut, and what it may say then (docs/development/faults.md RP-18, D8). */
 describe('A sync that completes late', () => {
@@ -126,6 +127,50 @@ describe('Continuous appends', () => {
     expect(log.recoveryPoint).toBeGreaterThan(0)
     isBusy = false
     await simulation.runUntil(log.close())
+  })
+})
+
+/** As on a real disk while it is fast. The simulated disk always completes later. */
+describe('A write that completes within the call', () => {
+  async function opened() {
+    const { simulation, env } = simulate('synchronous write')
+    const files = new MemoryFileSystem({ clock: env.clock })
+    await files.makeDirectory('/data')
+    const open = files.open.bind(files)
+    files.open = async (path, mode) => {
+      const file = await open(path, mode)
+      const write = file.append.bind(file)
+      return Object.assign(file, { append: (chunks: readonly Uint8Array[]) => void write(chunks) })
+    }
+    const log = await simulation.runUntil(openLog({ ...env, files }, { durability: 'os' }))
+    append(log)
+    await simulation.runUntil(whenDurable(log, 1))
+    return { simulation, log }
+  }
+
+  it.each([
+    ['a checkpoint', (log: PartitionLog) => log.checkpoint(), 3],
+    ['a truncation', (log: PartitionLog) => log.truncateTo(2), 2],
+    ['a close', (log: PartitionLog) => log.close(), 3],
+  ])('wakes the operation that started it: %s', async (_name, operation, endOffset) => {
+    const { simulation, log } = await opened()
+    append(log)
+    append(log)
+    let isDone = false
+    void operation(log).then(() => (isDone = true))
+    await simulation.run(simulation.nowMs + 100)
+    expect({ isDone, endOffset: log.durableEndOffset }).toEqual({ isDone: true, endOffset })
+  })
+
+  it('is followed by the batches that its callback appends', async () => {
+    const { simulation, log } = await opened()
+    const reported: number[] = []
+    log.onDurable = (endOffset) => {
+      if (reported.push(endOffset) < 4) append(log)
+    }
+    append(log)
+    await simulation.run(simulation.nowMs + 100)
+    expect(reported).toEqual([2, 3, 4, 5])
   })
 })
 

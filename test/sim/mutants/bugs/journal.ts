@@ -15,6 +15,30 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     },
   },
   {
+    id: 'journal-frame-reused-during-write',
+    file: 'src/log/journal/journal.ts',
+    find: 'const appending = file.handle.append([frame])',
+    replace: 'const appending = void file.handle.append([frame])',
+    what: 'a frame takes new entries while its write is in flight',
+    breaks: ['D1'],
+    scenarios: ['RP-13'],
+    catcher: {
+      test: { file: 'test/log/journal/journal.test.ts', name: 'D1: restores commits of several frames' },
+    },
+  },
+  {
+    id: 'journal-commit-ends-after-one-frame',
+    file: 'src/log/journal/journal.ts',
+    find: 'for (const builder of commit.frames) {',
+    replace: 'for (const builder of commit.frames.slice(0, 1)) {',
+    what: 'a commit acknowledges entries of frames that it did not write',
+    breaks: ['D1'],
+    scenarios: ['RP-13'],
+    catcher: {
+      test: { file: 'test/log/journal/journal.test.ts', name: 'D1: restores commits of several frames' },
+    },
+  },
+  {
     id: 'journal-name-unsynced',
     file: 'src/log/journal/journal-files.ts',
     find: 'await this.#files.syncDirectory(this.#host.directory)\n    return file',
