@@ -36,6 +36,14 @@ export interface File {
    */
   append(chunks: readonly Uint8Array[]): Promise<void> | undefined
 
+  /**
+   * Writes at `position`, which is at most the file's size; the file grows if the bytes end beyond it. Returns, fails and becomes
+   * durable like `append`. After a power cut, each unsynced sector holds its old or its new bytes. Must not run beside another change.
+   *
+   * Absent where overwriting is no cheaper than appending.
+   */
+  writeAt?(position: number, bytes: Uint8Array): Promise<void> | undefined
+
   /** Cuts or (with zeros) extends the file to `size` bytes. Must not run beside an `append` or `sync`. */
   truncate(size: number): Promise<void>
 

@@ -151,8 +151,12 @@ function damageTails(random: Prng, { directory, topic }: DamageOptions): Damaged
   return someOf(random, files, FILES_MAX).map((path) => {
     // A bit below the recovery point is found only by a read or the scrub; `bits` covers that.
     const start = path.endsWith('.log') ? positionOf(path, points?.get(partitionOf(path)) ?? 0) : 0
-    const { size } = statSync(path)
-    if (start < size && random.chance(0.5)) return { path, how: `a bit at ${flipBit(path, random, start)}` }
+    // Damage to a journal's padding would test little.
+    const size = path.endsWith('.log')
+      ? statSync(path).size
+      : Math.max(1, readFileSync(path).findLastIndex((byte) => byte !== 0) + 1)
+    if (start < size && random.chance(0.5))
+      return { path, how: `a bit at ${flipBit(path, random, start, size)}` }
     truncateSync(path, random.below(size))
     return { path, how: 'shortened' }
   })

@@ -86,6 +86,28 @@ for (const [name, make] of Object.entries(subjects)) {
       expect(error).toMatchObject({ code })
     }
 
+    if (name === 'node' || name === 'sim')
+      story('writeAt() overwrites, grows the file, and leaves appends at its end', async (files, root) => {
+        const file = await files.open(`${root}/f`, 'create')
+        await file.append([bytes('abcdef')])
+        await file.writeAt!(1, bytes('XY'))
+        await file.append([bytes('g')])
+        expect(text(await file.read(0, 100))).toBe('aXYdefg')
+        await file.writeAt!(6, bytes('123'))
+        expect(await file.size()).toBe(9)
+        await file.append([bytes('h')])
+        expect(text(await file.read(0, 100))).toBe('aXYdef123h')
+        // Too large for the main thread.
+        await file.writeAt!(2, new Uint8Array(5 * 2 ** 20).fill(46))
+        await file.append([bytes('i')])
+        expect(text(await file.read(0, 3)) + text(await file.read(5 * 2 ** 20, 100))).toBe('aX...i')
+        await file.close()
+        await refuses(file.writeAt!(0, bytes('z')), 'FILE_CLOSED')
+        const reader = await files.open(`${root}/f`, 'read')
+        await refuses(reader.writeAt!(0, bytes('z')), 'FILE_NO_ACCESS')
+        await reader.close()
+      })
+
     story('append() gathers chunks in order and read() gives them back', async (files, root) => {
       const file = await files.open(`${root}/f`, 'append')
       await file.append([bytes('ab'), bytes(''), bytes('cde')])

@@ -40,7 +40,7 @@ export interface DiskGauges {
 interface WaitingAppend {
   readonly chunks: readonly Uint8Array[]
   readonly resolve: () => void
-  readonly reject: (error: FileError) => void
+  readonly reject: (error: unknown) => void
 }
 
 export class NodeFile implements File {
@@ -48,7 +48,7 @@ export class NodeFile implements File {
   readonly #path: string
   readonly #mode: OpenMode
   readonly #gauges: DiskGauges
-  /** Where the next append goes; only appends and `truncate` move it. */
+  /** Where the next append goes; the file's size. */
   #endPosition: number
   readonly #waiting: WaitingAppend[] = []
   #isWriting = false
@@ -82,7 +82,7 @@ export class NodeFile implements File {
       if (this.#failure !== null) throw this.#failure
       if (bytes === 0) return undefined
       if (isIdle && this.#gauges.writes.isFast && bytes <= SYNC_WRITE_BYTES_MAX) {
-        this.#writeNow(chunks, bytes)
+        this.#writeNow(chunks, bytes, this.#endPosition)
         return undefined
       }
     } catch (error) {
@@ -91,6 +91,19 @@ export class NodeFile implements File {
     const written = new Promise<void>((resolve, reject) => this.#waiting.push({ chunks, resolve, reject }))
     if (!this.#isWriting) void this.#track(this.#writeWaiting())
     return written
+  }
+
+  writeAt(position: number, bytes: Uint8Array): Promise<void> | undefined {
+    try {
+      this.#check('Cannot write to', true)
+      if (this.#failure !== null) throw this.#failure
+      if (!this.#gauges.writes.isFast || bytes.length > SYNC_WRITE_BYTES_MAX)
+        return this.#track(this.#writeByPool([bytes], position))
+      this.#writeNow([bytes], bytes.length, position)
+      return undefined
+    } catch (error) {
+      return rejection(error)
+    }
   }
 
   async truncate(size: number): Promise<void> {
@@ -182,13 +195,14 @@ export class NodeFile implements File {
     return count
   }
 
-  #writeNow(chunks: readonly Uint8Array[], bytes: number): void {
+  #writeNow(chunks: readonly Uint8Array[], bytes: number, startPosition: number): void {
     const startMs = performance.now()
     let rest = chunks
     try {
-      while (rest.length > 0) {
-        const written = fs.writevSync(this.#fd, rest.slice(0, PIECES_MAX), this.#endPosition)
-        this.#endPosition += written
+      for (let position = startPosition; rest.length > 0;) {
+        const written = fs.writevSync(this.#fd, rest.slice(0, PIECES_MAX), position)
+        position += written
+        this.#endPosition = Math.max(this.#endPosition, position)
         rest = withoutFirst(rest, written)
       }
     } catch (error) {
@@ -202,26 +216,36 @@ export class NodeFile implements File {
     this.#isWriting = true
     while (this.#waiting.length > 0) {
       const batch = this.#waiting.splice(0)
-      const chunks = batch.flatMap((append) => append.chunks)
-      const startMs = performance.now()
-      let rest: readonly Uint8Array[] = chunks
       try {
-        if (this.#failure !== null) throw this.#failure
-        while (rest.length > 0) {
-          const written = await writePieces(this.#fd, rest.slice(0, PIECES_MAX), this.#endPosition)
-          this.#endPosition += written
-          rest = withoutFirst(rest, written)
-        }
+        await this.#writeByPool(
+          batch.flatMap((append) => append.chunks),
+          this.#endPosition,
+        )
       } catch (error) {
         // None of the batch is acknowledged, though the first may be whole: a rejected append promises nothing.
-        const failure = this.#failed(error, rest)
-        for (const append of batch) append.reject(failure)
+        for (const append of batch) append.reject(error)
         continue
       }
-      this.#gauges.writes.recordAway(performance.now() - startMs, totalBytes(chunks))
       for (const append of batch) append.resolve()
     }
     this.#isWriting = false
+  }
+
+  async #writeByPool(chunks: readonly Uint8Array[], startPosition: number): Promise<void> {
+    const startMs = performance.now()
+    let rest = chunks
+    try {
+      if (this.#failure !== null) throw this.#failure
+      for (let position = startPosition; rest.length > 0;) {
+        const written = await writePieces(this.#fd, rest.slice(0, PIECES_MAX), position)
+        position += written
+        this.#endPosition = Math.max(this.#endPosition, position)
+        rest = withoutFirst(rest, written)
+      }
+    } catch (error) {
+      throw this.#failed(error, rest)
+    }
+    this.#gauges.writes.recordAway(performance.now() - startMs, totalBytes(chunks))
   }
 
   #failed(error: unknown, rest: readonly Uint8Array[]): FileError {

@@ -216,17 +216,28 @@ class SimFile implements File {
   }
 
   append(chunks: readonly Uint8Array[]): Promise<void> {
+    return this.#write(chunks, null)
+  }
+
+  writeAt(position: number, bytes: Uint8Array): Promise<void> {
+    return this.#write([bytes], position)
+  }
+
+  /** @param startPosition - Null appends. */
+  #write(chunks: readonly Uint8Array[], startPosition: number | null): Promise<void> {
     return this.#perform('append', (share, call) => {
       if (this.#failure !== null) throw this.#failure
       const wanted = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
       // Like a device: what fits is written, then the error comes (faults.md F-FULL, ND-6).
-      let left = Math.min(Math.floor(wanted * share), Math.max(0, this.#disk.freeBytes))
+      let position = startPosition ?? this.inode.live.size
+      const overwritable = this.inode.live.size - position
+      let left = Math.min(Math.floor(wanted * share), overwritable + Math.max(0, this.#disk.freeBytes))
       const isFull = left < wanted && share === 1
-      this.#disk.freeBytes -= left
+      this.#disk.freeBytes -= Math.max(0, left - overwritable)
       for (const chunk of chunks) {
         const taken = Math.min(left, chunk.length)
-        if (taken > 0)
-          this.#disk.image.write(this.inode, this.inode.live.size, chunk.subarray(0, taken), call)
+        if (taken > 0) this.#disk.image.write(this.inode, position, chunk.subarray(0, taken), call)
+        position += taken
         left -= taken
       }
       this.inode.modifiedMs = this.#process.node.time.wallMs

@@ -24,6 +24,8 @@ export interface ReopeningHost {
 export class ReopeningFile implements File, Evictable {
   path: string
   lastUse = 0
+  /** Set by the first open, if the underlying file has it. */
+  writeAt?: NonNullable<File['writeAt']>
   readonly #host: ReopeningHost
   #mode: OpenMode
   #file: File | null = null
@@ -60,15 +62,7 @@ export class ReopeningFile implements File, Evictable {
   }
 
   append(chunks: readonly Uint8Array[]): Promise<void> | undefined {
-    return this.#run((file) => {
-      if (this.#appendFailure !== null) return this.#appendFailure
-      this.#isDirty = true
-      const appending = file.append(chunks)
-      appending?.catch(() => {
-        this.#appendFailure = appending
-      })
-      return appending
-    })
+    return this.#run((file) => this.#appendFailure ?? this.#wrote(file.append(chunks)))
   }
 
   async truncate(size: number): Promise<void> {
@@ -161,6 +155,18 @@ export class ReopeningFile implements File, Evictable {
     }
   }
 
+  #writeAt(position: number, bytes: Uint8Array): Promise<void> | undefined {
+    return this.#run((file) => this.#appendFailure ?? this.#wrote(file.writeAt!(position, bytes)))
+  }
+
+  #wrote(writing: Promise<void> | undefined): Promise<void> | undefined {
+    this.#isDirty = true
+    writing?.catch(() => {
+      this.#appendFailure = writing
+    })
+    return writing
+  }
+
   #take(): File | null {
     const file = this.#file
     this.#file = null
@@ -242,6 +248,7 @@ export class ReopeningFile implements File, Evictable {
       throw error
     }
     if (this.#mode === 'create') this.#mode = 'append'
+    if (file.writeAt !== undefined) this.writeAt ??= (position, bytes) => this.#writeAt(position, bytes)
     this.#hasOpened = true
     this.#file = file
   }

@@ -32,6 +32,16 @@ export async function hasZeroSector(
   return false
 }
 
+/** The position after the last byte of the range that is not zero; `startPosition` if there is none. */
+export async function findDataEnd(file: File, startPosition: number, endPosition: number): Promise<number> {
+  for (let end = endPosition; end > startPosition; end -= READ_BYTES) {
+    const start = Math.max(startPosition, end - READ_BYTES)
+    const last = (await file.read(start, end - start)).findLastIndex((byte) => byte !== 0)
+    if (last >= 0) return start + last + 1
+  }
+  return startPosition
+}
+
 export function isZero(bytes: Uint8Array): boolean {
   return bytes.every((byte) => byte === 0)
 }

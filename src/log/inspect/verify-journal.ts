@@ -5,7 +5,7 @@ import { entriesAfter, SAVED_JOURNAL } from '../journal/journal-replay.ts'
 import { isDamage } from '../log-error.ts'
 import type { VerifiedLog, VerifyFault } from './verify.ts'
 
-const NO_JOURNAL: JournalContents = { paths: [], logs: new Map(), tornEnds: [], damage: [] }
+const NO_JOURNAL: JournalContents = { paths: [], logs: new Map(), tornEnds: [], paddedPaths: [], damage: [] }
 
 /** @param faults - Gets one for each journal file in the directory. */
 export async function verifyJournal(

@@ -8,10 +8,11 @@
  *
  * Data plane.
  */
-import type { Clock, File, FileSystem } from '../../env/index.ts'
+import type { Clock, FileSystem } from '../../env/index.ts'
 import { isResourceExhausted } from '../fs/atomic-file.ts'
 import { JOURNAL_SUFFIX, offsetFileName } from '../fs/file-names.ts'
 import { forEachInParallel } from '../fs/parallel.ts'
+import { JournalFile } from './journal-file.ts'
 import type { JournalMember } from './journal-member.ts'
 
 /** Segment syncs at a time. Node's thread pool has four threads, and a commit must not wait for one. */
@@ -19,18 +20,6 @@ const SYNCS_MAX = 2
 /** Attempts at a step that finds no disk space or file descriptor, and the pause between them: half a minute. */
 const ATTEMPTS_MAX = 120
 const RETRY_MS = 250
-
-export interface JournalFile {
-  readonly sequence: number
-  readonly path: string
-  readonly handle: File
-  /** The end offset of each log's last entry in it. */
-  readonly members: Map<JournalMember, number>
-  /** What its entries count against the journal's bound. */
-  weight: number
-  /** Bytes that were appended to it. */
-  size: number
-}
 
 export interface JournalFilesHost {
   readonly directory: string
@@ -65,7 +54,7 @@ export class JournalFiles {
 
   get weight(): number {
     let weight = 0
-    for (const file of this.#all) weight += file.weight
+    for (const file of this.#all) weight += file.weight + file.paddingBytes
     return weight
   }
 
@@ -85,7 +74,7 @@ export class JournalFiles {
     this.#sequence = sequence
     const path = `${this.#host.directory}/${offsetFileName(sequence, JOURNAL_SUFFIX)}`
     const handle = await this.#files.open(path, 'create')
-    const file: JournalFile = { sequence, path, handle, members: new Map(), weight: 0, size: 0 }
+    const file = new JournalFile(sequence, path, handle)
     this.#all.push(file)
     this.#current = file
     await this.#files.syncDirectory(this.#host.directory)

@@ -2,13 +2,14 @@
  * Reads the journal files of a directory and indexes their entries by log. It changes nothing.
  *
  * An invalid frame is damage if a later frame records that it was synced, or if later data exists and no interrupted write
- * explains it (`torn-write.ts`); reading continues after it. Otherwise it is torn, and ends its file. A block that cannot be read
+ * explains it (`torn-write.ts`); reading continues after it. Otherwise it is torn, and ends its file. Zeros at the end
+ * of a file may be padding (`journal-file.ts`), so they do not make the frame before them torn. A block that cannot be read
  * is damage, and never counts as torn. Control plane.
  */
 import type { File, FileSystem } from '../../env/index.ts'
 import { isUnreadable } from '../fs/atomic-file.ts'
 import { parseJournalName } from '../fs/file-names.ts'
-import { findNextValid, hasZeroSector } from '../fs/torn-write.ts'
+import { findDataEnd, findNextValid, hasZeroSector } from '../fs/torn-write.ts'
 import { corruptAt } from '../log-error.ts'
 import {
   type DecodedEntry,
@@ -45,6 +46,8 @@ export interface JournalContents {
   readonly logs: ReadonlyMap<string, JournaledWrites>
   /** Where files stop being valid before their end. */
   readonly tornEnds: readonly { readonly path: string; readonly position: number; readonly bytes: number }[]
+  /** Files in which only zeros follow the last frame. */
+  readonly paddedPaths: readonly string[]
   /** Where synced entries of unknown logs are lost. `position` is null if the file could not be read. */
   readonly damage: readonly {
     readonly path: string
@@ -56,6 +59,7 @@ export interface JournalContents {
 interface Index {
   readonly logs: Map<string, Omit<JournaledWrites, 'isAfterDamage'>>
   readonly tornEnds: JournalContents['tornEnds'][number][]
+  readonly paddedPaths: string[]
   readonly damage: JournalContents['damage'][number][]
 }
 
@@ -83,7 +87,7 @@ export async function readJournal(
   directory: string,
   names: readonly string[],
 ): Promise<JournalContents> {
-  const index: Index = { logs: new Map(), tornEnds: [], damage: [] }
+  const index: Index = { logs: new Map(), tornEnds: [], paddedPaths: [], damage: [] }
   const paths: string[] = []
   const journalNames = names.filter((name) => parseJournalName(name) !== null)
   for (const name of journalNames) {
@@ -110,7 +114,7 @@ export async function readJournal(
     const isAfterDamage = writes.entries.at(-1)!.stretch === index.damage.length
     logs.set(log, { ...writes, isAfterDamage })
   }
-  return { paths, logs, tornEnds: index.tornEnds, damage: index.damage }
+  return { ...index, paths, logs }
 }
 
 /** Yields the batches of each entry. @throws {LogError} `LOG_CORRUPT` if a file has shrunk. @throws {FileError} */
@@ -143,8 +147,13 @@ async function indexFile(journal: OpenJournal, index: Index): Promise<void> {
       position += frame.size
       continue
     }
+    const dataEnd = await findDataEnd(journal.file, position, size)
+    if (dataEnd === position) {
+      index.paddedPaths.push(path)
+      return
+    }
     const next = await findNextFrame(journal, position + 1)
-    if (!(await isCorrupt(journal, position, next))) {
+    if (!(await isCorrupt(journal, position, next, dataEnd))) {
       index.tornEnds.push({ path, position, bytes: size - position })
       return
     }
@@ -157,8 +166,16 @@ async function indexFile(journal: OpenJournal, index: Index): Promise<void> {
   }
 }
 
-/** @param next - The position of the next valid frame in the file. */
-async function isCorrupt(journal: OpenJournal, position: number, next: number | null): Promise<boolean> {
+/**
+ * @param next - The position of the next valid frame in the file.
+ * @param dataEnd - Only zeros follow this position.
+ */
+async function isCorrupt(
+  journal: OpenJournal,
+  position: number,
+  next: number | null,
+  dataEnd: number,
+): Promise<boolean> {
   const { file, sequence, size } = journal
   for (let later = next; later !== null;) {
     const frame = await readFrame(journal, later)
@@ -172,7 +189,7 @@ async function isCorrupt(journal: OpenJournal, position: number, next: number | 
   if (await hasZeroSector(file, position, position + FRAME_HEADER_BYTES)) return false
   if (frameSize !== null && (await hasZeroSector(file, position, Math.min(position + frameSize, size))))
     return false
-  return !(await hasZeroSector(file, position, next ?? size))
+  return !(await hasZeroSector(file, position, next ?? dataEnd))
 }
 
 /** @returns Null if no valid frame begins there. */

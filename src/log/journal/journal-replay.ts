@@ -110,14 +110,14 @@ export async function saveWrites(
   await files.syncDirectory(`${dataDirectory}/${log}`)
 }
 
-/** What `saveWrites` left in a log's directory. The file was synced before it got its name, so no end of it is torn. */
+/** What `saveWrites` left in a log's directory. The file was synced before it got its name, so no end of it is torn, and it is never padded. */
 export async function readSavedWrites({
   files,
   directory,
 }: ReplayPorts): Promise<{ readonly writes: JournaledWrites | undefined; readonly isDamaged: boolean }> {
-  const { logs, tornEnds, damage } = await readJournal(files, directory, [SAVED_JOURNAL])
+  const { logs, tornEnds, paddedPaths, damage } = await readJournal(files, directory, [SAVED_JOURNAL])
   const [writes] = logs.values()
-  return { writes, isDamaged: tornEnds.length + damage.length > 0 }
+  return { writes, isDamaged: tornEnds.length + paddedPaths.length + damage.length > 0 }
 }
 
 /**

@@ -12,7 +12,7 @@
  *   the segment. A full journal or a full disk costs speed only.
  * - A log's entries are durably revoked before it is truncated or deleted.
  * - A failed write or sync, other than for lack of space, stops the journal and leaves its files for the next startup (D4).
- * - The files and the queue together stay within `bytesMax`, apart from revocations and frame headers.
+ * - The files, with their padding, and the queue together stay within `bytesMax`, apart from revocations and frame headers.
  *
  * Data plane: one copy per write, and no object that outlives it.
  */
@@ -20,7 +20,8 @@ import type { Clock, FileSystem, Logger } from '../../env/index.ts'
 import { isResourceExhausted } from '../fs/atomic-file.ts'
 import { LogError } from '../log-error.ts'
 import { JournalCommit, weightOf } from './journal-commit.ts'
-import { type JournalFile, JournalFiles } from './journal-files.ts'
+import type { JournalFile } from './journal-file.ts'
+import { JournalFiles } from './journal-files.ts'
 import type { FrameBuilder, JournalEntry } from './journal-format.ts'
 import type { JournalMember } from './journal-member.ts'
 import { WriteActivity } from './write-activity.ts'
@@ -32,13 +33,18 @@ const SPARE_FRAMES_MAX = 8
 /** Retiring a file costs one sync per log, so a file grows with the number of its logs. */
 const FILE_BYTES_MIN = 64 * 2 ** 20
 const FILE_BYTES_PER_LOG = 512 * 2 ** 10
+/** Padding that one commit appends: enough for hundreds of small commits, and little to delay this one. */
+const PADDING_BYTES_MAX = 256 * 2 ** 10
+const PADDING_SHARE_MAX = 1 / 8
+/** Padded bytes are written twice, so a commit pads only if this many of its size would fit. */
+const PADDED_COMMITS_MIN = 8
 /** How long the journal takes no entries after the disk was full. */
 const NO_SPACE_PAUSE_MS = 5000
 
 export interface JournalOptions {
   /** Whether the feature level allows the journal. Once true, it stays true. */
   readonly isAllowed: () => boolean
-  /** Whether the feature level allows frames that record how much was synced before them. Default: no. */
+  /** Whether the feature level allows frames that record how much was synced before them, and padding. Default: no. */
   readonly allowsSyncProof?: () => boolean
   /** The bound on its files; 0 disables it. */
   readonly bytesMax: number
@@ -236,18 +242,29 @@ export class Journal {
     for (const builder of commit.frames) {
       if (this.isStopped) return
       const frame = builder.seal(file.sequence, syncedBytes)
-      file.size += frame.length
-      const appending = file.handle.append([frame])
+      const appending = file.write(frame)
       if (appending !== undefined) await appending
       // Only now: the file borrows the frame until the append has completed.
       if (this.#spareFrames.length < SPARE_FRAMES_MAX) this.#spareFrames.push(builder)
     }
+    const paddingBytes = this.#paddingAfter(commit, file)
+    if (paddingBytes > 0) await file.pad(paddingBytes)
     await file.handle.sync()
     if (this.isStopped) return
     commit.forEach((member, endOffset, size) => {
       if (size > 0) member.committed(endOffset, size)
       else this.#files.revoked(member)
     })
+  }
+
+  /** How many zeros to append to the file, so that the next commits overwrite them: see `journal-file.ts`. */
+  #paddingAfter(commit: JournalCommit, file: JournalFile): number {
+    const { allowsSyncProof, bytesMax } = this.#options
+    const bytes = Math.min(PADDING_BYTES_MAX, Math.floor(bytesMax * PADDING_SHARE_MAX))
+    const smallBytes = bytes / PADDED_COMMITS_MIN
+    if (file.paddingBytes >= smallBytes || commit.weight > smallBytes) return 0
+    if (this.#isStopped || !file.supportsPadding || allowsSyncProof?.() !== true) return 0
+    return this.#files.weight + this.#queuedWeight + bytes <= bytesMax ? bytes : 0
   }
 
   async #createFile(): Promise<JournalFile> {

@@ -1,9 +1,10 @@
 /** Logs under a descriptor limit and under Windows' rename rule. */
 import { expect, it } from 'vitest'
+import { BoundedFileSystem } from '../../../src/log/fs/bounded-files.ts'
 import { CodecSet } from '../../../src/records/compression/codec-set.ts'
 import { keyedBatch, readRecords } from '../cleanup/compaction-model.ts'
 import { COMPACTED, HOME, LogFixture } from '../fixture.ts'
-import { append, makeBatch, readAll, whenDurable } from '../support.ts'
+import { append, makeBatch, readAll, simulate, whenDurable } from '../support.ts'
 
 async function manyLogs(config) {
   const f = new LogFixture({ tailCacheBytes: 0, ...config })
@@ -31,6 +32,28 @@ it.each(['disk', 'os'])('D1 ST-9: 20 logs share 8 descriptors with durability %s
   expect(await contents()).toEqual(before)
   await f.run(f.manager.close())
   expect(f.node.openFiles).toEqual([])
+})
+
+it('D1: an overwrite is synced when its descriptor is evicted, and can follow an eviction', async () => {
+  const { simulation, env } = simulate('evicted overwrite')
+  const node = simulation.node('a')
+  node.disk.openFilesMax = 8
+  const files = new BoundedFileSystem(env.files, (error) => expect.unreachable(error.message))
+  const evict = async (): Promise<void> => {
+    for (let index = 0; index < 4; index++) await files.open(`/data/other-${index}`, 'append')
+  }
+  const write = async (): Promise<void> => {
+    const file = await files.open('/data/f', 'create')
+    await files.syncDirectory('/data')
+    await file.append([new Uint8Array(4)])
+    await evict()
+    await file.writeAt!(1, Uint8Array.of(7))
+    await evict()
+    await file.sync()
+  }
+  await simulation.runUntil(write())
+  node.powerCut({ data: 'lost', names: 'lost' })
+  expect([...node.disk.contents('/data/f')!]).toEqual([0, 7, 0, 0])
 })
 
 it('D4: a sync that fails during eviction fails the directory', async () => {

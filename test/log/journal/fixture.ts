@@ -13,6 +13,15 @@ export const HOME = '/data/log'
 export const LOSE_ALL: PowerCutModes = { data: 'lost', names: 'lost' }
 export const isJournal = (path: string): boolean => path.endsWith('.journal')
 
+/** Where each frame of an undamaged journal file ends. */
+export function frameEnds(content: Uint8Array): number[] {
+  const bytes = Buffer.from(content)
+  const ends: number[] = []
+  for (let at = 0; at + 8 <= bytes.length && bytes.readUInt32BE(at + 4) > 0; ends.push(at))
+    at += bytes.readUInt32BE(at + 4)
+  return ends
+}
+
 interface Batch {
   readonly baseOffset: number
   readonly endOffset: number

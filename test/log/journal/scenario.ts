@@ -23,6 +23,16 @@ export const appends: Scenario = async (fixture) => {
   await fixture.manager.close()
 }
 
+/** Commits that pad the file, overwrite its padding and run past it, across a change of the file. */
+const paddedAppends: Scenario = async (fixture) => {
+  await fixture.start()
+  for (let step = 0; step < 24; step++) {
+    fixture.append(step % 3, step % 4 === 3 ? 3500 : 300)
+    await fixture.settle()
+  }
+  await fixture.manager.close()
+}
+
 /** Whatever removes records that the journal still holds. */
 export const removals: Scenario = async (fixture) => {
   const [first, second, third] = fixture.models
@@ -43,8 +53,14 @@ export const removals: Scenario = async (fixture) => {
 }
 
 export const SCENARIOS = [
-  { name: 'appends', scenario: appends, bytesMax: 8192 },
-  { name: 'removals', scenario: removals, bytesMax: 2 ** 29 },
+  { name: 'appends', scenario: appends, segmentBytes: 1500, journal: { bytesMax: 8192 } },
+  { name: 'removals', scenario: removals, segmentBytes: 1500, journal: { allowsSyncProof: () => true } },
+  {
+    name: 'padded appends',
+    scenario: paddedAppends,
+    segmentBytes: 2 ** 20,
+    journal: { bytesMax: 2 ** 16, allowsSyncProof: () => true },
+  },
 ] as const
 
 export type Inject = (fixture: JournalFixture, kind: DiskOperationKind, path: string) => void
@@ -56,14 +72,14 @@ export type Inject = (fixture: JournalFixture, kind: DiskOperationKind, path: st
  * @returns The number of runs.
  */
 export async function atEachOperation(
-  { name, scenario, bytesMax }: (typeof SCENARIOS)[number],
+  { name, scenario, segmentBytes, journal }: (typeof SCENARIOS)[number],
   stride: number,
   inject: Inject,
   check: (fixture: JournalFixture) => Promise<void>,
 ): Promise<number> {
   for (let runs = 0; ; runs++) {
     const operation = 1 + (SEED % stride) + runs * stride
-    const fixture = new JournalFixture(`${SEED} ${name} ${operation}`, { segmentBytes: 1500 }, { bytesMax })
+    const fixture = new JournalFixture(`${SEED} ${name} ${operation}`, { segmentBytes }, journal)
     const { node, simulation } = fixture
     let count = 0
     node.disk.onOperation = (_number, kind, path) => {

@@ -1,7 +1,7 @@
 /** Corruption past the recovery point and in the journal: what counts as incomplete, and what is set aside. */
 import { describe, expect, it } from 'vitest'
 import { dumpSegment } from '../../../src/log/inspect/dump.ts'
-import { HOME, isJournal, JournalFixture, LOSE_ALL } from '../journal/fixture.ts'
+import { frameEnds, HOME, isJournal, JournalFixture, LOSE_ALL } from '../journal/fixture.ts'
 import { faultsIn, makeBatch, readAll } from '../support.ts'
 
 const SEGMENT = `${HOME}/orders-0/00000000000000000000.log`
@@ -200,6 +200,7 @@ it('A log that is corrupt below its recovery point is quarantined, and can be sa
 
 describe('A damaged journal', () => {
   const journalOf = (fixture: JournalFixture) => `${HOME}/${fixture.journalFiles()[0]}`
+  const framesEndOf = (fixture: JournalFixture) => frameEnds(contents(fixture, journalOf(fixture))).at(-1)!
 
   it.each([
     ['with sync proofs', PROOF],
@@ -229,7 +230,7 @@ describe('A damaged journal', () => {
     const fixture = new JournalFixture('page cache', {}, PROOF)
     await fixture.run(fixture.start())
     await fixture.run(fixture.round(3))
-    const { length } = contents(fixture, journalOf(fixture))
+    const length = framesEndOf(fixture)
     fixture.append(0)
     await fixture.run(fixture.settle())
     fixture.node.crash()
@@ -243,10 +244,10 @@ describe('A damaged journal', () => {
     const fixture = new JournalFixture('lost revocation', {}, PROOF)
     await fixture.run(fixture.start())
     await fixture.run(fixture.round(2))
-    const start = contents(fixture, journalOf(fixture)).length
+    const start = framesEndOf(fixture)
     await fixture.run(fixture.truncate(0, 2))
     await fixture.run(fixture.round(2))
-    const end = contents(fixture, journalOf(fixture)).length
+    const end = framesEndOf(fixture)
     await fixture.run(fixture.round())
     fixture.node.powerCut(LOSE_ALL)
     fixture.node.disk.zero(journalOf(fixture), start, end - start)
@@ -273,7 +274,7 @@ describe('A damaged journal', () => {
 
   it('keeps its torn end, which makes no log incomplete', async () => {
     const fixture = await crashed(3, PROOF)
-    fixture.node.disk.cutOff(journalOf(fixture), contents(fixture, journalOf(fixture)).length - 5)
+    fixture.node.disk.cutOff(journalOf(fixture), framesEndOf(fixture) - 5)
     await reopen(fixture)
     expect(incompleteOf(fixture)).toEqual([false, false, false])
     expect(await setAside(fixture)).toMatchObject([{ topic: null, cause: 'torn' }])

@@ -225,7 +225,10 @@ export function rot(host: Host, random: Prng, paths: readonly string[]): readonl
   const name = anyOf(random, full)
   const path = `${DIRECTORY}/${name}`
   const inode = disk.find(path)
-  const size = sizeOf(name)
+  // Damage to a journal's padding would test little.
+  const size = name.endsWith('.journal')
+    ? Math.max(1, disk.contents(path)!.findLastIndex((byte) => byte !== 0) + 1)
+    : sizeOf(name)
   const position = random.below(size)
   const kind = anyOf(random, ['flip', 'flip', 'zero', 'cut'] as const)
   if (kind === 'flip') disk.flipBit(path, position, random.below(8))
