@@ -4,7 +4,7 @@ import { FRAME_BYTES_MAX } from '../../../src/log/journal/journal-format.ts'
 import { SAVED_JOURNAL } from '../../../src/log/journal/journal-replay.ts'
 import { readBatchHeader } from '../../../src/records/batch-header.ts'
 import { faultsIn, makeBatch, whenDurable } from '../support.ts'
-import { HOME, isJournal, JournalFixture, LOSE_ALL } from './fixture.ts'
+import { frameEnds, HOME, isJournal, JournalFixture, LOSE_ALL } from './fixture.ts'
 
 const SEGMENT = `${HOME}/orders-0/00000000000000000000.log`
 const LARGE = 70_000
@@ -43,20 +43,21 @@ describe('Group commit', () => {
 
   it('D1: restores commits of several frames, whose memory later commits reuse', async () => {
     const fixture = await started()
+    await fixture.run(fixture.round())
     const { disk } = fixture.node
     // Entries arrive while a frame is being written, and more than one frame fills during a sync.
-    disk.latency = { ...disk.latency, write: [1, 3], sync: [40, 40] }
+    disk.onOperation = (_number, _kind, path) => {
+      disk.latency = { ...disk.latency, write: isJournal(path) ? [8, 8] : [1, 1], sync: [40, 40] }
+    }
     for (let step = 0; step < 36; step++) {
       for (const partition of fixture.models.keys()) fixture.append(partition, 25_000)
       await fixture.run(fixture.sleep(3.5))
     }
     await fixture.run(fixture.settle())
-    const journal = Buffer.from(disk.contents(`${HOME}/${fixture.journalFiles()[0]}`)!)
-    const frameSizes: number[] = []
-    for (let at = 0; at < journal.length; at += frameSizes.at(-1)!)
-      frameSizes.push(journal.readUInt32BE(at + 4))
-    expect(frameSizes.filter((size) => size > FRAME_BYTES_MAX - 51_000).length).toBeGreaterThanOrEqual(2)
+    const journal = disk.contents(`${HOME}/${fixture.journalFiles()[0]}`)!
     await fixture.checkAfterPowerCut()
+    const frameSizes = frameEnds(journal).map((end, index, ends) => end - (ends[index - 1] ?? 0))
+    expect(frameSizes.filter((size) => size > FRAME_BYTES_MAX - 51_000).length).toBeGreaterThanOrEqual(2)
   })
 
   it('is not used for the first write of a segment', async () => {

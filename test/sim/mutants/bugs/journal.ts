@@ -127,7 +127,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     id: 'roll-before-journaled-writes-sync',
     file: 'src/log/write/log-writer.ts',
-    find: 'this.#queue.peek()!.segment !== this.#active && this.#hasJournaledWrites(Infinity)',
+    find: 'segment !== this.#active && this.#hasJournaledWrites(Infinity)',
     replace: 'false',
     what: 'a segment is written while its predecessor still depends on the journal',
     breaks: ['D1'],

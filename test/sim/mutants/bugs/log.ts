@@ -182,6 +182,18 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     },
   },
   {
+    id: 'waiter-after-synchronous-write',
+    file: 'src/log/write/log-writer.ts',
+    find: 'const progress = this.#nextProgress() this.#write() return progress',
+    replace: 'this.#write(); return this.#nextProgress()',
+    what: 'a checkpoint, truncation or close waits for a write that has already completed',
+    breaks: ['S2'],
+    scenarios: [],
+    catcher: {
+      test: { file: 'test/log/write/log-writer.test.ts', name: 'wakes the operation that started it' },
+    },
+  },
+  {
     id: 'cut-unsynced',
     file: 'src/log/log-truncation.ts',
     find: `    await segment.appendFile.truncate(segment.writtenBytes)
