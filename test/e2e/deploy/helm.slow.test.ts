@@ -212,6 +212,8 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     const secret = await tlsSecret()
     const values = { ...TWO_PROCESSES, tls: { secretName: 'certificate' }, auth: { enabled: true } }
     const { pods, connect, password } = await install(values, { certificate: secret })
+    // After SIGKILL the brokers would still be writing when their directories are removed.
+    onTestFinished(() => Promise.all(pods.map((pod) => pod.process?.kill('SIGTERM'))))
     await startAll(pods)
     const sasl = { mechanism: 'SCRAM-SHA-256', username: 'admin', password }
     const client = connect({ tls: { ca: secret['ca.crt'] }, sasl })
