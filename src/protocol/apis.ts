@@ -337,8 +337,6 @@ type Apis = typeof apis
 export type ApiName = keyof Apis
 /** What a client may send. */
 export type ClientApiName = { [N in ApiName]: Apis[N]['audience'] extends 'client' ? N : never }[ApiName]
-/** What a broker may send to another: everything. */
-export type PeerApiName = ApiName
 export type ApiKey = Apis[ApiName]['key']
 type NameByKey = { [N in ApiName as Apis[N]['key']]: N }
 /** The API that a name or a number stands for. */

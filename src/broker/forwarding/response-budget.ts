@@ -20,10 +20,6 @@ export class AnswerRoom {
     this.#limitBytes = limitBytes
   }
 
-  get takenBytes(): number {
-    return this.#takenBytes
-  }
-
   /** @param wantedBytes - What the client would take. @returns What it may get, to be given back with the answer. */
   take(wantedBytes: number): number {
     const part = Math.floor(Math.max(0, this.#limitBytes - this.#takenBytes) / SHARE_OF_REST)
