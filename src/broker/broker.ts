@@ -97,7 +97,11 @@ export class Broker {
    * @throws {BrokerError} `BROKER_NOT_REGISTERED` or `BROKER_REFUSED` if the cluster refuses it, `BROKER_CLUSTER_UNCLEAR` if
    *   the settings do not say enough about the cluster, `BROKER_START_ABORTED`.
    */
-  static async start(env: Env, options: BrokerOptions): Promise<Broker> {
+  static start(env: Env, options: BrokerOptions): Promise<Broker> {
+    return whileNotServing(env, () => Broker.#open(env, options))
+  }
+
+  static async #open(env: Env, options: BrokerOptions): Promise<Broker> {
     const { config, directory, memoryFiles, observer } = options
     const { clock, logger, network, random } = env
     const disk = new DiskWatchdog(env, directory, config.diskTimeoutMs || config.brokerSessionTimeoutMs)
@@ -439,8 +443,14 @@ export class Broker {
     await faults.during(async () => peers?.close())
     // A broker that failed leaves no clean mark, so that the next start checks its logs.
     const { brokerEpoch } = this.#components.membership
-    await faults.during(() => (reason === null ? logs.close(brokerEpoch) : logs.abandon()))
+    await faults.during(() =>
+      reason === null ? whileNotServing(this.#env, () => logs.close(brokerEpoch)) : logs.abandon(),
+    )
     this.#resolveStopped(reason)
     faults.throwIfAny()
   }
+}
+
+function whileNotServing<T>({ files }: Env, task: () => Promise<T>): Promise<T> {
+  return files.whileNotServing?.(task) ?? task()
 }

@@ -104,6 +104,12 @@ export interface FileSystem {
    */
   syncDirectory(directory: string): Promise<void>
 
+  /**
+   * Runs a task during which no client waits for the event loop, such as a broker's startup. The adapter may then block the
+   * loop for short periods to save CPU time.
+   */
+  whileNotServing?<T>(task: () => Promise<T>): Promise<T>
+
   /** Size and free space in bytes of the volume that holds `path`. */
   space(path: string): Promise<{ readonly totalBytes: number; readonly usableBytes: number }>
 

@@ -72,6 +72,8 @@ export interface PartitionLogOptions {
   readonly topic: string
   readonly partition: number
   readonly topicId: string
+  /** The caller has just read `topicId` from the directory. Default: false. */
+  readonly isTopicIdChecked?: boolean | undefined
   readonly config: LogConfig
   /** From the checkpoint: records below it were synced. 0 if unknown: recovery checks the whole log. */
   readonly recoveryPoint: number

@@ -143,7 +143,7 @@ export class PartitionLog implements LogEvents {
     const { directory, topicId, partition } = options
     const pool = shared.pool.within(directory)
     const all = { clock, files, logger, ...shared, pool, directory, topicId, partition }
-    await claimDirectory(files, directory, topicId)
+    if (options.isTopicIdChecked !== true) await claimDirectory(files, directory, topicId)
     try {
       const log = new PartitionLog(all, options, await recoverLog(all, options))
       if (log.#core.epochs.isDirty) await log.#core.epochs.save()

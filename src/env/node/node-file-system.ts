@@ -2,13 +2,14 @@
  * The file port over `node:fs`.
  *
  * Names (open, rename, list…) go through the threadpool: they are rare, and any of them may wait for the journal.
+ * `inline-lookups.ts` has the exception.
  * Bytes: see `node-file.ts`. Files are made with mode 0600 and directories with 0700 (faults.md X33).
  *
  * Windows has no fsync for directories and refuses to open them; NTFS journals names itself, so there
  * `syncDirectory` only checks that the directory is there.
  */
 import * as fs from 'node:fs/promises'
-import { close as closeDescriptor, constants, fstat as statDescriptor, open as openDescriptor } from 'node:fs'
+import * as nodeFs from 'node:fs'
 import { totalmem } from 'node:os'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
@@ -21,13 +22,16 @@ import { lockDirectory } from './directory-lock.ts'
 import { DiskGauge } from './disk-gauge.ts'
 import { errnoOf, toFileError, toReadError, toSyncError } from './file-errors.ts'
 import { HeldDirectories } from './held-directories.ts'
+import { InlineLookups } from './inline-lookups.ts'
 import { NodeFile } from './node-file.ts'
 import { openFileLimit } from './file-limit.ts'
 import { timedSync } from './timed-sync.ts'
 
-const open = promisify(openDescriptor)
-const close = promisify(closeDescriptor)
-const fstat = promisify(statDescriptor)
+const { constants } = nodeFs
+const open = promisify(nodeFs.open)
+const close = promisify(nodeFs.close)
+const fstat = promisify(nodeFs.fstat)
+const fsync = promisify(nodeFs.fsync)
 
 const FILE_MODE = 0o600
 const DIRECTORY_MODE = 0o700
@@ -50,19 +54,33 @@ const UNSYNCED_BYTES_MAX = 2 ** 29
 export class NodeFileSystem implements FileSystem {
   readonly unsyncedBytesMax = Math.min(UNSYNCED_BYTES_MAX, Math.floor(memoryBytes() * UNSYNCED_SHARE))
   readonly syncDurations = new DurationHistogram()
-  readonly #gauges = { reads: new DiskGauge(), writes: new DiskGauge(), syncs: this.syncDurations }
+  readonly #lookups = new InlineLookups()
+  readonly #gauges = {
+    reads: new DiskGauge(),
+    writes: new DiskGauge(),
+    syncs: this.syncDurations,
+    lookups: this.#lookups,
+  }
   readonly #held = new HeldDirectories()
 
   get openFilesMax(): number {
     return openFileLimit()
   }
 
+  whileNotServing<T>(task: () => Promise<T>): Promise<T> {
+    return this.#lookups.during(task)
+  }
+
   async open(path: string, mode: OpenMode): Promise<File> {
     this.#check(path)
     try {
-      const fd = await open(path, FLAGS[mode], FILE_MODE)
+      const fd = await (mode === 'read' ? this.#openForReading(path) : open(path, FLAGS[mode], FILE_MODE))
+      if (mode === 'create') return new NodeFile(fd, path, mode, 0, this.#gauges)
       try {
-        const stat = await fstat(fd)
+        const stat = await this.#lookups.run(
+          () => nodeFs.fstatSync(fd),
+          () => fstat(fd),
+        )
         if (stat.isDirectory()) throw new FileError('FILE_IO', `Cannot open ${path}: it is a directory`, path)
         return new NodeFile(fd, path, mode, stat.size, this.#gauges)
       } catch (error) {
@@ -79,7 +97,11 @@ export class NodeFileSystem implements FileSystem {
   async stat(path: string): Promise<FileStat | null> {
     this.#check(path)
     try {
-      const stat = await fs.stat(path)
+      const stat = await this.#lookups.run(
+        () => nodeFs.statSync(path, { throwIfNoEntry: false }),
+        () => fs.stat(path),
+      )
+      if (stat === undefined) return null
       const isDirectory = stat.isDirectory()
       return {
         kind: isDirectory ? 'directory' : 'file',
@@ -96,7 +118,12 @@ export class NodeFileSystem implements FileSystem {
   async list(directory: string): Promise<readonly string[]> {
     this.#check(directory)
     try {
-      return (await fs.readdir(directory)).sort()
+      return (
+        await this.#lookups.run(
+          () => nodeFs.readdirSync(directory),
+          () => fs.readdir(directory),
+        )
+      ).sort()
     } catch (error) {
       throw toReadError(error, 'Cannot list', directory)
     }
@@ -137,13 +164,16 @@ export class NodeFileSystem implements FileSystem {
         await fs.access(directory)
         return
       }
-      const handle = await fs.open(directory, constants.O_RDONLY)
+      const fd = await this.#openForReading(directory)
       try {
-        await timedSync(this.syncDurations, () => handle.sync())
+        await timedSync(this.syncDurations, () => fsync(fd))
       } catch (error) {
         throw toSyncError(error, 'Cannot sync the directory', directory)
       } finally {
-        await handle.close()
+        await this.#lookups.run(
+          () => nodeFs.closeSync(fd),
+          () => close(fd),
+        )
       }
     })
   }
@@ -158,6 +188,13 @@ export class NodeFileSystem implements FileSystem {
   lock(directory: string): Promise<DirectoryLock> {
     return this.#attempt('Cannot lock', directory, () =>
       this.#held.hold(directory, () => lockDirectory(directory)),
+    )
+  }
+
+  #openForReading(path: string): number | Promise<number> {
+    return this.#lookups.run(
+      () => nodeFs.openSync(path, FLAGS.read),
+      () => open(path, FLAGS.read),
     )
   }
 

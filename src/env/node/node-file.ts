@@ -17,6 +17,7 @@ import { FileError } from '../files.ts'
 import { readIntoBuffers } from './broker-heap.ts'
 import type { DiskGauge } from './disk-gauge.ts'
 import { toFileError, toReadError, toSyncError } from './file-errors.ts'
+import type { InlineLookups } from './inline-lookups.ts'
 import { timedSync } from './timed-sync.ts'
 
 const fdatasync = promisify(fs.fdatasync)
@@ -35,6 +36,7 @@ export interface DiskGauges {
   readonly reads: DiskGauge
   readonly writes: DiskGauge
   readonly syncs: DurationHistogram
+  readonly lookups: InlineLookups
 }
 
 interface WaitingAppend {
@@ -132,7 +134,12 @@ export class NodeFile implements File {
   async size(): Promise<number> {
     this.#check('Cannot get the size of', false)
     if (this.#mode !== 'read' && this.#failure === null && !this.#isWriting) return this.#endPosition
-    return (await this.#track(fstat(this.#fd))).size
+    return (
+      await this.#gauges.lookups.run(
+        () => fs.fstatSync(this.#fd),
+        () => this.#track(fstat(this.#fd)),
+      )
+    ).size
   }
 
   close(): Promise<void> {
@@ -143,7 +150,10 @@ export class NodeFile implements File {
   async #close(): Promise<void> {
     while (this.#underWay.size > 0) await Promise.allSettled(this.#underWay)
     try {
-      await close(this.#fd)
+      await this.#gauges.lookups.run(
+        () => fs.closeSync(this.#fd),
+        () => close(this.#fd),
+      )
     } catch (error) {
       throw toFileError(error, 'Cannot close', this.#path)
     }

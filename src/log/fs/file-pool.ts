@@ -67,7 +67,11 @@ export class FilePool {
 
   /** Retires all handles below `directory`. */
   async retireAll(directory: string): Promise<void> {
-    const paths = [...this.#pooled.keys()].filter((path) => path.startsWith(`${directory}/`))
+    const prefix = `${directory}/`
+    const paths: string[] = []
+    // Comparing one character first is cheap, and a shutdown calls this for every log.
+    for (const path of this.#pooled.keys())
+      if (path[directory.length - 1] === directory.at(-1) && path.startsWith(prefix)) paths.push(path)
     for (const path of paths) await this.retire(path)
   }
 

@@ -20,6 +20,7 @@ export interface LogStartupState {
   readonly cleanedEndOffset: number
   readonly trustedFromOffset: number
   readonly isClean: boolean
+  readonly isTopicIdChecked?: boolean
   readonly journaled?: JournaledWrites | undefined
   readonly isJournalDamaged?: boolean
   readonly isSalvaged?: boolean

@@ -101,6 +101,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
         cleanedEndOffset: found.get(CLEANER_CHECKPOINT)!.get(key) ?? 0,
         trustedFromOffset: found.get(TIMESTAMP_CHECKPOINT)!.get(key) ?? Infinity,
         isClean: retries === 0 && host.dataDirectory.wasClosedCleanly && host.highWatermarks.has(key), // See `quarantine.ts`.
+        isTopicIdChecked: true,
         ...extra,
       })
     } catch (error) {

@@ -474,6 +474,7 @@ export class LogManager {
       recoveryPoint: startup.recoveryPoint,
       logStartOffset: startup.logStartOffset,
       isLogStartSaved: true,
+      isTopicIdChecked: startup.isTopicIdChecked,
       cleanedEndOffset: startup.cleanedEndOffset,
       trustedFromOffset: startup.trustedFromOffset,
       wasClosedCleanly: startup.isClean,

@@ -24,7 +24,7 @@
 import { BATCH_HEADER_BYTES, baseOffsetAt, leaderEpochAt } from '../../records/batch-header.ts'
 import { isResourceExhausted, readCache, writeAtomically } from '../fs/atomic-file.ts'
 import { parseEpochCheckpoint, type EpochEntry } from '../fs/checkpoint-file.ts'
-import { EPOCH_CHECKPOINT, offsetFileName, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
+import { EPOCH_CHECKPOINT, offsetFileName, SNAPSHOT_SUFFIX, SWAP_SUFFIX } from '../fs/file-names.ts'
 import type { JournaledWrites } from '../journal/journal-reader.ts'
 import { entriesAfter, readSavedWrites, replayEntries, SAVED_JOURNAL } from '../journal/journal-replay.ts'
 import { type LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
@@ -98,8 +98,11 @@ async function recover(
   isReplayed: boolean,
 ): Promise<RecoveredLog> {
   const { config, recoveryPoint } = options
-  await finishSwaps(ports.files, ports.directory)
-  const found = await listLogFiles(ports.files, ports.directory)
+  let found = await listLogFiles(ports.files, ports.directory)
+  if (found.names.some((name) => name.endsWith(SWAP_SUFFIX))) {
+    await finishSwaps(ports.files, ports.directory)
+    found = await listLogFiles(ports.files, ports.directory)
+  }
   await ports.setAside.adopt(ports.files, ports.directory, found.names)
   const segments = await openSegments(ports, found.baseOffsets, config, ports.clock.monotonicMs())
   const logStartOffset = Math.max(options.logStartOffset, segments[0]?.baseOffset ?? 0)
@@ -158,6 +161,7 @@ async function recover(
     segments.push(segment)
   }
   if (!isClean) await makeDurable(ports, segments, recoveryPoint)
+  else for (const index of [segments.at(-1)!.offsetIndex, segments.at(-1)!.timeIndex]) index.markSynced()
   if (saved?.isDamaged === true)
     await ports.setAside.keepJournal(ports, ports.directory, `${ports.directory}/${SAVED_JOURNAL}`)
   else if (saved !== null) await removeLogFiles(ports, [], [], [SAVED_JOURNAL])

@@ -42,6 +42,7 @@ async function walkBatches(
   endOffset: number,
   visit: (bytes: Uint8Array, at: number) => void,
 ): Promise<void> {
+  if (startOffset >= endOffset) return
   let nextOffset: number | null = null
   for (let index = segmentIndexOf(segments, startOffset); index < segments.length; index++) {
     const segment = segments[index]!
@@ -191,6 +192,7 @@ export async function replayEpochs(
   endOffset: number,
 ): Promise<LeaderEpochCache> {
   const epochs = new LeaderEpochCache(known)
+  if (startOffset >= endOffset) return epochs
   const first = segmentIndexOf(segments, startOffset)
   let last = NO_EPOCH
   const assign = ({ path }: Segment, epoch: number, offset: number): void => {

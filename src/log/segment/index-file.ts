@@ -40,15 +40,28 @@ export class IndexFile {
   #tailCount = 0
   /** The file may hold more than `#fileCount` entries: truncate it before the next append. */
   #isFileLonger = false
+  /** The file may have changes that a power cut would undo. */
+  #needsSync: boolean
+  /** Whether the file is known to exist. */
+  #hasFile: boolean
   #flushing: Promise<void> | null = null
 
-  /** @param fileCount - The number of usable entries in the file; 0 for a new index. */
-  constructor(files: FileSystem, pool: PooledDirectory, path: string, entryBytes: number, fileCount: number) {
+  /** @param fileBytes - Null if there is no file. One that ends within an entry is torn or foreign, and is ignored. */
+  constructor(
+    files: FileSystem,
+    pool: PooledDirectory,
+    path: string,
+    entryBytes: number,
+    fileBytes: number | null,
+  ) {
     this.path = path
     this.entryBytes = entryBytes
     this.#files = files
     this.#pool = pool
-    this.#fileCount = fileCount
+    this.#hasFile = fileBytes !== null
+    this.#needsSync = this.#hasFile
+    this.#isFileLonger = (fileBytes ?? 0) % entryBytes !== 0
+    this.#fileCount = this.#isFileLonger ? 0 : (fileBytes ?? 0) / entryBytes
     this.#tail = new Uint8Array(0)
   }
 
@@ -126,8 +139,13 @@ export class IndexFile {
 
   /** Discards the file's entries as invalid and keeps those in memory. Only while no flush runs. */
   forgetFile(): void {
+    this.#isFileLonger ||= this.#fileCount > 0
     this.#fileCount = 0
-    this.#isFileLonger = true
+  }
+
+  /** The file was synced by a clean shutdown, and has not been written since. */
+  markSynced(): void {
+    this.#needsSync = false
   }
 
   /**
@@ -137,7 +155,7 @@ export class IndexFile {
    */
   async flush(syncs: boolean): Promise<void> {
     while (this.#flushing !== null) await this.#flushing
-    if (this.isFlushed && !syncs) return
+    if (this.isFlushed && (!syncs || (this.#hasFile && !this.#needsSync))) return
     this.#flushing = this.#flush(syncs).finally(() => (this.#flushing = null))
     await this.#flushing
   }
@@ -145,6 +163,8 @@ export class IndexFile {
   async #flush(syncs: boolean): Promise<void> {
     const count = this.#tailCount
     const file = await this.#files.open(this.path, 'append')
+    this.#hasFile = true
+    this.#needsSync ||= this.#isFileLonger || count > 0
     try {
       if (this.#isFileLonger) await file.truncate(this.#fileCount * this.entryBytes)
       this.#isFileLonger = true // until the append has succeeded
@@ -153,7 +173,10 @@ export class IndexFile {
       this.#tail = this.#tail.slice(count * this.entryBytes)
       this.#tailCount -= count
       this.#isFileLonger = false
-      if (syncs) await file.sync()
+      if (syncs && this.#needsSync) {
+        await file.sync()
+        this.#needsSync = false
+      }
     } finally {
       await file.close()
     }

@@ -85,10 +85,10 @@ export async function openSegments(
   nowMs: number,
 ): Promise<Segment[]> {
   const sizeOf = async (offset: number, suffix: string) =>
-    (await ports.files.stat(`${ports.directory}/${offsetFileName(offset, suffix)}`))?.size ?? 0
+    (await ports.files.stat(`${ports.directory}/${offsetFileName(offset, suffix)}`))?.size ?? null
   const segments: Segment[] = []
   for (const baseOffset of baseOffsets) {
-    const log = await sizeOf(baseOffset, LOG_SUFFIX)
+    const log = (await sizeOf(baseOffset, LOG_SUFFIX)) ?? 0
     const offsetIndex = await sizeOf(baseOffset, OFFSET_INDEX_SUFFIX)
     const timeIndex = await sizeOf(baseOffset, TIME_INDEX_SUFFIX)
     segments.push(Segment.existing(ports, baseOffset, config, nowMs, { log, offsetIndex, timeIndex }))

@@ -51,8 +51,9 @@ export interface SegmentPorts {
 /** The file sizes of an existing segment. */
 export interface SegmentSizes {
   readonly log: number
-  readonly offsetIndex: number
-  readonly timeIndex: number
+  /** Null for a missing file. */
+  readonly offsetIndex: number | null
+  readonly timeIndex: number | null
 }
 
 const NO_TIMESTAMP = -1
@@ -108,19 +109,30 @@ export class Segment {
     this.#jitterShare = crc32c(new TextEncoder().encode(this.path)) / 2 ** 32
     this.sizeBytes = sizes.log
     this.writtenBytes = sizes.log
-    this.offsetIndex = openIndex(
-      ports,
+    this.offsetIndex = new IndexFile(
+      ports.files,
+      ports.pool,
       pathOf(OFFSET_INDEX_SUFFIX),
       OFFSET_INDEX_ENTRY_BYTES,
       sizes.offsetIndex,
     )
-    this.timeIndex = openIndex(ports, pathOf(TIME_INDEX_SUFFIX), TIME_INDEX_ENTRY_BYTES, sizes.timeIndex)
+    this.timeIndex = new IndexFile(
+      ports.files,
+      ports.pool,
+      pathOf(TIME_INDEX_SUFFIX),
+      TIME_INDEX_ENTRY_BYTES,
+      sizes.timeIndex,
+    )
     this.#loading = null
   }
 
   /** A segment that has no files yet. */
   static fresh(ports: SegmentPorts, baseOffset: number, config: LogConfig, nowMs: number): Segment {
-    const segment = new Segment(ports, baseOffset, config, nowMs, { log: 0, offsetIndex: 0, timeIndex: 0 })
+    const segment = new Segment(ports, baseOffset, config, nowMs, {
+      log: 0,
+      offsetIndex: null,
+      timeIndex: null,
+    })
     segment.#loading = Promise.resolve()
     return segment
   }
@@ -437,12 +449,4 @@ export class Segment {
 /** The active segment is never compacted, so it must roll within `max.compaction.lag.ms`. */
 export function segmentMsMax(config: LogConfig): number {
   return config.isCompacted ? Math.min(config.segmentMs, config.maxCompactionLagMs) : config.segmentMs
-}
-
-/** A file whose size is not a multiple of the entry size is torn or foreign, and is ignored. */
-function openIndex(ports: SegmentPorts, path: string, entryBytes: number, fileBytes: number): IndexFile {
-  const isWhole = fileBytes % entryBytes === 0
-  const index = new IndexFile(ports.files, ports.pool, path, entryBytes, isWhole ? fileBytes / entryBytes : 0)
-  if (!isWhole) index.forgetFile()
-  return index
 }

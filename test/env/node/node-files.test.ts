@@ -13,6 +13,7 @@ import { afterAll, describe, expect, test } from 'vitest'
 import { DurationHistogram } from '../../../src/base/duration-histogram.ts'
 import { DiskGauge } from '../../../src/env/node/disk-gauge.ts'
 import { toFileError } from '../../../src/env/node/file-errors.ts'
+import { InlineLookups } from '../../../src/env/node/inline-lookups.ts'
 import { NodeFile } from '../../../src/env/node/node-file.ts'
 import { NodeFileSystem } from '../../../src/env/node/node-file-system.ts'
 
@@ -133,6 +134,7 @@ describe('NodeFileSystem', () => {
       reads: slow,
       writes: slow,
       syncs: new DurationHistogram(),
+      lookups: new InlineLookups(),
     })
     const order: number[] = []
     const appends = Array.from({ length: 200 }, (_, index) =>
@@ -153,7 +155,11 @@ describe('NodeFileSystem', () => {
     const slow = new DiskGauge()
     for (let call = 0; call < 20; call++) slow.recordHere(40, 100)
     const fd = fs.openSync(path, 'r') // Writing to it fails with EBADF.
-    const file = new NodeFile(fd, path, 'append', 3, { reads: slow, writes: slow })
+    const file = new NodeFile(fd, path, 'append', 3, {
+      reads: slow,
+      writes: slow,
+      lookups: new InlineLookups(),
+    })
     const results = await Promise.allSettled(
       [1, 2, 3].map(() => Promise.resolve(file.append([Buffer.from('x')]))),
     )

@@ -463,4 +463,34 @@ export const LOG_BUGS: readonly PlantedBug[] = [
       },
     },
   },
+  {
+    id: 'inherited-index-counts-as-synced',
+    file: 'src/log/segment/index-file.ts',
+    find: 'this.#needsSync = this.#hasFile',
+    replace: 'this.#needsSync = false',
+    what: 'a clean shutdown does not sync index entries that a killed process wrote',
+    breaks: ['D5'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/log/manager/shutdown-syncs.test.ts',
+        name: 'syncs entries that a killed process left',
+      },
+    },
+  },
+  {
+    id: 'written-index-counts-as-synced',
+    file: 'src/log/segment/index-file.ts',
+    find: 'this.#needsSync ||= this.#isFileLonger || count > 0',
+    replace: '',
+    what: 'a clean shutdown does not sync new index entries',
+    breaks: ['D5'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/log/manager/shutdown-syncs.test.ts',
+        name: 'syncs entries that a checkpoint wrote',
+      },
+    },
+  },
 ]

@@ -1,0 +1,48 @@
+/**
+ * Runs file lookups (stat, list, open for reading, close) on the main thread while a broker starts or stops.
+ *
+ * A cached lookup takes microseconds, and a round trip through the thread pool several times that. A broker makes dozens
+ * for each partition. While it serves clients they all use the pool, because a lookup can wait for the disk. So do calls
+ * that change a directory or sync, at any time: they can block for as long as the device does.
+ */
+import { DiskGauge } from './disk-gauge.ts'
+
+/** After this long, lookups use the pool until the event loop has turned, so that timers and signals are handled. */
+const TURN_MS_MAX = 25
+/** The pool's four threads overlap their waits, so a slow lookup moves there at a quarter of the time of a slow read. */
+const SLOWNESS = 4
+
+export class InlineLookups {
+  readonly #gauge = new DiskGauge()
+  /** Several brokers may share a process. */
+  #taskCount = 0
+  /** When the first lookup of this event loop turn began. */
+  #turnStartMs: number | null = null
+
+  async during<T>(task: () => Promise<T>): Promise<T> {
+    this.#taskCount++
+    try {
+      return await task()
+    } finally {
+      this.#taskCount--
+    }
+  }
+
+  /** Calls one of two equivalent functions. */
+  run<T>(inline: () => T, pooled: () => Promise<T>): T | Promise<T> {
+    if (this.#taskCount === 0) return pooled()
+    const startMs = performance.now()
+    if (this.#turnStartMs === null) {
+      this.#turnStartMs = startMs
+      setImmediate(() => (this.#turnStartMs = null))
+    }
+    if (startMs - this.#turnStartMs > TURN_MS_MAX) return pooled()
+    if (!this.#gauge.isFast)
+      return pooled().finally(() => this.#gauge.recordAway(performance.now() - startMs, 0))
+    try {
+      return inline()
+    } finally {
+      this.#gauge.recordHere((performance.now() - startMs) * SLOWNESS, 0)
+    }
+  }
+}
