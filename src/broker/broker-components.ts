@@ -1,6 +1,7 @@
 /**
  * Constructs the components of a node and connects them to each other. `Broker` decides when they start and stop.
  */
+import { BufferPool } from '../base/buffer-pool.ts'
 import { cryptographyOf } from '../env/crypto.ts'
 import { Controller } from '../controller/controller.ts'
 import type { Env } from '../env/index.ts'
@@ -273,6 +274,7 @@ export class BrokerComponents {
       transactions: this.transactions,
       logs,
       responseBudget: listeners.responseBudget,
+      readBuffers: new BufferPool(),
       counters,
       fetchSessions: this.replication.fetchSessions,
       replicaSessions: this.replication.replicaSessions,

@@ -1,6 +1,7 @@
 /**
  * What a request handler may use. Handlers are functions of (services, request, context); they hold no state.
  */
+import type { BufferPool } from '../base/buffer-pool.ts'
 import type { Clock, Logger, Subprotocol, Transport } from '../env/index.ts'
 import type { LogManager } from '../log/manager/log-manager.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
@@ -8,7 +9,7 @@ import type { ApiName, RequestOf, ResponseInputOf } from '../protocol/apis.ts'
 import type { FetchSession, FetchSessions } from '../replication/fetch-sessions.ts'
 import type { ReplicaSessions } from '../replication/replica-sessions.ts'
 import type { ByteBudget } from '../rpc/byte-budget.ts'
-import type { ServerChannel } from '../rpc/server-channel.ts'
+import type { Exchange, ServerChannel } from '../rpc/server-channel.ts'
 import type { Authorizer } from './authorization/authorizer.ts'
 import type { ClientQuotas } from './quotas/client-quotas.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
@@ -55,6 +56,8 @@ export interface BrokerServices {
   readonly replicaSessions: ReplicaSessions
   /** Bytes of answers that peers have not taken; a fetch waits while it is used up. */
   readonly responseBudget: ByteBudget
+  /** Memory for the records that fetches read from disk. */
+  readonly readBuffers: BufferPool
 }
 
 export interface RequestContext {
@@ -79,6 +82,8 @@ export interface RequestContext {
   /** The connection the request came by: to close it (the only way to report an error of a request that wants no
    * answer), and to stop waiting when nobody is left to be answered. */
   readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'mute' | 'watchEnd' | 'unwatchEnd'>
+  /** Set if the connection can report when it is done with the response, so that the handler may reuse its memory. */
+  readonly exchange?: Pick<Exchange, 'onSent'> | undefined
   /** The same object for all pipelined requests of a client, also when another broker forwards them. */
   readonly channel: Pick<ServerChannel, 'watchEnd' | 'unwatchEnd'>
 }

@@ -35,6 +35,12 @@ export interface Connection {
    */
   send(message: readonly Uint8Array[]): void
 
+  /**
+   * Calls `callback` once the adapter no longer refers to the pieces of any message sent so far. It is never called if the
+   * connection fails first. Absent if the adapter passes the pieces on to the receiver.
+   */
+  whenSent?(callback: () => void): void
+
   /** Bytes accepted by `send` that have not been handed to the operating system. */
   readonly bufferedBytes: number
 

@@ -21,6 +21,7 @@
  *
  * @see docs/development/formats.md for the files, docs/development/faults.md for the guarantees.
  */
+import type { BufferLease } from '../base/buffer-pool.ts'
 import {
   assignOffsets,
   BATCH_HEADER_BYTES,
@@ -386,6 +387,7 @@ export class PartitionLog implements LogEvents {
     endOffset: number,
     bytesMax: number,
     atLeastOneBatch: boolean,
+    lease?: BufferLease,
   ): LogSlice | Promise<LogSlice> {
     if (this.#core.state.kind === 'closed') throw closedError(this.directory)
     const readableEnd =
@@ -403,7 +405,7 @@ export class PartitionLog implements LogEvents {
     const limit = Math.min(endOffset, readableEnd)
     if (startOffset >= limit) return emptySlice(startOffset)
     if (startOffset < this.#core.cache.startOffset) {
-      return this.#reader.read(startOffset, limit, bytesMax, atLeastOneBatch)
+      return this.#reader.read(startOffset, limit, bytesMax, atLeastOneBatch, lease)
     }
     const slice = this.#core.cache.read(startOffset, limit, bytesMax, atLeastOneBatch)
     this.#core.offsets.expose(slice.endOffset)

@@ -26,6 +26,7 @@
  *
  * Data plane: an append costs one loop over the followers, and nothing per record.
  */
+import type { BufferLease } from '../base/buffer-pool.ts'
 import { assert, broken } from '../base/assert.ts'
 import type { Clock, Logger } from '../env/index.ts'
 import { LogError } from '../log/log-error.ts'
@@ -423,13 +424,19 @@ export class Partition {
     offset: number,
     bytesMax: number,
     atLeastOneBatch: boolean,
+    lease?: BufferLease,
   ): LogSlice | Promise<LogSlice> {
-    return readPastEmpty(this.log, offset, this.#highWatermark, bytesMax, atLeastOneBatch)
+    return readPastEmpty(this.log, offset, this.#highWatermark, bytesMax, atLeastOneBatch, lease)
   }
 
   /** Reads up to the last stable offset and lists aborted transactions, for isolation level `read_committed`. */
-  readStable(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
-    return readStable(this, offset, bytesMax, atLeastOneBatch)
+  readStable(
+    offset: number,
+    bytesMax: number,
+    atLeastOneBatch: boolean,
+    lease?: BufferLease,
+  ): LogSlice | Promise<LogSlice> {
+    return readStable(this, offset, bytesMax, atLeastOneBatch, lease)
   }
 
   watch(watcher: () => void): void {

@@ -30,6 +30,8 @@ export class Exchange {
   readonly overlap: OverlapKind | null
   /** Invariant: set once, by `respond`. */
   response: readonly Uint8Array[] | null | undefined = undefined
+  /** Called once the connection no longer refers to the response. See `Connection.whenSent`. */
+  onSent: (() => void) | null = null
   /** What its frame counts against: the shared budgets, the channel's `WaitingAccount`, or an account of the channel's owner. */
   chargedTo: 'budgets' | 'account' | 'owner' | null = null
 
@@ -136,6 +138,7 @@ export class ServerChannel {
       this.#started.shift()
       if (next.chargedTo === 'budgets') this.#release(next.frame.length, next.writeBytes)
       if (next.response !== null) this.connection.send(next.response)
+      if (next.onSent !== null) this.connection.whenSent?.(next.onSent)
     }
     if (this.#started.count === startedCount) return
     const isCongested = this.#isCongested()

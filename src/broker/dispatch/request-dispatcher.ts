@@ -101,6 +101,7 @@ export class RequestDispatcher {
       answerBytesMax: Infinity,
       connection: exchange.channel,
       channel: exchange.channel,
+      exchange: connection.whenSent === undefined ? undefined : exchange,
     }
     const durations = this.#counters.requestDurations.histogramOf('client', name)
     const { config, limits } = this.#services

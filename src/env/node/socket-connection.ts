@@ -144,6 +144,10 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     if (this.state === 'open') this.writer.write(message)
   }
 
+  whenSent(callback: () => void): void {
+    if (this.state === 'open') this.writer.whenWritten(callback)
+  }
+
   pause(): void {
     this.#isPaused = true
     this.stopReading()

@@ -42,6 +42,8 @@ export class SocketWriter {
   #blockEnd = 0
   #gatheredBytes = 0
   #gatheredCount = 0
+  /** Those of `whenWritten` that wait for the next flush. */
+  #callbacks: (() => void)[] = []
   #isOverHighWater = false
   #endsAfterFlush: (() => void) | null = null
   /** For `isStalled`: what was unsent when it was asked last, and since when that has not changed. */
@@ -100,6 +102,12 @@ export class SocketWriter {
     this.#endsAfterFlush?.()
   }
 
+  /** Calls `callback` once the operating system has everything written so far; never if the socket is destroyed first. */
+  whenWritten(callback: () => void): void {
+    if (this.#gatheredBytes > 0) this.#callbacks.push(callback)
+    else if (this.#socket.writable) this.#socket.write(EMPTY, this.#afterWrite([callback]))
+  }
+
   /** Runs `end` once everything sent so far has been given to the socket. */
   afterFlush(end: () => void): void {
     if (this.#gatheredBytes === 0) end()
@@ -141,8 +149,17 @@ export class SocketWriter {
     if (last > 0) socket.cork()
     for (let index = 0; index < last; index++) socket.write(pieces[index]!)
     // A callback costs a tick, and only who was told to hold back waits for one.
-    socket.write(pieces[last]!, this.#isOverHighWater ? this.#onWritten : undefined)
+    if (this.#callbacks.length > 0) socket.write(pieces[last]!, this.#afterWrite(this.#callbacks.splice(0)))
+    else socket.write(pieces[last]!, this.#isOverHighWater ? this.#onWritten : undefined)
     if (last > 0) socket.uncork()
+  }
+
+  #afterWrite(callbacks: readonly (() => void)[]): (error?: Error | null) => void {
+    return (error) => {
+      // A destroyed socket completes its writes early, also without an error, and libuv may still hold their pieces.
+      if (!error && !this.#socket.destroyed) for (const callback of callbacks) callback()
+      this.#onWritten()
+    }
   }
 
   readonly #onWritten = (): void => {

@@ -7,8 +7,10 @@
  * change increments `generation`. A read that sees a new generation discards its bytes and retries with the current
  * offsets. The file pool pins handles while they are in use.
  *
- * The end location of each read is cached, so a sequential consumer needs no index lookup.
+ * The end location of each read is cached, so a sequential consumer needs no index lookup. The size of the batch there
+ * is cached too: a fetch whose response is nearly full then skips its remaining partitions without reading them.
  */
+import type { BufferLease } from '../../base/buffer-pool.ts'
 import {
   baseOffsetAt,
   BATCH_HEADER_BYTES,
@@ -49,6 +51,8 @@ export interface ReadableLog {
 interface BatchLocation {
   readonly segment: Segment
   readonly position: number
+  /** 0 if its header was not read. */
+  readonly size: number
 }
 
 export class LogReader {
@@ -67,6 +71,7 @@ export class LogReader {
   /**
    * Whole batches from the one that holds `startOffset`, below `endOffset`.
    *
+   * @param lease - Provides memory for the result. The log keeps no reference to it.
    * @throws {LogError} `LOG_OFFSET_OUT_OF_RANGE`, also after a concurrent truncation or deletion; `LOG_CORRUPT`.
    */
   async read(
@@ -74,6 +79,7 @@ export class LogReader {
     endOffset: number,
     bytesMax: number,
     atLeastOneBatch: boolean,
+    lease?: BufferLease,
   ): Promise<LogSlice> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const generation = this.#log.segments.generation
@@ -81,8 +87,10 @@ export class LogReader {
       if (startOffset < this.#log.offsets.start || startOffset > this.#log.writtenEndOffset)
         throw this.#outOfRange(startOffset)
       if (startOffset >= limit) return emptySlice(startOffset)
+      if (!atLeastOneBatch && (this.#findLocation(startOffset)?.size ?? 0) > bytesMax)
+        return emptySlice(startOffset)
       try {
-        const { slice, location } = await this.#read(startOffset, limit, bytesMax, atLeastOneBatch)
+        const { slice, location } = await this.#read(startOffset, limit, bytesMax, atLeastOneBatch, lease)
         if (generation !== this.#log.segments.generation) continue
         if (location !== null) this.#cacheLocation(slice.endOffset, location)
         return slice
@@ -103,6 +111,7 @@ export class LogReader {
     limit: number,
     bytesMax: number,
     atLeastOneBatch: boolean,
+    lease?: BufferLease,
   ): Promise<{ readonly slice: LogSlice; readonly location: BatchLocation | null }> {
     const chunks: Uint8Array[] = []
     let bytes = 0
@@ -129,28 +138,32 @@ export class LogReader {
           limit,
           bytesMax - bytes,
           allowsOversized,
+          lease,
         )
         baseOffset = step.baseOffset
-        if (step.bytes === 0) {
-          if (step.isFull) return finish(chunks, bytes, firstOffset, nextOffset, segment, step.position)
-          position = step.position
-          continue
-        }
-        if (bytes === 0) firstOffset = step.firstOffset
-        chunks.push(step.chunk)
-        bytes += step.bytes
-        nextOffset = step.endOffset
         position = step.position
-        if (step.isFull) return finish(chunks, bytes, firstOffset, nextOffset, segment, position)
+        if (step.bytes > 0) {
+          if (bytes === 0) firstOffset = step.firstOffset
+          chunks.push(step.chunk)
+          bytes += step.bytes
+          nextOffset = step.endOffset
+        }
+        if (step.excludedSize === 0) continue
+        // The offsets differ if `startOffset` lies inside the excluded batch.
+        const next = baseOffset === nextOffset ? { segment, position, size: step.excludedSize } : null
+        return finish(chunks, bytes, firstOffset, nextOffset, next)
       }
-      if (nextOffset >= limit) return finish(chunks, bytes, firstOffset, nextOffset, segment, position)
+      if (nextOffset >= limit) {
+        const next = position < segment.writtenBytes ? { segment, position, size: 0 } : null
+        return finish(chunks, bytes, firstOffset, nextOffset, next)
+      }
       position = baseOffset = -1
     }
     if (bytes === 0) {
       const { path, writtenBytes } = segments.at(-1)!
       throw corruptAt(path, writtenBytes, `Log ends before offset ${startOffset}: expected ${limit}`)
     }
-    return finish(chunks, bytes, firstOffset, nextOffset, null, 0)
+    return finish(chunks, bytes, firstOffset, nextOffset, null)
   }
 
   /** Call only if the generation did not change during the read, because later reads trust the location. */
@@ -177,17 +190,15 @@ export class LogReader {
   }
 }
 
-/** The slice, and the location of the next batch if that is in the same segment. */
+/** @param location - Of the batch at `endOffset`, if known. */
 function finish(
   chunks: readonly Uint8Array[],
   bytes: number,
   startOffset: number,
   endOffset: number,
-  segment: Segment | null,
-  position: number,
+  location: BatchLocation | null,
 ): { readonly slice: LogSlice; readonly location: BatchLocation | null } {
-  if (bytes === 0) return { slice: emptySlice(startOffset), location: null }
-  const location = segment !== null && position < segment.writtenBytes ? { segment, position } : null
+  if (bytes === 0) return { slice: emptySlice(startOffset), location }
   return { slice: { chunks, bytes, startOffset, endOffset }, location }
 }
 
@@ -199,8 +210,8 @@ interface ReadStep {
   /** The position of the next batch, and its expected base offset. */
   readonly position: number
   readonly baseOffset: number
-  /** The size limit or the end offset is reached. */
-  readonly isFull: boolean
+  /** The size of the next batch if it exceeds the size limit or the end offset, which ends the read; otherwise 0. */
+  readonly excludedSize: number
 }
 
 /**
@@ -217,15 +228,19 @@ async function readStep(
   limit: number,
   bytesMax: number,
   allowsOversized: boolean,
+  lease: BufferLease | undefined,
 ): Promise<ReadStep> {
   const left = segment.writtenBytes - position
-  const read = (bytes: number) => segment.read(position, Math.min(left, bytes + BATCH_HEADER_BYTES))
+  const read = (bytes: number): Promise<Uint8Array> => {
+    const length = Math.min(left, bytes + BATCH_HEADER_BYTES)
+    return segment.read(position, length, lease?.take(length))
+  }
   let buffer = await read(Math.max(READ_BYTES_MIN, Math.min(bytesMax, READ_BYTES_MAX)))
   let at = 0
   let first = -1
   let endOffset = startOffset
   let epoch = -1
-  let isFull = false
+  let excludedSize = 0
   while (at < left) {
     if (at + Math.min(BATCH_HEADER_BYTES, left) > buffer.length) {
       if (at === 0) throw corruptAt(segment.path, position, `File ends early: expected ${left} bytes more`)
@@ -250,7 +265,8 @@ async function readStep(
       lastOffset >= limit ||
       (size > bytesMax - (first < 0 ? 0 : at - first) && !(allowsOversized && first < 0))
     ) {
-      isFull = true
+      excludedSize = size
+      nextOffset = baseOffset
       break
     }
     if (at + size > buffer.length) {
@@ -283,6 +299,6 @@ async function readStep(
     endOffset,
     position: position + at,
     baseOffset: nextOffset,
-    isFull,
+    excludedSize,
   }
 }

@@ -7,6 +7,7 @@
  *
  * Data plane: two header fields per batch; nothing is copied.
  */
+import type { BufferLease } from '../../base/buffer-pool.ts'
 import { baseOffsetAt, batchSizeAt, recordCountAt } from '../../records/batch-header.ts'
 import type { LogSlice } from '../log-slice.ts'
 
@@ -16,6 +17,7 @@ interface Readable {
     endOffset: number,
     bytesMax: number,
     atLeastOneBatch: boolean,
+    lease?: BufferLease,
   ): LogSlice | Promise<LogSlice>
 }
 
@@ -26,18 +28,19 @@ export function readPastEmpty(
   endOffset: number,
   bytesMax: number,
   atLeastOneBatch: boolean,
+  lease?: BufferLease,
 ): LogSlice | Promise<LogSlice> {
-  const slice = log.read(startOffset, endOffset, bytesMax, atLeastOneBatch)
+  const slice = log.read(startOffset, endOffset, bytesMax, atLeastOneBatch, lease)
   if (slice instanceof Promise) {
     return slice.then((read) =>
       hasRecord(read)
         ? withoutEmpty(read)
-        : readToNextRecord(log, read, endOffset, bytesMax, atLeastOneBatch),
+        : readToNextRecord(log, read, endOffset, bytesMax, atLeastOneBatch, lease),
     )
   }
   return hasRecord(slice)
     ? withoutEmpty(slice)
-    : readToNextRecord(log, slice, endOffset, bytesMax, atLeastOneBatch)
+    : readToNextRecord(log, slice, endOffset, bytesMax, atLeastOneBatch, lease)
 }
 
 /** The next slice with a record; `empty`, which has none, if there is no such slice. */
@@ -47,9 +50,10 @@ async function readToNextRecord(
   endOffset: number,
   bytesMax: number,
   atLeastOneBatch: boolean,
+  lease?: BufferLease,
 ): Promise<LogSlice> {
   for (let { endOffset: offset } = empty; ;) {
-    const slice = await log.read(offset, endOffset, bytesMax, atLeastOneBatch)
+    const slice = await log.read(offset, endOffset, bytesMax, atLeastOneBatch, lease)
     if (slice.bytes === 0) return withoutEmpty(empty)
     if (hasRecord(slice)) return withoutEmpty(slice)
     offset = slice.endOffset

@@ -1,4 +1,5 @@
 /** Reads for `read_committed` consumers: the batches, and the aborted transactions that the consumer must skip. Data plane. */
+import type { BufferLease } from '../../base/buffer-pool.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { LogSlice } from '../log-slice.ts'
 import { readPastEmpty } from './read-past-empty.ts'
@@ -9,6 +10,7 @@ export function readStable(
   startOffset: number,
   bytesMax: number,
   atLeastOneBatch: boolean,
+  lease?: BufferLease,
 ): LogSlice | Promise<LogSlice> {
   const { aborted } = source.log
   const { generation } = aborted
@@ -16,12 +18,19 @@ export function readStable(
     slice.bytes === 0
       ? slice
       : { ...slice, abortedTransactions: aborted.overlapping(startOffset, slice.endOffset) }
-  const reading = readPastEmpty(source.log, startOffset, source.lastStableOffset, bytesMax, atLeastOneBatch)
+  const reading = readPastEmpty(
+    source.log,
+    startOffset,
+    source.lastStableOffset,
+    bytesMax,
+    atLeastOneBatch,
+    lease,
+  )
   if (!(reading instanceof Promise)) return withAborted(reading)
   // Compaction, retention or truncation may have removed an entry whose records were already read.
   return reading.then((slice) =>
     aborted.generation === generation
       ? withAborted(slice)
-      : readStable(source, startOffset, bytesMax, atLeastOneBatch),
+      : readStable(source, startOffset, bytesMax, atLeastOneBatch, lease),
   )
 }

@@ -249,8 +249,8 @@ export class Segment {
   }
 
   /** Reads written bytes. @returns Fewer than `length` only if the file is too short. */
-  read(position: number, length: number): Promise<Uint8Array> {
-    return this.#ports.pool.withFile(this.path, (file) => file.read(position, length))
+  read(position: number, length: number, memory?: Uint8Array): Promise<Uint8Array> {
+    return this.#ports.pool.withFile(this.path, (file) => file.read(position, length, memory))
   }
 
   /** Walks its written batches from `startPosition` on. See `scanBatches`. */

@@ -16,6 +16,7 @@
  * - The replica id of a request is ignored: every fetch that comes this way is a consumer's (faults.md X4). Followers come
  *   by another way (replica-sessions.ts).
  */
+import { BufferLease } from '../../../base/buffer-pool.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
@@ -115,9 +116,16 @@ async function handleFetch(
   const bytesMax = Math.min(Math.max(0, request.maxBytes), config.fetchBytesMax, context.answerBytesMax)
   const minBytes = Math.min(request.minBytes, bytesMax)
   if (services.responseBudget.isExhausted) await responseBudgetAvailable(services, deadlineMs)
+  const { exchange } = context
+  const lease = exchange && new BufferLease(services.readBuffers)
   const mayWait = (): boolean => clock.monotonicMs() < deadlineMs && !context.connection.isEnding
   const conclude = (targets: readonly Target[], results: ReadResults): Response | null => {
-    if (results.bytes < minBytes && !results.hasError && mayWait()) return null
+    // Every read has ended here, and only `results` refers to the leased buffers.
+    if (results.bytes < minBytes && !results.hasError && mayWait()) {
+      lease?.release()
+      return null
+    }
+    if (exchange !== undefined && lease?.isEmpty === false) exchange.onSent = () => lease.release()
     services.counters.fetchedBytes += results.bytes
     return answer(services, opened, targets, results.slices, request.isolationLevel, context)
   }
@@ -126,7 +134,14 @@ async function handleFetch(
     targets: readonly Target[],
     readBytesMax: number,
   ): Response | null | Promise<Response | null> => {
-    const reading = readAll(services, targets, readBytesMax, request.isolationLevel, context.apiVersion)
+    const reading = readAll(
+      services,
+      targets,
+      readBytesMax,
+      request.isolationLevel,
+      context.apiVersion,
+      lease,
+    )
     if (!(reading instanceof Promise)) return conclude(targets, reading)
     const counted = user === null ? reading : limits.unsent.whileReading(user, readBytesMax, reading)
     return counted.then((results) => conclude(targets, results))
@@ -298,6 +313,7 @@ function readAll(
   bytesMax: number,
   isolationLevel: number,
   apiVersion: number,
+  lease: BufferLease | undefined,
 ): ReadResults | Promise<ReadResults> {
   const slices: (LogSlice | ErrorName | null)[] = []
   let bytes = 0
@@ -316,8 +332,8 @@ function readAll(
     if (!isReadable || target.partition === null || (bytes >= bytesMax && bytes > 0)) return null
     const wanted = Math.min(Math.max(0, target.request.partitionMaxBytes), bytesMax - bytes)
     if (isolationLevel === READ_COMMITTED)
-      return target.partition.readStable(target.request.fetchOffset, wanted, bytes === 0)
-    return target.partition.readToHighWatermark(target.request.fetchOffset, wanted, bytes === 0)
+      return target.partition.readStable(target.request.fetchOffset, wanted, bytes === 0, lease)
+    return target.partition.readToHighWatermark(target.request.fetchOffset, wanted, bytes === 0, lease)
   }
   const fault = (error: unknown): void => {
     slices.push(storageErrorOf(services.logger, error))

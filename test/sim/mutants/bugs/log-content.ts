@@ -295,4 +295,19 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
       },
     },
   },
+  {
+    id: 'fetch-buffer-reused-while-sending',
+    file: 'src/env/node/socket-writer.ts',
+    find: 'this.#callbacks.push(callback)',
+    replace: 'callback()',
+    what: 'a pooled buffer is reused while a slow connection is still sending it',
+    breaks: ['R9'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/broker/handlers/fetch-buffers.test.ts',
+        name: 'are reused only after a slow or closing connection',
+      },
+    },
+  },
 ]

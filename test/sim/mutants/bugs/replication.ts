@@ -191,8 +191,9 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'consumers-read-to-the-log-end',
     file: 'src/replication/partition.ts',
-    find: 'return readPastEmpty(this.log, offset, this.#highWatermark, bytesMax, atLeastOneBatch)',
-    replace: 'return readPastEmpty(this.log, offset, this.log.logEndOffset, bytesMax, atLeastOneBatch)',
+    find: 'return readPastEmpty(this.log, offset, this.#highWatermark, bytesMax, atLeastOneBatch, lease)',
+    replace:
+      'return readPastEmpty(this.log, offset, this.log.logEndOffset, bytesMax, atLeastOneBatch, lease)',
     what: 'consumers are given what is not committed',
     breaks: ['R8', 'R9'],
     scenarios: [],
