@@ -86,7 +86,7 @@ describe.each([
   ['ws', false],
   ['ws', true],
 ])('Pooled fetch buffers over %s, TLS %s', (scheme, usesTls) => {
-  it('are reused only after a slow or closing connection has sent them', LONG, async () => {
+  it('R9: are reused only after a slow or closing connection has sent them', LONG, async () => {
     const { broker, fast, expected, puts, leasedCount, stall } = await start(scheme, usesTls)
     expect(expected.a.length).toBeGreaterThan(RECORD_COUNT * VALUE_BYTES)
     expect(puts).toHaveBeenCalled()

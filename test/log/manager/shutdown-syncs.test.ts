@@ -37,7 +37,7 @@ it('does not sync indexes without entries', async () => {
   expect(indexSyncs(await close(await withBatches(1)))).toEqual([])
 })
 
-it('syncs entries that a checkpoint wrote, also after a clean startup', async () => {
+it('D5: syncs entries that a checkpoint wrote, also after a clean startup', async () => {
   const fixture = await withBatches(5)
   for (const timestampMs of [2_000, 3_000]) {
     await fixture.append(makeBatch({ timestampMs }))
@@ -47,7 +47,7 @@ it('syncs entries that a checkpoint wrote, also after a clean startup', async ()
   }
 })
 
-it('syncs entries that a killed process left in the page cache', async () => {
+it('D5: syncs entries that a killed process left in the page cache', async () => {
   const fixture = await withBatches(5)
   await fixture.run(fixture.manager.maintenance.checkpoint())
   fixture.node.crash()

@@ -306,7 +306,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/broker/handlers/fetch-buffers.test.ts',
-        name: 'are reused only after a slow or closing connection',
+        name: 'R9: are reused only after a slow or closing connection',
       },
     },
   },

@@ -474,7 +474,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/log/manager/shutdown-syncs.test.ts',
-        name: 'syncs entries that a killed process left',
+        name: 'D5: syncs entries that a killed process left',
       },
     },
   },
@@ -489,7 +489,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/log/manager/shutdown-syncs.test.ts',
-        name: 'syncs entries that a checkpoint wrote',
+        name: 'D5: syncs entries that a checkpoint wrote',
       },
     },
   },
