@@ -87,6 +87,18 @@ describe('Replicas', () => {
     expect(cluster.life(2)!.partition(0)!.highWatermark).toBe(200)
   })
 
+  it('fetch no more than 32 MiB and the responses in flight ahead of a stalled disk, and resume', async () => {
+    const cluster = await start('stalled follower', TWO)
+    const { log } = cluster.life(2)!.partition(0)!
+    cluster.node(2).disk.stall()
+    for (let count = 0; count < 44; count++) await cluster.produceOnce(0, 1, { valueBytes: 1_000_000 })
+    await cluster.pass(100)
+    expect(log.logEndOffset).toBeGreaterThanOrEqual(33)
+    expect(log.logEndOffset).toBeLessThanOrEqual(37)
+    cluster.node(2).disk.unstall()
+    await cluster.until(() => log.durableEndOffset === 44)
+  })
+
   it('R7: do not commit what a follower has and could still lose', async () => {
     const cluster = await start('durable', TWO)
     slow(cluster, 2)
