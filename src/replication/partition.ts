@@ -49,8 +49,8 @@ import type { Role } from './partition-role.ts'
 import type { PartitionOptions, PartitionState } from './partition-state.ts'
 import { PartitionWaiters } from './partition-waiters.ts'
 import type { RateLimiter } from './rate-limiter.ts'
-import { AckWaiter } from './waiting-acks.ts'
-import type { AckFailure } from './waiting-acks.ts'
+import { ackWaiter } from './waiting-acks.ts'
+import type { AckFailure, AckWaiter } from './waiting-acks.ts'
 
 const NO_EPOCH = -1
 
@@ -292,22 +292,27 @@ export class Partition {
     deadlineMs: number,
     settle: (failure: AckFailure | null) => void,
   ): void {
+    this.addAckWaiter(ackWaiter(endOffset, deadlineMs, settle), acks)
+  }
+
+  /** As `whenAcked`, but allocates nothing. */
+  addAckWaiter(waiter: AckWaiter, acks: 1 | -1): void {
     const error = this.#stopped ?? (this.isLeader ? null : 'NOT_LEADER_OR_FOLLOWER')
     if (error !== null) {
-      settle(error)
+      waiter.settle(error)
       return
     }
     const safeOffset = acks === 1 ? this.log.durableEndOffset : this.#highWatermark
-    if (endOffset <= safeOffset) {
-      settle(null)
+    if (waiter.endOffset <= safeOffset) {
+      waiter.settle(null)
       return
     }
     if (acks === -1 && this.isUnderMinIsr) {
-      settle('NOT_ENOUGH_REPLICAS_AFTER_APPEND')
+      waiter.settle('NOT_ENOUGH_REPLICAS_AFTER_APPEND')
       return
     }
     const queue = acks === 1 ? this.#waiters.durable : this.#waiters.commit
-    queue.add(new AckWaiter(endOffset, deadlineMs, settle))
+    queue.add(waiter)
   }
 
   /**
@@ -347,7 +352,7 @@ export class Partition {
     if (this.#role.kind !== 'leader') return this.#stopped ?? 'NOT_LEADER_OR_FOLLOWER'
     this.#announceLogStart()
     if (this.#role.state.commonLogStart(this.#minInsyncReplicas) >= offset) return null
-    return new Promise((settle) => this.#waiters.deletion.add(new AckWaiter(offset, deadlineMs, settle)))
+    return new Promise((settle) => this.#waiters.deletion.add(ackWaiter(offset, deadlineMs, settle)))
   }
 
   /** Call periodically: ISR membership also depends on time and on broker state, not only on fetches. */

@@ -20,25 +20,22 @@ export type AckFailure =
   | 'UNKNOWN_TOPIC_OR_PARTITION'
   | 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'
 
-export class AckWaiter {
+export interface AckWaiter {
   /** The last offset of the batch plus 1. */
   readonly endOffset: number
   /** Monotonic time. */
   readonly deadlineMs: number
-  readonly settle: (failure: AckFailure | null) => void
+  settle(failure: AckFailure | null): void
   /**
    * The waiter's sort key. Invariant: at least `endOffset`, and ascending along the queue. It exceeds `endOffset` only
    * for a duplicate batch, which waits for its original's offset after later appends. Such a waiter settles with those
    * ahead of it: slightly late, but never early.
    */
   queueEndOffset: number
+}
 
-  constructor(endOffset: number, deadlineMs: number, settle: (failure: AckFailure | null) => void) {
-    this.endOffset = endOffset
-    this.deadlineMs = deadlineMs
-    this.settle = settle
-    this.queueEndOffset = endOffset
-  }
+export function ackWaiter(endOffset: number, deadlineMs: number, settle: AckWaiter['settle']): AckWaiter {
+  return { endOffset, deadlineMs, settle, queueEndOffset: endOffset }
 }
 
 export class WaitingAcks {

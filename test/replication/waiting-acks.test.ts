@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { AckWaiter, WaitingAcks } from '../../src/replication/waiting-acks.ts'
+import { ackWaiter, WaitingAcks } from '../../src/replication/waiting-acks.ts'
 import type { Clock } from '../../src/env/index.ts'
 
 class HandClock implements Clock {
@@ -32,9 +32,7 @@ function setUp() {
   const waiting = new WaitingAcks(clock)
   const told: string[] = []
   const add = (endOffset: number, deadlineMs = 100): void =>
-    waiting.add(
-      new AckWaiter(endOffset, deadlineMs, (failure) => told.push(`${endOffset} ${failure ?? 'ok'}`)),
-    )
+    waiting.add(ackWaiter(endOffset, deadlineMs, (failure) => told.push(`${endOffset} ${failure ?? 'ok'}`)))
   return { clock, waiting, told, add }
 }
 

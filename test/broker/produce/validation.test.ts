@@ -108,6 +108,26 @@ it.each(['times out', 'loses its connection'])('counts an unwritten batch whose 
   expect(requestMemory.usedBytes).toBe(0)
 })
 
+it('counts the small unwritten batches of a large request that loses its connection', async () => {
+  const own = new SimBroker()
+  const listen = vi.spyOn(own.node.env.network, 'listen')
+  await own.start()
+  const [{ requestMemory }] = listen.mock.calls[0]
+  await own.createTopic('t', 8)
+  const client = await own.connect()
+  own.node.disk.stall()
+  const records = batchOf([{ value: Buffer.alloc(1000) }])
+  const partitionData = Array.from({ length: 8 }, (_, index) => ({ index, records }))
+  client.tell('Produce', 9, { acks: -1, timeoutMs: 30_000, topicData: [{ name: 't', partitionData }] })
+  await own.pass(100)
+  client.close()
+  await own.pass(100)
+  expect(requestMemory.usedBytes).toBe(8 * records.length)
+  own.node.disk.unstall()
+  await own.pass(1000)
+  expect(requestMemory.usedBytes).toBe(0)
+})
+
 describe('while a batch waits for validation', () => {
   it('later batches of its connection wait behind it, identically in every run', async () => {
     const run = async () => {

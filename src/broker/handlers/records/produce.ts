@@ -23,9 +23,10 @@ import type { Rejection } from '../../../records/produce-rejection.ts'
 import { checkFraming, checkHeader, finishBatch } from '../../../records/produced-header.ts'
 import type { RecordsJob, RecordsResult } from '../../../records/produced-records.ts'
 import type { Partition } from '../../../replication/partition.ts'
+import { PendingProduce } from '../../produce/pending-produce.ts'
+import type { PartitionResponse } from '../../produce/pending-produce.ts'
 import { recordsJob } from '../../produce/records-job.ts'
 import { TransactionalProduce } from '../../produce/transactional-produce.ts'
-import { chargeUntilWritten } from '../../produce/unwritten-batch.ts'
 import { growthOf } from '../../produce/validation-scheduler.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { LeaderHints, NO_HINT } from './leader-hints.ts'
@@ -37,7 +38,6 @@ import { authorizeProduce } from './produce-rule.ts'
 type Request = RequestOf<'Produce'>
 type Response = ResponseOf<'Produce'>
 type PartitionData = Request['topicData'][number]['partitionData'][number]
-type PartitionResponse = Response['responses'][number]['partitionResponses'][number]
 
 /** Version from which topics are named by id (KIP-516). */
 const TOPIC_IDS_SINCE_VERSION = 13
@@ -47,8 +47,8 @@ const HINTS_SINCE_VERSION = 10
 const ZSTD_SINCE_VERSION = 7
 /** "The producer's timestamps stand", and "no such offset". */
 const NONE = -1
-/** Smaller batches do not watch for the end of their connection: that would cost more than their memory is worth. */
-const WATCHED_BYTES_MIN = 4096
+/** Shared by all successful responses; never modified. */
+const NO_RECORD_ERRORS: PartitionResponse['recordErrors'] = []
 
 export const produceApi: ApiDeclaration<'Produce'> = {
   authorize: authorizeProduce,
@@ -76,8 +76,7 @@ interface Call {
   readonly services: BrokerServices
   readonly context: RequestContext
   readonly acks: number
-  /** Monotonic. */
-  readonly deadlineMs: number
+  readonly pending: PendingProduce
   /** Null without a transactional id. */
   readonly transaction: TransactionalProduce | null
   recordErrorsLeft: number
@@ -87,8 +86,9 @@ interface Call {
 interface Write {
   readonly topic: Request['topicData'][number]
   readonly data: PartitionData
-  /** Called once. */
-  readonly respond: (response: PartitionResponse) => void
+  /** Its response belongs at `responses[index]`. */
+  readonly responses: PartitionResponse[]
+  readonly index: number
 }
 
 function handleProduce(
@@ -103,10 +103,9 @@ function handleProduce(
     transactionalId === null
       ? null
       : new TransactionalProduce(services.transactions, transactionalId, context.apiVersion)
-  const call: Call = { services, context, acks, deadlineMs, transaction, recordErrorsLeft: RECORD_ERRORS_MAX }
+  const pending = new PendingProduce(services, context.connection, acks === -1 ? -1 : 1, deadlineMs)
+  const call: Call = { services, context, acks, pending, transaction, recordErrorsLeft: RECORD_ERRORS_MAX }
   const responses: Response['responses'] = []
-  let waitingCount = 0
-  let finish: (() => void) | null = null
   /** Rejects if it or any step before it throws. */
   let lastStep: Promise<void> | null = null
   if (transaction !== null && refusal === null)
@@ -117,18 +116,17 @@ function handleProduce(
   for (const topic of request.topicData) {
     const partitionResponses = new Array<PartitionResponse>(topic.partitionData.length)
     responses.push({ name: topic.name, topicId: topic.topicId, partitionResponses })
-    for (const [position, data] of topic.partitionData.entries()) {
-      waitingCount++
-      const respond = (response: PartitionResponse): void => {
-        partitionResponses[position] = response
-        if (--waitingCount === 0) finish?.()
-      }
+    for (let index = 0; index < topic.partitionData.length; index++) {
+      const data = topic.partitionData[index]!
       if (refusal !== null) {
-        respond(failed(data.index, refusal.error, refusal.message))
+        partitionResponses[index] = failed(data.index, refusal.error, refusal.message)
         continue
       }
-      const step = (): Promise<void> | null => validateAndAppend(call, { topic, data, respond })
-      lastStep = services.appendOrder.run(context.channel, data.records?.length ?? 0, step)
+      pending.batchStarted()
+      const write: Write = { topic, data, responses: partitionResponses, index }
+      lastStep = services.appendOrder.run(context.channel, data.records?.length ?? 0, () =>
+        validateAndAppend(call, write),
+      )
     }
   }
 
@@ -141,9 +139,9 @@ function handleProduce(
       context.connection.close(`Produce with acks=0 failed: ${errorByCode(fault.errorCode).name}`)
     return null
   }
-  if (waitingCount === 0) return lastStep === null ? answer() : lastStep.then(answer)
+  if (pending.isComplete) return lastStep === null ? answer() : lastStep.then(answer)
   return new Promise((resolve, reject) => {
-    finish = () => resolve(answer())
+    pending.onComplete = () => resolve(answer())
     lastStep?.catch(reject)
   })
 }
@@ -162,7 +160,8 @@ function validateAndAppend(call: Call, write: Write): Promise<void> | null {
   const partition = findLeader(call, write)
   const job = 'errorCode' in partition ? partition : checkBatch(call, partition, write.data)
   if ('errorCode' in job) {
-    write.respond(job)
+    write.responses[write.index] = job
+    call.pending.batchDone(0)
     return null
   }
   const records = call.services.validation.validate(job)
@@ -242,31 +241,15 @@ function conclude(
   records: RecordsResult,
 ): void {
   const growthBytes = growthOf(job, records)
-  const respond = (response: PartitionResponse): void => {
-    call.services.validation.release(growthBytes)
-    write.respond(response)
-  }
   if ('errorCode' in partition) {
-    respond(partition)
+    write.responses[write.index] = partition
+    call.pending.batchDone(growthBytes)
     return
   }
   const { response, endOffset } = append(call, partition, job, records)
-  if (response.errorCode !== 0) {
-    respond(response)
-    return
-  }
-  const { connection } = call.context
-  const bytes = job.batch.length + growthBytes
-  const charge = chargeUntilWritten(call.services.appendOrder.budget, partition, endOffset, bytes)
-  const isWatched = bytes >= WATCHED_BYTES_MIN
-  if (connection.isEnding) charge()
-  else if (isWatched) connection.watchEnd(charge)
-  partition.whenAcked(endOffset, call.acks === -1 ? -1 : 1, call.deadlineMs, (failure) => {
-    if (isWatched) connection.unwatchEnd(charge)
-    if (failure === 'REQUEST_TIMED_OUT') charge()
-    if (failure !== null) fail(response, failure)
-    respond(response)
-  })
+  write.responses[write.index] = response
+  if (response.errorCode !== 0) call.pending.batchDone(growthBytes)
+  else call.pending.awaitAck(partition, endOffset, response, job.batch.length + growthBytes, growthBytes)
 }
 
 interface AppendOutcome {
@@ -305,7 +288,7 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
       baseOffset: result.baseOffset,
       logAppendTimeMs: usesAppendTime ? result.appendTimeMs : NONE,
       logStartOffset: partition.log.logStartOffset,
-      recordErrors: [],
+      recordErrors: NO_RECORD_ERRORS,
       errorMessage: null,
       currentLeader: NO_HINT,
     },
@@ -413,10 +396,4 @@ function failed(index: number, error: ErrorName, message?: string): PartitionRes
     errorMessage: message ?? null,
     currentLeader: NO_HINT,
   }
-}
-
-function fail(response: PartitionResponse, error: ErrorName): void {
-  response.errorCode = errorCode(error)
-  response.baseOffset = NONE
-  response.logAppendTimeMs = NONE
 }
