@@ -384,9 +384,9 @@ export class Broker {
     await membership.live()
     // In the metadata that clients are given here, too.
     await follower.until((image) => image.brokers.get(this.nodeId)?.isFenced === false)
-    const { voters, voterMismatches, leaderId } = quorum.describe()
+    const { voters, strangers, leaderId } = quorum.describe()
     const voterIds = voters.map(({ id }) => id)
-    const problem = votersProblem(this.#config, voterMismatches.get(leaderId ?? -1) ?? voterIds)
+    const problem = votersProblem(this.#config, strangers.get(leaderId ?? -1) ?? voterIds)
     if (problem !== null)
       this.#env.logger.warn(problem, { event: 'broker.cluster_problem', nodeId: this.nodeId })
     logs.maintenance.start()

@@ -55,11 +55,11 @@ export interface QuorumDescription {
   /** The voter set at the high watermark. It differs from `voters` while a change is uncommitted. */
   readonly committedVoters: readonly Voter[]
   /** The voters come from the configuration, because no record lists them yet. */
-  readonly isBootstrapping: boolean
+  readonly isFounding: boolean
   /** The leader according to any message, even if this node has not reached it. */
-  readonly reportedLeaderId: number | null
+  readonly namedLeaderId: number | null
   /** While bootstrapping: the nodes that report a different voter list, with that list. */
-  readonly voterMismatches: ReadonlyMap<number, readonly number[]>
+  readonly strangers: ReadonlyMap<number, readonly number[]>
   /** The voters and observers that fetch from this node; empty unless it leads. */
   readonly replicas: readonly {
     readonly id: number

@@ -259,7 +259,10 @@ export class RaftQuorum implements MetadataQuorum {
       durableEndOffset: this.#log.durableEndOffset,
       voters: voters.latest.voters,
       committedVoters: voters.at(highWatermark).voters,
-      ...{ isBootstrapping, reportedLeaderId, voterMismatches, replicas },
+      isFounding: isBootstrapping,
+      namedLeaderId: reportedLeaderId,
+      strangers: voterMismatches,
+      replicas,
     }
   }
 

@@ -58,7 +58,7 @@ export interface FetchPosition {
 
 export type FetchVerdict =
   | { readonly kind: 'accepted' }
-  | { readonly kind: 'rejected'; readonly error: FetchError }
+  | { readonly kind: 'refused'; readonly error: FetchError }
   /** The logs have diverged. The follower truncates to `endOffset` or below and fetches again (KIP-595). */
   | { readonly kind: 'diverging'; readonly epoch: number; readonly endOffset: number }
 
@@ -72,9 +72,9 @@ export type FetchError =
   | 'KAFKA_STORAGE_ERROR'
 
 const ACCEPTED: FetchVerdict = { kind: 'accepted' }
-const NOT_A_REPLICA: FetchVerdict = { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER' }
-const STALE_INCARNATION: FetchVerdict = { kind: 'rejected', error: 'STALE_BROKER_EPOCH' }
-const OUT_OF_RANGE: FetchVerdict = { kind: 'rejected', error: 'OFFSET_OUT_OF_RANGE' }
+const NOT_A_REPLICA: FetchVerdict = { kind: 'refused', error: 'NOT_LEADER_OR_FOLLOWER' }
+const STALE_INCARNATION: FetchVerdict = { kind: 'refused', error: 'STALE_BROKER_EPOCH' }
+const OUT_OF_RANGE: FetchVerdict = { kind: 'refused', error: 'OFFSET_OUT_OF_RANGE' }
 
 /** The partition, as its leader state sees it. */
 export interface LeaderHost {
@@ -137,6 +137,11 @@ export class LeaderState {
     return this.#isr.maximal
   }
 
+  /** Whether a response has enlarged the ISR, and no image has shown that yet. Unused here, but part of the released types. */
+  get isAheadOfImage(): boolean {
+    return this.#isr.appliedCount < this.#isr.committed.length
+  }
+
   get partitionEpoch(): number {
     return this.#isr.partitionEpoch
   }
@@ -195,12 +200,11 @@ export class LeaderState {
     this.#cancelTimer()
   }
 
-  /** Call before each append; see `ReplicaPosition.beforeLeaderAppend`. */
-  beforeAppend(): void {
+  /** Call before each append; see `ReplicaPosition.leaderAppends`. */
+  appending(): void {
     if (this.#positions.size === 0) return
     const nowMs = this.#clock.monotonicMs()
-    for (const position of this.#positions.values())
-      position.beforeLeaderAppend(this.#log.logEndOffset, nowMs)
+    for (const position of this.#positions.values()) position.leaderAppends(this.#log.logEndOffset, nowMs)
   }
 
   /** Validates a follower's fetch and, if it is accepted, updates the follower's position. */
@@ -224,7 +228,7 @@ export class LeaderState {
       logEndOffset,
       nowMs,
     )
-    replica.reportDisk(position.isFull, nowMs)
+    replica.toldRoom(position.isFull, nowMs)
     if (position.isFull || !this.#isr.committed.includes(from.nodeId)) this.review()
     return ACCEPTED
   }

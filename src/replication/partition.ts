@@ -261,7 +261,7 @@ export class Partition {
       const message = `Cannot append to ${this.topic}-${this.index}: this broker is not the leader`
       return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER', message }
     }
-    this.#role.state.beforeAppend()
+    this.#role.state.appending()
     const result = this.log.appendAsLeader(batch, header, this.#leaderEpoch)
     if (result.kind === 'appended') this.#waiters.appended()
     else if (this.isr.length > 1 && this.log.yieldForSpace(this.#leaderEpoch)) this.#options.onEpochSpent?.()
@@ -321,12 +321,12 @@ export class Partition {
    */
   onReplicaFetch(from: ReplicaIdentity, position: FetchPosition): FetchVerdict {
     const { kind } = this.#role
-    if (this.#stopped !== null) return { kind: 'rejected', error: followerErrorOf(this.#stopped) }
+    if (this.#stopped !== null) return { kind: 'refused', error: followerErrorOf(this.#stopped) }
     if (position.leaderEpoch !== this.#leaderEpoch) {
       const isOld = position.leaderEpoch < this.#leaderEpoch
-      return { kind: 'rejected', error: isOld ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH' }
+      return { kind: 'refused', error: isOld ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH' }
     }
-    if (kind !== 'leader') return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER' }
+    if (kind !== 'leader') return { kind: 'refused', error: 'NOT_LEADER_OR_FOLLOWER' }
     const verdict = this.#role.state.fetched(from, position)
     if (verdict.kind !== 'accepted') return verdict
     this.#advanceLeaderHighWatermark()
@@ -432,6 +432,11 @@ export class Partition {
     lease?: BufferLease,
   ): LogSlice | Promise<LogSlice> {
     return readPastEmpty(this.log, offset, this.#highWatermark, bytesMax, atLeastOneBatch, lease)
+  }
+
+  /** @deprecated The released name of `readToHighWatermark`. */
+  readCommitted(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
+    return this.readToHighWatermark(offset, bytesMax, atLeastOneBatch)
   }
 
   /** Reads up to the last stable offset and lists aborted transactions, for isolation level `read_committed`. */

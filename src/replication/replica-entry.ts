@@ -87,7 +87,7 @@ export class ReplicaEntry implements ReplicaWatcher {
       this.release()
       this.#rejectedBy = found
       this.verdict = verdict
-      if (verdict.kind === 'rejected') this.#reject(verdict.error)
+      if (verdict.kind === 'refused') this.#reject(verdict.error)
       else this.#session.enqueue(this, true)
       return
     }

@@ -64,7 +64,7 @@ export class ReplicaPosition {
   }
 
   /** Records the `isFull` flag of the same fetch. */
-  reportDisk(isFull: boolean, nowMs: number): void {
+  toldRoom(isFull: boolean, nowMs: number): void {
     // A disk that is full at the first fetch was full before this epoch, typically as the leader's. That replica must
     // not be elected again.
     this.fullSinceMs = isFull
@@ -78,7 +78,7 @@ export class ReplicaPosition {
    * A follower that has the whole log was caught up until this append. Without this, the first record after an idle
    * period would make every follower look lagging.
    */
-  beforeLeaderAppend(leaderEndOffset: number, nowMs: number): void {
+  leaderAppends(leaderEndOffset: number, nowMs: number): void {
     if (this.durableEndOffset >= leaderEndOffset) this.caughtUpMs = nowMs
   }
 

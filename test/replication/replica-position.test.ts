@@ -47,7 +47,7 @@ describe('ReplicaPosition', () => {
   it('does not take an idle follower for a lagging one at the first record', () => {
     const position = new ReplicaPosition(2, 0)
     position.fetched(1, 10, 10, 0, 10, 0)
-    position.beforeLeaderAppend(10, 9000)
+    position.leaderAppends(10, 9000)
     expect([position.isLagging(11, 9050, 100), position.isLagging(11, 9101, 100)]).toEqual([false, true])
   })
 })

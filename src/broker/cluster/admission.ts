@@ -33,7 +33,7 @@ export interface AdmissionOptions {
 export interface AdmissionView {
   readonly quorum: () => Pick<
     QuorumDescription,
-    'isBootstrapping' | 'leaderId' | 'reportedLeaderId' | 'voterMismatches' | 'voters'
+    'isFounding' | 'leaderId' | 'namedLeaderId' | 'strangers' | 'voters'
   >
   /** Why the controller, once found, does not register the broker yet. */
   readonly obstacle: () => string | null
@@ -138,12 +138,12 @@ export class Admission {
     const { nodeId, voterIds, addressesOf } = this.#options
     if (view.isRegistered())
       return ['Waiting to be unfenced: the broker is registered and is catching up with the metadata log']
-    const { isBootstrapping, leaderId, reportedLeaderId, voterMismatches, voters } = view.quorum()
+    const { isFounding, leaderId, namedLeaderId, strangers, voters } = view.quorum()
     const own = list(voters.map(({ id }) => id))
     const found: string[] = []
     for (const id of voterIds) {
       if (id === nodeId || id === leaderId) continue
-      const theirs = voterMismatches.get(id)
+      const theirs = strangers.get(id)
       const error = this.#attempts.get(id)?.error ?? null
       if (theirs !== undefined)
         found.push(
@@ -153,15 +153,15 @@ export class Admission {
     }
     if (
       leaderId === null &&
-      reportedLeaderId !== null &&
-      reportedLeaderId !== nodeId &&
-      addressesOf(reportedLeaderId).length === 0
+      namedLeaderId !== null &&
+      namedLeaderId !== nodeId &&
+      addressesOf(namedLeaderId).length === 0
     )
       found.push(
-        `node ${reportedLeaderId} is the quorum leader, but its address is unknown: list all voters in controller.quorum.voters`,
+        `node ${namedLeaderId} is the quorum leader, but its address is unknown: list all voters in controller.quorum.voters`,
       )
     if (leaderId !== null) return [`Waiting to be registered by node ${leaderId}`, view.obstacle() ?? 'it has not responded yet'] // prettier-ignore
-    const isFounder = isBootstrapping && voters.some(({ id }) => id === nodeId) && reportedLeaderId === null
+    const isFounder = isFounding && voters.some(({ id }) => id === nodeId) && namedLeaderId === null
     const what = isFounder
       ? `Waiting for the voters ${own}: a new cluster begins when all of them are up`
       : `Waiting for a majority of the voters ${own}`
@@ -174,14 +174,14 @@ export class Admission {
   /** Why there is nothing to wait for, or null. */
   #refusal(nowMs: number, view: AdmissionView): BrokerError | null {
     const { nodeId, voterIds } = this.#options
-    const { leaderId, reportedLeaderId } = view.quorum()
+    const { leaderId, namedLeaderId } = view.quorum()
     if (view.isRegistered() || leaderId === nodeId) return null
     for (const [code, advice] of ADVICE) {
       const refusing = [...this.#attempts].filter(
         ([, { error, sinceMs }]) => error?.code === code && nowMs - sinceMs >= REFUSED_MS,
       )
       const byVoters = refusing.filter(([id]) => voterIds.includes(id)).length
-      const byLeader = refusing.some(([id]) => id === reportedLeaderId)
+      const byLeader = refusing.some(([id]) => id === namedLeaderId)
       if (!byLeader && byVoters < Math.floor(voterIds.length / 2) + 1) continue
       const ids = refusing.map(([id]) => id)
       const who = ids.length === 1 ? `node ${ids[0]}` : `nodes ${list(ids)}`

@@ -11,10 +11,10 @@ const FOUNDING = 'Waiting for the voters 1, 2, 3: a new cluster begins when all 
 function viewOf(strangers: ReadonlyMap<number, readonly number[]> = new Map()): AdmissionView {
   return {
     quorum: () => ({
-      isBootstrapping: true,
+      isFounding: true,
       leaderId: null,
-      reportedLeaderId: null,
-      voterMismatches: strangers,
+      namedLeaderId: null,
+      strangers,
       voters: VOTERS,
     }),
     obstacle: () => null,
@@ -56,7 +56,7 @@ describe('what a node says that it waits for', () => {
 
   it('names the quorum recovery when no voter is out of reach and none leads', () => {
     const view = viewOf()
-    const quorum = (): ReturnType<AdmissionView['quorum']> => ({ ...view.quorum(), isBootstrapping: false })
+    const quorum = (): ReturnType<AdmissionView['quorum']> => ({ ...view.quorum(), isFounding: false })
 
     expect(admissionOfNode1().obstacles({ ...view, quorum })).toEqual([
       'Waiting for a majority of the voters 1, 2, 3',
@@ -66,7 +66,7 @@ describe('what a node says that it waits for', () => {
 
   it('is the address of the node that leads, where neither settings nor other nodes say it', () => {
     const view = viewOf()
-    const led = (): ReturnType<AdmissionView['quorum']> => ({ ...view.quorum(), reportedLeaderId: 4 })
+    const led = (): ReturnType<AdmissionView['quorum']> => ({ ...view.quorum(), namedLeaderId: 4 })
 
     expect(admissionOfNode1().obstacles({ ...view, quorum: led })).toEqual([
       'Waiting for a majority of the voters 1, 2, 3',
