@@ -21,6 +21,8 @@ export function watchFiles(files: FileSystem, watch: Watch): FileSystem {
 }
 
 class WatchedFile implements File {
+  /** Set if the watched file has it. */
+  readonly writeAt?: NonNullable<File['writeAt']>
   readonly #file: File
   readonly #path: string
   readonly #watch: Watch
@@ -29,6 +31,8 @@ class WatchedFile implements File {
     this.#file = file
     this.#path = path
     this.#watch = watch
+    if (file.writeAt !== undefined)
+      this.writeAt = (position, bytes) => this.#watchWrite(file.writeAt!(position, bytes))
   }
 
   read(position: number, length: number, memory?: Uint8Array): Promise<Uint8Array> {
@@ -36,8 +40,7 @@ class WatchedFile implements File {
   }
 
   append(chunks: readonly Uint8Array[]): Promise<void> | undefined {
-    const written = this.#file.append(chunks)
-    return written === undefined ? undefined : this.#watch(written, this.#path)
+    return this.#watchWrite(this.#file.append(chunks))
   }
 
   truncate(size: number): Promise<void> {
@@ -54,5 +57,9 @@ class WatchedFile implements File {
 
   close(): Promise<void> {
     return this.#watch(this.#file.close(), this.#path)
+  }
+
+  #watchWrite(written: Promise<void> | undefined): Promise<void> | undefined {
+    return written === undefined ? undefined : this.#watch(written, this.#path)
   }
 }
