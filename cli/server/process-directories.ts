@@ -37,17 +37,21 @@ export async function listProcesses(dataDirectory: string): Promise<number[]> {
   return numbers.filter((number) => number > 1).sort((a, b) => b - a)
 }
 
+export async function countPartitions(directory: string): Promise<number> {
+  const entries = await readdir(directory, { withFileTypes: true })
+  return entries.filter((entry) => !entry.isFile() && PARTITION_DIRECTORY.test(entry.name)).length
+}
+
 /** @throws {CommandError} If a process beyond `count` holds partitions, which would go offline. */
 export async function checkNoProcessOmitted(config: BrokerConfig, count: number): Promise<void> {
   for (const number of await listProcesses(config.dataDirectory)) {
     if (number <= count) return
     const directory = join(config.dataDirectory, `process${number}`)
-    const entries = await readdir(directory, { withFileTypes: true })
-    const partitions = entries.filter((entry) => !entry.isFile() && PARTITION_DIRECTORY.test(entry.name))
-    if (partitions.length === 0) continue
+    const partitionCount = await countPartitions(directory)
+    if (partitionCount === 0) continue
     throw new CommandError(
       EXIT.usage,
-      `Cannot start ${count === 1 ? '1 process' : `${count} processes`}: process ${number} holds ${counted(partitions.length, 'partition')} in ${resolve(directory)}`,
+      `Cannot start ${count === 1 ? '1 process' : `${count} processes`}: process ${number} holds ${counted(partitionCount, 'partition')} in ${resolve(directory)}`,
       `Start with --processes ${number}. To run fewer, first run \`millrace broker decommission ${processNodeId(config, number)}\``,
     )
   }

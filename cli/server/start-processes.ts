@@ -7,7 +7,7 @@ import { EXIT } from '../exit-codes.ts'
 import { describeExit } from '../launch/broker-child.ts'
 import type { Place } from '../launch/place.ts'
 import type { Inherited } from './child-settings.ts'
-import { checkNoProcessOmitted } from './process-directories.ts'
+import { checkNoProcessOmitted, countPartitions } from './process-directories.ts'
 import { describeNodeProcess, nodeFlagsOf } from './process-heap.ts'
 import { planProcesses, PROCESS_LISTENER } from './process-plan.ts'
 import { StartupError, supervise } from './supervisor.ts'
@@ -37,6 +37,7 @@ export async function runProcesses(
         (await planProcesses(count, config, inherited)).map((plan) => ({ ...plan, nodeFlags })),
       hasFreePorts: config.listeners.some(({ port }) => port === 0),
       handsOver: config.quorumVoters.length > 0,
+      mayBeOmitted: async (directory) => (await countPartitions(directory).catch(() => null)) === 0,
       onReady: async (places) => {
         if (count > availableParallelism())
           await err.note(

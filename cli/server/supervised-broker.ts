@@ -13,6 +13,8 @@ const RESTART_MIN_MS = 1000
 const RESTART_MAX_MS = 30_000
 /** A run of this length resets the delay. */
 const STABLE_MS = 60_000
+/** A stop that takes longer is reported. It is not cut short, because syncing many logs can take minutes. */
+const SLOW_STOP_MS = 10_000
 
 export class SupervisedBroker {
   readonly #context: Context
@@ -39,12 +41,18 @@ export class SupervisedBroker {
     )
   }
 
+  get directory(): string {
+    return this.#options.directory
+  }
+
   /** @param handsOver - Whether to transfer leadership first. */
   stop(handsOver: boolean): void {
     if (this.#isStopping) return
     this.#isStopping = true
     this.#wake()
-    void this.#child.stop(handsOver)
+    const notice = `is still stopping (pid ${this.#child.pid}); a second signal kills it`
+    const timer = setTimeout(() => void this.#say(notice), SLOW_STOP_MS)
+    void this.#child.stop(handsOver).then(() => clearTimeout(timer))
   }
 
   /** For a supervisor that is exiting. */

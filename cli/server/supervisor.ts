@@ -22,6 +22,11 @@ export interface Supervision {
   readonly hasFreePorts: boolean
   /** Whether brokers on other machines can take over leadership at a stop. */
   readonly handsOver: boolean
+  /**
+   * Whether the next start may leave out the broker of this directory. It then tells the controller that it stops. Otherwise a
+   * restarted controller would count it as live for one session, and give it partitions that never get a leader.
+   */
+  readonly mayBeOmitted?: (directory: string) => Promise<boolean>
   /** Called once, when every broker serves. */
   readonly onReady: (places: readonly Place[]) => Promise<void>
 }
@@ -43,6 +48,8 @@ export class StartupError extends Error {
 const PORT_TRIES_MAX = 5
 /** The first broker stops after the others, but does not wait longer for one that hangs. */
 const HANDOVER_MS_MAX = 30_000
+/** The same, if the others have no leadership to transfer. */
+const EMPTY_HANDOVER_MS_MAX = 5000
 
 /** @returns The last exit of each broker, by node ID. @throws {StartupError} */
 export async function supervise(context: Context, supervision: Supervision): Promise<Map<number, Exit>> {
@@ -60,12 +67,12 @@ export async function supervise(context: Context, supervision: Supervision): Pro
 async function run(
   context: Context,
   plans: readonly BrokerPlan[],
-  { handsOver, onReady }: Supervision,
+  supervision: Supervision,
 ): Promise<Map<number, Exit>> {
   const brokers: SupervisedBroker[] = []
   let stopping: Promise<void> | null = null
   let wasInterrupted = false
-  const stop = (): Promise<void> => (stopping ??= stopAll(brokers, handsOver))
+  const stop = (): Promise<void> => (stopping ??= stopAll(brokers, supervision))
   const interrupt = (): void => {
     if (context.err.isTty) void context.err.line() // The terminal shows ^C on the line that the cursor is on.
     wasInterrupted = true
@@ -95,7 +102,7 @@ async function run(
       plan.followsFirst === true ? first.then(({ clusterId }) => start(plan, clusterId)) : start(plan),
     )
   try {
-    await onReady(await Promise.all([first, ...others]))
+    await supervision.onReady(await Promise.all([first, ...others]))
   } catch (error) {
     await stop()
     await Promise.allSettled(others)
@@ -111,13 +118,19 @@ async function run(
 }
 
 /** A handover needs the controller, so the first broker, which may be the only voter, stops last. */
-async function stopAll(brokers: readonly SupervisedBroker[], handsOver: boolean): Promise<void> {
+async function stopAll(
+  brokers: readonly SupervisedBroker[],
+  { handsOver, mayBeOmitted }: Supervision,
+): Promise<void> {
   const [first, ...others] = brokers
-  for (const broker of others) broker.stop(handsOver)
-  if (handsOver)
-    await Promise.race([
-      Promise.all(others.map(({ stopped }) => stopped)),
-      sleep(HANDOVER_MS_MAX, null, { ref: false }),
-    ])
+  const handovers = others.map(async (broker) => {
+    const needsController = handsOver || (await mayBeOmitted?.(broker.directory)) === true
+    broker.stop(needsController)
+    if (needsController) await broker.stopped
+  })
+  await Promise.race([
+    Promise.all(handovers),
+    sleep(handsOver ? HANDOVER_MS_MAX : EMPTY_HANDOVER_MS_MAX, null, { ref: false }),
+  ])
   first!.stop(handsOver)
 }

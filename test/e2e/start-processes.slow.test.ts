@@ -196,9 +196,27 @@ describe('one machine', () => {
 
     process.kill(supervisor.pid, 'SIGINT')
     await supervisor.errLine((line) => line.startsWith('broker 1 | Stopped cleanly'))
+    await until(
+      'the process is named',
+      () =>
+        supervisor.errLines.includes(
+          `broker 10001 | is still stopping (pid ${pids[1]}); a second signal kills it`,
+        ),
+      20_000,
+    )
 
     expect((await supervisor.kill('SIGINT')).code).toBe(130)
     await until('no broker runs', () => !pids.some(isRunning), 10_000)
+  })
+
+  it('places no partition on an empty process that the next start leaves out', async () => {
+    const { directory, stop } = await startMachine(2)
+    await stop()
+
+    const client = connect((await startMachine(1, directory)).bootstrap)
+    await client.admin().createTopics([{ name: 'events', partitions: 2 }])
+
+    expect(await replicasOf(client, 'events')).toEqual([[1], [1]])
   })
 
   it('serves TLS and SASL on every port, whatever address is advertised', async () => {
