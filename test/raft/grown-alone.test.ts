@@ -137,7 +137,7 @@ describe('A node that was a cluster of its own', () => {
     const logEndOffset = 6
     const quorums = await machines.run(Promise.all(ALL.map((id) => machines.start(id, ALL))))
     disk.onOperation = (_number, kind, path) => {
-      if (kind === 'append' && path.endsWith('.log')) disk.latency = { ...latency, sync: [900, 900] }
+      if (kind === 'append' && path.endsWith('.log')) disk.latency = { ...latency, write: [900, 900] }
     }
     await machines.until(() => quorums[1]!.logEndOffset === logEndOffset)
     expect(quorums[0]!.logEndOffset).toBe(logEndOffset + 1)

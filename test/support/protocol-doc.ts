@@ -11,7 +11,7 @@ import type { VersionRange } from '../../src/protocol/schema/versions.ts'
 const DEVIATIONS = [
   'Produce is advertised from version 0 and served from version 3, as in Kafka: old librdkafka disables compression unless version 0 is advertised.',
   'ApiVersions response headers never have tagged fields, and an unsupported ApiVersions version gets a version 0 response with `UNSUPPORTED_VERSION` (KIP-511). Any other unsupported API or version closes the connection. Kafka does the same.',
-  'UpdateFeatures sets one feature, `millrace.version`, which cannot be downgraded. `transaction.version` and `share.version` follow it. See [Upgrading](upgrade.md).',
+  'UpdateFeatures sets one feature, `millrace.version`, which cannot be downgraded. `transaction.version` and `share.version` follow it. See [Upgrading](../operations/upgrade.md).',
   'InitProducerId ends at version 5. Version 6 (KIP-939) is unstable in Kafka 4.3, which does not advertise it either.',
   'AlterPartition, BrokerRegistration and BrokerHeartbeat are served only in the versions that Millrace releases send. Nodes [negotiate versions](peers.md#version-negotiation).',
   'BrokerHeartbeat version 1 has Millrace-specific tagged fields: `openedMetadataOffset`, `isDiskStalled` and `diskSyncMs` (tags 30 to 32).',
@@ -49,7 +49,7 @@ export function protocolDocument(): string {
           api.audience === 'peer' ? 'peers' : range(api.advertised),
           range(api.versions),
           range(api.request.flexible),
-          `[${file}](../src/protocol/${file})`,
+          `[${file}](../../src/protocol/${file})`,
         ]
       }),
     ),

@@ -3,7 +3,7 @@
  * this is a failed device like any other failed sync (docs/development/faults.md ST-7, D4), and no full disk, on which one tries again.
  */
 import type * as fs from 'node:fs'
-import { mkdtemp, open, rm } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test, vi } from 'vitest'
@@ -17,6 +17,7 @@ const NO_ROOM = Object.assign(new Error('ENOSPC: no space left on device, fsync'
 vi.mock('node:fs', async (load) => ({
   ...(await load<typeof fs>()),
   fdatasync: (_fd: number, done: fs.NoParamCallback) => done(NO_ROOM),
+  fsync: (_fd: number, done: fs.NoParamCallback) => done(NO_ROOM),
 }))
 
 const directory = await mkdtemp(join(tmpdir(), 'millrace-'))
@@ -34,12 +35,7 @@ test('ST-7: a file that found no room when it was synced has failed for good', a
 })
 
 test('ST-7: a directory that found no room when it was synced has failed for good', async () => {
-  const handle = await open(directory)
-  const spy = vi.spyOn(Object.getPrototypeOf(handle) as typeof handle, 'sync').mockRejectedValue(NO_ROOM)
-  await handle.close()
-
   const syncing = new NodeFileSystem().syncDirectory(directory)
 
   await expect(syncing).rejects.toMatchObject({ code: 'FILE_IO', cause: NO_ROOM })
-  spy.mockRestore()
 })

@@ -137,8 +137,12 @@ describe('A segment past the recovery point', () => {
     expect([fixture.manager.dataDirectory.wasClosedCleanly, log.isIncomplete]).toEqual([true, true])
     log.appendAsFollower(Buffer.concat(fixture.models[0].batches.slice(2).map(({ bytes }) => bytes)))
     fixture.node.disk.latency = { ...fixture.node.disk.latency, sync: [50, 50] }
+    let durableAtRemoval: number | undefined
+    fixture.node.disk.onOperation = (_number, _kind, path) => {
+      if (path.endsWith('.millrace_incomplete')) durableAtRemoval ??= log.durableEndOffset
+    }
     await fixture.run(log.markComplete())
-    expect([log.isIncomplete, log.durableEndOffset]).toEqual([false, 14])
+    expect([log.isIncomplete, durableAtRemoval]).toEqual([false, 14])
     expect(await reopen(fixture)).toMatchObject({ logEndOffset: 14, isIncomplete: false })
     expect(await setAside(fixture)).toMatchObject([{ isRestored: true }])
   })

@@ -116,6 +116,8 @@ describe('A log that fails while its broker lives', () => {
     await cluster.pass(2000)
     for (const host of cluster.hosts) cluster.kill(host, 'power cut')
     damage(cluster.host(1))
+    // It stays in the ISR while it is down. The oracle still checks that it never leads without the records.
+    cluster.damaged = cluster.host(1)
     for (const id of [2, 3, 1]) {
       void cluster.revive(cluster.host(id))
       await cluster.pass(500)

@@ -280,8 +280,8 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/clean-stops.test.ts',
-        name: 'S1: a broker that is closed while it puts metadata into effect holds nothing, when its disk goes on',
+        file: 'test/replication/replica-fetchers.test.ts',
+        name: 'S1: starts no fetcher',
       },
     },
   },
