@@ -73,7 +73,7 @@ export function formatMarkdown(report: Report, pictures: readonly string[], note
   const { environment, startedAt, isToy, cases, absent = [] } = report
   const workloads = [...new Set(cases.map(({ workload }) => workload))]
   return [
-    `Measured ${startedAt.slice(0, 16).replace('T', ' ')} UTC, commit ${environment.commit ?? 'unknown'}, Millrace ${environment.packageVersion}, Node ${environment.node}.`,
+    `Measured ${startedAt.slice(0, 16).replace('T', ' ')} UTC, Millrace ${environment.packageVersion}, Node ${environment.node}.`,
     `Machine: ${environment.processor}, ${environment.cores} cores, ${environment.memoryGiB} GiB, ${environment.volume}, ${environment.system}; load average ${formatNumber(environment.loadAverage)} when the run began.`,
     ...(isToy
       ? ['**Toy sizes: these figures show that the benchmark works, not how fast anything is.**']
