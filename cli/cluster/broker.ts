@@ -6,10 +6,9 @@ import { decommissionCommand } from './broker-decommission.ts'
 import { BROKER_COLUMNS, getBroker, viewCluster } from './cluster-view.ts'
 import type { BrokerRow } from './cluster-view.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
-import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { addOutputOption, outputFormat, printFields, printRows } from '../terminal/output.ts'
-import type { Column, OutputFormat } from '../terminal/output.ts'
+import type { Column } from '../terminal/output.ts'
 import type { OutputOptions } from '../connect.ts'
 
 export function brokerCommand(context: Context): Command {

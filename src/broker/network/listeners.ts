@@ -40,7 +40,7 @@ import type { Certificates } from './certificates.ts'
 import { clientHostOf } from '../config/client-addresses.ts'
 import { ConnectionQuota } from './connection-quota.ts'
 import { formatListenerSpec, portProtocols, usesSasl, usesTls } from '../config/listener-spec.ts'
-import type { ListenerSecurity, ListenerSpec } from '../config/listener-spec.ts'
+import type { ListenerSpec } from '../config/listener-spec.ts'
 import { isEveryAddress } from '../config/listener-spec.ts'
 import type { BoundListener } from '../config/listener-spec.ts'
 
