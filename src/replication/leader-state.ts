@@ -332,10 +332,24 @@ export class LeaderState {
 
   /** Removes the members with a full disk, unless too few would remain. */
   #withoutFullDisks(members: readonly number[], nowMs: number): readonly number[] {
-    const isFull = (id: number): boolean =>
-      nowMs - (this.#positions.get(id)?.fullSinceMs ?? nowMs) > DISK_FULL_MS_MAX
+    const isFull = (id: number): boolean => {
+      const position = this.#positions.get(id)
+      return (
+        position !== undefined &&
+        this.#wasFull(position, nowMs) &&
+        nowMs - position.fullSinceMs > DISK_FULL_MS_MAX
+      )
+    }
     const others = members.filter((id) => !isFull(id))
     return this.#meetsMinIsr(others.length) ? others : members
+  }
+
+  /**
+   * A report of a full disk expires, because an idle follower neither repeats it nor finds out that it has space again. Removal
+   * and rejoining must both use this, or the ISR would flap.
+   */
+  #wasFull(position: ReplicaPosition, nowMs: number): boolean {
+    return nowMs - position.fullAtMs <= this.#options.replicaLagMsMax
   }
 
   #withoutSlowDisks(members: readonly number[]): readonly number[] {
@@ -356,8 +370,7 @@ export class LeaderState {
     if (durableEndOffset === NO_POSITION) return false
     if (durableEndOffset < Math.max(this.#host.highWatermark(), this.epochStartOffset)) return false
     if (position.isLagging(this.#log.logEndOffset, nowMs, this.#options.replicaLagMsMax)) return false
-    const wasFull = nowMs - position.fullAtMs <= this.#options.replicaLagMsMax
-    if (wasFull && this.#meetsMinIsr(this.#isr.committed.length)) return false
+    if (this.#wasFull(position, nowMs) && this.#meetsMinIsr(this.#isr.committed.length)) return false
     if (
       this.#hasSlowDisk(brokerId) &&
       !this.#withoutSlowDisks([...this.#isr.committed, brokerId]).includes(brokerId)

@@ -159,6 +159,8 @@ describe('A leader whose disk stays full', () => {
       for (const { node } of [leader, other]) node.disk.freeBytes = 0
       await cluster.pass(3 * GIVING_UP_MS)
       expect(cluster.partition(TOPIC).leader).not.toBeNull()
+      // The two take turns as leader, with pauses. A flapping ISR would use up the space that is reserved for metadata.
+      expect(cluster.partition(TOPIC).partitionEpoch).toBeLessThan(100)
       const [first, last] = isFirst ? [leader, other] : [other, leader]
       first.node.disk.freeBytes = PLENTY_BYTES
       await load.progress(50, 2 * GIVING_UP_MS)
