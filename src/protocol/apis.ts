@@ -165,7 +165,8 @@ export interface Api<
   readonly advertised: VersionRange
 }
 
-export const apis = {
+/** The APIs that `millrace/protocol` exports. Closed: a new entry would widen its unions. Add to `extensionApis`. */
+export const publicApis = {
   Produce: api('Produce', 0, ProduceRequest, ProduceResponse, 0),
   Fetch: api('Fetch', 1, FetchRequest, FetchResponse),
   ListOffsets: api('ListOffsets', 2, ListOffsetsRequest, ListOffsetsResponse),
@@ -332,6 +333,19 @@ export const apis = {
   OpenShareState: peerApi('OpenShareState', 1004, OpenShareStateRequest, OpenShareStateResponse),
   WriteShareState: peerApi('WriteShareState', 1005, WriteShareStateRequest, WriteShareStateResponse),
 } as const
+
+/** APIs that brokers and our own client use, and that `millrace/protocol` reports as not served. */
+const extensionApis = {
+  // Keys and leases: 1010 to 1019.
+
+  // Schema registry: 1020 to 1029.
+
+  // Tiered storage and restore: 1030 to 1039.
+
+  // Cluster management: 1040 to 1049.
+} as const
+
+export const apis = { ...publicApis, ...extensionApis } as const
 
 type Apis = typeof apis
 export type ApiName = keyof Apis

@@ -1,0 +1,55 @@
+/** The API table and the request decoder as `millrace/protocol` exports them: without the extension APIs. */
+import { findApi as findAnyApi, isServed as isAnyServed, publicApis } from './apis.ts'
+import type { Audience, ClientApiName, RequestOf } from './apis.ts'
+import { decodeRequest as decodeAnyRequest } from './frame.ts'
+import type { RequestHeader } from './frame.ts'
+
+type Apis = typeof publicApis
+export type ApiName = keyof Apis
+export type ApiKey = Apis[ApiName]['key']
+
+export const apis: Apis = publicApis
+
+/** Every API, by ascending number. */
+export const apiList: readonly Apis[ApiName][] = Object.values(apis).sort((a, b) => a.key - b.key)
+
+/** A request that was decoded, its body typed by `name`; or the header of one that is not served. */
+export type RequestFrame<Served extends ApiName = Extract<ClientApiName, ApiName>> =
+  | {
+      [N in Served]: {
+        readonly kind: 'served'
+        readonly name: N
+        readonly header: RequestHeader
+        readonly body: RequestOf<N>
+      }
+    }[Served]
+  | { readonly kind: 'unserved'; readonly name: ApiName | null; readonly header: RequestHeader }
+
+/** The API with a number off the wire, or null. */
+export function findApi(key: number): Apis[ApiName] | null {
+  const name = findAnyApi(key)?.name
+  return name !== undefined && isPublic(name) ? apis[name] : null
+}
+
+/** Whether requests of this API in this version are decoded and answered for whoever is at the other end. */
+export function isServed(key: number, version: number, audience: Audience = 'client'): boolean {
+  return findApi(key) !== null && isAnyServed(key, version, audience)
+}
+
+/**
+ * Reads a whole request of a client. What only peers may ask is not served to it.
+ *
+ * @param frame - Borrowed by the result: record batches in the body are views of it.
+ * @returns `unserved` when the API or its version is not served: an ApiVersions request is then to be answered with
+ *   UNSUPPORTED_VERSION, any other closes the connection, as with Kafka.
+ * @throws {DecodeError} `DECODE_FAILED`.
+ */
+export function decodeRequest(frame: Uint8Array): RequestFrame {
+  const request = decodeAnyRequest(frame)
+  if (request.name !== null && isPublic(request.name)) return request as RequestFrame
+  return { kind: 'unserved', name: null, header: request.header }
+}
+
+function isPublic(name: string): name is ApiName {
+  return Object.hasOwn(apis, name)
+}
