@@ -6,6 +6,7 @@
 import type { ConfigDescription, ConfigSource } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
+import { configs, count, InvalidField, list, object, string } from './fields.ts'
 
 export const FORMAT = 'millrace-backup'
 /** Raise it for any change that an older restore must not ignore. Unknown fields are ignored. */
@@ -68,8 +69,6 @@ const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   '__transaction_state',
   '__share_group_state',
 ])
-/** Strings of the protocol have a 16-bit length. */
-const TEXT_BYTES_MAX = 32_767
 
 export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name)
@@ -126,12 +125,6 @@ export function parseManifest(directory: string, text: string): Manifest {
   }
 }
 
-class InvalidField extends Error {
-  constructor(path: string, expected: string) {
-    super(`expected ${expected} in ${path}`)
-  }
-}
-
 function parseTopic(value: unknown, at: string): SavedTopic {
   const topic = object(value, at)
   const name = string(topic['name'], `${at}.name`)
@@ -185,30 +178,4 @@ function parseGroup(value: unknown, at: string, partitionCounts: ReadonlyMap<str
     configs: configs(group['configs'], `${at}.configs`),
     offsets,
   }
-}
-
-function configs(value: unknown, at: string): Configs {
-  const entries = Object.entries(object(value, at))
-  return Object.fromEntries(entries.map(([key, text]) => [string(key, at), string(text, at)]))
-}
-
-function object(value: unknown, at: string): Readonly<Record<string, unknown>> {
-  if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new InvalidField(at, 'an object')
-  return value as Record<string, unknown>
-}
-
-function list<T>(value: unknown, at: string, parse: (item: unknown, at: string) => T): T[] {
-  if (!Array.isArray(value)) throw new InvalidField(at, 'an array')
-  return value.map((item, index) => parse(item, `${at}[${index}]`))
-}
-
-function string(value: unknown, at: string): string {
-  if (typeof value === 'string' && Buffer.byteLength(value) <= TEXT_BYTES_MAX) return value
-  throw new InvalidField(at, `a string of at most ${TEXT_BYTES_MAX} bytes`)
-}
-
-function count(value: unknown, at: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
-  if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
-  throw new InvalidField(at, `a whole number from ${min} to ${max}`)
 }

@@ -1,0 +1,23 @@
+/** The parts of a backup besides topics and groups. Each is one JSON value under `sections` in the manifest. */
+import type { AdminOptions, Client } from '../../src/index.ts'
+
+export interface BackupSection<Saved = unknown> {
+  /** The key in the manifest, and the name that `--skip` accepts. */
+  readonly name: string
+  /**
+   * Called after the cut is fixed, so the result covers every saved record.
+   *
+   * @returns Null if the cluster has nothing of this kind, or does not support it.
+   */
+  save(client: Client, options: AdminOptions): Promise<Saved | null>
+  /** A backup is untrusted input. @throws {InvalidField} */
+  parse(value: unknown, at: string): Saved
+  /** For the summary, such as "3 ACLs". */
+  describe(saved: Saved): string
+  /** Writes nothing. @throws {CommandError} If the cluster cannot accept `saved`. */
+  check(client: Client, saved: Saved, options: AdminOptions): Promise<void>
+  /** Called before records are written. Repeating it is harmless. */
+  restore(client: Client, saved: Saved, options: AdminOptions): Promise<void>
+}
+
+export const SECTIONS: readonly BackupSection[] = []
