@@ -42,6 +42,11 @@ export interface CoordinatorLog {
   /** Largest batch that the topic takes, in bytes. */
   readonly batchBytesMax: number
 
+  /** The newest leadership check that is confirmed: no later leader had committed anything when it started. */
+  readonly confirmedCheck: number
+
+  /** Starts a leadership check, which appends nothing, and returns its number: above 0, and rising. */
+  checkLeadership(): number
   /** Why an append would be refused now, or null. */
   findAppendFault(): ErrorName | null
   /** Appends one batch in this turn; the bytes are handed over. */
@@ -53,7 +58,7 @@ export interface CoordinatorLog {
    * @throws {Error} when the log cannot be read, or no longer begins at or before `startOffset`.
    */
   read(startOffset: number, bytesMax: number): CoordinatorSlice | Promise<CoordinatorSlice>
-  /** Calls `watcher` when the high watermark moved, leadership changed, or something appended was lost. One at a time. */
+  /** Calls `watcher` when the high watermark or `confirmedCheck` moved, leadership changed, or something appended was lost. One at a time. */
   watch(watcher: () => void): void
   unwatch(): void
 }

@@ -21,7 +21,7 @@ import { AppendRounds } from './append-rounds.ts'
 import type { CoordinatorLog } from './coordinator-log.ts'
 import type { RecordCodec } from './record-codec.ts'
 import { CoordinatorFailure } from './shard-context.ts'
-import type { ShardWrite, TransactionalWrite, TransactionReplay } from './shard-context.ts'
+import type { ShardRead, ShardWrite, TransactionReplay } from './shard-context.ts'
 import { loadShard } from './shard-loader.ts'
 import { ShardWriter } from './shard-writer.ts'
 
@@ -41,8 +41,8 @@ export interface RuntimeOptions<R, S extends Shard<R>> {
   /** Name of the internal topic, for log lines. */
   readonly topic: string
   readonly codec: RecordCodec<R>
-  /** Makes an empty state. `write` is refused until it is loaded. */
-  readonly createShard: (index: number, write: ShardWrite<R>, leaderEpoch: number) => S
+  /** Makes an empty state. `write` and `read` are refused until it is loaded. */
+  readonly createShard: (index: number, write: ShardWrite<R>, leaderEpoch: number, read: ShardRead) => S
   /** The average pause between appends under load (append-rounds.ts). */
   readonly roundMs?: number
   /** How long a write may take to be committed, in ms. */
@@ -164,10 +164,15 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     const { log } = led
     const { index: partition, leaderEpoch } = log
     const giveUp = new AbortController()
-    const shard = this.#options.createShard(
+    const shard: S = this.#options.createShard(
       partition,
-      (records, transaction) => this.#write(led, shard, records, transaction),
+      async (records, transaction) => {
+        await this.#writerOf(led, shard).write(records, transaction)
+      },
       leaderEpoch,
+      async () => {
+        await this.#writerOf(led, shard).read()
+      },
     )
     led.state = { kind: 'loading', giveUp, shard }
     this.#loadCount++
@@ -259,19 +264,11 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     led.state = { kind: 'waiting', cancel }
   }
 
-  async #write(
-    led: Led<R, S>,
-    shard: S,
-    records: readonly R[],
-    transaction?: TransactionalWrite,
-  ): Promise<void> {
-    const { state } = led
-    if (state.kind === 'ready' && state.shard === shard) {
-      await state.writer.write(records, transaction)
-      return
-    }
+  /** @throws {CoordinatorFailure} unless the shard is ready. */
+  #writerOf({ log, state }: Led<R, S>, shard: S): ShardWriter<R> {
+    if (state.kind === 'ready' && state.shard === shard) return state.writer
     const isLoading = state.kind === 'loading' && state.shard === shard
     const error = isLoading ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'NOT_COORDINATOR'
-    throw new CoordinatorFailure(error, `Cannot write to shard ${led.log.index}: ${error}`)
+    throw new CoordinatorFailure(error, `Cannot use shard ${log.index}: ${error}`)
   }
 }

@@ -3,7 +3,7 @@
  * partition gives it (runtime.ts); a new leader epoch has a new shard with a new context.
  *
  * Invariant (faults.md G4, G5): an answer that tells of state, or that a change was made, leaves only after a `write` that
- * began at or after that state was seen has resolved.
+ * began at or after that state was seen has resolved. A response that only reports state waits for `read` instead (G9).
  */
 import type { Clock, Logger, Random } from '../env/index.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
@@ -12,12 +12,21 @@ import type { TransactionMarker } from './coordinator-log.ts'
 
 /**
  * Appends the records atomically and replays each into the state within the call. Resolves when they and all earlier
- * records are committed in this leader epoch. Without records, it waits for the earlier ones.
+ * records are committed in this leader epoch. Without records, it waits for the earlier ones, which does not show that
+ * this broker still leads.
  *
  * @throws {CoordinatorFailure} (as a rejection) if the commit cannot be confirmed. If the append was rejected, nothing was
  *   replayed. Otherwise the shard is closed, and the records may or may not be in the log.
  */
 export type ShardWrite<R> = (records: readonly R[], transaction?: TransactionalWrite) => Promise<void>
+
+/**
+ * The read barrier. Take the result from the state, call this in the same turn, and respond when it resolves: the result is
+ * then committed, and no other leader had acknowledged a write when it was taken. It appends nothing.
+ *
+ * @throws {CoordinatorFailure} (as a rejection) if leadership cannot be confirmed.
+ */
+export type ShardRead = () => Promise<void>
 
 /** Makes the records of a write part of a producer's transaction or, without records, ends that transaction. */
 export type TransactionalWrite = Pick<TransactionMarker, 'producerId' | 'producerEpoch'> | TransactionMarker
@@ -39,6 +48,7 @@ export interface ShardContext<R, Config> {
   /** Most bytes that one `write` may take (batch-size.ts), as the topic is set now. */
   readonly batchBytesMax: () => number
   readonly write: ShardWrite<R>
+  readonly read: ShardRead
 }
 
 /** Why a coordinator cannot answer: what a client is told, nearly always to look for the coordinator again. */

@@ -24,6 +24,7 @@ import { BATCH_HEADER_BYTES } from '../records/batch-header.ts'
 import type { AppendRounds } from './append-rounds.ts'
 import { recordBytesMax } from './batch-size.ts'
 import type { CoordinatorAppend, CoordinatorLog } from './coordinator-log.ts'
+import { ReadBarrier } from './read-barrier.ts'
 import type { EncodedRecord, RecordCodec } from './record-codec.ts'
 import { CoordinatorFailure } from './shard-context.ts'
 import type { TransactionalWrite, TransactionReplay } from './shard-context.ts'
@@ -68,6 +69,7 @@ export class ShardWriter<R> {
   readonly #log: CoordinatorLog
   readonly #options: ShardWriterOptions<R>
   readonly #waiters = new Deque<Waiter>()
+  readonly #reads: ReadBarrier
   /** Appended and not committed. */
   readonly #batches = new Deque<{ readonly endOffset: number; readonly bytes: number }>()
   #batchBytes = 0
@@ -93,6 +95,7 @@ export class ShardWriter<R> {
     this.#log = log
     this.#options = options
     this.#appendedEndOffset = options.endOffset
+    this.#reads = new ReadBarrier(clock, log, options.timeoutMs)
     log.watch(() => this.#look())
   }
 
@@ -111,13 +114,21 @@ export class ShardWriter<R> {
     await this.#committed(isAppend)
   }
 
-  /** Ends all writes with an error; what is open is dropped. */
+  /** Implements `ShardRead`. */
+  async read(): Promise<void> {
+    this.#look()
+    if (this.#ended !== null) throw this.#failure(this.#ended)
+    await this.#reads.pass(this.#appendedEndOffset + this.#open.recordCount)
+  }
+
+  /** Ends all reads and writes with an error; what is open is dropped. */
   close(error: ErrorName): void {
     if (this.#ended !== null) return
     this.#ended = error
     this.#log.unwatch()
     this.#cancelTimer?.()
     this.#open.clear()
+    this.#reads.close(error)
     for (let waiter = this.#waiters.shift(); waiter !== undefined; waiter = this.#waiters.shift())
       waiter.reject(this.#failure(error))
   }
@@ -256,6 +267,7 @@ export class ShardWriter<R> {
       this.#waiters.shift()
       waiter.resolve()
     }
+    this.#reads.release()
   }
 
   #hasEnded(): boolean {

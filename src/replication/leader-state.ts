@@ -23,6 +23,7 @@ import type { Cancel, Clock, Logger } from '../env/index.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { IsrState } from './isr-state.ts'
 import type { AlterOutcome, IsrMember, Proposal } from './isr-state.ts'
+import { LeadershipCheck } from './leadership-check.ts'
 import { effectiveMinIsr } from './partition-state.ts'
 import type { IsrChange, LeaderOptions, PartitionState } from './partition-state.ts'
 import { commonDurableEnd, NO_POSITION, ReplicaPosition } from './replica-position.ts'
@@ -88,6 +89,7 @@ export class LeaderState {
   readonly leaderEpoch: number
   /** The log end offset when the epoch began. */
   readonly epochStartOffset: number
+  readonly check = new LeadershipCheck()
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #log: PartitionLog
@@ -167,6 +169,12 @@ export class LeaderState {
       this.#log.durableEndOffset,
       this.#positions,
     )
+  }
+
+  /** The newest leadership check that every possible successor has confirmed; 0 while one outside the ISR is possible. */
+  confirmedCheck(minInsyncReplicas: number): number {
+    if (this.#mayHaveEligible(minInsyncReplicas)) return 0
+    return this.check.confirmedBy(this.#isr.maximal, this.#options.nodeId)
   }
 
   /**

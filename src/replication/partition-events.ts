@@ -19,6 +19,8 @@ export interface ReplicaWatcher {
   moved(): void
   /** The leader epoch has ended or the partition has stopped; the follower's position is discarded. */
   ended(): void
+  /** A leadership check has started, which the follower must confirm. */
+  checkStarted?(): void
 }
 
 /** Fetches for this follower. */

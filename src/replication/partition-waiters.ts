@@ -56,6 +56,10 @@ export class PartitionWaiters {
     this.wakeConsumers()
   }
 
+  checkStarted(): void {
+    for (const watcher of this.#replicas) watcher.checkStarted?.()
+  }
+
   offsetsMoved(): void {
     for (const watcher of this.#replicas) watcher.moved()
   }

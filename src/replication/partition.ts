@@ -335,6 +335,26 @@ export class Partition {
     return verdict
   }
 
+  /** Starts a leadership check (leadership-check.ts) and returns its number, which counts in this leader epoch only. */
+  checkLeadership(): number {
+    if (this.#role.kind !== 'leader') return Infinity
+    const check = this.#role.state.check.start()
+    this.#waiters.checkStarted()
+    return check
+  }
+
+  /** The newest confirmed leadership check. Watchers are called when it may have risen. */
+  get confirmedCheck(): number {
+    return this.#role.kind === 'leader' ? this.#role.state.confirmedCheck(this.#minInsyncReplicas) : 0
+  }
+
+  /** Records that a follower was in this leader epoch after the check started. */
+  confirmLeadership(nodeId: number, check: number): void {
+    if (this.#role.kind !== 'leader') return
+    this.#role.state.check.confirm(nodeId, check)
+    this.#waiters.wakeConsumers()
+  }
+
   /** Reads whole batches up to the log end offset. @throws {LogError} As `PartitionLog.read`. */
   readForReplica(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
     return this.log.read(offset, Infinity, bytesMax, atLeastOneBatch)
@@ -570,8 +590,10 @@ export class Partition {
     // Fail acks=all requests now instead of at their timeout. Their records may still commit
     // (docs/development/faults.md RP-7).
     if (this.isUnderMinIsr) this.#waiters.commit.failAll('NOT_ENOUGH_REPLICAS_AFTER_APPEND')
-    if (this.#role.kind === 'leader')
-      this.#waiters.deletion.reached(this.#role.state.commonLogStart(this.#minInsyncReplicas))
+    if (this.#role.kind !== 'leader') return
+    this.#waiters.deletion.reached(this.#role.state.commonLogStart(this.#minInsyncReplicas))
+    // A leadership check may have waited only for a replica that has left.
+    if (this.#role.state.check.started > 0) this.#waiters.wakeConsumers()
   }
 
   #announceLogStart(): void {

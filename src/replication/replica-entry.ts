@@ -30,6 +30,9 @@ export interface ReplicaEntryHost {
   readonly from: ReplicaIdentity
   /** Queues an entry that has something to send. `isUrgent`: records or an error, not only new offsets. */
   enqueue(entry: ReplicaEntry, isUrgent: boolean): void
+  /** Has the follower confirm a leadership check of the entry's partition. */
+  probe(entry: ReplicaEntry, check: number): void
+  cancelProbe(entry: ReplicaEntry): void
 }
 
 export class ReplicaEntry implements ReplicaWatcher {
@@ -103,6 +106,7 @@ export class ReplicaEntry implements ReplicaWatcher {
       this.partition = found
       found.watchAsReplica(this)
       this.#sentHighWatermark = NONE
+      this.checkStarted()
     }
     if (this.hasRecords) this.#session.enqueue(this, true)
     else if (this.#hasNewOffsets()) this.#session.enqueue(this, false)
@@ -132,11 +136,24 @@ export class ReplicaEntry implements ReplicaWatcher {
   ended(): void {
     const { partition } = this
     this.partition = null
+    this.#session.cancelProbe(this)
     // The follower backs off and retries when its metadata names the leader.
     this.#reject(followerErrorOf(partition?.stopped ?? 'NOT_LEADER_OR_FOLLOWER'))
   }
 
+  checkStarted(): void {
+    const check = this.partition?.leaderState?.check
+    if (check?.isAwaiting(this.#session.from.nodeId) === true) this.#session.probe(this, check.started)
+  }
+
+  /** The follower still had the partition in its session after the check started. */
+  checkConfirmed(check: number): void {
+    this.partition?.confirmLeadership(this.#session.from.nodeId, check)
+    this.checkStarted()
+  }
+
   release(): void {
+    this.#session.cancelProbe(this)
     this.partition?.unwatchAsReplica(this)
     this.partition = null
   }

@@ -203,6 +203,7 @@ export class ReplicaFetcher {
       sessionEpoch: this.#sessionEpoch,
       topics,
       forgottenTopicsData: forgotten,
+      inFlightCount: this.#inFlight,
     }
     if (!beginsSession) this.#sessionEpoch = nextEpoch(this.#sessionEpoch)
     this.#inFlight++

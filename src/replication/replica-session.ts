@@ -24,6 +24,10 @@
  * only affects what consumers can read from the follower, and would otherwise cost a second round trip for each record
  * of a quiet topic.
  *
+ * A leadership check (leadership-check.ts) needs a request that was sent after the check started. Arriving later does not
+ * prove that: it may have waited in a socket while this process was suspended. So the session completes its delayed
+ * requests, and accepts the first request whose `inFlightCount` shows that the follower had received such a response.
+ *
  * Invariants:
  * - At most `DELAYED_MAX` requests are delayed, except behind a disk read; one more completes the oldest. Requests
  *   complete in order.
@@ -110,6 +114,9 @@ export class ReplicaSession implements ReplicaEntryHost {
   #dueCount = 0
   #isEnded = false
   #servedAtMs = -Infinity
+  #requestCount = 0
+  /** Leadership checks, each with the number of the first request whose response left after it started. */
+  readonly #probes = new Map<ReplicaEntry, { check: number; readonly requestNumber: number }>()
 
   constructor(ports: ReplicaSessionPorts, from: ReplicaIdentity) {
     this.#ports = ports
@@ -158,7 +165,22 @@ export class ReplicaSession implements ReplicaEntryHost {
         this.#entryOf(topic.topicId, partition.partition).applyRequest(partition, found, this.from)
       }
     }
+    if (this.#probes.size > 0) this.#confirmProbes(this.#requestCount - Math.max(0, request.inFlightCount))
+    this.#requestCount++
     return this.#respondOrDelay(request, connection)
+  }
+
+  probe(entry: ReplicaEntry, check: number): void {
+    const requestNumber = this.#requestCount - this.#delayed.count + 1
+    const pending = this.#probes.get(entry)
+    if (pending === undefined) this.#probes.set(entry, { check, requestNumber })
+    // Otherwise this check gets the next round trip, so that a stream of checks cannot starve the first.
+    else if (pending.requestNumber === requestNumber) pending.check = check
+    this.#wakeAtEndOfTurn()
+  }
+
+  cancelProbe(entry: ReplicaEntry): void {
+    this.#probes.delete(entry)
   }
 
   enqueue(entry: ReplicaEntry, isUrgent: boolean): void {
@@ -173,6 +195,14 @@ export class ReplicaSession implements ReplicaEntryHost {
     }
     if (isUrgent) this.#wakeAtEndOfTurn()
     else this.#wakeLater()
+  }
+
+  /** @param receivedCount - The responses that the follower had received when it sent its newest request. */
+  #confirmProbes(receivedCount: number): void {
+    for (const [entry, { check, requestNumber }] of [...this.#probes]) {
+      if (requestNumber > receivedCount || !this.#probes.delete(entry)) continue
+      entry.checkConfirmed(check)
+    }
   }
 
   #respondOrDelay(
@@ -215,6 +245,8 @@ export class ReplicaSession implements ReplicaEntryHost {
   }
 
   #hasUpdates(bytesMax: number): boolean {
+    // An idle follower sends its next request only when none is in flight.
+    if (this.#probes.size > 0) return true
     return this.#queue.count > 0 && ((this.#urgentCount > 0 && bytesMax > 0) || this.#offsetUpdate === 'due')
   }
 

@@ -21,13 +21,15 @@ const WRITE_TIMEOUT_MS = 5000
 /** A state that is the list of its records. */
 class FakeShard implements Shard<CoordinatorRecord> {
   readonly write: ShardWrite<CoordinatorRecord>
+  readonly read: () => Promise<void>
   readonly state: CoordinatorRecord[] = []
   isLoaded = false
   closedWith: ErrorName | null = null
   closeCount = 0
   onReplay: (record: CoordinatorRecord) => void = () => undefined
 
-  constructor(write: ShardWrite<CoordinatorRecord>) {
+  constructor(write: ShardWrite<CoordinatorRecord>, read: () => Promise<void>) {
+    this.read = read
     this.write = write
   }
 
@@ -56,8 +58,8 @@ function stage() {
       topic: '__consumer_offsets',
       codec: GROUP_CODEC,
       writeTimeoutMs: WRITE_TIMEOUT_MS,
-      createShard: (_, write) => {
-        const shard = new FakeShard(write)
+      createShard: (_, write, _epoch, read) => {
+        const shard = new FakeShard(write, read)
         made.push(shard)
         return shard
       },
@@ -471,5 +473,55 @@ describe('A shard whose log undoes what was appended', () => {
     const again = watch(next.write([commitOf('a', 1)]))
     await pass(1)
     expect(again.outcome).toBe(null)
+  })
+})
+
+describe('The read barrier', () => {
+  it('G9: holds a read until a later leadership check is confirmed, and appends nothing', async () => {
+    const { ready, pass } = stage()
+    const log = Object.assign(new FakeLog(), { confirms: false })
+    const shard = await ready(log)
+    const [first, second] = [watch(shard.read()), watch(shard.read())]
+
+    await pass(10)
+    expect([first.outcome, second.outcome]).toEqual(['waiting', 'waiting'])
+    log.confirm(1)
+    await pass(10)
+    expect([first.outcome, second.outcome]).toEqual([null, 'waiting'])
+    log.depose()
+    await pass(10)
+    expect(second.outcome).toBe('NOT_COORDINATOR')
+    expect(log.logEndOffset).toBe(0)
+  })
+
+  it('takes the commit of an open batch as its proof, and waits for earlier batches', async () => {
+    const { ready, pass } = stage()
+    const log = Object.assign(new FakeLog(), { commits: false })
+    const shard = await ready(log)
+    void shard.write([commitOf('a', 1)])
+    const first = watch(shard.read())
+    await pass(10)
+    expect(log.startedCheck).toBe(0)
+    const second = watch(shard.read())
+    await pass(10)
+    expect([first.outcome, second.outcome, log.confirmedCheck]).toEqual(['waiting', 'waiting', 1])
+
+    log.commit()
+    await pass(10)
+    expect([first.outcome, second.outcome]).toEqual([null, null])
+  })
+
+  it('fails a read at its deadline, or at once below min.insync.replicas, and keeps the shard', async () => {
+    const { ready, pass } = stage()
+    const log = Object.assign(new FakeLog(), { confirms: false })
+    const shard = await ready(log)
+    const slow = watch(shard.read())
+    log.fault = 'NOT_ENOUGH_REPLICAS'
+    const refused = watch(shard.read())
+
+    await pass(10)
+    expect([slow.outcome, refused.outcome]).toEqual(['waiting', 'COORDINATOR_NOT_AVAILABLE'])
+    await pass(WRITE_TIMEOUT_MS)
+    expect([slow.outcome, shard.closeCount]).toEqual(['COORDINATOR_NOT_AVAILABLE', 0])
   })
 })

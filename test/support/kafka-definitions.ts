@@ -62,6 +62,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'FetchRequest.topics.partitions.durableOffset':
     'What a follower has made durable; between our brokers only',
   'FetchRequest.topics.partitions.isFull': 'Whether a follower finds no room; between our brokers only',
+  'FetchRequest.inFlightCount': 'Which responses a follower has received; between our brokers only',
   'DescribeLogDirsRequest.brokerId':
     'Whose directories, where all brokers have one address; Kafka answers for the broker that is asked',
   'DescribeLogDirsResponse.results.topics.partitions.corruptSegments':

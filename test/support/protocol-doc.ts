@@ -15,7 +15,7 @@ const DEVIATIONS = [
   'InitProducerId ends at version 5. Version 6 (KIP-939) is unstable in Kafka 4.3, which does not advertise it either.',
   'AlterPartition, BrokerRegistration and BrokerHeartbeat are served only in the versions that Millrace releases send. Nodes [negotiate versions](peers.md#version-negotiation).',
   'BrokerHeartbeat version 1 has Millrace-specific tagged fields: `openedMetadataOffset`, `isDiskStalled` and `diskSyncMs` (tags 30 to 32).',
-  'Fetch version 18 has two Millrace-specific tagged fields for replication: `durableOffset` (tag 30) and `isFull` (tag 31).',
+  'Fetch version 18 has Millrace-specific tagged fields for replication: `inFlightCount` (tag 30) and, per partition, `durableOffset` (tag 30) and `isFull` (tag 31).',
   'DescribeShareGroupOffsets responses have Millrace-specific tagged fields for each partition: `acquiredCount`, `delayedCount`, `deadLetterPendingCount`, `deadLetteredCount` and `deadLetterError` (tags 30 to 34).',
   'OpenShareState and WriteShareState replace the share coordinator APIs of Kafka (83 to 87). See [Share group design](share-design.md).',
   'DescribeLogDirs, ListGroups, ShareFetch and ShareAcknowledge requests have a Millrace-specific tagged field, `brokerId` (tag 30). It lets a WebSocket client select a broker when all brokers share one address.',

@@ -55,8 +55,8 @@ export class GroupCoordination {
       image,
       partitions,
       writeTimeoutMs: config.offsetsCommitTimeoutMs,
-      createShard: (_index, write) =>
-        new GroupShard({ clock, logger, random, config: groupConfig, image, batchBytesMax, write }),
+      createShard: (_index, write, _leaderEpoch, read) =>
+        new GroupShard({ clock, logger, random, config: groupConfig, image, batchBytesMax, write, read }),
     })
   }
 

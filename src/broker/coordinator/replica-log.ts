@@ -54,6 +54,14 @@ export class ReplicaLog implements CoordinatorLog {
     return this.#batchBytesMax()
   }
 
+  get confirmedCheck(): number {
+    return this.isLed ? this.partition.confirmedCheck : 0
+  }
+
+  checkLeadership(): number {
+    return this.partition.checkLeadership()
+  }
+
   findAppendFault(): ErrorName | null {
     const { partition } = this
     if (partition.stopped !== null) return partition.stopped

@@ -72,7 +72,7 @@ export class TransactionCoordination {
       writeTimeoutMs: WRITE_TIMEOUT_MS,
       // A producer is blocked during each of these writes.
       roundMs: 0,
-      createShard: (shardIndex, write, coordinatorEpoch) => {
+      createShard: (shardIndex, write, coordinatorEpoch, read) => {
         const delivery: DeliveryPorts = {
           ...common,
           shardIndex,
@@ -83,6 +83,7 @@ export class TransactionCoordination {
           ...common,
           config,
           write,
+          read,
           batchBytesMax: () => partitions.topicConfig(TRANSACTION_STATE_TOPIC).maxMessageBytes,
           nextProducerId: () => producerIds.next(),
           deliverMarkers: (prepared, onDelivered) =>

@@ -6,7 +6,8 @@
  * - State changes by `replay` alone, of the log and of what is written alike.
  * - G3: what a member asks for is refused unless it is one, in the present generation or epoch.
  * - G4, G5: an answer that tells of state, or that something was written, leaves when all that was written before it is committed.
- *   What merely refuses is told at once.
+ *   What merely refuses a member is told at once.
+ * - G9: fetched offsets, descriptions, lists, and the reasons why a deletion is refused pass the read barrier.
  *
  * Methods of members (join to leave, heartbeats) answer failures of the log themselves. All others reject with
  * CoordinatorFailure, whose `error` is for the whole request.
@@ -303,7 +304,7 @@ export class GroupShard {
             errorCode: errorCode(groupId === '' ? 'INVALID_GROUP_ID' : 'GROUP_ID_NOT_FOUND'),
             errorMessage: 'Cannot describe the group: no consumer-protocol group has this ID',
           }
-    await this.#context.write([])
+    await this.#context.read()
     return described
   }
 
@@ -365,14 +366,15 @@ export class GroupShard {
     const byId = apiVersion >= FETCH_BY_ID_VERSION
     const fetched = this.#offsets.query(groupId, topics, this.#context.image(), byId)
     if (requireStable) this.#offsets.hideUnstable(groupId, fetched, this.#context.image(), byId)
-    await this.#context.write([])
+    await this.#context.read()
     return { groupId, topics: fetched, errorCode: errorCode('NONE') }
   }
 
   async offsetDelete(request: RequestOf<'OffsetDelete'>): Promise<ResponseOf<'OffsetDelete'>> {
     const { groupId } = request
     const group = this.#groups.find(groupId)
-    const refuse = (error: ErrorName): ResponseOf<'OffsetDelete'> => {
+    const refuse = async (error: ErrorName): Promise<ResponseOf<'OffsetDelete'>> => {
+      await this.#context.read()
       return { errorCode: errorCode(error), throttleTimeMs: 0, topics: [] }
     }
     if (groupId === '') return refuse('INVALID_GROUP_ID')
@@ -396,7 +398,7 @@ export class GroupShard {
       records.push(...this.#offsets.remove(groupId, name, [...deleted]))
       return { name, partitions: results }
     })
-    await this.#context.write(records)
+    await (records.length > 0 ? this.#context.write(records) : this.#context.read())
     return { errorCode: errorCode('NONE'), throttleTimeMs: 0, topics }
   }
 
@@ -407,7 +409,7 @@ export class GroupShard {
     const group = this.#groups.find(groupId)
     const described = group?.kind === 'classic' ? group.describe() : null
     const isSimple = group === null && this.#offsets.has(groupId)
-    await this.#context.write([])
+    await this.#context.read()
     const authorizedOperations = OPERATIONS_NOT_ASKED
     if (described !== null) return { ...described, authorizedOperations }
     const isTold = !isSimple && apiVersion >= DESCRIBE_GROUP_NOT_FOUND_VERSION
@@ -436,7 +438,7 @@ export class GroupShard {
       list(groupId, kind, stateName, protocolType)
     for (const groupId of this.#offsets.groupIds())
       if (this.#groups.find(groupId) === null) list(groupId, 'classic', 'Empty', '')
-    await this.#context.write([])
+    await this.#context.read()
     return listed
   }
 
@@ -445,9 +447,12 @@ export class GroupShard {
     const shareGroup = this.shareGroups.find(groupId)
     if (shareGroup !== null) return this.shareGroups.delete(shareGroup)
     const group = this.#groups.find(groupId)
-    if (group === null && !this.#offsets.has(groupId)) return 'GROUP_ID_NOT_FOUND'
-    const fault = group?.findDeleteFault() ?? null
-    if (fault !== null) return fault
+    const isMissing = group === null && !this.#offsets.has(groupId)
+    const fault = isMissing ? 'GROUP_ID_NOT_FOUND' : (group?.findDeleteFault() ?? null)
+    if (fault !== null) {
+      await this.#context.read()
+      return fault
+    }
     // The group last: a deletion that was cut short can be repeated.
     const records = [...this.#offsets.removeAll(groupId), ...this.#groups.tombstones(groupId)]
     const written = writeInPieces(this.#context, records)

@@ -192,7 +192,7 @@ export class TransactionShard {
   async list(isIncluded: (transaction: Transaction) => boolean): Promise<[string, Transaction][]> {
     const listed: [string, Transaction][] = []
     for (const entry of this.#table.entries()) if (isIncluded(entry[1])) listed.push(entry)
-    await this.#context.write([])
+    await this.#context.read()
     return listed
   }
 
@@ -208,7 +208,7 @@ export class TransactionShard {
       const decision = decide(current, { nowMs: this.#time.stampMs(), freshProducerId })
       if (decision !== NEEDS_PRODUCER_ID) {
         const isChange = typeof decision !== 'string' && decision !== current
-        await (isChange ? this.#store(id, decision) : this.#context.write([]))
+        await (isChange ? this.#store(id, decision) : this.#context.read())
         if (typeof decision === 'string') throw failure(decision)
         return decision
       }

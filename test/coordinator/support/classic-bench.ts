@@ -233,6 +233,7 @@ export class ClassicBench {
       image: () => EMPTY_IMAGE,
       batchBytesMax: () => 1_048_588,
       write: (records) => this.#write(epoch, records),
+      read: () => this.#write(epoch, []),
     }
   }
 

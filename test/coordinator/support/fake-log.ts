@@ -35,6 +35,10 @@ export class FakeLog implements CoordinatorLog {
   readCount = 0
   readsUnderWay = 0
   onRead: () => Promise<void> = () => Promise.resolve()
+  /** Whether a leadership check is confirmed at once. */
+  confirms = true
+  confirmedCheck = 0
+  startedCheck = 0
   #watcher: (() => void) | null = null
 
   constructor(index = 0, leaderEpoch = 1) {
@@ -55,6 +59,17 @@ export class FakeLog implements CoordinatorLog {
 
   get recordCounts(): number[] {
     return this.batches.map((batch) => lastOffsetAt(batch, 0) - baseOffsetAt(batch, 0) + 1)
+  }
+
+  checkLeadership(): number {
+    this.startedCheck++
+    if (this.confirms) this.confirmedCheck = this.startedCheck
+    return this.startedCheck
+  }
+
+  confirm(check = this.startedCheck): void {
+    this.confirmedCheck = check
+    this.#watcher?.()
   }
 
   findAppendFault(): ErrorName | null {

@@ -203,6 +203,7 @@ export class TestShard {
       image: () => this.image,
       batchBytesMax: () => this.batchBytesMax,
       write: (records) => this.#write(shard, life, records),
+      read: () => this.#write(shard, life, []),
     })
     for (const record of this.records) shard.replay(record)
     shard.loaded()

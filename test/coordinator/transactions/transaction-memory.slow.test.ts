@@ -17,6 +17,7 @@ function startShard(isDecoded = false) {
     config: { transactionalIdExpirationMs: EXPIRATION_MS, transactionalIdExpirationCheckMs: EXPIRATION_MS },
     nextProducerId: async () => producerId++,
     batchBytesMax: () => 1000,
+    read: async () => undefined,
     write: async (records) => {
       for (const record of records)
         shard.replay(isDecoded ? decoded(TRANSACTION_CODEC.encode(record)) : record)

@@ -321,3 +321,48 @@ function leaderOf(cluster: SimCluster, group: string, old: Host): Host | null {
   const { leader } = partitions[(hash & 0x7fff_ffff) % partitions.length]!
   return leader === null ? null : cluster.host(leader)
 }
+
+describe('Reads of a coordinator', () => {
+  it('G9: are not stale when it resumes after a successor has taken a commit', async () => {
+    const cluster = await withOffsets()
+    const old = (await find(cluster, cluster.host(1), 'alpha')) as Host
+    const client = await cluster.rawClient(old)
+    const rest = others(cluster, old)
+    // Its followers' next requests wait in its sockets, and so arrive after the read.
+    old.node.pause()
+    await cluster.pass(3 * SESSION_MS)
+    const successor = (await find(cluster, rest[0]!, 'alpha')) as Host
+    await untilCommitted(cluster, await cluster.rawClient(successor, 'other'), 'alpha', 2)
+    cluster.simulation.network.partition(
+      [old.name],
+      rest.map(({ name }) => name),
+    )
+
+    const fetched = client.call('OffsetFetch', 8, { groups: [{ groupId: 'alpha', topics: null }] })
+    await cluster.pass(10)
+    old.node.resume()
+
+    const [group] = (await cluster.run(fetched)).groups
+    expect(nameOf(group!.errorCode)).toMatch(/^(NOT_COORDINATOR|COORDINATOR_NOT_AVAILABLE)$/)
+  })
+
+  it('take one round trip each and append nothing', async () => {
+    const cluster = await withOffsets()
+    const host = (await find(cluster, cluster.host(1), 'alpha')) as Host
+    const client = await cluster.rawClient(host)
+    const ends = async (): Promise<number[]> => {
+      const indexes = [0, 1, 2].map((partitionIndex) => ({ partitionIndex, timestamp: -1 }))
+      const topics = [{ name: OFFSETS_TOPIC, partitions: indexes }]
+      const response = await cluster.call(host, 'ListOffsets', 5, { replicaId: -1, topics })
+      return response.topics[0]!.partitions.map(({ offset }) => offset)
+    }
+    const before = await ends()
+    const startedMs = cluster.simulation.nowMs
+
+    for (let count = 0; count < 50; count++) expect(await fetch(cluster, client, 'alpha')).toBe(1)
+
+    expect((cluster.simulation.nowMs - startedMs) / 50).toBeLessThan(10)
+    expect(await ends()).toEqual(before)
+    expect(Math.max(...before)).toBeGreaterThan(0)
+  })
+})

@@ -135,8 +135,17 @@ export class ShareGroups {
   }
 
   async describe(groupId: string): Promise<DescribedShareGroup> {
+    try {
+      return this.#describe(groupId)
+    } finally {
+      // That the group does not exist is a read, too.
+      await this.#context.read()
+    }
+  }
+
+  #describe(groupId: string): DescribedShareGroup {
     const group = this.get(groupId)
-    const described = {
+    return {
       errorCode: errorCode('NONE'),
       groupId,
       groupState: group.stateName,
@@ -153,8 +162,6 @@ export class ShareGroups {
         assignment: { topicPartitions: group.assignmentOf(memberId, this.#context.image()) },
       })),
     }
-    await this.#context.write([])
-    return described
   }
 
   async delete(group: ShareGroup): Promise<ErrorName> {

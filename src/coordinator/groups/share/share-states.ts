@@ -74,7 +74,7 @@ export class ShareStates {
 
   /** As in Kafka, an unknown group, topic or partition has no start offset and is no error. */
   async describe({ groupId, topics }: OffsetsQuery): Promise<TopicStates[]> {
-    await this.#context.write([])
+    await this.#context.read()
     const { topicsById, topicsByName } = this.#context.image()
     const group = this.#groups.find(groupId) ?? new ShareGroup(groupId)
     const requested =

@@ -175,6 +175,7 @@ export class TestShard {
       image: () => this.image,
       batchBytesMax: () => this.batchBytesMax,
       write,
+      read: () => write([]),
     }
   }
 
