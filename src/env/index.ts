@@ -8,6 +8,7 @@ import type { Cryptography } from './crypto.ts'
 import type { FileSystem } from './files.ts'
 import type { Logger } from './logger.ts'
 import type { Network } from './network.ts'
+import type { OpenObjectStore } from './object-store.ts'
 import type { ProcessMonitor } from './process-monitor.ts'
 import type { Random } from './random.ts'
 import type { LoadKeystores } from './tls.ts'
@@ -31,6 +32,8 @@ export interface Env {
   readonly monitor?: ProcessMonitor
   /** Absent where a broker has no web console. */
   readonly readConsoleFile?: ReadConsoleFile
+  /** Absent where there is no tiered storage. */
+  readonly openObjectStore?: OpenObjectStore
 }
 
 export type { Cancel, Clock } from './clock.ts'

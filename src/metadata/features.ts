@@ -37,6 +37,8 @@ export const VersionLevel = {
   QUEUE_STATE: 3,
   /** Records that revoke tokens. */
   TOKEN_REVOCATION: 3,
+  /** Remote log records in the metadata, and the requests that take a consistent cut. */
+  TIERED_STORAGE: 3,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 
