@@ -97,3 +97,22 @@ it('a tail keeps copies of the newest records, and misses none during a pause', 
   )
   expect(records[0].value.buffer.byteLength).toBe(3)
 })
+
+it('a tail keeps the newest record on top of a partition that is read later, but not one from the future', async () => {
+  const { client, selection } = await setUp()
+  const tail = new Tail(client, selection)
+  const stop = new AbortController()
+  onTestFinished(() => stop.abort())
+  tail.run(stop.signal).catch(() => undefined)
+  await expect.poll(() => tail.take().hasStarted, PATIENCE).toBe(true)
+  const topAfter = async (partition, timestamp, count) => {
+    const { readCount } = tail.take()
+    const record = { topic: 't', partition, value: '', timestamp }
+    await client.producer().sendAll(Array.from({ length: count }, () => record))
+    await expect.poll(() => tail.take().readCount, PATIENCE).toBe(readCount + count)
+    return tail.take().records[0].timestamp
+  }
+  expect(await topAfter(0, 900_000, 1)).toBe(900_000)
+  expect(await topAfter(0, 5000, 1)).toBe(5000)
+  expect(await topAfter(1, 4000, 2 * TAIL_RECORDS_MAX)).toBe(5000)
+})

@@ -25,6 +25,8 @@ const LAG_MAX = 100_000
 /** Collected records hold their fetch responses, so they are copied after this many even if nothing is shown. */
 const READS_PER_MERGE = 20_000
 const BYTES_PER_MERGE = 16 * 1024 * 1024
+/** A shown record that is this much newer than an arrival still precedes it: the arrival's partition was read later. */
+const READ_SKEW_MS = 60_000
 
 export class Tail {
   readonly #client: Client
@@ -103,10 +105,14 @@ export class Tail {
     this.#unmergedCount = 0
     this.#unmergedBytes = 0
     if (this.#collected.length === 0) return
-    // New arrivals always go on top: sorting everything would pin records with a timestamp in the future there.
+    // Sorting everything would pin records with a timestamp in the future on top, and hide those with an old one.
     const arrived = this.#collected.reverse().sort((a, b) => b.timestamp - a.timestamp)
     const fresh = arrived.slice(0, countFitting(arrived, TAIL_RECORDS_MAX)).map(detached)
-    const all = [...fresh, ...this.#records]
+    const newestMs = fresh[0]!.timestamp
+    const isAhead = ({ timestamp }: ConsumerRecord): boolean =>
+      timestamp > newestMs && timestamp <= newestMs + READ_SKEW_MS
+    const shown = this.#records
+    const all = [...shown.filter(isAhead), ...fresh, ...shown.filter((record) => !isAhead(record))]
     this.#records = all.slice(0, countFitting(all, TAIL_RECORDS_MAX))
     this.#collected = []
   }
