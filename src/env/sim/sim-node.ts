@@ -15,6 +15,7 @@ import type { Prng } from './prng.ts'
 import { SimClock, SimTime } from './sim-clock.ts'
 import { SimDisk } from './sim-disk.ts'
 import { SimFileSystem } from './sim-files.ts'
+import { SimObjectStore } from './sim-object-store.ts'
 import type { Simulation } from './simulation.ts'
 import { simCryptography } from './sim-crypto.ts'
 
@@ -161,6 +162,7 @@ export class SimNode {
   #makeEnv(): Env {
     const process = this.#process
     const clock = new SimClock(process, this.time)
+    const storeRandom = this.simulation.stream(`bucket of ${process.label}`)
     return {
       clock,
       random: this.simulation.stream(`random of ${this.name}#${process.generation}`),
@@ -168,6 +170,7 @@ export class SimNode {
       files: new SimFileSystem(this.disk, process),
       network: this.simulation.network.portFor(process, clock),
       logger: namedLogger(process, this.simulation.logger),
+      openObjectStore: (options) => new SimObjectStore(process, storeRandom, options),
     }
   }
 }

@@ -19,6 +19,7 @@ import { silentLogger } from '../logger.ts'
 import { EventHeap } from './event-heap.ts'
 import type { SimEvent } from './event-heap.ts'
 import { Prng } from './prng.ts'
+import { SimBucket } from './sim-bucket.ts'
 import { SimNetwork } from './sim-network.ts'
 import { SimNode } from './sim-node.ts'
 import type { SimProcess } from './sim-node.ts'
@@ -56,6 +57,8 @@ export class Simulation {
   /** For the test's own draws; the adapters have streams of their own. */
   readonly workload: Prng
   readonly network: SimNetwork
+  /** The object storage of all nodes. */
+  readonly bucket = new SimBucket()
   /** Called after every event with the settled state; must only read, and draw nothing. Throws to fail the run. */
   readonly checks: (() => void)[] = []
   /** Whose code ran in the last event; null: not one node's. Lets a check look at what may have changed alone. */
