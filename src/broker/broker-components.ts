@@ -21,6 +21,7 @@ import { ControllerGateway } from './cluster/controller-gateway.ts'
 import { connectEarlyFailover } from './cluster/early-failover.ts'
 import type { FeatureSupport } from './cluster/feature-support.ts'
 import { GroupCoordination } from './coordinator/group-coordination.ts'
+import { Cuts } from './cut/cuts.ts'
 import { handleAsBroker } from './handlers/share/handle-as-broker.ts'
 import { ShareCoordination } from './share/share-coordination.ts'
 import { TransactionCoordination } from './transactions/transaction-coordination.ts'
@@ -73,6 +74,7 @@ export class BrokerComponents {
   readonly groups: GroupCoordination
   readonly shares: ShareCoordination
   readonly transactions: TransactionCoordination
+  readonly cuts: Cuts
   readonly follower: MetadataFollower
   readonly upkeep: PartitionUpkeep
   readonly scrapeSampler: ScrapeSampler
@@ -168,6 +170,16 @@ export class BrokerComponents {
       groups: this.groups,
       controller: this.gateway,
       producerIds: this.#producerIds,
+      image: () => this.follower.image,
+      onDefect: fail,
+    })
+    this.cuts = new Cuts(env, {
+      nodeId: config.nodeId,
+      peers,
+      partitions: this.partitions,
+      transactions: this.transactions,
+      replicaSessions: this.replication.replicaSessions,
+      isHeard: () => this.membership.hasLease,
       image: () => this.follower.image,
       onDefect: fail,
     })
@@ -272,6 +284,7 @@ export class BrokerComponents {
       groups: this.groups,
       shares: this.shares,
       transactions: this.transactions,
+      cuts: this.cuts,
       logs,
       responseBudget: listeners.responseBudget,
       readBuffers: new BufferPool(),

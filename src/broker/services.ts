@@ -15,6 +15,7 @@ import type { ClientQuotas } from './quotas/client-quotas.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
 import type { ControllerGateway } from './cluster/controller-gateway.ts'
 import type { GroupCoordination } from './coordinator/group-coordination.ts'
+import type { Cuts } from './cut/cuts.ts'
 import type { BrokerCounters } from './http/metrics.ts'
 import type { ClientLimits } from './limits/client-limits.ts'
 import type { PartitionRegistry } from './partitions/partition-registry.ts'
@@ -48,6 +49,7 @@ export interface BrokerServices {
   readonly groups: GroupCoordination
   readonly shares: ShareCoordination
   readonly transactions: TransactionCoordination
+  readonly cuts: Cuts
   readonly logs: LogManager
   readonly counters: BrokerCounters
   /** Of consumers and of followers. */

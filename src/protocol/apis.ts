@@ -14,6 +14,12 @@ import { AlterConfigsRequest, AlterConfigsResponse } from './messages/alter-conf
 import { ApiVersionsRequest, ApiVersionsResponse } from './messages/api-versions.ts'
 import { CreatePartitionsRequest, CreatePartitionsResponse } from './messages/create-partitions.ts'
 import { CreateTopicsRequest, CreateTopicsResponse } from './messages/create-topics.ts'
+import {
+  HoldCommitsRequest,
+  HoldCommitsResponse,
+  MarkPartitionsRequest,
+  MarkPartitionsResponse,
+} from './messages/cut.ts'
 import { DeleteRecordsRequest, DeleteRecordsResponse } from './messages/delete-records.ts'
 import { DeleteTopicsRequest, DeleteTopicsResponse } from './messages/delete-topics.ts'
 import { DescribeClusterRequest, DescribeClusterResponse } from './messages/describe-cluster.ts'
@@ -341,6 +347,8 @@ const extensionApis = {
   // Schema registry: 1020 to 1029.
 
   // Tiered storage and restore: 1030 to 1039.
+  HoldCommits: peerApi('HoldCommits', 1030, HoldCommitsRequest, HoldCommitsResponse),
+  MarkPartitions: peerApi('MarkPartitions', 1031, MarkPartitionsRequest, MarkPartitionsResponse),
 
   // Cluster management: 1040 to 1049.
 } as const

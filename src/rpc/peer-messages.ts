@@ -100,6 +100,7 @@ export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | 
  * - `share-state`, `dead-letters`: the state and the dead letters of share groups.
  * - `offsets`: the ListOffsets requests with which a group coordinator computes lag.
  * - `repair`: ReadReplica, from a scrub.
+ * - `cut`: the steps of a consistent cut.
  *
  * The purposes for transactions, share groups and repair are used only once the feature level allows them.
  */
@@ -115,6 +116,7 @@ export type PeerPurpose =
   | 'dead-letters'
   | 'offsets'
   | 'repair'
+  | 'cut'
 
 const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['raft', 1],
@@ -128,6 +130,7 @@ const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['repair', 9],
   ['share-state', 10],
   ['dead-letters', 11],
+  ['cut', 30],
 ])
 
 export function purposeNumber(purpose: PeerPurpose): number {

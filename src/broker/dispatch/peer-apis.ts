@@ -52,6 +52,10 @@ const PEER_APIS: Readonly<Record<RequestPurpose, PeerHandlers>> = {
   markers: { WriteTxnMarkers: (services, request) => writeMarkers(services, request) },
   verification: { AddPartitionsToTxn: handleAddPartitionsToTxn },
   offsets: { ListOffsets: handleListOffsets },
+  cut: {
+    HoldCommits: ({ cuts }, request) => cuts.participant.holdCommits(request),
+    MarkPartitions: ({ cuts }, request) => cuts.participant.markPartitions(request),
+  },
   repair: { ReadReplica: handleReadReplica },
   'share-state': {
     OpenShareState: ({ shares }, request) => shares.links.handleOpen(request),

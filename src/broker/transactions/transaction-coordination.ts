@@ -124,6 +124,10 @@ export class TransactionCoordination {
     return use(shard)
   }
 
+  shardAt(index: number): TransactionShard | ErrorName {
+    return this.#coordinators.shardAt(index)
+  }
+
   shards(): IterableIterator<TransactionShard> {
     return this.#coordinators.shards()
   }

@@ -16,6 +16,8 @@ import { DeadlineQueue } from '../deadline-queue.ts'
 import { RetentionClock } from '../retention-clock.ts'
 import { CoordinatorFailure } from '../shard-context.ts'
 import type { ShardContext } from '../shard-context.ts'
+import { CommitHolds, findHeldTopic } from './commit-holds.ts'
+import type { HeldTopics } from './commit-holds.ts'
 import type {
   ProducerIdentity,
   TopicPartitions,
@@ -69,6 +71,8 @@ export interface TransactionContext extends ShardContext<TransactionRecord, Tran
  */
 const COMPLETION_WAIT_MS = 250
 const RETRY_MS = 200
+/** A hold does not wait for a commit whose markers take longer. */
+const STUCK_AFTER_MS = 2000
 /** The objects for one topic of a transaction. */
 const TOPIC_BYTES = 256
 const EXPIRY_CHECKS_PER_TURN = 1000
@@ -76,6 +80,10 @@ const EXPIRY_CHECKS_PER_TURN = 1000
 interface Completion {
   readonly waited: Promise<void>
   readonly stop: Cancel
+  /** Monotonic. */
+  readonly startedMs: number
+  /** Called by `stop`. */
+  readonly watchers: Set<() => void>
   cancelDelivery: Cancel | null
   isDelivered: boolean
 }
@@ -87,6 +95,10 @@ export class TransactionShard {
   /** The timeout of an open transaction, or the retry of a step that failed. */
   readonly #deadlines: DeadlineQueue
   readonly #completions = new Map<string, Completion>()
+  /** Separate budgets, so that a client cannot use up the time of the cuts for uploads. */
+  readonly #holds: { readonly clients: CommitHolds; readonly uploads: CommitHolds }
+  /** The IDs whose commit waits for a hold. They do not time out meanwhile. */
+  readonly #heldIds = new Set<string>()
   #cancelExpiry: Cancel | null = null
   #isActive = false
   #hasReportedFull = false
@@ -94,6 +106,7 @@ export class TransactionShard {
   constructor(context: TransactionContext) {
     this.#context = context
     this.#time = new RetentionClock(context.clock)
+    this.#holds = { clients: new CommitHolds(context.clock), uploads: new CommitHolds(context.clock) }
     this.#deadlines = new DeadlineQueue(context.clock, (id) => this.#advance(id))
   }
 
@@ -119,6 +132,8 @@ export class TransactionShard {
     this.#isActive = false
     this.#deadlines.clear()
     this.#cancelExpiry?.()
+    this.#holds.clients.releaseAll()
+    this.#holds.uploads.releaseAll()
     for (const completion of this.#completions.values()) completion.stop()
   }
 
@@ -196,6 +211,57 @@ export class TransactionShard {
     return listed
   }
 
+  /**
+   * Delays new commits that touch the topics, and waits until those already decided have all of their markers.
+   *
+   * @returns Null, or why there is no hold.
+   */
+  async holdCommits(cutId: string, topics: HeldTopics, isForUploads: boolean): Promise<string | null> {
+    const holds = isForUploads ? this.#holds.uploads : this.#holds.clients
+    const rejection = holds.add(cutId, topics)
+    if (rejection !== null) return rejection
+    // Oldest first, so one that is already stuck is found without waiting.
+    for (const [id, completion] of [...this.#completions]) {
+      const transaction = this.#table.find(id)
+      const isCommitting = this.#completions.get(id) === completion && transaction?.state === 'PrepareCommit'
+      const topic = isCommitting ? findHeldTopic(transaction, topics) : null
+      if (topic === null || (await this.#completesInTime(completion))) continue
+      holds.release(cutId)
+      return `a transaction of producer ${transaction!.producerId} in ${topic} cannot finish its commit, because one of its partitions is unavailable`
+    }
+    return null
+  }
+
+  /** @returns Null if the hold was unbroken and no other coordinator has taken over; otherwise the cause. */
+  async releaseCommits(cutId: string): Promise<string | null> {
+    if (!this.#holds.clients.release(cutId) && !this.#holds.uploads.release(cutId))
+      return 'the hold on commits expired, or a transaction coordinator moved'
+    await this.#context.read()
+    return null
+  }
+
+  #completesInTime({ startedMs, watchers }: Completion): Promise<boolean> {
+    const { clock } = this.#context
+    return new Promise((resolve) => {
+      const end = (isComplete: boolean): void => {
+        cancel()
+        watchers.delete(watcher)
+        resolve(isComplete)
+      }
+      const watcher = (): void => end(true)
+      const cancel = clock.after(Math.max(0, startedMs + STUCK_AFTER_MS - clock.monotonicMs()), () =>
+        end(false),
+      )
+      watchers.add(watcher)
+    })
+  }
+
+  /** Null unless the change is a commit that a hold delays. */
+  #findDelay(next: Transaction): Promise<void> | null {
+    if (next.state !== 'PrepareCommit') return null
+    return this.#holds.uploads.delay(next) ?? this.#holds.clients.delay(next)
+  }
+
   async #decide(
     id: string,
     decide: (current: Transaction | undefined, inputs: DecisionInputs) => Decision,
@@ -208,6 +274,13 @@ export class TransactionShard {
       const decision = decide(current, { nowMs: this.#time.stampMs(), freshProducerId })
       if (decision !== NEEDS_PRODUCER_ID) {
         const isChange = typeof decision !== 'string' && decision !== current
+        const delay = isChange ? this.#findDelay(decision) : null
+        if (delay !== null) {
+          this.#heldIds.add(id)
+          await delay
+          this.#heldIds.delete(id)
+          continue
+        }
         await (isChange ? this.#store(id, decision) : this.#context.read())
         if (typeof decision === 'string') throw failure(decision)
         return decision
@@ -241,7 +314,10 @@ export class TransactionShard {
         completion.cancelDelivery?.()
         cancelWait()
         release()
+        for (const watcher of completion.watchers) watcher()
       },
+      startedMs: this.#context.clock.monotonicMs(),
+      watchers: new Set(),
       cancelDelivery: null,
       isDelivered: false,
     }
@@ -263,6 +339,7 @@ export class TransactionShard {
   }
 
   async #timeOut(id: string, overdue: Transaction): Promise<void> {
+    if (this.#heldIds.has(id)) throw failure('CONCURRENT_TRANSACTIONS')
     await this.#decide(id, (current, inputs) =>
       isSameStep(current, overdue) ? fence(current, inputs) : 'INVALID_TXN_STATE',
     )

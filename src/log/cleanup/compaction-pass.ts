@@ -432,7 +432,8 @@ export class CompactionPass {
 
   #filter(batch: Uint8Array): ReturnType<typeof filterBatch> {
     const isCommitted = this.#isCommittedData(batch)
-    const mayDropTombstones = isCommitted && this.#unreadableCount === 0 && this.#isExpired(batch, 0)
+    const isExpired = this.#isExpired(batch, 0) && !this.#plan.keepsTombstones
+    const mayDropTombstones = isCommitted && this.#unreadableCount === 0 && isExpired
     const isMapped = lastOffsetAt(batch, 0) < this.#mapEndOffset
     if (!isCommitted) return { kind: isMapped ? 'empty' : 'whole' }
     const horizonMs = isMapped ? this.#horizonMs() : null

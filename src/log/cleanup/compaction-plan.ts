@@ -26,6 +26,8 @@ export interface CompactionPlan {
   readonly isOverdue: boolean
   /** `SegmentList.truncationCount` at planning time, to detect a truncation. */
   readonly cutCount: number
+  /** A reader has pinned the cleaner: see cleaner-pin.ts. */
+  readonly keepsTombstones: boolean
 }
 
 /** @param nowMs - From the `RetentionClock`. @returns Null if nothing is cleanable. */
@@ -33,12 +35,13 @@ export async function planCompaction(
   core: LogCore,
   nowMs: number,
   highWatermark: number,
+  pinnedOffset = Infinity,
 ): Promise<CompactionPlan | null> {
   const { config } = core
   const { truncationCount } = core.segments
   const all = [...core.segments.all]
   const boundOffset = core.producers.transactions.stableOffset(
-    Math.min(highWatermark, core.offsets.durableEnd),
+    Math.min(highWatermark, core.offsets.durableEnd, pinnedOffset),
   )
   const segments: Segment[] = []
   for (const [index, segment] of all.slice(0, -1).entries()) {
@@ -66,6 +69,7 @@ export async function planCompaction(
     dirtyRatio: sum(dirty) / sum(segments),
     isOverdue,
     cutCount: truncationCount,
+    keepsTombstones: pinnedOffset < Infinity,
   }
 }
 

@@ -9,6 +9,7 @@
  * Leaders and followers behave alike: each replica compacts its own committed segments.
  */
 import { FileError } from '../../env/index.ts'
+import { CleanerPin } from './cleaner-pin.ts'
 import {
   CompactionAborted,
   CompactionPass,
@@ -25,6 +26,7 @@ export class LogCompaction {
   readonly #core: LogCore
   readonly #onDamage: (error: LogError) => void
   #running: Promise<unknown> | null = null
+  #pins: CleanerPin[] = []
   readonly #aborting = new AbortController()
 
   /** @param onDamage - Called with each `LOG_CORRUPT` that ends a pass. */
@@ -50,6 +52,13 @@ export class LogCompaction {
     return this.#core.config.isCompacted || this.#core.offsets.cleanedEnd > 0
   }
 
+  /** Pins the cleaner at the last stable offset. A pass that is already planned ends at or below it. */
+  pin(stableOffset: number): CleanerPin {
+    const pin = new CleanerPin(this.#core.ports.clock, stableOffset)
+    this.#pins = [...this.#pins.filter(({ isValid }) => isValid), pin]
+    return pin
+  }
+
   /**
    * Plans a pass. First rolls the active segment if its records would exceed `max.compaction.lag.ms`.
    *
@@ -64,7 +73,8 @@ export class LogCompaction {
     if (isWaiting && ports.clock.monotonicMs() - active.openedMs > segmentMsMax(config)) {
       await this.#core.maintain('Cannot roll a segment of', () => rollSegment(this.#core, highWatermark))
     }
-    return planCompaction(this.#core, nowMs, highWatermark)
+    const pinnedOffset = Math.min(...this.#pins.filter(({ isValid }) => isValid).map(({ offset }) => offset))
+    return planCompaction(this.#core, nowMs, highWatermark, pinnedOffset)
   }
 
   /** @returns Null if the log was truncated or closed, or `abort` was called. @throws As `CompactionPass.run`. */

@@ -11,6 +11,7 @@ import { forEachInParallel } from '../../../log/fs/parallel.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
+import { mayBeReplaced } from '../../partitions/may-be-replaced.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { namedOnce } from '../named-once.ts'
 import { storageErrorOf } from '../../storage-error.ts'
@@ -146,15 +147,6 @@ async function answer(
   } catch (error) {
     return refused(partitionIndex, storageErrorOf(services.logger, error))
   }
-}
-
-/** While all others follow none of them leads, also if the cluster has no controller. */
-function mayBeReplaced({ isHeard, replicaSessions }: BrokerServices, partition: Partition): boolean {
-  const { topicId, index, leaderState } = partition
-  if (isHeard() || leaderState === null) return false
-  return [...leaderState.positions()].some(
-    ({ brokerId }) => !replicaSessions.isFollowing(brokerId, topicId, index),
-  )
 }
 
 /** Null: there is none; what only tiered storage has is never there. */

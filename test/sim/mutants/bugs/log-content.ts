@@ -169,7 +169,7 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'deletions-forgotten-at-once',
     file: 'src/log/cleanup/compaction-pass.ts',
-    find: 'const mayDropTombstones = isCommitted && this.#unreadableCount === 0 && this.#isExpired(batch, 0)',
+    find: 'const mayDropTombstones = isCommitted && this.#unreadableCount === 0 && isExpired',
     replace: 'const mayDropTombstones = isCommitted && this.#unreadableCount === 0',
     what: 'compaction drops a tombstone before readers had delete.retention.ms to see it',
     breaks: ['R9'],

@@ -1,0 +1,267 @@
+/**
+ * Drives consistent cuts: one end offset per partition, such that every transaction is inside in all of its partitions or
+ * in none. Backups and uploads for recovery share them.
+ *
+ *   hold      every transaction shard delays new commits, and waits for the markers of those already decided
+ *   mark      each leader records its high watermark and its open transactions (mark.ts)
+ *   release   every shard confirms, behind its read barrier, that its hold was unbroken
+ *
+ * Between hold and release no commit marker is in flight, so the marks need not be simultaneous. Group positions that are
+ * read in that time, before the marks, match transactional output exactly, and are not ahead of any other acknowledged output.
+ *
+ * The driver keeps no state between the steps. Each shard is asked to hold at one broker, once, so only the shard instance
+ * that was drained can confirm. Control plane.
+ */
+import { groupBy } from '../../base/group-by.ts'
+import type { Clock, Random } from '../../env/index.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import { MarkStep } from '../../protocol/messages/cut.ts'
+import type { DroppedTransaction } from '../../records/dropped-transactions.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { ChannelError } from '../../rpc/client-channel.ts'
+import type { Peers } from '../../rpc/peers.ts'
+import { CutParticipant, shardCountOf } from './cut-participant.ts'
+import type { ParticipantParts } from './cut-participant.ts'
+import type { Mark } from './mark.ts'
+
+/** Longer than a shard waits for markers. */
+const HOLD_CALL = { timeoutMs: 2500 }
+/** Two phases with a dead broker still fit into one hold. */
+const MARK_CALL = { timeoutMs: 1500 }
+const METADATA_WAIT_MS = 500
+const METADATA_POLL_MS = 10
+
+export interface CutPartition {
+  readonly topicId: string
+  readonly partition: number
+  readonly leaderId: number
+  readonly leaderEpoch: number
+  readonly startOffset: number
+  readonly stableOffset: number
+  readonly endOffset: number
+  readonly dropped: readonly DroppedTransaction[]
+  /** Whether `renew` keeps its cleaner pinned. Never with `uploads`, where the receiver of the mark does that. */
+  readonly isPinned: boolean
+}
+
+export interface Cut {
+  readonly id: string
+  /** Has every partition that a transaction in the cut wrote to. */
+  readonly image: ClusterImage
+  /** Wall clock, before the first mark. */
+  readonly timestampMs: number
+  readonly partitions: readonly CutPartition[]
+}
+
+export interface Hold {
+  readonly id: string
+  /** An image with this end offset has every partition that a committed transaction wrote to. */
+  readonly metadataOffset: number
+}
+
+/** The topics to mark. Each phase starts when the previous one is complete. */
+export type CutPhases = (image: ClusterImage) => readonly (readonly string[])[]
+
+export interface CutOptions {
+  /** An unavailable partition of any other topic is left out. */
+  isRequired(topic: string): boolean
+  /** Whether leaders pass their marks to `onMarked`. */
+  readonly uploads: boolean
+  /** The principal that may renew the pins, without `uploads`. */
+  readonly owner?: string
+}
+
+/** One attempt failed. Another may succeed. */
+export class CutError extends Error {
+  override readonly name = 'CutError'
+  readonly code = 'CUT_FAILED'
+  readonly reason: string
+
+  constructor(reason: string) {
+    super(`Cannot take a consistent cut: ${reason}`)
+    this.reason = reason
+  }
+}
+
+export interface CutsParts extends ParticipantParts {
+  readonly nodeId: number
+  /** Null for a standalone broker. */
+  readonly peers: Peers | null
+  readonly onDefect: (error: Error) => void
+}
+
+export class Cuts {
+  /** Called on each leader in the turn of the mark, for cuts with `uploads`. The cut may still fail. The callee releases the mark. */
+  onMarked: (partition: Partition, mark: Mark) => void = (_, mark) => mark.release()
+  readonly participant: CutParticipant
+  readonly #ports: { readonly clock: Clock; readonly random: Random }
+  readonly #parts: CutsParts
+
+  constructor(ports: { readonly clock: Clock; readonly random: Random }, parts: CutsParts) {
+    this.#ports = ports
+    this.#parts = parts
+    this.participant = new CutParticipant(parts, (partition, mark) => this.onMarked(partition, mark))
+  }
+
+  /** One attempt, which holds all transactions. @throws {CutError} */
+  async take(phases: CutPhases, options: CutOptions): Promise<Cut> {
+    return this.finish(await this.hold(null, options.uploads), phases, options)
+  }
+
+  /** The first step. Call `finish` or `abandon` next. @param topics - Null: all. @throws {CutError} */
+  async hold(topics: readonly string[] | null, uploads: boolean): Promise<Hold> {
+    const image = this.#getImage()
+    const id = this.#ports.random.uuid()
+    const fields = { cutId: id, isRelease: false, uploads, topics: topics === null ? null : [...topics] }
+    try {
+      return { id, metadataOffset: await this.#callShards(image, fields) }
+    } catch (error) {
+      this.abandon(id, '')
+      throw error
+    }
+  }
+
+  /** Marks and releases. @throws {CutError} */
+  async finish({ id, metadataOffset }: Hold, phases: CutPhases, options: CutOptions): Promise<Cut> {
+    try {
+      const image = await this.#awaitImage(metadataOffset)
+      const timestampMs = Math.floor(this.#ports.clock.wallTimeMs())
+      const marked: CutPartition[][] = []
+      for (const topics of phases(image)) marked.push(await this.#mark(id, image, topics, options))
+      await this.#callShards(image, releaseOf(id))
+      return { id, image, timestampMs, partitions: marked.flat() }
+    } catch (error) {
+      this.abandon(id, options.owner ?? '')
+      throw error
+    }
+  }
+
+  /** Ends the holds and pins of a cut, in the background. Those that it misses expire. */
+  abandon(cutId: string, owner: string): void {
+    const image = this.#parts.image()
+    const onFailure = (error: unknown): void => {
+      if (!(error instanceof CutError)) this.#parts.onDefect(error as Error)
+    }
+    for (const [brokerId, shards] of shardsByLeader(image))
+      if (brokerId !== null) this.#holdAt(brokerId, { ...releaseOf(cutId), shards }).catch(onFailure)
+    if (owner !== '') this.#updatePins(cutId, owner, MarkStep.UNPIN).catch(onFailure)
+  }
+
+  /** Extends the leases of a cut's pins. @returns The partitions whose leaders confirm that their pins were never lost. */
+  renew(cutId: string, owner: string): Promise<Pick<CutPartition, 'topicId' | 'partition'>[]> {
+    return this.#updatePins(cutId, owner, MarkStep.RENEW)
+  }
+
+  #getImage(): ClusterImage {
+    const image = this.#parts.image()
+    if (isVersionFinalized(image, VersionLevel.TIERED_STORAGE)) return image
+    throw new CutError(upgradeRequired(image, VersionLevel.TIERED_STORAGE))
+  }
+
+  async #awaitImage(endOffset: number): Promise<ClusterImage> {
+    for (let waitedMs = 0; this.#getImage().endOffset < endOffset; waitedMs += METADATA_POLL_MS) {
+      if (waitedMs >= METADATA_WAIT_MS)
+        throw new CutError(`the metadata of broker ${this.#parts.nodeId} is behind`)
+      await new Promise<void>((resolve) => this.#ports.clock.after(METADATA_POLL_MS, resolve))
+    }
+    return this.#getImage()
+  }
+
+  /** @returns The highest metadata offset among the coordinators. */
+  async #callShards(image: ClusterImage, fields: Omit<RequestOf<'HoldCommits'>, 'shards'>): Promise<number> {
+    const byLeader = shardsByLeader(image)
+    const [leaderless] = byLeader.get(null) ?? []
+    if (leaderless !== undefined) throw new CutError(`${TRANSACTION_STATE_TOPIC}-${leaderless} has no leader`)
+    const calls = Array.from(byLeader, ([brokerId, shards]) => this.#holdAt(brokerId!, { ...fields, shards }))
+    return Math.max(image.endOffset, ...(await Promise.all(calls)))
+  }
+
+  async #holdAt(brokerId: number, request: RequestOf<'HoldCommits'>): Promise<number> {
+    const { nodeId, peers } = this.#parts
+    const response =
+      brokerId === nodeId
+        ? await this.participant.holdCommits(request)
+        : await orNull(peers?.channel(brokerId, 'cut').call('HoldCommits', request, HOLD_CALL))
+    if (response === null)
+      throw new CutError(`broker ${brokerId}, a transaction coordinator, does not respond`)
+    if (response.failure !== null) throw new CutError(response.failure)
+    return response.metadataOffset
+  }
+
+  async #mark(
+    cutId: string,
+    image: ClusterImage,
+    names: readonly string[],
+    options: CutOptions,
+  ): Promise<CutPartition[]> {
+    const fail = (topicId: string, partition: number, cause: string): void => {
+      const { name } = image.topicsById.get(topicId)!
+      if (options.isRequired(name)) throw new CutError(`${name}-${partition} is unavailable: ${cause}`)
+    }
+    const targets = [...new Set(names)].flatMap((name) => {
+      const topic = image.topicsByName.get(name)
+      if (topic === undefined && options.isRequired(name)) throw new CutError(`topic ${name} does not exist`)
+      return (
+        topic?.partitions.map(({ leader }, partition) => ({ topicId: topic.id, partition, leader })) ?? []
+      )
+    })
+    const byLeader = groupBy(targets, ({ leader }) => leader)
+    for (const { topicId, partition } of byLeader.get(null) ?? [])
+      fail(topicId, partition, 'it has no leader')
+    const common = { cutId, step: MarkStep.MARK, uploads: options.uploads, owner: options.owner ?? '' }
+    const calls = Array.from(byLeader, async ([leaderId, partitions]) => {
+      if (leaderId === null) return []
+      const response = await this.#markAt(leaderId, { ...common, partitions })
+      const silence = `its leader, broker ${leaderId}, does not respond`
+      const failures = response?.failures ?? partitions.map((target) => ({ ...target, cause: silence }))
+      for (const { topicId, partition, cause } of failures) fail(topicId, partition, cause)
+      if (response === null) return []
+      // A shard that this image lacks is not held.
+      if (response.transactionShardCount > shardCountOf(image))
+        throw new CutError(`${TRANSACTION_STATE_TOPIC} was created meanwhile`)
+      return response.marks.map((mark) => ({ ...mark, leaderId }))
+    })
+    return (await Promise.all(calls)).flat()
+  }
+
+  async #updatePins(
+    cutId: string,
+    owner: string,
+    step: number,
+  ): Promise<ResponseOf<'MarkPartitions'>['marks']> {
+    const request = { cutId, step, owner, uploads: false, partitions: [] }
+    const brokers = [...this.#getImage().brokers.values()].filter(({ isFenced }) => !isFenced)
+    const responses = await Promise.all(brokers.map(({ id }) => this.#markAt(id, request)))
+    return responses.flatMap((response) => response?.marks ?? [])
+  }
+
+  async #markAt(
+    brokerId: number,
+    request: RequestOf<'MarkPartitions'>,
+  ): Promise<ResponseOf<'MarkPartitions'> | null> {
+    const { nodeId, peers } = this.#parts
+    if (brokerId === nodeId) return this.participant.markPartitions(request)
+    return orNull(peers?.channel(brokerId, 'cut').call('MarkPartitions', request, MARK_CALL))
+  }
+}
+
+function releaseOf(cutId: string): Omit<RequestOf<'HoldCommits'>, 'shards'> {
+  return { cutId, isRelease: true, uploads: false, topics: null }
+}
+
+function shardsByLeader(image: ClusterImage): Map<number | null, number[]> {
+  const partitions = image.topicsByName.get(TRANSACTION_STATE_TOPIC)?.partitions ?? []
+  return groupBy([...partitions.keys()], (index) => partitions[index]!.leader)
+}
+
+async function orNull<T>(call: Promise<T> | undefined): Promise<T | null> {
+  try {
+    return (await call) ?? null
+  } catch (error) {
+    if (error instanceof ChannelError) return null
+    throw error
+  }
+}

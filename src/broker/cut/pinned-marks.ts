@@ -1,0 +1,59 @@
+/** The marks of compacted partitions that clients are still reading, by cut. Lapsed ones are removed when a cut begins. */
+import type { Mark } from './mark.ts'
+
+/** A further cut of the same principal ends the pins of its oldest. */
+const CUTS_PER_OWNER_MAX = 8
+/** About 30 MiB. */
+const WEIGHT_MAX = 100_000
+
+export interface PinnedMark {
+  readonly topicId: string
+  readonly partition: number
+  readonly mark: Mark
+}
+
+interface PinnedCut {
+  readonly owner: string
+  readonly marks: readonly PinnedMark[]
+  /** Its marks and their dropped transactions. */
+  readonly weight: number
+}
+
+export class PinnedMarks {
+  /** Oldest first. */
+  readonly #cuts = new Map<string, PinnedCut>()
+
+  /** @returns False, after releasing the marks, if there is no room for them. */
+  add(cutId: string, owner: string, marks: readonly PinnedMark[]): boolean {
+    if (marks.length === 0) return true
+    for (const [id, cut] of this.#cuts)
+      if (id === cutId || !cut.marks.some(({ mark }) => mark.isValid)) this.release(id, cut.owner)
+    const own = [...this.#cuts].filter(([, cut]) => cut.owner === owner)
+    if (own.length >= CUTS_PER_OWNER_MAX) this.release(own[0]![0], owner)
+    const weight = marks.reduce((sum, { mark }) => sum + 1 + mark.dropped.length, 0)
+    this.#cuts.set(cutId, { owner, marks, weight })
+    const totalWeight = [...this.#cuts.values()].reduce((sum, cut) => sum + cut.weight, 0)
+    if (this.#cuts.size === 1 || totalWeight <= WEIGHT_MAX) return true
+    this.release(cutId, owner)
+    return false
+  }
+
+  /** @returns The marks that are still valid. */
+  renew(cutId: string, owner: string): PinnedMark[] {
+    const marks = this.#find(cutId, owner)?.marks ?? []
+    for (const { mark } of marks) mark.renew()
+    return marks.filter(({ mark }) => mark.isValid)
+  }
+
+  release(cutId: string, owner: string): void {
+    const cut = this.#find(cutId, owner)
+    if (cut === null) return
+    for (const { mark } of cut.marks) mark.release()
+    this.#cuts.delete(cutId)
+  }
+
+  #find(cutId: string, owner: string): PinnedCut | null {
+    const cut = this.#cuts.get(cutId)
+    return cut?.owner === owner ? cut : null
+  }
+}

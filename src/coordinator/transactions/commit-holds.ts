@@ -1,0 +1,94 @@
+/**
+ * The holds of one transaction shard. While a hold lasts, no transaction that touches its topics is decided to commit, so a
+ * consistent cut sees each transaction in all of its partitions or in none.
+ *
+ * Invariants:
+ * - A hold that has expired or was broken is forgotten, so `release` cannot confirm it.
+ * - Holds delay commits for at most `HOLD_MS_MAX` in a row, and for a fifth of the time in the long run. Time in which no
+ *   commit waits is free.
+ */
+import type { Cancel, Clock } from '../../env/index.ts'
+import type { Transaction } from './transaction-record.ts'
+
+export const HOLD_MS_MAX = 5000
+/** Credit earned per ms in which no commit waits. */
+const CREDIT_RATE = 0.25
+/** With less credit, a new hold would probably be broken. */
+const CREDIT_MS_MIN = 250
+const HOLDS_MAX = 64
+
+/** Null: all topics. */
+export type HeldTopics = ReadonlySet<string> | null
+
+export class CommitHolds {
+  readonly #clock: Clock
+  readonly #holds = new Map<string, { readonly topics: HeldTopics; readonly cancelExpiry: Cancel }>()
+  /** Set while commits wait. */
+  #delay: { readonly ended: Promise<void>; readonly end: () => void } | null = null
+  #creditMs = HOLD_MS_MAX
+  #settledAtMs: number
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+    this.#settledAtMs = clock.monotonicMs()
+  }
+
+  /** @returns Null, or why the hold is rejected. */
+  add(cutId: string, topics: HeldTopics): string | null {
+    this.#settle()
+    if (this.#creditMs < CREDIT_MS_MIN) return 'earlier cuts have delayed commits for too long'
+    if (this.#holds.size >= HOLDS_MAX || this.#holds.has(cutId)) return 'too many cuts are in progress'
+    this.#holds.set(cutId, {
+      topics,
+      cancelExpiry: this.#clock.after(HOLD_MS_MAX, () => this.release(cutId)),
+    })
+    return null
+  }
+
+  /** @returns Whether the hold was unbroken until now. */
+  release(cutId: string): boolean {
+    const hold = this.#holds.get(cutId)
+    if (hold === undefined) return false
+    hold.cancelExpiry()
+    this.#holds.delete(cutId)
+    this.#delay?.end()
+    return true
+  }
+
+  releaseAll(): void {
+    for (const cutId of [...this.#holds.keys()]) this.release(cutId)
+  }
+
+  /** @returns Null if the transaction may commit now. Otherwise ask again when the promise resolves. */
+  delay(transaction: Transaction): Promise<void> | null {
+    for (const { topics } of this.#holds.values())
+      if (findHeldTopic(transaction, topics) !== null) return this.#delay?.ended ?? this.#startDelay()
+    return null
+  }
+
+  #startDelay(): Promise<void> {
+    this.#settle()
+    const cancelBreak = this.#clock.after(Math.max(0, this.#creditMs), () => this.releaseAll())
+    let resolve: () => void
+    const ended = new Promise<void>((done) => (resolve = done))
+    const end = (): void => {
+      this.#settle()
+      this.#delay = null
+      cancelBreak()
+      resolve()
+    }
+    this.#delay = { ended, end }
+    return ended
+  }
+
+  #settle(): void {
+    const nowMs = this.#clock.monotonicMs()
+    const rate = this.#delay === null ? CREDIT_RATE : -1
+    this.#creditMs = Math.min(HOLD_MS_MAX, this.#creditMs + rate * (nowMs - this.#settledAtMs))
+    this.#settledAtMs = nowMs
+  }
+}
+
+export function findHeldTopic({ topics }: Transaction, held: HeldTopics): string | null {
+  return topics.find(({ name }) => held?.has(name) ?? true)?.name ?? null
+}

@@ -1,0 +1,31 @@
+/** The transactions that a consistent cut leaves out of one partition, and the test for their batches. */
+import { groupBy } from '../base/group-by.ts'
+import { attributesAt, baseOffsetAt, isTransactional, producerIdAt } from './batch-header.ts'
+
+/** A transaction that was open or aborted at the cut. */
+export interface DroppedTransaction {
+  readonly producerId: number
+  readonly firstOffset: number
+  /** Its abort marker, or the last offset of the cut. */
+  readonly lastOffset: number
+}
+
+/** @returns A test for whether the batch at `position` belongs to one of the transactions. */
+export function droppedBatchTest(
+  dropped: readonly DroppedTransaction[],
+): (bytes: Uint8Array, position?: number) => boolean {
+  const ascending = dropped.toSorted((a, b) => a.firstOffset - b.firstOffset)
+  const byProducer = groupBy(ascending, ({ producerId }) => producerId)
+  return (bytes, position = 0) => {
+    if (!isTransactional(attributesAt(bytes, position))) return false
+    const own = byProducer.get(producerIdAt(bytes, position)) ?? []
+    const offset = baseOffsetAt(bytes, position)
+    let low = 0
+    for (let high = own.length; low < high;) {
+      const middle = (low + high) >>> 1
+      if (own[middle]!.lastOffset < offset) low = middle + 1
+      else high = middle
+    }
+    return (own[low]?.firstOffset ?? Infinity) <= offset
+  }
+}
