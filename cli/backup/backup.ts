@@ -19,6 +19,8 @@ import { FORMAT, FORMAT_VERSION, recordFileName } from './manifest.ts'
 import type { Manifest, SavedPartition, SavedTopic } from './manifest.ts'
 import { PartitionReader } from './partition-reader.ts'
 import { encodeRecords } from './record-codec.ts'
+import { describeSections, saveSections, skipOption } from './section-steps.ts'
+import type { SavedSection, SectionOptions } from './section-steps.ts'
 import { TOPIC_COLUMNS, total, totalsText } from './summary.ts'
 import { inParallel, interruptible, TransferProgress } from './transfer.ts'
 
@@ -26,7 +28,7 @@ import { inParallel, interruptible, TransferProgress } from './transfer.ts'
 const TIMEOUT_MS = 120_000
 const TIMEOUT_MS_MAX = 86_400_000
 
-interface BackupOptions extends ConnectOptions {
+interface BackupOptions extends ConnectOptions, SectionOptions {
   readonly topic?: readonly string[]
   readonly groups: boolean
   readonly timeout?: number
@@ -42,11 +44,12 @@ export function backupCommand(context: Context): Command {
     .argument('<directory>', 'a new or empty directory')
     .option('-t, --topic <name...>', 'only these topics (default: all)')
     .option('--no-groups', 'do not save group positions')
+    .addOption(skipOption())
     .option('--timeout <duration>', 'how long a partition may be unavailable (default: 2m)', parseTimeout)
   addOutputOption(command)
   return addConnectOptions(command).action((directory: string, options: BackupOptions) =>
     withClient(context, options, async (client) => {
-      const { topics, groups } = await interruptible(context, (signal) =>
+      const { topics, groups, sections } = await interruptible(context, (signal) =>
         backUp(context, client, directory, options, signal),
       )
       const { out, err } = context
@@ -58,6 +61,7 @@ export function backupCommand(context: Context): Command {
             `${counted(missedCount, 'offset')} of ${topic.name} were deleted before the backup reached them`,
           )
       }
+      if (sections.length > 0) await err.line(`Also saved ${describeSections(sections)}`)
       await err.line(`Saved ${totalsText(topics, groups.length)} to ${printable(directory)}`)
     }),
   )
@@ -75,19 +79,29 @@ async function backUp(
   directory: string,
   options: BackupOptions,
   signal: AbortSignal,
-): Promise<Manifest> {
+): Promise<Pick<Manifest, 'topics' | 'groups'> & { readonly sections: readonly SavedSection[] }> {
   const selection = { ...options, timeoutMs: options.timeout ?? TIMEOUT_MS, signal }
   const writer = await BackupWriter.create(directory).catch((error: unknown) => {
     throw withDirectory(error, directory)
   })
   try {
     const snapshot = await snapshotCluster(context, client, selection)
+    const sections = await saveSections(context.err, client, options, {
+      timeoutMs: selection.timeoutMs,
+      signal,
+    })
     const reader = new PartitionReader(client, selection.timeoutMs)
     const topics = await saveTopics(context, snapshot, reader, writer, signal)
     await checkSameTopics(client, snapshot, selection)
-    const manifest: Manifest = { format: FORMAT, version: FORMAT_VERSION, ...snapshot, topics }
+    const manifest: Manifest = {
+      format: FORMAT,
+      version: FORMAT_VERSION,
+      ...snapshot,
+      topics,
+      sections: Object.fromEntries(sections.map(({ section, saved }) => [section.name, saved])),
+    }
     await writer.finish(manifest)
-    return manifest
+    return { ...manifest, sections }
   } catch (error) {
     // The first failure is the one to report. A restore rejects whatever is left.
     await writer.discard().catch(() => undefined)

@@ -20,7 +20,7 @@ export interface TopicSnapshot extends Omit<SavedTopic, 'partitions'> {
   readonly ranges: readonly PartitionRange[]
 }
 
-export interface ClusterSnapshot extends Omit<Manifest, 'format' | 'version' | 'topics'> {
+export interface ClusterSnapshot extends Omit<Manifest, 'format' | 'version' | 'topics' | 'sections'> {
   readonly topics: readonly TopicSnapshot[]
 }
 

@@ -24,6 +24,8 @@ export interface Manifest {
   readonly clusterConfigs: Configs
   readonly topics: readonly SavedTopic[]
   readonly groups: readonly SavedGroup[]
+  /** By name. Each section validates its own value. */
+  readonly sections: Readonly<Record<string, unknown>>
 }
 
 export interface SavedTopic {
@@ -118,6 +120,7 @@ export function parseManifest(directory: string, text: string): Manifest {
       clusterConfigs: configs(root['clusterConfigs'], 'clusterConfigs'),
       topics,
       groups,
+      sections: object(root['sections'] ?? {}, 'sections'),
     }
   } catch (error) {
     if (!(error instanceof InvalidField || error instanceof SyntaxError)) throw error

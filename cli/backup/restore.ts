@@ -18,11 +18,13 @@ import { planRestore } from './restore-plan.ts'
 import type { PlanOptions } from './restore-plan.ts'
 import { runRestore } from './restore-steps.ts'
 import type { StepOptions } from './restore-steps.ts'
+import { describeSections, planSections, readSections, restoreSections, skipOption } from './section-steps.ts'
+import type { SavedSection, SectionOptions } from './section-steps.ts'
 import { TOPIC_COLUMNS, totalsText } from './summary.ts'
 import { interruptible } from './transfer.ts'
 import { verifyBackup } from './verification.ts'
 
-interface RestoreOptions extends ConnectOptions, PlanOptions, StepOptions {
+interface RestoreOptions extends ConnectOptions, PlanOptions, SectionOptions, StepOptions {
   readonly topic?: readonly string[]
   readonly clusterConfigs?: boolean
   readonly dryRun?: boolean
@@ -34,6 +36,7 @@ interface Outcome {
   readonly verb: string
   readonly topics: readonly SavedTopic[]
   readonly groupCount: number
+  readonly sections: readonly SavedSection[]
 }
 
 export function restoreCommand(context: Context): Command {
@@ -52,6 +55,8 @@ export function restoreCommand(context: Context): Command {
     )
     .option('--no-groups', 'do not set group positions')
     .option('--cluster-configs', 'also apply the saved cluster-wide configs')
+    .option('--security', 'also add the saved users, ACLs and quotas that the cluster lacks')
+    .addOption(skipOption())
     .option('--apply-retention', 'apply retention limits even if they delete restored records')
     .addOption(
       new Option('--compression <codec>', 'codec of the restored batches')
@@ -65,14 +70,15 @@ export function restoreCommand(context: Context): Command {
   return addConnectOptions(command).action(async (directory: string, options: RestoreOptions) => {
     const reader = await BackupReader.open(directory)
     const selected = selectTopics(reader.manifest, options.topic)
-    const { verb, topics, groupCount } =
+    const { verb, topics, groupCount, sections } =
       options.verifyOnly === true
-        ? await cancellable(context, (signal) => verify(context, reader, selected, signal))
+        ? await cancellable(context, (signal) => verify(context, reader, selected, options, signal))
         : await withClient(context, options, (client) =>
             cancellable(context, (signal) => restore(context, client, reader, selected, options, signal)),
           )
     const { out, err } = context
     await printRows(out, outputFormat(options.output, out), TOPIC_COLUMNS, topics)
+    if (sections.length > 0) await err.line(`${verb} ${describeSections(sections)}`)
     await err.line(
       `${verb} ${totalsText(topics, groupCount)} from the backup of ${isoTime(reader.manifest.createdAtMs)}`,
     )
@@ -106,10 +112,12 @@ async function verify(
   context: Context,
   reader: BackupReader,
   topics: readonly SavedTopic[],
+  options: SectionOptions,
   signal: AbortSignal,
 ): Promise<Outcome> {
+  const sections = await readSections(context.err, reader, options)
   const { groups } = await verifyBackup(context, reader, topics, signal)
-  return { verb: 'Verified', topics, groupCount: groups.length }
+  return { verb: 'Verified', topics, groupCount: groups.length, sections }
 }
 
 async function restore(
@@ -122,12 +130,18 @@ async function restore(
 ): Promise<Outcome> {
   // A wrong address or password should not show only after a long verification.
   await client.connect({ signal })
+  const saved = await readSections(context.err, reader, options)
   const verified = await verifyBackup(context, reader, selected, signal)
   const plan = await planRestore(client, reader, verified, options, signal)
+  const sections = await planSections(context.err, client, saved, options, { signal })
   const { dryRun = false } = options
   await restoreClusterConfigs(context, client, reader.manifest, options, signal)
   try {
-    if (!dryRun) await runRestore(context, client, reader, plan, options, signal)
+    if (!dryRun) {
+      await restoreSections(client, sections, false, { signal })
+      await runRestore(context, client, reader, plan, options, signal)
+      await restoreSections(client, sections, true, { signal })
+    }
   } catch (error) {
     await context.err.note('The restore is incomplete. Continue it by repeating the command with --resume')
     throw error
@@ -136,6 +150,7 @@ async function restore(
     verb: dryRun ? 'Dry run: would restore' : 'Restored',
     topics: plan.topics.map(({ name, saved }) => ({ ...saved, name })),
     groupCount: plan.groups.length,
+    sections,
   }
 }
 

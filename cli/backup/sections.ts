@@ -4,6 +4,8 @@ import type { AdminOptions, Client } from '../../src/index.ts'
 export interface BackupSection<Saved = unknown> {
   /** The key in the manifest, and the name that `--skip` accepts. */
   readonly name: string
+  /** Restored only with `--security`, and last: it could lock out or throttle the restore itself. */
+  readonly isSecurity?: boolean
   /**
    * Called after the cut is fixed, so the result covers every saved record.
    *
@@ -16,6 +18,8 @@ export interface BackupSection<Saved = unknown> {
   describe(saved: Saved): string
   /** Writes nothing. @throws {CommandError} If the cluster cannot accept `saved`. */
   check(client: Client, saved: Saved, options: AdminOptions): Promise<void>
+  /** Notes on what `restore` will leave as it is in the cluster. */
+  findConflicts?(client: Client, saved: Saved, options: AdminOptions): Promise<string[]>
   /** Called before records are written. Repeating it is harmless. */
   restore(client: Client, saved: Saved, options: AdminOptions): Promise<void>
 }
