@@ -229,6 +229,7 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   '@noble/hashes': ['src/env/sim/sim-crypto.ts', 'src/rpc/peer-proof.ts'],
   commander: ['cli/', 'bench/main.ts'],
   jose: ['src/security/', 'src/env/node/'],
+  '@aws-sdk/client-s3': ['src/env/node/object-store/'],
   'node-forge': ['src/env/node/'],
   'reflect-metadata': ['src/env/node/'],
   '@peculiar/x509': ['src/env/node/'],

@@ -9,6 +9,7 @@ import { lineLogger, writeToStandardError } from './node-logger.ts'
 import { NodeNetwork } from './node-network.ts'
 import { NodeProcessMonitor } from './node-process-monitor.ts'
 import { NodeRandom } from './node-random.ts'
+import { openObjectStore } from './object-store/open-object-store.ts'
 import { readUrl } from './read-url.ts'
 
 export interface NodeEnvOptions {
@@ -25,19 +26,21 @@ export interface NodeEnvOptions {
   readonly isGuest?: boolean
 }
 
-export function nodeEnv(options: NodeEnvOptions = {}): Env {
+export function nodeEnv(options: NodeEnvOptions = {}): Env & Required<Pick<Env, 'openObjectStore'>> {
   const { isGuest = false } = options
   const clock = new NodeClock({ isGuest })
   const write = options.logTo ?? writeToStandardError
   const logger = lineLogger(options.logLevel ?? 'info', write, options.logFormat)
   const files = new NodeFileSystem()
+  const random = new NodeRandom()
   return {
     clock,
-    random: new NodeRandom(),
+    random,
     files,
     network: new NodeNetwork(clock, logger, isGuest),
     logger,
     readUrl,
+    openObjectStore: (store) => openObjectStore({ clock, random }, store),
     monitor: new NodeProcessMonitor(files.syncDurations),
   }
 }

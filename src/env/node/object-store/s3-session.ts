@@ -1,0 +1,101 @@
+/** The SDK's client for one store: its configuration, connections and credentials. Loaded on first use. */
+import { Agent as HttpAgent } from 'node:http'
+import { Agent as HttpsAgent } from 'node:https'
+import { S3Client } from '@aws-sdk/client-s3'
+import type { ObjectStoreOptions } from '../../object-store.ts'
+import { credentialsFailure, S3Failure } from './s3-errors.ts'
+
+/** Further requests wait for a connection, within their deadline. */
+const CONNECTIONS_MAX = 64
+/** Most stores other than AWS accept it, and AWS answers it with the bucket's region. */
+const REGION_DEFAULT = 'us-east-1'
+const VERSION_WARNING_SWITCH = 'AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'
+
+const ignore = (): void => undefined
+
+export class S3Session {
+  /** The credentials last used, to keep them out of messages. */
+  secrets: readonly (string | undefined)[] = []
+  readonly #options: ObjectStoreOptions
+  readonly #timeoutMs: number
+  readonly #httpAgent = new HttpAgent({ keepAlive: true, maxSockets: CONNECTIONS_MAX })
+  readonly #httpsAgent = new HttpsAgent({ keepAlive: true, maxSockets: CONNECTIONS_MAX })
+  #client: Promise<S3Client> | null = null
+
+  constructor(options: ObjectStoreOptions, timeoutMs: number) {
+    this.#options = options
+    this.#timeoutMs = timeoutMs
+  }
+
+  /** @returns A client that has its credentials. */
+  async client(signal: AbortSignal): Promise<S3Client> {
+    const pending = (this.#client ??= this.#connect())
+    // A client shares one lookup among all its requests, so one that hangs would block it forever. It also caches failures.
+    const discard = (): void => {
+      if (this.#client === pending) this.#client = null
+    }
+    signal.addEventListener('abort', discard)
+    try {
+      const client = await pending
+      const { accessKeyId, secretAccessKey, sessionToken } = await client.config.credentials()
+      this.secrets = [sessionToken, secretAccessKey, accessKeyId]
+      return client
+    } catch (error) {
+      discard()
+      throw error instanceof S3Failure ? error : credentialsFailure(error)
+    } finally {
+      signal.removeEventListener('abort', discard)
+    }
+  }
+
+  close(): void {
+    this.#httpAgent.destroy()
+    this.#httpsAgent.destroy()
+  }
+
+  async #connect(): Promise<S3Client> {
+    const client = this.#createClient(this.#options.region)
+    return client.config.region().then(
+      () => client,
+      () => this.#createClient(this.#options.region ?? REGION_DEFAULT),
+    )
+  }
+
+  #createClient(region: string | undefined): S3Client {
+    const { endpoint, usesPathStyle, accessKeyId, secretAccessKey } = this.#options
+    if (!accessKeyId !== !secretAccessKey) {
+      const reason = 'only one of the access key ID and the secret key is set. Set both or neither'
+      throw new S3Failure('STORE_DENIED', reason)
+    }
+    // The warning is about later releases of the SDK than the pinned one. The SDK reads the switch once.
+    const switchBefore = process.env[VERSION_WARNING_SWITCH]
+    process.env[VERSION_WARNING_SWITCH] = 'true'
+    try {
+      return new S3Client({
+        ...(region === undefined ? {} : { region }),
+        ...(endpoint === undefined ? {} : { endpoint }),
+        ...(accessKeyId && secretAccessKey ? { credentials: { accessKeyId, secretAccessKey } } : {}),
+        forcePathStyle: usesPathStyle ?? endpoint !== undefined,
+        // The default checksums are trailers, which several stores reject. Content-MD5 replaces them.
+        requestChecksumCalculation: 'WHEN_REQUIRED',
+        responseChecksumValidation: 'WHEN_REQUIRED',
+        // The SDK can retry neither a streamed request nor a cut response body.
+        maxAttempts: 1,
+        expectContinueHeader: false,
+        // The mode `auto` would query the instance metadata service.
+        defaultsMode: 'standard',
+        // Without a logger the SDK prints warnings to the console.
+        logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+        requestHandler: {
+          httpAgent: this.#httpAgent,
+          httpsAgent: this.#httpsAgent,
+          // For the SDK's own requests for credentials, which no call can abort.
+          socketTimeout: Math.min(2 * this.#timeoutMs, 2 ** 31 - 1),
+        },
+      })
+    } finally {
+      if (switchBefore === undefined) Reflect.deleteProperty(process.env, VERSION_WARNING_SWITCH)
+      else process.env[VERSION_WARNING_SWITCH] = switchBefore
+    }
+  }
+}
