@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Installs the tools of test/e2e/deploy into DIRECTORY/bin, which the caller adds to PATH:
+# Installs the tools of test/e2e/deploy, and MinIO, into DIRECTORY/bin, which the caller adds to PATH:
 #
 #   bash test/support/install-deploy-tools.sh DIRECTORY
 #
-# Prometheus and promtool are unpacked from Debian's package, which needs no root and starts no service. Helm and Compose
-# come from conda-forge. A tool that cannot be installed is reported, and its tests are skipped.
+# Prometheus and promtool are unpacked from Debian's package, which needs no root and starts no service. Helm, Compose
+# and MinIO come from conda-forge. A tool that cannot be installed is reported, and its tests are skipped.
 set -uo pipefail
 mkdir -p "${1:?Cannot install the tools: no directory was given}/bin" && cd "$1" || exit 1
 export PATH="$PWD/bin:$PATH"
@@ -33,11 +33,12 @@ install_conda() {
   { has prometheus && has promtool; } || install_prometheus
   has helm || install_conda kubernetes-helm helm
   has docker-compose || install_conda docker-compose docker-compose
+  has minio || install_conda minio-server minio
 } >install.log 2>&1
 
 for tool in prometheus promtool; do
   has "$tool" || echo "Cannot install $tool: it needs apt-get and Debian's package; see $PWD/install.log"
 done
-for tool in helm docker-compose; do
+for tool in helm docker-compose minio; do
   has "$tool" || echo "Cannot install $tool: it needs micromamba, mamba or conda; see $PWD/install.log"
 done
