@@ -190,12 +190,16 @@ export class SimObjectStore implements ObjectStore {
       after(this.#timeoutMs, () => fail(['STORE_UNAVAILABLE', `no progress for ${this.#timeoutMs} ms`]))
     if (hangs) return
     const refusal = REFUSALS[faults.state] ?? (random.chance(faults.errorRate) ? THROTTLED : null)
-    if (refusal !== null) return after(latencyMs, () => fail(refusal))
+    if (refusal !== null) {
+      after(latencyMs, () => fail(refusal))
+      return
+    }
 
     const totalMs = latencyMs + request.sizeBytes / faults.bytesPerMs
     if (isWrite && random.chance(faults.lateWriteRate)) {
       atBucket(totalMs + random.between(0, faults.lateMsMax), () => request.serve(false))
-      return after(totalMs, () => fail(RESET))
+      after(totalMs, () => fail(RESET))
+      return
     }
     const isCut = request.kind !== 'puts' && random.chance(faults.cutRate)
     const isLost = isWrite && random.chance(faults.lostReplyRate)
