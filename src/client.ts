@@ -50,7 +50,15 @@ export type * from './client/admin/admin-queue-types.ts'
 export { keyPartitioner, murmur2 } from './client/producer/partitioner.ts'
 export type { Partitioner } from './client/producer/partitioner.ts'
 export { Producer } from './client/producer/producer.ts'
-export type { SendOptions } from './client/producer/producer.ts'
+export { FencedError, OffsetConflictError } from './client/producer/condition-errors.ts'
+export { EXPECTED_OFFSET_HEADER, FENCING_TOKEN_HEADER } from './records/append-conditions.ts'
+export { CoordinationError } from './client/keys/coordination-error.ts'
+export type { CoordinationErrorCode } from './client/keys/coordination-error.ts'
+export type { Election } from './client/keys/election.ts'
+export type * from './client/keys/key-types.ts'
+export type { Keys } from './client/keys/keys.ts'
+export type { Service } from './client/keys/service.ts'
+export type { SendOptions, WriteOptions } from './client/producer/producer.ts'
 export type {
   Acks,
   DeliveredRange,

@@ -47,6 +47,8 @@ import { Scrubber } from './scrub/scrubber.ts'
 import type { BrokerServices } from './services.ts'
 import { AppendOrder } from './produce/append-order.ts'
 import { ValidationScheduler } from './produce/validation-scheduler.ts'
+import { KeyCoordination } from './keys/key-coordination.ts'
+import { TokenFences } from './produce/token-fences.ts'
 
 /** Timeout of this broker's own requests to the controller, in ms. */
 const CONTROLLER_MS = 5000
@@ -75,6 +77,7 @@ export class BrokerComponents {
   readonly shares: ShareCoordination
   readonly transactions: TransactionCoordination
   readonly cuts: Cuts
+  readonly keys: KeyCoordination
   readonly follower: MetadataFollower
   readonly upkeep: PartitionUpkeep
   readonly scrapeSampler: ScrapeSampler
@@ -183,6 +186,13 @@ export class BrokerComponents {
       image: () => this.follower.image,
       onDefect: fail,
     })
+    this.keys = new KeyCoordination(env, {
+      config,
+      peers,
+      partitions: this.partitions,
+      controller: this.gateway,
+      image: () => this.follower.image,
+    })
     this.follower = new MetadataFollower({
       apply: (delta) => this.#apply(delta),
       advanced: () => this.membership.beatNow(),
@@ -256,6 +266,7 @@ export class BrokerComponents {
     counters.isr.record(delta, nodeId)
     this.groups.apply(delta)
     this.transactions.apply(delta)
+    this.keys.apply(delta)
     // A new controller has none of the earlier reports.
     if (after.epoch !== before.epoch) this.upkeep.reportSoon()
     if (after.brokers.get(nodeId)?.isDiskSlow === true && before.brokers.get(nodeId)?.isDiskSlow !== true)
@@ -285,6 +296,8 @@ export class BrokerComponents {
       shares: this.shares,
       transactions: this.transactions,
       cuts: this.cuts,
+      keys: this.keys,
+      fences: new TokenFences(this.#env.clock, (name) => this.keys.describeLock(name)),
       logs,
       responseBudget: listeners.responseBudget,
       readBuffers: new BufferPool(),
@@ -314,6 +327,7 @@ export class BrokerComponents {
     this.controller.stop()
     this.shares.close()
     this.transactions.close()
+    this.keys.close()
     this.groups.close()
     this.partitions.stop()
     await faults.during(() => this.follower.idle())

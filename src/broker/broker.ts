@@ -312,6 +312,7 @@ export class Broker {
       hasDirectoryFailed: this.#resources.logs.failure !== null,
       groups: this.#components.groups.census(),
       transactions: this.#components.transactions,
+      keys: this.#components.keys,
       findPartition: (topic, index) => {
         const found = this.#components.partitions.lookup(topic, index)
         return typeof found === 'string' ? null : found

@@ -25,6 +25,8 @@ import type { TransactionCoordination } from './transactions/transaction-coordin
 import type { AppendOrder } from './produce/append-order.ts'
 import type { ValidationScheduler } from './produce/validation-scheduler.ts'
 import type { Principal } from '../security/principal.ts'
+import type { KeyCoordination } from './keys/key-coordination.ts'
+import type { TokenFences } from './produce/token-fences.ts'
 
 export interface BrokerServices {
   readonly clusterId: string
@@ -50,6 +52,8 @@ export interface BrokerServices {
   readonly shares: ShareCoordination
   readonly transactions: TransactionCoordination
   readonly cuts: Cuts
+  readonly keys: KeyCoordination
+  readonly fences: TokenFences
   readonly logs: LogManager
   readonly counters: BrokerCounters
   /** Of consumers and of followers. */

@@ -23,12 +23,19 @@ import { Queue } from './queue/queue.ts'
 import type { QueueOptions } from './queue/queue-options.ts'
 import type { Payload } from './serde.ts'
 import type { ClientEvents, ClientStats } from './monitor-types.ts'
+import { Election } from './keys/election.ts'
+import { KeySession } from './keys/key-session.ts'
+import type { HeldLock, KeysOptions, LockOptions } from './keys/key-types.ts'
+import { Keys } from './keys/keys.ts'
+import { runLocked } from './keys/lock.ts'
+import { Service } from './keys/service.ts'
 
 /** Connects to a cluster on first use, and creates producers, consumers, queues and an admin interface. */
 export class Client {
   readonly #cluster: Cluster
   readonly #open = new Set<{ close(): Promise<void> }>()
   #admin: Admin | null = null
+  #keySession: KeySession | null = null
   /** What is made from now on is closed from the beginning. */
   #isEnding = false
 
@@ -91,6 +98,37 @@ export class Client {
     return this.#opened(new Queue(this.#cluster, options, (closed) => this.#open.delete(closed)))
   }
 
+  /**
+   * Returns the interface to keys, leases and watches, which needs no closing.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+   */
+  keys(): Keys
+  keys<V>(options: KeysOptions<V>): Keys<V, V>
+  keys<V>(options?: KeysOptions<V>): Keys<V, V> {
+    return new Keys(this.#keyStore(), options)
+  }
+
+  /**
+   * Waits for a lock, runs `work`, and releases the lock. Waiters get it in the order of their arrival.
+   *
+   * @returns The result of `work`.
+   * @throws The error of `work`; a `CoordinationError`, `LOCK_BUSY` or `LOCK_LOST`; or a `ClientError`.
+   */
+  lock<T>(name: string, work: (lock: HeldLock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
+    return runLocked(this.#keyStore(), name, work, options)
+  }
+
+  /** Returns a leader election, to take part in or to observe. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+  election(name: string): Election {
+    return new Election(this.#keyStore(), name)
+  }
+
+  /** Returns a service, to register with or to list the live members of. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+  service(name: string): Service {
+    return new Service(this.#keyStore(), name)
+  }
+
   /** Returns the admin interface, which needs no closing. */
   admin(): Admin {
     this.#admin ??= new Admin(this.#cluster)
@@ -118,7 +156,7 @@ export class Client {
     return this.#cluster.monitor.snapshot()
   }
 
-  /** Drains the client's queues, flushes and closes its producers, closes its consumers, then closes the connections. */
+  /** Drains the client's queues, flushes and closes its producers, closes its consumers, revokes its leases, then closes the connections. */
   async close(): Promise<void> {
     // Queues first: their handlers may still use the producers.
     const queues = [...this.#open].filter((one) => one instanceof Queue)
@@ -128,11 +166,17 @@ export class Client {
     // a new consumer whenever one has ended.
     this.#isEnding = true
     await this.#closeAll()
+    if (this.#keySession !== null) await this.#keySession.close()
     this.#cluster.close()
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  #keyStore(): KeySession {
+    this.#keySession ??= new KeySession(this.#cluster)
+    return this.#keySession
   }
 
   async #closeAll(): Promise<void> {

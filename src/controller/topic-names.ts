@@ -4,6 +4,7 @@ import { quote } from '../metadata/config-table.ts'
 import {
   CLUSTER_METADATA_TOPIC,
   CONSUMER_OFFSETS_TOPIC,
+  KEYS_TOPIC,
   TRANSACTION_STATE_TOPIC,
   findTopicNameProblem,
   RESERVED_TOPIC_NAMES,
@@ -48,6 +49,7 @@ export class TopicNames {
     // Brokers create these topics through CreateTopics, and a colliding topic from an earlier release must not prevent that.
     if (name === CONSUMER_OFFSETS_TOPIC) return
     if (name === TRANSACTION_STATE_TOPIC && isVersionFinalized(this.#image, VersionLevel.TRANSACTIONS)) return
+    if (name === KEYS_TOPIC && isVersionFinalized(this.#image, VersionLevel.KEYS)) return
 
     const key = topicCollisionKey(name)
     if (RESERVED_TOPIC_NAMES.includes(key))

@@ -52,6 +52,9 @@ const LEVEL_1_BROKER_KEYS = new Map(
   }),
 )
 
+/** A leader of level 2 would append without checking. */
+const CONDITION_CONFIGS = [topicConfigs.shape.conditionalAppendEnable, topicConfigs.shape.fencingLock]
+
 const LEVEL_1_KEYS = new Map([
   [TOPIC_RESOURCE, LEVEL_1_TOPIC_KEYS],
   [BROKER_RESOURCE, LEVEL_1_BROKER_KEYS],
@@ -63,6 +66,12 @@ const LEVEL_1_KEYS = new Map([
  * @throws {ConfigError} `CONFIG_INVALID`, with the upgrade step.
  */
 export function checkConfigLevel(image: ClusterImage, resourceType: number, entries: ConfigEntries): void {
+  for (const { name, fallback } of isVersionFinalized(image, VersionLevel.KEYS) ? [] : CONDITION_CONFIGS) {
+    const value = entries.get(name) ?? fallback
+    if (value.trim().toLowerCase() === fallback) continue
+    const cause = upgradeRequired(image, VersionLevel.KEYS)
+    throw new ConfigError('CONFIG_INVALID', name, `Cannot set ${name} to ${quote(value)}: ${cause}`)
+  }
   if (isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS)) return
   for (const [name, value] of entries) {
     if (LEVEL_1_KEYS.get(resourceType)?.get(name)?.(value.trim()) === true) continue

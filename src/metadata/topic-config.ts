@@ -2,7 +2,7 @@
  * Every setting a topic can have. One table: the typed `TopicConfig`, the checks of CreateTopics and AlterConfigs,
  * DescribeConfigs and docs/reference/configuration.md all come from it.
  *
- * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` is ours. Ranges
+ * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and the two for conditional writes are ours. Ranges
  * are Kafka's or wider. config-levels.ts decides which keys and values need a finalized upgrade.
  */
 import {
@@ -236,6 +236,23 @@ export const topicConfigs = new ConfigTable('topic', {
     documentation:
       'Maximum random time subtracted from segment.ms, so that partitions do not all roll at once.',
   }),
+  conditionalAppendEnable: booleanConfig({
+    name: 'conditional.append.enable',
+    fallback: 'false',
+    documentation:
+      'Whether a record with the header millrace-expected-offset is appended only at that offset. If false, the header is ignored.',
+  }),
+  fencingLock: defineConfig(
+    {
+      name: 'fencing.lock',
+      fallback: '',
+      documentation:
+        'The name of a lock. If set, every record needs the token of its holder in the header millrace-fencing-token.',
+    },
+    'string',
+    'the name of a lock, or empty',
+    (text) => text,
+  ),
   leaderThrottledReplicas: throttledReplicasConfig('leader'),
   followerThrottledReplicas: throttledReplicasConfig('follower'),
   preallocate: booleanConfig({

@@ -17,8 +17,13 @@ export const CLUSTER_METADATA_TOPIC = '__cluster_metadata'
 
 export const CONSUMER_OFFSETS_TOPIC = '__consumer_offsets'
 export const TRANSACTION_STATE_TOPIC = '__transaction_state'
+export const KEYS_TOPIC = '__millrace_keys'
 
-const internalTopics: ReadonlySet<string> = new Set([CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC])
+const internalTopics: ReadonlySet<string> = new Set([
+  CONSUMER_OFFSETS_TOPIC,
+  TRANSACTION_STATE_TOPIC,
+  KEYS_TOPIC,
+])
 
 /** Topics that the broker keeps its own state in; clients see them marked. */
 export function isInternalTopic(name: string): boolean {
@@ -26,7 +31,7 @@ export function isInternalTopic(name: string): boolean {
 }
 
 /**
- * Kafka's internal topics. No new user topic may take one of these names or collide with it. The rule applies only at
+ * Kafka's internal topics, and ours. No new user topic may take one of these names or collide with it. The rule applies only at
  * creation: an existing user topic named `__share_group_state` remains an ordinary topic.
  */
 export const RESERVED_TOPIC_NAMES: readonly string[] = [
@@ -34,6 +39,7 @@ export const RESERVED_TOPIC_NAMES: readonly string[] = [
   CONSUMER_OFFSETS_TOPIC,
   TRANSACTION_STATE_TOPIC,
   '__share_group_state',
+  KEYS_TOPIC,
 ]
 
 /** @returns Why `name` cannot name a topic, as a sentence without its subject, or null when it can. */

@@ -7,7 +7,14 @@ import type { NodeClientOptions } from './client.ts'
 import { held } from './held.ts'
 
 /** Methods of a client that give a part of it, with promises of its own. */
-const PARTS: ReadonlySet<PropertyKey> = new Set(['producer', 'consumer', 'admin'])
+const PARTS: ReadonlySet<PropertyKey> = new Set([
+  'producer',
+  'consumer',
+  'admin',
+  'keys',
+  'election',
+  'service',
+])
 
 export class GuestClient extends Client {
   protected static override readonly isGuest = true

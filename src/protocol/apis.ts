@@ -113,6 +113,28 @@ import { DescribeGroupsRequest, DescribeGroupsResponse } from './messages/descri
 import { FindCoordinatorRequest, FindCoordinatorResponse } from './messages/find-coordinator.ts'
 import { HeartbeatRequest, HeartbeatResponse } from './messages/heartbeat.ts'
 import { JoinGroupRequest, JoinGroupResponse } from './messages/join-group.ts'
+import {
+  ChangeKeysRequest,
+  ChangeKeysResponse,
+  GetKeyRequest,
+  GetKeyResponse,
+  ListKeysRequest,
+  ListKeysResponse,
+  RaiseRevisionRequest,
+  RaiseRevisionResponse,
+  WatchKeysRequest,
+  WatchKeysResponse,
+} from './messages/keys.ts'
+import {
+  DescribeLockRequest,
+  DescribeLockResponse,
+  ListLeasesRequest,
+  ListLeasesResponse,
+  RenewLeasesRequest,
+  RenewLeasesResponse,
+  RevokeLeaseRequest,
+  RevokeLeaseResponse,
+} from './messages/leases.ts'
 import { LeaveGroupRequest, LeaveGroupResponse } from './messages/leave-group.ts'
 import { ListGroupsRequest, ListGroupsResponse } from './messages/list-groups.ts'
 import { OffsetCommitRequest, OffsetCommitResponse } from './messages/offset-commit.ts'
@@ -343,6 +365,15 @@ export const publicApis = {
 /** APIs that brokers and our own client use, and that `millrace/protocol` reports as not served. */
 const extensionApis = {
   // Keys and leases: 1010 to 1019.
+  GetKey: api('GetKey', 1010, GetKeyRequest, GetKeyResponse),
+  ListKeys: api('ListKeys', 1011, ListKeysRequest, ListKeysResponse),
+  ChangeKeys: api('ChangeKeys', 1012, ChangeKeysRequest, ChangeKeysResponse),
+  WatchKeys: api('WatchKeys', 1013, WatchKeysRequest, WatchKeysResponse),
+  RenewLeases: api('RenewLeases', 1014, RenewLeasesRequest, RenewLeasesResponse),
+  RevokeLease: api('RevokeLease', 1015, RevokeLeaseRequest, RevokeLeaseResponse),
+  ListLeases: api('ListLeases', 1016, ListLeasesRequest, ListLeasesResponse),
+  RaiseRevision: api('RaiseRevision', 1017, RaiseRevisionRequest, RaiseRevisionResponse),
+  DescribeLock: peerApi('DescribeLock', 1018, DescribeLockRequest, DescribeLockResponse),
 
   // Schema registry: 1020 to 1029.
 

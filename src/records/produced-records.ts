@@ -2,6 +2,8 @@
  * Validates the records of a produced batch, compressed or not, and converts them to the topic's codec. Synchronous and pure;
  * jobs and results are plain data, so that the broker can run large jobs on another thread.
  */
+import { readConditions } from './append-conditions.ts'
+import type { AppendConditions } from './append-conditions.ts'
 import { BATCH_HEADER_BYTES, codecId } from './batch-header.ts'
 import type { BatchHeader } from './batch-header.ts'
 import { CodecSet } from './compression/codec-set.ts'
@@ -21,6 +23,8 @@ export interface RecordsJob {
   readonly rules: RecordRules
   /** Null: the batch keeps its codec. */
   readonly recompression: Recompression | null
+  /** The condition headers to read, as `CHECKS_*` bits. Default: none. */
+  readonly checks?: number
 }
 
 export interface Recompression {
@@ -37,6 +41,8 @@ export interface ValidRecords {
   readonly maxTimestamp: number
   readonly uncompressedBytes: number
   readonly recompressed: { readonly codecId: number; readonly block: Uint8Array } | null
+  /** Set if the job has `checks`. */
+  readonly conditions?: AppendConditions | undefined
 }
 
 export type RecordsResult = ValidRecords | Rejection
@@ -70,7 +76,10 @@ export class RecordsValidator {
   }
 
   /** As `run`. @returns Null if the records decompress to more than `bytesMax`. */
-  runWithin({ batch, header, rules, recompression }: RecordsJob, bytesMax: number): RecordsResult | null {
+  runWithin(
+    { batch, header, rules, recompression, checks = 0 }: RecordsJob,
+    bytesMax: number,
+  ): RecordsResult | null {
     const decoder = this.#decoders.getFor(header.attributes)
     let bytes = batch
     let start = BATCH_HEADER_BYTES
@@ -88,8 +97,11 @@ export class RecordsValidator {
     }
     const maxTimestamp = walkRecords(bytes, start, header, rules)
     if (typeof maxTimestamp !== 'number') return maxTimestamp
+    const conditions = checks === 0 ? undefined : readConditions(bytes, start, header.recordCount, checks)
+    if (conditions !== undefined && 'error' in conditions) return conditions
     const uncompressedBytes = bytes.length - start
-    if (recompression === null) return { kind: 'valid', maxTimestamp, uncompressedBytes, recompressed: null }
+    if (recompression === null)
+      return { kind: 'valid', maxTimestamp, uncompressedBytes, recompressed: null, conditions }
 
     if (uncompressedBytes > bytesMax) return null
     const records = bytes.subarray(start)
@@ -104,7 +116,7 @@ export class RecordsValidator {
     }
     // A copy: the block can be a view of a far larger buffer, all of which would be cloned between threads.
     const recompressed = { codecId: recompression.codecId, block: new Uint8Array(block) }
-    return { kind: 'valid', maxTimestamp, uncompressedBytes, recompressed }
+    return { kind: 'valid', maxTimestamp, uncompressedBytes, recompressed, conditions }
   }
 
   #missingDecoder({ header }: RecordsJob): CodecName | null {

@@ -5,10 +5,12 @@ import { clientApiList } from '../../src/protocol/apis.ts'
 import { startSecured } from './support.ts'
 import { casesFor, GOLDEN, GRANTS, walk } from './walk.ts'
 
-it('walks every API but those of the login and DrainBroker, which Kafka lacks', () => {
+it('walks every API but those of the login and those that Kafka lacks', () => {
   const walked = Object.keys(casesFor({})).map((title) => title.split(' ')[0])
-  const missing = clientApiList.map(({ name }) => name).filter((name) => !walked.includes(name))
-  expect(missing).toEqual(['SaslHandshake', 'SaslAuthenticate', 'DrainBroker'])
+  const missing = clientApiList
+    .filter(({ key, name }) => key < 1000 && !walked.includes(name))
+    .map(({ name }) => name)
+  expect(missing).toEqual(['SaslHandshake', 'SaslAuthenticate'])
 })
 
 it.each(['tcp', 'websocket', 'forwarded'])(

@@ -62,6 +62,8 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'FetchRequest.topics.partitions.durableOffset':
     'What a follower has made durable; between our brokers only',
   'FetchRequest.topics.partitions.isFull': 'Whether a follower finds no room; between our brokers only',
+  'ProduceRequest.topicData.partitionData.requiredChecks':
+    'The condition headers that the topic must enforce',
   'FetchRequest.inFlightCount': 'Which responses a follower has received; between our brokers only',
   'DescribeLogDirsRequest.brokerId':
     'Whose directories, where all brokers have one address; Kafka answers for the broker that is asked',

@@ -16,6 +16,8 @@ const DEVIATIONS = [
   'AlterPartition, BrokerRegistration and BrokerHeartbeat are served only in the versions that Millrace releases send. Nodes [negotiate versions](peers.md#version-negotiation).',
   'BrokerHeartbeat version 1 has Millrace-specific tagged fields: `openedMetadataOffset`, `isDiskStalled` and `diskSyncMs` (tags 30 to 32).',
   'Fetch version 18 has Millrace-specific tagged fields for replication: `inFlightCount` (tag 30) and, per partition, `durableOffset` (tag 30) and `isFull` (tag 31).',
+  'Produce requests have a Millrace-specific tagged field for each partition, `requiredChecks` (tag 30): bit 0 requires `conditional.append.enable`, and bit 1 `fencing.lock`.',
+  'FindCoordinator key type 100 names the coordinator of the key store, which serves the APIs from 1010 to 1018.',
   'DescribeShareGroupOffsets responses have Millrace-specific tagged fields for each partition: `acquiredCount`, `delayedCount`, `deadLetterPendingCount`, `deadLetteredCount` and `deadLetterError` (tags 30 to 34).',
   'OpenShareState and WriteShareState replace the share coordinator APIs of Kafka (83 to 87). See [Share group design](share-design.md).',
   'DescribeLogDirs, ListGroups, ShareFetch and ShareAcknowledge requests have a Millrace-specific tagged field, `brokerId` (tag 30). It lets a WebSocket client select a broker when all brokers share one address.',

@@ -1,6 +1,7 @@
 /** Decides what a client may do, from the settings, the ACLs in this broker's metadata and the scope of the client's token. */
 import type { Clock, LogFields, Logger } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
 import { CLUSTER_NAME } from '../../security/acl.ts'
 import type { AclIndex, OperationName, ResourceTypeName } from '../../security/acl.ts'
 import { AuditLog } from '../../security/audit.ts'
@@ -124,6 +125,16 @@ export class Access {
     for (const name of representativeTopics(acls, subject))
       if ((this.#byAcls('TOPIC', name) & write) !== 0) return true
     return false
+  }
+
+  /** As `check`, for any key of the key store, existing or not. Linear in the number of ACLs unless all keys are allowed. */
+  checkSomeKey(operation: OperationName): boolean {
+    const { acls, subject, scope } = this.#options
+    const isAllowed = (name: string): boolean =>
+      name.startsWith(KEY_RESOURCE_PREFIX) && this.allows(operation, 'TOPIC', name)
+    if (isAllowed(KEY_RESOURCE_PREFIX) || scope?.topics.some(isAllowed) === true) return true
+    for (const name of representativeTopics(acls, subject)) if (isAllowed(name)) return true
+    return this.check(operation, 'TOPIC', KEY_RESOURCE_PREFIX)
   }
 
   #byAcls(type: ResourceTypeName, name: string): number {

@@ -13,7 +13,7 @@ function memoryConfig(name: string, subject: string): ConfigDefinition<number> {
 export const limitSettingsShape = {
   stateBytesMax: memoryConfig(
     'memory.state.max.bytes',
-    'Memory for groups, committed offsets, transactional IDs, share sessions, producers and log segments.',
+    'Memory for groups, committed offsets, transactional IDs, keys, share sessions, producers and log segments.',
   ),
   inFlightBytesMax: memoryConfig(
     'memory.in.flight.max.bytes',

@@ -25,6 +25,7 @@ import { tlsSettingsShape } from './tls-settings.ts'
 import { saslSettingsShape } from './sasl-settings.ts'
 import { authorizationSettingsShape } from './authorization-settings.ts'
 import { limitSettingsShape } from './limit-settings.ts'
+import { keySettingsShape } from './key-settings.ts'
 
 const MIB = 1_048_576
 const MINUTE_MS = 60_000
@@ -365,6 +366,7 @@ export const staticConfigShape = {
     documentation: 'How long a partition keeps the state of an idle idempotent producer.',
   }),
   ...transactionSettingsShape,
+  ...keySettingsShape,
   ...diskSettingsShape,
   ...scrubSettingsShape,
   ...saslSettingsShape,

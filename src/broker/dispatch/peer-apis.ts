@@ -50,7 +50,10 @@ const PEER_APIS: Readonly<Record<RequestPurpose, PeerHandlers>> = {
   },
   forward: { Forward: (_services, request, from) => answerForwarded(from.forwardedServices, request, from) },
   markers: { WriteTxnMarkers: (services, request) => writeMarkers(services, request) },
-  verification: { AddPartitionsToTxn: handleAddPartitionsToTxn },
+  verification: {
+    AddPartitionsToTxn: handleAddPartitionsToTxn,
+    DescribeLock: ({ keys }, { name }) => keys.describeLockHere(name),
+  },
   offsets: { ListOffsets: handleListOffsets },
   cut: {
     HoldCommits: ({ cuts }, request) => cuts.participant.holdCommits(request),

@@ -31,6 +31,7 @@ export function forwardingBetween(services: BrokerServices, peers: Peers) {
     partitions,
     findCoordinator,
     findTransactionCoordinator: (id: string) => services.transactions.findCoordinator(id),
+    findKeyCoordinator: () => services.keys.findCoordinator(),
     hasSharedAddress: config.webSocketAddress !== null,
   }
   const routeFor = (context: RequestContext, api: string): RoutePorts => {

@@ -17,7 +17,7 @@ export interface ApiDeclaration<K extends ClientApiName> {
    * Consecutive requests of one connection with the same value, other than `none`, are in flight together. Their handlers
    * must apply them in the order in which they start.
    */
-  readonly pipelining: 'none' | 'record-writes' | 'group-writes'
+  readonly pipelining: 'none' | 'record-writes' | 'group-writes' | 'key-requests'
   /** How a WebSocket client's request reaches the broker that must handle it. Null: any broker can handle it. */
   readonly forwarding: Forwarding<K> | null
 }

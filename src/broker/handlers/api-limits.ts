@@ -172,6 +172,20 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   },
   ListTransactions: BY_STATE,
 
+  // The handler of ChangeKeys charges the state. A pipelined response holds the stored value until it is sent.
+  GetKey: { ...BY_STATE, workBytes: ({ key }, services) => valueBytes(services, key) },
+  ListKeys: BY_STATE,
+  ChangeKeys: {
+    ...BY_STATE,
+    workBytes: ({ conditions }, services) =>
+      conditions.reduce((most, { key }) => Math.max(most, valueBytes(services, key)), 0),
+  },
+  WatchKeys: BY_STATE,
+  RenewLeases: BY_REQUEST,
+  RevokeLease: FIXED,
+  ListLeases: BY_STATE,
+  RaiseRevision: FIXED,
+
   DescribeAcls: BY_STATE,
   CreateAcls: BY_REQUEST,
   DeleteAcls: BY_STATE,
@@ -228,6 +242,11 @@ export function responseSizeMax(api: ClientApiName, requestBytes: number, config
       // The first batch is returned whatever its size.
       return config.responseSizeMax + config.fetchBytesMax + config.messageBytesMax
   }
+}
+
+function valueBytes({ keys }: BrokerServices, key: string): number {
+  const shard = keys.findShard()
+  return typeof shard === 'string' ? 0 : (shard.store.find(key)?.value.length ?? 0)
 }
 
 function group(key: string, addsPart = false): RetainedItem[] {

@@ -59,6 +59,7 @@ const CHANGES: { readonly [K in ApiName]?: ListChanges<K> } = {
   RemoveRaftVoter: ({ voterId }, { errorCode }) => [{ voterId, errorCode }],
   UnregisterBroker: ({ brokerId }, { errorCode }) => [{ brokerId, errorCode }],
   DrainBroker: ({ brokerId }, { errorCode }) => [{ brokerId, errorCode }],
+  RaiseRevision: ({ revision }, { errorCode }) => [{ revision, errorCode }],
   UpdateFeatures: ({ featureUpdates }, { errorCode }) =>
     featureUpdates.map(({ feature, maxVersionLevel }) => ({
       feature,

@@ -13,6 +13,7 @@ import { describeQuorumApi } from './cluster/describe-quorum.ts'
 import { incrementalAlterConfigsApi } from './cluster/incremental-alter-configs.ts'
 import { listConfigResourcesApi } from './cluster/list-config-resources.ts'
 import { coordinatorApis } from './groups/coordinator-apis.ts'
+import { keyApis } from './keys/key-apis.ts'
 import { deleteRecordsApi } from './records/delete-records.ts'
 import { fetchApi } from './records/fetch.ts'
 import { listOffsetsApi } from './records/list-offsets.ts'
@@ -32,6 +33,7 @@ const declarations: ApiDeclarations<ClientApiName> = {
   ...coordinatorApis,
   ...shareApis,
   ...transactionApis,
+  ...keyApis,
   ...authenticationApis,
   ...controllerApis,
   ApiVersions: apiVersionsApi,

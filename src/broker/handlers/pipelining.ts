@@ -11,7 +11,7 @@ import type { ClientApiName } from '../../protocol/apis.ts'
 import type { OverlapKind } from '../../rpc/server-channel.ts'
 import { declarationOf } from './index.ts'
 
-const KINDS = { none: null, 'record-writes': 1, 'group-writes': 2 } as const
+const KINDS = { none: null, 'record-writes': 1, 'group-writes': 2, 'key-requests': 3 } as const
 
 const KINDS_BY_KEY = new Map<number, OverlapKind | null>(
   clientApiList.map(({ key, name }) => [key, KINDS[declarationOf(name).pipelining]]),

@@ -10,9 +10,11 @@ import { clusterFields } from './topics/metadata.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 
 /** APIs that change nothing. */
-const READS = /^(Fetch|Metadata|FindCoordinator|OffsetFetch|OffsetForLeaderEpoch|List.*|.*Describe.*)$/
-/** APIs of a group or transaction coordinator, whose clients take REQUEST_TIMED_OUT as fatal. */
-const COORDINATED = /Group|Heartbeat|Txn|Transactions|^Offset(Commit|Fetch|Delete)$|^InitProducerId$/
+const READS =
+  /^(Fetch|Metadata|FindCoordinator|OffsetFetch|OffsetForLeaderEpoch|GetKey|WatchKeys|List.*|.*Describe.*)$/
+/** APIs of a coordinator, whose clients do not retry REQUEST_TIMED_OUT. */
+const COORDINATED =
+  /Group|Heartbeat|Key|Lease|Revision|Txn|Transactions|^Offset(Commit|Fetch|Delete)$|^InitProducerId$/
 
 /** Codes that clients retry silently. librdkafka passes REQUEST_TIMED_OUT in a Fetch to the application. */
 const RETRY_ERRORS: { readonly [K in ClientApiName]?: ErrorName } = {

@@ -20,6 +20,7 @@ export interface RoutePorts {
   /** The broker that coordinates a group, if that is known. */
   readonly findCoordinator: (groupId: string) => number | null
   readonly findTransactionCoordinator: (transactionalId: string) => number | null
+  readonly findKeyCoordinator: () => number | null
   /** WebSocket clients know one address for all brokers, so they cannot query each. */
   readonly hasSharedAddress: boolean
   /** Topics that the client cannot access are routed like missing ones, so that the route does not reveal them. */

@@ -19,6 +19,8 @@ import { RequestDurations } from './request-metrics.ts'
 import type { ScrapeSample } from './scrape-sampler.ts'
 import { transactionFamilies } from './transaction-metrics.ts'
 import type { TransactionSources } from './transaction-metrics.ts'
+import type { KeyCoordination } from '../keys/key-coordination.ts'
+import { keyFamilies } from '../keys/key-metrics.ts'
 
 /** Running totals since the start; plain numbers, bumped where things happen. */
 export class BrokerCounters {
@@ -46,6 +48,7 @@ export interface MetricsSources {
   readonly hasDirectoryFailed: boolean
   readonly groups: GroupCensus
   readonly transactions: TransactionSources
+  readonly keys: Pick<KeyCoordination, 'findShard'>
   readonly findPartition: (topic: string, index: number) => Partition | null
   /** Null omits the metrics that need I/O. */
   readonly sample: ScrapeSample | null
@@ -73,6 +76,7 @@ export function renderMetrics(sources: MetricsSources): string {
     ...(monitor === undefined ? [] : processFamilies(monitor)),
     ...groupFamilies(sources.groups, findEnd),
     ...transactionFamilies(sources.transactions),
+    ...keyFamilies(sources.keys),
     ...topicFamilies(sources),
   ]
     .map(renderFamily)

@@ -7,12 +7,15 @@ import type { ShareCoordination } from '../share/share-coordination.ts'
 import type { TransactionCoordination } from '../transactions/transaction-coordination.ts'
 import type { StateKind } from './ledger.ts'
 import { slotsPerUser } from '../authorization/restricted-user.ts'
+import type { KeyStore } from '../../coordinator/keys/key-store.ts'
+import type { KeyCoordination } from '../keys/key-coordination.ts'
 
 export interface StateSources {
   readonly config: BrokerConfig
   readonly groups: GroupCoordination
   readonly transactions: TransactionCoordination
   readonly shares: ShareCoordination
+  readonly keys: KeyCoordination
   readonly partitions: PartitionRegistry
 }
 
@@ -24,14 +27,15 @@ const PRODUCER_BYTES = 640
 const ABORTED_BYTES = 128
 const USUAL_LOG_BYTES = 4 * SEGMENT_BYTES
 
-export type StateKindName = 'group' | 'transaction' | 'shareSession' | 'sharePartitions'
+export type StateKindName = 'group' | 'transaction' | 'shareSession' | 'sharePartitions' | 'keys'
 
-/** Share sessions are keyed by `shareSessionKey`, the rest by group or transactional ID. */
+/** Share sessions are keyed by `shareSessionKey`, keys and leases by user, the rest by group or transactional ID. */
 export function stateKinds({
   config,
   groups,
   transactions,
   shares,
+  keys,
 }: StateSources): Readonly<Record<StateKindName, StateKind<string>>> {
   return {
     group: {
@@ -51,6 +55,19 @@ export function stateKinds({
       sizeOf: (groupId) => shares.loadedCount(groupId) * SHARE_PARTITION_BYTES + shares.stateBytes(groupId),
       keys: () => [],
     },
+    keys: keysByUser(keys, config.keysBytesMax),
+  }
+}
+
+function keysByUser(coordination: KeyCoordination, bytesMax: number): StateKind<string> {
+  const store = (): KeyStore | null => {
+    const shard = coordination.findShard()
+    return typeof shard === 'string' ? null : shard.store
+  }
+  return {
+    sizeOf: (user) => store()?.bytesByUser.get(user) ?? 0,
+    keys: () => store()?.bytesByUser.keys() ?? [],
+    isCrowded: () => (store()?.bytes ?? 0) > bytesMax * 0.75,
   }
 }
 

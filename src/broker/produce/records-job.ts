@@ -4,6 +4,7 @@ import { codecId } from '../../records/batch-header.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
 import type { Recompression, RecordsJob } from '../../records/produced-records.ts'
+import { checksOf } from './conditional-append.ts'
 
 export function recordsJob(
   batch: Uint8Array,
@@ -17,7 +18,7 @@ export function recordsJob(
     timestampMsMax: nowMs + config.messageTimestampAfterMaxMs,
     requiresKeys: config.cleanupPolicy.includes('compact'),
   }
-  return { batch, header, rules, recompression: recompressionOf(header, config) }
+  return { batch, header, rules, recompression: recompressionOf(header, config), checks: checksOf(config) }
 }
 
 /** As in Kafka, a batch that already has the topic's codec is kept, whatever its level. */

@@ -105,7 +105,7 @@ export class ShareLinks {
       transactionalId: null,
       acks: ACKS_ALL,
       timeoutMs: PRODUCE_TIMEOUT_MS,
-      topicData: [{ name, topicId: topic.id, partitionData: [{ index, records }] }],
+      topicData: [{ name, topicId: topic.id, partitionData: [{ index, records, requiredChecks: 0 }] }],
     })
     const code = response?.responses[0]?.partitionResponses[0]?.errorCode
     return code === undefined ? 'REQUEST_TIMED_OUT' : errorByCode(code).name

@@ -369,6 +369,10 @@ export class ReadyLink {
     )
   }
 
+  serves(api: ApiName): boolean {
+    return this.#versions.has(apis[api].key)
+  }
+
   /** Sends at once; see `BrokerLink.request`. */
   async request<A extends ApiName>(
     api: A,

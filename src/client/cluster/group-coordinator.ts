@@ -12,9 +12,10 @@ import { abortable, pause } from '../backoff.ts'
 import type { ReadyLink, RequestOptions } from './broker-link.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { Cluster, Purpose } from './cluster.ts'
+import { KEY_STORE_KEY_TYPE } from '../../protocol/key-limits.ts'
 
 /** Key types of FindCoordinator. */
-const KEY_TYPES = { group: 0, 'transactional ID': 1 } as const
+const KEY_TYPES = { group: 0, 'transactional ID': 1, 'key store': KEY_STORE_KEY_TYPE } as const
 export type CoordinatorKind = keyof typeof KEY_TYPES
 /** The first version of FindCoordinator that takes several keys, and only that form. */
 const KEYS_SINCE_VERSION = 4
@@ -64,7 +65,7 @@ export class GroupCoordinator {
     try {
       const link = this.#cluster.findLink(nodeId, purpose)
       if (link === null) {
-        const message = `Cannot send ${api}: the metadata does not list broker ${nodeId}, which coordinates ${this.#kind} '${this.groupId}'`
+        const message = `Cannot send ${api}: the metadata does not list broker ${nodeId}, which coordinates ${this.#subject}`
         throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true })
       }
       const ready = await link.unthrottled(`Cannot send ${api}`, options.signal)
@@ -111,6 +112,10 @@ export class GroupCoordinator {
     }
   }
 
+  get #subject(): string {
+    return this.#kind === 'key store' ? 'the key store' : `${this.#kind} '${this.groupId}'`
+  }
+
   #forget(nodeId: number): void {
     if (this.#nodeId === nodeId) this.#nodeId = null
   }
@@ -123,15 +128,18 @@ export class GroupCoordinator {
 
   async #ask(): Promise<number> {
     const { groupId } = this
-    const attempted = `Cannot find the coordinator of ${this.#kind} '${groupId}'`
+    const attempted = `Cannot find the coordinator of ${this.#subject}`
     const keyType = KEY_TYPES[this.#kind]
     const answer = await askAnyBroker(
       this.#cluster,
       'FindCoordinator',
-      (ready) =>
-        ready.version('FindCoordinator') >= KEYS_SINCE_VERSION
+      (ready) => {
+        // Throws a clearer error than that of a broker that does not know the key type.
+        if (this.#kind === 'key store') ready.version('ChangeKeys')
+        return ready.version('FindCoordinator') >= KEYS_SINCE_VERSION
           ? { keyType, coordinatorKeys: [groupId] }
-          : { keyType, key: groupId },
+          : { keyType, key: groupId }
+      },
       {},
     )
     const found = answer.coordinators[0] ?? answer

@@ -24,10 +24,15 @@ import type { ProducerBatch } from './producer-batch.ts'
 import type { IdentitySource } from './producer-identity.ts'
 import type { ProducerConfig } from './producer-options.ts'
 import { isDenial } from '../cluster/denial.ts'
+import { conditionError, successorError } from './condition-errors.ts'
+import { successorsOf } from './send-conditions.ts'
 
 export const NO_OFFSET = -1
 
-type OutcomeConfig = Pick<ProducerConfig<never, never>, 'acks' | 'deliveryTimeoutMs' | 'transactions'>
+type OutcomeConfig = Pick<
+  ProducerConfig<never, never>,
+  'acks' | 'deliveryTimeoutMs' | 'idempotent' | 'transactions'
+>
 
 interface OutcomePorts {
   readonly pool: BuilderPool
@@ -105,7 +110,7 @@ export class BatchOutcomes {
         return outcome.isAboutLeader
       case 'final':
         batch.mayBeInLog ||= outcome.mayBeInLog
-        this.fail(queue, batch, error())
+        this.fail(queue, batch, conditionError(batch, one.errorMessage, this.#config.idempotent) ?? error())
         return false
     }
   }
@@ -144,6 +149,10 @@ export class BatchOutcomes {
   }
 
   #again(queue: PartitionQueue, batch: ProducerBatch): void {
+    if (batch.predecessorFailure !== null && !batch.mayBeInLog) {
+      this.fail(queue, batch, batch.predecessorFailure)
+      return
+    }
     queue.retry(batch)
     this.#ports.onRequeued(queue)
   }
@@ -160,7 +169,7 @@ export class BatchOutcomes {
   #tooLarge(queue: PartitionQueue, batch: ProducerBatch, error: ClientError): void {
     // In a transaction, halves of a batch that was written after all are out of sequence, which aborts it.
     const mayDuplicate = batch.mayBeInLog && this.#config.transactions === null
-    if (batch.recordCount < 2 || mayDuplicate) {
+    if (batch.recordCount < 2 || mayDuplicate || batch.isAtomic) {
       this.fail(queue, batch, error)
       return
     }
@@ -170,10 +179,22 @@ export class BatchOutcomes {
   }
 
   fail(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
-    queue.drop(batch)
-    batch.fail(error)
-    this.#ports.onFailed(error)
-    this.#ports.onSettled(batch, false)
+    // A caller's list of batches may include a successor that has failed with its predecessor.
+    if (batch.predecessorFailure !== null && !queue.batches().includes(batch)) return
+    const successors = successorsOf(queue, batch)
+    const unsent = new Set(successors.length === 0 ? [] : queue.unsent())
+    const failed = [batch]
+    for (const successor of successors) {
+      successor.predecessorFailure ??= successorError(successor, error)
+      if (unsent.has(successor) && !successor.mayBeInLog) failed.push(successor)
+    }
+    // First, because a settled batch lets waiting records in, which must not join a failed one.
+    for (const each of failed) queue.drop(each)
+    for (const each of failed) {
+      each.fail(each === batch ? error : each.predecessorFailure!)
+      this.#ports.onFailed(error)
+      this.#ports.onSettled(each, false)
+    }
   }
 
   /** Fails what waited too long and is not in flight: at the very time for which the sender has the timer set. */

@@ -6,6 +6,8 @@ import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { decodeRecords } from '../../records/record-reader.ts'
 import type { BuilderPool } from './builder-pool.ts'
 import { ProducerBatch } from './producer-batch.ts'
+import { withConditions } from './send-conditions.ts'
+import { NO_CONDITION } from '../../records/append-conditions.ts'
 
 /** @param batch - Sealed, of at least two records, never appended by a broker. Its waiters move to the halves. */
 export function splitBatch(
@@ -20,7 +22,10 @@ export function splitBatch(
   let index = 0
   for (const record of decodeRecords(batch.bytes!, codecs, { checksCrc: false })) {
     const half = index < splitIndex ? head : tail
-    half.builder.append(record)
+    const startsTail = index === splitIndex && batch.expectedOffset !== NO_CONDITION
+    half.builder.append(
+      startsTail ? withConditions(record, batch.expectedOffset + index, batch.token, true) : record,
+    )
     half.recordCount++
     index++
   }
@@ -34,6 +39,8 @@ export function splitBatch(
     half.baseSequence = batch.baseSequence < 0 ? -1 : (batch.baseSequence + firstIndex) % 0x8000_0000
     half.attemptCount = batch.attemptCount
     half.mayBeInLog = batch.mayBeInLog
+    half.token = batch.token
+    if (batch.expectedOffset !== NO_CONDITION) half.expectedOffset = batch.expectedOffset + firstIndex
   }
   batch.moveWaiters(head, tail, splitIndex)
   return [head, tail]

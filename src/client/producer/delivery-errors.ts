@@ -81,3 +81,9 @@ export function deliveryDenied(batch: ProducerBatch, cause: ClientError): Client
   const message = `Cannot confirm the write of ${describeBatch(batch)}: a response was lost, and the retry was denied. ${cause.message}`
   return new ClientError('CLIENT_DELIVERY_UNKNOWN', message, options)
 }
+
+/** Such a broker would append the batch without checking it. */
+export function conditionsUnsupported(batch: ProducerBatch): ClientError {
+  const message = `Cannot write ${describeBatch(batch)} with expectedOffset or token: the broker does not support them`
+  return new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message, locationOf(batch))
+}

@@ -7,6 +7,7 @@
 import { Deque } from '../../base/deque.ts'
 import type { SendGroup } from './producer-batch.ts'
 import type { Delivery, ProducerRecord } from './producer-options.ts'
+import type { SendConditions } from './send-conditions.ts'
 
 /** The records of one `send` or `sendAll`, of one topic when they are in line. */
 export interface Waiting<K, V> {
@@ -17,6 +18,7 @@ export interface Waiting<K, V> {
   readonly resolve: ((delivery: Delivery) => void) | null
   readonly reject: ((error: Error) => void) | null
   readonly outcome: Promise<unknown>
+  readonly conditions: SendConditions | null
   /** When waiting ends, on the monotonic clock. */
   readonly deadlineMs: number
 }

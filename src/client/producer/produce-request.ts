@@ -78,7 +78,11 @@ export class ProduceRequest {
     const topicData = this.#topics.map(({ name, topicId, sent }) => ({
       name,
       topicId,
-      partitionData: sent.map(({ batch }) => ({ index: batch.partition, records: batch.bytes! })),
+      partitionData: sent.map(({ batch }) => ({
+        index: batch.partition,
+        records: batch.bytes!,
+        requiredChecks: batch.requiredChecks,
+      })),
     }))
     return { transactionalId, acks, timeoutMs, topicData }
   }

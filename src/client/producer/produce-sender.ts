@@ -17,7 +17,7 @@ import type { BrokerLink } from '../cluster/broker-link.ts'
 import type { BuilderPool } from './builder-pool.ts'
 import { toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { deliveryUnknown, noLeader } from './delivery-errors.ts'
+import { conditionsUnsupported, deliveryUnknown, noLeader } from './delivery-errors.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProduceAnswer } from './produce-request.ts'
 import { ProduceRequest } from './produce-request.ts'
@@ -214,6 +214,10 @@ export class ProduceSender {
       this.#connect(target)
       return expiresAtMs
     }
+    if (batch.requiredChecks !== 0 && !ready.serves('ChangeKeys')) {
+      this.#outcomes.fail(queue, batch, conditionsUnsupported(batch))
+      return nowMs
+    }
     const throttleMs = ready.throttleMs()
     if (throttleMs > 0) return Math.min(nowMs + throttleMs, expiresAtMs)
     if (ready.channel.isCongested) return expiresAtMs
@@ -374,6 +378,11 @@ export class ProduceSender {
         if (!this.#isClosed) this.failAll(toError(thrown))
       },
     )
+  }
+
+  /** Fails a batch that has not been sent. */
+  fail(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
+    this.#outcomes.fail(queue, batch, error)
   }
 
   /** Fails everything that waits to be sent; what is in flight gets its answer. */

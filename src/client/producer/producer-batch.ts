@@ -9,6 +9,7 @@
 import { ClientError, errorAt } from '../client-error.ts'
 import type { BatchBuilder } from '../../records/batch-builder.ts'
 import type { DeliveredRange, Delivery } from './producer-options.ts'
+import { CHECKS_OFFSET, CHECKS_TOKEN, NO_CONDITION } from '../../records/append-conditions.ts'
 
 /** Who a batch is numbered by; the sequence counts per partition. */
 export interface ProducerIdentity {
@@ -99,6 +100,13 @@ export class ProducerBatch {
   /** Who waited was told. */
   hasOutcome = false
   hasFailed = false
+  /** The offset that its first record must get, and the fencing token of all its records. */
+  expectedOffset = NO_CONDITION
+  token = NO_CONDITION
+  /** It holds a conditional `sendAll`, and must not be split. */
+  isAtomic = false
+  /** The failure of the batch at whose end this one expects to be appended. It must not land behind another writer's records. */
+  predecessorFailure: Error | null = null
   #firstWaiter: Waiter | null = null
   #lastWaiter: Waiter | null = null
   #shares: GroupShare[] | null = null
@@ -114,6 +122,14 @@ export class ProducerBatch {
   /** Bytes of the batch: exact once it is sealed, before compression until then. */
   get sizeBytes(): number {
     return this.bytes?.length ?? this.builder.sizeBytes
+  }
+
+  /** The headers that the broker must enforce, as `CHECKS_*` bits. */
+  get requiredChecks(): number {
+    return (
+      (this.expectedOffset === NO_CONDITION ? 0 : CHECKS_OFFSET) |
+      (this.token === NO_CONDITION ? 0 : CHECKS_TOKEN)
+    )
   }
 
   /** Notes who waits for the record with this index alone. */

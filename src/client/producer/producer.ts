@@ -18,11 +18,24 @@ import { isSendTraced, traceSend } from './send-tracing.ts'
 import { TransactionManager } from './transaction/transaction-manager.ts'
 import { TransactionSession } from './transaction/transaction-session.ts'
 import type { Transaction } from './transaction/transaction.ts'
+import { conditionsOf, spreadError } from './send-conditions.ts'
+import type { SendConditions } from './send-conditions.ts'
 
-/** Options of `send`, `sendAll` and `flush`. */
+/** Options of `flush`. */
 export interface SendOptions {
   /** Stops waiting. A record that is already in a batch may still be written. */
   readonly signal?: AbortSignal | undefined
+}
+
+/** Options of `send` and `sendAll`. */
+export interface WriteOptions extends SendOptions {
+  /**
+   * Writes only if the first record gets this offset, and otherwise fails with an `OffsetConflictError`. The records of a
+   * `sendAll` are then written atomically. The topic needs `conditional.append.enable=true`.
+   */
+  readonly expectedOffset?: number | undefined
+  /** The token of the lock that the topic names in `fencing.lock`. A stale one fails with a `FencedError`. */
+  readonly token?: number | undefined
 }
 
 /** Writes records to topics, in call order within each partition. Create one with `client.producer()`. */
@@ -78,40 +91,53 @@ export class Producer<K = Payload, V = Payload> {
    *   `CLIENT_DELIVERY_TIMED_OUT`, `CLIENT_DELIVERY_UNKNOWN`, `CLIENT_CANNOT_CONNECT`, `CLIENT_BAD_ARGUMENT`, `CLIENT_BAD_FORMAT`,
    *   `CLIENT_ABORTED`, `CLIENT_CLOSED`; or a Kafka error such as `MESSAGE_TOO_LARGE` or `UNKNOWN_TOPIC_OR_PARTITION`.
    */
-  send(record: ProducerRecord<K, V>, { signal }: SendOptions = {}): Promise<Delivery> {
-    return this.#transactions === null ? this.#send(record, signal) : Promise.reject(outsideTransaction())
+  send(record: ProducerRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
+    return this.#transactions === null ? this.#send(record, options) : Promise.reject(outsideTransaction())
   }
 
-  #send(record: ProducerRecord<K, V>, signal?: AbortSignal): Promise<Delivery> {
+  #send(record: ProducerRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
+    const { signal } = options
     const error = recordFault(record) ?? this.#stateError(signal)
     if (error !== null) return Promise.reject(error)
+    const conditions = conditionsOf(options, 1)
+    if (conditions instanceof ClientError) return Promise.reject(conditions)
     this.#fields.check(record)
-    return isSendTraced() ? this.#sendTraced(record, signal) : this.#accumulator.add(record, signal)
+    return isSendTraced()
+      ? this.#sendTraced(record, signal, conditions)
+      : this.#accumulator.add(record, signal, conditions)
   }
 
   /**
-   * Sends many records with one promise, which is faster than calling `send` for each. It is not atomic.
+   * Sends many records with one promise, which is faster than calling `send` for each. It is atomic only with
+   * `expectedOffset`.
    *
    * @returns The offset ranges of the records. Within a partition, they keep the order given.
    * @throws {ClientError} The first failure, as for `send`, after every record is acknowledged or has failed.
    */
   sendAll(
     records: readonly ProducerRecord<K, V>[],
-    { signal }: SendOptions = {},
+    options: WriteOptions = {},
   ): Promise<readonly DeliveredRange[]> {
-    return this.#transactions === null ? this.#sendAll(records, signal) : Promise.reject(outsideTransaction())
+    return this.#transactions === null
+      ? this.#sendAll(records, options)
+      : Promise.reject(outsideTransaction())
   }
 
   #sendAll(
     records: readonly ProducerRecord<K, V>[],
-    signal?: AbortSignal,
+    options: WriteOptions = {},
   ): Promise<readonly DeliveredRange[]> {
+    const { signal } = options
     const error = recordsFault(records) ?? this.#stateError(signal)
     if (error !== null) return Promise.reject(error)
+    const conditions = conditionsOf(options, records.length)
+    if (conditions instanceof ClientError) return Promise.reject(conditions)
+    if (conditions?.isAtomic === true && records.some(({ topic }) => topic !== records[0]!.topic))
+      return Promise.reject(spreadError())
     for (const record of records) this.#fields.check(record)
-    if (!isSendTraced() || records.length === 0) return this.#accumulator.addAll(records, signal)
+    if (!isSendTraced() || records.length === 0) return this.#accumulator.addAll(records, signal, conditions)
     return traceSend(this.#cluster.config.clientId, records, (traced) =>
-      this.#accumulator.addAll(traced, signal),
+      this.#accumulator.addAll(traced, signal, conditions),
     )
   }
 
@@ -226,9 +252,13 @@ export class Producer<K = Payload, V = Payload> {
   }
 
   /** A separate method, so that an untraced `send` allocates no closure context. */
-  #sendTraced(record: ProducerRecord<K, V>, signal: AbortSignal | undefined): Promise<Delivery> {
+  #sendTraced(
+    record: ProducerRecord<K, V>,
+    signal: AbortSignal | undefined,
+    conditions: SendConditions | null,
+  ): Promise<Delivery> {
     return traceSend(this.#cluster.config.clientId, [record], ([traced]) =>
-      this.#accumulator.add(traced!, signal),
+      this.#accumulator.add(traced!, signal, conditions),
     )
   }
 

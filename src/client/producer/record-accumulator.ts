@@ -29,6 +29,9 @@ import { TopicSlot } from './topic-slot.ts'
 import type { Waiting } from './pending-records.ts'
 import { failWaiting, recordsByTopic } from './pending-records.ts'
 import { awaitPartitions } from '../cluster/stale-metadata.ts'
+import { enterBatch, mayJoin, spreadError } from './send-conditions.ts'
+import type { SendConditions } from './send-conditions.ts'
+import { NO_CONDITION } from '../../records/append-conditions.ts'
 
 /** Room that a batch begins with, in bytes; it doubles from there, and its memory is used again. */
 const INITIAL_BATCH_BYTES = 16 * 1024
@@ -98,7 +101,11 @@ export class RecordAccumulator<K, V> {
     this.#sender.schedule()
   }
 
-  add(record: ProducerRecord<K, V>, signal: AbortSignal | undefined): Promise<Delivery> {
+  add(
+    record: ProducerRecord<K, V>,
+    signal: AbortSignal | undefined,
+    conditions: SendConditions | null,
+  ): Promise<Delivery> {
     const promise = new Promise<Delivery>(captureSettlers)
     const resolve = capturedResolve
     const reject = capturedReject
@@ -111,12 +118,13 @@ export class RecordAccumulator<K, V> {
         resolve,
         reject,
         outcome: promise,
+        conditions,
         deadlineMs: this.#lineDeadlineMs(),
       }
       this.#queueUp(slot, waiting, signal)
     } else {
       const nowMs = this.#cluster.ports.clock.wallTimeMs()
-      this.#append(slot, record, nowMs, null, resolve, reject)
+      this.#append(slot, record, nowMs, null, resolve, reject, conditions)
     }
     return signal === undefined
       ? promise
@@ -126,13 +134,14 @@ export class RecordAccumulator<K, V> {
   addAll(
     records: readonly ProducerRecord<K, V>[],
     signal: AbortSignal | undefined,
+    conditions: SendConditions | null,
   ): Promise<readonly DeliveredRange[]> {
     const group = new SendGroup()
     group.expect(records.length)
     const deadlineMs = this.#lineDeadlineMs()
     const outcome = group.promise
     this.#enter(
-      { records, nextIndex: 0, group, resolve: null, reject: null, outcome, deadlineMs },
+      { records, nextIndex: 0, group, resolve: null, reject: null, outcome, conditions, deadlineMs },
       null,
       signal,
     )
@@ -197,16 +206,19 @@ export class RecordAccumulator<K, V> {
    * @param own - The slot whose turn it is: its line does not make it wait. Null for newcomers.
    */
   #enter(waiting: Waiting<K, V>, own: TopicSlot<K, V> | null, signal?: AbortSignal): void {
-    const { records, group, resolve, reject } = waiting
+    const { records, group, resolve, reject, conditions } = waiting
     const nowMs = this.#cluster.ports.clock.wallTimeMs()
     let slot: TopicSlot<K, V> | null = null
     for (; waiting.nextIndex < records.length; waiting.nextIndex++) {
       const record = records[waiting.nextIndex]!
       if (slot?.name !== record.topic) slot = this.#slot(record.topic)
-      if (slot === own ? this.#bufferedBytes >= this.#config.bufferBytesMax : this.#mustWait(slot)) break
-      if (slot.lacks(record.partition) && (own === null || waiting.deadlineMs > slot.verifiedDeadlineMs))
-        break
-      this.#append(slot, record, nowMs, group, resolve, reject)
+      // An atomic send enters its batch in one turn.
+      if (conditions?.isAtomic !== true || waiting.nextIndex === 0) {
+        if (slot === own ? this.#bufferedBytes >= this.#config.bufferBytesMax : this.#mustWait(slot)) break
+        if (slot.lacks(record.partition) && (own === null || waiting.deadlineMs > slot.verifiedDeadlineMs))
+          break
+      }
+      this.#append(slot, record, nowMs, group, resolve, reject, conditions)
     }
     if (waiting.nextIndex < records.length && own === null) this.#queueUpByTopic(waiting, signal)
   }
@@ -342,18 +354,25 @@ export class RecordAccumulator<K, V> {
     group: SendGroup | null,
     resolve: ((delivery: Delivery) => void) | null,
     reject: ((error: Error) => void) | null,
+    conditions: SendConditions | null,
   ): void {
     let queue: PartitionQueue | null = null
     const free = this.#encoder
     this.#encoder = null
     try {
+      if (conditions?.failure) throw conditions.failure
       const encoder = free ?? new RecordEncoder(this.#config)
       const input = encoder.encode(record, nowMs)
-      queue = this.#chooseQueue(slot, record, input.key)
+      queue = this.#chooseQueue(slot, record, input.key, conditions)
       if (this.#isClosed) throw closedError() // by one of these functions
       const { sizeMax } = encoder
-      let batch = queue.open
-      if (batch !== null && batch.builder.sizeBytes + sizeMax > this.#config.batchBytesMax) {
+      if (conditions?.queue && conditions.queue !== queue) throw spreadError()
+      let batch = conditions?.batch ?? queue.open
+      if (
+        batch !== null &&
+        batch !== conditions?.batch &&
+        (batch.builder.sizeBytes + sizeMax > this.#config.batchBytesMax || !mayJoin(batch, conditions))
+      ) {
         queue.open = batch = null
         this.#sender.schedule()
         if (queue.partition === slot.stickyPartition) slot.stickyPartition = -1
@@ -361,7 +380,7 @@ export class RecordAccumulator<K, V> {
       batch ??= this.#begin(queue)
       const { builder } = batch
       const before = batch.recordCount === 0 ? 0 : builder.sizeBytes
-      builder.append(input)
+      builder.append(conditions === null ? input : enterBatch(conditions, queue, batch, input))
       const index = batch.recordCount++
       const grown = builder.sizeBytes - before
       batch.bufferedBytes += grown
@@ -373,6 +392,10 @@ export class RecordAccumulator<K, V> {
     } catch (thrown) {
       const error = sendError(record.topic, toError(thrown))
       if (queue?.open?.recordCount === 0) queue.drop(queue.open)
+      if (conditions?.isAtomic === true && conditions.failure === null) {
+        conditions.failure = error
+        if (conditions.batch?.recordCount) this.#sender.fail(conditions.queue!, conditions.batch, error)
+      }
       if (group !== null) group.failed(1, error)
       else reject!(error)
     } finally {
@@ -387,9 +410,22 @@ export class RecordAccumulator<K, V> {
     return batch
   }
 
-  #chooseQueue(slot: TopicSlot<K, V>, record: ProducerRecord<K, V>, key: Uint8Array | null): PartitionQueue {
+  #chooseQueue(
+    slot: TopicSlot<K, V>,
+    record: ProducerRecord<K, V>,
+    key: Uint8Array | null,
+    conditions: SendConditions | null,
+  ): PartitionQueue {
     const { queues, partitionCount } = slot
     const chosen = record.partition ?? this.#config.partitioner(slot.name, key, partitionCount)
+    if (
+      chosen === null &&
+      partitionCount > 1 &&
+      (conditions?.expectedOffset ?? NO_CONDITION) !== NO_CONDITION
+    ) {
+      const message = `Cannot send to '${slot.name}' with expectedOffset: offsets belong to a partition; give the record a key or a partition`
+      throw new ClientError('CLIENT_BAD_ARGUMENT', message)
+    }
     if (chosen === null) return queues[this.#sticky(slot)]!
     const queue = queues[chosen]
     if (queue !== undefined && chosen < partitionCount) return queue

@@ -9,7 +9,8 @@
  * With `acks` 0 there is no answer. Versions 0 to 2 are advertised and not served, see apis.ts.
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
-import { array, int16, int32, int64, message, records, string, struct, uuid } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
+import { array, int16, int32, int64, int8, message, records, string, struct, uuid } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
 
 export const ProduceRequest = message(
@@ -27,6 +28,7 @@ export const ProduceRequest = message(
           struct({
             index: int32(),
             records: records({ nullable: '0+' }),
+            requiredChecks: int8({ versions: '9+', tag: OWN_TAG_FIRST }), // ours: see records/append-conditions.ts
           }),
         ),
       }),

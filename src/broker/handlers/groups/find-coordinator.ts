@@ -1,5 +1,5 @@
 /**
- * FindCoordinator (API key 10): the broker that coordinates a group or a transactional id, and its address for this client.
+ * FindCoordinator (API key 10): the broker that coordinates a group, a transactional id or the key store, and its address for this client.
  *
  * The first request creates the internal topic and waits for it. Until the feature level allows transactions, the error is
  * UNSUPPORTED_VERSION, which clients report instead of retrying. librdkafka retries every error except one about the
@@ -11,6 +11,8 @@ import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import { findClientAddress } from '../../config/client-addresses.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
+import { KEY_STORE_KEY_TYPE } from '../../../protocol/key-limits.ts'
+import { CONSUMER_OFFSETS_TOPIC, KEYS_TOPIC, TRANSACTION_STATE_TOPIC } from '../../../metadata/topic-name.ts'
 
 type Request = RequestOf<'FindCoordinator'>
 type Response = ResponseInputOf<'FindCoordinator'>
@@ -27,6 +29,11 @@ interface Found {
 const GROUP = 0
 const TRANSACTION = 1
 const SHARE = 2
+const KINDS = new Map<number, { service: 'groups' | 'transactions' | 'keys'; name: string; topic: string }>([
+  [GROUP, { service: 'groups', name: 'group', topic: CONSUMER_OFFSETS_TOPIC }],
+  [TRANSACTION, { service: 'transactions', name: 'transaction', topic: TRANSACTION_STATE_TOPIC }],
+  [KEY_STORE_KEY_TYPE, { service: 'keys', name: 'key', topic: KEYS_TOPIC }],
+])
 /** The version in which librdkafka asks. */
 const LIBRDKAFKA_VERSION = 2
 /** Version from which several keys may be asked for (KIP-699). */
@@ -44,6 +51,7 @@ export async function handleFindCoordinator(
   const keys = isSeveral ? request.coordinatorKeys : [request.key]
   if (keyType === GROUP) await services.groups.ensureTopic()
   if (keyType === TRANSACTION) await services.transactions.ensureTopic()
+  if (keyType === KEY_STORE_KEY_TYPE) await services.keys.ensureTopic()
   const found = keys.map((key) =>
     keys.length > KEYS_MAX
       ? failure(
@@ -70,14 +78,19 @@ function find(services: BrokerServices, key: string, keyType: number, context: R
       `Cannot find a transaction coordinator: ${upgradeRequired(services.image(), VersionLevel.TRANSACTIONS)}`,
     )
   }
-  if (keyType !== GROUP && keyType !== TRANSACTION) {
+  if (keyType === KEY_STORE_KEY_TYPE && !services.keys.isEnabled) {
+    const message = `Cannot use the key store: ${upgradeRequired(services.image(), VersionLevel.KEYS)}`
+    return failure(key, 'UNSUPPORTED_VERSION', message)
+  }
+  const kind = KINDS.get(keyType)
+  if (kind === undefined) {
     return failure(
       key,
       keyType === SHARE ? 'UNSUPPORTED_VERSION' : 'INVALID_REQUEST',
       `Cannot find a coordinator for key type ${keyType}: only types ${GROUP} (group) and ${TRANSACTION} (transaction) are supported`,
     )
   }
-  const id = (keyType === GROUP ? services.groups : services.transactions).findCoordinator(key)
+  const id = services[kind.service].findCoordinator(key)
   const broker = id === null ? undefined : services.image().brokers.get(id)
   const isLive = broker !== undefined && !broker.isFenced
   const address = isLive ? findClientAddress(services.config, context, broker) : null
@@ -85,9 +98,7 @@ function find(services: BrokerServices, key: string, keyType: number, context: R
     return failure(
       key,
       'COORDINATOR_NOT_AVAILABLE',
-      keyType === GROUP
-        ? 'Cannot find the group coordinator: its partition of __consumer_offsets has no reachable leader'
-        : 'Cannot find the transaction coordinator: its partition of __transaction_state has no reachable leader',
+      `Cannot find the ${kind.name} coordinator: its partition of ${kind.topic} has no reachable leader`,
     )
   }
   return { key, nodeId: broker.id, ...address, errorCode: errorCode('NONE'), errorMessage: null }

@@ -17,6 +17,8 @@ import {
   TRANSACTION_DENIED,
 } from '../rule.ts'
 import type { Call, Rule, Rules } from '../rule.ts'
+import { KEY_STORE_KEY_TYPE } from '../../../protocol/key-limits.ts'
+import { outcomeOf } from '../../../controller/operation.ts'
 
 type FetchedGroup = NonNullable<ResponseInputOf<'OffsetFetch'>['groups']>[number]
 type FetchedTopic = FetchedGroup['topics'][number]
@@ -29,6 +31,8 @@ const SEVERAL_KEYS_SINCE_VERSION = 4
 const GROUP_KEY = 0
 const TRANSACTION_KEY = 1
 const NO_COORDINATOR = { nodeId: -1, host: '', port: -1 }
+
+const KEYS_DENIED = outcomeOf('TOPIC_AUTHORIZATION_FAILED', 'Access to the key store is denied')
 
 export const groupRules: Rules<GroupApi | 'ListGroups' | 'FindCoordinator'> = {
   JoinGroup: asMember('JoinGroup'),
@@ -176,6 +180,7 @@ function checkCoordinatorKey(access: Access, keyType: number, key: string): Outc
   if (keyType === GROUP_KEY) return access.check('DESCRIBE', 'GROUP', key) ? null : GROUP_DENIED
   if (keyType === TRANSACTION_KEY)
     return access.check('DESCRIBE', 'TRANSACTIONAL_ID', key) ? null : TRANSACTION_DENIED
+  if (keyType === KEY_STORE_KEY_TYPE) return access.checkSomeKey('DESCRIBE') ? null : KEYS_DENIED
   return access.check('CLUSTER_ACTION', 'CLUSTER') ? null : CLUSTER_DENIED
 }
 

@@ -10,7 +10,8 @@
  *
  * Topics in which the broker keeps its own state are not for clients to write to: INVALID_TOPIC_EXCEPTION.
  *
- * A batch that opens a transaction in its partition first waits for the transaction coordinator.
+ * A batch that opens a transaction in its partition first waits for the transaction coordinator, and one with a new fencing
+ * token for the key store.
  */
 import type { RequestOf, ResponseInputOf, ResponseOf } from '../../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../../protocol/errors.ts'
@@ -34,6 +35,14 @@ import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
 import { authorizeProduce } from './produce-rule.ts'
+import { CHECKS_TOKEN, NO_CONDITION } from '../../../records/append-conditions.ts'
+import {
+  checksOf,
+  confirmConflict,
+  findConditionFailure,
+  findMissingCheck,
+} from '../../produce/conditional-append.ts'
+import type { ConditionFailure } from '../../produce/conditional-append.ts'
 
 type Request = RequestOf<'Produce'>
 type Response = ResponseOf<'Produce'>
@@ -158,18 +167,32 @@ function* ledBatches(call: Call, request: Request): IterableIterator<[Partition,
 /** @returns Null if the batch has already been appended or rejected. */
 function validateAndAppend(call: Call, write: Write): Promise<void> | null {
   const partition = findLeader(call, write)
-  const job = 'errorCode' in partition ? partition : checkBatch(call, partition, write.data)
-  if ('errorCode' in job) {
-    write.responses[write.index] = job
-    call.pending.batchDone(0)
-    return null
-  }
+  if ('errorCode' in partition) return refuseBatch(call, write, partition)
+  const job = checkBatch(call, partition, write.data)
+  if ('errorCode' in job) return refuseBatch(call, write, job)
   const records = call.services.validation.validate(job)
-  if (!(records instanceof Promise)) {
+  if (!(records instanceof Promise) && ((job.checks ?? 0) & CHECKS_TOKEN) === 0) {
     conclude(call, write, partition, job, records)
     return null
   }
-  return records.then((result) => {
+  return appendWhenReady(call, write, partition, job, records)
+}
+
+function refuseBatch(call: Call, write: Write, response: PartitionResponse): null {
+  write.responses[write.index] = response
+  call.pending.batchDone(0)
+  return null
+}
+
+/** Waits for validation and for the key store, as far as the batch needs them. */
+function appendWhenReady(
+  call: Call,
+  write: Write,
+  partition: Partition,
+  job: RecordsJob,
+  records: RecordsResult | Promise<RecordsResult>,
+): Promise<void> | null {
+  const finish = (result: RecordsResult, isLockKnown: boolean): void => {
     // Leadership or the ISR may have changed, or the topic may have been recreated with other rules.
     const current = findLeader(call, write)
     const isReplaced = current !== partition && !('errorCode' in current)
@@ -179,8 +202,19 @@ function validateAndAppend(call: Call, write: Write): Promise<void> | null {
       isReplaced ? failed(write.data.index, 'NOT_LEADER_OR_FOLLOWER') : current,
       job,
       result,
+      isLockKnown,
     )
-  })
+  }
+  const checkToken = (result: RecordsResult): Promise<void> | undefined => {
+    const token = (result.kind === 'valid' ? result.conditions?.token : undefined) ?? NO_CONDITION
+    const { fences, partitions } = call.services
+    const { leaderState, topic } = partition
+    const needsCheck = token !== NO_CONDITION && leaderState !== null
+    const asking = needsCheck ? fences.prepare(partition, partitions.topicConfig(topic), token) : null
+    if (asking === null) finish(result, false)
+    return asking?.then((wasHeard) => finish(result, wasHeard && partition.leaderState === leaderState))
+  }
+  return records instanceof Promise ? records.then(checkToken) : (checkToken(records) ?? null)
 }
 
 /** The partition, if the batch may be appended to it now; otherwise the error. */
@@ -208,13 +242,15 @@ function findLeader(
 function checkBatch(
   call: Call,
   partition: Partition,
-  { index, records: batch }: PartitionData,
+  { index, records: batch, requiredChecks }: PartitionData,
 ): RecordsJob | PartitionResponse {
   const { services, context } = call
   if (batch === null)
     return failed(index, 'INVALID_RECORD', 'Cannot append the batch: the records field is null')
   const configured = services.partitions.topicConfig(partition.topic)
   const config = context.skipsSizeLimit === true ? { ...configured, maxMessageBytes: Infinity } : configured
+  const missingCheck = findMissingCheck(requiredChecks, config)
+  if (missingCheck !== null) return failed(index, 'POLICY_VIOLATION', missingCheck)
   const framing = checkFraming(batch, config.maxMessageBytes)
   if (framing !== null) return failed(index, framing.error, framing.message)
   const header = readBatchHeader(batch, 0)
@@ -239,6 +275,7 @@ function conclude(
   partition: Partition | PartitionResponse,
   job: RecordsJob,
   records: RecordsResult,
+  isLockKnown = false,
 ): void {
   const growthBytes = growthOf(job, records)
   if ('errorCode' in partition) {
@@ -246,10 +283,41 @@ function conclude(
     call.pending.batchDone(growthBytes)
     return
   }
+  const failure = findFailure(call, partition, job, records, isLockKnown)
+  if (failure !== null) {
+    write.responses[write.index] = rejected(call, partition, failure)
+    if (failure.isConflict !== true) call.pending.batchDone(growthBytes)
+    else
+      void confirmConflict(call.services.clock, partition, call.pending.deadlineMs).then((error) => {
+        if (error !== null) write.responses[write.index] = failed(partition.index, error)
+        call.pending.batchDone(growthBytes)
+      })
+    return
+  }
   const { response, endOffset } = append(call, partition, job, records)
   write.responses[write.index] = response
   if (response.errorCode !== 0) call.pending.batchDone(growthBytes)
   else call.pending.awaitAck(partition, endOffset, response, job.batch.length + growthBytes, growthBytes)
+}
+
+/** Why the batch's expected offset or fencing token forbids its append, or null. */
+function findFailure(
+  { services, acks }: Call,
+  partition: Partition,
+  { header, checks }: RecordsJob,
+  records: RecordsResult,
+  isLockKnown: boolean,
+): ConditionFailure | null {
+  if (records.kind === 'invalid') return null
+  const config = services.partitions.topicConfig(partition.topic)
+  if (checksOf(config) !== checks)
+    return {
+      error: 'NOT_ENOUGH_REPLICAS',
+      message: 'Cannot append the batch: the topic configs have changed',
+    }
+  const { conditions } = records
+  if (conditions === undefined) return null
+  return findConditionFailure(services.fences, partition, config, { header, conditions, acks, isLockKnown })
 }
 
 interface AppendOutcome {

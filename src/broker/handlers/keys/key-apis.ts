@@ -1,0 +1,113 @@
+/** The declarations and handlers of the key store's APIs. Each handler calls the shard in the turn in which it starts. */
+import type { KeyShard } from '../../../coordinator/keys/key-shard.ts'
+import { POLL_WAIT_MS_MAX } from '../../../coordinator/keys/waiting-polls.ts'
+import { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { KEY_RESOURCE_PREFIX } from '../../../protocol/key-limits.ts'
+import type { BrokerServices, RequestContext } from '../../services.ts'
+import type { ApiDeclaration, ApiDeclarations } from '../api-declaration.ts'
+import { toBroker } from '../routes.ts'
+import { keyFailure, keyRules } from './key-rules.ts'
+import type { KeyApi } from './key-rules.ts'
+
+/** A client ID is only shown, and every lease stores one. */
+const CLIENT_ID_LENGTH_MAX = 128
+
+type ShardHandler<K extends KeyApi> = (
+  shard: KeyShard,
+  request: RequestOf<K>,
+  services: BrokerServices,
+  context: RequestContext,
+) => Promise<ResponseInputOf<K>>
+
+export const keyApis: ApiDeclarations<KeyApi> = {
+  GetKey: keyApi('GetKey', 'pipelined read', (shard, { key }) => shard.get(key)),
+  ListKeys: keyApi('ListKeys', 'read', (shard, request, services, context) =>
+    shard.list(request, visibility(services, context, 'ListKeys')),
+  ),
+  ChangeKeys: keyApi('ChangeKeys', 'write', changeKeys),
+  WatchKeys: keyApi('WatchKeys', 'poll', (shard, request, services, context) =>
+    shard.watch(request, visibility(services, context, 'WatchKeys'), context.connection),
+  ),
+  RenewLeases: keyApi('RenewLeases', 'pipelined read', (shard, { leaseIds }, _, { principal }) =>
+    shard.renew(leaseIds, principal.name),
+  ),
+  RevokeLease: keyApi('RevokeLease', 'write', (shard, { leaseId }) => shard.revoke(leaseId)),
+  ListLeases: keyApi('ListLeases', 'read', (shard, { afterId }, { authorizer }, context) => {
+    const seesAll = authorizer.accessOf(context, 'ListLeases')?.allows('DESCRIBE', 'CLUSTER') ?? true
+    return shard.listLeases(afterId, seesAll ? null : context.principal.name)
+  }),
+  RaiseRevision: keyApi('RaiseRevision', 'write', (shard, { revision }) => shard.raiseRevision(revision)),
+}
+
+function keyApi<K extends KeyApi>(
+  api: K,
+  kind: 'write' | 'pipelined read' | 'read' | 'poll',
+  handle: ShardHandler<K>,
+): ApiDeclaration<K> {
+  return {
+    authorize: keyRules[api],
+    async handle(services, request, context) {
+      const shard = services.keys.findShard()
+      if (typeof shard === 'string')
+        return keyFailure(api, request, {
+          error: shard,
+          message: 'this broker does not serve the key store now',
+        })
+      try {
+        return await handle(shard, request, services, context)
+      } catch (failure) {
+        if (!(failure instanceof CoordinatorFailure)) throw failure
+        return keyFailure(api, request, { error: failure.error, message: failure.message })
+      }
+    },
+    pipelining: kind === 'write' || kind === 'pipelined read' ? 'key-requests' : 'none',
+    forwarding: {
+      route(ports) {
+        const nodeId = ports.findKeyCoordinator()
+        return nodeId === null ? null : toBroker(ports, nodeId)
+      },
+      errorResponse: (request, { wasSent }) =>
+        keyFailure(api, request, {
+          error: kind === 'write' && wasSent ? 'REQUEST_TIMED_OUT' : 'COORDINATOR_NOT_AVAILABLE',
+          message: 'the coordinator of the key store did not respond',
+        }),
+      maxWaitMs: () => (kind === 'poll' ? POLL_WAIT_MS_MAX : 0),
+      isLongPoll: kind === 'poll',
+      fanOut: null,
+    },
+  }
+}
+
+function changeKeys(
+  shard: KeyShard,
+  request: RequestOf<'ChangeKeys'>,
+  { limits }: BrokerServices,
+  context: RequestContext,
+): Promise<ResponseInputOf<'ChangeKeys'>> {
+  const owner = limits.userOf(context)
+  const user = context.principal.name
+  const response = shard.change(request, {
+    user,
+    clientId: (context.clientId ?? '').slice(0, CLIENT_ID_LENGTH_MAX),
+    clientHost: context.clientHost.slice(1),
+    findLimit() {
+      // Deletions and expiries have changed the user's size since its last charge.
+      limits.state.charge(owner, limits.kinds.keys, user)
+      const limit = limits.state.findLimit(owner, limits.kinds.keys, user, true)
+      if (limit !== null) limits.report('ChangeKeys', context, limit)
+      return limit
+    },
+  })
+  limits.state.charge(owner, limits.kinds.keys, user)
+  return response
+}
+
+function visibility(
+  { authorizer }: BrokerServices,
+  context: RequestContext,
+  api: KeyApi,
+): (key: string) => boolean {
+  const access = authorizer.accessOf(context, api)
+  return (key) => access?.allows('READ', 'TOPIC', KEY_RESOURCE_PREFIX + key) ?? true
+}

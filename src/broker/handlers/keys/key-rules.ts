@@ -1,0 +1,95 @@
+/**
+ * Authorization of the key store. ACLs and scopes name a key as the topic `@keys/<key>`, because released clients and tools
+ * know no other resource type.
+ */
+import { apis } from '../../../protocol/apis.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { errorResponse } from '../../../protocol/error-response.ts'
+import type { RequestFailure } from '../../../protocol/error-response.ts'
+import { KEY_RESOURCE_PREFIX, REQUEST_ITEMS_MAX } from '../../../protocol/key-limits.ts'
+import type { Access } from '../../authorization/authorizer.ts'
+import type { Call, Rule, Rules } from '../rule.ts'
+
+export type KeyApi =
+  | 'GetKey'
+  | 'ListKeys'
+  | 'ChangeKeys'
+  | 'WatchKeys'
+  | 'RenewLeases'
+  | 'RevokeLease'
+  | 'ListLeases'
+  | 'RaiseRevision'
+
+const KEY_DENIED: RequestFailure = {
+  error: 'TOPIC_AUTHORIZATION_FAILED',
+  message: 'Access to the key is denied',
+}
+const CLUSTER_DENIED: RequestFailure = {
+  error: 'CLUSTER_AUTHORIZATION_FAILED',
+  message: 'Access to the cluster is denied',
+}
+
+export const keyRules: Rules<KeyApi> = {
+  GetKey: allowIf('GetKey', ({ access }, { key }) => checkKey(access, 'READ', key)),
+  // The handler also hides the keys below the prefix that an ACL denies.
+  ListKeys: allowIf('ListKeys', ({ access }, { prefix }) => checkKey(access, 'READ', prefix)),
+  ChangeKeys: allowIf(
+    'ChangeKeys',
+    ({ access }, { conditions, changes, grantedTtlMs }) =>
+      conditions.every(({ key }) => checkKey(access, 'READ', key)) &&
+      changes.every(({ key }) => checkKey(access, 'WRITE', key)) &&
+      (changes.length > 0 || access.checkSomeKey(grantedTtlMs === 0 ? 'READ' : 'WRITE')),
+  ),
+  // One denied watch must not fail the client's others. Its place in the request is kept, without a prefix or claim to match.
+  async WatchKeys({ access }, request, next) {
+    const { watches, claims } = request
+    if (watches.length + claims.length > REQUEST_ITEMS_MAX || !access.checkSomeKey('READ'))
+      return access.checkSomeKey('READ') ? next(request) : keyFailure('WatchKeys', request, KEY_DENIED)
+    const isAllowed = watches.map(({ prefix }) => checkKey(access, 'READ', prefix))
+    const deniedWatches = [...isAllowed.keys()].filter((index) => !isAllowed[index])
+    const response = await next({
+      ...request,
+      maxWaitMs: deniedWatches.length > 0 ? 0 : request.maxWaitMs,
+      watches: watches.filter((_, index) => isAllowed[index]),
+      // No claim has the empty key, so a denied one is reported as lost.
+      claims: claims.map((key) => (checkKey(access, 'READ', key) ? key : '')),
+    })
+    return { ...response, deniedWatches }
+  },
+  // The coordinator renews and lists only the user's own leases.
+  RenewLeases: allowIf('RenewLeases', ({ access }) => access.checkSomeKey('WRITE')),
+  ListLeases: allowIf('ListLeases', ({ access }) => access.checkSomeKey('READ')),
+  RevokeLease: allowIf('RevokeLease', mayRevoke),
+  RaiseRevision: allowIf('RaiseRevision', ({ access }) => access.check('ALTER', 'CLUSTER'), CLUSTER_DENIED),
+}
+
+export function keyFailure<K extends KeyApi>(
+  api: K,
+  request: RequestOf<K>,
+  failure: RequestFailure,
+): ResponseInputOf<K> {
+  return errorResponse(api, apis[api].versions.last, request, failure)!
+}
+
+function allowIf<K extends KeyApi>(
+  api: K,
+  isAllowed: (call: Call, request: RequestOf<K>) => boolean,
+  failure = KEY_DENIED,
+): Rule<K> {
+  return (call, request, next) =>
+    isAllowed(call, request) ? next(request) : keyFailure(api, request, failure)
+}
+
+function checkKey(access: Access, operation: 'READ' | 'WRITE', key: string): boolean {
+  return access.check(operation, 'TOPIC', KEY_RESOURCE_PREFIX + key)
+}
+
+/** Tokens with different scopes can share a user name, so owning the lease is not enough. */
+function mayRevoke({ access, services, context }: Call, { leaseId }: RequestOf<'RevokeLease'>): boolean {
+  if (!access.checkSomeKey('WRITE')) return false
+  const shard = services.keys.findShard()
+  const lease = typeof shard === 'string' ? undefined : shard.store.leases.get(leaseId)
+  if (lease === undefined) return true
+  if (lease.user !== context.principal.name && !access.check('ALTER', 'CLUSTER')) return false
+  return [...lease.keys].every((key) => checkKey(access, 'WRITE', key))
+}

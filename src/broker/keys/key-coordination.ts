@@ -1,0 +1,135 @@
+/** The key store on this broker: its topic, its shard while this broker leads that, and the way to it from other brokers. */
+import { KEY_CODEC } from '../../coordinator/keys/key-record.ts'
+import type { KeyRecord } from '../../coordinator/keys/key-record.ts'
+import { KeyShard } from '../../coordinator/keys/key-shard.ts'
+import type { NoShard } from '../../coordinator/runtime.ts'
+import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import type { ImageDelta } from '../../metadata/image-delta.ts'
+import { KEYS_TOPIC } from '../../metadata/topic-name.ts'
+import type { ResponseOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import { ChannelError } from '../../rpc/client-channel.ts'
+import type { Peers } from '../../rpc/peers.ts'
+import type { ControllerGateway } from '../cluster/controller-gateway.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import { Coordinators } from '../coordinator/coordinators.ts'
+import type { CoordinatorsPorts } from '../coordinator/coordinators.ts'
+import { InternalTopic } from '../coordinator/internal-topic.ts'
+import type { InternalTopicSpec } from '../coordinator/internal-topic.ts'
+import type { PartitionRegistry } from '../partitions/partition-registry.ts'
+
+/** Above the time that a dead follower stays in the ISR by default, so that its failure leaves no write in doubt. */
+const WRITE_TIMEOUT_MS = 12_000
+/** There is one shard, because revisions are global. This key belongs to partition 0. */
+const SHARD_KEY = ''
+
+export interface KeyCoordinationParts {
+  readonly config: BrokerConfig
+  readonly image: () => ClusterImage
+  readonly partitions: PartitionRegistry
+  readonly controller: ControllerGateway
+  /** Null for a standalone broker. */
+  readonly peers: Peers | null
+}
+
+export class KeyCoordination {
+  readonly #parts: KeyCoordinationParts
+  readonly #topic: InternalTopic
+  readonly #coordinators: Coordinators<KeyRecord, KeyShard>
+
+  constructor(ports: CoordinatorsPorts, parts: KeyCoordinationParts) {
+    const { clock, logger } = ports
+    const { config, image, partitions, controller } = parts
+    this.#parts = parts
+    this.#topic = new InternalTopic({ logger, config, image, controller }, topicSpec(config))
+    this.#coordinators = new Coordinators(ports, {
+      topic: KEYS_TOPIC,
+      codec: KEY_CODEC,
+      image,
+      partitions,
+      writeTimeoutMs: WRITE_TIMEOUT_MS,
+      // A client waits for each of these writes.
+      roundMs: 0,
+      createShard: (_index, write, _leaderEpoch, read) => new KeyShard({ clock, config, write, read }),
+    })
+  }
+
+  get isEnabled(): boolean {
+    return isVersionFinalized(this.#parts.image(), VersionLevel.KEYS)
+  }
+
+  apply(delta: ImageDelta): void {
+    if (this.isEnabled) this.#coordinators.apply(delta)
+  }
+
+  async ensureTopic(): Promise<void> {
+    if (this.isEnabled) await this.#topic.ensure()
+  }
+
+  findCoordinator(): number | null {
+    return this.isEnabled ? this.#coordinators.findCoordinator(SHARD_KEY) : null
+  }
+
+  findShard(): KeyShard | NoShard {
+    return this.isEnabled ? this.#coordinators.findShard(SHARD_KEY) : 'NOT_COORDINATOR'
+  }
+
+  /** Asks the coordinator, wherever it is. Never rejects for a failure of the cluster. */
+  async describeLock(name: string): Promise<ResponseOf<'DescribeLock'>> {
+    await this.ensureTopic()
+    const { config, peers } = this.#parts
+    const nodeId = this.findCoordinator()
+    if (nodeId === null) return lockFailure('COORDINATOR_NOT_AVAILABLE')
+    if (nodeId === config.nodeId || peers === null) return this.describeLockHere(name)
+    try {
+      const options = { timeoutMs: WRITE_TIMEOUT_MS + 1000 }
+      return await peers.channel(nodeId, 'verification').call('DescribeLock', { name }, options)
+    } catch (error) {
+      if (error instanceof ChannelError) return lockFailure('COORDINATOR_NOT_AVAILABLE')
+      throw error
+    }
+  }
+
+  async describeLockHere(name: string): Promise<ResponseOf<'DescribeLock'>> {
+    const shard = this.findShard()
+    if (typeof shard === 'string') return lockFailure(shard)
+    try {
+      return { errorCode: errorCode('NONE'), ...(await shard.describeLock(name)) }
+    } catch (error) {
+      if (error instanceof CoordinatorFailure) return lockFailure(error.error)
+      throw error
+    }
+  }
+
+  close(): void {
+    this.#coordinators.close()
+  }
+}
+
+function lockFailure(error: ErrorName): ResponseOf<'DescribeLock'> {
+  return { errorCode: errorCode(error), isHeld: false, token: 0 }
+}
+
+function topicSpec(config: BrokerConfig): InternalTopicSpec {
+  return {
+    name: KEYS_TOPIC,
+    partitions: 1,
+    replicationFactor: config.keysTopicReplicationFactor,
+    replicationFactorSetting: 'keys.topic.replication.factor',
+    minInsyncReplicas: 2,
+    configs: {
+      'cleanup.policy': 'compact',
+      // A lost write would let a token repeat, whatever the cluster's defaults accept for other topics.
+      durability: 'disk',
+      'unclean.leader.election.enable': 'false',
+      'max.message.bytes': String(8 * 1024 * 1024),
+      // A new coordinator reads all of the active segment.
+      'segment.bytes': String(16 * 1024 * 1024),
+      // Watches resume from the uncompacted end of the log after a failover.
+      'min.compaction.lag.ms': '30000',
+    },
+  }
+}

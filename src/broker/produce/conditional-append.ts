@@ -1,0 +1,121 @@
+/**
+ * The checks of a batch with an expected offset or a fencing token (docs/applications/conditional-append.md).
+ *
+ * Invariant (docs/development/faults.md K6): the expected offset is compared with the log end offset in the turn of the append,
+ * so one offset has one winner.
+ */
+import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
+import { ReadBarrier } from '../../coordinator/read-barrier.ts'
+import type { Clock } from '../../env/index.ts'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import {
+  CHECKS_OFFSET,
+  CHECKS_TOKEN,
+  conflictMessage,
+  NO_CONDITION,
+  staleTokenMessage,
+} from '../../records/append-conditions.ts'
+import type { AppendConditions } from '../../records/append-conditions.ts'
+import { isTransactional } from '../../records/batch-header.ts'
+import type { BatchHeader } from '../../records/batch-header.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { ReplicaLog } from '../coordinator/replica-log.ts'
+import type { TokenFences } from './token-fences.ts'
+
+export interface ConditionFailure {
+  readonly error: ErrorName
+  readonly message: string
+  /** The failure reports the log end offset, and must pass `confirmConflict` first. */
+  readonly isConflict?: true
+}
+
+export interface ConditionalBatch {
+  readonly header: BatchHeader
+  readonly conditions: AppendConditions
+  readonly acks: number
+  /** The key store has described the lock since the batch arrived. */
+  readonly isLockKnown: boolean
+}
+
+/** The headers that a topic enforces, as bits. */
+export function checksOf(config: TopicConfig): number {
+  return (config.conditionalAppendEnable ? CHECKS_OFFSET : 0) | (config.fencingLock === '' ? 0 : CHECKS_TOKEN)
+}
+
+/** A topic ignores the headers unless it opts in, so a producer that relies on them says so. @returns Why it cannot. */
+export function findMissingCheck(requiredChecks: number, config: TopicConfig): string | null {
+  const missing = requiredChecks & ~checksOf(config)
+  if (missing === 0) return null
+  return (missing & CHECKS_OFFSET) !== 0
+    ? 'Cannot append at an expected offset: the topic does not check it. Set conditional.append.enable=true'
+    : 'Cannot append with a fencing token: the topic does not check it. Set fencing.lock to the name of the lock'
+}
+
+/** Call in the turn of the append. */
+export function findConditionFailure(
+  fences: TokenFences,
+  partition: Partition,
+  config: TopicConfig,
+  { header, conditions: { expectedOffset, token }, acks, isLockKnown }: ConditionalBatch,
+): ConditionFailure | null {
+  if (expectedOffset !== NO_CONDITION && acks !== -1) {
+    const message = `Cannot append at an expected offset with acks=${acks}: set acks=all`
+    return { error: 'INVALID_REQUIRED_ACKS', message }
+  }
+  if (expectedOffset !== NO_CONDITION && isTransactional(header.attributes))
+    return { error: 'INVALID_RECORD', message: 'Cannot append at an expected offset in a transaction' }
+  const verdict = token === NO_CONDITION ? 'holder' : fences.judge(partition, config, token)
+  const { logEndOffset } = partition.log
+  const isAtEnd = expectedOffset === NO_CONDITION || expectedOffset === logEndOffset
+  if (verdict === 'holder' && isAtEnd) return null
+  // The log appends neither a retry of a success nor a batch out of sequence, and its result for those comes first.
+  if (partition.log.producers().check(header).kind !== 'new') return null
+  if (verdict === 'holder')
+    return {
+      error: 'INVALID_RECORD',
+      message: conflictMessage(expectedOffset, logEndOffset),
+      isConflict: true,
+    }
+  if (verdict === 'stale' || isLockKnown)
+    return { error: 'INVALID_RECORD', message: staleTokenMessage(token) }
+  // Every client retries this error.
+  const message = 'Cannot check the fencing token: the key store is not available'
+  return { error: 'NOT_ENOUGH_REPLICAS', message }
+}
+
+/**
+ * A conflict is a read of the log end offset. It is final once those records are committed and this broker is known to lead;
+ * otherwise the winner might be truncated, or the real leader might have the expected offset. Call in the turn of the check.
+ *
+ * @returns Null, or the retriable error to report instead.
+ */
+export async function confirmConflict(
+  clock: Clock,
+  partition: Partition,
+  deadlineMs: number,
+): Promise<ErrorName | null> {
+  const log = new ReplicaLog(partition, () => 0)
+  const barrier = new ReadBarrier(clock, log, deadlineMs - clock.monotonicMs())
+  log.watch(() =>
+    log.isLed && !partition.isEpochSpent ? barrier.release() : barrier.close('NOT_COORDINATOR'),
+  )
+  const { logEndOffset } = log
+  let hasFailed = false
+  // Fails if those records are rolled back, after which other records could take their offsets.
+  partition.whenAcked(logEndOffset, -1, deadlineMs, (failure) => {
+    hasFailed = failure !== null
+    if (hasFailed) barrier.close('NOT_COORDINATOR')
+  })
+  try {
+    if (!(hasFailed as boolean)) await barrier.pass(logEndOffset)
+  } catch (error) {
+    if (!(error instanceof CoordinatorFailure)) throw error
+    hasFailed = true
+  } finally {
+    log.unwatch()
+    barrier.close('NOT_COORDINATOR')
+  }
+  if (!hasFailed) return null
+  return log.isLed ? 'NOT_ENOUGH_REPLICAS' : 'NOT_LEADER_OR_FOLLOWER'
+}

@@ -1,0 +1,151 @@
+/**
+ * Sends requests to the coordinator of the key store, and retries them as far as that is safe.
+ *
+ * Invariant: a write that may have been applied is not sent again, and is reported as `OUTCOME_UNKNOWN`.
+ */
+import { backoffMs } from '../../base/backoff.ts'
+import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import { ChannelError } from '../../rpc/client-channel.ts'
+import { abortable, pause } from '../backoff.ts'
+import { brokerError, ClientError, throwIfAborted } from '../client-error.ts'
+import { wholeNumber } from '../client-options.ts'
+import type { Cluster, Purpose } from '../cluster/cluster.ts'
+import { GroupCoordinator } from '../cluster/group-coordinator.ts'
+import { CoordinationError } from './coordination-error.ts'
+import type { CoordinationErrorCode } from './coordination-error.ts'
+import type { KeyCallOptions } from './key-types.ts'
+
+export type KeyApi =
+  | 'GetKey'
+  | 'ListKeys'
+  | 'ChangeKeys'
+  | 'WatchKeys'
+  | 'RenewLeases'
+  | 'RevokeLease'
+  | 'ListLeases'
+  | 'RaiseRevision'
+
+export interface KeyCall extends KeyCallOptions {
+  /** Starts an error message, such as `Cannot put "a"`. */
+  readonly attempted: string
+  /** `once`: a write that must not be applied twice. `repeatable`: one that may. Absent: it changes nothing. */
+  readonly write?: 'once' | 'repeatable'
+  readonly purpose?: Purpose
+  /** How long the request itself lets the broker wait. */
+  readonly expectedMs?: number
+  /** The time without a response after which the connection is replaced. Default: the client's `requestTimeoutMs`. */
+  readonly silenceMsMax?: number
+}
+
+/** A connection of its own, so that a key request waits for no produce request. */
+const REQUESTS: Purpose = 'fetches keys'
+/** Retries stay frequent, because a lease may be running out. */
+const RETRY_MS_MAX = 250
+
+const CODES: Partial<Record<ErrorName, CoordinationErrorCode>> = {
+  MESSAGE_TOO_LARGE: 'TOO_LARGE',
+  POLICY_VIOLATION: 'STORE_FULL',
+  RESOURCE_NOT_FOUND: 'LEASE_EXPIRED',
+}
+
+export class KeyLink {
+  readonly cluster: Cluster
+  readonly #coordinator: GroupCoordinator
+
+  constructor(cluster: Cluster) {
+    this.cluster = cluster
+    this.#coordinator = new GroupCoordinator(cluster, '', 'key store')
+  }
+
+  /** @throws {CoordinationError} @throws {ClientError} */
+  async call<A extends KeyApi>(api: A, body: RequestInputOf<A>, call: KeyCall): Promise<ResponseOf<A>> {
+    const { config, ports, monitor } = this.cluster
+    const { attempted, write, signal, expectedMs = 0 } = call
+    const timeoutMs = wholeNumber('timeoutMs', call.timeoutMs ?? config.requestTimeoutMs, 1)
+    const deadlineMs = ports.clock.monotonicMs() + timeoutMs
+    let isInDoubt = false
+    for (let count = 1; ; count++) {
+      const attempt = { wasSent: false }
+      try {
+        throwIfAborted(signal, attempted)
+        const response = await this.#send(api, body, call, deadlineMs, expectedMs, attempt)
+        const { errorCode, errorMessage } = response as ResponseOf<KeyApi>
+        if (errorCode === 0) return response
+        const { name } = errorByCode(errorCode)
+        // Only this error leaves a write in doubt, and then the coordinator has usually changed.
+        attempt.wasSent = name === 'REQUEST_TIMED_OUT'
+        this.#coordinator.isPassing(errorCode)
+        throw refusal(attempted, errorCode, errorMessage)
+      } catch (error) {
+        if (!(error instanceof ClientError)) throw error
+        const wasSent = error.cause instanceof ChannelError ? error.cause.wasSent : true
+        isInDoubt ||=
+          write !== undefined && attempt.wasSent && wasSent && error.code !== 'CLIENT_BAD_ARGUMENT'
+        if (isInDoubt && (write === 'once' || !error.retriable)) throw unknown(attempted, error)
+        // A cluster that was never reached is reported at once, as by every other call.
+        if (!error.retriable || (this.cluster.nodes.size === 0 && error.code === 'CLIENT_CANNOT_CONNECT'))
+          throw error
+        const leftMs = deadlineMs - ports.clock.monotonicMs()
+        if (leftMs <= 0) {
+          if (write !== undefined) throw unknown(attempted, error)
+          const message = `${attempted} within ${timeoutMs} ms: ${error.message}`
+          throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, cause: error })
+        }
+        monitor.retrying('coordinator', count, error)
+        const delayMs = Math.min(backoffMs(config.backoff, count, ports.random), RETRY_MS_MAX, leftMs)
+        // The next attempt reports an abort.
+        await pause(ports.clock, delayMs, attempted, signal).catch(() => undefined)
+      }
+    }
+  }
+
+  /** The deadline also covers the search for the coordinator and the connection, and ends no other call's request. */
+  #send<A extends KeyApi>(
+    api: A,
+    body: RequestInputOf<A>,
+    { attempted, signal, purpose = REQUESTS, silenceMsMax }: KeyCall,
+    deadlineMs: number,
+    expectedMs: number,
+    attempt: { wasSent: boolean },
+  ): Promise<ResponseOf<A>> {
+    const { config, ports } = this.cluster
+    let isOver = false
+    const bodyFor = (): RequestInputOf<A> => {
+      if (isOver) throw new ClientError('CLIENT_ABORTED', `${attempted}: aborted`)
+      attempt.wasSent = true
+      return body
+    }
+    const sending = new Promise<ResponseOf<A>>((resolve, reject) => {
+      const cancel = ports.clock.after(Math.max(0, deadlineMs - ports.clock.monotonicMs()), () =>
+        reject(
+          new ClientError('CLIENT_TIMED_OUT', 'the key store did not respond in time', { retriable: true }),
+        ),
+      )
+      const options = { timeoutMs: expectedMs + (silenceMsMax ?? config.requestTimeoutMs), expectedMs }
+      this.#coordinator.request(api, bodyFor, options, purpose).then(resolve, reject).finally(cancel)
+    })
+    return abortable(sending, attempted, signal).finally(() => (isOver = true))
+  }
+}
+
+function refusal(attempted: string, errorCode: number, errorMessage: string | null): Error {
+  const cause = errorMessage?.replace(/^Cannot change the keys: /, '') ?? null
+  const code = CODES[errorByCode(errorCode).name]
+  if (code === undefined) return brokerError(attempted, errorCode, cause)
+  return new CoordinationError(code, `${attempted}: ${cause ?? code}`)
+}
+
+function unknown(attempted: string, cause: ClientError): CoordinationError {
+  const what = attempted.replace(/^Cannot /, '')
+  const message = `Cannot confirm the request to ${what}: outcome unknown; read before writing again. ${cause.message}`
+  return new CoordinationError('OUTCOME_UNKNOWN', message, { cause })
+}
+
+/** Whether a call failed for a reason that may pass, so that a background task should try again. */
+export function isTransient(error: unknown): boolean {
+  return error instanceof ClientError
+    ? error.retriable
+    : error instanceof CoordinationError && error.code === 'OUTCOME_UNKNOWN'
+}

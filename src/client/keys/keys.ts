@@ -1,0 +1,279 @@
+/** The public interface to keys, leases and watches. It checks arguments and converts values; `KeySession` does the rest. */
+import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
+import { lockNameOf, NO_LEASE, RAISED_REVISION_MAX } from '../../protocol/key-limits.ts'
+import { checkOptions, functionOf, show } from '../check-options.ts'
+import { ClientError, toError } from '../client-error.ts'
+import { wholeNumber } from '../client-options.ts'
+import type { ConsumedBytes } from '../consumed-bytes.ts'
+import { runtime } from '../runtime.ts'
+import type { Deserializer, Serializer } from '../serde.ts'
+import { CoordinationError } from './coordination-error.ts'
+import { badArgument, checkKey, checkPrefix, checkRevision, checkTtl, valueBytes } from './key-checks.ts'
+import type { KeyCall } from './key-link.ts'
+import type { KeySession, WireEntry } from './key-session.ts'
+import type {
+  CompareAndSetResult,
+  KeyCallOptions,
+  KeyChange,
+  KeyCondition,
+  KeyEntry,
+  KeyList,
+  KeysOptions,
+  KeyUpdate,
+  Lease,
+  LeaseDescription,
+  LeaseOptions,
+  LockClaim,
+  LockDescription,
+  PutOptions,
+  WatchOptions,
+} from './key-types.ts'
+import { claimOf } from './lock.ts'
+import { RevisionStream } from './revision-stream.ts'
+
+type ChangeRequest = RequestInputOf<'ChangeKeys'>
+
+const CALL_OPTIONS = { signal: true, timeoutMs: true } as const
+const PUT_OPTIONS = { ...CALL_OPTIONS, lease: true } as const
+
+/**
+ * The cluster's key store, from `client.keys()`. Every operation is linearizable. `V` is the type of values that are read, and
+ * `In` of those that are written.
+ *
+ * A write rejects with the `CoordinationError` `OUTCOME_UNKNOWN` if it may have been applied. After any other error it was not.
+ */
+export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
+  readonly #session: KeySession
+  readonly #serialize: Serializer<In> | undefined
+  readonly #deserialize: Deserializer<V> | undefined
+
+  /** @hidden */
+  constructor(session: KeySession, options?: KeysOptions<V & In>) {
+    if (options !== undefined) checkOptions('the options of keys', options, { value: true })
+    this.#session = session
+    this.#serialize = functionOf('value', options?.value, 'serialize') as Serializer<In> | undefined
+    this.#deserialize = functionOf<'deserialize', Deserializer<V>>('value', options?.value, 'deserialize')
+  }
+
+  /** The key's entry, or null if it does not exist. */
+  async get(key: string, options: KeyCallOptions = {}): Promise<KeyEntry<V> | null> {
+    const call = callOf(`Cannot get ${show(checkKey(key))}`, options)
+    const { entry } = await this.#session.link.call('GetKey', { key }, call)
+    return entry && this.#entryOf(entry)
+  }
+
+  /** All keys that start with `prefix`, as of one revision. */
+  async list(prefix = '', options: KeyCallOptions = {}): Promise<KeyList<V>> {
+    checkOptions('the options of a list', options, CALL_OPTIONS)
+    const { revision, entries } = await this.#session.list(checkPrefix(prefix), false, options)
+    return { revision, entries: entries.map((entry) => this.#entryOf(entry)) }
+  }
+
+  /** Creates or replaces a key. @returns The revision of the change. */
+  async put(key: string, value: In, options: PutOptions = {}): Promise<number> {
+    const call = callOf(`Cannot put ${show(key)}`, options, PUT_OPTIONS)
+    const changes = [this.#changeOf({ key, value, lease: options.lease })]
+    return (await this.#change({ changes }, call)).revision
+  }
+
+  /** Deletes a key. @returns Whether it existed. */
+  async delete(key: string, options: KeyCallOptions = {}): Promise<boolean> {
+    const call = callOf(`Cannot delete ${show(checkKey(key))}`, options)
+    return (await this.#change({ changes: [{ key, value: null }] }, call)).deletedCount > 0
+  }
+
+  /** Applies all changes in one revision if all conditions hold, and otherwise none. A false condition is not an error. */
+  async compareAndSet(
+    conditions: readonly KeyCondition<In>[],
+    changes: readonly KeyChange<In>[],
+    options: KeyCallOptions = {},
+  ): Promise<CompareAndSetResult<V>> {
+    if (!isListOfObjects(conditions) || !isListOfObjects(changes))
+      throw badArgument('Cannot compare and set: expected an array of conditions and an array of changes')
+    const request = {
+      conditions: conditions.map((condition) => this.#conditionOf(condition)),
+      changes: changes.map((change) => this.#changeOf(change)),
+    }
+    const { revision, conflictIndex, conflict } = await this.#change(
+      request,
+      callOf('Cannot compare and set', options),
+    )
+    if (conflictIndex < 0) return { succeeded: true, revision }
+    const { key } = request.conditions[conflictIndex]!
+    return { succeeded: false, revision, key, current: conflict && this.#entryOf(conflict) }
+  }
+
+  /**
+   * Yields every change to keys that start with `prefix`, in order and without a gap, through failovers and outages. It ends
+   * with its signal, a `break`, or the client.
+   *
+   * @throws {CoordinationError} `REVISION_COMPACTED`, from the iterator, if it would miss a change.
+   */
+  watch(prefix: string, options: WatchOptions = {}): AsyncIterableIterator<KeyUpdate<V>> {
+    checkOptions('the options of a watch', options, { afterRevision: true, signal: true })
+    const { afterRevision, signal } = options
+    const { link, poller } = this.#session
+    const attempted = `Cannot watch ${show(checkPrefix(prefix))}`
+    const start =
+      afterRevision === undefined
+        ? link.call('ListKeys', { prefix, limit: 0 }, { attempted, signal }).then(({ revision }) => revision)
+        : Promise.resolve(checkRevision('afterRevision', afterRevision))
+    return new RevisionStream(poller, prefix, start, signal, (events) => ({
+      revision: events[0]!.revision,
+      changes: events.map(({ key, entry }) => ({ key, entry: entry && this.#entryOf(entry) })),
+    }))
+  }
+
+  /** Creates a lease, which this client renews. Keys that are put with it are deleted when it ends. */
+  async lease(options: LeaseOptions = {}): Promise<Lease> {
+    checkOptions('the options of a lease', options, { ttlMs: true, signal: true })
+    const { link, leases } = this.#session
+    const grantedTtlMs = checkTtl(options.ttlMs)
+    const sentAtMs = leases.clock.monotonicMs()
+    // A second lease from a retry has no keys, and expires.
+    const call = { attempted: 'Cannot create a lease', write: 'repeatable', signal: options.signal } as const
+    return leases.keep(
+      (await link.call('ChangeKeys', { grantedTtlMs }, call)).revision,
+      grantedTtlMs,
+      sentAtMs,
+    )
+  }
+
+  /** The locks whose names start with `prefix`, with their holders and waiters. */
+  async listLocks(prefix = '', options: KeyCallOptions = {}): Promise<LockDescription[]> {
+    checkOptions('the options of a list', options, CALL_OPTIONS)
+    const { entries } = await this.#session.list(checkPrefix(prefix), true, options)
+    const claims = new Map<string, LockClaim[]>()
+    for (const entry of entries
+      .filter(({ isClaim }) => isClaim)
+      .sort((a, b) => a.createRevision - b.createRevision)) {
+      const name = lockNameOf(entry.key)
+      if (!claims.has(name)) claims.set(name, [])
+      claims.get(name)!.push(claimOf(entry))
+    }
+    const locks = Array.from(claims, ([name, [holder, ...waiters]]) => ({ name, holder: holder!, waiters }))
+    return locks.sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  /** The live leases: of all users with DESCRIBE on the cluster, otherwise of this one. */
+  async listLeases(options: KeyCallOptions = {}): Promise<LeaseDescription[]> {
+    const call = callOf('Cannot list leases', options)
+    const leases: LeaseDescription[] = []
+    for (;;) {
+      const page = await this.#session.link.call('ListLeases', { afterId: leases.at(-1)?.id ?? 0 }, call)
+      leases.push(...page.leases)
+      if (!page.hasMore) return leases
+    }
+  }
+
+  /**
+   * Ends any lease at once and deletes its keys. A lock that it holds goes to the next waiter before the holder hears of it.
+   *
+   * @returns Whether the lease was live.
+   */
+  async revokeLease(id: number, options: KeyCallOptions = {}): Promise<boolean> {
+    const call = callOf(`Cannot revoke lease ${checkRevision('the lease ID', id)}`, options)
+    return (await this.#session.link.call('RevokeLease', { leaseId: id }, { ...call, write: 'once' })).wasLive
+  }
+
+  /**
+   * Raises the store's revision, so that no token repeats after the store was restored to an earlier state. Watches fail with
+   * `REVISION_COMPACTED`. Needs ALTER on the cluster.
+   *
+   * @returns The store's revision, which never falls. Passing 0 only reads it.
+   */
+  async raiseRevision(revision: number, options: KeyCallOptions = {}): Promise<number> {
+    const call = callOf('Cannot raise the revision', options)
+    const request = { revision: wholeNumber('the revision', revision, 0, RAISED_REVISION_MAX) }
+    return (await this.#session.link.call('RaiseRevision', request, { ...call, write: 'repeatable' }))
+      .revision
+  }
+
+  #change(request: ChangeRequest, call: KeyCall): Promise<ResponseOf<'ChangeKeys'>> {
+    return this.#session.link.call('ChangeKeys', request, { ...call, write: 'once' })
+  }
+
+  #conditionOf(condition: KeyCondition<In>): { key: string; revision?: number; value?: Uint8Array } {
+    const key = checkKey(condition.key)
+    if (Object.keys(condition).length !== 2 || !('revision' in condition || 'value' in condition))
+      throw badArgument(
+        `Cannot use the condition on ${show(key)}: expected { key, revision } or { key, value }`,
+      )
+    if ('revision' in condition) return { key, revision: checkRevision('revision', condition.revision) }
+    return { key, value: this.#bytesOf(key, condition.value) }
+  }
+
+  #changeOf(change: KeyChange<In>): { key: string; value: Uint8Array | null; leaseId: number } {
+    const key = checkKey(change.key)
+    checkOptions(
+      'a change',
+      change,
+      'delete' in change ? { key: true, delete: true } : { key: true, value: true, lease: true },
+    )
+    if (!('delete' in change))
+      return { key, value: this.#bytesOf(key, change.value), leaseId: leaseIdOf(key, change.lease) }
+    if ((change.delete as unknown) === true) return { key, value: null, leaseId: NO_LEASE }
+    throw badArgument(
+      `Cannot use the change of ${show(key)}: expected { key, value } or { key, delete: true }`,
+    )
+  }
+
+  #bytesOf(key: string, value: In): Uint8Array {
+    if (this.#serialize === undefined || value === undefined) return valueBytes(key, value)
+    const serialize = this.#serialize
+    return valueBytes(
+      key,
+      converted(`serialize the value of ${show(key)}`, () => serialize(value)),
+    )
+  }
+
+  #entryOf({ key, value, revision, createRevision, leaseId }: WireEntry): KeyEntry<V> {
+    // A copy, so that a kept value does not keep the whole response.
+    const bytes = new runtime.Bytes(new Uint8Array(value).buffer, 0, value.length)
+    const deserialize = this.#deserialize
+    return {
+      key,
+      value:
+        deserialize === undefined
+          ? (bytes as V)
+          : converted(`deserialize the value of ${show(key)}`, () => deserialize(bytes)),
+      revision,
+      createRevision,
+      leaseId: leaseId === NO_LEASE ? null : leaseId,
+    }
+  }
+}
+
+function callOf(
+  attempted: string,
+  options: KeyCallOptions,
+  known: Record<string, true> = CALL_OPTIONS,
+): KeyCall {
+  checkOptions('the options of a key operation', options, known)
+  return { attempted, signal: options.signal, timeoutMs: options.timeoutMs }
+}
+
+function leaseIdOf(key: string, lease: Lease | undefined): number {
+  if (lease === undefined) return NO_LEASE
+  const { id, signal } = (lease as Partial<Lease> | null) ?? {}
+  if (id === undefined || id < 1 || !Number.isSafeInteger(id))
+    throw badArgument(
+      `Cannot use ${show(lease)} as the lease of ${show(key)}: expected a result of keys.lease()`,
+    )
+  if (signal?.aborted !== true) return id
+  throw new CoordinationError('LEASE_EXPIRED', `Cannot put ${show(key)}: lease ${id} has ended`, {
+    cause: signal.reason,
+  })
+}
+
+function isListOfObjects(list: unknown): boolean {
+  return Array.isArray(list) && list.every((item) => typeof item === 'object' && item !== null)
+}
+
+function converted<T>(what: string, convert: () => T): T {
+  try {
+    return convert()
+  } catch (cause) {
+    throw new ClientError('CLIENT_BAD_FORMAT', `Cannot ${what}: ${toError(cause).message}`, { cause })
+  }
+}

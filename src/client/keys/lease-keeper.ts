@@ -1,0 +1,198 @@
+/**
+ * Keeps a client's leases alive, with one renewal request for all that are due.
+ *
+ * Invariant (docs/development/faults.md K3): a lease's signal aborts before the broker can let it expire. The broker counts the TTL
+ * from the arrival of a renewal; the client counts from when it sent it, and gives up a tenth earlier, for clocks that run at
+ * different rates and for late timers.
+ */
+import { Alarm } from '../../base/alarm.ts'
+import type { Cancel } from '../../env/index.ts'
+import { REQUEST_ITEMS_MAX } from '../../protocol/key-limits.ts'
+import { ClientError, toError } from '../client-error.ts'
+import { CoordinationError } from './coordination-error.ts'
+import { isTransient } from './key-link.ts'
+import type { KeyLink } from './key-link.ts'
+import type { Lease } from './key-types.ts'
+
+const TRUSTED_SHARE = 0.9
+/** With the default TTL this leaves 10.5 s for a renewal, and a broker that hangs is replaced in 9 s. */
+const RENEWAL_SHARE = 0.2
+const RENEWAL_MS_MAX = 5000
+/** The pause between two series of attempts. */
+const RETRY_MS = 50
+
+export class KeptLease implements Lease {
+  readonly id: number
+  readonly ttlMs: number
+  /** Monotonic: when the last confirmed renewal, or the grant, was sent. */
+  renewedAtMs = -Infinity
+  readonly #keeper: LeaseKeeper
+  readonly #ending = new AbortController()
+  #cancelExpiry: Cancel = () => undefined
+  #revoking: Promise<void> | null = null
+
+  constructor(keeper: LeaseKeeper, id: number, ttlMs: number) {
+    this.#keeper = keeper
+    this.id = id
+    this.ttlMs = ttlMs
+  }
+
+  get signal(): AbortSignal {
+    return this.#ending.signal
+  }
+
+  /** Also true when the time is over and the timer is late, as after a suspension. */
+  hasEnded(): boolean {
+    if (this.#leftMs() <= 0) this.#expire()
+    return this.signal.aborted
+  }
+
+  renewed(sentAtMs: number): void {
+    if (this.signal.aborted) return
+    this.renewedAtMs = sentAtMs
+    this.#cancelExpiry()
+    this.#cancelExpiry = this.#keeper.clock.after(Math.max(0, this.#leftMs()), () => this.#expire())
+  }
+
+  /** Stops the renewals. */
+  end(reason: Error): void {
+    if (this.signal.aborted) return
+    this.#cancelExpiry()
+    this.#keeper.forget(this)
+    this.#ending.abort(reason)
+  }
+
+  revoke(): Promise<void> {
+    if (!this.signal.aborted) this.end(REVOKED)
+    this.#revoking ??= this.#keeper.revoke(this)
+    return this.#revoking
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.revoke()
+  }
+
+  #leftMs(): number {
+    return this.renewedAtMs + this.ttlMs * TRUSTED_SHARE - this.#keeper.clock.monotonicMs()
+  }
+
+  #expire(): void {
+    const message = `Cannot keep lease ${this.id}: no renewal was confirmed within its ${this.ttlMs} ms`
+    this.end(new CoordinationError('LEASE_EXPIRED', message))
+  }
+}
+
+/** Shared, because every release of a lock needs one. */
+const REVOKED = new CoordinationError('LEASE_EXPIRED', 'Cannot keep the lease: its holder has revoked it')
+
+export class LeaseKeeper {
+  readonly #link: KeyLink
+  readonly #leases = new Set<KeptLease>()
+  readonly #revocations = new Set<Promise<void>>()
+  readonly #alarm: Alarm
+  #isRenewing = false
+  #isClosed = false
+
+  constructor(link: KeyLink) {
+    this.#link = link
+    this.#alarm = new Alarm(this.clock, () => void this.#renew())
+  }
+
+  get clock(): KeyLink['cluster']['ports']['clock'] {
+    return this.#link.cluster.ports.clock
+  }
+
+  /** @param sentAtMs - Monotonic: no later than the sending of the request that granted the lease. */
+  keep(id: number, ttlMs: number, sentAtMs: number): KeptLease {
+    const lease = new KeptLease(this, id, ttlMs)
+    this.#leases.add(lease)
+    lease.renewed(sentAtMs)
+    if (this.#isClosed) lease.end(closedError())
+    else if (!this.#isRenewing) this.#alarm.set(dueAtMs(lease))
+    return lease
+  }
+
+  forget(lease: KeptLease): void {
+    this.#leases.delete(lease)
+    if (this.#leases.size === 0) this.#alarm.clear()
+  }
+
+  /** Never rejects. After its TTL the lease has expired anyway. */
+  revoke({ id: leaseId, ttlMs }: KeptLease): Promise<void> {
+    const { cluster } = this.#link
+    const timeoutMs = Math.min(ttlMs, cluster.config.requestTimeoutMs)
+    const call = { attempted: `Cannot revoke lease ${leaseId}`, write: 'repeatable', timeoutMs } as const
+    const revoking = this.#link.call('RevokeLease', { leaseId }, call).then(
+      () => void this.#revocations.delete(revoking),
+      (error: unknown) => {
+        this.#revocations.delete(revoking)
+        if (cluster.isClosed) return
+        const fields = { event: 'client.lease_not_revoked', leaseId, error: toError(error) }
+        cluster.ports.logger.warn('Cannot revoke a lease; it will expire', fields)
+      },
+    )
+    this.#revocations.add(revoking)
+    return revoking
+  }
+
+  /** Aborts every signal, and then revokes the leases. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    const leases = [...this.#leases]
+    for (const lease of leases) lease.end(closedError())
+    await Promise.all([...leases.map((lease) => lease.revoke()), ...this.#revocations])
+  }
+
+  async #renew(): Promise<void> {
+    const sentAtMs = this.clock.monotonicMs()
+    // Those that are half due come along, so that many leases settle into few requests.
+    const due = [...this.#leases]
+      .filter((lease) => sentAtMs >= (lease.renewedAtMs + dueAtMs(lease)) / 2 && !lease.hasEnded())
+      .sort((a, b) => dueAtMs(a) - dueAtMs(b))
+      .slice(0, REQUEST_ITEMS_MAX)
+    let notBeforeMs = 0
+    this.#isRenewing = true
+    try {
+      if (due.length > 0) await this.#send(due, sentAtMs)
+    } catch (error) {
+      notBeforeMs = this.clock.monotonicMs() + RETRY_MS
+      if (!isTransient(error)) for (const lease of due) lease.end(toError(error))
+    }
+    this.#isRenewing = false
+    let nextMs = Infinity
+    for (const lease of this.#leases) nextMs = Math.min(nextMs, dueAtMs(lease))
+    this.#alarm.set(Math.max(nextMs, notBeforeMs))
+  }
+
+  async #send(due: readonly KeptLease[], sentAtMs: number): Promise<void> {
+    let ttlMs = Infinity
+    for (const lease of this.#leases) ttlMs = Math.min(ttlMs, lease.ttlMs)
+    // A renewal counts from its first attempt, so a long series of attempts starts again. A stalled connection is replaced while
+    // the lease can still be saved.
+    const timeoutMs = Math.ceil(Math.min(ttlMs / 3, RENEWAL_MS_MAX))
+    const { endedIds } = await this.#link.call(
+      'RenewLeases',
+      { leaseIds: due.map(({ id }) => id) },
+      { attempted: 'Cannot renew leases', purpose: 'fetches leases', timeoutMs, silenceMsMax: timeoutMs },
+    )
+    const ended = new Set(endedIds)
+    for (const lease of due) {
+      if (!ended.has(lease.id)) lease.renewed(sentAtMs)
+      else
+        lease.end(
+          new CoordinationError(
+            'LEASE_EXPIRED',
+            `Cannot keep lease ${lease.id}: it has expired or was revoked`,
+          ),
+        )
+    }
+  }
+}
+
+function dueAtMs({ renewedAtMs, ttlMs }: KeptLease): number {
+  return renewedAtMs + ttlMs * RENEWAL_SHARE
+}
+
+export function closedError(): ClientError {
+  return new ClientError('CLIENT_CLOSED', 'Cannot use the key store: the client is closed')
+}

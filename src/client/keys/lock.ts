@@ -1,0 +1,126 @@
+/**
+ * Runs work under a lock. Each call queues a claim under a lease of its own; the oldest claim holds the lock, and its revision is
+ * the token. Revoking the lease releases the lock, and so does its expiry.
+ */
+import { onAbort } from '../../base/on-abort.ts'
+import { decodeUtf8Anew } from '../../bytes/utf8.ts'
+import { checkOptions, show } from '../check-options.ts'
+import { abortedError, throwIfAborted, toError } from '../client-error.ts'
+import { wholeNumber } from '../client-options.ts'
+import { CoordinationError, hasCode } from './coordination-error.ts'
+import { badArgument, checkName, checkTtl, valueBytes } from './key-checks.ts'
+import type { KeySession, LeasedKey, WireEntry } from './key-session.ts'
+import type { HeldLock, LockClaim, LockOptions } from './key-types.ts'
+
+const OPTIONS = { ttlMs: true, waitMs: true, signal: true, value: true } as const satisfies Record<
+  keyof LockOptions,
+  true
+>
+
+export async function runLocked<T>(
+  session: KeySession,
+  name: string,
+  work: (lock: HeldLock) => T | Promise<T>,
+  options: LockOptions,
+): Promise<T> {
+  checkName(name)
+  checkOptions('the options of a lock', options, OPTIONS)
+  if (typeof work !== 'function')
+    throw badArgument(`Cannot lock ${show(name)}: ${show(work)}, expected a function`)
+  const { lease, createRevision: token } = await acquire(session, name, options)
+  const lost = (): CoordinationError =>
+    new CoordinationError(
+      'LOCK_LOST',
+      `Cannot keep lock ${show(name)}: ${toError(lease.signal.reason).message}`,
+      {
+        cause: lease.signal.reason,
+      },
+    )
+  const ending = new AbortController()
+  const forgetLease = onAbort(lease.signal, () => ending.abort(lost()))
+  const forgetSignal = onAbort(options.signal, () => ending.abort(options.signal!.reason))
+  try {
+    throwIfAborted(options.signal, `Cannot lock ${show(name)}`)
+    if (lease.hasEnded()) throw lost()
+    const result = await work({ signal: ending.signal, token })
+    if (lease.hasEnded()) throw lost()
+    return result
+  } catch (error) {
+    // Work that stops for the signal throws what its runtime chooses, such as an AbortError.
+    throw lease.hasEnded() && toError(error).name === 'AbortError' ? lost() : error
+  } finally {
+    forgetLease()
+    forgetSignal()
+    ending.abort(RELEASED)
+    await lease.revoke()
+  }
+}
+
+/** Stops what the work has left running. Shared, because every release needs one. */
+const RELEASED = new CoordinationError('LOCK_LOST', 'Cannot keep the lock: its work has ended')
+
+export function claimOf({ createRevision: token, value, leaseId }: WireEntry): LockClaim {
+  return { token, value: textOf(value), leaseId }
+}
+
+export function textOf(value: Uint8Array): string {
+  return decodeUtf8Anew(value, 0, value.length)
+}
+
+/** A waiter whose lease ends, as during an outage, queues again at the back. */
+async function acquire(session: KeySession, name: string, options: LockOptions): Promise<LeasedKey> {
+  const { clock } = session.link.cluster.ports
+  const { signal } = options
+  const attempted = `Cannot lock ${show(name)}`
+  const waitMs = options.waitMs === undefined ? Infinity : wholeNumber('waitMs', options.waitMs, 0)
+  const deadlineMs = clock.monotonicMs() + waitMs
+  const value = valueBytes(name, options.value ?? '')
+  const request = { attempted, name, value, ttlMs: checkTtl(options.ttlMs), isClaim: true, signal }
+  for (;;) {
+    let claim: LeasedKey
+    try {
+      claim = await session.createLeased(request)
+    } catch (error) {
+      // A claim that was written after all expires with its lease.
+      throwIfAborted(signal, attempted)
+      if (hasCode(error, 'OUTCOME_UNKNOWN') && clock.monotonicMs() < deadlineMs) continue
+      throw error
+    }
+    let isHeld = false
+    try {
+      isHeld =
+        (claim.isHolder || (await awaitTurn(session, claim, deadlineMs, attempted, signal))) &&
+        !claim.lease.hasEnded()
+    } finally {
+      if (!isHeld) await claim.lease.revoke()
+    }
+    if (isHeld) return claim
+    if (clock.monotonicMs() >= deadlineMs)
+      throw new CoordinationError('LOCK_BUSY', `${attempted}: it was not free within ${waitMs} ms`)
+  }
+}
+
+/** @returns False if the claim has ended or the time is over. */
+async function awaitTurn(
+  { link, poller }: KeySession,
+  { key, lease }: LeasedKey,
+  deadlineMs: number,
+  attempted: string,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  const { clock } = link.cluster.ports
+  const leftMs = deadlineMs - clock.monotonicMs()
+  throwIfAborted(signal, attempted)
+  if (leftMs <= 0 || lease.hasEnded()) return false
+  const cleanups: (() => void)[] = []
+  try {
+    return await new Promise<boolean>((settle, fail) => {
+      cleanups.push(poller.add({ key, settle, fail }))
+      cleanups.push(onAbort(lease.signal, () => settle(false)))
+      cleanups.push(onAbort(signal, () => fail(abortedError(attempted, signal!))))
+      if (leftMs < Infinity) cleanups.push(clock.after(leftMs, () => settle(false)))
+    })
+  } finally {
+    for (const cleanup of cleanups) cleanup()
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * The records of `__millrace_keys`. Every change is one revision record followed by its entry and lease records, in one batch.
+ *
+ *   key   := type: int16 | fields             type 0: revision (no fields), 1: entry (its key), 2: lease (its ID)
+ *   value := version: int16 = 0 | fields      a tombstone deletes the entry or ends the lease
+ *
+ * The revision record has one key and is never deleted, so compaction cannot lower the revision. Fields are in the flexible
+ * encoding of the protocol; a later version may add tagged ones.
+ */
+import { ByteReader } from '../../bytes/byte-reader.ts'
+import { bool, bytes, int32, int64, message, string } from '../../protocol/schema/fields.ts'
+import type { Infer } from '../../protocol/schema/fields.ts'
+import type { RecordCodec } from '../record-codec.ts'
+import { decodeWhole, encodePrefixed } from '../records/coordinator-record.ts'
+
+export interface Entry {
+  readonly key: string
+  readonly value: Uint8Array
+  /** Of the last put. */
+  readonly revision: number
+  readonly createRevision: number
+  readonly leaseId: number
+  /** A claim on a lock. It never changes, and ends only with its lease. */
+  readonly isClaim: boolean
+  /** The last writer, who is charged for it. */
+  readonly user: string
+}
+
+export interface Lease {
+  readonly ttlMs: number
+  /** Who was granted the lease. */
+  readonly user: string
+  readonly clientId: string
+  readonly clientHost: string
+}
+
+export type KeyRecord =
+  /** `recordCount` records follow, unless compaction has removed some. */
+  | { readonly kind: 'revision'; readonly revision: number; readonly recordCount: number }
+  | { readonly kind: 'entry'; readonly key: string; readonly entry: Entry | null }
+  | { readonly kind: 'lease'; readonly id: number; readonly lease: Lease | null }
+
+const REVISION_TYPE = 0
+const ENTRY_TYPE = 1
+const LEASE_TYPE = 2
+const VERSION = 0
+const REVISION_KEY = Uint8Array.of(0, REVISION_TYPE)
+
+const KEY_FORMAT = { versions: '0', flexible: 'none' } as const
+const VALUE_FORMAT = { versions: '0', flexible: '0+' } as const
+
+const EntryKey = message('EntryKey', KEY_FORMAT, { key: string() })
+const LeaseKey = message('LeaseKey', KEY_FORMAT, { id: int64() })
+const RevisionValue = message('RevisionValue', VALUE_FORMAT, { revision: int64(), recordCount: int32() })
+const EntryValue = message('EntryValue', VALUE_FORMAT, {
+  value: bytes(),
+  revision: int64(),
+  createRevision: int64(),
+  leaseId: int64(),
+  isClaim: bool(),
+  user: string(),
+})
+const LeaseValue = message('LeaseValue', VALUE_FORMAT, {
+  ttlMs: int32(),
+  user: string(),
+  clientId: string(),
+  clientHost: string(),
+})
+
+export const KEY_CODEC: RecordCodec<KeyRecord> = {
+  encode(record) {
+    switch (record.kind) {
+      case 'revision':
+        return { key: REVISION_KEY, value: encodePrefixed(VERSION, RevisionValue, VERSION, record) }
+      case 'entry':
+        return {
+          key: encodePrefixed(ENTRY_TYPE, EntryKey, VERSION, record),
+          value: record.entry && encodePrefixed(VERSION, EntryValue, VERSION, record.entry),
+        }
+      case 'lease':
+        return {
+          key: encodePrefixed(LEASE_TYPE, LeaseKey, VERSION, record),
+          value: record.lease && encodePrefixed(VERSION, LeaseValue, VERSION, record.lease),
+        }
+    }
+  },
+
+  decode(keyBytes, valueBytes) {
+    const keyReader = new ByteReader(keyBytes)
+    const type = keyReader.int16()
+    const reader = valueBytes && new ByteReader(valueBytes)
+    if (reader !== null && reader.int16() !== VERSION) return null
+    if (type === ENTRY_TYPE) {
+      const { key } = decodeWhole(EntryKey, VERSION, keyReader) as Infer<typeof EntryKey>
+      const stored = reader && (decodeWhole(EntryValue, VERSION, reader) as Infer<typeof EntryValue>)
+      return { kind: 'entry', key, entry: stored && { key, ...stored } }
+    }
+    if (type === LEASE_TYPE) {
+      const { id } = decodeWhole(LeaseKey, VERSION, keyReader) as Infer<typeof LeaseKey>
+      return { kind: 'lease', id, lease: reader && (decodeWhole(LeaseValue, VERSION, reader) as Lease) }
+    }
+    if (type !== REVISION_TYPE || reader === null) return null
+    return {
+      kind: 'revision',
+      ...(decodeWhole(RevisionValue, VERSION, reader) as Infer<typeof RevisionValue>),
+    }
+  },
+
+  tooLargeError: () => 'MESSAGE_TOO_LARGE',
+}

@@ -1,0 +1,285 @@
+/**
+ * The coordinator of the key store in one leader epoch: one method for each request. They reject with `CoordinatorFailure`.
+ *
+ * The state runs ahead of the commit, so every response waits for its own write or for the read barrier.
+ *
+ * Invariants (docs/development/faults.md K1 to K4):
+ * - A lease lasts at least its TTL from the arrival of its last confirmed renewal. Deadlines are on the monotonic clock and are
+ *   not stored: each coordinator starts every lease in full. Expiry is a write, so a deposed coordinator ends no lease.
+ * - A lease past its deadline is not renewed, gets no key, and is granted no lock, even before its expiry is written.
+ */
+import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import {
+  CHANGE_BYTES_MAX,
+  lockNameOf,
+  NO_LEASE,
+  RAISED_REVISION_MAX,
+  REQUEST_ITEMS_MAX,
+} from '../../protocol/key-limits.ts'
+import { DeadlineQueue } from '../deadline-queue.ts'
+import { CoordinatorFailure, errorOf } from '../shard-context.ts'
+import type { ShardContext } from '../shard-context.ts'
+import { checkChange } from './change-checks.ts'
+import { decideChange } from './decide-change.ts'
+import type { Writer } from './decide-change.ts'
+import { KeyHistory } from './key-history.ts'
+import type { Entry, KeyRecord } from './key-record.ts'
+import { entryBytes, KeyStore } from './key-store.ts'
+import type { LiveLease } from './key-store.ts'
+import { WaitingPolls } from './waiting-polls.ts'
+import type { PollConnection } from './waiting-polls.ts'
+import { scanHistory } from './watch-scan.ts'
+
+/** The pause before the next attempt to write an expiry that the log refused. */
+const EXPIRY_RETRY_MS = 250
+/** Leases in one response, about a megabyte at most. */
+const LEASE_PAGE_MAX = 2000
+
+export interface KeyConfig {
+  readonly keysBytesMax: number
+  readonly keysHistoryBytesMax: number
+}
+
+export type KeyContext = Pick<ShardContext<KeyRecord, KeyConfig>, 'clock' | 'config' | 'write' | 'read'>
+
+/** Whether the client may read a key. */
+type Visibility = (key: string) => boolean
+
+export class KeyShard {
+  readonly store = new KeyStore()
+  readonly #context: KeyContext
+  readonly #history: KeyHistory
+  readonly #polls: WaitingPolls
+  /** Monotonic ms, by lease. */
+  readonly #deadlines = new Map<number, number>()
+  readonly #expiries: DeadlineQueue
+  #isActive = false
+
+  constructor(context: KeyContext) {
+    this.#context = context
+    this.#history = new KeyHistory(context.config.keysHistoryBytesMax)
+    this.#polls = new WaitingPolls(context.clock, () => this.store.revision)
+    this.#expiries = new DeadlineQueue(context.clock, (id) => void this.#expire(Number(id)))
+  }
+
+  get watchCount(): number {
+    return this.#polls.watchCount
+  }
+
+  replay(record: KeyRecord): void {
+    this.store.replay(record)
+    this.#history.replay(record)
+    if (record.kind !== 'lease' || !this.#isActive) return
+    if (record.lease !== null) this.#restart(record.id, record.lease.ttlMs)
+    else {
+      this.#deadlines.delete(record.id)
+      this.#expiries.drop(String(record.id))
+    }
+  }
+
+  loaded(): void {
+    this.#isActive = true
+    this.#history.loaded()
+    for (const [id, { ttlMs }] of this.store.leases) this.#restart(id, ttlMs)
+  }
+
+  close(): void {
+    this.#isActive = false
+    this.#expiries.clear()
+    this.#polls.wakeAll()
+  }
+
+  async get(key: string): Promise<ResponseInputOf<'GetKey'>> {
+    const entry = this.store.find(key)
+    await this.#context.read()
+    return { entry }
+  }
+
+  async list(request: RequestOf<'ListKeys'>, isVisible: Visibility): Promise<ResponseInputOf<'ListKeys'>> {
+    const { prefix, afterKey, limit, isLeasedOnly } = request
+    const { revision } = this.store
+    const entries: Entry[] = []
+    let bytes = 0
+    let hasMore = false
+    for (const entry of limit > 0 ? this.store.entries(prefix, afterKey) : []) {
+      if ((isLeasedOnly && entry.leaseId === NO_LEASE) || !isVisible(entry.key)) continue
+      hasMore = entries.length === limit || bytes >= CHANGE_BYTES_MAX
+      if (hasMore) break
+      entries.push(entry)
+      bytes += entryBytes(entry)
+    }
+    await this.#context.read()
+    return { revision, entries, hasMore }
+  }
+
+  /** Takes effect within the call. */
+  async change(request: RequestOf<'ChangeKeys'>, writer: Writer): Promise<ResponseInputOf<'ChangeKeys'>> {
+    checkChange(request)
+    const { store } = this
+    const bytesMax = this.#context.config.keysBytesMax
+    const decision = decideChange(store, request, { writer, bytesMax, findLease: this.#findLease })
+    if (decision.kind !== 'accepted') {
+      const { revision } = store
+      await this.#context.read()
+      if (decision.kind === 'refused') throw decision.failure
+      const { index: conflictIndex, entry: conflict } = decision
+      return { revision, deletedCount: 0, isHolder: false, conflictIndex, conflict }
+    }
+    const { records, deletedCount } = decision
+    const committed = records.length > 0 ? this.#commit(records) : this.#context.read()
+    const { revision } = store
+    const [first] = request.changes
+    const isHolder = first?.isClaim === true && this.#claimState(first.key) === 'held'
+    await committed
+    return { revision, deletedCount, isHolder, conflictIndex: -1, conflict: null }
+  }
+
+  async watch(
+    request: RequestOf<'WatchKeys'>,
+    isVisible: Visibility,
+    connection: PollConnection,
+  ): Promise<ResponseInputOf<'WatchKeys'>> {
+    checkItemCount('watch', request.watches.length + request.claims.length)
+    const isNewest = this.#polls.supersede(request)
+    const first = this.#poll(request, 0, isVisible)
+    const waits = !first.hasNews && isNewest && request.maxWaitMs > 0 && !connection.isEnding
+    const { response } = waits
+      ? this.#poll(request, await this.#polls.wait(request, connection), isVisible)
+      : first
+    await this.#context.read()
+    return response
+  }
+
+  async renew(leaseIds: readonly number[], user: string): Promise<ResponseInputOf<'RenewLeases'>> {
+    checkItemCount('renew', leaseIds.length)
+    const endedIds: number[] = []
+    for (const id of leaseIds) {
+      const lease = this.#findLease(id)
+      if (lease?.user === user) this.#restart(id, lease.ttlMs)
+      else if (Number.isSafeInteger(id)) endedIds.push(id)
+    }
+    await this.#context.read()
+    return { endedIds }
+  }
+
+  async revoke(leaseId: number): Promise<ResponseInputOf<'RevokeLease'>> {
+    const wasLive = this.store.leases.has(leaseId)
+    await (wasLive ? this.#endLease(leaseId) : this.#context.read())
+    return { wasLive }
+  }
+
+  /** @param user - Null lists the leases of all users. */
+  async listLeases(afterId: number, user: string | null): Promise<ResponseInputOf<'ListLeases'>> {
+    const nowMs = this.#context.clock.monotonicMs()
+    const leases = []
+    let hasMore = false
+    for (const [id, lease] of this.store.leases) {
+      if (id <= afterId || (user !== null && lease.user !== user)) continue
+      hasMore = leases.length === LEASE_PAGE_MAX
+      if (hasMore) break
+      const remainingMs = Math.max(0, Math.floor(this.#deadlines.get(id)! - nowMs))
+      leases.push({ ...lease, id, remainingMs, keyCount: lease.keys.size })
+    }
+    await this.#context.read()
+    return { leases, hasMore }
+  }
+
+  /** Never lowers the revision. Skipped revisions end the history, so every watch must list again. */
+  async raiseRevision(wanted: number): Promise<ResponseInputOf<'RaiseRevision'>> {
+    if (wanted < 0 || wanted > RAISED_REVISION_MAX) {
+      const message = `Cannot raise the revision to ${wanted}: expected 0 to ${RAISED_REVISION_MAX}`
+      throw new CoordinatorFailure('INVALID_REQUEST', message)
+    }
+    const revision = Math.max(wanted, this.store.revision)
+    if (revision > this.store.revision) this.#polls.wakeAll()
+    await (revision > this.store.revision ? this.#commit([], revision) : this.#context.read())
+    return { revision }
+  }
+
+  async describeLock(name: string): Promise<{ readonly isHeld: boolean; readonly token: number }> {
+    const holder = this.store.findHolder(name)
+    const token = holder?.createRevision ?? this.store.revision + 1
+    await this.#context.read()
+    return { isHeld: holder !== null, token }
+  }
+
+  /** @param quietRevision - No change up to it concerns the watches. */
+  #poll(
+    { watches, claims }: RequestOf<'WatchKeys'>,
+    quietRevision: number,
+    isVisible: Visibility,
+  ): { readonly response: ResponseInputOf<'WatchKeys'>; readonly hasNews: boolean } {
+    const newestRevision = this.store.revision
+    // A watch that has waited missed nothing, even if the history has moved past its start meanwhile.
+    const isCovered = quietRevision >= this.#history.oldestRevision && quietRevision > 0
+    const oldestRevision = isCovered ? 0 : this.#history.oldestRevision
+    const valid = watches
+      .filter(({ afterRevision }) => afterRevision >= oldestRevision && afterRevision <= newestRevision)
+      .map(({ prefix, afterRevision }) => ({ prefix, afterRevision: Math.max(afterRevision, quietRevision) }))
+    const { events, revision } = scanHistory(this.#history, newestRevision, valid, isVisible)
+    const heldClaims: number[] = []
+    const lostClaims: number[] = []
+    for (const [index, key] of claims.entries()) {
+      const state = this.#claimState(key)
+      if (state !== 'waiting') (state === 'held' ? heldClaims : lostClaims).push(index)
+    }
+    const newsCount = events.length + heldClaims.length + lostClaims.length + watches.length - valid.length
+    return {
+      response: { revision, events, oldestRevision, newestRevision, heldClaims, lostClaims },
+      hasNews: newsCount > 0 || revision < newestRevision,
+    }
+  }
+
+  #claimState(key: string): 'held' | 'waiting' | 'lost' {
+    const claim = this.store.find(key)
+    if (claim?.isClaim !== true || this.#findLease(claim.leaseId) === null) return 'lost'
+    return this.store.findHolder(lockNameOf(key)) === claim ? 'held' : 'waiting'
+  }
+
+  readonly #findLease = (id: number): LiveLease | null => {
+    const isLive = (this.#deadlines.get(id) ?? -Infinity) > this.#context.clock.monotonicMs()
+    return isLive ? this.store.leases.get(id)! : null
+  }
+
+  #restart(id: number, ttlMs: number): void {
+    this.#deadlines.set(id, this.#context.clock.monotonicMs() + ttlMs)
+    this.#expiries.set(String(id), ttlMs)
+  }
+
+  async #expire(id: number): Promise<void> {
+    await errorOf(this.#endLease(id))
+    if (this.#isActive && this.store.leases.has(id)) this.#expiries.set(String(id), EXPIRY_RETRY_MS)
+  }
+
+  #endLease(id: number): Promise<void> {
+    const keys = [...this.store.leases.get(id)!.keys]
+    const locks = keys.filter((key) => this.store.find(key)!.isClaim).map(lockNameOf)
+    const deletions = keys.map((key): KeyRecord => ({ kind: 'entry', key, entry: null }))
+    const committed = this.#commit([...deletions, { kind: 'lease', id, lease: null }])
+    for (const name of locks) {
+      const holder = this.store.findHolder(name)
+      if (holder !== null) this.#polls.wake(holder.key)
+    }
+    return committed
+  }
+
+  /** Writes one revision. Polls wake in this turn, so the commit of its batch is their read barrier, too. */
+  async #commit(records: readonly KeyRecord[], revision = this.store.revision + 1): Promise<void> {
+    const header: KeyRecord = { kind: 'revision', revision, recordCount: records.length }
+    const written = this.#context.write([header, ...records])
+    const isTaken = this.store.revision === revision
+    if (isTaken) for (const record of records) if (record.kind === 'entry') this.#polls.wake(record.key)
+    try {
+      await written
+    } catch (error) {
+      if (!isTaken || !(error instanceof CoordinatorFailure)) throw error
+      throw new CoordinatorFailure('REQUEST_TIMED_OUT', error.message, { cause: error })
+    }
+  }
+}
+
+function checkItemCount(verb: string, count: number): void {
+  if (count <= REQUEST_ITEMS_MAX) return
+  const message = `Cannot ${verb} ${count} items: the limit is ${REQUEST_ITEMS_MAX} per request`
+  throw new CoordinatorFailure('INVALID_REQUEST', message)
+}

@@ -1,0 +1,131 @@
+/**
+ * Keys, leases and the queues of locks: the fold of the records of `__millrace_keys`. Pure.
+ *
+ * Invariants (docs/development/faults.md K2):
+ * - The claims on a lock are in the order of their creation. The first is the holder, and its revision is the token.
+ * - A compacted log replays to the same state. A partly compacted one can name a lease whose record is gone; the tombstones of
+ *   those keys follow.
+ */
+import { lockNameOf, NO_LEASE } from '../../protocol/key-limits.ts'
+import type { Entry, KeyRecord, Lease } from './key-record.ts'
+import { SortedKeys } from './sorted-keys.ts'
+
+/** The heap of an entry beside its key and value: the object, the array, and its slots in the indexes. */
+const ENTRY_BYTES = 512
+/** The heap of a lease beside its texts, with its key set and its deadline. */
+const LEASE_BYTES = 768
+
+export interface LiveLease extends Lease {
+  readonly keys: ReadonlySet<string>
+}
+
+export function entryBytes({ key, value, user }: Entry): number {
+  return ENTRY_BYTES + 2 * (key.length + user.length) + value.length
+}
+
+export function leaseBytes({ user, clientId, clientHost }: Lease): number {
+  return LEASE_BYTES + 2 * (user.length + clientId.length + clientHost.length)
+}
+
+export class KeyStore {
+  #revision = 0
+  #bytes = 0
+  readonly #entries = new Map<string, Entry>()
+  readonly #order = new SortedKeys()
+  /** In the order of their IDs. */
+  readonly #leases = new Map<number, Lease & { readonly keys: Set<string> }>()
+  /** By lock name. No set is empty. */
+  readonly #claims = new Map<string, Set<Entry>>()
+  /** Has no entry of 0. */
+  readonly #bytesByUser = new Map<string, number>()
+
+  get revision(): number {
+    return this.#revision
+  }
+
+  /** The estimated memory of all keys and leases. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  get bytesByUser(): ReadonlyMap<string, number> {
+    return this.#bytesByUser
+  }
+
+  get keyCount(): number {
+    return this.#entries.size
+  }
+
+  get lockCount(): number {
+    return this.#claims.size
+  }
+
+  get leases(): ReadonlyMap<number, LiveLease> {
+    return this.#leases
+  }
+
+  find(key: string): Entry | null {
+    return this.#entries.get(key) ?? null
+  }
+
+  findHolder(lockName: string): Entry | null {
+    const [first] = this.#claims.get(lockName) ?? []
+    return first ?? null
+  }
+
+  /** The entries with the prefix whose key is above `afterKey`, in order. */
+  *entries(prefix: string, afterKey: string): IterableIterator<Entry> {
+    for (const key of this.#order.from(afterKey > prefix ? afterKey : prefix)) {
+      if (!key.startsWith(prefix)) return
+      if (key !== afterKey) yield this.#entries.get(key)!
+    }
+  }
+
+  replay(record: KeyRecord): void {
+    if (record.kind === 'revision') this.#revision = record.revision
+    else if (record.kind === 'entry') this.#replayEntry(record.key, record.entry)
+    else this.#replayLease(record.id, record.lease)
+  }
+
+  #replayEntry(key: string, entry: Entry | null): void {
+    const former = this.#entries.get(key)
+    if (former !== undefined) this.#unlink(former)
+    if (entry === null) {
+      if (this.#entries.delete(key)) this.#order.delete(key)
+      return
+    }
+    if (former === undefined) this.#order.add(key)
+    this.#entries.set(key, entry)
+    this.#charge(entry.user, entryBytes(entry))
+    if (entry.leaseId !== NO_LEASE) this.#leases.get(entry.leaseId)?.keys.add(key)
+    if (!entry.isClaim) return
+    const name = lockNameOf(key)
+    this.#claims.set(name, (this.#claims.get(name) ?? new Set<Entry>()).add(entry))
+  }
+
+  #unlink(entry: Entry): void {
+    this.#charge(entry.user, -entryBytes(entry))
+    if (entry.leaseId !== NO_LEASE) this.#leases.get(entry.leaseId)?.keys.delete(entry.key)
+    if (!entry.isClaim) return
+    const name = lockNameOf(entry.key)
+    const claims = this.#claims.get(name)!
+    claims.delete(entry)
+    if (claims.size === 0) this.#claims.delete(name)
+  }
+
+  #replayLease(id: number, lease: Lease | null): void {
+    const former = this.#leases.get(id)
+    if (former !== undefined) this.#charge(former.user, -leaseBytes(former))
+    this.#leases.delete(id)
+    if (lease === null) return
+    this.#leases.set(id, { ...lease, keys: new Set() })
+    this.#charge(lease.user, leaseBytes(lease))
+  }
+
+  #charge(user: string, bytes: number): void {
+    this.#bytes += bytes
+    const total = (this.#bytesByUser.get(user) ?? 0) + bytes
+    if (total === 0) this.#bytesByUser.delete(user)
+    else this.#bytesByUser.set(user, total)
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * The WatchKeys requests that wait for a change.
+ *
+ * A client has one poll for all its watches. To change them it sends the next poll on another connection, because responses
+ * are ordered; that ends the earlier one, and frees its connection.
+ */
+import { PrefixIndex } from '../../base/prefix-index.ts'
+import type { Clock } from '../../env/index.ts'
+import type { RequestOf } from '../../protocol/apis.ts'
+
+/** A client may ask for more, but then learns late that its coordinator was replaced. */
+export const POLL_WAIT_MS_MAX = 30_000
+
+export interface PollConnection {
+  readonly isEnding: boolean
+  watchEnd(watcher: () => void): void
+  unwatchEnd(watcher: () => void): void
+}
+
+interface Poll {
+  readonly sequence: number
+  readonly end: (quietRevision: number) => void
+}
+
+export class WaitingPolls {
+  readonly #clock: Clock
+  readonly #revision: () => number
+  readonly #byId = new Map<string, Poll>()
+  readonly #byPrefix = new PrefixIndex<Poll>()
+  #watchCount = 0
+
+  constructor(clock: Clock, revision: () => number) {
+    this.#clock = clock
+    this.#revision = revision
+  }
+
+  /** The watches and claims that wait. */
+  get watchCount(): number {
+    return this.#watchCount
+  }
+
+  /** Ends the client's earlier poll. @returns False if a later one has overtaken this one. */
+  supersede({ pollId, sequence }: RequestOf<'WatchKeys'>): boolean {
+    const known = this.#byId.get(pollId)
+    if (known !== undefined && known.sequence > sequence) return false
+    known?.end(this.#revision())
+    return true
+  }
+
+  /** Call after `supersede`, in the same turn. @returns The revision up to which no change concerned the poll. */
+  wait(request: RequestOf<'WatchKeys'>, connection: PollConnection): Promise<number> {
+    const { pollId, sequence, maxWaitMs, watches, claims } = request
+    const prefixes = [...watches.map(({ prefix }) => prefix), ...claims]
+    return new Promise((resolve) => {
+      const expire = (): void => poll.end(this.#revision())
+      const cancelTimer = this.#clock.after(Math.min(maxWaitMs, POLL_WAIT_MS_MAX), expire)
+      const poll: Poll = {
+        sequence,
+        end: (quietRevision) => {
+          if (this.#byId.get(pollId) !== poll) return
+          this.#byId.delete(pollId)
+          for (const prefix of prefixes) this.#byPrefix.delete(prefix, poll)
+          this.#watchCount -= prefixes.length
+          cancelTimer()
+          connection.unwatchEnd(expire)
+          resolve(quietRevision)
+        },
+      }
+      this.#byId.set(pollId, poll)
+      for (const prefix of prefixes) this.#byPrefix.add(prefix, poll)
+      this.#watchCount += prefixes.length
+      connection.watchEnd(expire)
+    })
+  }
+
+  /** The newest revision concerns this key. */
+  wake(key: string): void {
+    if (this.#byId.size === 0) return
+    for (const poll of this.#byPrefix.matching(key)) poll.end(this.#revision() - 1)
+  }
+
+  /** Ends every poll, without progress for its watches. */
+  wakeAll(): void {
+    for (const poll of [...this.#byId.values()]) poll.end(0)
+  }
+}

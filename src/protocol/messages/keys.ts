@@ -1,0 +1,102 @@
+/**
+ * The key store's APIs for keys (1010 to 1013 and 1017, Millrace's own). FindCoordinator names the broker that serves them.
+ *
+ * A write that fails with REQUEST_TIMED_OUT may have been applied; after any other error it was not. MESSAGE_TOO_LARGE is an
+ * oversized key, value or request, RESOURCE_NOT_FOUND an expired lease, and POLICY_VIOLATION a full store.
+ */
+import { array, bool, bytes, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
+
+const VERSIONS = { versions: '0', flexible: '0+' } as const
+
+const OUTCOME = {
+  throttleTimeMs: int32({ fallback: 0 }),
+  errorCode: int16({ fallback: 0 }),
+  errorMessage: string({ nullable: '0+', fallback: null }),
+} as const
+
+const ENTRY = {
+  key: string(),
+  value: bytes(),
+  revision: int64(), // of the last put
+  createRevision: int64(),
+  leaseId: int64(), // 0: none
+  isClaim: bool(), // on a lock
+} as const
+
+export const GetKeyRequest = message('GetKeyRequest', VERSIONS, { key: string() })
+
+export const GetKeyResponse = message('GetKeyResponse', VERSIONS, {
+  ...OUTCOME,
+  entry: struct(ENTRY, { nullable: '0+' }),
+})
+
+export const ListKeysRequest = message('ListKeysRequest', VERSIONS, {
+  prefix: string(),
+  afterKey: string({ fallback: '' }),
+  limit: int32(), // 0 asks only for the revision
+  isLeasedOnly: bool({ fallback: false }),
+})
+
+export const ListKeysResponse = message('ListKeysResponse', VERSIONS, {
+  ...OUTCOME,
+  revision: int64(),
+  entries: array(struct(ENTRY)),
+  hasMore: bool(),
+})
+
+export const ChangeKeysRequest = message('ChangeKeysRequest', VERSIONS, {
+  conditions: array(
+    struct({
+      key: string(),
+      revision: int64({ fallback: -1 }), // -1: any; 0: the key is missing
+      value: bytes({ nullable: '0+', fallback: null }), // null: any
+    }),
+    { fallback: [] },
+  ),
+  changes: array(
+    struct({
+      key: string(),
+      value: bytes({ nullable: '0+' }), // null deletes
+      leaseId: int64({ fallback: 0 }), // -1: the one granted here
+      isClaim: bool({ fallback: false }),
+    }),
+    { fallback: [] },
+  ),
+  grantedTtlMs: int32({ fallback: 0 }), // above 0: also grants a lease, whose ID is the new revision
+})
+
+export const ChangeKeysResponse = message('ChangeKeysResponse', VERSIONS, {
+  ...OUTCOME,
+  revision: int64(),
+  deletedCount: int32(),
+  isHolder: bool(), // the request's claim is the first on its lock
+  conflictIndex: int32(), // the first false condition; -1 if the changes were applied
+  conflict: struct(ENTRY, { nullable: '0+' }), // that condition's key
+})
+
+/** A long poll for all watches and awaited claims of a client. It ends an earlier poll with the same ID. */
+export const WatchKeysRequest = message('WatchKeysRequest', VERSIONS, {
+  pollId: uuid(),
+  sequence: int64(),
+  maxWaitMs: int32(),
+  watches: array(struct({ prefix: string(), afterRevision: int64() })),
+  claims: array(string()),
+})
+
+export const WatchKeysResponse = message('WatchKeysResponse', VERSIONS, {
+  ...OUTCOME,
+  revision: int64(), // `events` has every change for the watches up to this revision
+  events: array(struct({ key: string(), revision: int64(), entry: struct(ENTRY, { nullable: '0+' }) })),
+  oldestRevision: int64(), // a watch from below it, or from above the newest, gets no events
+  newestRevision: int64(),
+  deniedWatches: array(int32(), { fallback: [] }), // indexes, as below
+  heldClaims: array(int32()),
+  lostClaims: array(int32()),
+})
+
+export const RaiseRevisionRequest = message('RaiseRevisionRequest', VERSIONS, { revision: int64() })
+
+export const RaiseRevisionResponse = message('RaiseRevisionResponse', VERSIONS, {
+  ...OUTCOME,
+  revision: int64(),
+})
