@@ -43,6 +43,16 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./transaction/transaction.ts')).transactionCommand(context),
   },
   {
+    name: 'kv',
+    summary: 'read, write and watch keys; list locks and leases',
+    load: async (context) => (await import('./keys/kv.ts')).kvCommand(context),
+  },
+  {
+    name: 'lock',
+    summary: 'run a command while holding a lock',
+    load: async (context) => (await import('./keys/lock.ts')).lockCommand(context),
+  },
+  {
     name: 'broker',
     summary: 'list, describe and decommission brokers',
     load: async (context) => (await import('./cluster/broker.ts')).brokerCommand(context),

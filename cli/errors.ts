@@ -204,6 +204,17 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ['UNACCEPTABLE_CREDENTIAL', { exitCode: EXIT.usage }],
   ['RESOURCE_NOT_FOUND', { exitCode: EXIT.notFound }],
 
+  [
+    'OUTCOME_UNKNOWN',
+    { exitCode: EXIT.failed, advice: 'It may have been applied; check with `millrace kv get`' },
+  ],
+  ['TOO_LARGE', { exitCode: EXIT.usage }],
+  ['STORE_FULL', { exitCode: EXIT.failed }],
+  ['LEASE_EXPIRED', { exitCode: EXIT.failed }],
+  ['REVISION_COMPACTED', { exitCode: EXIT.failed, advice: 'Start again with `millrace kv watch --initial`' }],
+  ['LOCK_BUSY', { exitCode: EXIT.failed, advice: 'See who holds it with `millrace kv locks`' }],
+  ['LOCK_LOST', { exitCode: EXIT.failed }],
+
   ['VOTER_NOT_FOUND', { exitCode: EXIT.notFound, advice: 'List the voters with `millrace cluster quorum`' }],
   [
     'DUPLICATE_VOTER',

@@ -70,6 +70,7 @@ const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   '__consumer_offsets',
   '__transaction_state',
   '__share_group_state',
+  '__millrace_keys',
 ])
 
 export function isInternalTopic(name: string): boolean {

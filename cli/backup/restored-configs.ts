@@ -22,8 +22,11 @@ export function savedConfigs({ saved }: VerifiedTopic, replicationFactor: number
 }
 
 /** With these, the broker neither rejects, restamps nor deletes a restored record. They also mark an unfinished restore. */
-export function loadingConfigs({ recordBytesMax }: VerifiedTopic): Configs {
+export function loadingConfigs({ recordBytesMax, saved }: VerifiedTopic): Configs {
   return {
+    // Saved records carry the offsets and tokens of their time.
+    ...('conditional.append.enable' in saved.configs && { 'conditional.append.enable': 'false' }),
+    ...('fencing.lock' in saved.configs && { 'fencing.lock': '' }),
     'cleanup.policy': 'delete',
     'retention.ms': '-1',
     'retention.bytes': '-1',

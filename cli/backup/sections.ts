@@ -1,5 +1,6 @@
 /** The parts of a backup besides topics and groups. Each is one JSON value under `sections` in the manifest. */
 import type { AdminOptions, Client } from '../../src/index.ts'
+import { keySection } from './key-section.ts'
 
 export interface BackupSection<Saved = unknown> {
   /** The key in the manifest, and the name that `--skip` accepts. */
@@ -24,4 +25,4 @@ export interface BackupSection<Saved = unknown> {
   restore(client: Client, saved: Saved, options: AdminOptions): Promise<void>
 }
 
-export const SECTIONS: readonly BackupSection[] = []
+export const SECTIONS: readonly BackupSection[] = [keySection]

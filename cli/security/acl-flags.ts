@@ -10,6 +10,7 @@ export interface AclFlags {
   readonly topic?: readonly string[]
   readonly group?: readonly string[]
   readonly transactionalId?: readonly string[]
+  readonly key?: readonly string[]
   readonly cluster?: boolean
   readonly prefixed?: boolean
   readonly operation?: readonly AclOperation[]
@@ -40,6 +41,7 @@ export function addAclFlags(command: Command): Command {
     .option('--topic <name>', "topic, or '*' for all (repeatable)", append)
     .option('--group <id>', "group, or '*' for all (repeatable)", append)
     .option('--transactional-id <id>', "transactional ID, or '*' for all (repeatable)", append)
+    .option('--key <key>', "key of the key store, or '*' for all; locks need --prefixed (repeatable)", append)
     .option('--cluster', 'the cluster')
     .option('--prefixed', 'the resource names are prefixes')
     .option('--operation <names>', 'operations, such as read,write or all (repeatable)', parseOperations)
@@ -105,8 +107,16 @@ function resourcesOf(flags: AclFlags): Resource[] {
     ...named('TOPIC', flags.topic),
     ...named('GROUP', flags.group),
     ...named('TRANSACTIONAL_ID', flags.transactionalId),
+    ...named('TOPIC', flags.key).map(keyResource),
     ...(flags.cluster === true ? [cluster] : []),
   ]
+}
+
+/** ACLs name a key as a topic with a prefix that no real topic has. */
+function keyResource(resource: Resource): Resource {
+  return resource.resourceName === '*'
+    ? { ...resource, resourceName: '@keys/', patternType: 'PREFIXED' }
+    : { ...resource, resourceName: `@keys/${resource.resourceName}` }
 }
 
 /** The broker would accept `orders*`, and the ACL would match nothing. */

@@ -74,7 +74,7 @@ export class KeySession {
       },
       { attempted, write: 'repeatable', signal, timeoutMs },
     )
-    const lease = this.leases.keep(conflict?.leaseId ?? revision, ttlMs, sentAtMs)
+    const lease = await this.leases.keep(conflict?.leaseId ?? revision, ttlMs, sentAtMs)
     return { key, createRevision: conflict?.createRevision ?? revision, lease, isHolder }
   }
 

@@ -103,10 +103,13 @@ export class LeaseKeeper {
   }
 
   /** @param sentAtMs - Monotonic: no later than the sending of the request that granted the lease. */
-  keep(id: number, ttlMs: number, sentAtMs: number): KeptLease {
+  async keep(id: number, ttlMs: number, sentAtMs: number): Promise<KeptLease> {
+    // A grant that was delayed, as by a failover, would be over before its first renewal.
+    const isLate = this.clock.monotonicMs() - sentAtMs > ttlMs * RENEWAL_SHARE && !this.#isClosed
+    const renewedAtMs = isLate ? ((await this.#renewNew(id, ttlMs)) ?? sentAtMs) : sentAtMs
     const lease = new KeptLease(this, id, ttlMs)
     this.#leases.add(lease)
-    lease.renewed(sentAtMs)
+    lease.renewed(renewedAtMs)
     if (this.#isClosed) lease.end(closedError())
     else if (!this.#isRenewing) this.#alarm.set(dueAtMs(lease))
     return lease
@@ -127,8 +130,11 @@ export class LeaseKeeper {
       (error: unknown) => {
         this.#revocations.delete(revoking)
         if (cluster.isClosed) return
-        const fields = { event: 'client.lease_not_revoked', leaseId, error: toError(error) }
-        cluster.ports.logger.warn('Cannot revoke a lease; it will expire', fields)
+        cluster.ports.logger.warn('Cannot revoke a lease; it will expire', {
+          event: 'client.lease_not_revoked',
+          leaseId,
+          error: toError(error),
+        })
       },
     )
     this.#revocations.add(revoking)
@@ -141,6 +147,14 @@ export class LeaseKeeper {
     const leases = [...this.#leases]
     for (const lease of leases) lease.end(closedError())
     await Promise.all([...leases.map((lease) => lease.revoke()), ...this.#revocations])
+  }
+
+  /** @returns When the renewal was sent; null if it failed, which the next one will report. */
+  async #renewNew(id: number, ttlMs: number): Promise<number | null> {
+    const sentAtMs = this.clock.monotonicMs()
+    const call = { attempted: 'Cannot renew a lease', timeoutMs: Math.min(ttlMs, RENEWAL_MS_MAX) }
+    const response = await this.#link.call('RenewLeases', { leaseIds: [id] }, call).catch(() => null)
+    return response?.endedIds.length === 0 ? sentAtMs : null
   }
 
   async #renew(): Promise<void> {

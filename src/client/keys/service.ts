@@ -111,9 +111,10 @@ class KeptRegistration implements Registration {
     if (this.#isOver()) return
     const { logger } = this.#session.link.cluster.ports
     const { lease } = this.#member
-    const fields = { event: 'client.registration_lost', service: this.#request.name }
+    const service = this.#request.name
     logger.warn('Cannot keep a registration; registering again', {
-      ...fields,
+      event: 'client.registration_lost',
+      service,
       error: toError(lease.signal.reason),
     })
     // The broker may still count the old lease, and the process must not be listed twice.
@@ -125,7 +126,11 @@ class KeptRegistration implements Registration {
         return
       } catch (error) {
         if (attempt === 1 && !this.#isOver())
-          logger.warn('Cannot register again; retrying', { ...fields, error: toError(error) })
+          logger.warn('Cannot register again; retrying', {
+            event: 'client.registration_retry',
+            service,
+            error: toError(error),
+          })
         await this.#session.pause()
       }
     }

@@ -6,6 +6,7 @@ import {
   KeyRound,
   Layers,
   ListChecks,
+  LockKeyhole,
   ShieldCheck,
   Users,
 } from 'lucide-react'
@@ -16,6 +17,7 @@ import { OverviewPage } from '../cluster/overview-page.tsx'
 import { ReplicationPage } from '../cluster/replication-page.tsx'
 import { GroupPage } from '../groups/group-page.tsx'
 import { GroupsPage } from '../groups/groups-page.tsx'
+import { LocksPage } from '../locks/locks-page.tsx'
 import { QueuePage } from '../queues/queue-page.tsx'
 import { QueuesPage } from '../queues/queues-page.tsx'
 import { AclsPage } from '../security/acls-page.tsx'
@@ -66,6 +68,7 @@ export const SECTIONS: readonly Section[] = [
     key: 'x',
     page: () => <TransactionsPage />,
   },
+  { path: 'locks', label: 'Locks', icon: LockKeyhole, key: 'l', page: () => <LocksPage /> },
   { path: 'users', label: 'Users', icon: KeyRound, key: 'u', page: () => <UsersPage /> },
   { path: 'acls', label: 'ACLs', icon: ShieldCheck, key: 'a', page: () => <AclsPage /> },
 ]

@@ -1,0 +1,110 @@
+/** `millrace lock NAME -- command`: runs a command while holding a lock, and stops it when the lock is lost. */
+import { spawn } from 'node:child_process'
+import { constants, hostname } from 'node:os'
+import { Command } from 'commander'
+import type { HeldLock } from '../../src/index.ts'
+import { parseDuration } from '../arguments.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { ConnectOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import type { ExitCode } from '../exit-codes.ts'
+
+interface LockFlags extends ConnectOptions {
+  readonly ttl?: number
+  readonly wait?: number
+  readonly value?: string
+}
+
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+const DEFAULT_TTL_MS = 15_000
+/** The client gives up a tenth of the TTL before the broker. The command gets half of that to stop by itself. */
+const GRACE_SHARE = 0.05
+/** As in shells. */
+const CANNOT_EXECUTE = 126
+const NOT_FOUND = 127
+const SIGNALLED = 128
+
+export function lockCommand(context: Context): Command {
+  const command = new Command('lock')
+    .description(
+      'Wait for a lock, run a command with its token in $MILLRACE_LOCK_TOKEN, and exit with the code of the command. ' +
+        'If the lock is lost, the command gets SIGTERM, and SIGKILL before another can have the lock.',
+    )
+    .usage('[options] <name> -- <command...>')
+    .argument('<name>', 'the name of the lock')
+    .argument('<command...>', 'the program and its arguments; no shell is involved')
+    .option('--ttl <time>', 'how long the lock outlives this process, from 1s (default: 15s)', parseDuration)
+    .option(
+      '--wait <time>',
+      'fail if the lock is not free in this time; 0s tries once (default: no limit)',
+      parseDuration,
+    )
+    .option('--value <text>', 'what others see of this holder (default: host and process ID)')
+  return addConnectOptions(command).action((name: string, words: string[], flags: LockFlags) =>
+    withClient(context, flags, async (client) => {
+      const { ttl: ttlMs = DEFAULT_TTL_MS, wait: waitMs, value = `${hostname()}:${process.pid}` } = flags
+      const waiting = new AbortController()
+      // While the command runs, signals are its to handle: the lock must be kept until it has ended.
+      const relay = { send: (_signal: NodeJS.Signals): void => waiting.abort() }
+      const onSignal = (signal: NodeJS.Signals): void => relay.send(signal)
+      for (const signal of SIGNALS) process.on(signal, onSignal)
+      try {
+        const work = (lock: HeldLock): Promise<number> =>
+          runChild(context, words, name, lock, ttlMs * GRACE_SHARE, relay)
+        // The command's own code is passed on, whatever it is.
+        context.exitCode = (await client.lock(name, work, {
+          ttlMs,
+          waitMs,
+          value,
+          signal: waiting.signal,
+        })) as ExitCode
+      } finally {
+        for (const signal of SIGNALS) process.off(signal, onSignal)
+      }
+    }),
+  )
+}
+
+function runChild(
+  { environment }: Context,
+  [program = '', ...args]: readonly string[],
+  name: string,
+  { signal, token }: HeldLock,
+  graceMs: number,
+  relay: { send: (signal: NodeJS.Signals) => void },
+): Promise<number> {
+  if (program === '') throw new CommandError(EXIT.usage, 'Cannot run the command: its name is empty')
+  // A process group of its own, so that a lost lock also stops what a script has started. That costs the controlling terminal.
+  const detached = process.platform !== 'win32'
+  const env = { ...environment, MILLRACE_LOCK_NAME: name, MILLRACE_LOCK_TOKEN: String(token) }
+  const child = spawn(program, args, { stdio: 'inherit', env, detached })
+  const send = (what: NodeJS.Signals): void => {
+    try {
+      if (child.pid !== undefined) process.kill(detached ? -child.pid : child.pid, what)
+    } catch {
+      // The group has ended already.
+    }
+  }
+  relay.send = send
+  let killTimer: NodeJS.Timeout | undefined
+  const stop = (): void => {
+    send('SIGTERM')
+    killTimer = setTimeout(() => send('SIGKILL'), graceMs)
+  }
+  signal.addEventListener('abort', stop)
+  return new Promise<number>((resolve, reject) => {
+    child.on('exit', (code, cause) => resolve(code ?? SIGNALLED + constants.signals[cause!]))
+    child.on('error', (error: NodeJS.ErrnoException) => {
+      const isMissing = error.code === 'ENOENT'
+      const message = `Cannot run ${JSON.stringify(program)}: ${isMissing ? 'it was not found' : error.message}`
+      reject(new CommandError((isMissing ? NOT_FOUND : CANNOT_EXECUTE) as ExitCode, message))
+    })
+  }).finally(() => {
+    signal.removeEventListener('abort', stop)
+    clearTimeout(killTimer)
+    if (signal.aborted) send('SIGKILL')
+    relay.send = () => undefined
+  })
+}

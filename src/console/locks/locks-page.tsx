@@ -1,0 +1,136 @@
+/** Locks with their holders and waiters, and the leases behind them. */
+import { Badge, TextInput } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
+import { Ban, Search } from 'lucide-react'
+import type { ReactNode } from 'react'
+import type { Client, LeaseDescription, LockClaim } from '../../browser.ts'
+import { useParameter } from '../route.ts'
+import { READ, useSession } from '../session/session.ts'
+import { Action, ConfirmForm } from '../ui/action.tsx'
+import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
+import type { Column } from '../ui/data-table.tsx'
+import { formatDuration } from '../ui/format.ts'
+import { Empty, Loaded, Page, Panel } from '../ui/states.tsx'
+
+interface ClaimRow extends LockClaim {
+  readonly name: string
+  /** 0 for the holder. */
+  readonly position: number
+  /** Absent if it belongs to a user whose leases this one may not list. */
+  readonly lease: LeaseDescription | undefined
+}
+
+const TABLE_HEIGHT = '36vh'
+
+const duration = (ms: number | null): string => (ms === null ? '–' : formatDuration(ms))
+
+const CLAIM_COLUMNS: readonly Column<ClaimRow>[] = [
+  nameColumn('Lock', ({ name }) => name),
+  {
+    title: 'Role',
+    width: '120px',
+    cell: ({ position }) => (
+      <Badge color={position === 0 ? 'green' : 'gray'}>
+        {position === 0 ? 'Holder' : `Waiter ${position}`}
+      </Badge>
+    ),
+    sortBy: ({ position }) => position,
+  },
+  nameColumn('Value', ({ value }) => value),
+  nameColumn('Client', ({ lease }) => lease?.clientId ?? ''),
+  { ...numberColumn<ClaimRow>('Token', ({ token }) => token, String), width: '140px' },
+  { ...numberColumn<ClaimRow>('Lease', ({ leaseId }) => leaseId, String), width: '140px' },
+  numberColumn('Remaining', ({ lease }) => lease?.remainingMs ?? null, duration),
+]
+
+const LEASE_COLUMNS: readonly Column<LeaseDescription>[] = [
+  { title: 'Lease', width: '140px', cell: ({ id }) => String(id), sortBy: ({ id }) => id },
+  nameColumn('User', ({ user }) => user),
+  nameColumn('Client', ({ clientId }) => clientId),
+  nameColumn('Host', ({ clientHost }) => clientHost),
+  numberColumn('Keys', ({ keyCount }) => keyCount),
+  numberColumn('TTL', ({ ttlMs }) => ttlMs, duration),
+  numberColumn('Remaining', ({ remainingMs }) => remainingMs, duration),
+  { title: '', width: '48px', cell: ({ id }) => <Revoke id={id} /> },
+]
+
+export function LocksPage(): ReactNode {
+  const { client } = useSession()
+  const [prefix, setPrefix] = useParameter('prefix')
+  const leases = useQuery({ queryKey: ['leases'], queryFn: () => client.keys().listLeases(READ) })
+  const locks = useQuery({ queryKey: ['locks', prefix], queryFn: () => readClaims(client, prefix) })
+  const leaseById = new Map(leases.data?.map((lease) => [lease.id, lease]))
+  // A prefix, not a filter: a user may be allowed to read only some locks.
+  const actions = (
+    <TextInput
+      type="search"
+      aria-label="Lock name prefix"
+      placeholder="Lock name prefix"
+      w={250}
+      leftSection={<Search size={15} />}
+      value={prefix}
+      onChange={(event) => setPrefix(event.target.value)}
+    />
+  )
+  return (
+    <Page title="Locks" actions={actions}>
+      <Panel title="Holders and waiters">
+        <Loaded query={locks}>
+          {(claims) => (
+            <DataTable
+              label="Holders and waiters"
+              rows={claims.map((claim) => ({ ...claim, lease: leaseById.get(claim.leaseId) }))}
+              columns={CLAIM_COLUMNS}
+              keyOf={({ token }) => token}
+              maxHeight={TABLE_HEIGHT}
+              empty={
+                <Empty title="No lock is held">
+                  A lock or an election appears here while it has a holder.
+                </Empty>
+              }
+            />
+          )}
+        </Loaded>
+      </Panel>
+      <Panel title="Leases">
+        <Loaded query={leases}>
+          {(rows) => (
+            <DataTable
+              label="Leases"
+              rows={rows}
+              columns={LEASE_COLUMNS}
+              keyOf={({ id }) => id}
+              maxHeight={TABLE_HEIGHT}
+              empty={
+                <Empty title="No leases to show">
+                  Each lock holder, waiter and service member has a lease.
+                </Empty>
+              }
+            />
+          )}
+        </Loaded>
+      </Panel>
+    </Page>
+  )
+}
+
+function Revoke({ id }: { readonly id: number }): ReactNode {
+  const { client } = useSession()
+  const run = async (): Promise<string> =>
+    (await client.keys().revokeLease(id)) ? `Revoked lease ${id}` : `Lease ${id} had already ended`
+  return (
+    <Action label={`Revoke lease ${id}`} icon={Ban} look="icon">
+      <ConfirmForm submit="Revoke" run={run}>
+        This deletes the keys of the lease. If it holds a lock, the next waiter gets it before the holder
+        hears of that.
+      </ConfirmForm>
+    </Action>
+  )
+}
+
+async function readClaims(client: Client, prefix: string): Promise<Omit<ClaimRow, 'lease'>[]> {
+  const locks = await client.keys().listLocks(prefix, READ)
+  return locks.flatMap(({ name, holder, waiters }) =>
+    [holder, ...waiters].map((claim, position) => ({ ...claim, name, position })),
+  )
+}
