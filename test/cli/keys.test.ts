@@ -93,7 +93,7 @@ it('restores permanent keys and a fenced, conditional topic, with tokens above a
       return token
     })
   for (const offset of [0, 1, 2]) await write(client, offset)
-  await client.admin().deleteRecords([{ topic: 'ledger', partition: 0, offset: 1 }])
+  await client.admin().deleteRecords([{ topic: 'ledger', partition: 0, before: 1 }])
   const directory = join(temporaryDirectory('keys-backup'), 'backup')
   expect(await millrace(`backup ${directory}`)).toMatchObject({ code: 0 })
   const lastToken = await write(client, 3)
