@@ -5,6 +5,7 @@
 import { findClusterTargets } from './cluster-targets.ts'
 import { findComparisonTargets } from './compare/contest-targets.ts'
 import { formatNumber, formatTable } from './core/format.ts'
+import { findKeyTargets } from './key-targets.ts'
 import type { Report } from './report.ts'
 import { findSecurityTargets } from './security-targets.ts'
 import { atLeast, below, type Reader, type TargetResult } from './target.ts'
@@ -45,6 +46,7 @@ export function findTargets(report: Report): TargetResult[] {
     ...findComparisonTargets(report.cases),
     ...findTransactionTargets(get),
     ...findQueueTargets(get),
+    ...findKeyTargets(get),
   ]
 }
 

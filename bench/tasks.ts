@@ -8,6 +8,7 @@ import { failOverLoad } from './load/fail-over-load.ts'
 import { groupLoad } from './load/group-load.ts'
 import { floodLoad } from './load/flood-load.ts'
 import { frameLoad } from './load/frame-load.ts'
+import { keyLoad } from './load/key-load.ts'
 import { openLoopLoad } from './load/open-loop-load.ts'
 import { producerLoad } from './load/producer-load.ts'
 import { queueLoad } from './load/queue-load.ts'
@@ -30,6 +31,7 @@ export const tasks = {
   'frame-load': frameLoad,
   'group-load': groupLoad,
   'kafka-load': kafkaLoad,
+  'key-load': keyLoad,
   'nats-load': natsLoad,
   'open-loop-load': openLoopLoad,
   'producer-load': producerLoad,

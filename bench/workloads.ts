@@ -9,6 +9,7 @@ import { consumeCold, consumeTail } from './workloads/consume.ts'
 import { endToEnd } from './workloads/end-to-end.ts'
 import { failOver } from './workloads/fail-over.ts'
 import { groups } from './workloads/groups.ts'
+import { keys } from './workloads/keys.ts'
 import { memory } from './workloads/memory.ts'
 import { open } from './workloads/open.ts'
 import { produce } from './workloads/produce.ts'
@@ -39,5 +40,6 @@ export const workloads: readonly Workload[] = [
   clusterIdle,
   transactions,
   queues,
+  keys,
   groups,
 ]

@@ -1,6 +1,7 @@
 /**
  * Installs what `compare` needs and no package manager of the system has: Kafka's jars from Maven Central, librdkafka's
- * Python package from PyPI, and the franz-go load generator, which it builds. Servers that Debian packages are left to `apt-get`, and named.
+ * Python package from PyPI, etcd from conda-forge, and the load generators in Go, which it builds.
+ * Servers that Debian packages are left to `apt-get`, and named.
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
@@ -14,6 +15,8 @@ const KAFKA_VERSION = '4.3.0'
 export const KAFKA_JARS = `kafka-${KAFKA_VERSION}-jars`
 export const PYTHON_FOLDER = 'python'
 export const FRANZ_GO_PROGRAM = 'franz-go-load'
+export const ETCD_FOLDER = 'etcd'
+export const ETCD_LOAD_PROGRAM = 'etcd-load'
 
 const DEBIAN_PACKAGES = ['redis-server', 'nats-server', 'rabbitmq-server'] as const
 const INSTALL_MS_MAX = 600_000
@@ -70,6 +73,27 @@ export function installPeers(packages: string, say: (text: string) => void): voi
       '-buildvcs=false',
       '-o',
       join(packages, FRANZ_GO_PROGRAM),
+    ])
+  })
+  attempt('etcd and its load generator', () => {
+    run('go', [
+      'build',
+      '-C',
+      generatorSource('etcd'),
+      '-buildvcs=false',
+      '-o',
+      join(packages, ETCD_LOAD_PROGRAM),
+    ])
+    run('micromamba', [
+      'create',
+      '-q',
+      '-y',
+      '-p',
+      join(packages, ETCD_FOLDER),
+      '--override-channels',
+      '-c',
+      'conda-forge',
+      'etcd',
     ])
   })
   const missing = DEBIAN_PACKAGES.filter((name) => findCommand(name) === null)

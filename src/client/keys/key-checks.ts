@@ -13,7 +13,7 @@ import { CoordinationError } from './coordination-error.ts'
 
 const DEFAULT_TTL_MS = 15_000
 /** The slash and the ID that follow the name of a lock or service in its keys. */
-const SUFFIX_BYTES = 23
+const SUFFIX_BYTES = 30
 /** UTF-8 cannot encode one, so two different keys would become the same. */
 const LONE_SURROGATE = /\p{Surrogate}/u
 

@@ -36,6 +36,9 @@ export interface LeasedKeyRequest extends KeyCallOptions {
   readonly isClaim: boolean
 }
 
+/** Starts the ID of a claim, so that its deletion can be recognized, too. */
+const CLAIM_MARK = '#claim-'
+const CLAIM_KEY = /\/#claim-[\w-]{22}$/
 /** The broker also ends a page at a megabyte. */
 const PAGE_LENGTH = 10_000
 /** Attempts at a list that the history has outrun. */
@@ -63,7 +66,7 @@ export class KeySession {
     const { attempted, name, value, ttlMs, isClaim, signal, timeoutMs } = request
     if (this.isClosed) throw closedError()
     const { clock, random } = this.link.cluster.ports
-    const key = `${name}/${random.uuid()}`
+    const key = `${name}/${isClaim ? CLAIM_MARK : ''}${random.uuid()}`
     const sentAtMs = clock.monotonicMs()
     const { revision, isHolder, conflict } = await this.link.call(
       'ChangeKeys',
@@ -173,6 +176,11 @@ export class KeySession {
     }
     return { revision, entries: [...state.values()].sort((a, b) => (a.key < b.key ? -1 : 1)) }
   }
+}
+
+/** Claims are not among the application's keys: its lists and watches leave them out. */
+export function isApplicationKey({ key }: { readonly key: string }): boolean {
+  return !CLAIM_KEY.test(key)
 }
 
 function store(

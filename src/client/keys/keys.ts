@@ -10,6 +10,7 @@ import type { Deserializer, Serializer } from '../serde.ts'
 import { CoordinationError } from './coordination-error.ts'
 import { badArgument, checkKey, checkPrefix, checkRevision, checkTtl, valueBytes } from './key-checks.ts'
 import type { KeyCall } from './key-link.ts'
+import { isApplicationKey } from './key-session.ts'
 import type { KeySession, WireEntry } from './key-session.ts'
 import type {
   CompareAndSetResult,
@@ -66,7 +67,7 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
   async list(prefix = '', options: KeyCallOptions = {}): Promise<KeyList<V>> {
     checkOptions('the options of a list', options, CALL_OPTIONS)
     const { revision, entries } = await this.#session.list(checkPrefix(prefix), false, options)
-    return { revision, entries: entries.map((entry) => this.#entryOf(entry)) }
+    return { revision, entries: entries.filter(isApplicationKey).map((entry) => this.#entryOf(entry)) }
   }
 
   /** Creates or replaces a key. @returns The revision of the change. */
@@ -118,10 +119,17 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
       afterRevision === undefined
         ? link.call('ListKeys', { prefix, limit: 0 }, { attempted, signal }).then(({ revision }) => revision)
         : Promise.resolve(checkRevision('afterRevision', afterRevision))
-    return new RevisionStream(poller, prefix, start, signal, (events) => ({
-      revision: events[0]!.revision,
-      changes: events.map(({ key, entry }) => ({ key, entry: entry && this.#entryOf(entry) })),
-    }))
+    return new RevisionStream(
+      poller,
+      prefix,
+      start,
+      signal,
+      (events) => ({
+        revision: events[0]!.revision,
+        changes: events.map(({ key, entry }) => ({ key, entry: entry && this.#entryOf(entry) })),
+      }),
+      isApplicationKey,
+    )
   }
 
   /** Creates a lease, which this client renews. Keys that are put with it are deleted when it ends. */

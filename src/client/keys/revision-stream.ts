@@ -16,6 +16,7 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
   revision = 0
   readonly #poller: WatchPoller
   readonly #convert: (events: Revision) => T
+  readonly #isWanted: (event: WireEvent) => boolean
   readonly #buffer = new Deque<Revision>()
   readonly #readers = new Deque<() => void>()
   readonly #forgetSignal: () => void
@@ -31,10 +32,12 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
     start: Promise<number>,
     signal: AbortSignal | undefined,
     convert: (events: Revision) => T,
+    isWanted: (event: WireEvent) => boolean = () => true,
   ) {
     this.#poller = poller
     this.prefix = prefix
     this.#convert = convert
+    this.#isWanted = isWanted
     this.#forgetSignal = onAbort(signal, () => void this.return())
     if (signal?.aborted === true) void this.return()
     start
@@ -54,7 +57,8 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
     return this.#buffer.count > 0
   }
 
-  deliver(events: readonly WireEvent[]): void {
+  deliver(all: readonly WireEvent[]): void {
+    const events = all.filter(this.#isWanted)
     for (let start = 0, end = 1; start < events.length; end++) {
       if (events[end]?.revision === events[start]!.revision) continue
       this.#buffer.push(events.slice(start, end))

@@ -326,12 +326,15 @@ describe('A lock', () => {
   )
 
   it('is released when its client closes, after the signal, and its claim cannot be overwritten', async () => {
-    const { run, client } = await start()
+    const { cluster, run, client } = await start()
     const [holder, other, held] = [client('a'), client('b'), gate()]
     void holder.lock('job', held.enter)
     await run(() => held.lock !== null)
     const waiting = holder.lock('job', () => 0).catch(({ code }) => code)
-    const [{ key }] = (await run(other.keys().list('job/'))).entries
+    expect((await run(other.keys().list('job/'))).entries).toEqual([])
+    const [{ key }] = (
+      await cluster.call(cluster.leader(KEYS_TOPIC), 'ListKeys', 0, { prefix: 'job/', limit: 1 })
+    ).entries
     await expect(run(other.keys().delete(key))).rejects.toThrow('Revoke lease 1 instead')
 
     await run(holder.close())

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { parseJsonRecord } from '../../../cli/records/input-json.ts'
 import { Client, RejectError } from '../../../src/index.ts'
+import { gate } from '../../client/keys/support.ts'
 import { ClusterProcesses } from '../../support/cluster-processes.ts'
 import { inSync } from '../../support/every-broker.ts'
 import { skipUnless } from '../../support/programs.ts'
@@ -194,6 +195,27 @@ skipUnless(program)('the console on an open cluster', () => {
     const page = await open('transactions')
     await submit(await openAction(page, `Abort ${MARKUP}`), 'Abort')
     await expect(transaction.commit()).rejects.toThrow(/fenced|epoch/i)
+  })
+
+  it('shows the holder, waiters and leases of a lock, and revokes a lease', async () => {
+    const turns = [gate(), gate()]
+    const locks = []
+    for (const [index, { enter }] of turns.entries()) {
+      locks.push(client.lock(MARKUP, enter, { value: `worker-${index}` }).catch(({ code }) => code))
+      await eventually(async () => (await client.keys().listLeases()).length).toBe(index + 1)
+    }
+    const page = await open('locks', 3)
+    const claims = async () => (await rows(page, 'Holders and waiters')).map((cells) => cells.slice(0, 3))
+    await eventually(claims).toEqual([
+      [MARKUP, 'Holder', 'worker-0'],
+      [MARKUP, 'Waiter 1', 'worker-1'],
+    ])
+    await eventually(async () => (await rows(page, 'Leases')).length).toBe(2)
+    await submit(await openAction(page, `Revoke lease ${turns[0].lock.token}`), 'Revoke')
+    await eventually(claims).toEqual([[MARKUP, 'Holder', 'worker-1']])
+    await eventually(() => turns[0].lock.signal.aborted).toBe(true)
+    for (const { leave } of turns) leave('done')
+    expect(await Promise.all(locks)).toEqual(['LOCK_LOST', 'done'])
   })
 
   it('shows the depth, locked records and dead letters of a queue, and redrives them', async () => {

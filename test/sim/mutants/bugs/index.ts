@@ -7,6 +7,7 @@ import { CLIENT_BUGS } from './clients.ts'
 import { CONTROLLER_BUGS } from './controller.ts'
 import { FAILOVER_BUGS } from './failover.ts'
 import { GROUP_BUGS } from './groups.ts'
+import { KEY_BUGS } from './keys.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
 import { LOG_TRANSACTION_BUGS } from './log-transactions.ts'
@@ -35,6 +36,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...GROUP_BUGS,
   ...SHARE_GROUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
+  ...KEY_BUGS,
   ...CLIENT_BUGS,
   ...TRANSACTION_CLIENT_BUGS,
   ...CLASSIC_CLIENT_BUGS,

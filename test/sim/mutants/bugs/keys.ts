@@ -1,0 +1,105 @@
+/** Mistakes in the read barrier, the key store, locks, fencing and conditional append. */
+import type { PlantedBug } from '../planted-bug.ts'
+
+const histories = {
+  test: { file: 'test/sim/scenarios/coordination.slow.test.ts', name: 'accepts the histories' },
+}
+const keys = (name: string) => ({ test: { file: 'test/client/keys/keys.test.ts', name } })
+
+export const KEY_BUGS: readonly PlantedBug[] = [
+  {
+    id: 'stale-read',
+    file: 'src/coordinator/read-barrier.ts',
+    find: 'endOffset > log.logEndOffset ? NO_CHECK : log.checkLeadership()',
+    replace: 'NO_CHECK',
+    what: 'a read waits only for earlier writes, so a deposed coordinator responds',
+    breaks: ['G9', 'K1'],
+    scenarios: ['CG-3'],
+    catcher: histories,
+  },
+  {
+    id: 'leadership-confirmed-by-old-fetch',
+    file: 'src/replication/replica-session.ts',
+    find: 'requestNumber > receivedCount || !this.#probes.delete(entry)',
+    replace: '!this.#probes.delete(entry)',
+    what: 'a fetch that was sent before a read confirms leadership because it arrives later',
+    breaks: ['G9'],
+    scenarios: ['CG-3'],
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/group-coordination.test.ts',
+        name: 'G9: are not confirmed by a fetch',
+      },
+    },
+  },
+  {
+    id: 'two-winners-of-one-append',
+    file: 'src/broker/produce/conditional-append.ts',
+    find: 'expectedOffset === logEndOffset',
+    replace: 'expectedOffset === partition.highWatermark',
+    what: 'the expected offset is compared with the high watermark',
+    breaks: ['K6'],
+    scenarios: [],
+    catcher: histories,
+  },
+  {
+    id: 'grant-to-expired-waiter',
+    file: 'src/coordinator/keys/key-shard.ts',
+    find: "this.#findLease(claim.leaseId) === null) return 'lost'",
+    replace: "this.#findLease(claim.leaseId) === null) return 'held'",
+    what: 'a waiter whose lease has ended has no claim before it, and is granted the lock',
+    breaks: ['K3'],
+    scenarios: [],
+    catcher: keys('K3: is not granted to a waiter'),
+  },
+  {
+    id: 'signal-after-expiry',
+    file: 'src/client/keys/lease-keeper.ts',
+    find: 'const TRUSTED_SHARE = 0.9',
+    replace: 'const TRUSTED_SHARE = 1.1',
+    what: 'the client trusts its lease for longer than the broker',
+    breaks: ['K3'],
+    scenarios: [],
+    catcher: keys('K3: aborts its signal'),
+  },
+  {
+    id: 'token-falls',
+    file: 'src/coordinator/keys/key-store.ts',
+    find: "if (record.kind === 'revision') this.#revision = record.revision",
+    replace: "if (record.kind === 'revision') this.#revision++",
+    what: 'the revision is counted from the records, so it falls after compaction',
+    breaks: ['K2'],
+    scenarios: [],
+    catcher: { test: { file: 'test/coordinator/keys/key-shard.test.ts', name: 'K2, K4: any compaction' } },
+  },
+  {
+    id: 'watch-skips-event',
+    file: 'src/coordinator/keys/waiting-polls.ts',
+    find: 'poll.end(this.#revision() - 1)',
+    replace: 'poll.end(this.#revision())',
+    what: 'a waiting watch resumes after the change that woke it',
+    breaks: ['K4'],
+    scenarios: [],
+    catcher: histories,
+  },
+  {
+    id: 'watch-history-with-gaps',
+    file: 'src/coordinator/keys/key-history.ts',
+    find: 'this.#missingCount > 0 || record.revision !== this.#newestRevision + 1',
+    replace: 'record.revision !== this.#newestRevision + 1',
+    what: 'a revision that compaction has thinned out counts as history',
+    breaks: ['K4'],
+    scenarios: [],
+    catcher: { test: { file: 'test/coordinator/keys/key-shard.test.ts', name: 'K2, K4: any compaction' } },
+  },
+  {
+    id: 'fence-admits-older-token',
+    file: 'src/broker/produce/token-fences.ts',
+    find: "if (token < fence.token) return 'stale'",
+    replace: "if (token < fence.token) return 'holder'",
+    what: 'a former holder may still write',
+    breaks: ['K5'],
+    scenarios: [],
+    catcher: histories,
+  },
+]
