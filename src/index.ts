@@ -6,6 +6,11 @@
  */
 export { Client } from './node/client.ts'
 export type { NodeClientOptions } from './node/client.ts'
+export { BackupClient } from './client/backup/backup-client.ts'
+export type { RestoredRange, StoredCredential } from './client/backup/backup-client.ts'
+export type { BatchChunk } from './client/backup/read-batches.ts'
+export type { Cut, CutRange, CutSources } from './client/backup/take-cut.ts'
+export type { DroppedTransaction } from './records/dropped-transactions.ts'
 export { createToken } from './node/create-token.ts'
 export type { TokenOptions } from './node/create-token.ts'
 export type { TokenOperation } from './security/token-format.ts'

@@ -7,11 +7,12 @@ import { pipeline } from 'node:stream/promises'
 import { createGunzip } from 'node:zlib'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
+import { decodeBatches } from './batch-codec.ts'
+import type { SavedChunk } from './batch-codec.ts'
 import { checksumLine, checksumList, CHECKSUMS_FILE, MANIFEST_FILE } from './checksums.ts'
 import { damagedBackup, parseManifest, recordFileName } from './manifest.ts'
 import type { Manifest, SavedTopic } from './manifest.ts'
 import { decodeRecords, MalformedRecords } from './record-codec.ts'
-import type { SavedRecord } from './record-codec.ts'
 
 /** Enough for a million partitions and group positions. */
 const TEXT_BYTES_MAX = 2 ** 28
@@ -51,7 +52,7 @@ export class BackupReader {
    *
    * @throws {CommandError} If the file is not what the manifest describes.
    */
-  async *records(topic: SavedTopic, partition: number): AsyncGenerator<SavedRecord[]> {
+  async *chunks(topic: SavedTopic, partition: number): AsyncGenerator<SavedChunk> {
     const saved = topic.partitions[partition]!
     if (saved.sha256 === null) return
     const name = recordFileName(this.#indexes.get(topic)!, partition)
@@ -69,7 +70,9 @@ export class BackupReader {
     let recordCount = 0
     let nextOffset = saved.startOffset
     try {
-      for await (const records of decodeRecords(gunzip)) {
+      const chunks = this.manifest.version === 1 ? decodeFormat1(gunzip) : decodeBatches(gunzip, saved.endOffset)
+      for await (const chunk of chunks) {
+        const { records } = chunk
         for (const { offset } of records) {
           if (offset < nextOffset || offset >= saved.endOffset)
             throw damaged(`offset ${offset} is out of order`)
@@ -77,7 +80,7 @@ export class BackupReader {
         }
         recordCount += records.length
         if (recordCount > saved.recordCount) break
-        yield records
+        yield chunk
       }
     } catch (error) {
       const isFormatError = error instanceof MalformedRecords || codeOf(error).startsWith('Z_')
@@ -89,6 +92,10 @@ export class BackupReader {
     if (recordCount !== saved.recordCount) throw damaged(`it does not have ${saved.recordCount} records`)
     if (hash.digest('hex') !== saved.sha256) throw damaged('it does not match its checksum')
   }
+}
+
+async function* decodeFormat1(stream: AsyncIterable<Buffer>): AsyncGenerator<SavedChunk> {
+  for await (const records of decodeRecords(stream)) yield { records, batches: null }
 }
 
 async function readSmallFile(directory: string, name: string): Promise<Buffer> {

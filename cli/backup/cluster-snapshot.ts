@@ -1,23 +1,19 @@
-/**
- * Reads what a backup holds apart from records, and fixes the offset range of each partition.
- *
- * Group positions are read before end offsets. A restored job may therefore repeat input, but its position is not ahead of
- * output that was committed by then.
- */
-import type { AdminOptions, Client, TopicDescription } from '../../src/index.ts'
+/** Fixes the offset range of each partition and the position of each group, and reads the configs that go with them. */
+import { BackupClient } from '../../src/index.ts'
+import type { AdminOptions, Client, ConfigDescription, Cut, CutRange, TopicDescription } from '../../src/index.ts'
+import { groupBy } from '../../src/base/group-by.ts'
 import { withTopic } from '../connect.ts'
-import type { Context } from '../context.ts'
-import { codeOf, CommandError } from '../errors.ts'
+import { codeOf, CommandError, describeError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { listRanges } from '../offsets.ts'
-import type { PartitionRange } from '../offsets.ts'
-import { snapshotGroups } from './group-snapshot.ts'
+import type { Terminal } from '../terminal/terminal.ts'
+import { readConsumerPositions, readQueuePositions, withConfigs } from './group-snapshot.ts'
+import type { GroupPositions } from './group-snapshot.ts'
 import { configsFrom, isInternalTopic } from './manifest.ts'
 import type { Configs, Manifest, SavedTopic } from './manifest.ts'
+import { listStableRanges } from './stable-ranges.ts'
 
 export interface TopicSnapshot extends Omit<SavedTopic, 'partitions'> {
-  readonly topicId: string | null
-  readonly ranges: readonly PartitionRange[]
+  readonly ranges: readonly CutRange[]
 }
 
 export interface ClusterSnapshot extends Omit<Manifest, 'format' | 'version' | 'topics' | 'sections'> {
@@ -32,53 +28,81 @@ export interface SnapshotOptions {
   readonly signal: AbortSignal
 }
 
+export interface SnapshotPoint {
+  /** Null if the cluster cannot take one. */
+  readonly cut: Cut<unknown> | null
+  readonly timestampMs: number
+  readonly ranges: readonly CutRange[]
+  readonly positions: readonly GroupPositions[]
+}
+
+export async function choosePoint(err: Terminal, client: Client, options: SnapshotOptions): Promise<SnapshotPoint> {
+  const call = { timeoutMs: options.timeoutMs, signal: options.signal }
+  const sources = {
+    topics: async (limits: AdminOptions) => (await selectTopics(client, options.topic, limits)).map(({ name }) => name),
+    positions: async (limits: AdminOptions) => (options.groups ? readConsumerPositions(client, limits) : []),
+  }
+  // Queues take no part in transactions, so their positions need not be read while commits are held.
+  const queues = options.groups ? await readQueuePositions(client, call) : []
+  const cut = await new BackupClient(client).takeCut(sources, call).catch((error: unknown) => {
+    if (codeOf(error) !== 'OFFSET_NOT_AVAILABLE') throw error
+    const advice = 'Check `millrace cluster health`, or raise --timeout'
+    throw new CommandError(describeError(error).exitCode, (error as Error).message, advice, { cause: error })
+  })
+  if (cut !== null) {
+    if (cut.arePositionsEarly)
+      await err.note('Group positions took too long to read, so they are older than the records. A restored job may repeat input')
+    return { ...cut, cut, positions: [...cut.positions, ...queues] }
+  }
+  await err.note(
+    'Cannot take a consistent cut below feature level 3. A transaction that commits now may be saved in part, and compaction may remove a key. ' +
+      'Stop the producers, or upgrade the cluster',
+  )
+  const positions = [...(await sources.positions(call)), ...queues]
+  const timestampMs = Date.now()
+  const ranges = await listStableRanges(client, await selectTopics(client, options.topic, call), call)
+  return { cut, timestampMs, ranges, positions }
+}
+
 export async function snapshotCluster(
-  context: Context,
+  err: Terminal,
   client: Client,
+  point: SnapshotPoint,
   options: SnapshotOptions,
 ): Promise<ClusterSnapshot> {
   const admin = client.admin()
   const call = { timeoutMs: options.timeoutMs, signal: options.signal }
+  const rangesByTopic = groupBy(point.ranges, ({ topic }) => topic)
+  const names = options.topic === undefined ? [...rangesByTopic.keys()].sort() : [...new Set(options.topic)]
   const { clusterId } = await admin.describeCluster(call)
-  const described = await selectTopics(client, options)
-  const configs = await admin.describeConfigs(
-    described.map(({ name }) => ({ type: 'topic', name })),
-    call,
-  )
+  const described = names.length === 0 ? [] : await admin.describeTopics(names, call)
+  const configs = await describeTopicConfigs(client, names, call)
   const clusterConfigs = await readClusterConfigs(client, call)
   if (clusterConfigs === null)
-    await context.err.note(
-      'Cannot save cluster-wide configs: this user lacks DESCRIBE_CONFIGS on the cluster',
-    )
-  const groups = options.groups ? await snapshotGroups(context.err, admin, described, call) : []
-  const partitions = described.flatMap(({ name: topic, partitions: all }) =>
-    all.map((_, partition) => ({ topic, partition })),
-  )
-  const createdAtMs = Date.now()
-  const ranges = await listRanges(client, partitions, { ...call, isolation: 'read_committed' })
-  const topics = described.map(({ name, topicId, partitions: all }, index) => ({
+    await err.note('Cannot save cluster-wide configs: this user lacks DESCRIBE_CONFIGS on the cluster')
+  const topics = described.map(({ name, partitions }, index) => ({
     name,
-    topicId,
     // A reassignment in progress lists both old and new replicas.
-    replicationFactor: all.reduce((least, { replicas }) => Math.min(least, replicas.length), Infinity),
+    replicationFactor: partitions.reduce((least, { replicas }) => Math.min(least, replicas.length), Infinity),
     configs: configsFrom(configs[index]!, 'topic'),
-    // Retention can pass the end offset between the two lookups.
-    ranges: ranges
-      .splice(0, all.length)
-      .map((range) => ({ ...range, endOffset: Math.max(range.startOffset, range.endOffset) })),
+    ranges: rangesByTopic.get(name)!.sort((a, b) => a.partition - b.partition),
   }))
-  return { clusterId, createdAtMs, clusterConfigs: clusterConfigs ?? {}, topics, groups }
+  const partitionCounts = new Map(topics.map(({ name, ranges }) => [name, ranges.length]))
+  return {
+    clusterId,
+    createdAtMs: point.timestampMs,
+    isExact: point.cut !== null,
+    clusterConfigs: clusterConfigs ?? {},
+    topics,
+    groups: options.groups ? await withConfigs(err, client, point.positions, partitionCounts, call) : [],
+  }
 }
 
 /** A topic that was recreated during the backup may have supplied records of its successor. */
-export async function checkSameTopics(
-  client: Client,
-  { topics }: ClusterSnapshot,
-  { timeoutMs, signal }: SnapshotOptions,
-): Promise<void> {
-  const listed = await client.admin().listTopics({ timeoutMs, signal })
-  const topicIds = new Map(listed.map(({ name, topicId }) => [name, topicId]))
-  const changed = topics.find(({ name, topicId }) => topicIds.get(name) !== topicId)
+export async function checkSameTopics(client: Client, { topics }: ClusterSnapshot, options: AdminOptions): Promise<void> {
+  const listed = await client.admin().listTopics(options)
+  const topicIds = new Map(listed.map(({ name, topicId }) => [name, topicId ?? '']))
+  const changed = topics.find(({ name, ranges }) => topicIds.get(name) !== ranges[0]!.topicId)
   if (changed === undefined) return
   throw new CommandError(
     EXIT.failed,
@@ -87,23 +111,40 @@ export async function checkSameTopics(
   )
 }
 
+/** A topic that is compacted now, and was not at the cut; or null. */
+export async function findNewlyCompacted(
+  client: Client,
+  { topics }: ClusterSnapshot,
+  options: AdminOptions,
+): Promise<string | null> {
+  const names = topics.filter(({ ranges }) => ranges.some(({ isPinned }) => !isPinned)).map(({ name }) => name)
+  const described = await describeTopicConfigs(client, names, options)
+  const isCompacted = ({ configs }: ConfigDescription): boolean =>
+    configs.some(({ name, value }) => name === 'cleanup.policy' && value?.includes('compact') === true)
+  return names[described.findIndex(isCompacted)] ?? null
+}
+
+async function describeTopicConfigs(client: Client, names: readonly string[], options: AdminOptions): Promise<ConfigDescription[]> {
+  return client.admin().describeConfigs(names.map((name) => ({ type: 'topic', name })), options)
+}
+
 async function selectTopics(
   client: Client,
-  { topic: selected, timeoutMs, signal }: SnapshotOptions,
+  selected: readonly string[] | undefined,
+  options: AdminOptions,
 ): Promise<TopicDescription[]> {
-  const describe = (names: string[] | null): Promise<TopicDescription[]> =>
-    client.admin().describeTopics(names, { timeoutMs, signal })
-  const isUserTopic = ({ name, isInternal }: TopicDescription): boolean =>
-    !isInternal && !isInternalTopic(name)
+  const describe = (names: string[] | null): Promise<TopicDescription[]> => client.admin().describeTopics(names, options)
+  const isUserTopic = ({ name, isInternal }: TopicDescription): boolean => !isInternal && !isInternalTopic(name)
   if (selected === undefined) return (await describe(null)).filter(isUserTopic)
-  const topics: TopicDescription[] = []
-  for (const name of new Set(selected)) {
-    const [topic] = await withTopic(client, name, () => describe([name]))
-    if (!isUserTopic(topic!))
-      throw new CommandError(EXIT.usage, `Cannot back up ${name}: it is an internal topic`)
-    topics.push(topic!)
-  }
-  return topics
+  const names = [...new Set(selected)]
+  const topics = await describe(names).catch(async (error: unknown) => {
+    // One at a time, for a message that names the topic and suggests another.
+    for (const name of names) await withTopic(client, name, () => describe([name]))
+    throw error
+  })
+  const internal = topics.find((topic) => !isUserTopic(topic))
+  if (internal === undefined) return topics
+  throw new CommandError(EXIT.usage, `Cannot back up ${internal.name}: it is an internal topic`)
 }
 
 /** The dynamic cluster-wide defaults; null if the user may not read them. */

@@ -1,5 +1,6 @@
-/** Reads the positions and configs of the consumer groups and share groups that have a position in the saved topics. */
-import type { Admin, TopicDescription } from '../../src/index.ts'
+/** Reads the positions and configs of consumer groups and share groups. */
+import { BackupClient } from '../../src/index.ts'
+import type { AdminOptions, Client } from '../../src/index.ts'
 import { codeOf } from '../errors.ts'
 import { counted } from '../terminal/format.ts'
 import type { Terminal } from '../terminal/terminal.ts'
@@ -7,56 +8,74 @@ import { configsFrom } from './manifest.ts'
 import type { Configs, SavedGroup } from './manifest.ts'
 import { inParallel } from './transfer.ts'
 
-interface CallOptions {
-  readonly timeoutMs: number
-  readonly signal: AbortSignal
+/** In all topics. */
+export type GroupPositions = Omit<SavedGroup, 'configs'>
+
+export async function readConsumerPositions(client: Client, options: AdminOptions): Promise<GroupPositions[]> {
+  const listed = await client.admin().listGroups(options)
+  const groupIds = listed.filter(({ kind }) => kind !== 'share').map(({ groupId }) => groupId)
+  return (await new BackupClient(client).listPositions(groupIds, options)).map(({ groupId, offsets }) => ({
+    groupId,
+    type: 'consumer',
+    offsets: offsets.flatMap(({ topic, partition, offset, metadata }) =>
+      offset === null ? [] : { topic, partition, offset, metadata: metadata ?? '' },
+    ),
+  }))
 }
 
-export async function snapshotGroups(
-  err: Terminal,
-  admin: Admin,
-  topics: readonly TopicDescription[],
-  options: CallOptions,
-): Promise<SavedGroup[]> {
-  const listed = await admin.listGroups(options)
-  const consumerIds = listed.filter(({ kind }) => kind !== 'share').map(({ groupId }) => groupId)
-  const consumers = await admin.listGroupOffsets(consumerIds, options)
-  const queues = consumerIds.length < listed.length ? await admin.describeQueues(null, options) : []
-  const partitionCounts = new Map(topics.map(({ name, partitions }) => [name, partitions.length]))
-  const groups = [
-    ...consumers.map((group) => ({ ...group, type: 'consumer' as const })),
-    ...queues.map(({ groupId, partitions }) => ({
-      groupId,
-      type: 'share' as const,
-      offsets: partitions.map((one) => ({ ...one, offset: one.startOffset, metadata: null })),
-    })),
-  ]
-    .map(({ groupId, type, offsets }) => ({
-      groupId,
-      type,
-      offsets: offsets.flatMap(({ topic, partition, offset, metadata }) =>
-        offset !== null && partition < (partitionCounts.get(topic) ?? 0)
-          ? { topic, partition, offset, metadata: metadata ?? '' }
-          : [],
-      ),
-    }))
-    .filter(({ offsets }) => offsets.length > 0)
+export async function readQueuePositions(client: Client, options: AdminOptions): Promise<GroupPositions[]> {
+  const admin = client.admin()
+  if (!(await admin.listGroups(options)).some(({ kind }) => kind === 'share')) return []
+  return (await admin.describeQueues(null, options)).map(({ groupId, partitions }) => ({
+    groupId,
+    type: 'share',
+    offsets: partitions.flatMap(({ topic, partition, startOffset: offset }) =>
+      offset === null ? [] : { topic, partition, offset, metadata: '' },
+    ),
+  }))
+}
 
-  const configs = await inParallel(groups, options.signal, ({ groupId }) =>
-    readConfigs(admin, groupId, options),
-  )
+/** The groups with a position in the saved partitions, and those that have configs and no position at all yet. */
+export async function withConfigs(
+  err: Terminal,
+  client: Client,
+  positions: readonly GroupPositions[],
+  partitionCounts: ReadonlyMap<string, number>,
+  options: AdminOptions & { readonly signal: AbortSignal },
+): Promise<SavedGroup[]> {
+  const known = new Set(positions.map(({ groupId }) => groupId))
+  const unstarted = (await listConfiguredGroups(err, client, options))
+    .filter((groupId) => !known.has(groupId))
+    .map((groupId): GroupPositions => ({ groupId, type: 'consumer', offsets: [] }))
+  const groups = [...positions, ...unstarted].flatMap((group) => {
+    const offsets = group.offsets.filter(({ topic, partition }) => partition < (partitionCounts.get(topic) ?? 0))
+    return offsets.length === 0 && group.offsets.length > 0 ? [] : { ...group, offsets }
+  })
+  const configs = await inParallel(groups, options.signal, ({ groupId }) => readGroupConfigs(client, groupId, options))
   const deniedCount = configs.filter((found) => found === null).length
   if (deniedCount > 0)
-    await err.note(
-      `Cannot save the configs of ${counted(deniedCount, 'group')}: this user lacks DESCRIBE_CONFIGS`,
-    )
-  return groups.map((group, index) => ({ ...group, configs: configs[index] ?? {} }))
+    await err.note(`Cannot save the configs of ${counted(deniedCount, 'group')}: this user lacks DESCRIBE_CONFIGS`)
+  return groups
+    .map((group, index) => ({ ...group, configs: configs[index] ?? {} }))
+    .filter((group) => group.offsets.length > 0 || Object.keys(group.configs).length > 0)
+}
+
+async function listConfiguredGroups(err: Terminal, client: Client, options: AdminOptions): Promise<string[]> {
+  try {
+    return await new BackupClient(client).listConfiguredGroups(options)
+  } catch (error) {
+    // Older brokers have no group configs.
+    if (['UNSUPPORTED_VERSION', 'CLIENT_UNSUPPORTED_BY_BROKER'].includes(codeOf(error))) return []
+    if (codeOf(error) !== 'CLUSTER_AUTHORIZATION_FAILED') throw error
+    await err.note('Cannot save the configs of groups that never had a member: this user lacks DESCRIBE_CONFIGS on the cluster')
+    return []
+  }
 }
 
 /** @returns Null if the user may not read them. */
-async function readConfigs(admin: Admin, name: string, options: CallOptions): Promise<Configs | null> {
+export async function readGroupConfigs(client: Client, name: string, options: AdminOptions): Promise<Configs | null> {
   try {
-    const [described] = await admin.describeConfigs([{ type: 'group', name }], options)
+    const [described] = await client.admin().describeConfigs([{ type: 'group', name }], options)
     return configsFrom(described!, 'group')
   } catch (error) {
     if (codeOf(error) === 'GROUP_AUTHORIZATION_FAILED') return null

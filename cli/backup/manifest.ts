@@ -10,7 +10,7 @@ import { configs, count, InvalidField, list, object, string } from './fields.ts'
 
 export const FORMAT = 'millrace-backup'
 /** Raise it for any change that an older restore must not ignore. Unknown fields are ignored. */
-export const FORMAT_VERSION = 1
+export const FORMAT_VERSION = 2
 
 export type Configs = Readonly<Record<string, string>>
 
@@ -20,6 +20,8 @@ export interface Manifest {
   readonly clusterId: string
   /** When the end offsets were read, in ms since the Unix epoch. */
   readonly createdAtMs: number
+  /** Whether every transaction is whole, and no compacted key was lost to a later value. */
+  readonly isExact: boolean
   /** Dynamic cluster-wide defaults. */
   readonly clusterConfigs: Configs
   readonly topics: readonly SavedTopic[]
@@ -52,6 +54,7 @@ export interface SavedGroup {
   /** The position of a share group is its start offset: the first unfinished record. */
   readonly type: 'consumer' | 'share'
   readonly configs: Configs
+  /** Empty for a group that only has configs. */
   readonly offsets: readonly SavedOffset[]
 }
 
@@ -118,6 +121,7 @@ export function parseManifest(directory: string, text: string): Manifest {
       version,
       clusterId: string(root['clusterId'], 'clusterId'),
       createdAtMs: count(root['createdAtMs'], 'createdAtMs'),
+      isExact: root['isExact'] === true,
       clusterConfigs: configs(root['clusterConfigs'], 'clusterConfigs'),
       topics,
       groups,

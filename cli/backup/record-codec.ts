@@ -1,5 +1,5 @@
 /**
- * The records of a backup, before compression. Integers are big-endian. Data plane.
+ * The record files of format 1, before compression. Integers are big-endian. Data plane.
  *
  *   record := size: int32 | offset: int64 | timestamp: int64 | key: bytes | value: bytes
  *             | headerCount: int32 | { key: bytes | value: bytes } …
@@ -7,9 +7,9 @@
  *
  * `size` counts what follows it. The file's SHA-256 covers everything, and the manifest holds the format version.
  */
-import type { ConsumerRecord, RecordHeader } from '../../src/index.ts'
+import type { RecordHeader, RecordView } from '../../src/index.ts'
 
-export type SavedRecord = Omit<ConsumerRecord, 'topic' | 'partition'>
+export type SavedRecord = RecordView
 
 const LENGTH_BYTES = 4
 const FIXED_BYTES = 8 + 8 + 3 * LENGTH_BYTES
@@ -52,32 +52,46 @@ export function encodeRecords(records: readonly SavedRecord[]): Buffer {
 
 /** Decodes a stream in chunks of any size. Records are views of the chunks. @throws {MalformedRecords} */
 export async function* decodeRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<SavedRecord[]> {
+  for await (const frames of splitFrames(chunks, LENGTH_BYTES, FIXED_BYTES, 'record'))
+    yield frames.map((frame) => decodeRecord(frame, LENGTH_BYTES, frame.length))
+}
+
+/**
+ * Splits a stream into frames. Each starts with a prefix that ends with the size of the rest, as an int32.
+ *
+ * @throws {MalformedRecords}
+ */
+export async function* splitFrames(
+  chunks: AsyncIterable<Buffer>,
+  prefixBytes: number,
+  sizeMin: number,
+  noun: string,
+): AsyncGenerator<Buffer[]> {
   let pending: Buffer[] = []
   let pendingBytes = 0
-  let neededBytes = LENGTH_BYTES
+  let neededBytes = prefixBytes
   for await (const chunk of chunks) {
     pending.push(chunk)
     pendingBytes += chunk.length
     if (pendingBytes < neededBytes) continue
     const buffer = Buffer.concat(pending)
-    const records: SavedRecord[] = []
+    const frames: Buffer[] = []
     let position = 0
     for (;;) {
-      neededBytes = LENGTH_BYTES
+      neededBytes = prefixBytes
       if (buffer.length - position < neededBytes) break
-      const size = buffer.readInt32BE(position)
-      if (size < FIXED_BYTES || size > RECORD_BYTES_MAX)
-        throw new MalformedRecords(`a record claims ${size} bytes`)
+      const size = buffer.readInt32BE(position + prefixBytes - LENGTH_BYTES)
+      if (size < sizeMin || size > RECORD_BYTES_MAX) throw new MalformedRecords(`a ${noun} claims ${size} bytes`)
       neededBytes += size
       if (buffer.length - position < neededBytes) break
-      records.push(decodeRecord(buffer, position + LENGTH_BYTES, position + neededBytes))
+      frames.push(buffer.subarray(position, position + neededBytes))
       position += neededBytes
     }
     pending = [buffer.subarray(position)]
     pendingBytes = buffer.length - position
-    if (records.length > 0) yield records
+    if (frames.length > 0) yield frames
   }
-  if (pendingBytes > 0) throw new MalformedRecords('its last record is incomplete')
+  if (pendingBytes > 0) throw new MalformedRecords(`its last ${noun} is incomplete`)
 }
 
 function decodeRecord(buffer: Buffer, start: number, end: number): SavedRecord {

@@ -2,16 +2,18 @@
  * Checks a restore against the target cluster and changes nothing. An existing topic is accepted only by `--resume`, and only
  * if it holds a prefix of the backup.
  */
-import type { Client, ConfigChange, ConsumerRecord, NewTopic, TopicListing } from '../../src/index.ts'
-import { CommandError } from '../errors.ts'
+import { BackupClient, readBatchRecords } from '../../src/index.ts'
+import type { Client, ConfigChange, NewTopic, TopicListing } from '../../src/index.ts'
+import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { listRanges } from '../offsets.ts'
 import type { PartitionRange } from '../offsets.ts'
 import { counted } from '../terminal/format.ts'
+import type { Terminal } from '../terminal/terminal.ts'
 import type { BackupReader } from './backup-reader.ts'
+import { readGroupConfigs } from './group-snapshot.ts'
 import { isInternalTopic } from './manifest.ts'
 import type { Configs, SavedGroup, SavedTopic } from './manifest.ts'
-import { PartitionReader } from './partition-reader.ts'
 import { encodeRecords } from './record-codec.ts'
 import type { SavedRecord } from './record-codec.ts'
 import { loadingConfigs, savedConfigs } from './restored-configs.ts'
@@ -26,6 +28,7 @@ export interface PlanOptions {
   readonly replicationFactor?: number
   readonly groups: boolean
   readonly resume?: boolean
+  readonly keepOffsets?: boolean
 }
 
 export interface TopicPlan extends VerifiedTopic {
@@ -34,8 +37,8 @@ export interface TopicPlan extends VerifiedTopic {
   readonly replicationFactor: number
   readonly configs: Configs
   readonly exists: boolean
-  /** By partition: the records that an earlier attempt has written. */
-  readonly restoredCounts: readonly number[]
+  /** By partition: the end offset that an earlier attempt has reached. */
+  readonly restoredEnds: readonly number[]
 }
 
 export interface RestorePlan {
@@ -45,6 +48,7 @@ export interface RestorePlan {
 }
 
 export async function planRestore(
+  err: Terminal,
   client: Client,
   reader: BackupReader,
   backup: VerifiedBackup,
@@ -71,13 +75,13 @@ export async function planRestore(
         'Nothing was written. Use --prefix, select other topics with --topic, or continue an interrupted restore with --resume',
       )
     }
-    const restoredCounts =
+    const restoredEnds =
       found === undefined
         ? topic.saved.partitions.map(() => 0)
-        : await findRestoredCounts(client, reader, topic, found, signal)
-    if (restoredCounts === null) continue
+        : await findRestoredEnds(client, reader, topic, found, options.keepOffsets ?? false, signal)
+    if (restoredEnds === null) continue
     const configs = savedConfigs(topic, replicationFactor)
-    topics.push({ ...topic, name, replicationFactor, configs, exists: found !== undefined, restoredCounts })
+    topics.push({ ...topic, name, replicationFactor, configs, exists: found !== undefined, restoredEnds })
   }
   const missing = topics.filter(({ exists }) => !exists).map((topic) => newTopic(topic, topic.configs))
   if (missing.length > 0) await admin.createTopics(missing, { validateOnly: true, signal })
@@ -94,7 +98,35 @@ export async function planRestore(
     }))
     .filter(({ offsets }) => offsets.length > 0)
   if (groups.length > 0) await checkGroups(client, groups, signal)
-  return { topics, groups }
+  const unstarted = options.groups && prefix === '' ? backup.groups.filter(({ offsets }) => offsets.length === 0) : []
+  return { topics, groups: [...groups, ...(await planUnstartedGroups(err, client, unstarted, signal))] }
+}
+
+/** Nothing ties a group without positions to the restored topics, so it must neither block the restore nor replace configs. */
+async function planUnstartedGroups(
+  err: Terminal,
+  client: Client,
+  groups: readonly SavedGroup[],
+  signal: AbortSignal,
+): Promise<SavedGroup[]> {
+  const planned = await inParallel(groups, signal, async (group) => {
+    const skip = async (cause: string): Promise<SavedGroup[]> => {
+      await err.note(`Skipping the configs of group ${JSON.stringify(group.groupId)}: ${cause}`)
+      return []
+    }
+    const current = await readGroupConfigs(client, group.groupId, { signal })
+    if (current === null) return skip('this user lacks DESCRIBE_CONFIGS on it')
+    if (Object.entries(group.configs).every(([key, value]) => current[key] === value)) return []
+    if (Object.keys(current).length > 0) return skip('it has other configs in this cluster')
+    try {
+      await client.admin().alterConfigs(groupConfigChanges([group]), { validateOnly: true, signal })
+      return [group]
+    } catch (error) {
+      if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return skip('this user lacks the permission')
+      throw error
+    }
+  })
+  return planned.flat()
 }
 
 export function newTopic({ name, saved, replicationFactor }: TopicPlan, configs: Configs): NewTopic {
@@ -140,11 +172,12 @@ async function checkGroups(
 }
 
 /** @returns Null if the topic is complete and has its final configs. */
-async function findRestoredCounts(
+async function findRestoredEnds(
   client: Client,
   reader: BackupReader,
   topic: VerifiedTopic,
   { name, partitions: partitionCount }: TopicListing,
+  keepsOffsets: boolean,
   signal: AbortSignal,
 ): Promise<number[] | null> {
   const { saved } = topic
@@ -163,43 +196,51 @@ async function findRestoredCounts(
   const isLoading = Object.entries(loadingConfigs(topic)).every(([key, value]) => current.get(key) === value)
   const partitions = saved.partitions.map((_, partition) => ({ topic: name, partition }))
   const ranges = await listRanges(client, partitions, { signal })
-  const partitionReader = new PartitionReader(client, READ_TIMEOUT_MS)
   await inParallel(ranges, signal, async (range, aborted) => {
     const { partition, startOffset, endOffset } = range
-    const { recordCount } = saved.partitions[partition]!
-    const hasValidRange = isLoading
-      ? startOffset === 0 && endOffset <= recordCount
-      : endOffset === recordCount
-    const isPrefix = hasValidRange && (await endsLikeBackup(partitionReader, range, reader, saved, aborted))
+    const original = saved.partitions[partition]!
+    const [finalStart, finalEnd] = keepsOffsets ? [original.startOffset, original.endOffset] : [0, original.recordCount]
+    const hasValidRange = isLoading ? startOffset <= finalStart && endOffset <= finalEnd : endOffset === finalEnd
+    const isPrefix = hasValidRange && (await endsLikeBackup(client, range, reader, saved, keepsOffsets, aborted))
     if (!isPrefix) throw mismatch(`partition ${partition} is not a partial restore of this backup`)
   })
   return isLoading ? ranges.map(({ endOffset }) => endOffset) : null
 }
 
-/** Whether the partition's last record is the backup's record at that index. */
+/** Whether the partition's last record is the one that a restore up to its end offset writes last. */
 async function endsLikeBackup(
-  partitionReader: PartitionReader,
+  client: Client,
   range: PartitionRange,
   reader: BackupReader,
   saved: SavedTopic,
+  keepsOffsets: boolean,
   signal: AbortSignal,
 ): Promise<boolean> {
-  if (range.startOffset === range.endOffset) return true
-  const offset = range.endOffset - 1
-  let last: ConsumerRecord | undefined
-  for await (const { records } of partitionReader.read({ ...range, startOffset: offset }, signal))
-    last ??= records[0]
-  if (last === undefined) return false
-  let index = offset
-  for await (const records of reader.records(saved, range.partition)) {
+  const { topic, partition, endOffset } = range
+  if (range.startOffset === endOffset) return true
+  let expected: SavedRecord | undefined
+  let count = 0
+  for await (const { records } of reader.chunks(saved, partition)) {
     signal.throwIfAborted()
-    if (index < records.length) return comparable(records[index]!).equals(comparable(last))
-    index -= records.length
+    const placed = records.map((record) => (keepsOffsets ? record : { ...record, offset: count++ }))
+    expected = placed.findLast(({ offset }) => offset < endOffset) ?? expected
+    if (placed.at(-1)!.offset >= endOffset) break
   }
-  return false
+  const startOffset = Math.max(range.startOffset, expected?.offset ?? 0)
+  const options = { signal, timeoutMs: READ_TIMEOUT_MS }
+  const [end] = await client.admin().listOffsets([{ topic, partition, at: 'latest' }], options)
+  // Every record counts, committed or not.
+  const tail = { ...range, topicId: '', leaderEpoch: end!.leaderEpoch ?? 0, startOffset, stableOffset: startOffset, dropped: [], isPinned: false }
+  const found: SavedRecord[] = []
+  for await (const { batches } of new BackupClient(client).readBatches(tail, options)) {
+    for (const batch of batches) for (const record of await readBatchRecords(batch)) found.push(record)
+    if (found.length > 1) return false
+  }
+  if (expected === undefined || expected.offset < startOffset) return found.length === 0
+  return found.length === 1 && comparable(found[0]!).equals(comparable(expected))
 }
 
 function comparable(record: SavedRecord): Buffer {
   const timestamp = isSendableTimestamp(record.timestamp) ? record.timestamp : -1
-  return encodeRecords([{ ...record, offset: 0, timestamp }])
+  return encodeRecords([{ ...record, timestamp }])
 }

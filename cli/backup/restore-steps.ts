@@ -2,12 +2,14 @@
  * Carries out a restore: creates topics, writes records, commits group positions, and applies the topics' own configs last.
  * Every step can be repeated, and a topic with its own configs is finished. `--resume` relies on both.
  */
+import { BackupClient } from '../../src/index.ts'
 import type { Client, CodecName, ConfigChange, Producer } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 import type { BackupReader } from './backup-reader.ts'
+import { writeAtOffsets } from './kept-offsets.ts'
 import { encodedSize } from './record-codec.ts'
 import { groupConfigChanges, newTopic } from './restore-plan.ts'
 import type { RestorePlan, TopicPlan } from './restore-plan.ts'
@@ -19,6 +21,7 @@ import { isSendableTimestamp } from './verification.ts'
 export interface StepOptions {
   readonly compression: CodecName | 'none'
   readonly applyRetention?: boolean
+  readonly keepOffsets?: boolean
 }
 
 export async function runRestore(
@@ -35,6 +38,7 @@ export async function runRestore(
     .map((topic) => newTopic(topic, { ...topic.configs, ...loadingConfigs(topic) }))
   if (missing.length > 0) await admin.createTopics(missing, { signal })
 
+  const backups = new BackupClient(client)
   const producer = client.producer({ compression: options.compression, mayCreateTopics: false })
   const recordCount = total(
     topics.map(({ saved }) => saved),
@@ -46,7 +50,9 @@ export async function runRestore(
   )
   try {
     await inParallel(partitions, signal, ({ topic, partition }, aborted) =>
-      writePartition(producer, reader, topic, partition, progress, aborted),
+      options.keepOffsets === true
+? writeAtOffsets(backups, reader, topic, partition, { progress, compression: options.compression, signal: aborted })
+: writePartition(producer, reader, topic, partition, progress, aborted),
     )
   } finally {
     // After a failure, closing would wait for records that no longer matter.
@@ -54,7 +60,7 @@ export async function runRestore(
   }
   const groupConfigs = groupConfigChanges(groups)
   if (groupConfigs.length > 0) await admin.alterConfigs(groupConfigs, { signal })
-  await inParallel(groups, signal, ({ groupId, type, offsets }) =>
+  await inParallel(groups.filter(({ offsets }) => offsets.length > 0), signal, ({ groupId, type, offsets }) =>
     type === 'share'
       ? admin.alterQueueOffsets(groupId, offsets, { signal })
       : admin.alterGroupOffsets(groupId, offsets, { signal }),
@@ -65,14 +71,14 @@ export async function runRestore(
 async function writePartition(
   producer: Producer,
   reader: BackupReader,
-  { name: topic, saved, restoredCounts }: TopicPlan,
+  { name: topic, saved, restoredEnds }: TopicPlan,
   partition: number,
   progress: TransferProgress,
   signal: AbortSignal,
 ): Promise<void> {
-  let nextOffset = restoredCounts[partition]!
+  let nextOffset = restoredEnds[partition]!
   let readCount = 0
-  for await (const chunk of reader.records(saved, partition)) {
+  for await (const { records: chunk } of reader.chunks(saved, partition)) {
     const records = chunk.slice(nextOffset - readCount)
     readCount += chunk.length
     const ranges = await producer.sendAll(

@@ -13,6 +13,7 @@ import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { OutputFormat } from '../terminal/output.ts'
 import { BackupReader } from './backup-reader.ts'
 import { readClusterConfigs } from './cluster-snapshot.ts'
+import { checkKeptOffsets } from './kept-offsets.ts'
 import type { Manifest, SavedTopic } from './manifest.ts'
 import { planRestore } from './restore-plan.ts'
 import type { PlanOptions } from './restore-plan.ts'
@@ -43,7 +44,7 @@ export function restoreCommand(context: Context): Command {
   const command = new Command('restore')
     .description(
       'Create topics from a backup and set group positions. The backup is verified before anything is written. ' +
-        'Offsets start at 0 and have no gaps; group positions are translated to match.',
+        'Without --keep-offsets, offsets start at 0 and have no gaps, and group positions are translated to match.',
     )
     .argument('<directory>', 'a directory written by `millrace backup`')
     .option('-t, --topic <name...>', 'only these topics (default: all)')
@@ -53,6 +54,7 @@ export function restoreCommand(context: Context): Command {
       'replicas per partition (default: as saved)',
       parseReplicationFactor,
     )
+    .option('--keep-offsets', 'keep the original offsets and compression')
     .option('--no-groups', 'do not set group positions')
     .option('--cluster-configs', 'also apply the saved cluster-wide configs')
     .option('--security', 'also add the saved users, ACLs and quotas that the cluster lacks')
@@ -116,7 +118,7 @@ async function verify(
   signal: AbortSignal,
 ): Promise<Outcome> {
   const sections = await readSections(context.err, reader, options)
-  const { groups } = await verifyBackup(context, reader, topics, signal)
+  const { groups } = await verifyBackup(context, reader, topics, false, signal)
   return { verb: 'Verified', topics, groupCount: groups.length, sections }
 }
 
@@ -130,9 +132,10 @@ async function restore(
 ): Promise<Outcome> {
   // A wrong address or password should not show only after a long verification.
   await client.connect({ signal })
+  if (options.keepOffsets === true) await checkKeptOffsets(client, reader.manifest, selected, options, signal)
   const saved = await readSections(context.err, reader, options)
-  const verified = await verifyBackup(context, reader, selected, signal)
-  const plan = await planRestore(client, reader, verified, options, signal)
+  const verified = await verifyBackup(context, reader, selected, options.keepOffsets ?? false, signal)
+  const plan = await planRestore(context.err, client, reader, verified, options, signal)
   const sections = await planSections(context.err, client, saved, options, { signal })
   const { dryRun = false } = options
   await restoreClusterConfigs(context, client, reader.manifest, options, signal)

@@ -38,8 +38,10 @@ export async function saveSections(
       const saved = await section.save(client, options)
       if (saved !== null) sections.push({ section, saved })
     } catch (error) {
-      if (!codeOf(error).endsWith('_AUTHORIZATION_FAILED')) throw withSection(error, section)
-      await err.note(`Cannot save the ${section.name} section: this user lacks the permission`)
+      const isDenied = codeOf(error).endsWith('_AUTHORIZATION_FAILED')
+      if (!isDenied && codeOf(error) !== 'CLIENT_UNSUPPORTED_BY_BROKER') throw withSection(error, section)
+      const cause = isDenied ? 'this user lacks the permission' : 'the brokers are too old'
+      await err.note(`Cannot save the ${section.name} section: ${cause}`)
     }
   }
   return sections

@@ -1,6 +1,7 @@
 /** The parts of a backup besides topics and groups. Each is one JSON value under `sections` in the manifest. */
 import type { AdminOptions, Client } from '../../src/index.ts'
 import { keySection } from './key-section.ts'
+import { aclsSection, quotasSection, usersSection } from './security-sections.ts'
 
 export interface BackupSection<Saved = unknown> {
   /** The key in the manifest, and the name that `--skip` accepts. */
@@ -25,4 +26,4 @@ export interface BackupSection<Saved = unknown> {
   restore(client: Client, saved: Saved, options: AdminOptions): Promise<void>
 }
 
-export const SECTIONS: readonly BackupSection[] = [keySection]
+export const SECTIONS: readonly BackupSection[] = [usersSection, quotasSection, aclsSection, keySection]

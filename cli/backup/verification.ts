@@ -1,6 +1,6 @@
 /**
  * The first pass of a restore: reads every record file to its end, before the cluster is changed. It also computes what the
- * second pass needs, including the new offset of each group position.
+ * second pass needs, including the new offset of each group position if offsets are renumbered.
  */
 import type { Context } from '../context.ts'
 import type { BackupReader } from './backup-reader.ts'
@@ -9,8 +9,12 @@ import { encodedSize } from './record-codec.ts'
 import { total } from './summary.ts'
 import { inParallel, TransferProgress } from './transfer.ts'
 
+/** The header of a batch, and a filler for a gap before it. */
+const BATCH_OVERHEAD_BYTES = 122
+
 export interface VerifiedTopic {
   readonly saved: SavedTopic
+  /** Of the largest record or batch. */
   readonly recordBytesMax: number
   /** Of the largest partition, uncompressed. */
   readonly partitionBytesMax: number
@@ -22,7 +26,7 @@ export interface VerifiedTopic {
 
 export interface VerifiedBackup {
   readonly topics: readonly VerifiedTopic[]
-  /** Positions in the selected topics, as offsets of the restored partitions. */
+  /** Positions in the selected topics, as offsets of the restored partitions. Includes the groups that only have configs. */
   readonly groups: readonly SavedGroup[]
 }
 
@@ -37,18 +41,19 @@ export async function verifyBackup(
   context: Context,
   reader: BackupReader,
   selected: readonly SavedTopic[],
+  keepsOffsets: boolean,
   signal: AbortSignal,
 ): Promise<VerifiedBackup> {
   const positions = new Map(
     selected.map(({ name, partitions }) => [name, partitions.map((): { offset: number }[] => [])]),
   )
   const groups = reader.manifest.groups
+    .filter(({ offsets }) => offsets.length === 0 || offsets.some(({ topic }) => positions.has(topic)))
     .map(({ offsets, ...group }) => ({
       ...group,
       offsets: offsets.filter(({ topic }) => positions.has(topic)).map((position) => ({ ...position })),
     }))
-    .filter(({ offsets }) => offsets.length > 0)
-  for (const position of groups.flatMap(({ offsets }) => offsets))
+  for (const position of keepsOffsets ? [] : groups.flatMap(({ offsets }) => offsets))
     positions.get(position.topic)![position.partition]!.push(position)
 
   const topics = selected.map((saved): Statistics => ({
@@ -67,9 +72,12 @@ export async function verifyBackup(
     const pending = positions.get(topic.saved.name)![partition]!.sort((a, b) => b.offset - a.offset)
     let recordCount = 0
     let bytes = 0
-    for await (const records of reader.records(topic.saved, partition)) {
+    for await (const { records, batches } of reader.chunks(topic.saved, partition)) {
       aborted.throwIfAborted()
       const bytesBefore = bytes
+      const keptBatches = keepsOffsets ? batches : null
+      for (const { length } of keptBatches ?? []) topic.recordBytesMax = Math.max(topic.recordBytesMax, length)
+      if (keepsOffsets) bytes += (batches ?? records).length * BATCH_OVERHEAD_BYTES
       for (const record of records) {
         while (pending.length > 0 && pending.at(-1)!.offset <= record.offset)
           pending.pop()!.offset = recordCount
@@ -77,7 +85,7 @@ export async function verifyBackup(
         const size = encodedSize(record)
         bytes += size
         topic.recordBytesMax = Math.max(topic.recordBytesMax, size)
-        if (!isSendableTimestamp(record.timestamp)) topic.invalidTimestampCount++
+        if (keptBatches === null && !isSendableTimestamp(record.timestamp)) topic.invalidTimestampCount++
         else if (record.timestamp >= 0)
           topic.oldestTimestampMs = Math.min(topic.oldestTimestampMs, record.timestamp)
       }

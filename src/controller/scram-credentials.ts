@@ -18,6 +18,7 @@ import type { Operation } from './operation.ts'
 type Request = RequestOf<'AlterUserScramCredentials'>
 type Response = ResponseOf<'AlterUserScramCredentials'>
 type Change = Request['deletions'][number] | Request['upsertions'][number]
+type StoredKeys = Omit<ScramKeys, 'clientKey'>
 
 const CHANGES_PER_REQUEST_MAX = 1000
 const NAME_LENGTH_MAX = 255
@@ -25,7 +26,7 @@ const SALT_BYTES_MAX = 128
 
 export interface CredentialChanges extends Request {
   /** Has no entry for an upsertion whose mechanism or salted password is invalid. */
-  readonly keys: ReadonlyMap<Change, ScramKeys>
+  readonly keys: ReadonlyMap<Change, StoredKeys>
   /** On the wall clock. */
   readonly nowMs: number
 }
@@ -36,11 +37,18 @@ export async function withDerivedKeys(
   request: Request,
   nowMs: number,
 ): Promise<CredentialChanges> {
-  const keys = new Map<Change, ScramKeys>()
+  const keys = new Map<Change, StoredKeys>()
   for (const upsertion of request.upsertions.slice(0, CHANGES_PER_REQUEST_MAX)) {
     const hash = findScramVariant(upsertion.mechanism)?.hash
-    if (hash !== undefined && upsertion.saltedPassword.length === HASH_BYTES[hash])
-      keys.set(upsertion, await deriveKeys(cryptography, hash, upsertion.saltedPassword))
+    if (hash === undefined) continue
+    const { saltedPassword, storedKey, serverKey } = upsertion
+    const isImport =
+      saltedPassword.length === 0 && [storedKey, serverKey].every(({ length }) => length === HASH_BYTES[hash])
+    // Copies, so that the image does not keep the whole request alive.
+    if (isImport)
+      keys.set(upsertion, { storedKey: new Uint8Array(storedKey), serverKey: new Uint8Array(serverKey) })
+    else if (saltedPassword.length === HASH_BYTES[hash])
+      keys.set(upsertion, await deriveKeys(cryptography, hash, saltedPassword))
   }
   return { ...request, keys, nowMs }
 }
@@ -87,7 +95,7 @@ export const alterScramCredentials: Operation<CredentialChanges, Response> = {
 
 function recordFor(
   change: Change,
-  keys: ScramKeys | undefined,
+  keys: StoredKeys | undefined,
   image: ClusterImage,
   nowMs: number,
 ): MetadataRecordInput | Rejection {

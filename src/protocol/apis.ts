@@ -19,7 +19,11 @@ import {
   HoldCommitsResponse,
   MarkPartitionsRequest,
   MarkPartitionsResponse,
+  TakeCutRequest,
+  TakeCutResponse,
 } from './messages/cut.ts'
+import { ExportCredentialsRequest, ExportCredentialsResponse } from './messages/export-credentials.ts'
+import { RestoreBatchesRequest, RestoreBatchesResponse } from './messages/restore-batches.ts'
 import { DeleteRecordsRequest, DeleteRecordsResponse } from './messages/delete-records.ts'
 import { DeleteTopicsRequest, DeleteTopicsResponse } from './messages/delete-topics.ts'
 import { DescribeClusterRequest, DescribeClusterResponse } from './messages/describe-cluster.ts'
@@ -380,6 +384,9 @@ const extensionApis = {
   // Tiered storage and restore: 1030 to 1039.
   HoldCommits: peerApi('HoldCommits', 1030, HoldCommitsRequest, HoldCommitsResponse),
   MarkPartitions: peerApi('MarkPartitions', 1031, MarkPartitionsRequest, MarkPartitionsResponse),
+  TakeCut: api('TakeCut', 1032, TakeCutRequest, TakeCutResponse),
+  RestoreBatches: api('RestoreBatches', 1033, RestoreBatchesRequest, RestoreBatchesResponse),
+  ExportCredentials: api('ExportCredentials', 1034, ExportCredentialsRequest, ExportCredentialsResponse),
 
   // Cluster management: 1040 to 1049.
 } as const

@@ -34,6 +34,8 @@ export interface RecordRules {
   readonly timestampMsMax: number
   /** The topic is compacted. */
   readonly requiresKeys: boolean
+  /** The batch comes from a log, where compaction may have removed some of its records. */
+  readonly allowsGaps?: boolean
 }
 
 export function isStorableTimestamp(timestampMs: number): boolean {
@@ -60,6 +62,8 @@ export function walkRecords(
   // Neighbours usually share a timestamp, which is then checked once.
   let checkedDelta = NaN
   let timestampFault: string | null = null
+  const allowsGaps = rules.allowsGaps === true
+  let previousDelta = -1
   try {
     for (let index = 0; index < recordCount && recordErrors.length < RECORD_ERRORS_MAX; index++) {
       if (cursor.position === cursor.end)
@@ -93,6 +97,10 @@ export function walkRecords(
       } else if (timestampFault !== null) {
         batchError = 'INVALID_TIMESTAMP'
         recordErrors.push(invalidRecord(index, timestampFault))
+      } else if (allowsGaps) {
+        if (offsetDelta <= previousDelta || offsetDelta > header.lastOffsetDelta)
+          recordErrors.push(invalidRecord(index, `has offset delta ${offsetDelta}, which is out of order`))
+        previousDelta = offsetDelta
       } else if (offsetDelta !== index) {
         recordErrors.push(invalidRecord(index, `has offset delta ${offsetDelta}, expected ${index}`))
       }

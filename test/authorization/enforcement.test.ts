@@ -82,6 +82,21 @@ describe('authorization (A4)', () => {
     expect(errorsOf(await alice('DrainBroker', { brokerId: 3 }))).toEqual([])
   })
 
+  it('requires READ for a cut, WRITE and ALTER_CONFIGS to restore batches, and ALTER to export credentials', async () => {
+    const { alice, grant } = await start()
+    const calls = async () => [
+      ...errorsOf(await alice('TakeCut', { topics: ['open'] })),
+      ...errorsOf(await alice('RestoreBatches', { topic: 'open', timeoutMs: 1000, startOffset: -1 })),
+      ...errorsOf(await alice('ExportCredentials', {})),
+    ]
+    await grant('alice', 'WRITE TOPIC open', 'DESCRIBE CLUSTER')
+    expect(await calls()).toEqual([DENIED, DENIED, 'CLUSTER_AUTHORIZATION_FAILED'])
+    expect((await alice('ExportCredentials', {})).credentials).toEqual([])
+    await grant('alice', 'READ TOPIC open', 'ALTER_CONFIGS TOPIC open', 'ALTER CLUSTER')
+    expect(await calls()).toEqual(['INVALID_REQUEST'])
+    expect(errorsOf(await alice('TakeCut', { step: 1, topics: ['open', 'secret'] }))).toEqual([DENIED])
+  })
+
   it('appends no transactional batch without its ACL, even behind a plain batch (X5)', async () => {
     const { admin, alice, grant } = await start()
     await grant('alice', 'WRITE TOPIC open')

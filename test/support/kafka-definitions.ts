@@ -64,6 +64,8 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'FetchRequest.topics.partitions.isFull': 'Whether a follower finds no room; between our brokers only',
   'ProduceRequest.topicData.partitionData.requiredChecks':
     'The condition headers that the topic must enforce',
+  'AlterUserScramCredentialsRequest.upsertions.storedKey': 'A restore has no password',
+  'AlterUserScramCredentialsRequest.upsertions.serverKey': 'A restore has no password',
   'FetchRequest.inFlightCount': 'Which responses a follower has received; between our brokers only',
   'DescribeLogDirsRequest.brokerId':
     'Whose directories, where all brokers have one address; Kafka answers for the broker that is asked',

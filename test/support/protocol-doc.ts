@@ -19,6 +19,7 @@ const DEVIATIONS = [
   'Produce requests have a Millrace-specific tagged field for each partition, `requiredChecks` (tag 30): bit 0 requires `conditional.append.enable`, and bit 1 `fencing.lock`.',
   'FindCoordinator key type 100 names the coordinator of the key store, which serves the APIs from 1010 to 1018.',
   'DescribeShareGroupOffsets responses have Millrace-specific tagged fields for each partition: `acquiredCount`, `delayedCount`, `deadLetterPendingCount`, `deadLetteredCount` and `deadLetterError` (tags 30 to 34).',
+  'AlterUserScramCredentials upsertions have Millrace-specific tagged fields, `storedKey` and `serverKey` (tags 30 and 31), which import the result of ExportCredentials.',
   'OpenShareState and WriteShareState replace the share coordinator APIs of Kafka (83 to 87). See [Share group design](share-design.md).',
   'DescribeLogDirs, ListGroups, ShareFetch and ShareAcknowledge requests have a Millrace-specific tagged field, `brokerId` (tag 30). It lets a WebSocket client select a broker when all brokers share one address.',
   'A 64-bit integer beyond ±(2^53 - 1) is rounded to the nearest double. The extremes, -2^63 and 2^63 - 1, are preserved.',

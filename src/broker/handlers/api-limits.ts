@@ -69,6 +69,9 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   ListOffsets: BY_REQUEST,
   OffsetForLeaderEpoch: BY_REQUEST,
   DeleteRecords: BY_REQUEST,
+  // Holds and pins have budgets of their own (src/broker/cut/).
+  TakeCut: BY_STATE,
+  RestoreBatches: FIXED,
 
   Metadata: BY_STATE,
   DescribeTopicPartitions: BY_STATE,
@@ -193,6 +196,7 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   AlterClientQuotas: BY_REQUEST,
   DescribeUserScramCredentials: BY_STATE,
   AlterUserScramCredentials: BY_REQUEST,
+  ExportCredentials: BY_STATE,
 
   DescribeCluster: BY_STATE,
   DescribeLogDirs: BY_STATE,

@@ -86,6 +86,7 @@ const CHANGES: { readonly [K in ApiName]?: ListChanges<K> } = {
       errorCode,
     }))
   },
+  ExportCredentials: (_, { errorCode, credentials }) => [{ credentialCount: credentials.length, errorCode }],
   AlterClientQuotas: ({ entries }, response) =>
     entries.map(({ entity, ops }, index) => ({
       entity: entityKey(entity),

@@ -1,6 +1,8 @@
 /** The declaration of every client API. An API of `protocol/apis.ts` that is missing here does not compile. */
 import type { ClientApiName } from '../../protocol/apis.ts'
 import type { ApiDeclaration, ApiDeclarations } from './api-declaration.ts'
+import { restoreBatchesApi } from './backup/restore-batches.ts'
+import { takeCutApi } from './backup/take-cut.ts'
 import { changeAclsApi, describeAclsApi } from './cluster/acls.ts'
 import { apiVersionsApi } from './cluster/api-versions.ts'
 import { authenticationApis } from './cluster/authentication-apis.ts'
@@ -29,6 +31,8 @@ const declarations: ApiDeclarations<ClientApiName> = {
   ListOffsets: listOffsetsApi,
   DeleteRecords: deleteRecordsApi,
   OffsetForLeaderEpoch: offsetForLeaderEpochApi,
+  TakeCut: takeCutApi,
+  RestoreBatches: restoreBatchesApi,
   ...topicApis,
   ...coordinatorApis,
   ...shareApis,

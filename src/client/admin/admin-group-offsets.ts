@@ -37,11 +37,12 @@ export async function listGroupOffsets(
   requests: AdminRequests,
   groupIds: readonly string[],
   options: ListGroupOffsetsOptions,
+  requireStable = true,
 ): Promise<GroupOffsets[]> {
   return forEachGroup(requests, 'Cannot list committed offsets', groupIds, options, async (coordinator) => {
     const { groupId } = coordinator
     const attempted = `Cannot list the committed offsets of group '${groupId}'`
-    const bodyFor = (ready: ReadyLink) => fetchBody(ready, groupId, options.partitions)
+    const bodyFor = (ready: ReadyLink) => fetchBody(ready, groupId, options.partitions, requireStable)
     return repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
       const sent = { timeoutMs, signal: options.signal, versionMax: FETCH_BY_NAME_VERSION_MAX }
       const answer = await coordinator.request('OffsetFetch', bodyFor, sent)
@@ -69,6 +70,7 @@ function fetchBody(
   ready: ReadyLink,
   groupId: string,
   partitions: readonly TopicPartition[] | undefined,
+  requireStable: boolean,
 ): RequestInputOf<'OffsetFetch'> {
   const topics =
     partitions === undefined
@@ -78,7 +80,7 @@ function fetchBody(
           partitionIndexes: some.map(({ partition }) => partition),
         }))
   const isSeveral = ready.version('OffsetFetch', FETCH_BY_NAME_VERSION_MAX) >= FETCH_SEVERAL_SINCE_VERSION
-  return isSeveral ? { groups: [{ groupId, topics }], requireStable: true } : { groupId, topics }
+  return isSeveral ? { groups: [{ groupId, topics }], requireStable } : { groupId, topics }
 }
 
 export async function alterGroupOffsets(

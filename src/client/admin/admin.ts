@@ -101,6 +101,11 @@ export class Admin {
     this.#requests = new AdminRequests(cluster)
   }
 
+  /** @hidden */
+  static requestsOf(admin: Admin): AdminRequests {
+    return admin.#requests
+  }
+
   /** Creates topics; they can be used at once when it resolves. @throws {ClientError} `TOPIC_ALREADY_EXISTS` and others. */
   async createTopics(
     wanted: readonly NewTopic[],

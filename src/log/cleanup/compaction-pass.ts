@@ -432,7 +432,7 @@ export class CompactionPass {
 
   #filter(batch: Uint8Array): ReturnType<typeof filterBatch> {
     const isCommitted = this.#isCommittedData(batch)
-    const isExpired = this.#isExpired(batch, 0) && !this.#plan.keepsTombstones
+    const isExpired = this.#isExpired(batch, 0) && this.#plan.keepsTombstones !== true
     const mayDropTombstones = isCommitted && this.#unreadableCount === 0 && isExpired
     const isMapped = lastOffsetAt(batch, 0) < this.#mapEndOffset
     if (!isCommitted) return { kind: isMapped ? 'empty' : 'whole' }

@@ -27,7 +27,7 @@ export interface CompactionPlan {
   /** `SegmentList.truncationCount` at planning time, to detect a truncation. */
   readonly cutCount: number
   /** A reader has pinned the cleaner: see cleaner-pin.ts. */
-  readonly keepsTombstones: boolean
+  readonly keepsTombstones?: boolean
 }
 
 /** @param nowMs - From the `RetentionClock`. @returns Null if nothing is cleanable. */

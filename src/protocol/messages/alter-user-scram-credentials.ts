@@ -16,6 +16,9 @@ export const AlterUserScramCredentialsRequest = message(
         iterations: int32(),
         salt: bytes(),
         saltedPassword: bytes(),
+        // Millrace's own: the keys from ExportCredentials, in place of an empty salted password.
+        storedKey: bytes({ tag: 30 }),
+        serverKey: bytes({ tag: 31 }),
       }),
     ),
   },

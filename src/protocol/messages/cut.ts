@@ -1,5 +1,5 @@
 /** The Millrace-specific APIs that take a consistent cut across partitions: see src/broker/cut/cuts.ts. */
-import { array, bool, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
+import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
 
 const V0 = { versions: '0', flexible: '0+' } as const
 
@@ -44,4 +44,38 @@ export const MarkPartitionsResponse = message('MarkPartitionsResponse', V0, {
     }),
   ),
   failures: array(struct({ topicId: uuid(), partition: int32(), cause: string() })),
+})
+
+export const CutStep = { HOLD: 0, FINISH: 1, RENEW: 2, RELEASE: 3 } as const
+
+/** TakeCut (API key 1032): a client has any broker drive one step of a cut. It reads group positions between the first two. */
+export const TakeCutRequest = message('TakeCutRequest', V0, {
+  step: int8(),
+  cutId: uuid(), // from HOLD
+  metadataOffset: int64(), // from HOLD
+  topics: array(string()), // for HOLD and FINISH
+})
+
+export const TakeCutResponse = message('TakeCutResponse', V0, {
+  errorCode: int16(),
+  errorMessage: string({ nullable: '0+' }),
+  cutId: uuid(),
+  metadataOffset: int64(),
+  timestampMs: int64(),
+  // After FINISH.
+  partitions: array(
+    struct({
+      topic: string(),
+      topicId: uuid(),
+      partition: int32(),
+      leaderEpoch: int32(),
+      startOffset: int64(),
+      stableOffset: int64(),
+      endOffset: int64(),
+      isPinned: bool(),
+      dropped: array(struct({ producerId: int64(), firstOffset: int64(), lastOffset: int64() })),
+    }),
+  ),
+  // After RENEW: the partitions whose pins were never lost.
+  pinned: array(struct({ topicId: uuid(), partition: int32() })),
 })

@@ -13,9 +13,9 @@ import {
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
-import { PartitionReader } from '../../../cli/backup/partition-reader.ts'
 import { encodeRecords } from '../../../cli/backup/record-codec.ts'
-import { Consumer, Producer } from '../../../src/index.ts'
+import { BackupClient, Producer } from '../../../src/index.ts'
+import { sealCrc } from '../../../src/records/batch-builder.ts'
 import { startBroker } from '../../../src/testing.ts'
 import { runCommand } from '../../support/run-command.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
@@ -177,9 +177,10 @@ describe('A restore', () => {
     const record = { offset: 0, timestamp: -5000, key: null, value: Buffer.from('x'), headers: [] }
     const bytes = gzipSync(encodeRecords([record]))
     writeFileSync(join(root, 'ancient/0-0.records.gz'), bytes)
-    forge(join(root, 'ancient'), ({ topics }) =>
-      Object.assign(topics[0].partitions[0], { fileBytes: bytes.length, sha256: sha256(bytes) }),
-    )
+    forge(join(root, 'ancient'), (manifest) => {
+      manifest.version = 1
+      Object.assign(manifest.topics[0].partitions[0], { fileBytes: bytes.length, sha256: sha256(bytes) })
+    })
     expect((await restore('ancient')).err).toContain('1 record without a timestamp')
     expect(await committed(target, 'ancient')).toMatchObject([{ timestamp: -1, value: 'x' }])
   })
@@ -266,6 +267,142 @@ describe('A restore', () => {
   })
 })
 
+describe('A restore with --keep-offsets', () => {
+  const rangesOf = (client, topic) => client.admin().listOffsetRanges([{ topic, partition: 0 }])
+
+  async function batchesOf(client, topic) {
+    const backups = new BackupClient(client)
+    const { ranges } = await backups.takeCut({ topics: async () => [topic], positions: async () => null })
+    const found = []
+    for await (const { batches } of backups.readBatches(ranges[0])) found.push(...batches.map(sha256))
+    return found
+  }
+
+  async function expectIdentical(topic) {
+    expect(await committed(target, topic)).toEqual(await committed(source, topic))
+    expect(await rangesOf(target, topic)).toEqual(await rangesOf(source, topic))
+    expect(await batchesOf(target, topic)).toEqual(await batchesOf(source, topic))
+  }
+
+  it('keeps offsets, gaps, codecs, append times and positions', async () => {
+    const topic = 'kept'
+    const configs = { 'message.timestamp.type': 'LogAppendTime' }
+    for (const compression of ['gzip', 'none', 'lz4', 'snappy', 'zstd'])
+      await fill(topic, numbered(5, 100), { configs }, { compression })
+    const producer = source.producer({ transactionalId: 'keeper' })
+    for (const end of ['abort', 'commit', 'abort']) {
+      const transaction = await producer.beginTransaction()
+      await transaction.send({ topic, value: end })
+      await transaction[end]()
+    }
+    await expect.poll(async () => (await rangesOf(source, topic))[0].endOffset, PATIENCE).toBe(31)
+    await source.admin().deleteRecords([{ topic, partition: 0, before: 2 }])
+    await source.admin().alterGroupOffsets('keeper', [{ topic, partition: 0, offset: 26 }])
+    await backup(topic)
+    expect(await restore(topic, '--keep-offsets --compression gzip')).toMatchObject({ code: 2 })
+    expect(await restore(topic, '--keep-offsets')).toMatchObject({ code: 0 })
+    await expectIdentical(topic)
+    expect(await target.admin().listGroupOffsets(['keeper'])).toMatchObject([{ offsets: [{ offset: 26 }] }])
+    expect(await target.producer().send({ topic, value: 'next' })).toMatchObject({ offset: 31 })
+  })
+
+  it('continues after an interruption, and repeats a request without a duplicate', async () => {
+    const topic = 'kept.resumed'
+    await fill(topic, numbered(30, 50_000), {}, { batchBytesMax: 60_000 })
+    await source.admin().deleteRecords([{ topic, partition: 0, before: 3 }])
+    await backup(topic)
+    const { restoreBatches } = BackupClient.prototype
+    vi.spyOn(BackupClient.prototype, 'restoreBatches').mockImplementationOnce(async function (range) {
+      await restoreBatches.call(this, { ...range, batches: range.batches.slice(0, 1), endOffset: 4 })
+      await restoreBatches.call(this, range)
+      process.emit('SIGHUP', 'SIGHUP')
+    })
+    expect(await restore(topic, '--keep-offsets')).toMatchObject({ code: 130 })
+    expect((await restore(topic, '--resume')).err).toContain('not a partial restore')
+    expect(await restore(topic, '--keep-offsets --resume')).toMatchObject({ code: 0 })
+    await expectIdentical(topic)
+    expect((await restore(topic, '--keep-offsets --resume')).err).toContain('Restored 0 topics')
+  })
+
+  it('fails if another producer writes to the topic', async () => {
+    const topic = 'kept.shared'
+    await fill(topic, numbered(1))
+    await backup(topic)
+    const { restoreBatches } = BackupClient.prototype
+    vi.spyOn(BackupClient.prototype, 'restoreBatches').mockImplementationOnce(async function (...args) {
+      await target.producer().send({ topic, value: 'foreign' })
+      return restoreBatches.apply(this, args)
+    })
+    expect((await restore(topic, '--keep-offsets')).err).toContain('another producer is writing')
+  })
+
+  it('fills a gap of more than 2^31 offsets, and rejects batches that do not fit', async () => {
+    const topic = 'kept.far'
+    await target.admin().createTopics([{ name: topic }])
+    const backups = new BackupClient(target)
+    const offset = 2 ** 33 + 5
+    const record = {
+      offset,
+      timestamp: Date.UTC(2100, 0, 1),
+      key: null,
+      value: Buffer.from('far'),
+      headers: [],
+    }
+    const [batch] = await backups.buildBatches([record], 'none')
+    const range = {
+      topic,
+      partition: 0,
+      startOffset: 0,
+      endOffset: offset + 1,
+      logStartOffset: 0,
+      batches: [batch],
+    }
+    const changed = (position, byte) => {
+      const copy = batch.with(position, byte)
+      sealCrc(copy)
+      return { batches: [copy] }
+    }
+    for (const [change, code] of [
+      [{ endOffset: offset }, 'INVALID_RECORD'],
+      [{ batches: [batch, batch] }, 'INVALID_RECORD'],
+      [{ batches: [batch.with(-2, 0)] }, 'INVALID_RECORD'],
+      [{ batches: [batch.subarray(0, -1)] }, 'INVALID_RECORD'],
+      [changed(22, 0x10), 'INVALID_RECORD'], // transactional
+      [changed(22, 0x20), 'INVALID_RECORD'], // control
+      [changed(64, 2), 'INVALID_RECORD'], // a record beyond the last offset
+      [{ startOffset: 1 }, 'OFFSET_OUT_OF_RANGE'],
+      [{ endOffset: 2 ** 50 }, 'INVALID_REQUEST'],
+      [{ logStartOffset: offset + 2 }, 'INVALID_REQUEST'],
+    ])
+      await expect(backups.restoreBatches({ ...range, ...change })).rejects.toMatchObject({ code })
+    await backups.restoreBatches(range)
+    expect(await committed(target, topic)).toMatchObject([{ offset, value: 'far' }])
+  })
+})
+
+describe('A backup of format 1, written by release 1c2432e', () => {
+  const directory = join(import.meta.dirname, '../../golden/backup/format-1')
+
+  it.each([
+    ['renumbered.', [], [0, 1, 2, 3], 3],
+    ['original.', ['--keep-offsets', '--compression', 'lz4'], [2, 3, 4, 7], 5],
+  ])('is restored as %s', async (prefix, flags, offsets, position) => {
+    const result = await run(targetBroker, ['restore', directory, '--prefix', prefix, ...flags])
+    expect(result).toMatchObject({ code: 0 })
+    const records = await committed(target, `${prefix}orders`)
+    expect(records.map(({ offset }) => offset)).toEqual(offsets)
+    expect(records.map(({ value }) => value)).toEqual(['2', '3', '4', 'commit'])
+    expect(records[0]).toMatchObject({ key: 'k', headers: [['h', 'v']], timestamp: 1_700_000_000_000 })
+    const [group] = await target.admin().listGroupOffsets(['billing'])
+    expect(group.offsets).toContainEqual({
+      topic: `${prefix}orders`,
+      partition: 0,
+      offset: position,
+      metadata: 'm',
+    })
+  })
+})
+
 describe('A damaged backup is rejected before anything is written', () => {
   const FILE = '1-0.records.gz'
   const flip = (name, position) => (directory) => {
@@ -289,7 +426,7 @@ describe('A damaged backup is rejected before anything is written', () => {
     ['a changed manifest', flip('manifest.json', 50), 'does not match its checksum'],
     ['changed checksums', flip('SHA256SUMS', -30), 'does not match manifest.json'],
     ['an interrupted backup', (directory) => rmSync(join(directory, 'SHA256SUMS')), 'incomplete'],
-    ['a newer format', forged((manifest) => (manifest.version = 2)), 'format version is 2'],
+    ['a newer format', forged((manifest) => (manifest.version = 3)), 'format version is 3'],
     ['a path as a name', named('../../etc/passwd'), 'the name of a user topic'],
     ['an escape in a name', named('\u001b[2J'), 'the name of a user topic'],
     ['an internal topic', named('__consumer_offsets'), 'the name of a user topic'],
@@ -313,7 +450,7 @@ describe('A damaged backup is rejected before anything is written', () => {
     [
       'a forged record size',
       (directory) => {
-        const bytes = gzipSync(Buffer.from('7fffffff', 'hex'))
+        const bytes = gzipSync(Buffer.from('00000000000000007fffffff', 'hex'))
         writeFileSync(join(directory, FILE), bytes)
         forge(directory, ({ topics }) =>
           Object.assign(topics[1].partitions[0], { fileBytes: bytes.length, sha256: sha256(bytes) }),
@@ -344,8 +481,8 @@ describe('A damaged backup is rejected before anything is written', () => {
 describe('A backup', () => {
   /** Runs `act` after the offset ranges were fixed and before the records are read. */
   function beforeReading(act) {
-    const { read } = PartitionReader.prototype
-    vi.spyOn(PartitionReader.prototype, 'read').mockImplementationOnce(async function* (...args) {
+    const { readBatches: read } = BackupClient.prototype
+    vi.spyOn(BackupClient.prototype, 'readBatches').mockImplementationOnce(async function* (...args) {
       await act()
       yield* read.apply(this, args)
     })
@@ -363,6 +500,78 @@ describe('A backup', () => {
     expect((await backup('all/manifest.json', '')).err).toMatch(/Cannot write a backup to .*EEXIST/)
     expect(await backup('__consumer_offsets')).toMatchObject({ code: 2 })
     expect(await backup('missing')).toMatchObject({ code: 5 })
+  })
+
+  it('holds what was committed behind an open transaction, with the position that was committed with it', async () => {
+    const topics = ['debit', 'credit']
+    for (const topic of [...topics, 'requests']) await fill(topic, numbered(topic === 'requests' ? 9 : 0))
+    const position = (offset) => [{ topic: 'requests', partition: 0, offset }]
+    const [producer, other] = ['transfers', 'unrelated'].map((id) => source.producer({ transactionalId: id }))
+    const open = await other.beginTransaction()
+    await open.send({ topic: 'credit', value: 'commits later' })
+    for (const [index, end] of ['commit', 'abort', 'commit', null].entries()) {
+      const transaction = await producer.beginTransaction()
+      await transaction.sendAll(topics.map((topic) => ({ topic, value: String(index) })))
+      await transaction.sendOffsets('teller', position(index + 1))
+      if (end !== null) await transaction[end]()
+    }
+    beforeReading(() => open.commit())
+    expect(await backup('transfers', '-t debit credit requests')).toMatchObject({ code: 0 })
+    await restore('transfers')
+    for (const topic of topics)
+      expect((await committed(target, topic)).map(({ value }) => value)).toEqual(['0', '2'])
+    expect(await target.admin().listGroupOffsets(['teller'])).toMatchObject([{ offsets: position(3) }])
+    await producer.close()
+  })
+
+  it('keeps a value that compaction would remove after the cut', async () => {
+    const topic = 'pinned'
+    const configs = { 'cleanup.policy': 'compact', 'segment.bytes': '1024', 'min.cleanable.dirty.ratio': '0' }
+    const values = async (client, name = topic) =>
+      (await committed(client, name)).map(({ value }) => value[0])
+    const overwrite = async (name) => {
+      for (const letter of 'bcd') await fill(name, [{ key: 'k', value: letter.repeat(1024) }])
+    }
+    for (const name of [topic, 'unpinned']) await fill(name, [{ key: 'k', value: 'a' }], { configs })
+    beforeReading(async () => {
+      for (const name of [topic, 'unpinned']) await overwrite(name)
+      await expect.poll(() => values(source, 'unpinned'), PATIENCE).toEqual(['c', 'd'])
+    })
+    await backup(topic)
+    await restore(topic)
+    expect(await values(target)).toEqual(['a'])
+    await expect.poll(() => values(source), PATIENCE).toEqual(['c', 'd'])
+  })
+
+  it('starts over if a topic becomes compacted', async () => {
+    await fill('turning', [{ key: 'k', value: 'a' }])
+    const set = { 'cleanup.policy': 'compact' }
+    beforeReading(() => source.admin().alterConfigs([{ type: 'topic', name: 'turning', set }]))
+    expect(await backup('turning')).toMatchObject({ code: 0, err: expect.stringContaining('Starting over') })
+    expect(manifestOf(join(root, 'turning')).topics[0].configs).toEqual(set)
+  })
+
+  it('without a cut, waits for an open transaction and then names it', async () => {
+    await fill('waiting', [])
+    const producer = source.producer({ transactionalId: 'slow' })
+    const transaction = await producer.beginTransaction()
+    await transaction.send({ topic: 'waiting', value: 'x' })
+    vi.spyOn(BackupClient.prototype, 'takeCut').mockResolvedValue(null)
+    const { code, err } = await backup('waiting', '-t waiting --timeout 200ms')
+    expect([code, err]).toEqual([1, expect.stringMatching(/below feature level 3.*transaction of "slow"/s)])
+    await transaction.commit()
+    await roundTrip('waiting')
+    expect(manifestOf(join(root, 'waiting')).isExact).toBe(false)
+  })
+
+  it('keeps the configs of a queue that has no worker yet, and replaces none', async () => {
+    await fill('mails', numbered(1))
+    for (const groupId of ['mailer', 'tuned'])
+      await source.admin().configureQueue(groupId, { from: 'beginning' })
+    await target.admin().configureQueue('tuned', { deadLetterTopic: 'dlq.tuned' })
+    expect((await roundTrip('mails')).err).toContain('Skipping the configs of group "tuned"')
+    expect(await overridesOf(target, 'mailer', 'group')).toEqual({ 'share.auto.offset.reset': 'earliest' })
+    expect(Object.values(await overridesOf(target, 'tuned', 'group'))).toEqual(['dlq.tuned'])
   })
 
   it('stops at the offsets of its start, and reports what retention deleted first', async () => {
@@ -389,14 +598,14 @@ describe('A backup', () => {
 
   it('fails if a partition makes no progress', async () => {
     await fill('stalled', numbered(2))
-    const { assign } = Consumer.prototype
-    vi.spyOn(Consumer.prototype, 'assign').mockImplementation(function (assignments) {
-      assign.call(this, assignments)
-      this.pause()
+    const { readBatches } = BackupClient.prototype
+    vi.spyOn(BackupClient.prototype, 'readBatches').mockImplementationOnce(function (range, options) {
+      return readBatches.call(this, { ...range, endOffset: 3 }, { ...options, timeoutMs: 20 })
     })
-    const range = { topic: 'stalled', partition: 0, startOffset: 0, endOffset: 2 }
-    const reading = new PartitionReader(source, 20).read(range, new AbortController().signal)
-    await expect(reading.next()).rejects.toThrow('no progress')
+    expect(await backup('stalled')).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('stalled-0: no progress'),
+    })
   })
 
   it('removes its files when it is interrupted, and leaves a directory that it did not create', async () => {

@@ -36,9 +36,9 @@ export async function committed(client, topic) {
 
 export const withoutOffsets = (records) => records.map((record) => ({ ...record, offset: undefined }))
 
-export async function overridesOf(client, name) {
-  const [{ configs }] = await client.admin().describeConfigs([{ type: 'topic', name }])
+export async function overridesOf(client, name, type = 'topic') {
+  const [{ configs }] = await client.admin().describeConfigs([{ type, name }])
   return Object.fromEntries(
-    configs.filter(({ source }) => source === 'topic').map((one) => [one.name, one.value]),
+    configs.filter(({ source }) => source === type).map((one) => [one.name, one.value]),
   )
 }

@@ -7,9 +7,9 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('M', 1, 6),
   ...numbered('M', 8, 13),
   ...numbered('P', 1, 4),
-  ...numbered('T', 1, 6),
   ...numbered('G', 1, 9),
   ...numbered('K', 1, 6),
+  ...numbered('T', 1, 8),
   ...numbered('A', 1, 6),
   ...numbered('Q', 1, 6), // docs/development/share-design.md
   ...['S1', 'S2', 'S3', 'S4', 'S6', 'S7', 'S8', 'S9'],

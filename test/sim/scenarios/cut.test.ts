@@ -1,14 +1,24 @@
 /** The consistent cut (src/broker/cut/), under one fault at a time. */
 import { describe, expect, it, vi } from 'vitest'
 import { BrokerComponents } from '../../../src/broker/broker-components.ts'
+import { BackupClient } from '../../../src/client/backup/backup-client.ts'
+import { MarkStep } from '../../../src/protocol/messages/cut.ts'
 import { RawProducer, startCluster, STATE_TOPIC } from '../support/raw-transactions.ts'
 
 const REQUIRED = { isRequired: () => true, uploads: true }
 const onlyT = () => [['t']]
 
-async function start() {
+function isolate(cluster, id) {
+  const { name } = cluster.host(id)
+  for (const other of cluster.hosts.filter((host) => host.id !== id)) {
+    cluster.simulation.network.cut(name, other.name)
+    cluster.simulation.network.cut(other.name, name)
+  }
+}
+
+async function start(settings) {
   const spy = vi.spyOn(BrokerComponents.prototype, 'createDispatcher')
-  const cluster = await startCluster()
+  const cluster = await startCluster(settings)
   const all = spy.mock.contexts.map(({ cuts }) => cuts)
   const ids = spy.mock.contexts.map(({ partitions }) => partitions)
   spy.mockRestore()
@@ -45,7 +55,7 @@ describe('A cut', () => {
     expect(marks[0].isValid).toBe(false)
   })
 
-  it('delays a commit until its release, but not one in other topics', async () => {
+  it('T7: delays a commit until its release, whatever holds other topics', async () => {
     const { cluster, cutsOf, third, producer } = await start()
     const cuts = cutsOf(third)
     await cluster.run(cuts.hold(['other'], false))
@@ -61,12 +71,123 @@ describe('A cut', () => {
     expect(cluster.simulation.nowMs - releasedMs).toBeLessThan(200)
   })
 
-  it('fails if its hold has expired', async () => {
+  it('T7: fails if its hold has expired', async () => {
     const { cluster, cutsOf, third } = await start()
     const hold = await cluster.run(cutsOf(third).hold(null, false))
     await cluster.pass(5100)
     await expect(cluster.run(cutsOf(third).finish(hold, onlyT, REQUIRED))).rejects.toThrow(
       'Cannot take a consistent cut: the hold on commits expired',
     )
+  })
+
+  it('T7: fails if a commit has not reached all of its partitions, and then holds nobody', async () => {
+    const { cluster, cutsOf, coordinator, third, producer } = await start()
+    await cluster.createTopic('lonely', { assignments: [[third]], configs: { 'min.insync.replicas': '1' } })
+    await producer.write(0)
+    await producer.add(0, 'lonely')
+    cluster.kill(cluster.host(third), 'crash')
+    await producer.end(true)
+    await cluster.pass(4000)
+    const startMs = cluster.simulation.nowMs
+    await expect(cluster.run(cutsOf(coordinator).take(onlyT, REQUIRED)), 'T7').rejects.toThrow(
+      'cannot finish its commit',
+    )
+    const other = await RawProducer.start(cluster, 2, { transactionalId: 'other' })
+    await other.write(0)
+    expect(await other.end(true)).toBe('NONE')
+    expect(cluster.simulation.nowMs - startMs).toBeLessThan(1000)
+  })
+
+  it('leaves out an unavailable partition only if it is not required', async () => {
+    const { cluster, cutsOf, coordinator, third } = await start()
+    await cluster.createTopic('lonely', { assignments: [[third]], configs: { 'min.insync.replicas': '1' } })
+    cluster.kill(cluster.host(third), 'crash')
+    await cluster.pass(4000)
+    const take = (options) => cluster.run(cutsOf(coordinator).take(() => [['lonely'], ['t']], options))
+    await expect(take(REQUIRED)).rejects.toThrow('lonely-0 is unavailable: it has no leader')
+    expect((await take({ isRequired: (topic) => topic === 't', uploads: true })).partitions).toHaveLength(2)
+  })
+
+  it('T7: fails if a successor of the coordinator has committed meanwhile', async () => {
+    const { cluster, cutsOf, coordinator, producer } = await start()
+    const cuts = cutsOf(coordinator)
+    await producer.write(1)
+    const hold = await cluster.run(cuts.hold(null, false))
+    isolate(cluster, coordinator)
+    await cluster.run(() => cluster.partition(STATE_TOPIC).leader !== coordinator)
+    expect(await producer.end(true)).toBe('NONE')
+    await expect(cluster.run(cuts.finish(hold, () => [], REQUIRED)), 'T7').rejects.toThrow(
+      `${STATE_TOPIC}-0 is unavailable`,
+    )
+  })
+
+  it('T7: takes no mark from a leader that may have been replaced', async () => {
+    const { cluster, cutsOf, second } = await start()
+    isolate(cluster, second)
+    await cluster.run(() => cluster.partition('t', 1).leader !== second)
+    const partitions = [{ topicId: cluster.image.topicsByName.get('t').id, partition: 1 }]
+    const request = { cutId: 'cut', step: MarkStep.MARK, uploads: false, owner: 'me', partitions }
+    expect(cutsOf(second).participant.markPartitions(request).marks, 'T7').toEqual([])
+  })
+
+  it('delays commits for a bounded share of the time, and lets none time out meanwhile', async () => {
+    const { cluster, cutsOf, third } = await start()
+    const producer = await RawProducer.start(cluster, 2, { transactionTimeoutMs: 1000 })
+    const { simulation } = cluster
+    const endMs = simulation.nowMs + 30_000
+    const holdAgain = () => {
+      cutsOf(third)
+        .hold(['t'], false)
+        .catch(() => undefined)
+      if (simulation.nowMs < endMs) simulation.schedule(500, 'another hold', holdAgain)
+    }
+    holdAgain()
+    let delayedMs = 0
+    while (simulation.nowMs < endMs) {
+      await producer.write(0)
+      const startMs = simulation.nowMs
+      expect(await producer.end(true)).toBe('NONE')
+      if (simulation.nowMs - startMs > 200) delayedMs += simulation.nowMs - startMs
+      await cluster.pass(300)
+    }
+    expect(delayedMs).toBeGreaterThan(5000)
+    expect(delayedMs).toBeLessThan(13_000)
+    await cluster.run(cutsOf(third).take(onlyT, REQUIRED))
+  })
+
+  it('T8: keeps a tombstone while it is pinned, and reports a pin that a new leader lacks', async () => {
+    const { cluster } = await start({ 'log.cleaner.backoff.ms': '200' })
+    const configs = {
+      'cleanup.policy': 'compact',
+      'segment.bytes': '1024',
+      'min.cleanable.dirty.ratio': '0',
+      'delete.retention.ms': '1',
+    }
+    await cluster.createTopic('state', { configs })
+    const client = cluster.client('backup')
+    const [backups, producer] = [new BackupClient(client), client.producer()]
+    const send = (key, value) => cluster.run(producer.send({ topic: 'state', key, value }))
+    const take = () =>
+      cluster.run(backups.takeCut({ topics: async () => ['state'], positions: async () => null }))
+    const keys = async () => {
+      const found = []
+      for await (const { key } of client.consumer({ topics: ['state'], from: 'beginning', untilEnd: true }))
+        found.push(key[0])
+      return String.fromCharCode(...found)
+    }
+    // Each pin holds the cleaner at its own offset, so the second one lets it make another pass.
+    const first = await take()
+    for (const key of 'dab') await send(key, key === 'd' ? null : 'x'.repeat(1024))
+    const second = await take()
+    await send('c', 'x'.repeat(1024))
+    const third = await take()
+    for (const cut of [first, second]) {
+      await cluster.run(backups.releaseCut(cut))
+      await cluster.pass(2000)
+    }
+    expect(await cluster.run(keys()), 'T8').toBe('dabc')
+    expect(await cluster.run(backups.renewCut(third))).toEqual([])
+    await cluster.restart(cluster.leader('state'), 'close')
+    expect(await cluster.run(backups.renewCut(third)), 'T8').toEqual(third.ranges)
   })
 })

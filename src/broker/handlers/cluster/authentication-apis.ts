@@ -47,5 +47,15 @@ export const authenticationApis = {
     })),
     describeUserScramCredentials,
   ),
+  // Whoever may replace every password may also copy the stored keys.
+  ExportCredentials: anyBroker<'ExportCredentials'>(
+    onCluster('ALTER', () => ({ ...CLUSTER_DENIED, credentials: [] })),
+    ({ image }) => ({
+      ...SUCCESS,
+      credentials: [...image().scramCredentials].flatMap(([name, credentials]) =>
+        Array.from(credentials, ([mechanism, credential]) => ({ ...credential, name, mechanism })),
+      ),
+    }),
+  ),
   AlterUserScramCredentials: controllerApi('AlterUserScramCredentials', 'ALTER'),
 }

@@ -5,6 +5,7 @@ import { AUTHORIZATION_BUGS } from './authorization.ts'
 import { BAD_DISK_BUGS } from './bad-disks.ts'
 import { CLIENT_BUGS } from './clients.ts'
 import { CONTROLLER_BUGS } from './controller.ts'
+import { CUT_BUGS } from './cut.ts'
 import { FAILOVER_BUGS } from './failover.ts'
 import { GROUP_BUGS } from './groups.ts'
 import { KEY_BUGS } from './keys.ts'
@@ -28,6 +29,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LOG_CONTENT_BUGS,
   ...LOG_TRANSACTION_BUGS,
   ...SCRUB_BUGS,
+  ...CUT_BUGS,
   ...RAFT_BUGS,
   ...UPGRADE_BUGS,
   ...CONTROLLER_BUGS,

@@ -1,0 +1,66 @@
+/** TakeCut (API key 1032): the steps of a consistent cut, for a client that may read its topics. */
+import { ZERO_UUID } from '../../../bytes/uuid.ts'
+import { outcomeOf, SUCCESS } from '../../../controller/operation.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { CutStep } from '../../../protocol/messages/cut.ts'
+import { principalText } from '../../../security/principal.ts'
+import { CutError } from '../../cut/cuts.ts'
+import type { BrokerServices, RequestContext } from '../../services.ts'
+import { anyBroker } from '../api-declaration.ts'
+
+type Request = RequestOf<'TakeCut'>
+type Response = ResponseInputOf<'TakeCut'>
+
+const EMPTY: Response = { ...SUCCESS, cutId: ZERO_UUID, metadataOffset: -1, timestampMs: -1, partitions: [], pinned: [] }
+
+export const takeCutApi = anyBroker<'TakeCut'>(({ access }, request, next) => {
+  const denied = request.topics.find((topic) => !access.check('READ', 'TOPIC', topic))
+  if (denied === undefined) return next(request)
+  return { ...EMPTY, ...outcomeOf('TOPIC_AUTHORIZATION_FAILED', `this user lacks READ on ${nameOf(denied)}`) }
+}, handleTakeCut)
+
+async function handleTakeCut(services: BrokerServices, request: Request, context: RequestContext): Promise<Response> {
+  const image = services.image()
+  if (!isVersionFinalized(image, VersionLevel.TIERED_STORAGE))
+    return { ...EMPTY, ...outcomeOf('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.TIERED_STORAGE)) }
+  // This also bounds what a hold keeps in memory.
+  const missing = request.topics.find((topic) => !image.topicsByName.has(topic))
+  if (missing !== undefined)
+    return { ...EMPTY, ...outcomeOf('UNKNOWN_TOPIC_OR_PARTITION', `topic ${nameOf(missing)} does not exist`) }
+  try {
+    return { ...EMPTY, ...(await runStep(services, request, principalText(context.principal))) }
+  } catch (error) {
+    if (error instanceof CutError) return { ...EMPTY, ...outcomeOf('OFFSET_NOT_AVAILABLE', error.reason) }
+    throw error
+  }
+}
+
+async function runStep({ cuts }: BrokerServices, request: Request, owner: string): Promise<Partial<Response>> {
+  const { cutId, metadataOffset, step } = request
+  const topics = [...new Set(request.topics)]
+  switch (step) {
+    case CutStep.HOLD: {
+      const hold = await cuts.hold(topics, false)
+      return { cutId: hold.id, metadataOffset: hold.metadataOffset }
+    }
+    case CutStep.FINISH: {
+      const options = { isRequired: () => true, uploads: false, owner }
+      const { image, timestampMs, partitions } = await cuts.finish({ id: cutId, metadataOffset }, () => [topics], options)
+      const named = partitions.map((one) => ({ ...one, topic: image.topicsById.get(one.topicId)!.name }))
+      return { cutId, timestampMs, partitions: named }
+    }
+    case CutStep.RENEW:
+      return { cutId, pinned: await cuts.renew(cutId, owner) }
+    case CutStep.RELEASE:
+      cuts.abandon(cutId, owner)
+      return { cutId }
+    default:
+      return outcomeOf('INVALID_REQUEST', `step ${step} is unknown`)
+  }
+}
+
+/** A client can send a name that is too long for an error message. */
+function nameOf(topic: string): string {
+  return topic.slice(0, 249)
+}

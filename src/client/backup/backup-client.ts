@@ -1,0 +1,163 @@
+/** The requests that `millrace backup` and `millrace restore` need beyond those of `Admin`. */
+import { errorByCode } from '../../protocol/errors.ts'
+import { RESTORED_OFFSET_MAX } from '../../protocol/messages/restore-batches.ts'
+import { BatchBuilder } from '../../records/batch-builder.ts'
+import { assignOffsets, NO_LEADER_EPOCH } from '../../records/batch-header.ts'
+import { CodecSet } from '../../records/compression/codec-set.ts'
+import type { CodecName } from '../../records/compression/codec.ts'
+import type { RecordView } from '../../records/record-reader.ts'
+import { findScramVariant, SCRAM, SCRAM_VARIANTS } from '../../security/sasl/scram.ts'
+import type { ScramMechanism } from '../../security/sasl/scram.ts'
+import { RESOURCE_TYPES } from '../admin/admin-answers.ts'
+import { listGroupOffsets } from '../admin/admin-group-offsets.ts'
+import type { GroupOffsets } from '../admin/admin-group-types.ts'
+import { ANSWER_GRACE_MS } from '../admin/admin-requests.ts'
+import type { AdminRequests } from '../admin/admin-requests.ts'
+import type { AdminOptions } from '../admin/admin-types.ts'
+import { Admin } from '../admin/admin.ts'
+import { brokerError } from '../client-error.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
+import { callLeader } from './leader-call.ts'
+import { readBatches } from './read-batches.ts'
+import type { BatchChunk } from './read-batches.ts'
+import { releaseCut, renewCut, takeCut } from './take-cut.ts'
+import type { Cut, CutRange, CutSources } from './take-cut.ts'
+
+const CREDENTIALS_PER_REQUEST = 1000
+
+/** A SCRAM credential as brokers store it. It does not reveal the password, but allows guessing it offline. */
+export interface StoredCredential {
+  readonly name: string
+  readonly mechanism: ScramMechanism
+  readonly iterations: number
+  readonly salt: Uint8Array
+  readonly storedKey: Uint8Array
+  readonly serverKey: Uint8Array
+}
+
+/** Continues a log that ends at `startOffset` up to `endOffset`. Offsets without a batch stay empty. */
+export interface RestoredRange extends TopicPartition {
+  readonly startOffset: number
+  readonly endOffset: number
+  /** The log start offset is raised to it. At most `endOffset`. */
+  readonly logStartOffset: number
+  readonly batches: readonly Uint8Array[]
+}
+
+/** Takes consistent cuts, and copies batches and credentials as they are stored. For backup tools. */
+export class BackupClient {
+  /** The highest end offset that `restoreBatches` accepts. */
+  static readonly offsetMax: number = RESTORED_OFFSET_MAX
+  readonly #requests: AdminRequests
+  readonly #codecs = new CodecSet()
+
+  constructor(client: { admin(): Admin }) {
+    this.#requests = Admin.requestsOf(client.admin())
+  }
+
+  /**
+   * Takes a cut in which every transaction is whole and no position is ahead of its output, retrying until the timeout.
+   *
+   * @returns Null if the cluster is below `millrace.version` 3.
+   * @throws {ClientError} With the cause of the last attempt.
+   */
+  takeCut<Positions>(sources: CutSources<Positions>, options: AdminOptions = {}): Promise<Cut<Positions> | null> {
+    return takeCut(this.#requests, sources, options)
+  }
+
+  /**
+   * Keeps compaction away from the cut for another minute. Call it after reading, too.
+   *
+   * @returns The pinned ranges that compaction may have changed.
+   */
+  renewCut(cut: Cut<unknown>, options: AdminOptions = {}): Promise<CutRange[]> {
+    return renewCut(this.#requests, cut, options.signal)
+  }
+
+  /** Lets compaction continue. Never fails. */
+  releaseCut(cut: Cut<unknown>): Promise<void> {
+    return releaseCut(this.#requests, cut.id)
+  }
+
+  /**
+   * Reads the committed batches of a range. The timeout is how long it may make no progress.
+   *
+   * @throws {ClientError} `CLIENT_LOG_TRUNCATED`, `CLIENT_CORRUPT_BATCH` and others.
+   */
+  readBatches(range: CutRange, options: AdminOptions = {}): AsyncGenerator<BatchChunk> {
+    return readBatches(this.#requests, this.#codecs, range, options)
+  }
+
+  /** As `Admin.listGroupOffsets`, without waiting for offsets in open transactions. */
+  listPositions(groupIds: readonly string[], options: AdminOptions = {}): Promise<GroupOffsets[]> {
+    return listGroupOffsets(this.#requests, groupIds, options, false)
+  }
+
+  /** The groups that have configs, also those that do not exist yet. */
+  async listConfiguredGroups(options: AdminOptions = {}): Promise<string[]> {
+    const attempted = 'Cannot list group configs'
+    const request = { resourceTypes: [RESOURCE_TYPES.group] }
+    const response = await this.#requests.ask('ListConfigResources', attempted, options, () => request)
+    if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode)
+    return response.configResources.map(({ resourceName }) => resourceName)
+  }
+
+  /** Builds batches for `restoreBatches` from records with ascending offsets: one for each run without a gap. */
+  async buildBatches(records: readonly RecordView[], compression: CodecName | 'none'): Promise<Uint8Array[]> {
+    const codec = compression === 'none' ? null : await this.#codecs.load(compression)
+    const batches: Uint8Array[] = []
+    let builder = new BatchBuilder(0)
+    for (const [index, record] of records.entries()) {
+      builder.append(record)
+      if (records[index + 1]?.offset === record.offset + 1) continue
+      const baseOffset = record.offset + 1 - builder.recordCount
+      const batch = builder.seal({ codec })
+      assignOffsets(batch, 0, baseOffset, NO_LEADER_EPOCH)
+      batches.push(batch)
+      builder = new BatchBuilder(0)
+    }
+    return batches
+  }
+
+  /**
+   * Appends batches at their own offsets, exactly once.
+   *
+   * @throws {ClientError} `OFFSET_OUT_OF_RANGE` if the log holds anything else from `startOffset` on, and others.
+   */
+  restoreBatches({ batches, ...range }: RestoredRange, options: AdminOptions = {}): Promise<void> {
+    const attempted = `Cannot restore ${range.topic}-${range.partition}`
+    return callLeader(this.#requests, range, attempted, options, async (link, timeoutMs) => {
+      const sent = { signal: options.signal, timeoutMs: timeoutMs + ANSWER_GRACE_MS }
+      const { errorCode, errorMessage } = await link.request('RestoreBatches', { ...range, timeoutMs, records: batches }, sent)
+      if (errorByCode(errorCode).name !== 'NONE') throw brokerError(attempted, errorCode, errorMessage)
+    })
+  }
+
+  /** Needs ALTER on the cluster. */
+  async exportCredentials(options: AdminOptions = {}): Promise<StoredCredential[]> {
+    const attempted = 'Cannot export credentials'
+    const response = await this.#requests.ask('ExportCredentials', attempted, options, () => ({}))
+    if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode, response.errorMessage)
+    return response.credentials.flatMap((credential) => {
+      const variant = findScramVariant(credential.mechanism)
+      return variant === undefined ? [] : { ...credential, mechanism: variant.name }
+    })
+  }
+
+  /** Replaces existing credentials of the same user and mechanism. */
+  async importCredentials(credentials: readonly StoredCredential[], options: AdminOptions = {}): Promise<void> {
+    // A request may name a user only once.
+    for (const { name: mechanism } of SCRAM_VARIANTS) {
+      const waiting = credentials
+        .filter((credential) => credential.mechanism === mechanism)
+        .map((credential) => ({ ...credential, mechanism: SCRAM[mechanism].code, saltedPassword: new Uint8Array(0) }))
+      while (waiting.length > 0) {
+        const request = { deletions: [], upsertions: waiting.splice(0, CREDENTIALS_PER_REQUEST) }
+        const { results } = await this.#requests.change('AlterUserScramCredentials', 'Cannot import credentials', options, () => request)
+        const failed = results.find(({ errorCode }) => errorCode !== 0)
+        if (failed !== undefined)
+          throw brokerError(`Cannot import user '${failed.user}'`, failed.errorCode, failed.errorMessage)
+      }
+    }
+  }
+}

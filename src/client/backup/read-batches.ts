@@ -1,0 +1,187 @@
+/**
+ * Reads the committed batches of one partition at a cut. Below the stable offset the broker names the aborted transactions;
+ * above it, the cut does. Offsets that retention deletes first are counted. Data plane.
+ */
+import type { ResponseOf } from '../../protocol/apis.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import { filterBatch } from '../../records/batch-filter.ts'
+import {
+  attributesAt,
+  baseOffsetAt,
+  isControl,
+  isTransactional,
+  lastOffsetAt,
+  leaderEpochAt,
+  producerIdAt,
+  recordCountAt,
+} from '../../records/batch-header.ts'
+import { findBatchFault } from '../../records/batch-validator.ts'
+import type { CodecSet } from '../../records/compression/codec-set.ts'
+import { CONTROL_TYPES, readControlRecord } from '../../records/control-batch.ts'
+import { droppedBatchTest } from '../../records/dropped-transactions.ts'
+import { splitBatches } from '../../records/fetched-batches.ts'
+import { RecordError } from '../../records/record-error.ts'
+import { readRecords } from '../../records/record-reader.ts'
+import { detachBatch } from '../../records/restored-batches.ts'
+import type { AdminRequests } from '../admin/admin-requests.ts'
+import { listOffsets } from '../admin/admin-records.ts'
+import type { AdminOptions } from '../admin/admin-types.ts'
+import { brokerError, ClientError } from '../client-error.ts'
+import { LAST_VERSION_WITH_NAMES } from '../consumer/fetch-request.ts'
+import { callLeader } from './leader-call.ts'
+import type { CutRange } from './take-cut.ts'
+
+const FETCH_BYTES = 4 * 2 ** 20
+const FETCH_WAIT_MS = 500
+
+type Fetched = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
+
+/** A part of a partition, in order. */
+export interface BatchChunk {
+  /** As stored, without producer, transaction and leader epoch. Each has a record. */
+  readonly batches: readonly Uint8Array[]
+  readonly recordCount: number
+  /** The offsets that the chunk covers, including gaps. */
+  readonly offsetCount: number
+  /** Those of them that were deleted before they could be read. */
+  readonly missedCount: number
+}
+
+/** @param options - The timeout is how long the partition may make no progress. */
+export async function* readBatches(
+  requests: AdminRequests,
+  codecs: CodecSet,
+  range: CutRange,
+  options: AdminOptions,
+): AsyncGenerator<BatchChunk> {
+  const { topic, partition, stableOffset, endOffset } = range
+  const attempted = `Cannot read ${topic}-${partition}`
+  const truncated = (offset: number): ClientError =>
+    new ClientError(
+      'CLIENT_LOG_TRUNCATED',
+      `${attempted} from offset ${offset}: the log was truncated or recreated`,
+    )
+  const isDropped = droppedBatchTest(range.dropped)
+  for (let position = range.startOffset; position < endOffset;) {
+    const firstOffset = position
+    const isStable = position < stableOffset
+    const fetched = await fetchFrom(requests, range, position, attempted, options)
+    if (fetched === null) {
+      const [earliest] = await listOffsets(requests, [{ topic, partition, at: 'earliest' }], options)
+      position = Math.min(earliest!.offset ?? 0, endOffset)
+      if (position <= firstOffset) throw truncated(firstOffset)
+      yield {
+        batches: [],
+        recordCount: 0,
+        offsetCount: position - firstOffset,
+        missedCount: position - firstOffset,
+      }
+      continue
+    }
+    const isLeftOut = isStable ? abortedBatchTest(fetched) : isDropped
+    const limit = isStable ? stableOffset : endOffset
+    const batches: Uint8Array[] = []
+    try {
+      for (const batch of splitBatches(fetched.records!)) {
+        // A response omits empty batches.
+        if (baseOffsetAt(batch, 0) >= limit) position = limit
+        if (position >= limit) break
+        const fault = findBatchFault(batch, 0, batch.length)
+        if (fault !== null) throw new RecordError('RECORDS_BATCH_MALFORMED', fault)
+        // Only an unclean election puts a later epoch below the cut.
+        if (leaderEpochAt(batch, 0) > range.leaderEpoch) throw truncated(position)
+        const isKept = !isLeftOut(batch) && !isControl(attributesAt(batch, 0)) && recordCountAt(batch, 0) > 0
+        const kept = isKept ? await detached(batch, position, codecs) : null
+        if (kept !== null) batches.push(kept)
+        position = Math.min(Math.max(position, lastOffsetAt(batch, 0) + 1), limit)
+      }
+      if (position === firstOffset)
+        throw new RecordError('RECORDS_BATCH_MALFORMED', 'the response has no new batch')
+    } catch (error) {
+      if (!(error instanceof RecordError)) throw error
+      const location = { topic, partition, offset: position, cause: error }
+      throw new ClientError(
+        'CLIENT_CORRUPT_BATCH',
+        `${attempted} at offset ${position}: ${error.message}`,
+        location,
+      )
+    }
+    const recordCount = batches.reduce((sum, batch) => sum + recordCountAt(batch, 0), 0)
+    yield { batches, recordCount, offsetCount: position - firstOffset, missedCount: 0 }
+  }
+}
+
+/** @returns A response with records; null if the offset is out of range. */
+function fetchFrom(
+  requests: AdminRequests,
+  { topic, partition, stableOffset, leaderEpoch }: CutRange,
+  fetchOffset: number,
+  attempted: string,
+  options: AdminOptions,
+): Promise<Fetched | null> {
+  return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
+    // A leader from before the cut must not answer.
+    const currentLeaderEpoch = Math.max(
+      leaderEpoch,
+      requests.cluster.findPartition(topic, partition)?.leaderEpoch ?? -1,
+    )
+    const partitions = [{ partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes: FETCH_BYTES }]
+    const isolationLevel = fetchOffset < stableOffset ? 1 : 0
+    const request = {
+      maxWaitMs: FETCH_WAIT_MS,
+      minBytes: 1,
+      maxBytes: FETCH_BYTES,
+      isolationLevel,
+      topics: [{ topic, partitions }],
+    }
+    const response = await link.request('Fetch', request, {
+      signal: options.signal,
+      timeoutMs,
+      versionMax: LAST_VERSION_WITH_NAMES,
+    })
+    const fetched = response.responses[0]?.partitions[0]
+    const code = response.errorCode === 0 ? (fetched?.errorCode ?? 0) : response.errorCode
+    if (errorByCode(code).name === 'OFFSET_OUT_OF_RANGE') return null
+    if (code !== 0) throw brokerError(attempted, code, null, { topic, partition })
+    if (fetched !== undefined && (fetched.records?.length ?? 0) > 0) return fetched
+    throw new ClientError('CLIENT_TIMED_OUT', `${attempted}: no progress at offset ${fetchOffset}`, {
+      retriable: true,
+    })
+  })
+}
+
+/** The test must see every batch of the response, in order (KIP-98). */
+function abortedBatchTest({ abortedTransactions }: Fetched): (batch: Uint8Array) => boolean {
+  const waiting = (abortedTransactions ?? []).toSorted((a, b) => b.firstOffset - a.firstOffset)
+  const aborting = new Set<number>()
+  return (batch) => {
+    while ((waiting.at(-1)?.firstOffset ?? Infinity) <= lastOffsetAt(batch, 0))
+      aborting.add(waiting.pop()!.producerId)
+    const attributes = attributesAt(batch, 0)
+    if (isControl(attributes) && readControlRecord(batch)?.type === CONTROL_TYPES.ABORT)
+      aborting.delete(producerIdAt(batch, 0))
+    return isTransactional(attributes) && aborting.has(producerIdAt(batch, 0))
+  }
+}
+
+/** Decodes every record, because a batch that cannot be read would make the whole backup unusable. @returns Null if none is left. */
+async function detached(
+  stored: Uint8Array,
+  startOffset: number,
+  codecs: CodecSet,
+): Promise<Uint8Array | null> {
+  const missing = codecs.findMissing(attributesAt(stored, 0))
+  if (missing !== null) await codecs.load(missing)
+  const cursor = readRecords(stored, codecs, { checksCrc: false })
+  while (cursor.next());
+  let batch = stored
+  if (baseOffsetAt(stored, 0) < startOffset) {
+    const filtered = filterBatch(stored, codecs, ({ offset }) => offset >= startOffset, null)
+    if (filtered.kind === 'empty') return null
+    if (filtered.kind === 'rewritten') batch = filtered.batch
+  }
+  // An embedded broker lends the bytes of its cache.
+  const copy = new Uint8Array(batch)
+  detachBatch(copy)
+  return copy
+}

@@ -1,0 +1,153 @@
+/** The client's side of a consistent cut (src/broker/cut/cuts.ts): it reads group positions while commits are held, and retries. */
+import { backoffMs } from '../../base/backoff.ts'
+import { ZERO_UUID } from '../../bytes/uuid.ts'
+import type { ResponseOf } from '../../protocol/apis.ts'
+import { CutStep } from '../../protocol/messages/cut.ts'
+import type { DroppedTransaction } from '../../records/dropped-transactions.ts'
+import type { AdminRequests } from '../admin/admin-requests.ts'
+import type { AdminOptions } from '../admin/admin-types.ts'
+import { pause, settledBy } from '../backoff.ts'
+import { brokerError, ClientError } from '../client-error.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
+
+const ATTEMPTED = 'Cannot take a consistent cut'
+const BACKOFF = { initialMs: 100, maxMs: 2000 }
+const STEP_TIMEOUT_MS = 3000
+/** Half of what a hold may last. */
+const HELD_READ_MS = 2500
+/** After that many reads that did not fit into a hold, positions are read before it. */
+const SLOW_READS_MAX = 3
+
+/** The committed records of one partition at a cut. */
+export interface CutRange extends TopicPartition {
+  readonly topicId: string
+  /** No record of the range has a later one. */
+  readonly leaderEpoch: number
+  readonly startOffset: number
+  /** Below it, every transaction has ended. */
+  readonly stableOffset: number
+  readonly endOffset: number
+  /** The transactions from `stableOffset` on that are not in the cut. */
+  readonly dropped: readonly DroppedTransaction[]
+  /** The partition is compacted, and its cleaner waits while the cut is renewed. */
+  readonly isPinned: boolean
+}
+
+/** What a cut covers. Each function is called several times. */
+export interface CutSources<Positions> {
+  topics(options: AdminOptions): Promise<readonly string[]>
+  positions(options: AdminOptions): Promise<Positions>
+}
+
+/** A state of several partitions in which every transaction is whole. */
+export interface Cut<Positions> {
+  readonly id: string
+  readonly timestampMs: number
+  readonly ranges: readonly CutRange[]
+  readonly positions: Positions
+  /** Reading the positions took too long for a hold, so they are older than the records. */
+  readonly arePositionsEarly: boolean
+}
+
+/** @returns Null if the cluster cannot take cuts. */
+export async function takeCut<Positions>(
+  requests: AdminRequests,
+  sources: CutSources<Positions>,
+  options: AdminOptions,
+): Promise<Cut<Positions> | null> {
+  const { clock, random } = requests.cluster.ports
+  const { signal } = options
+  const deadlineMs = clock.monotonicMs() + requests.timeoutMs(options)
+  let slowReadCount = 0
+  for (let attempt = 1; ; attempt++) {
+    const topics = await sources.topics(options)
+    // This read also waits for the coordinators and connects to them, which the one under the hold has no time for.
+    const early = await sources.positions(options)
+    let cutId: string | null = null
+    try {
+      const hold = await step(requests, { step: CutStep.HOLD, topics }, signal)
+      cutId = hold.cutId
+      const arePositionsEarly = slowReadCount >= SLOW_READS_MAX
+      const held = await withinHold(requests, signal, (limits) =>
+        Promise.all([sources.topics(limits), arePositionsEarly ? early : sources.positions(limits)]),
+      )
+      if (held === null) {
+        slowReadCount++
+        throw retriable('topics and group positions could not be read in time')
+      }
+      const [current, positions] = held
+      // A transaction may have written to a new topic as well as to a held one.
+      if (new Set([...topics, ...current]).size > new Set(topics).size) throw retriable('a topic was created meanwhile')
+      const { timestampMs, partitions } = await step(requests, { ...hold, step: CutStep.FINISH, topics }, signal)
+      return { id: cutId, timestampMs, ranges: partitions, positions, arePositionsEarly }
+    } catch (error) {
+      if (cutId !== null) await releaseCut(requests, cutId)
+      if (!(error instanceof ClientError)) throw error
+      if (error.code === 'UNSUPPORTED_VERSION' || error.code === 'CLIENT_UNSUPPORTED_BY_BROKER') return null
+      const mayPass = error.retriable || error.code === 'UNKNOWN_TOPIC_OR_PARTITION'
+      if (!mayPass || clock.monotonicMs() >= deadlineMs) throw error
+    }
+    await pause(clock, backoffMs(BACKOFF, attempt, random), ATTEMPTED, signal)
+    await requests.refresh({ signal, timeoutMs: STEP_TIMEOUT_MS })
+  }
+}
+
+/** @returns The pinned ranges whose leaders do not confirm their pins. */
+export async function renewCut(
+  requests: AdminRequests,
+  { id, ranges }: Cut<unknown>,
+  signal: AbortSignal | undefined,
+): Promise<CutRange[]> {
+  const keyOf = ({ topicId, partition }: Pick<CutRange, 'topicId' | 'partition'>): string => `${topicId} ${partition}`
+  const { pinned } = await step(requests, { step: CutStep.RENEW, cutId: id }, signal)
+  const confirmed = new Set(pinned.map(keyOf))
+  return ranges.filter((range) => range.isPinned && !confirmed.has(keyOf(range)))
+}
+
+export async function releaseCut(requests: AdminRequests, cutId: string): Promise<void> {
+  const { clock } = requests.cluster.ports
+  // Holds and pins expire by themselves.
+  const releasing = step(requests, { step: CutStep.RELEASE, cutId }, undefined).catch(() => undefined)
+  await settledBy(clock, clock.monotonicMs() + STEP_TIMEOUT_MS, releasing)
+}
+
+interface Step {
+  readonly step: number
+  readonly cutId?: string
+  readonly metadataOffset?: number
+  readonly topics?: readonly string[]
+}
+
+async function step(
+  requests: AdminRequests,
+  { step: kind, cutId = ZERO_UUID, metadataOffset = -1, topics = [] }: Step,
+  signal: AbortSignal | undefined,
+): Promise<ResponseOf<'TakeCut'>> {
+  const request = { step: kind, cutId, metadataOffset, topics }
+  const response = await requests.change('TakeCut', ATTEMPTED, { signal, timeoutMs: STEP_TIMEOUT_MS }, () => request)
+  if (response.errorCode !== 0) throw brokerError(ATTEMPTED, response.errorCode, response.errorMessage)
+  return response
+}
+
+/** @returns Null if `read` takes too long. It is aborted then. */
+async function withinHold<T>(
+  requests: AdminRequests,
+  signal: AbortSignal | undefined,
+  read: (limits: AdminOptions) => Promise<T>,
+): Promise<T | null> {
+  const { clock } = requests.cluster.ports
+  const timeout = new AbortController()
+  const reading = read({ signal: AbortSignal.any(signal === undefined ? [timeout.signal] : [signal, timeout.signal]) })
+  let cancel = (): void => undefined
+  const expiry = new Promise<null>((resolve) => (cancel = clock.after(HELD_READ_MS, () => resolve(null))))
+  try {
+    return await Promise.race([reading, expiry])
+  } finally {
+    cancel()
+    timeout.abort()
+  }
+}
+
+function retriable(cause: string): ClientError {
+  return new ClientError('CLIENT_TIMED_OUT', `${ATTEMPTED}: ${cause}`, { retriable: true })
+}

@@ -1,0 +1,79 @@
+/** The batches of a backup: how a stored batch becomes one, and how a list of them becomes a contiguous part of a log. */
+import { sealCrc } from './batch-builder.ts'
+import { fillerBatch } from './batch-filter.ts'
+import {
+  attributesOf,
+  BATCH_HEADER_BYTES,
+  codecId,
+  isControl,
+  isTransactional,
+  NO_LEADER_EPOCH,
+  NO_PRODUCER_EPOCH,
+  NO_PRODUCER_ID,
+  NO_SEQUENCE,
+  readBatchHeader,
+  writeBatchHeader,
+} from './batch-header.ts'
+import type { BatchHeader } from './batch-header.ts'
+import { findBatchFault } from './batch-validator.ts'
+import { CODEC_NAMES } from './compression/codec.ts'
+import { isStorableTimestamp } from './record-walk.ts'
+
+const TRANSACTIONAL = attributesOf({ isTransactional: true })
+const FILLER_OFFSETS_MAX = 2 ** 31 - 1
+/** Above what fits into 1 MiB. */
+const BATCHES_MAX = 16_384
+
+/** Removes the producer, transaction and leader epoch, which mean nothing in another log. @param batch - Changed in place. */
+export function detachBatch(batch: Uint8Array): void {
+  const header = readBatchHeader(batch)
+  writeBatchHeader(batch, 0, {
+    ...header,
+    leaderEpoch: NO_LEADER_EPOCH,
+    attributes: header.attributes & ~TRANSACTIONAL,
+    producerId: NO_PRODUCER_ID,
+    producerEpoch: NO_PRODUCER_EPOCH,
+    baseSequence: NO_SEQUENCE,
+  })
+  sealCrc(batch)
+}
+
+/**
+ * Checks the headers and CRCs of detached batches, but not their records.
+ *
+ * @returns Views of the batches, with fillers, that cover `[startOffset, endOffset)` exactly; or what is wrong.
+ */
+export function withFillers(bytes: Uint8Array, startOffset: number, endOffset: number): Uint8Array[] | string {
+  const batches: Uint8Array[] = []
+  let nextOffset = startOffset
+  const fillTo = (offset: number): void => {
+    for (; nextOffset < offset; nextOffset = Math.min(offset, nextOffset + FILLER_OFFSETS_MAX))
+      batches.push(fillerBatch(nextOffset, Math.min(offset, nextOffset + FILLER_OFFSETS_MAX), NO_LEADER_EPOCH))
+  }
+  for (let position = 0, count = 1; position < bytes.length; count++) {
+    if (count > BATCHES_MAX) return `the request has more than ${BATCHES_MAX} batches`
+    const fault = findBatchFault(bytes, position, bytes.length - position)
+    if (fault !== null) return fault
+    const header = readBatchHeader(bytes, position)
+    const { baseOffset, lastOffsetDelta, batchSize } = header
+    if (baseOffset < nextOffset || baseOffset + lastOffsetDelta >= endOffset)
+      return `the batch at offset ${baseOffset} is not within offsets ${nextOffset} to ${endOffset}`
+    const unfit = findUnfitness(header)
+    if (unfit !== null) return `the batch at offset ${baseOffset} ${unfit}`
+    fillTo(baseOffset)
+    batches.push(bytes.subarray(position, position + batchSize))
+    nextOffset = baseOffset + lastOffsetDelta + 1
+    position += batchSize
+  }
+  fillTo(endOffset)
+  return batches
+}
+
+function findUnfitness(header: BatchHeader): string | null {
+  const { attributes, producerId, recordCount, batchSize, maxTimestamp } = header
+  if (isControl(attributes) || isTransactional(attributes) || producerId !== NO_PRODUCER_ID)
+    return 'belongs to a producer or a transaction'
+  if (CODEC_NAMES[codecId(attributes)] === undefined) return 'has an unknown codec'
+  if (!isStorableTimestamp(maxTimestamp)) return 'has an invalid timestamp'
+  return recordCount === 0 || batchSize === BATCH_HEADER_BYTES ? 'has no records' : null
+}
