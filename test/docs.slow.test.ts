@@ -60,7 +60,7 @@ describe('the documents', () => {
         .filter((name) => name.endsWith('.ts'))
         .map((name) => readFileSync(join(root, folder, name), 'utf8')),
     )
-    const id = /(?<![\w\\$}-])(?:(?:[RDMPTGSX]|(?:RP|ST|MQ|TX|CG|ND|NW)-)[1-9]\d?|F-[A-Z]{2,})\b(?!:\d)/g
+    const id = /(?<![\w\\$}-])(?:(?:[RDMPTGSXK]|(?:RP|ST|MQ|TX|CG|ND|NW)-)[1-9]\d?|F-[A-Z]{2,})\b(?!:\d)/g
     const cited = new Set([...sources, ...documents.values()].flatMap((text) => text.match(id) ?? []))
     expect(cited.size).toBeGreaterThan(100)
     expect([...cited].filter((each) => !defined.has(each))).toEqual([])
@@ -194,6 +194,7 @@ describe('shell samples', () => {
     const flags = new Set<string>()
     let isPath = true
     for (const word of words) {
+      if (word === '--') break
       if (word.startsWith('-')) flags.add(word.split('=', 1)[0]!)
       isPath &&= subcommandsOf(help).has(word)
       if (!isPath) continue

@@ -13,8 +13,8 @@ export const DELIBERATE = {
     /^InitProducerId \| fenced instance, open transaction \| errorCode \| CONCURRENT_TRANSACTIONS -> (PRODUCER_FENCED|INVALID_PRODUCER_EPOCH)$/,
   ],
   extensions: [
-    /^ApiVersions \| valid \| apiKeys\/1001 \| absent -> .*$/,
-    /^.*\/configs\/durability \| absent -> .*$/,
+    /^ApiVersions \| valid \| apiKeys\/10\d\d \| absent -> .*$/,
+    /^.*\/configs\/(durability|conditional\.append\.enable|fencing\.lock) \| absent -> .*$/,
   ],
   features: [
     /^ApiVersions \| valid \| \w+Features\/[\w.]+ \| (.* -> absent|absent -> .*millrace.*)$/,

@@ -345,21 +345,6 @@ describe('Reads of a coordinator', () => {
     expect(nameOf(group!.errorCode)).toMatch(/^(NOT_COORDINATOR|COORDINATOR_NOT_AVAILABLE)$/)
   })
 
-  it('G9: are not confirmed by a fetch that was sent before them and arrives later', async () => {
-    const cluster = await withOffsets()
-    const old = (await find(cluster, cluster.host(1), 'alpha')) as Host
-    const client = await cluster.rawClient(old)
-    const rest = others(cluster, old)
-    for (const { name } of rest) cluster.simulation.network.clog(name, old.name, 3 * SESSION_MS)
-    await cluster.pass(2 * SESSION_MS)
-    const successor = (await find(cluster, rest[0]!, 'alpha')) as Host
-    // It must not learn of its successor.
-    for (const { name } of rest) cluster.simulation.network.clog(old.name, name, 10 * SESSION_MS)
-    await untilCommitted(cluster, await cluster.rawClient(successor, 'other'), 'alpha', 2)
-
-    expect(await fetch(cluster, client, 'alpha')).toMatch(/^(NOT_COORDINATOR|COORDINATOR_NOT_AVAILABLE)$/)
-  })
-
   it('take one round trip each and append nothing', async () => {
     const cluster = await withOffsets()
     const host = (await find(cluster, cluster.host(1), 'alpha')) as Host

@@ -4,7 +4,17 @@ import { CoordinationLoad, LOAD_TOPICS } from '../../support/coordination-load.t
 import { GatewayCluster } from './gateway.ts'
 import { SESSION_MS, SimCluster } from './sim-cluster.ts'
 
-const FAULTS = ['isolate', 'crash', 'pause', 'power cut', 'pause holder', 'cut holder', 'blackout', 'close']
+const FAULTS = [
+  'isolate',
+  'depose',
+  'crash',
+  'pause',
+  'power cut',
+  'pause holder',
+  'cut holder',
+  'blackout',
+  'close',
+]
 
 /** Every third seed goes through one WebSocket address. @returns The finished load. */
 export async function runCoordination(seed, faultCount = FAULTS.length) {
@@ -23,16 +33,14 @@ export async function runCoordination(seed, faultCount = FAULTS.length) {
 
   for (let index = 0; index < faultCount; index++) {
     const fault = FAULTS[(index + seed) % FAULTS.length]
-    const topic = [KEYS_TOPIC, KEYS_TOPIC, 'appends', 'fenced'][fault === 'isolate' ? 0 : random.below(4)]
+    const topic = [KEYS_TOPIC, KEYS_TOPIC, 'appends', 'fenced'][fault === 'depose' ? 0 : random.below(4)]
     const host = cluster.leader(topic) ?? hosts[0]
     const names = hosts.map(({ name }) => name)
     const holder = load.holder ?? lockers[0]
     machines[random.below(machines.length)].time.jumpWall(random.below(1_200_000) - 600_000)
-    if (fault === 'isolate')
-      simulation.network.partition(
-        [host.name],
-        names.filter((name) => name !== host.name),
-      )
+    const others = names.filter((name) => name !== host.name)
+    if (fault === 'isolate') simulation.network.partition([host.name], others)
+    else if (fault === 'depose') await deposeQuietly(cluster, host.name, others)
     else if (fault === 'pause') host.node.pause()
     else if (fault === 'cut holder') simulation.network.partition([holder], [...names, 'gateway'])
     else if (fault === 'pause holder') (load.suspended(holder), simulation.node(holder).pause())
@@ -48,4 +56,21 @@ export async function runCoordination(seed, faultCount = FAULTS.length) {
   }
   await cluster.run(load.finish(), 120_000)
   return load
+}
+
+/**
+ * A firewall makes the coordinator seem to have exited, to all but the reader. Writers lose it first, because an uncommitted
+ * write would hold its reads back even without a leadership check.
+ */
+async function deposeQuietly(cluster, coordinator, brokers) {
+  const { network } = cluster.simulation
+  const reject = (name) => {
+    network.refuse(name, coordinator)
+    network.refuse(coordinator, name)
+    network.reset(name, coordinator)
+  }
+  for (const writer of ['k1', 'k2', 'k3', 'l1', 'l2', 'l3']) reject(writer)
+  await cluster.pass(50)
+  for (const broker of brokers) reject(broker)
+  network.partition(['reader'], brokers)
 }

@@ -27,8 +27,8 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     scenarios: ['CG-3'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/group-coordination.test.ts',
-        name: 'G9: are not confirmed by a fetch',
+        file: 'test/replication/leadership-check.test.ts',
+        name: 'G9: is not confirmed by a fetch',
       },
     },
   },
