@@ -43,7 +43,9 @@ export const usersSection: BackupSection<SavedCredential[]> = {
       }
     }),
   describe: (saved) => counted(new Set(saved.map(({ name }) => name)).size, 'user'),
-  check: async (client, _saved, options) => void (await exportCredentials(client, options)),
+  async check(client, _saved, options) {
+await exportCredentials(client, options)
+},
   findConflicts: async (client, saved, options) =>
     keptNote('password', (await compareUsers(client, saved, options)).differing),
   async restore(client, saved, options) {
@@ -105,7 +107,9 @@ export const aclsSection: BackupSection<Required<AclBinding>[]> = {
       }
     }),
   describe: (saved) => counted(saved.length, 'ACL'),
-  check: async (client, _saved, options) => void (await client.admin().describeAcls({}, options)),
+  async check(client, _saved, options) {
+await client.admin().describeAcls({}, options)
+},
   async restore(client, saved, options) {
     // An ACL on the cluster can end this user's right to add more. No grant may apply before the denials that limit it.
     const [onCluster, others] = [true, false].map((isOnCluster) =>

@@ -37,11 +37,12 @@ export async function listStableRanges(
     return { ...partitions[index]!, ...range, leaderEpoch, stableOffset: endOffset, endOffset, dropped: [], isPinned: false }
   })
   const deadlineMs = performance.now() + options.timeoutMs
-  for (let waiting = ranges; ; await sleep(POLL_MS, undefined, { signal: options.signal })) {
+  for (let waiting = ranges; ; ) {
     const stable = await listEnds(waiting, 'read_committed')
     waiting = waiting.filter(({ endOffset }, index) => (stable[index]!.offset ?? 0) < endOffset)
     if (waiting.length === 0) return ranges
     if (performance.now() >= deadlineMs) throw await stillOpen(client, waiting[0]!, options)
+    await sleep(POLL_MS, undefined, { signal: options.signal })
   }
 }
 

@@ -175,19 +175,23 @@ describe('A cut', () => {
         found.push(key[0])
       return String.fromCharCode(...found)
     }
-    // Each pin holds the cleaner at its own offset, so the second one lets it make another pass.
-    const first = await take()
-    for (const key of 'dab') await send(key, key === 'd' ? null : 'x'.repeat(1024))
-    const second = await take()
-    await send('c', 'x'.repeat(1024))
-    const third = await take()
-    for (const cut of [first, second]) {
-      await cluster.run(backups.releaseCut(cut))
-      await cluster.pass(2000)
+    // Each new pin lets the cleaner make another pass, and the log is never without one.
+    let cut = await take()
+    for (const key of 'dabcef') {
+      await send(key, key === 'd' ? null : 'x'.repeat(1024))
+      const previous = cut
+      cut = await take()
+      await cluster.run(backups.releaseCut(previous))
+      await cluster.pass(3000)
     }
-    expect(await cluster.run(keys()), 'T8').toBe('dabc')
-    expect(await cluster.run(backups.renewCut(third))).toEqual([])
+    expect(await cluster.run(keys()), 'T8').toBe('dabcef')
+    await cluster.run(backups.releaseCut(cut))
+    await send('g', 'x'.repeat(1024))
+    await cluster.pass(3000)
+    expect(await cluster.run(keys())).toBe('abcefg')
+    cut = await take()
+    expect(await cluster.run(backups.renewCut(cut))).toEqual([])
     await cluster.restart(cluster.leader('state'), 'close')
-    expect(await cluster.run(backups.renewCut(third)), 'T8').toEqual(third.ranges)
+    expect(await cluster.run(backups.renewCut(cut)), 'T8').toEqual(cut.ranges)
   })
 })

@@ -98,7 +98,7 @@ async function restoreBatches(services: BrokerServices, request: Request, contex
   )
   if (failure !== null) return outcomeOf(failure, null)
   if (logStartOffset <= 0) return SUCCESS
-  if (!partition.isLeader) return CHANGED
+  if (partition.leaderState === null) return CHANGED
   return outcomeOf((await partition.deleteRecordsBefore(logStartOffset, deadlineMs)) ?? 'NONE', null)
 }
 
