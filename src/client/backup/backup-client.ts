@@ -61,7 +61,10 @@ export class BackupClient {
    * @returns Null if the cluster is below `millrace.version` 3.
    * @throws {ClientError} With the cause of the last attempt.
    */
-  takeCut<Positions>(sources: CutSources<Positions>, options: AdminOptions = {}): Promise<Cut<Positions> | null> {
+  takeCut<Positions>(
+    sources: CutSources<Positions>,
+    options: AdminOptions = {},
+  ): Promise<Cut<Positions> | null> {
     return takeCut(this.#requests, sources, options)
   }
 
@@ -128,7 +131,11 @@ export class BackupClient {
     const attempted = `Cannot restore ${range.topic}-${range.partition}`
     return callLeader(this.#requests, range, attempted, options, async (link, timeoutMs) => {
       const sent = { signal: options.signal, timeoutMs: timeoutMs + ANSWER_GRACE_MS }
-      const { errorCode, errorMessage } = await link.request('RestoreBatches', { ...range, timeoutMs, records: batches }, sent)
+      const { errorCode, errorMessage } = await link.request(
+        'RestoreBatches',
+        { ...range, timeoutMs, records: batches },
+        sent,
+      )
       if (errorByCode(errorCode).name !== 'NONE') throw brokerError(attempted, errorCode, errorMessage)
     })
   }
@@ -136,7 +143,9 @@ export class BackupClient {
   /** Needs ALTER on the cluster. */
   async exportCredentials(options: AdminOptions = {}): Promise<StoredCredential[]> {
     const attempted = 'Cannot export credentials'
-    const response = await this.#requests.ask('ExportCredentials', attempted, options, () => ({}))
+    const response = await this.#requests.ask('ExportCredentials', attempted, options, () => ({
+      users: null,
+    }))
     if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode, response.errorMessage)
     return response.credentials.flatMap((credential) => {
       const variant = findScramVariant(credential.mechanism)
@@ -145,15 +154,27 @@ export class BackupClient {
   }
 
   /** Replaces existing credentials of the same user and mechanism. */
-  async importCredentials(credentials: readonly StoredCredential[], options: AdminOptions = {}): Promise<void> {
+  async importCredentials(
+    credentials: readonly StoredCredential[],
+    options: AdminOptions = {},
+  ): Promise<void> {
     // A request may name a user only once.
     for (const { name: mechanism } of SCRAM_VARIANTS) {
       const waiting = credentials
         .filter((credential) => credential.mechanism === mechanism)
-        .map((credential) => ({ ...credential, mechanism: SCRAM[mechanism].code, saltedPassword: new Uint8Array(0) }))
+        .map((credential) => ({
+          ...credential,
+          mechanism: SCRAM[mechanism].code,
+          saltedPassword: new Uint8Array(0),
+        }))
       while (waiting.length > 0) {
         const request = { deletions: [], upsertions: waiting.splice(0, CREDENTIALS_PER_REQUEST) }
-        const { results } = await this.#requests.change('AlterUserScramCredentials', 'Cannot import credentials', options, () => request)
+        const { results } = await this.#requests.change(
+          'AlterUserScramCredentials',
+          'Cannot import credentials',
+          options,
+          () => request,
+        )
         const failed = results.find(({ errorCode }) => errorCode !== 0)
         if (failed !== undefined)
           throw brokerError(`Cannot import user '${failed.user}'`, failed.errorCode, failed.errorMessage)

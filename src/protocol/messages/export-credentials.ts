@@ -1,7 +1,13 @@
 /** ExportCredentials (API key 1034, Millrace's own): the stored SCRAM credentials. AlterUserScramCredentials imports them. */
 import { array, bytes, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
 
-export const ExportCredentialsRequest = message('ExportCredentialsRequest', { versions: '0', flexible: '0+' }, {})
+export const ExportCredentialsRequest = message(
+  'ExportCredentialsRequest',
+  { versions: '0', flexible: '0+' },
+  {
+    users: array(string(), { nullable: '0+' }), // null: all
+  },
+)
 
 export const ExportCredentialsResponse = message(
   'ExportCredentialsResponse',

@@ -50,10 +50,14 @@ export const authenticationApis = {
   // Whoever may replace every password may also copy the stored keys.
   ExportCredentials: anyBroker<'ExportCredentials'>(
     onCluster('ALTER', () => ({ ...CLUSTER_DENIED, credentials: [] })),
-    ({ image }) => ({
+    ({ image }, { users }) => ({
       ...SUCCESS,
-      credentials: [...image().scramCredentials].flatMap(([name, credentials]) =>
-        Array.from(credentials, ([mechanism, credential]) => ({ ...credential, name, mechanism })),
+      credentials: [...new Set(users ?? image().scramCredentials.keys())].flatMap((name) =>
+        Array.from(image().scramCredentials.get(name) ?? [], ([mechanism, credential]) => ({
+          ...credential,
+          name,
+          mechanism,
+        })),
       ),
     }),
   ),
