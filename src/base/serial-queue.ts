@@ -34,3 +34,20 @@ export class SerialQueue {
     await this.#queue.push(() => Promise.resolve())
   }
 }
+
+/** Runs at most a given number of tasks at once, the others in the order of their arrival. The caller bounds how many wait. */
+export class Lanes {
+  readonly #queue: fastq.queueAsPromised<() => Promise<unknown>>
+
+  constructor(count: number) {
+    this.#queue = fastq.promise(async (task: () => Promise<unknown>) => task(), count)
+  }
+
+  get waitingCount(): number {
+    return this.#queue.length()
+  }
+
+  async run<T>(task: () => Promise<T>): Promise<T> {
+    return (await this.#queue.push(task)) as T
+  }
+}

@@ -45,6 +45,7 @@ import { RequestDispatcher } from './dispatch/request-dispatcher.ts'
 import { forwardingBetween } from './forwarding/request-forwarding.ts'
 import { Scrubber } from './scrub/scrubber.ts'
 import type { BrokerServices } from './services.ts'
+import { RemoteStorage } from './tiered/remote-storage.ts'
 import { AppendOrder } from './produce/append-order.ts'
 import { ValidationScheduler } from './produce/validation-scheduler.ts'
 import { KeyCoordination } from './keys/key-coordination.ts'
@@ -77,6 +78,7 @@ export class BrokerComponents {
   readonly shares: ShareCoordination
   readonly transactions: TransactionCoordination
   readonly cuts: Cuts
+  readonly remote: RemoteStorage
   readonly keys: KeyCoordination
   readonly follower: MetadataFollower
   readonly upkeep: PartitionUpkeep
@@ -113,6 +115,7 @@ export class BrokerComponents {
         clusterId: logs.clusterId,
         controller: this.controller,
         quorum,
+        remote: () => this.remote,
         metadataInEffect: (withLogs) => this.metadataInEffect(withLogs),
       }),
       control: (nodeId) => peers!.channel(nodeId, 'control'),
@@ -150,6 +153,8 @@ export class BrokerComponents {
       onReplicaFailed: () => this.upkeep.reportSoon(),
       onLeaderless: () => this.upkeep.reportSoon(),
       onHighWatermark: observer?.onHighWatermark,
+      remote: () => this.remote.port,
+      onRemoteLogChanged: (partition) => this.remote.onRemoteLogChanged(partition),
       ...(peers === null ? {} : { cluster: this.replication }),
     })
     this.groups = new GroupCoordination(env, {
@@ -196,6 +201,17 @@ export class BrokerComponents {
     this.follower = new MetadataFollower({
       apply: (delta) => this.#apply(delta),
       advanced: () => this.membership.beatNow(),
+    })
+    this.remote = new RemoteStorage(env, {
+      config,
+      logs,
+      peers,
+      partitions: this.partitions,
+      controller: this.controller,
+      gateway: this.gateway,
+      follower: this.follower,
+      cuts: this.cuts,
+      onDefect: fail,
     })
     this.upkeep = new PartitionUpkeep({
       clock: env.clock,
@@ -296,6 +312,7 @@ export class BrokerComponents {
       shares: this.shares,
       transactions: this.transactions,
       cuts: this.cuts,
+      remote: this.remote,
       keys: this.keys,
       fences: new TokenFences(this.#env.clock, (name) => this.keys.describeLock(name)),
       logs,
@@ -323,6 +340,7 @@ export class BrokerComponents {
     this.gateway.close()
     this.upkeep.stop()
     this.scrubber.stop()
+    this.remote.stop()
     this.replication.close()
     this.controller.stop()
     this.shares.close()

@@ -46,6 +46,7 @@ import { describeReplicasBehind } from './partitions/replicas-behind.ts'
 import { quorumOptions } from './cluster/quorum-options.ts'
 import { awaitObserver } from './cluster/sole-voter.ts'
 import { removeDeletedLogs, setStraysAside } from './partitions/stray-logs.ts'
+import { renderRemoteMetrics } from './tiered/remote-metrics.ts'
 
 export interface BrokerOptions {
   readonly config: BrokerConfig
@@ -322,7 +323,9 @@ export class Broker {
       this.#resources.disk.condition,
       this.image.brokers.get(this.nodeId)?.isDiskSlow === true,
     )
-    return general + disk + this.#resources.listeners.metrics() + this.#components.scrubber.metrics()
+    const { remote, partitions } = this.#components
+    const tiered = renderRemoteMetrics(remote, partitions, this.#env.clock.wallTimeMs())
+    return general + disk + tiered + this.#resources.listeners.metrics() + this.#components.scrubber.metrics()
   }
 
   /**
@@ -393,6 +396,7 @@ export class Broker {
     logs.maintenance.start()
     upkeep.start()
     this.#components.scrubber.start()
+    this.#components.remote.start()
     listeners.serve((exchange, listenerName, clientHost, principal) => {
       if (this.#components.isWithdrawn) exchange.channel.close('The disk has stalled')
       else dispatcher.dispatch(exchange, listenerName, clientHost, principal)

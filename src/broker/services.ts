@@ -27,6 +27,7 @@ import type { ValidationScheduler } from './produce/validation-scheduler.ts'
 import type { Principal } from '../security/principal.ts'
 import type { KeyCoordination } from './keys/key-coordination.ts'
 import type { TokenFences } from './produce/token-fences.ts'
+import type { RemoteStorage } from './tiered/remote-storage.ts'
 
 export interface BrokerServices {
   readonly clusterId: string
@@ -52,6 +53,7 @@ export interface BrokerServices {
   readonly shares: ShareCoordination
   readonly transactions: TransactionCoordination
   readonly cuts: Cuts
+  readonly remote: RemoteStorage
   readonly keys: KeyCoordination
   readonly fences: TokenFences
   readonly logs: LogManager

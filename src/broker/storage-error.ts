@@ -5,12 +5,15 @@
  */
 import { FileError } from '../env/index.ts'
 import type { Logger } from '../env/index.ts'
+import { ObjectStoreError } from '../env/object-store.ts'
 import { LogError } from '../log/log-error.ts'
 
 export function storageErrorOf(
   logger: Logger,
   error: unknown,
 ): 'OFFSET_OUT_OF_RANGE' | 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' {
+  // Tiered storage reports its failures itself.
+  if (error instanceof ObjectStoreError) return 'KAFKA_STORAGE_ERROR'
   if (error instanceof LogError) {
     if (error.code === 'LOG_OFFSET_OUT_OF_RANGE') return 'OFFSET_OUT_OF_RANGE'
     // The log was closed or deleted while the request waited: the client looks the partition up again.

@@ -43,6 +43,8 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { layersBelowTopic, outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
 import type { Operation, DecisionContext, Outcome } from './operation.ts'
 import { changesIn, isAvailable } from './elections.ts'
+import { checkRemoteConfigs } from './remote-configs.ts'
+import { isTieredTopic } from './remote-logs.ts'
 
 type IncrementalRequest = RequestOf<'IncrementalAlterConfigs'>
 type IncrementalResponse = ResponseOf<'IncrementalAlterConfigs'>
@@ -294,6 +296,7 @@ function checkTopic(
     ...layersBelowTopic(context),
   ])
   checkTopicConstraints(config)
+  checkRemoteConfigs(config, isTieredTopic(context.image, topic), context)
   if (isInMemory(before) !== isInMemory(after)) {
     const reason = 'a topic cannot move between memory and disk; create a new topic instead'
     throw new Rejection('INVALID_CONFIG', `Cannot change durability to ${config.durability}: ${reason}`)

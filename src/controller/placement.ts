@@ -170,6 +170,7 @@ export function newPartitionRecord(
   topicId: string,
   partitionId: number,
   replicas: readonly number[],
+  leaderEpoch = 0,
 ): MetadataRecordInput {
   const isr = replicas.filter((id) => isAvailable(image, id))
   assert(isr.length > 0, 'A new partition must have a live replica')
@@ -182,7 +183,7 @@ export function newPartitionRecord(
     removingReplicas: [],
     addingReplicas: [],
     leader: isr[0]!,
-    leaderEpoch: 0,
+    leaderEpoch,
     partitionEpoch: 0,
     directories: replicas.map((id) => directoryOf(image.brokers.get(id))),
   }

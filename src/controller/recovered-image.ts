@@ -13,8 +13,8 @@ import { candidatesOf } from './partition-change.ts'
 
 /** Broker epochs are metadata offsets, so this advances them too. */
 export const RECOVERY_OFFSET_STEP = 1_000_000_000
-const PRODUCER_ID_STEP = 1_000_000_000
-const PARTITION_EPOCH_STEP = 1_000_000
+export const PRODUCER_ID_STEP = 1_000_000_000
+export const PARTITION_EPOCH_STEP = 1_000_000
 
 export interface QuorumSurvivor {
   readonly nodeId: number

@@ -34,6 +34,7 @@ import {
   placeReplicas,
 } from './placement.ts'
 import { TopicNames } from './topic-names.ts'
+import { checkRemoteConfigs } from './remote-configs.ts'
 
 type CreateTopicsRequest = RequestOf<'CreateTopics'>
 type CreateTopicsResponse = ResponseOf<'CreateTopics'>
@@ -146,7 +147,7 @@ function checkedConfigs(topic: CreatableTopic, context: DecisionContext): Config
     // As in Kafka, the last value of a repeated key applies.
     entries.set(name, value)
   }
-  checkTopicConfig(entries, layersBelowTopic(context))
+  checkRemoteConfigs(checkTopicConfig(entries, layersBelowTopic(context)), false, context)
   checkConfigLevel(context.image, TOPIC_RESOURCE, entries)
   return entries
 }

@@ -27,6 +27,8 @@ export interface LogConfig {
   readonly retentionMs: number
   /** Size in bytes above which the oldest segments are deleted; -1: unlimited. */
   readonly retentionBytes: number
+  /** Retention deletes only segments below `LogExport.copiedEndOffset`. */
+  readonly keepsUncopied?: boolean
   /** Bytes of log between two index entries. */
   readonly indexIntervalBytes: number
   /** Largest index file in bytes; a full index rolls its segment. */

@@ -72,6 +72,8 @@ export class LogCore {
   readonly snapshots: SnapshotStore
   readonly cache: TailCache
   readonly writer: LogWriter
+  /** See `LogExport`. */
+  copiedEndOffset = 0
   #config: LogConfig
   #state: LogState = { kind: 'open' }
   #producers: ProducerState

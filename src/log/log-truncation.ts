@@ -30,6 +30,8 @@ export interface TruncationOptions {
    * logged as `log.set_aside_failed` and removed all the same.
    */
   readonly preserve?: boolean
+  /** For a full truncation: the producer snapshot at the new start offset. */
+  readonly snapshot?: Uint8Array
 }
 
 export class LogTruncation {
@@ -215,11 +217,11 @@ export class LogTruncation {
   }
 
   /** One attempt at a full truncation: removes all segments and starts an empty one at `offset`. Otherwise like `truncate`. */
-  restart(offset: number, isLast: boolean, preserve: boolean): Promise<boolean> {
+  restart(offset: number, isLast: boolean, preserve: boolean, snapshot?: Uint8Array): Promise<boolean> {
     this.#core.assertUsable()
     return this.#attempt(isLast, async () => {
       if (preserve) await this.#preserve(this.#core.offsets.start)
-      await this.#restartAt(offset)
+      await this.#restartAt(offset, snapshot)
     })
   }
 
@@ -259,7 +261,7 @@ export class LogTruncation {
   }
 
   /** Idempotent, like `#truncateAt`. A crash between two steps leaves a valid log. */
-  async #restartAt(offset: number): Promise<void> {
+  async #restartAt(offset: number, snapshot?: Uint8Array): Promise<void> {
     this.#isRestarting = true
     this.#core.writer.stop()
     await this.#core.writer.settle()
@@ -282,6 +284,7 @@ export class LogTruncation {
     segments.push(...this.#core.segments.reset(segment))
     this.#core.writer.truncate(offset, () => false)
     await removeLogFiles(ports, segments, [])
+    if (snapshot !== undefined) await this.#core.snapshots.write(offset, snapshot)
     await createSegmentFile(ports, segment)
     this.#pendingRemoval = { segments: [], snapshots: [] }
     this.#core.replaceProducers(await this.#core.replayProducers(offset))

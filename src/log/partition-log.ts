@@ -40,6 +40,7 @@ import { closedError, LogError } from './log-error.ts'
 import { type LogDependencies, type PartitionLogOptions, createLogShared } from './log-options.ts'
 import { LogCore, type LogEvents } from './log-core.ts'
 import { LogTruncation, NO_SPACE_PAUSE_MS, type TruncationOptions } from './log-truncation.ts'
+import { LogExport } from './log-export.ts'
 import { LogLookup } from './read/log-lookup.ts'
 import { LogReader } from './read/log-reader.ts'
 import { recoverLog, type RecoveredLog, type RecoveryTruncation } from './recovery/log-recovery.ts'
@@ -84,6 +85,8 @@ export class PartitionLog implements LogEvents {
   readonly compaction: LogCompaction
   /** For the background scrub. */
   readonly scrub: LogScrub
+  /** For tiered storage. */
+  readonly export: LogExport
 
   /** Called after `durableEndOffset` has advanced. */
   onDurable: (durableEndOffset: number) => void = () => undefined
@@ -125,6 +128,7 @@ export class PartitionLog implements LogEvents {
     this.#reader = new LogReader(this.#core, damaged)
     this.#lookup = new LogLookup(this.#core, damaged)
     this.compaction = new LogCompaction(this.#core, damaged)
+    this.export = new LogExport(this.#core)
     this.scrub = new LogScrub(this.#core, {
       compaction: this.compaction,
       markDamaged: damaged,
@@ -156,7 +160,7 @@ export class PartitionLog implements LogEvents {
     }
   }
 
-  /** First offset that can be read. */
+  /** The first offset on disk that can be read. */
   get logStartOffset(): number {
     return this.#core.offsets.start
   }
@@ -456,9 +460,12 @@ export class PartitionLog implements LogEvents {
    * Like `truncateTo`, but removes all records and continues at `offset`. For a follower whose log ends below the leader's
    * log start offset. Leader epochs are kept.
    */
-  truncateFullyAndStartAt(offset: number, { preserve = false }: TruncationOptions = {}): Promise<void> {
+  truncateFullyAndStartAt(
+    offset: number,
+    { preserve = false, snapshot }: TruncationOptions = {},
+  ): Promise<void> {
     return this.#truncateWithRetries((attempt, isLast) =>
-      this.#truncation.restart(offset, isLast, preserve && attempt === 1),
+      this.#truncation.restart(offset, isLast, preserve && attempt === 1, snapshot),
     )
   }
 

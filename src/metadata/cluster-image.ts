@@ -10,6 +10,7 @@
  */
 import { ShardedMap } from './sharded-map.ts'
 import type { ConfigEntries } from './config-table.ts'
+import type { BucketClaim, RemoteLogImage } from './remote-logs.ts'
 import { EMPTY_SECURITY } from './security-image.ts'
 import type { SecurityImage } from './security-image.ts'
 
@@ -31,6 +32,9 @@ export interface ClusterImage extends SecurityImage {
   readonly nextProducerId: number
   /** Partitions of all topics. */
   readonly partitionCount: number
+  /** The copies of partitions in the bucket, by `remoteLogKey`. */
+  readonly remoteLogs: ShardedMap<RemoteLogImage>
+  readonly bucketClaim: BucketClaim | null
 }
 
 export interface BrokerImage {
@@ -118,6 +122,8 @@ export const EMPTY_IMAGE: ClusterImage = {
   features: new Map(),
   nextProducerId: 0,
   partitionCount: 0,
+  remoteLogs: ShardedMap.empty(),
+  bucketClaim: null,
   ...EMPTY_SECURITY,
 }
 

@@ -181,18 +181,6 @@ export function listConfig<W extends string>(
   })
 }
 
-/**
- * A Kafka key that has one value here, because the other values ask for what Millrace does not do. Tools that copy a
- * topic's settings send the default, which is fine; another value is refused instead of being silently ignored.
- */
-export function fixedConfig(
-  options: Options & { type: ConfigType; reason: string },
-): ConfigDefinition<string> {
-  return defineConfig(options, options.type, `${options.fallback}, because ${options.reason}`, (text) =>
-    text.toLowerCase() === options.fallback ? options.fallback : undefined,
-  )
-}
-
 /** Parts of a list value, without blanks and empty parts. */
 export function splitList(text: string): string[] {
   return text

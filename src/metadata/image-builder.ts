@@ -23,6 +23,9 @@ import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'
 import { MetadataError } from './metadata-error.ts'
 import { changePartition, newPartition } from './partition-fold.ts'
 import type { MetadataRecord, RecordOfKind } from './records.ts'
+import { enablesTiering, REMOTE_STORAGE_ENABLE, remoteLogKey } from './remote-logs.ts'
+import type { BucketClaim, RemoteLogImage } from './remote-logs.ts'
+import type { ShardedMapDraft } from './sharded-map.ts'
 import { findTopicNameProblem, topicCollisionKey } from './topic-name.ts'
 import { SecurityBuilder } from './security-image.ts'
 
@@ -42,6 +45,8 @@ export class ImageBuilder {
   readonly #configs
   readonly #features: Map<string, number>
   readonly #security: SecurityBuilder
+  #remoteLogs: ShardedMapDraft<RemoteLogImage> | undefined
+  #bucketClaim: BucketClaim | null
   #nextProducerId: number
   #partitionCount: number
 
@@ -60,6 +65,7 @@ export class ImageBuilder {
     this.#collisionKeys = base.collisionKeys.edit()
     this.#configs = base.configs.edit()
     this.#features = new Map(base.features)
+    this.#bucketClaim = base.bucketClaim
     this.#nextProducerId = base.nextProducerId
     this.#partitionCount = base.partitionCount
   }
@@ -115,6 +121,12 @@ export class ImageBuilder {
       case 'tokenRevocation':
         this.#security.revokeTokens(record)
         break
+      case 'remoteLog':
+        this.#setRemoteLog(record)
+        break
+      case 'bucketClaim':
+        this.#bucketClaim = { ownerId: record.ownerId, generation: record.generation }
+        break
       case 'noOp':
         break
       default:
@@ -154,6 +166,8 @@ export class ImageBuilder {
       features: this.#features,
       nextProducerId: this.#nextProducerId,
       partitionCount: this.#partitionCount,
+      remoteLogs: this.#remoteLogs?.freeze() ?? this.#base.remoteLogs,
+      bucketClaim: this.#bucketClaim,
       ...this.#security.finish(),
     })
     const touched = {
@@ -248,6 +262,7 @@ export class ImageBuilder {
   #removeTopic({ topicId }: RecordOfKind<'removeTopic'>): void {
     const topic = this.#topicDrafts.get(topicId) ?? this.#topicsById.get(topicId)
     if (topic === undefined) throw invalid(`there is no topic with id ${topicId}`)
+    this.#removeRemoteLogs(topic)
     this.#topicDrafts.delete(topicId)
     this.#topicsById.delete(topicId)
     this.#topicsByName.delete(topic.name)
@@ -276,8 +291,31 @@ export class ImageBuilder {
       throw invalid(`setting ${name} is for a broker whose id is not a number`)
     }
     const entries = this.#draftConfigs(resourceKey(resource))
+    const isSwitched =
+      name === REMOTE_STORAGE_ENABLE && enablesTiering(value) !== enablesTiering(entries.get(name))
+    // While tiering is off, records are deleted from the disks alone. An earlier copy would bring them back.
+    if (isSwitched && resource.type === TOPIC_RESOURCE)
+      this.#removeRemoteLogs(this.#topicsByName.get(resource.name)!)
     if (value === null) entries.delete(name)
     else entries.set(name, value)
+  }
+
+  #setRemoteLog({ kind: _, topicId, partitionId, ...log }: RecordOfKind<'remoteLog'>): void {
+    const topic = this.#topicDrafts.get(topicId) ?? this.#topicsById.get(topicId)
+    if (topic?.partitions[partitionId] === undefined)
+      throw invalid(`there is no partition ${partitionId} of topic ${topicId}`)
+    if (log.startOffset < 0 || log.endOffset < log.startOffset)
+      throw invalid(`a copy of ${topic.name} has the offsets ${log.startOffset} to ${log.endOffset}`)
+    this.#remoteLogs ??= this.#base.remoteLogs.edit()
+    if (log.directory === '') this.#remoteLogs.delete(remoteLogKey(topicId, partitionId))
+    else this.#remoteLogs.set(remoteLogKey(topicId, partitionId), log)
+  }
+
+  #removeRemoteLogs({ id, partitions }: TopicImage): void {
+    if ((this.#remoteLogs ?? this.#base.remoteLogs).size === 0) return
+    this.#remoteLogs ??= this.#base.remoteLogs.edit()
+    for (const index of (this.#topicDrafts.get(id)?.partitions ?? partitions).keys())
+      this.#remoteLogs.delete(remoteLogKey(id, index))
   }
 
   #setFeature({ name, featureLevel: level }: RecordOfKind<'featureLevel'>): void {

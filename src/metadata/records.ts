@@ -30,6 +30,7 @@ import {
 } from '../protocol/schema/fields.ts'
 import type { Infer, InferInput } from '../protocol/schema/fields.ts'
 import { MetadataError } from './metadata-error.ts'
+import { BucketClaimRecord, RemoteLogRecord } from './remote-logs.ts'
 import {
   AccessControlEntryRecord,
   ClientQuotaRecord,
@@ -188,6 +189,8 @@ const recordTypes = {
   removeUserScramCredential: { type: 22, schema: RemoveUserScramCredentialRecord, version: 0 },
   // Numbers from 1000 on are Millrace's own.
   tokenRevocation: { type: 1000, schema: TokenRevocationRecord, version: 0 },
+  remoteLog: { type: 1001, schema: RemoteLogRecord, version: 0 },
+  bucketClaim: { type: 1002, schema: BucketClaimRecord, version: 0 },
 } as const
 
 type RecordTypes = typeof recordTypes

@@ -46,6 +46,17 @@ export class ShardedMap<V> {
     for (const [, value] of this) yield value
   }
 
+  /** The keys whose values differ in `other`. Shared shards are skipped. */
+  *keysChangedIn(other: ShardedMap<V>): IterableIterator<string> {
+    if (other === this) return
+    for (const [index, own] of this.#shards.entries()) {
+      const theirs = other.#shards[index]
+      if (theirs === own) continue
+      for (const [key, value] of theirs ?? []) if (own?.get(key) !== value) yield key
+      for (const key of own?.keys() ?? []) if (theirs?.has(key) !== true) yield key
+    }
+  }
+
   /** A copy to be changed; this map stays as it is. */
   edit(): ShardedMapDraft<V> {
     return new ShardedMapDraft(this, this.#shards, (shards, size) => new ShardedMap(shards, size))

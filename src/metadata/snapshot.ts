@@ -1,7 +1,7 @@
 /**
  * An image as records, and back. A snapshot is the shortest log that folds into the image: features first (they say
  * whether the rest can be understood), then brokers, topics with their partitions, settings, the producer ids,
- * ACLs, quotas, SCRAM credentials and token revocations.
+ * ACLs, quotas, SCRAM credentials, token revocations and the state of the bucket.
  *
  * The order is one for equal images, whatever their history, so equal images have equal snapshots, and a hash of the
  * snapshot is a hash of the image (faults.md M6). The file the records go into is raft/snapshot-file.ts's affair.
@@ -12,6 +12,7 @@ import { ImageBuilder } from './image-builder.ts'
 import { NO_LEADER } from './partition-fold.ts'
 import { decodeMetadataRecord, encodeMetadataRecord } from './records.ts'
 import type { MetadataRecord, MetadataRecordInput } from './records.ts'
+import { partitionOfRemoteLog } from './remote-logs.ts'
 
 /**
  * The records of `image`, made one by one as they are taken.
@@ -43,6 +44,11 @@ export function* snapshotRecords(
   if (image.nextProducerId > 0)
     yield { kind: 'producerIds', brokerId: -1, nextProducerId: image.nextProducerId }
   yield* securityRecords(image)
+  if (image.bucketClaim !== null) yield { kind: 'bucketClaim', ...image.bucketClaim }
+  for (const [key, log] of sorted(image.remoteLogs)) {
+    const { topicId, partition: partitionId } = partitionOfRemoteLog(key)
+    yield { kind: 'remoteLog', topicId, partitionId, ...log }
+  }
 }
 
 function* securityRecords(image: ClusterImage): IterableIterator<MetadataRecordInput> {

@@ -10,7 +10,6 @@ import {
   ConfigTable,
   defineConfig,
   doubleConfig,
-  fixedConfig,
   intConfig,
   limitConfig,
   listConfig,
@@ -262,40 +261,42 @@ export const topicConfigs = new ConfigTable('topic', {
     isInert: true,
     documentation: 'No effect: segment files grow as they are written.',
   }),
-  remoteStorageEnable: fixedConfig({
-    name: 'remote.storage.enable',
-    type: 'boolean',
-    fallback: 'false',
-    reason: 'tiered storage is not supported',
-    documentation: 'Whether segments are copied to remote storage.',
-  }),
+  remoteStorageEnable: defineConfig<string>(
+    {
+      name: 'remote.storage.enable',
+      fallback: 'false',
+      documentation:
+        'Whether the topic is tiered: its records are copied to the bucket, and then may leave the disks.',
+    },
+    'boolean',
+    'true or false',
+    (text) => (/^(true|false)$/i.test(text) ? text.toLowerCase() : undefined),
+  ),
   localRetentionMs: longConfig({
     name: 'local.retention.ms',
     min: -2,
     fallback: '-2',
     synonyms: ['log.local.retention.ms'],
-    isInert: true,
-    documentation: 'No effect without tiered storage.',
+    documentation: 'How long a tiered topic keeps a copied segment on disk; -2 for retention.ms.',
   }),
   localRetentionBytes: longConfig({
     name: 'local.retention.bytes',
     min: -2,
     fallback: '-2',
     synonyms: ['log.local.retention.bytes'],
-    isInert: true,
-    documentation: 'No effect without tiered storage.',
+    documentation:
+      'Partition size on disk above which a tiered topic removes copied segments; -2 for retention.bytes.',
   }),
   remoteLogCopyDisable: booleanConfig({
     name: 'remote.log.copy.disable',
     fallback: 'false',
-    isInert: true,
-    documentation: 'No effect without tiered storage.',
+    documentation: 'Stops the uploads of a tiered or compacted topic. Tiered records remain readable.',
   }),
   remoteLogDeleteOnDisable: booleanConfig({
     name: 'remote.log.delete.on.disable',
     fallback: 'false',
-    isInert: true,
-    documentation: 'No effect without tiered storage.',
+    documentation:
+      'Allows remote.storage.enable=false on a tiered topic, which deletes its records in the bucket.',
   }),
 })
 

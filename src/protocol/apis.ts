@@ -101,6 +101,18 @@ import {
   AlterUserScramCredentialsResponse,
 } from './messages/alter-user-scram-credentials.ts'
 import { ReadReplicaRequest, ReadReplicaResponse } from './messages/read-replica.ts'
+import {
+  CommitRemoteLogRequest,
+  CommitRemoteLogResponse,
+  CreateRestorePointRequest,
+  CreateRestorePointResponse,
+  PollUploadsRequest,
+  PollUploadsResponse,
+  ReadProducerStateRequest,
+  ReadProducerStateResponse,
+  RestoreFromBucketRequest,
+  RestoreFromBucketResponse,
+} from './messages/remote-logs.ts'
 import { RenewLeaderEpochsRequest, RenewLeaderEpochsResponse } from './messages/renew-leader-epochs.ts'
 import { ResignReplicasRequest, ResignReplicasResponse } from './messages/resign-replicas.ts'
 import { UnregisterBrokerRequest, UnregisterBrokerResponse } from './messages/unregister-broker.ts'
@@ -382,6 +394,11 @@ const extensionApis = {
   // Schema registry: 1020 to 1029.
 
   // Tiered storage and restore: 1030 to 1039.
+  CommitRemoteLog: peerApi('CommitRemoteLog', 1035, CommitRemoteLogRequest, CommitRemoteLogResponse),
+  PollUploads: peerApi('PollUploads', 1036, PollUploadsRequest, PollUploadsResponse),
+  ReadProducerState: peerApi('ReadProducerState', 1037, ReadProducerStateRequest, ReadProducerStateResponse),
+  CreateRestorePoint: api('CreateRestorePoint', 1038, CreateRestorePointRequest, CreateRestorePointResponse),
+  RestoreFromBucket: api('RestoreFromBucket', 1039, RestoreFromBucketRequest, RestoreFromBucketResponse),
   HoldCommits: peerApi('HoldCommits', 1030, HoldCommitsRequest, HoldCommitsResponse),
   MarkPartitions: peerApi('MarkPartitions', 1031, MarkPartitionsRequest, MarkPartitionsResponse),
   TakeCut: api('TakeCut', 1032, TakeCutRequest, TakeCutResponse),

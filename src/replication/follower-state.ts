@@ -74,6 +74,7 @@ export class FollowerState {
   /** The highest value that the leader has sent, or -1. */
   #leaderHighWatermark = -1
   #leaderLogStartOffset = -1
+  #followedLogStart = 0
   /** The durable end offset when a write was last rolled back because the disk was full, or -1. */
   #rolledBackAtOffset = -1
 
@@ -139,7 +140,13 @@ export class FollowerState {
    */
   followLogStart(highWatermark: number, saved: () => void): void {
     const offset = Math.min(this.#leaderLogStartOffset, highWatermark)
-    if (offset <= this.#log.logStartOffset) return
+    const isNews = offset > this.#followedLogStart
+    if (isNews) this.#followedLogStart = offset
+    if (offset <= this.#log.logStartOffset) {
+      // This replica's own retention got there first, and the leader has not heard of it.
+      if (isNews) saved()
+      return
+    }
     this.#log.deleteRecordsBefore(offset).then(saved, (error: unknown) => {
       // The offset has moved in memory, and the next checkpoint saves it. A failed log reports its own failure.
       this.#logger.warn('Cannot save the log start offset received from the leader', {

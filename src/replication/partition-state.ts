@@ -3,6 +3,7 @@
  * broker lookups in the current image, and the connection to the controller.
  */
 import type { AlterOutcome, IsrMember } from './isr-state.ts'
+import type { RemotePort } from './remote-part.ts'
 
 /** A partition's state in a committed image. `PartitionImage` satisfies it. */
 export interface PartitionState {
@@ -76,6 +77,7 @@ export interface PartitionOptions<Partition> extends LeaderOptions {
   readonly onFailed?: () => void
   /** Called when a read found corruption. Leadership should move, and the log should be refetched. */
   readonly onDamaged?: () => void
+  readonly remote?: RemotePort | undefined
 }
 
 /** `min.insync.replicas`, capped at the replication factor (KIP-966). */

@@ -30,11 +30,12 @@ import type { BufferLease } from '../base/buffer-pool.ts'
 import { assert, broken } from '../base/assert.ts'
 import type { Clock, Logger } from '../env/index.ts'
 import { LogError } from '../log/log-error.ts'
-import type { AppendResult, LogSlice, PartitionLog } from '../log/partition-log.ts'
+import type { AppendResult, LogSlice, PartitionLog, TimestampedOffset } from '../log/partition-log.ts'
 import { readPastEmpty } from '../log/read/read-past-empty.ts'
 import { readStable } from '../log/read/read-stable.ts'
 import type { TransactionMarker } from '../log/state/producer-state.ts'
 import { hasMissedMarker } from '../log/state/missed-markers.ts'
+import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 import { type BatchHeader, readBatchHeader } from '../records/batch-header.ts'
 import { buildEndTransactionMarker } from '../records/control-batch.ts'
 import { FollowerState, endsInsideFirstBatch } from './follower-state.ts'
@@ -49,6 +50,14 @@ import type { Role } from './partition-role.ts'
 import type { PartitionOptions, PartitionState } from './partition-state.ts'
 import { PartitionWaiters } from './partition-waiters.ts'
 import type { RateLimiter } from './rate-limiter.ts'
+import {
+  findAlignment,
+  findTiered,
+  isInBucketOnly,
+  readTiered,
+  restartFromLeader,
+  startOffsetOf,
+} from './remote-part.ts'
 import { ackWaiter } from './waiting-acks.ts'
 import type { AckFailure, AckWaiter } from './waiting-acks.ts'
 
@@ -79,6 +88,7 @@ export class Partition {
   /** The truncation or log restart in progress; never rejects. */
   #truncation: Promise<void> | null = null
   readonly #waiters: PartitionWaiters
+  #remoteLog: RemoteLogImage | null = null
   #followedEpoch = NO_EPOCH
   /** The log start offset last announced to followers. */
   #announcedLogStart = 0
@@ -108,6 +118,21 @@ export class Partition {
   /** The offset after the last record that this replica knows to be committed. */
   get highWatermark(): number {
     return this.#highWatermark
+  }
+
+  /** The first offset that consumers can read. It is below `log.logStartOffset` if older records are in the bucket. */
+  get startOffset(): number {
+    return startOffsetOf(this)
+  }
+
+  /** The committed state of the partition's copy in the bucket. Set it before the `update` of the same image. */
+  get remoteLog(): RemoteLogImage | null {
+    return this.#remoteLog
+  }
+
+  set remoteLog(remoteLog: RemoteLogImage | null) {
+    this.#remoteLog = remoteLog
+    this.log.export.copiedEndOffset = remoteLog?.isTiered === true ? remoteLog.endOffset : 0
   }
 
   /** The first offset of the oldest open transaction, or else the high watermark. */
@@ -217,15 +242,26 @@ export class Partition {
     this.#leaveRole(state)
     this.#leaderEpoch = state.leaderEpoch
     this.#leaderId = state.leader
+    return this.#enterRoleWhenReady(state)
+  }
+
+  #enterRoleWhenReady(state: PartitionState): Promise<void> | undefined {
+    if (this.#truncation === null && state.leader === this.#options.nodeId) this.#alignWithBucket(state)
     if (this.#truncation === null) {
       this.#enterRole(state)
       return undefined
     }
     // Later images may arrive meanwhile. Only the newest belongs to `#minInsyncReplicas`.
     return this.#truncation.then(() => {
-      if (this.#stopped === null && this.#role.kind === 'idle' && state === this.#state)
-        this.#enterRole(state)
+      const isDue = this.#stopped === null && this.#role.kind === 'idle' && state === this.#state
+      return isDue ? this.#enterRoleWhenReady(state) : undefined
     })
+  }
+
+  #alignWithBucket({ leaderEpoch, isRecovering }: PartitionState): void {
+    const isWanted = (): boolean => this.#stopped === null && this.#leaderEpoch === leaderEpoch
+    const align = findAlignment(this, this.#options.remote, isRecovering, isWanted)
+    if (align !== null) void this.#runTruncation(() => align().finally(() => this.#clampHighWatermark()))
   }
 
   /** Applies `min.insync.replicas` from an image in which the partition's state is unchanged. */
@@ -434,6 +470,9 @@ export class Partition {
   /** Empties the log and continues at the leader's log start offset. Resolves and logs as `truncateByEpoch`. */
   restartAt(leaderLogStartOffset: number): Promise<void> {
     const { state } = this.#getFollowerRole()
+    const { remote } = this.#options
+    if (remote !== undefined && this.#isTiered)
+      return this.#runTruncation(() => restartFromLeader(this, remote))
     return this.#runTruncation(() => state.restartAt(leaderLogStartOffset))
   }
 
@@ -441,9 +480,9 @@ export class Partition {
 
   /**
    * Reads whole batches below the high watermark, for isolation level `read_uncommitted`.
-   * @param offset - From `log.logStartOffset` to `log.logEndOffset`; the first batch may begin below it.
+   * @param offset - From `startOffset` to `log.logEndOffset`; the first batch may begin below it.
    * @param atLeastOneBatch - Return the first batch even if it is larger than `bytesMax`.
-   * @throws {LogError} `LOG_OFFSET_OUT_OF_RANGE`.
+   * @throws {LogError} `LOG_OFFSET_OUT_OF_RANGE`. @throws {ObjectStoreError}
    */
   readToHighWatermark(
     offset: number,
@@ -451,7 +490,11 @@ export class Partition {
     atLeastOneBatch: boolean,
     lease?: BufferLease,
   ): LogSlice | Promise<LogSlice> {
-    return readPastEmpty(this.log, offset, this.#highWatermark, bytesMax, atLeastOneBatch, lease)
+    if (!this.#isTiered)
+      return readPastEmpty(this.log, offset, this.#highWatermark, bytesMax, atLeastOneBatch, lease)
+    const readLocal = (from: number): LogSlice | Promise<LogSlice> =>
+      this.log.read(from, this.#highWatermark, bytesMax, atLeastOneBatch, lease)
+    return readTiered(this, this.#options.remote!, readLocal, offset, bytesMax, atLeastOneBatch)
   }
 
   /** @deprecated The released name of `readToHighWatermark`. */
@@ -466,7 +509,24 @@ export class Partition {
     atLeastOneBatch: boolean,
     lease?: BufferLease,
   ): LogSlice | Promise<LogSlice> {
-    return readStable(this, offset, bytesMax, atLeastOneBatch, lease)
+    if (!this.#isTiered) return readStable(this, offset, bytesMax, atLeastOneBatch, lease)
+    const readLocal = (from: number): LogSlice | Promise<LogSlice> =>
+      readStable(this, from, bytesMax, atLeastOneBatch, lease)
+    return readTiered(this, this.#options.remote!, readLocal, offset, bytesMax, atLeastOneBatch)
+  }
+
+  /** Starts to load what a read at `offset` needs from the bucket. @returns Null if the read need not wait. @throws {ObjectStoreError} */
+  loadRemote(offset: number): Promise<void> | null {
+    return isInBucketOnly(this, offset) ? this.#options.remote!.load(this, offset) : null
+  }
+
+  /** Searches the bucket and the log: see `findTiered`. */
+  findTimestamp(timestampMs: number | null, endOffset: number): Promise<TimestampedOffset | null> {
+    return findTiered(this, this.#options.remote, timestampMs, endOffset)
+  }
+
+  get #isTiered(): boolean {
+    return this.#remoteLog?.isTiered === true
   }
 
   watch(watcher: () => void): void {

@@ -82,6 +82,18 @@ describe('authorization (A4)', () => {
     expect(errorsOf(await alice('DrainBroker', { brokerId: 3 }))).toEqual([])
   })
 
+  it('requires ALTER on the cluster for restore points and for a restore from the bucket', async () => {
+    const { alice, grant } = await start()
+    const calls = async () => [
+      ...errorsOf(await alice('CreateRestorePoint', { sinceMs: -1 })),
+      ...errorsOf(await alice('RestoreFromBucket', { topics: null })),
+    ]
+    await grant('alice', 'CREATE CLUSTER', 'DESCRIBE CLUSTER')
+    expect(await calls()).toEqual(Array(2).fill('CLUSTER_AUTHORIZATION_FAILED'))
+    await grant('alice', 'ALTER CLUSTER')
+    expect(await calls()).toEqual(Array(2).fill('INVALID_CONFIG'))
+  })
+
   it('requires READ for a cut, WRITE and ALTER_CONFIGS to restore batches, and ALTER to export credentials', async () => {
     const { alice, grant } = await start()
     const calls = async () => [

@@ -68,6 +68,21 @@ const records: Record<string, MetadataRecordInput> = {
   'broker-fenced': { kind: 'brokerRegistrationChange', brokerId: 1, brokerEpoch: 7, fenced: 1 },
   'broker-unfenced': { kind: 'brokerRegistrationChange', brokerId: 1, brokerEpoch: 7, fenced: -1 },
   'no-op': { kind: 'noOp' },
+  'bucket-claim': { kind: 'bucketClaim', ownerId: ID, generation: 2 },
+  'remote-log': {
+    kind: 'remoteLog',
+    topicId: ID,
+    partitionId: 1,
+    directory: 'orders-1-2-77',
+    version: 3,
+    manifest: 'index/3-5-x.manifest',
+    startOffset: 10,
+    endOffset: 4_294_967_297,
+    lastEpoch: 5,
+    sizeBytes: 1000,
+    isTiered: true,
+    isLoading: false,
+  },
 }
 
 function golden(name: string, made: Uint8Array): string {

@@ -65,7 +65,7 @@ describe('checks', () => {
     ['segment.index.bytes', '3'],
     ['local.retention.ms', '-3'],
     ['leader.replication.throttled.replicas', '0:1,*'],
-    ['remote.storage.enable', 'true'],
+    ['remote.storage.enable', 'yes'],
   ])('refuse %s=%s, saying what is allowed', (name, value) => {
     const error = failure({ [name]: value })
     expect(error.code).toBe('CONFIG_INVALID')

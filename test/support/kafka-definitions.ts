@@ -77,6 +77,11 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'The free space, measured against the reserve; Kafka has none',
   'DescribeLogDirsResponse.results.setAside':
     'Bytes that recovery or a truncation removed; Kafka deletes them',
+  'DescribeLogDirsResponse.results.topics.partitions.remoteBytes':
+    'The size of a tiered partition in the bucket',
+  'DescribeLogDirsResponse.results.topics.partitions.uploadLagBytes': 'What is not in the bucket yet',
+  'DescribeLogDirsResponse.results.topics.partitions.uploadLagMs': 'How long that has waited',
+  'DescribeLogDirsResponse.bucket': 'The state of tiered storage, for health checks',
   'DescribeLogDirsResponse.brokerVersion': 'The release of the broker, for `broker list`',
   'DescribeLogDirsResponse.brokerCommit': 'The commit that it was built from',
   'ShareFetchRequest.workerState': 'Lets a worker wait for records without acquiring any',

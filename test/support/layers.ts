@@ -22,7 +22,7 @@ const BASE = ['base', 'bytes', 'env'] as const
 const ADAPTERS = ['env/node', 'env/memory', 'env/sim', 'env/browser'] as const
 
 const BELOW_BROKER = [
-  ...['security', 'coordinator', 'replication', 'controller', 'raft', 'metadata'],
+  ...['security', 'coordinator', 'tiered', 'replication', 'controller', 'raft', 'metadata'],
   ...['rpc', 'log', 'records', 'protocol', ...BASE],
 ] as const
 
@@ -135,6 +135,12 @@ export const LAYERS: readonly Layer[] = [
     mayImport: ['log', 'records', 'rpc', 'metadata', 'protocol', ...BASE],
   },
   {
+    level: 5,
+    folders: ['tiered'],
+    purpose: 'the bucket: object formats, reads, restore points, deletion and verification',
+    mayImport: ['log', 'records', 'metadata', 'protocol', ...BASE],
+  },
+  {
     level: 6,
     folders: ['coordinator'],
     purpose:
@@ -151,7 +157,7 @@ export const LAYERS: readonly Layer[] = [
     level: 8,
     folders: ['node'],
     purpose: 'brokers and clients bound to the real adapters',
-    mayImport: ['client', 'broker', 'security', 'log', 'records', ...BASE, ...ADAPTERS],
+    mayImport: ['client', 'broker', 'tiered', 'security', 'log', 'records', ...BASE, ...ADAPTERS],
   },
   {
     level: 8,

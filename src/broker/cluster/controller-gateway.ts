@@ -32,8 +32,10 @@ export type ControllerApi =
   | 'AlterUserScramCredentials'
   | 'BrokerHeartbeat'
   | 'BrokerRegistration'
+  | 'CommitRemoteLog'
   | 'CreateAcls'
   | 'CreatePartitions'
+  | 'CreateRestorePoint'
   | 'CreateTopics'
   | 'DeleteAcls'
   | 'DeleteTopics'
@@ -45,6 +47,7 @@ export type ControllerApi =
   | 'RemoveRaftVoter'
   | 'RenewLeaderEpochs'
   | 'ResignReplicas'
+  | 'RestoreFromBucket'
   | 'UnregisterBroker'
   | 'UpdateFeatures'
 
@@ -79,6 +82,7 @@ const REPEATABLE: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'AllocateProducerIds',
   'BrokerHeartbeat',
   'BrokerRegistration',
+  'CreateRestorePoint',
   'DescribeQuorum',
   'ListPartitionReassignments',
   'UpdateFeatures',
@@ -90,6 +94,7 @@ export const OWN_REQUESTS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'AlterPartition',
   'BrokerHeartbeat',
   'BrokerRegistration',
+  'CommitRemoteLog',
   'RenewLeaderEpochs',
   'ResignReplicas',
 ])

@@ -29,6 +29,8 @@ import {
   withDerivedKeys,
 } from '../../controller/scram-credentials.ts'
 import type { Cryptography } from '../../env/crypto.ts'
+import { commitRemoteLog } from '../../controller/remote-logs.ts'
+import { rejectRestore } from '../../controller/bucket-restore.ts'
 
 export interface LocalControllerParts {
   readonly clusterId: string
@@ -36,8 +38,15 @@ export interface LocalControllerParts {
   readonly controller: Controller
   readonly quorum: RaftQuorum
   readonly cryptography: Cryptography
+  readonly remote: () => BucketService
   /** Resolves when this broker has applied all committed metadata and, if asked, created and removed its logs. */
   readonly metadataInEffect: (withLogs: boolean) => Promise<void>
+}
+
+/** The requests that need the bucket as well as the controller. */
+export interface BucketService {
+  createRestorePoint(request: RequestOf<'CreateRestorePoint'>): ResponseOf<'CreateRestorePoint'>
+  restore(request: RequestOf<'RestoreFromBucket'>): Promise<ResponseOf<'RestoreFromBucket'>>
 }
 
 interface Served<A extends ControllerApi> {
@@ -59,6 +68,7 @@ const SPREADS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'DeleteTopics',
   'ElectLeaders',
   'IncrementalAlterConfigs',
+  'RestoreFromBucket',
   'UpdateFeatures',
   'AlterUserScramCredentials',
 ])
@@ -68,6 +78,7 @@ const CHANGES_LOGS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'CreatePartitions',
   'CreateTopics',
   'DeleteTopics',
+  'RestoreFromBucket',
 ])
 
 const served: { readonly [A in ControllerApi]: Served<A> } = {
@@ -141,6 +152,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
     },
     reject: (_request, error) => ({ throttleTimeMs: 0, errorCode: errorCode(error), brokerEpoch: -1 }),
   },
+  CommitRemoteLog: {
+    decide: ({ controller }, request) => controller.decide(commitRemoteLog, request),
+    ...refusal(commitRemoteLog),
+  },
   CreateAcls: {
     decide: ({ controller }, request) => controller.decide(createAcls, request),
     ...refusal(createAcls),
@@ -148,6 +163,12 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   CreatePartitions: {
     decide: ({ controller }, request) => controller.createPartitions(request),
     ...refusal(createPartitions),
+  },
+  CreateRestorePoint: {
+    decide: ({ remote }, request) => remote().createRestorePoint(request),
+    reject: ({ sinceMs }, error, errorMessage) => ({
+      ...{ errorCode: errorCode(error), errorMessage, sinceMs, timestampMs: -1, problem: null },
+    }),
   },
   CreateTopics: {
     decide: ({ controller }, request) => controller.createTopics(request),
@@ -222,6 +243,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
     reject: (_request, error, errorMessage) => ({
       ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage },
     }),
+  },
+  RestoreFromBucket: {
+    decide: ({ remote }, request) => remote().restore(request),
+    reject: (_request, error, message) => rejectRestore(error, message),
   },
   UnregisterBroker: {
     decide: async ({ controller }, request) => {

@@ -20,6 +20,7 @@ import type { Topology } from './kafka-topology.ts'
 import { baseKey } from './listener-settings.ts'
 import type { ListenerEntries } from './listener-settings.ts'
 import { readProperties } from './properties-source.ts'
+import { checkRemoteSettings } from './remote-settings.ts'
 import { checkSecurity } from './security-checks.ts'
 import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts'
 import { staticConfigShape } from './static-config.ts'
@@ -119,6 +120,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
     literalDataDirectory,
   }
   checkSecurity(config, report)
+  checkRemoteSettings(config, given, report)
   report.throwIfAny()
   return { config, given }
 }

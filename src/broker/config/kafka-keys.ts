@@ -65,7 +65,6 @@ export const UNSUPPORTED_KEYS: ReadonlyMap<string, UnsupportedKey> = new Map([
     'log.cleaner.enable',
     { harmless: ['true'], cause: 'compaction cannot be disabled for a whole broker; change cleanup.policy' },
   ],
-  ['remote.log.storage.system.enable', { harmless: ['false'], cause: 'tiered storage is not supported' }],
   [
     'zookeeper.connect',
     {
@@ -149,8 +148,6 @@ export const INERT_KEYS: ReadonlySet<string> = new Set([
   'producer.id.expiration.check.interval.ms',
   'producer.purgatory.purge.interval.requests',
   'queued.max.requests',
-  'remote.fetch.max.wait.ms',
-  'remote.list.offsets.request.timeout.ms',
   'replica.high.watermark.checkpoint.interval.ms',
   'replica.selector.class',
   'request.timeout.ms',

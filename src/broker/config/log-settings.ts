@@ -23,6 +23,11 @@ type Upkeep =
   | 'cleanerBytesPerSecond'
 
 export function toLogConfig(topic: TopicConfig, broker: BrokerConfig): LogConfig {
+  const isTiered = topic.remoteStorageEnable === 'true'
+  const localLimit = (local: number, total: number): number => {
+    if (isTiered && local !== -2) return local
+    return isTiered && !topic.cleanupPolicy.includes('delete') ? -1 : total
+  }
   return {
     ...DEFAULT_LOG_CONFIG,
     durability: topic.durability,
@@ -32,11 +37,13 @@ export function toLogConfig(topic: TopicConfig, broker: BrokerConfig): LogConfig
     indexBytesMax: topic.segmentIndexBytes,
     flushMessages: boundOf(topic.flushMessages),
     flushMs: boundOf(topic.flushMs),
-    retentionMs: topic.retentionMs,
-    retentionBytes: topic.retentionBytes,
+    retentionMs: localLimit(topic.localRetentionMs, topic.retentionMs),
+    retentionBytes: localLimit(topic.localRetentionBytes, topic.retentionBytes),
+    keepsUncopied: isTiered && !topic.remoteLogCopyDisable,
     indexIntervalBytes: topic.indexIntervalBytes,
-    deletesOldSegments: topic.cleanupPolicy.includes('delete'),
-    isCompacted: topic.cleanupPolicy.includes('compact'),
+    deletesOldSegments: isTiered || topic.cleanupPolicy.includes('delete'),
+    // The cluster's default policy can change after the topic was validated.
+    isCompacted: !isTiered && topic.cleanupPolicy.includes('compact'),
     deleteRetentionMs: topic.deleteRetentionMs,
     minCleanableDirtyRatio: topic.minCleanableDirtyRatio,
     minCompactionLagMs: topic.minCompactionLagMs,

@@ -15,6 +15,7 @@ import type { ClientAddress } from './client-addresses.ts'
 import { consoleSettingsShape } from './console-settings.ts'
 import { diskSettingsShape } from './disk-settings.ts'
 import { groupSettingsShape } from './group-settings.ts'
+import { remoteSettingsShape } from './remote-settings.ts'
 import { scrubSettingsShape } from './scrub-settings.ts'
 import { transactionSettingsShape } from './transaction-settings.ts'
 import { parseListenerSpecs } from './listener-spec.ts'
@@ -369,6 +370,7 @@ export const staticConfigShape = {
   ...keySettingsShape,
   ...diskSettingsShape,
   ...scrubSettingsShape,
+  ...remoteSettingsShape,
   ...saslSettingsShape,
   ...authorizationSettingsShape,
   ...limitSettingsShape,

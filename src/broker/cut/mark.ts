@@ -25,7 +25,7 @@ export class Mark {
   constructor(cutId: string, partition: Partition) {
     this.cutId = cutId
     this.leaderEpoch = partition.leaderEpoch
-    this.startOffset = partition.log.logStartOffset
+    this.startOffset = partition.startOffset
     this.stableOffset = partition.lastStableOffset
     this.endOffset = partition.highWatermark
     this.dropped = findDropped(partition, this.stableOffset, this.endOffset)

@@ -57,9 +57,13 @@ const PEER_APIS: Readonly<Record<RequestPurpose, PeerHandlers>> = {
   offsets: { ListOffsets: handleListOffsets },
   cut: {
     HoldCommits: ({ cuts }, request) => cuts.participant.holdCommits(request),
+    PollUploads: ({ remote }, { cutId }) => remote.uploads.poll(cutId),
     MarkPartitions: ({ cuts }, request) => cuts.participant.markPartitions(request),
   },
-  repair: { ReadReplica: handleReadReplica },
+  repair: {
+    ReadReplica: handleReadReplica,
+    ReadProducerState: ({ remote }, request) => remote.port.handleReadProducerState(request),
+  },
   'share-state': {
     OpenShareState: ({ shares }, request) => shares.links.handleOpen(request),
     WriteShareState: ({ shares }, request) => shares.links.handleWrite(request),

@@ -209,6 +209,8 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   RemoveRaftVoter: FIXED,
   UnregisterBroker: FIXED,
   DrainBroker: FIXED,
+  CreateRestorePoint: FIXED,
+  RestoreFromBucket: BY_STATE,
 }
 
 /** An entry of the table with all of its fields, and the shape of the API's request. */

@@ -58,6 +58,10 @@ const CHANGES: { readonly [K in ApiName]?: ListChanges<K> } = {
   AddRaftVoter: ({ voterId }, { errorCode }) => [{ voterId, errorCode }],
   RemoveRaftVoter: ({ voterId }, { errorCode }) => [{ voterId, errorCode }],
   UnregisterBroker: ({ brokerId }, { errorCode }) => [{ brokerId, errorCode }],
+  RestoreFromBucket: ({ isForced }, { topics, errorCode }) =>
+    errorCode === 0
+      ? topics.map(({ name }) => ({ topic: name, isForced, errorCode }))
+      : [{ isForced, errorCode }],
   DrainBroker: ({ brokerId }, { errorCode }) => [{ brokerId, errorCode }],
   RaiseRevision: ({ revision }, { errorCode }) => [{ revision, errorCode }],
   UpdateFeatures: ({ featureUpdates }, { errorCode }) =>

@@ -215,7 +215,7 @@ function topicFamilies({ image, findPartition }: MetricsSources): MetricFamily[]
     perPartition(
       'kafka_topic_partition_oldest_offset',
       'Log start offset.',
-      (_, partition) => partition?.log.logStartOffset ?? null,
+      (_, partition) => partition?.startOffset ?? null,
     ),
     perPartition(
       'millrace_partition_last_stable_offset_lag',

@@ -22,10 +22,12 @@ import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/co
 import type { ConfigEntries } from '../../metadata/config-table.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
+import { partitionOfRemoteLog, remoteLogKey } from '../../metadata/remote-logs.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { Partition } from '../../replication/partition.ts'
 import type { StopReason } from '../../replication/partition-events.ts'
 import type { IsrPort } from '../../replication/partition-state.ts'
+import type { RemotePort } from '../../replication/remote-part.ts'
 import { reportUnreadableConfigs } from '../config/unreadable-configs.ts'
 import { ReplicaLogs } from './replica-logs.ts'
 import type { LogFaults } from './replica-logs.ts'
@@ -63,6 +65,9 @@ export interface PartitionRegistryOptions {
   readonly onLeaderless?: () => void
   /** Called in the turn in which a high watermark rises. */
   readonly onHighWatermark?: ((partition: Partition) => void) | undefined
+  readonly remote?: () => RemotePort
+  /** Called when the committed state of a replica's copy in the bucket has changed. */
+  readonly onRemoteLogChanged?: (partition: Partition) => void
   /** Absent: this broker is alone, and has no replica but its own. */
   readonly cluster?: ClusterLinks
 }
@@ -203,6 +208,7 @@ export class PartitionRegistry {
     this.#image = delta.after
     reportUnreadableConfigs(this.#ports.logger, delta)
     const work = delta.deletedTopics.flatMap((topic) => this.#drop(topic))
+    const recopied = this.#updateRemoteLogs(delta)
     const reconfigured = [...this.#reconfigured(delta)]
     for (const [name, served] of reconfigured) served.config = this.#resolve(name, delta.after)
     for (const [topic, indexes] of replicasIn(delta))
@@ -215,6 +221,7 @@ export class PartitionRegistry {
         this.#throttles.attach(partition, config)
       }
     }
+    for (const partition of recopied) this.#options.onRemoteLogChanged?.(partition)
     this.#throttles.update(brokerLayers(delta.after, this.#options.nodeId, this.#options.staticEntries))
     // A broker that came back may join in-sync sets that it has caught up with.
     if (delta.changedBrokers.length > 0) this.#reviewAll()
@@ -254,6 +261,18 @@ export class PartitionRegistry {
     this.#cancelReview()
     this.#throttles.close()
     for (const partition of this.partitions()) this.#retire(partition, 'NOT_LEADER_OR_FOLLOWER')
+  }
+
+  #updateRemoteLogs({ before, after }: ImageDelta): Partition[] {
+    const changed: Partition[] = []
+    for (const key of before.remoteLogs.keysChangedIn(after.remoteLogs)) {
+      const { topicId, partition: index } = partitionOfRemoteLog(key)
+      const partition = this.#topics.get(this.#namesById.get(topicId) ?? '')?.partitions[index]
+      if (partition === undefined || typeof partition === 'string') continue
+      partition.remoteLog = after.remoteLogs.get(key) ?? null
+      changed.push(partition)
+    }
+    return changed
   }
 
   #drop(topic: TopicImage): DiskWork[] {
@@ -345,6 +364,7 @@ export class PartitionRegistry {
       } else if (log !== 'unchanged') {
         log.updateConfig(this.#options.toLogConfig(served.config))
         const partition = this.#newPartition(topic, index, log)
+        partition.remoteLog = this.#image.remoteLogs.get(remoteLogKey(topic.id, index)) ?? null
         served.partitions[index] = partition
         this.#update(partition, topic.partitions[index]!, served)
         for (const watcher of this.#lateWatchers) watcher(topic.name, index)
@@ -433,6 +453,7 @@ export class PartitionRegistry {
       comparesLogs: () => isVersionFinalized(this.#image, VersionLevel.LOG_COMPARISON),
       onEpochSpent,
       onHighWatermark,
+      remote: this.#options.remote?.(),
       ...(onReplicaFailed === undefined ? {} : { onFailed: onReplicaFailed }),
       onDamaged: () => this.#damaged(id, name, index),
     })

@@ -87,10 +87,11 @@ async function readOriginals(
   failed: readonly RecordRange[],
 ): Promise<Originals> {
   const records = new Map<number, Original>()
-  const { logStartOffset } = partition.log
-  if (offset < logStartOffset) return { endOffset: logStartOffset, records }
+  if (offset < partition.startOffset) return { endOffset: partition.startOffset, records }
   // Up to the log's end: the record was delivered, but a new leader's high watermark may not have reached it again.
-  const slice = await partition.readForReplica(offset, 0, true)
+  const slice = await (offset < partition.log.logStartOffset
+    ? partition.readToHighWatermark(offset, 0, true)
+    : partition.readForReplica(offset, 0, true))
   await loadCodecs(codecs, slice)
   for (const batch of batchesOf(slice)) {
     const inBatch = failed.filter(

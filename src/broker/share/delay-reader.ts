@@ -92,7 +92,7 @@ export class DelayReader {
     const endOffset = (): number => Math.min(span.endOffset, window.nextOffset)
     let earliest: DelayedRecord[] = []
     let waitingCount = 0
-    let offset = Math.max(span.startOffset, partition.log.logStartOffset)
+    let offset = Math.max(span.startOffset, partition.startOffset)
     while (offset < endOffset()) {
       const slice = this.#isClosed ? null : await read(offset, READ_BYTES)
       if (slice === null || slice.endOffset <= offset) return false

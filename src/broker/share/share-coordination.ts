@@ -157,13 +157,13 @@ export class ShareCoordination {
     const { clock, logger } = this.#ports
     const config = this.configOf(groupId)
     const endOffset = visibleEndOffset(partition, config)
-    if (config.offsetReset === 'earliest') return partition.log.logStartOffset
+    if (config.offsetReset === 'earliest') return partition.startOffset
     // A new leader's high watermark may be far behind, and the group would receive old records.
     if (partition.isEndUncertain) return 'COORDINATOR_NOT_AVAILABLE'
     if (config.offsetReset === 'latest') return endOffset
     try {
       const timestampMs = Math.max(0, clock.wallTimeMs() - config.offsetReset)
-      return (await partition.log.offsetForTimestamp(timestampMs, endOffset))?.offset ?? endOffset
+      return (await partition.findTimestamp(timestampMs, endOffset))?.offset ?? endOffset
     } catch (error) {
       const failure = storageErrorOf(logger, error)
       return failure === 'OFFSET_OUT_OF_RANGE' ? 'COORDINATOR_NOT_AVAILABLE' : failure

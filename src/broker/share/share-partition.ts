@@ -160,10 +160,7 @@ export class SharePartition {
 
   /** Whether about `bytes` can be delivered; otherwise how many. @throws {LogError | FileError} */
   async readableBytes(bytes: number): Promise<number> {
-    const offset = Math.max(
-      this.#window.findReadOffset(0) ?? Infinity,
-      this.#options.partition.log.logStartOffset,
-    )
+    const offset = Math.max(this.#window.findReadOffset(0) ?? Infinity, this.#options.partition.startOffset)
     if (offset >= this.#visibleEndOffset()) return 0
     const slice = await this.#read(offset, bytes, true)
     return slice.endOffset < this.#visibleEndOffset() ? bytes : slice.bytes
@@ -255,7 +252,7 @@ export class SharePartition {
   async #readInto(acquisition: Acquisition, request: AcquireRequest, readCount: number): Promise<boolean> {
     const { clock, codecs } = this.#ports
     if (!this.isOpen) return false
-    this.#window.skipBelow(this.#options.partition.log.logStartOffset)
+    this.#window.skipBelow(this.#options.partition.startOffset)
     const offset = acquisition.readOffset
     if (offset === null || offset >= this.#visibleEndOffset()) return false
     const recordCount = Math.min(request.recordsMax - acquisition.recordCount, this.#window.freeLockCount)
@@ -327,7 +324,7 @@ export class SharePartition {
   }
 
   #tick(): void {
-    this.#window.spans.dropBelow(this.#options.partition.log.logStartOffset, this.#window.nextOffset)
+    this.#window.spans.dropBelow(this.#options.partition.startOffset, this.#window.nextOffset)
     if (this.#window.expire()) this.#changed()
     const nowMs = this.#ports.clock.monotonicMs()
     if (nowMs >= this.#nextCheckMs) {

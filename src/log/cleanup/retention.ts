@@ -1,6 +1,6 @@
 /**
  * Selects the segments that exceed time-based or size-based retention. It never passes the high watermark
- * (docs/development/faults.md R12).
+ * (docs/development/faults.md R12), nor, in a tiered log, the end of the committed copy (O1).
  *
  * A segment's age is that of its largest timestamp. The file's modification time is used instead if that timestamp is
  * missing or in the future, which would keep the segment forever (ST-15), or if the segment is corrupt or unreadable
@@ -23,8 +23,9 @@ export async function countExpiredSegments(
   const { config } = core
   const segments = core.segments.all
   if (!config.deletesOldSegments) return 0
+  const endOffset = Math.min(highWatermark, deletableEndOffset(core))
   const isCommitted = (index: number) =>
-    (segments[index + 1]?.baseOffset ?? segments[index]!.endOffset) <= highWatermark
+    (segments[index + 1]?.baseOffset ?? segments[index]!.endOffset) <= endOffset
   let count = 0
   if (config.retentionMs >= 0) {
     while (count < segments.length && segments[count]!.sizeBytes > 0 && isCommitted(count)) {
@@ -46,6 +47,10 @@ export async function countExpiredSegments(
     }
   }
   return count
+}
+
+export function deletableEndOffset({ config, copiedEndOffset }: LogCore): number {
+  return config.keepsUncopied === true ? copiedEndOffset : Infinity
 }
 
 /** Whether every record of the segment is more than `ageMs` old. Records are decoded only if the headers say so (D10). */

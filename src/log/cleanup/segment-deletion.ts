@@ -6,7 +6,7 @@ import { isResourceExhausted } from '../fs/atomic-file.ts'
 import { createSegmentFile, removeLogFiles } from '../segment/log-files.ts'
 import type { LogCore } from '../log-core.ts'
 import { isCorruptOrUnreadable } from '../log-error.ts'
-import { countExpiredSegments } from './retention.ts'
+import { countExpiredSegments, deletableEndOffset } from './retention.ts'
 import { retryWhileFull } from './segment-swap.ts'
 
 export function advanceLogStart(core: LogCore, offset: number): boolean {
@@ -30,7 +30,8 @@ async function deleteExpiredSegments(core: LogCore, nowMs: number, highWatermark
   const segments = core.segments.all
   if (state.kind !== 'open') return 0
   const count = await countExpiredSegments(core, nowMs, highWatermark)
-  if (count === segments.length && !(await rollSegment(core, highWatermark))) return 0
+  const endOffset = Math.min(highWatermark, deletableEndOffset(core))
+  if (count === segments.length && !(await rollSegment(core, endOffset))) return 0
   if (count > 0 && advanceLogStart(core, segments[count]!.baseOffset)) {
     try {
       await checkpoints.saveLogStart()

@@ -114,11 +114,16 @@ export class LogMaintenance {
     return this.#periodic.idle()
   }
 
-  /** Deletes the expired segments of every log. @returns Their number. */
-  async applyRetention(): Promise<number> {
+  /** The wall clock as retention trusts it. */
+  nowMs(): number {
+    return this.#clock.nowMs()
+  }
+
+  /** Deletes expired segments. @returns Their number. */
+  async applyRetention(logs = this.#host.logs()): Promise<number> {
     const nowMs = this.#clock.nowMs()
     let count = 0
-    await this.forEach(this.#host.logs(), async (log) => {
+    await this.forEach(logs, async (log) => {
       count += await log.applyRetention(nowMs, this.#host.highWatermarkOf(log))
     })
     return count

@@ -80,7 +80,7 @@ function withoutEmpty(slice: LogSlice): LogSlice {
     if (start < chunk.length) chunks.push(start === 0 ? chunk : chunk.subarray(start))
   }
   if (bytes === slice.bytes) return slice
-  return { chunks, bytes, startOffset: baseOffsetAt(chunks[0]!, 0), endOffset: slice.endOffset }
+  return { ...slice, chunks, bytes, startOffset: baseOffsetAt(chunks[0]!, 0) }
 }
 
 /** Also true for a slice without batches, which has nothing to skip. */

@@ -158,7 +158,7 @@ export async function findMaxTimestamp(scope: LookupScope): Promise<TimestampedO
  * The first record from `startOffset` with a timestamp of at least `timestampMs`, or with `findsLatest` the one with
  * the largest timestamp. Null if only records below `startOffset` match.
  */
-async function findInBatch(
+export async function findInBatch(
   batch: Uint8Array,
   timestampMs: number,
   startOffset: number,

@@ -53,6 +53,15 @@ export const DescribeLogDirsResponse = message(
                   ignorable: true,
                   fallback: false,
                 }),
+                // Ours, from the leader of a tiered partition: its size in the bucket, or -1, and what is not there yet.
+                remoteBytes: int64({ versions: '2+', tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: -1 }),
+                uploadLagBytes: int64({
+                  versions: '2+',
+                  tag: OWN_TAG_FIRST + 3,
+                  ignorable: true,
+                  fallback: 0,
+                }),
+                uploadLagMs: int64({ versions: '2+', tag: OWN_TAG_FIRST + 4, ignorable: true, fallback: 0 }),
               }),
             ),
           }),
@@ -77,6 +86,16 @@ export const DescribeLogDirsResponse = message(
           { versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true },
         ),
       }),
+    ),
+    // Ours: the state of tiered storage on this broker; null without a bucket.
+    bucket: struct(
+      {
+        url: string(),
+        uploadDelayMs: int64(),
+        restorePointMs: int64(), // from the active controller, otherwise -1
+        problems: array(struct({ kind: string(), message: string() })),
+      },
+      { versions: '2+', nullable: '2+', tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: null },
     ),
     // Ours: the build of the broker that responds.
     brokerVersion: string({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }),

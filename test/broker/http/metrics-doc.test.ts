@@ -14,10 +14,13 @@ it('docs/reference/metrics.md gives the type, labels and meaning of every metric
     'default.replication.factor': '1',
     'min.insync.replicas': '1',
     'offsets.topic.num.partitions': '1',
+    'remote.log.storage.system.enable': 'true',
+    'remote.log.storage.url': 's3://bucket/prefix',
   }
   const cluster = await SimCluster.start({ brokers: 1, settings })
-  await cluster.createTopic('orders')
+  await cluster.createTopic('orders', { configs: { 'remote.storage.enable': 'true' } })
   const admin = cluster.client('admin').admin()
+  await cluster.run(admin.createRestorePoint({ timeoutMs: 10_000 }))
   await cluster.run(admin.alterGroupOffsets('billing', [{ topic: 'orders', partition: 0, offset: 0 }]))
   await cluster.call(cluster.host(1), 'JoinGroup', 3, {
     groupId: 'billing',

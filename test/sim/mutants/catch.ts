@@ -25,7 +25,7 @@ export interface Outcome {
 
 /** A life takes 1 to 4 s of a core, which may be shared by many; with a bug it may end only at the bound of events. */
 const LIFE_MS_MAX = 120_000
-const TEST_MS_MAX = 120_000
+const TEST_MS_MAX = 600_000
 
 /** Makes the module with the bug in it. @returns Path of its JavaScript. */
 export function compile(bug: PlantedBug, directory: string): string {

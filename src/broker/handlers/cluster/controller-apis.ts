@@ -27,6 +27,8 @@ export const controllerApis = {
   UpdateFeatures: controllerApi('UpdateFeatures', 'ALTER'),
   UnregisterBroker: controllerApi('UnregisterBroker', 'ALTER'),
   DrainBroker: controllerApi('DrainBroker', 'ALTER'),
+  CreateRestorePoint: controllerApi('CreateRestorePoint', 'ALTER'),
+  RestoreFromBucket: controllerApi('RestoreFromBucket', 'ALTER'),
 }
 
 /** Declares an API that needs one operation on the cluster and is forwarded to the controller. */

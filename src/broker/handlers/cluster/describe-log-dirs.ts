@@ -50,7 +50,8 @@ async function handleDescribeLogDirs(
   const wanted =
     request.topics && new Map(request.topics.map(({ topic, partitions }) => [topic, new Set(partitions)]))
   const topics = new Map<string, TopicResponse['partitions'][number][]>()
-  for (const { topic, index, log, lag } of services.partitions.partitions()) {
+  for (const partition of services.partitions.partitions()) {
+    const { topic, index, log, lag } = partition
     if (wanted !== null && wanted.get(topic)?.has(index) !== true) continue
     const partitions = topics.get(topic) ?? []
     topics.set(topic, partitions)
@@ -62,6 +63,7 @@ async function handleDescribeLogDirs(
       isFutureKey: false,
       corruptSegments: log.scrub.faults.length,
       isIncomplete: log.isIncomplete,
+      ...services.remote.statusOf(partition),
     })
   }
   const { state: spaceState, ...space } = await services.logs.space()
@@ -71,6 +73,7 @@ async function handleDescribeLogDirs(
     )
     .map((file) => ({ ...file, partitionIndex: file.partition ?? -1 }))
   return {
+    bucket: services.remote.describeBucket(),
     brokerVersion: PACKAGE_VERSION,
     brokerCommit: COMMIT,
     results: [

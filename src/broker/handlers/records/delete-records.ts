@@ -96,9 +96,13 @@ async function deleteBefore(
   if (offset < 0 || offset > partition.highWatermark)
     return reply(wanted.partitionIndex, 'OFFSET_OUT_OF_RANGE')
   try {
+    const untrimmed = partition.remoteLog && (await services.remote.deleteRecordsBefore(partition, offset))
+    if (untrimmed !== null) return reply(wanted.partitionIndex, untrimmed)
+    // Leadership may have moved during the commit, and the next leader gets the offset from the metadata.
+    if (!partition.isLeader) return reply(wanted.partitionIndex, 'NOT_LEADER_OR_FOLLOWER')
     const failure = await partition.deleteRecordsBefore(offset, deadlineMs)
     if (failure !== null) return reply(wanted.partitionIndex, failure)
-    return reply(wanted.partitionIndex, 'NONE', partition.log.logStartOffset)
+    return reply(wanted.partitionIndex, 'NONE', partition.startOffset)
   } catch (error) {
     return reply(wanted.partitionIndex, storageErrorOf(services.logger, error))
   }

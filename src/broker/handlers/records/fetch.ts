@@ -12,6 +12,7 @@
  *   followers, up to their high watermarks. One that names none reads from leaders alone, so that stale metadata does not
  *   make it read behind.
  *   Where WebSocket clients are told one address for all brokers they read from whatever replica they come to.
+ * - Records that are only in the bucket: see remote-waits.ts.
  * - Hints (KIP-951): whoever asks the wrong broker is told the right one.
  * - The replica id of a request is ignored: every fetch that comes this way is a consumer's (faults.md X4). Followers come
  *   by another way (replica-sessions.ts).
@@ -29,6 +30,7 @@ import type { OpenedFetch, Wanted } from './consumer-session.ts'
 import { LeaderHints, NO_HINT } from './leader-hints.ts'
 import { knownError, readableSlice } from './old-readers.ts'
 import { findCloserReplica } from './read-replica.ts'
+import { REMOTE_RETRY_MS, RemoteWaits } from './remote-waits.ts'
 import { storageErrorOf } from '../../storage-error.ts'
 import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
@@ -112,7 +114,9 @@ async function handleFetch(
     (id, session) => user === null || limits.fetchSessions.keep(user, id, session),
   )
   if (typeof opened === 'string') return refusal(opened)
-  const deadlineMs = deadlineOf(request, clock.monotonicMs())
+  const startMs = clock.monotonicMs()
+  const deadlineMs = deadlineOf(request, startMs)
+  const remote = new RemoteWaits()
   const bytesMax = Math.min(Math.max(0, request.maxBytes), config.fetchBytesMax, context.answerBytesMax)
   const minBytes = Math.min(request.minBytes, bytesMax)
   if (services.responseBudget.isExhausted) await responseBudgetAvailable(services, deadlineMs)
@@ -121,7 +125,12 @@ async function handleFetch(
   const mayWait = (): boolean => clock.monotonicMs() < deadlineMs && !context.connection.isEnding
   const conclude = (targets: readonly Target[], results: ReadResults): Response | null => {
     // Every read has ended here, and only `results` refers to the leased buffers.
-    if (results.bytes < minBytes && !results.hasError && mayWait()) {
+    const awaitsBucket =
+      remote.isWaiting &&
+      results.bytes === 0 &&
+      clock.monotonicMs() < startMs + config.remoteFetchWaitMs &&
+      !context.connection.isEnding
+    if (!results.hasError && (awaitsBucket || (results.bytes < minBytes && mayWait()))) {
       lease?.release()
       return null
     }
@@ -141,6 +150,7 @@ async function handleFetch(
       request.isolationLevel,
       context.apiVersion,
       lease,
+      remote,
     )
     if (!(reading instanceof Promise)) return conclude(targets, reading)
     const counted = user === null ? reading : limits.unsent.whileReading(user, readBytesMax, reading)
@@ -154,10 +164,18 @@ async function handleFetch(
     }
     // Targets are resolved anew each round: a partition may have been deleted or have moved while we waited.
     const targets = resolve(services, opened.wanted, request.rackId, context)
+    remote.startRound()
     const attempted = attempt(targets, hasUnread ? NO_RECORDS : bytesMax)
     const response = attempted instanceof Promise ? await attempted : attempted
     if (response !== null) return response
-    await progress(services, targets, deadlineMs, context)
+    const nowMs = clock.monotonicMs()
+    const untilMs = remote.isWaiting
+      ? Math.min(
+          nowMs + REMOTE_RETRY_MS,
+          nowMs < deadlineMs ? deadlineMs : startMs + config.remoteFetchWaitMs,
+        )
+      : deadlineMs
+    if (!remote.hasNews) await progress(services, targets, untilMs, context, remote)
   }
 }
 
@@ -176,6 +194,7 @@ async function progress(
   targets: readonly Target[],
   deadlineMs: number,
   context: RequestContext,
+  remote: RemoteWaits,
 ): Promise<void> {
   // A cold read awaits: what happened meanwhile called no watcher, since there was none yet.
   const hasMoved = targets.some(
@@ -189,11 +208,13 @@ async function progress(
   await new Promise<void>((resolve) => {
     const wake = (): void => {
       cancel()
+      remote.onNews = null
       context.connection.unwatchEnd(wake)
       for (const target of targets) target.partition?.unwatch(wake)
       resolve()
     }
     const cancel = services.clock.after(Math.max(0, deadlineMs - services.clock.monotonicMs()), wake)
+    remote.onNews = wake
     context.connection.watchEnd(wake)
     for (const target of targets) target.partition?.watch(wake)
   })
@@ -280,8 +301,8 @@ function check(partition: Partition, request: PartitionRequest): Pick<Target, 'e
   if (error !== null) return { error, divergingEpoch: null }
   const divergingEpoch = findDivergence(partition, request)
   if (divergingEpoch !== null) return { error: null, divergingEpoch }
-  const { logStartOffset, logEndOffset } = partition.log
-  if (request.fetchOffset >= logStartOffset && request.fetchOffset <= logEndOffset)
+  const { logEndOffset } = partition.log
+  if (request.fetchOffset >= partition.startOffset && request.fetchOffset <= logEndOffset)
     return { error: null, divergingEpoch: null }
   // A follower need not have all that its leader has committed: the consumer may be right all the same.
   const mayComeYet = partition.isFollower && request.fetchOffset > logEndOffset
@@ -314,6 +335,7 @@ function readAll(
   isolationLevel: number,
   apiVersion: number,
   lease: BufferLease | undefined,
+  remote: RemoteWaits,
 ): ReadResults | Promise<ReadResults> {
   const slices: (LogSlice | ErrorName | null)[] = []
   let bytes = 0
@@ -330,6 +352,7 @@ function readAll(
     if (!isReadable) hasError = true
     if (bytesMax < 0) return null // The client is over its quota.
     if (!isReadable || target.partition === null || (bytes >= bytesMax && bytes > 0)) return null
+    if (!remote.isReadable(target.partition, target.request.fetchOffset)) return null
     const wanted = Math.min(Math.max(0, target.request.partitionMaxBytes), bytesMax - bytes)
     if (isolationLevel === READ_COMMITTED)
       return target.partition.readStable(target.request.fetchOffset, wanted, bytes === 0, lease)
@@ -426,7 +449,7 @@ function partitionAnswer(
     errorCode: errorCode(knownError(error ?? 'NONE', apiVersion)),
     highWatermark: hasOffsets ? partition.highWatermark : NONE,
     lastStableOffset: hasOffsets ? partition.lastStableOffset : NONE,
-    logStartOffset: hasOffsets ? partition.log.logStartOffset : NONE,
+    logStartOffset: hasOffsets ? partition.startOffset : NONE,
     divergingEpoch: target.divergingEpoch ?? { epoch: NONE, endOffset: NONE },
     currentLeader: isHinted ? hints.hintFor(error, topicName, request.partition) : NO_HINT,
     snapshotId: { endOffset: NONE, epoch: NONE },

@@ -2,10 +2,11 @@
  * ListOffsets (API key 2): the offset at a time, or at one of the named places of a partition.
  *
  * What is answered is always below what the asker may read: the high watermark, or for `read_committed` the last
- * stable offset. There is no tiered storage: its places answer "none" (-1).
+ * stable offset.
  *
  * @see KIP-79 (offset by time), KIP-734 (-3, largest timestamp), KIP-405 (-4), KIP-1005 (-5), KIP-1023 (-6).
  */
+import type { Clock } from '../../../env/index.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { forEachInParallel } from '../../../log/fs/parallel.ts'
 import { errorCode } from '../../../protocol/errors.ts'
@@ -26,11 +27,13 @@ type PartitionRequest = Request['topics'][number]['partitions'][number]
 type PartitionResponse = Response['topics'][number]['partitions'][number]
 
 const NONE = -1
+const TIMED_OUT = Symbol('timed out')
 /** Version from which an answer carries the leader epoch (KIP-320). */
 const EPOCH_SINCE_VERSION = 4
 /** Version from which a client knows OFFSET_NOT_AVAILABLE (KIP-207). */
 const NOT_AVAILABLE_SINCE_VERSION = 5
 const READ_COMMITTED = 1
+const TIMEOUT_MS_MAX = 300_000
 const LATEST = -1
 const EARLIEST = -2
 const MAX_TIMESTAMP = -3
@@ -79,6 +82,8 @@ export async function handleListOffsets(
   context: Pick<RequestContext, 'apiVersion'>,
 ): Promise<Response> {
   const repeated = findRepeated(request)
+  const timeoutMs = request.timeoutMs > 0 ? request.timeoutMs : services.config.remoteListOffsetsMs
+  const deadlineMs = services.clock.monotonicMs() + Math.min(timeoutMs, TIMEOUT_MS_MAX)
   const topics = request.topics.map(({ name }) => ({ name, partitions: [] as PartitionResponse[] }))
   const asked = request.topics.flatMap(({ name, partitions }, topicIndex) =>
     namedOnce(partitions, ({ partitionIndex }) => String(partitionIndex)).map((wanted, index) => ({
@@ -92,7 +97,7 @@ export async function handleListOffsets(
   await forEachInParallel(asked, async ({ name, wanted, index, answers }) => {
     answers[index] = repeated.has(`${name} ${wanted.partitionIndex}`)
       ? refused(wanted.partitionIndex, 'INVALID_REQUEST')
-      : await answer(services, name, wanted, request.isolationLevel, context.apiVersion)
+      : await answer(services, name, wanted, request.isolationLevel, context.apiVersion, deadlineMs)
   })
   return { throttleTimeMs: 0, topics }
 }
@@ -123,6 +128,7 @@ async function answer(
   wanted: PartitionRequest,
   isolationLevel: number,
   apiVersion: number,
+  deadlineMs: number,
 ): Promise<PartitionResponse> {
   const { partitionIndex, timestamp: asked } = wanted
   if (asked < 0 && (PLACES.get(asked) ?? Infinity) > apiVersion)
@@ -133,7 +139,11 @@ async function answer(
   if (fault !== null) return refused(partitionIndex, fault)
   const endOffset = isolationLevel === READ_COMMITTED ? partition.lastStableOffset : partition.highWatermark
   try {
-    const found = await find(partition, asked, endOffset)
+    const finding = find(partition, asked, endOffset)
+    const found = await (partition.remoteLog?.isTiered === true
+      ? before(services.clock, deadlineMs, finding)
+      : finding)
+    if (found === TIMED_OUT) return refused(partitionIndex, 'REQUEST_TIMED_OUT')
     // What a new leader would say of the end might go back behind what its predecessor said (KIP-207). And who is cut off would say
     // where the log ended before another led: whoever reads up to there would miss what was committed since.
     const asksForEnd = asked === LATEST || asked === MAX_TIMESTAMP || (asked >= 0 && found === null)
@@ -149,17 +159,29 @@ async function answer(
   }
 }
 
-/** Null: there is none; what only tiered storage has is never there. */
+/** @returns Null if there is no such offset. */
 async function find(partition: Partition, timestamp: number, endOffset: number): Promise<Found | null> {
-  const { log } = partition
-  if (timestamp >= 0) return log.offsetForTimestamp(timestamp, endOffset)
+  const { log, remoteLog } = partition
+  if (timestamp >= 0) return partition.findTimestamp(timestamp, endOffset)
+  if (timestamp === MAX_TIMESTAMP) return partition.findTimestamp(null, endOffset)
   if (timestamp === LATEST) return { offset: endOffset, timestamp: NONE, leaderEpoch: partition.leaderEpoch }
-  if (timestamp === EARLIEST || timestamp === EARLIEST_LOCAL) {
-    const { logStartOffset: offset } = log
+  const at = (offset: number): Found => {
     const entry = log.epochEntries().findLast(({ startOffset }) => startOffset <= offset)
     return { offset, timestamp: NONE, leaderEpoch: entry?.epoch ?? NONE }
   }
-  return timestamp === MAX_TIMESTAMP ? log.offsetOfMaxTimestamp(endOffset) : null
+  if (timestamp === EARLIEST) return at(partition.startOffset)
+  if (timestamp === EARLIEST_LOCAL) return at(Math.max(log.logStartOffset, partition.startOffset))
+  if (remoteLog?.isTiered !== true || remoteLog.startOffset === remoteLog.endOffset) return null
+  if (timestamp === EARLIEST_PENDING_UPLOAD) return at(remoteLog.endOffset)
+  return { offset: remoteLog.endOffset - 1, timestamp: NONE, leaderEpoch: remoteLog.lastEpoch }
+}
+
+/** A search of the bucket continues after its deadline, and fills the caches for a retry. */
+function before<T>(clock: Clock, deadlineMs: number, work: Promise<T>): Promise<T | typeof TIMED_OUT> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()), () => resolve(TIMED_OUT))
+    work.then(resolve, reject).finally(cancel)
+  })
 }
 
 function refused(partitionIndex: number, error: ErrorName): PartitionResponse {

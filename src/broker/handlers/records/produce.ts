@@ -355,7 +355,7 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
       errorCode: 0,
       baseOffset: result.baseOffset,
       logAppendTimeMs: usesAppendTime ? result.appendTimeMs : NONE,
-      logStartOffset: partition.log.logStartOffset,
+      logStartOffset: partition.startOffset,
       recordErrors: NO_RECORD_ERRORS,
       errorMessage: null,
       currentLeader: NO_HINT,
@@ -377,7 +377,7 @@ function rejected(
   cause: Rejection | { readonly error: ErrorName; readonly message: string },
 ): PartitionResponse {
   const response = failed(partition.index, cause.error, cause.message)
-  if (!WITHOUT_LOG_START.has(cause.error)) response.logStartOffset = partition.log.logStartOffset
+  if (!WITHOUT_LOG_START.has(cause.error)) response.logStartOffset = partition.startOffset
   if ('recordErrors' in cause) response.recordErrors = cause.recordErrors.slice(0, call.recordErrorsLeft)
   call.recordErrorsLeft -= response.recordErrors.length
   return response

@@ -154,8 +154,8 @@ export const LOG_CONTENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'retention-passes-the-high-watermark',
     file: 'src/log/cleanup/retention.ts',
-    find: '(segments[index + 1]?.baseOffset ?? segments[index]!.endOffset) <= highWatermark',
-    replace: 'segments[index]!.baseOffset <= highWatermark',
+    find: '(segments[index + 1]?.baseOffset ?? segments[index]!.endOffset) <= endOffset',
+    replace: 'segments[index]!.baseOffset <= endOffset',
     what: 'retention deletes a segment that begins below the high watermark and ends above it',
     breaks: ['R12'],
     scenarios: [],

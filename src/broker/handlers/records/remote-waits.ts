@@ -1,0 +1,47 @@
+/**
+ * Keeps reads from the bucket out of the way of one fetch. A partition whose records are not cached is skipped while they load, so
+ * it never delays the others. The fetch is woken when they arrive, or a later fetch finds them.
+ */
+import { ObjectStoreError } from '../../../env/object-store.ts'
+import type { Partition } from '../../../replication/partition.ts'
+
+/** A fetch that was skipped because of a recent failure looks again after this long. */
+export const REMOTE_RETRY_MS = 250
+
+export class RemoteWaits {
+  /** Some partition was skipped in this round. */
+  isWaiting = false
+  /** A load has ended since this round began. */
+  hasNews = false
+  onNews: (() => void) | null = null
+  #loading: Set<Partition> | undefined
+
+  startRound(): void {
+    this.isWaiting = this.hasNews = false
+  }
+
+  /**
+   * Whether the partition can be read without waiting for the bucket.
+   *
+   * @throws {ObjectStoreError} If waiting cannot help. An outage is no error: clients would disturb their other partitions.
+   */
+  isReadable(partition: Partition, offset: number): boolean {
+    try {
+      const loading = partition.loadRemote(offset)
+      if (loading === null) return true
+      const awaited = (this.#loading ??= new Set())
+      const settled = (): void => {
+        awaited.delete(partition)
+        this.hasNews = true
+        this.onNews?.()
+      }
+      if (awaited.has(partition)) loading.catch(() => undefined)
+      else loading.then(settled, settled)
+      awaited.add(partition)
+    } catch (error) {
+      if (!(error instanceof ObjectStoreError && error.code === 'STORE_UNAVAILABLE')) throw error
+    }
+    this.isWaiting = true
+    return false
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Creates topics, and for a whole cluster also configs, users, ACLs and quotas, from the metadata of a restore point. It is one
+ * batch, so a restore happens entirely or not at all. No record is copied: each partition gets a pointer into the bucket.
+ *
+ * Counters advance far past anything that the lost cluster can have issued after the restore point, as in recovered-image.ts.
+ * Clients remember leader epochs, and restored logs hold producer IDs.
+ */
+import {
+  ALL_BROKERS,
+  BROKER_RESOURCE,
+  configsOf,
+  GROUP_RESOURCE,
+  liveBrokers,
+  TOPIC_RESOURCE,
+} from '../metadata/cluster-image.ts'
+import type { ClusterImage, TopicImage } from '../metadata/cluster-image.ts'
+import { quote } from '../metadata/config-table.ts'
+import { PARTITIONS_TOTAL_MAX } from '../metadata/limits.ts'
+import type { MetadataRecordInput } from '../metadata/records.ts'
+import type { RemoteLogImage } from '../metadata/remote-logs.ts'
+import { snapshotRecords } from '../metadata/snapshot.ts'
+import { isInternalTopic } from '../metadata/topic-name.ts'
+import type { ResponseOf } from '../protocol/apis.ts'
+import type { ErrorName } from '../protocol/errors.ts'
+import { entityKey } from '../security/quota.ts'
+import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
+import type { DecisionContext, Operation, Outcome } from './operation.ts'
+import { LeaderTally, newPartitionRecord, offlineBrokers, placeReplicas } from './placement.ts'
+import { PARTITION_EPOCH_STEP, PRODUCER_ID_STEP } from './recovered-image.ts'
+import { TopicNames } from './topic-names.ts'
+
+/** Objects that the previous owner still uploads get lower versions, so they are collected. */
+const VERSION_STEP = 1_000_000_000
+const MIN_INSYNC_REPLICAS = 'min.insync.replicas'
+
+export interface RestoredTopic {
+  readonly saved: TopicImage
+  readonly name: string
+  /** By partition. Without a directory, the partition continues empty at `endOffset`. */
+  readonly logs: readonly RemoteLogImage[]
+}
+
+export interface BucketRestore {
+  readonly saved: ClusterImage
+  readonly topics: readonly RestoredTopic[]
+  readonly isWholeCluster: boolean
+  /** -1: as saved. */
+  readonly replicationFactor: number
+  /** Whether existing internal topics are replaced. */
+  readonly isForced: boolean
+  readonly validateOnly: boolean
+}
+
+export const restoreFromBucket: Operation<BucketRestore, Outcome> = {
+  decide(request, context) {
+    try {
+      const records = [...topicRecords(request, context), ...clusterRecords(request, context.image)]
+      return { records: request.validateOnly ? [] : records, response: SUCCESS }
+    } catch (error) {
+      if (!(error instanceof Rejection)) throw error
+      return { records: [], response: outcomeOf(error.error, error.message) }
+    }
+  },
+  reject: (_request, error, message) => outcomeOf(error, message),
+}
+
+export function rejectRestore(error: ErrorName, message: string): ResponseOf<'RestoreFromBucket'> {
+  const nothing = {
+    url: '',
+    timestampMs: -1,
+    userCount: 0,
+    aclCount: 0,
+    notes: [],
+    topics: [],
+    positions: [],
+  }
+  return { ...outcomeOf(error, message), ...nothing }
+}
+
+function* topicRecords(request: BucketRestore, context: DecisionContext): Iterable<MetadataRecordInput> {
+  const { image, random, settings } = context
+  const names = new TopicNames(image, settings.isCaseInsensitive ?? false)
+  const brokers = liveBrokers(image)
+  const leaders = new LeaderTally(image)
+  const total = request.topics.reduce((sum, { logs }) => sum + logs.length, image.partitionCount)
+  if (total > PARTITIONS_TOTAL_MAX)
+    throw new Rejection(
+      'POLICY_VIOLATION',
+      `Cannot restore: the cluster would have ${total} partitions, at most ${PARTITIONS_TOTAL_MAX} are allowed`,
+    )
+  for (const topic of request.topics) {
+    const { saved, name, logs } = topic
+    const existing = image.topicsByName.get(name)
+    if (existing === undefined) names.check(name)
+    else if (isInternalTopic(name) && request.isForced) yield { kind: 'removeTopic', topicId: existing.id }
+    else throw existsAlready(name)
+    names.add(name)
+    const replicationFactor = replicationFactorOf(saved, request, brokers.length)
+    // Groups refer to topics by ID. A single topic may be one that this cluster deleted, and IDs are never reused.
+    const topicId = request.isWholeCluster && !image.topicsById.has(saved.id) ? saved.id : random.uuid()
+    yield { kind: 'topic', name, topicId }
+    for (const [key, value] of topicConfigsOf(request, topic, replicationFactor))
+      yield { kind: 'config', resourceType: TOPIC_RESOURCE, resourceName: name, name: key, value }
+    const start = leaders.pickLeast(brokers, random)
+    const layout = { start, firstIndex: 0, partitionCount: logs.length, replicationFactor }
+    const assignments = placeReplicas(brokers, layout, offlineBrokers(image))
+    leaders.add(assignments)
+    for (const [partitionId, log] of logs.entries()) {
+      const leaderEpoch = saved.partitions[partitionId]!.leaderEpoch + PARTITION_EPOCH_STEP
+      yield newPartitionRecord(image, topicId, partitionId, assignments[partitionId]!, leaderEpoch)
+      if (log.directory === '' && log.endOffset === 0) continue
+      const directory = log.directory || `empty-${partitionId}-0-0`
+      const version = log.version + VERSION_STEP
+      yield { kind: 'remoteLog', topicId, partitionId, ...log, directory, version, isLoading: !log.isTiered }
+    }
+  }
+}
+
+function existsAlready(name: string): Rejection {
+  const remedy = isInternalTopic(name)
+    ? 'Clients have used this cluster. Stop them; --force replaces the state in internal topics'
+    : 'Delete it, or restore single topics, if necessary under a prefix'
+  return new Rejection('TOPIC_ALREADY_EXISTS', `Cannot restore ${quote(name)}: the topic exists. ${remedy}`)
+}
+
+function replicationFactorOf(
+  { name, partitions }: TopicImage,
+  request: BucketRestore,
+  brokerCount: number,
+): number {
+  const saved = Math.max(1, partitions[0]!.replicas.length - partitions[0]!.addingReplicas.length)
+  const wanted = request.replicationFactor > 0 ? request.replicationFactor : saved
+  if (wanted <= brokerCount) return wanted
+  throw new Rejection(
+    'INVALID_REPLICATION_FACTOR',
+    `Cannot restore ${quote(name)}: it needs ${wanted} replicas, but the number of live brokers is ${brokerCount}. Start more brokers, or set --replication-factor`,
+  )
+}
+
+function topicConfigsOf(
+  { saved: image }: BucketRestore,
+  { saved }: RestoredTopic,
+  replicationFactor: number,
+): Map<string, string> {
+  const own = configsOf(image, { type: TOPIC_RESOURCE, name: saved.name })
+  // Throttles name brokers of the lost cluster.
+  const configs = new Map([...own].filter(([key]) => !key.endsWith('.replication.throttled.replicas')))
+  if (Number(configs.get(MIN_INSYNC_REPLICAS)) > replicationFactor)
+    configs.set(MIN_INSYNC_REPLICAS, String(replicationFactor))
+  return configs
+}
+
+/** Users and quotas that the new cluster already has stay as they are, so that a restore does not lock out whoever runs it. */
+function* clusterRecords(
+  { saved, isWholeCluster }: BucketRestore,
+  image: ClusterImage,
+): Iterable<MetadataRecordInput> {
+  const nextProducerId = saved.nextProducerId + PRODUCER_ID_STEP
+  if (nextProducerId > image.nextProducerId) yield { kind: 'producerIds', brokerId: -1, nextProducerId }
+  if (!isWholeCluster) return
+  const acls = new Set(Array.from(image.acls.byId.values(), (acl) => JSON.stringify(acl)))
+  const isWanted = (record: MetadataRecordInput): boolean => {
+    if (record.kind === 'config')
+      return (
+        record.resourceType === GROUP_RESOURCE ||
+        (record.resourceType === BROKER_RESOURCE && record.resourceName === ALL_BROKERS)
+      )
+    if (record.kind === 'accessControlEntry')
+      return !image.acls.byId.has(record.id) && !acls.has(JSON.stringify(saved.acls.byId.get(record.id)))
+    if (record.kind === 'clientQuota') return !image.quotas.has(entityKey(record.entity))
+    if (record.kind === 'userScramCredential') return !image.scramCredentials.has(record.name)
+    return record.kind === 'tokenRevocation'
+  }
+  for (const record of snapshotRecords(saved)) if (isWanted(record)) yield record
+}

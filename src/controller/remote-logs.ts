@@ -1,0 +1,114 @@
+/**
+ * Decides changes to the copies of partitions in the bucket, and to the cluster's claim on the bucket.
+ *
+ * Invariants (docs/development/faults.md O1, O2):
+ * - Only the current leader changes a copy, and only from the version that it read. A deposed leader's upload changes nothing.
+ * - The start and end offsets of a tiered copy never decrease.
+ */
+import { configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
+import type { ClusterImage } from '../metadata/cluster-image.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/features.ts'
+import type { MetadataRecordInput } from '../metadata/records.ts'
+import {
+  enablesTiering,
+  NO_REMOTE_LOG,
+  partitionOfRemoteLog,
+  REMOTE_STORAGE_ENABLE,
+  remoteLogKey,
+} from '../metadata/remote-logs.ts'
+import type { BucketClaim, RemoteLogImage } from '../metadata/remote-logs.ts'
+import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import { RemoteLogStep } from '../protocol/messages/remote-logs.ts'
+import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
+import type { DecisionContext, Operation } from './operation.ts'
+
+type Request = RequestOf<'CommitRemoteLog'>
+
+/** Leaves room for three numbers in a file name of 255 bytes. */
+const DIRECTORY_TOPIC_LENGTH_MAX = 200
+
+export const commitRemoteLog: Operation<Request, ResponseOf<'CommitRemoteLog'>> = {
+  decide(request, context) {
+    try {
+      const { topicId, partition: partitionId } = request
+      const record = { kind: 'remoteLog', topicId, partitionId, ...nextState(request, context) } as const
+      return { records: [record], response: { ...SUCCESS, metadataOffset: context.nextOffset + 1 } }
+    } catch (error) {
+      if (!(error instanceof Rejection)) throw error
+      return { records: [], response: commitRemoteLog.reject(request, error.error, error.message) }
+    }
+  },
+  reject: (_request, error, message) => ({ ...outcomeOf(error, message), metadataOffset: -1 }),
+}
+
+function nextState(request: Request, { image, nextOffset }: DecisionContext): RemoteLogImage {
+  const { topicId, partition: index, step, log } = request
+  if (!isVersionFinalized(image, VersionLevel.TIERED_STORAGE))
+    throw new Rejection('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.TIERED_STORAGE))
+  const topic = image.topicsById.get(topicId)
+  const partition = topic?.partitions[index]
+  if (topic === undefined || partition === undefined)
+    throw new Rejection('UNKNOWN_TOPIC_ID', 'The topic was deleted')
+  if (partition.leader !== request.brokerId || partition.leaderEpoch !== request.leaderEpoch)
+    throw new Rejection('FENCED_LEADER_EPOCH', `Leader epoch ${request.leaderEpoch} has ended`)
+  const current = image.remoteLogs.get(remoteLogKey(topicId, index))
+  const outdated = new Rejection('INVALID_UPDATE_VERSION', 'The copy has changed meanwhile')
+  if (step === RemoteLogStep.OPEN) {
+    const generation = image.bucketClaim?.generation ?? 0
+    if (current !== undefined || generation === 0 || log.isTiered !== isTieredTopic(image, topic.name))
+      throw outdated
+    const name = topic.name.slice(0, DIRECTORY_TOPIC_LENGTH_MAX)
+    const { startOffset, isTiered } = log
+    const directory = `${name}-${index}-${generation}-${nextOffset}`
+    return { ...NO_REMOTE_LOG, directory, startOffset, endOffset: startOffset, isTiered }
+  }
+  if (current?.directory !== log.directory) throw outdated
+  if (step === RemoteLogStep.REMOVE) return NO_REMOTE_LOG
+  if (step === RemoteLogStep.TRIM) return withStart(current, log.startOffset)
+  if (log.version !== current.version + 1 || (current.isTiered && log.endOffset < current.endOffset))
+    throw outdated
+  return withStart({ ...log, isTiered: current.isTiered }, current.startOffset)
+}
+
+function withStart(log: RemoteLogImage, offset: number): RemoteLogImage {
+  const startOffset = Math.max(log.startOffset, offset)
+  if (startOffset < log.endOffset) return { ...log, startOffset }
+  return { ...log, startOffset, endOffset: startOffset, lastEpoch: -1, sizeBytes: 0 }
+}
+
+export function isTieredTopic(image: ClusterImage, name: string): boolean {
+  return enablesTiering(configsOf(image, { type: TOPIC_RESOURCE, name }).get(REMOTE_STORAGE_ENABLE))
+}
+
+/** Whether some records exist only in the bucket, or may. */
+export function dependsOnBucket({ remoteLogs }: ClusterImage): boolean {
+  for (const { isTiered, isLoading, startOffset, endOffset } of remoteLogs.values())
+    if ((isTiered || isLoading) && startOffset < endOffset) return true
+  return false
+}
+
+export interface ClaimChange {
+  readonly from: BucketClaim | null
+  readonly to: BucketClaim
+}
+
+/**
+ * Changes the claim if it still is `from`. A claim on another bucket, which has a new owner ID, forgets the copies in the previous one.
+ *
+ * The response is the offset of the record, or null if nothing changed. Even an equal claim is written: the offset orders the
+ * restore points, and shows that this controller was still active.
+ */
+export const changeClaim: Operation<ClaimChange, number | null> = {
+  decide({ from, to }, { image, nextOffset }) {
+    const current = image.bucketClaim
+    const isMoved = current !== null && current.ownerId !== to.ownerId
+    const isCurrent = current?.ownerId === from?.ownerId && current?.generation === from?.generation
+    if (!isCurrent || (isMoved && dependsOnBucket(image))) return { records: [], response: null }
+    const removals = Array.from(isMoved ? image.remoteLogs.keys() : [], (key): MetadataRecordInput => {
+      const { topicId, partition: partitionId } = partitionOfRemoteLog(key)
+      return { kind: 'remoteLog', topicId, partitionId, ...NO_REMOTE_LOG }
+    })
+    return { records: [{ kind: 'bucketClaim', ...to }, ...removals], response: nextOffset }
+  },
+  reject: () => null,
+}

@@ -1,0 +1,55 @@
+/** What tiered storage needs of a log besides its batches. */
+import type { LogCore } from './log-core.ts'
+import { segmentIndexOf } from './recovery/log-replay.ts'
+import { encodeProducerSnapshot } from './state/producer-snapshot.ts'
+import type { Understated } from './segment/timestamp-audit.ts'
+
+export class LogExport {
+  readonly #core: LogCore
+
+  constructor(core: LogCore) {
+    this.#core = core
+  }
+
+  /** The committed end of the log's copy in the bucket. With `keepsUncopied`, retention stops there. */
+  set copiedEndOffset(offset: number) {
+    this.#core.copiedEndOffset = offset
+  }
+
+  /** The end of the segment that holds `offset`; Infinity for the active one. */
+  segmentEndAt(offset: number): number {
+    const segments = this.#core.segments.all
+    return segments[segmentIndexOf(segments, offset) + 1]?.baseOffset ?? Infinity
+  }
+
+  /** The size of the log from `offset` on. Within a segment it is estimated from the offsets. */
+  bytesFrom(offset: number): number {
+    const segments = this.#core.segments.all
+    const index = segmentIndexOf(segments, offset)
+    const { baseOffset, sizeBytes } = segments[index]!
+    const endOffset = segments[index + 1]?.baseOffset ?? this.#core.offsets.end
+    const share = Math.min(1, Math.max(0, endOffset - offset) / Math.max(1, endOffset - baseOffset))
+    return segments
+      .slice(index + 1)
+      .reduce((sum, next) => sum + next.sizeBytes, Math.round(sizeBytes * share))
+  }
+
+  /** The batches in the segment of `offset` whose headers understate their timestamps. @throws {LogError | FileError} */
+  async understatedAt(offset: number): Promise<readonly Understated[]> {
+    const { segments, timestamps } = this.#core
+    if (offset >= timestamps.trustedFromOffset) return []
+    return segments.all[segmentIndexOf(segments.all, offset)]!.audit.spansBelow(timestamps.trustedFromOffset)
+  }
+
+  /** The producer state at the log start offset, for a replica that starts there. @throws {LogError | FileError} */
+  producerStateAtStart(): Promise<{ readonly offset: number; readonly snapshot: Uint8Array }> {
+    const core = this.#core
+    return core.maintain('Cannot read the producer state of', async () => {
+      core.assertUsable()
+      const offset = core.offsets.start
+      const { topicId, partition } = core.ports
+      const producers = await core.replayProducers(offset)
+      return { offset, snapshot: encodeProducerSnapshot(producers, { topicId, partition, offset }) }
+    })
+  }
+}
