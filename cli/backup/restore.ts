@@ -12,6 +12,8 @@ import { counted, isoTime } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { OutputFormat } from '../terminal/output.ts'
 import { BackupReader } from './backup-reader.ts'
+import { restoreFromBucket } from './bucket-restore.ts'
+import type { BucketRestoreOptions } from './bucket-restore.ts'
 import { readClusterConfigs } from './cluster-snapshot.ts'
 import { checkKeptOffsets } from './kept-offsets.ts'
 import type { Manifest, SavedTopic } from './manifest.ts'
@@ -25,7 +27,24 @@ import { TOPIC_COLUMNS, totalsText } from './summary.ts'
 import { interruptible } from './transfer.ts'
 import { verifyBackup } from './verification.ts'
 
-interface RestoreOptions extends ConnectOptions, PlanOptions, SectionOptions, StepOptions {
+const BACKUP_ONLY = [
+  'clusterConfigs',
+  'security',
+  'skip',
+  'applyRetention',
+  'compression',
+  'resume',
+  'verifyOnly',
+  'keepOffsets',
+]
+
+interface RestoreOptions
+  extends
+    Pick<BucketRestoreOptions, 'fromBucket' | 'force'>,
+    ConnectOptions,
+    PlanOptions,
+    SectionOptions,
+    StepOptions {
   readonly topic?: readonly string[]
   readonly clusterConfigs?: boolean
   readonly dryRun?: boolean
@@ -46,7 +65,17 @@ export function restoreCommand(context: Context): Command {
       'Create topics from a backup and set group positions. The backup is verified before anything is written. ' +
         'Without --keep-offsets, offsets start at 0 and have no gaps, and group positions are translated to match.',
     )
-    .argument('<directory>', 'a directory written by `millrace backup`')
+    .argument('[directory]', 'a directory written by `millrace backup`')
+    .addOption(
+      new Option(
+        '--from-bucket [url]',
+        'restore from the bucket of the brokers instead, with unchanged offsets',
+      ).conflicts(BACKUP_ONLY),
+    )
+    .option(
+      '--force',
+      'with --from-bucket: take the bucket from a running cluster, and replace internal topics',
+    )
     .option('-t, --topic <name...>', 'only these topics (default: all)')
     .option('--prefix <text>', 'put this before each topic name')
     .option(
@@ -69,7 +98,14 @@ export function restoreCommand(context: Context): Command {
     .option('--dry-run', 'verify the backup and check the cluster, without writing')
     .option('--verify-only', 'verify the backup without connecting to a cluster')
   addOutputOption(command)
-  return addConnectOptions(command).action(async (directory: string, options: RestoreOptions) => {
+  return addConnectOptions(command).action(async (directory: string | undefined, options: RestoreOptions) => {
+    const isFromBucket = options.fromBucket !== undefined
+    if (isFromBucket === (directory !== undefined) || (options.force === true && !isFromBucket))
+      throw new CommandError(
+        EXIT.usage,
+        'Cannot restore: expected either a backup directory or --from-bucket, to which --force belongs',
+      )
+    if (directory === undefined) return restoreFromBucket(context, options)
     const reader = await BackupReader.open(directory)
     const selected = selectTopics(reader.manifest, options.topic)
     const { verb, topics, groupCount, sections } =

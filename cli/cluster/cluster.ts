@@ -11,6 +11,7 @@ import { featuresCommand, upgradeCommand } from './features.ts'
 import { unresponsiveVoterIds } from '../../src/health/assess-health.ts'
 import { counted } from '../terminal/format.ts'
 import { recoverQuorumCommand } from './quorum-recover.ts'
+import { restorePointCommand, storageCommand } from './storage.ts'
 import { addVoterCommand, removeVoterCommand } from './quorum-voters.ts'
 import {
   addOutputOption,
@@ -28,6 +29,8 @@ export function clusterCommand(context: Context): Command {
     .addCommand(describeCommand(context))
     .addCommand(healthCommand(context))
     .addCommand(quorumCommand(context))
+    .addCommand(storageCommand(context))
+    .addCommand(restorePointCommand(context))
     .addCommand(featuresCommand(context))
     .addCommand(upgradeCommand(context))
 }

@@ -10,6 +10,8 @@ import { addOutputOption, formatJson, outputFormat, printRows, toObject } from '
 import type { Column, OutputFormat } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { listProcesses, processDirectory } from '../server/process-directories.ts'
+import { addBucketOptions, rejectBucketOptions, verifyBucket } from './verify-bucket.ts'
+import type { BucketOptions } from './verify-bucket.ts'
 
 const COLUMNS: readonly Column<VerifiedLog>[] = [
   { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
@@ -33,11 +35,17 @@ export function verifyCommand(context: Context): Command {
     .description(
       'Check the data directory of a stopped broker: every batch of every log (checksum, offsets without gaps, leader ' +
         'epochs), the indexes, checkpoints and snapshots against the logs. Changes nothing. Exit code 1 when something ' +
-        'is damaged. An incomplete tail after an unclean shutdown is not damage: the next startup truncates it.',
+        'is damaged. An incomplete tail after an unclean shutdown is not damage: the next startup truncates it. ' +
+        'Given the URL of a bucket, it checks every object that a restore would use.',
     )
-    .argument('<directory>', 'the data directory')
-  return addOutputOption(command).action((path: string, options: { output?: OutputFormat }) =>
-    verify(context, path, outputFormat(options.output, context.out)),
+    .argument('<directory>', 'the data directory; or a bucket, as s3://bucket/prefix or file:///directory')
+  return addOutputOption(addBucketOptions(command)).action(
+    (path: string, options: BucketOptions & { output?: OutputFormat }) => {
+      const format = outputFormat(options.output, context.out)
+      if (/^(s3|file):\/\//.test(path)) return verifyBucket(context, path, options, format)
+      rejectBucketOptions(options)
+      return verify(context, path, format)
+    },
   )
 }
 

@@ -16,6 +16,7 @@ import type {
   TopicDescription,
 } from '../client.ts'
 import { findDeadLetterFailures } from './queue-findings.ts'
+import { findBucketProblems } from './bucket-findings.ts'
 import { findDiskProblems } from './disk-findings.ts'
 import type { StuckTransaction } from './stuck-transactions.ts'
 import type { Finding, HealthStatus } from './finding.ts'
@@ -32,7 +33,7 @@ export interface HealthFacts {
   readonly reassignments: readonly Reassignment[]
   /** Of the brokers that responded. */
   readonly logDirs: readonly (Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'> &
-    Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside'>>)[]
+    Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside' | 'bucket'>>)[]
   /** Brokers that report a stalled or failed disk. */
   readonly stalledIds?: readonly number[]
   /** Absent if the brokers could not report them. */
@@ -93,6 +94,7 @@ export function assessHealth(facts: HealthFacts): Health {
     ...findDeadLetterFailures(facts.queues ?? []),
     ...corruptSegments(facts, partitions),
     ...findDiskProblems(facts.logDirs, topics),
+    ...findBucketProblems(facts.logDirs),
   ]
   return {
     status: statusOf(findings),

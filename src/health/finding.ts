@@ -17,6 +17,8 @@ export type FindingName =
   | 'disk-low'
   | 'disk-stalled'
   | 'set-aside-records'
+  | 'remote-storage'
+  | 'upload-lag'
 
 export interface Finding {
   readonly status: Exclude<HealthStatus, 'healthy'>

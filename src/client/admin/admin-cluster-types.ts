@@ -34,7 +34,23 @@ export interface LogDirDescription {
     readonly corruptSegments?: number
     /** Present if recovery may have lost synced records of this replica, until it has caught up or the loss is accepted. */
     readonly isIncomplete?: true
+    /** From the leader of a tiered partition: its size in the bucket, and the size and waiting time of what is not there yet. */
+    readonly remote?: {
+      readonly sizeBytes: number
+      readonly uploadLagBytes: number
+      readonly uploadLagMs: number
+    }
   })[]
+  /** Tiered storage on this broker. Absent if it is off. */
+  readonly bucket?: {
+    readonly url: string
+    /** `remote.log.upload.max.delay.ms`. */
+    readonly uploadDelayMs: number
+    /** The time of the newest restore point. Only the active controller knows it. */
+    readonly restorePointMs: number | null
+    /** Lasting failures, with their causes. */
+    readonly problems: readonly { readonly kind: string; readonly message: string }[]
+  }
   /** The broker's release and the commit that it was built from. Absent for Kafka, and before Millrace 0.2.0. */
   readonly build?: { readonly version: string; readonly commit: string }
   /** `low`: the broker's disk reserve is near. `full`: it is reached, and records are rejected. Absent otherwise. */

@@ -64,7 +64,17 @@ export async function logDirsOf(
       if (errorCode !== 0) throw brokerError(`${attempted}, ${logDir}`, errorCode)
       const partitions = topics.flatMap(({ name, partitions: parts }) =>
         parts.map(
-          ({ partitionIndex, partitionSize, offsetLag, isFutureKey, corruptSegments, isIncomplete }) => ({
+          ({
+            partitionIndex,
+            partitionSize,
+            offsetLag,
+            isFutureKey,
+            corruptSegments,
+            isIncomplete,
+            remoteBytes,
+            uploadLagBytes,
+            uploadLagMs,
+          }) => ({
             topic: name,
             partition: partitionIndex,
             sizeBytes: partitionSize,
@@ -72,6 +82,7 @@ export async function logDirsOf(
             isFuture: isFutureKey,
             ...(corruptSegments === 0 ? {} : { corruptSegments }),
             ...(isIncomplete ? { isIncomplete } : {}),
+            ...(remoteBytes < 0 ? {} : { remote: { sizeBytes: remoteBytes, uploadLagBytes, uploadLagMs } }),
           }),
         ),
       )
@@ -90,6 +101,9 @@ export async function logDirsOf(
           : { build: { version: answer.brokerVersion, commit: answer.brokerCommit } }),
         ...(spaceState === 'low' || spaceState === 'full' ? { spaceState } : {}),
         ...(files.length === 0 ? {} : { setAside: files }),
+        ...(answer.bucket === null
+          ? {}
+          : { bucket: { ...answer.bucket, restorePointMs: countOrNull(answer.bucket.restorePointMs) } }),
       }
     },
   )

@@ -87,6 +87,10 @@ import * as validation from './admin-validation.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
+import * as bucket from './admin-bucket.ts'
+import type { BucketRestoreOptions, BucketRestoreResult } from './admin-bucket.ts'
+import { groupBy } from '../../base/group-by.ts'
+import { ClientError } from '../client-error.ts'
 
 /**
  * Manages topics, configurations, groups and brokers. Get it from `client.admin()`. A call with several items attempts
@@ -539,6 +543,34 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<LogDirDescription[]> {
     return nodes.describeLogDirs(this.#requests, brokerIds, options)
+  }
+
+  /**
+   * Uploads everything that is committed now, and resolves with the time of the restore point that holds it. Kafka does not have
+   * this request.
+   *
+   * @throws {ClientError} `REQUEST_TIMED_OUT` with the cause; `INVALID_CONFIG` without tiered storage.
+   */
+  createRestorePoint(options: AdminOptions = {}): Promise<{ readonly timestampMs: number }> {
+    return bucket.createRestorePoint(this.#requests, options)
+  }
+
+  /**
+   * Restores the cluster, or single topics with their group positions, from the brokers' bucket. Kafka does not have this request.
+   *
+   * @throws {ClientError} `TOPIC_ALREADY_EXISTS`, `RESOURCE_NOT_FOUND`, `INVALID_REQUEST` and others.
+   */
+  async restoreFromBucket(options: BucketRestoreOptions = {}): Promise<BucketRestoreResult> {
+    const result = await bucket.restoreFromBucket(this.#requests, options)
+    if (options.validateOnly === true) return result
+    const notes = [...result.notes]
+    for (const [groupId, offsets] of groupBy(result.positions, (position) => position.groupId)) {
+      await this.alterGroupOffsets(groupId, offsets, { signal: options.signal }).catch((error: unknown) => {
+        if (!(error instanceof ClientError) || error.code === 'CLIENT_ABORTED') throw error
+        notes.push(error.message)
+      })
+    }
+    return { ...result, notes }
   }
 
   /**

@@ -1,0 +1,95 @@
+/** `millrace restore --from-bucket`: asks the cluster to restore from its bucket, and reports what each partition has. */
+import type { BucketRestoreResult } from '../../src/index.ts'
+import { withClient } from '../connect.ts'
+import type { OutputOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { counted, humanBytes, isoTime } from '../terminal/format.ts'
+import { formatJson, outputFormat, printRows } from '../terminal/output.ts'
+import type { Column } from '../terminal/output.ts'
+import { printable } from '../terminal/terminal.ts'
+
+export interface BucketRestoreOptions extends OutputOptions {
+  readonly fromBucket?: string | boolean
+  readonly force?: boolean
+  readonly topic?: readonly string[]
+  readonly prefix?: string
+  readonly replicationFactor?: number
+  readonly groups: boolean
+  readonly dryRun?: boolean
+}
+
+type Topic = BucketRestoreResult['topics'][number]
+type Row = Topic['partitions'][number] & {
+  readonly topic: string
+  readonly partition: number
+  readonly completeToMs: number | null
+}
+
+const timeOf = (ms: number | null): string | null => (ms === null || ms > 8.64e15 ? null : isoTime(ms))
+
+const COLUMNS: readonly Column<Row>[] = [
+  { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
+  { name: 'partition', title: 'PARTITION', value: ({ partition }) => partition, unit: 'id' },
+  { name: 'startOffset', title: 'START', value: ({ startOffset }) => startOffset, unit: 'id' },
+  { name: 'endOffset', title: 'END', value: ({ endOffset }) => endOffset, unit: 'id' },
+  { name: 'sizeBytes', title: 'SIZE', value: ({ sizeBytes }) => sizeBytes, unit: 'bytes' },
+  {
+    name: 'newestRecord',
+    title: 'NEWEST RECORD',
+    value: ({ newestTimestampMs }) => timeOf(newestTimestampMs),
+  },
+  { name: 'completeTo', title: 'COMPLETE TO', value: ({ completeToMs }) => timeOf(completeToMs) },
+]
+
+export function restoreFromBucket(context: Context, options: BucketRestoreOptions): Promise<void> {
+  return withClient(context, options, async (client) => {
+    const { out, err } = context
+    const {
+      fromBucket,
+      topic: topics,
+      dryRun: validateOnly,
+      prefix,
+      replicationFactor,
+      groups,
+      force,
+    } = options
+    const url = typeof fromBucket === 'string' ? fromBucket : undefined
+    await client.connect()
+    if (validateOnly !== true)
+      await err.line(
+        'Restoring. If the previous cluster ran recently, this first checks for up to 15 s that it has stopped',
+      )
+    const result = await client
+      .admin()
+      .restoreFromBucket({ url, topics, prefix, replicationFactor, groups, force, validateOnly })
+    const format = outputFormat(options.output, out)
+    const own = result.topics.filter(({ isInternal }) => !isInternal)
+    const rows = own.flatMap(({ name: topic, isCopied, partitions }) =>
+      partitions.map((each, partition) => ({
+        ...each,
+        topic,
+        partition,
+        completeToMs: isCopied ? result.timestampMs : null,
+      })),
+    )
+    if (format === 'json') await out.line(formatJson(result))
+    else await printRows(out, format, COLUMNS, rows, 'The restore point has no user topics')
+    for (const note of result.notes) await err.note(note)
+    for (const { name } of own.filter(({ isCopied }) => !isCopied))
+      await err.note(
+        `${name} has no records: it was neither tiered nor compacted, or its uploads were disabled. Its offsets continue`,
+      )
+    const size = humanBytes(rows.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
+    const internal = result.topics.filter(({ isInternal }) => isInternal).map(({ name }) => name)
+    const rest =
+      topics === undefined
+        ? [counted(result.userCount, 'user'), counted(result.aclCount, 'ACL'), ...internal]
+        : [counted(result.positions.length, 'group position')]
+    const verb = validateOnly === true ? 'Dry run: would restore' : 'Restored'
+    await err.line(
+      printable(
+        `${verb} ${counted(own.length, 'topic')} (${size}), ${rest.join(', ')} as of ${isoTime(result.timestampMs)} from ${result.url}`,
+      ),
+    )
+  })
+}

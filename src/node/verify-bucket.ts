@@ -1,0 +1,32 @@
+/** Verification of a real bucket, for `millrace verify`. */
+import type { BucketReport, VerifiedCopy, VerifyStoreOptions } from '../tiered/verify-bucket.ts'
+
+export type { BucketReport, VerifiedCopy }
+
+export interface VerifyBucketOptions extends VerifyStoreOptions {
+  /** Of an S3-compatible store. Credentials come from the AWS SDK's chain. */
+  readonly endpoint?: string | undefined
+  readonly region?: string | undefined
+}
+
+/**
+ * Checks that every object of the newest restore point is in the bucket and intact. It needs no cluster, and changes nothing.
+ *
+ * @param url - `s3://bucket/prefix` or `file:///directory`.
+ * @throws If the store cannot be used; `code` is `STORE_DENIED`, `STORE_NOT_FOUND`, `STORE_UNAVAILABLE` or `STORE_INVALID_URL`.
+ */
+export async function verifyBucket(url: string, options: VerifyBucketOptions = {}): Promise<BucketReport> {
+  // Loaded here, so that programs that use only the client do not pay for it.
+  const { nodeEnv } = await import('../env/node/index.ts')
+  const { verifyStore } = await import('../tiered/verify-bucket.ts')
+  const store = nodeEnv({ logLevel: 'warn' }).openObjectStore({
+    url,
+    endpoint: options.endpoint,
+    region: options.region,
+  })
+  try {
+    return await verifyStore(store, options)
+  } finally {
+    store.close()
+  }
+}
