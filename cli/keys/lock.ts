@@ -11,6 +11,10 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import type { ExitCode } from '../exit-codes.ts'
 
+interface SignalRelay {
+  send: (signal: NodeJS.Signals) => void
+}
+
 interface LockFlags extends ConnectOptions {
   readonly ttl?: number
   readonly wait?: number
@@ -47,7 +51,7 @@ export function lockCommand(context: Context): Command {
       const { ttl: ttlMs = DEFAULT_TTL_MS, wait: waitMs, value = `${hostname()}:${process.pid}` } = flags
       const waiting = new AbortController()
       // While the command runs, signals are its to handle: the lock must be kept until it has ended.
-      const relay = { send: (_signal: NodeJS.Signals): void => waiting.abort() }
+      const relay: SignalRelay = { send: () => waiting.abort() }
       const onSignal = (signal: NodeJS.Signals): void => relay.send(signal)
       for (const signal of SIGNALS) process.on(signal, onSignal)
       try {
@@ -73,7 +77,7 @@ function runChild(
   name: string,
   { signal, token }: HeldLock,
   graceMs: number,
-  relay: { send: (signal: NodeJS.Signals) => void },
+  relay: SignalRelay,
 ): Promise<number> {
   if (program === '') throw new CommandError(EXIT.usage, 'Cannot run the command: its name is empty')
   // A process group of its own, so that a lost lock also stops what a script has started. That costs the controlling terminal.

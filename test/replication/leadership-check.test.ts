@@ -13,11 +13,11 @@ describe('a leadership check', () => {
     session.probe({ checkConfirmed: (check) => confirmed.push(check) }, 7)
 
     // Both waited in the socket. The follower sent the second without a response to the first.
-    session.serve({ ...request, inFlightCount: 0 }, connection)
-    session.serve({ ...request, inFlightCount: 1 }, connection)
+    void session.serve({ ...request, inFlightCount: 0 }, connection)
+    void session.serve({ ...request, inFlightCount: 1 }, connection)
     expect(confirmed).toEqual([])
 
-    session.serve({ ...request, inFlightCount: 1 }, connection)
+    void session.serve({ ...request, inFlightCount: 1 }, connection)
     expect(confirmed).toEqual([7])
   })
 

@@ -87,7 +87,7 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
     }
     const wasFull = this.isFull
     this.#bytes -= sizeOf(events)
-    if (wasFull && !this.isFull) this.#poller.refresh()
+    if (this.isFull !== wasFull) this.#poller.refresh()
     try {
       return { done: false, value: this.#convert(events) }
     } catch (error) {

@@ -111,7 +111,7 @@ it('SortedKeys agrees with a sorted array across chunk splits', () => {
   for (let step = 0; step < 20_000; step++) {
     const key = String(random.below(step < 12_000 ? 5000 : 50))
     if (model.delete(key)) sorted.delete(key)
-    else (model.add(key), sorted.add(key))
+    else for (const set of [model, sorted]) set.add(key)
   }
   for (const first of ['', '25', '999', 'a'])
     expect([...sorted.from(first)]).toEqual([...model].filter((key) => key >= first).sort())

@@ -43,8 +43,10 @@ export async function runCoordination(seed, faultCount = FAULTS.length) {
     else if (fault === 'depose') await deposeQuietly(cluster, host.name, others)
     else if (fault === 'pause') host.node.pause()
     else if (fault === 'cut holder') simulation.network.partition([holder], [...names, 'gateway'])
-    else if (fault === 'pause holder') (load.suspended(holder), simulation.node(holder).pause())
-    else if (fault === 'blackout') for (const each of hosts) cluster.kill(each, 'power cut')
+    else if (fault === 'pause holder') {
+      load.suspended(holder)
+      simulation.node(holder).pause()
+    } else if (fault === 'blackout') for (const each of hosts) cluster.kill(each, 'power cut')
     else await cluster.run(cluster.end(host, fault))
     await cluster.pass(SESSION_MS / 2 + random.below(3 * SESSION_MS))
 
