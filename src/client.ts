@@ -4,6 +4,7 @@
  */
 export { Client } from './client/client.ts'
 export { Admin } from './client/admin/admin.ts'
+export type * from './client/admin/admin-balance-types.ts'
 export type * from './client/admin/admin-cluster-types.ts'
 export type * from './client/admin/admin-group-types.ts'
 export type * from './client/admin/admin-types.ts'

@@ -9,7 +9,9 @@ import type { LogManager } from '../log/manager/log-manager.ts'
 import { isDeviceFailure } from '../log/fs/atomic-file.ts'
 import type { RequestOf } from '../protocol/apis.ts'
 import { errorByCode, errorCode } from '../protocol/errors.ts'
-import { liveBrokers } from '../metadata/cluster-image.ts'
+import { runtimeConfigOf } from '../metadata/config-runtime.ts'
+import type { RuntimeConfig } from '../metadata/config-runtime.ts'
+import { BROKER_RESOURCE, liveBrokers } from '../metadata/cluster-image.ts'
 import type { ImageDelta } from '../metadata/image-delta.ts'
 import { connectionLimitsOf } from '../metadata/config-limits.ts'
 import type { RaftQuorum } from '../raft/raft-quorum.ts'
@@ -18,13 +20,15 @@ import { Authorizer } from './authorization/authorizer.ts'
 import { ClientQuotas } from './quotas/client-quotas.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
 import { ControllerGateway } from './cluster/controller-gateway.ts'
+import { measureDisk } from './dispatch/disk-usage.ts'
+import { offsetsTopicSpec } from './coordinator/offsets-topic.ts'
 import { connectEarlyFailover } from './cluster/early-failover.ts'
 import type { FeatureSupport } from './cluster/feature-support.ts'
 import { GroupCoordination } from './coordinator/group-coordination.ts'
 import { Cuts } from './cut/cuts.ts'
 import { handleAsBroker } from './handlers/share/handle-as-broker.ts'
 import { ShareCoordination } from './share/share-coordination.ts'
-import { TransactionCoordination } from './transactions/transaction-coordination.ts'
+import { TransactionCoordination, transactionTopicSpec } from './transactions/transaction-coordination.ts'
 import type { BrokerObserver } from './broker-view.ts'
 import type { DiskWatchdog } from './disk/disk-watchdog.ts'
 import type { Faults } from './faults.ts'
@@ -48,7 +52,7 @@ import type { BrokerServices } from './services.ts'
 import { RemoteStorage } from './tiered/remote-storage.ts'
 import { AppendOrder } from './produce/append-order.ts'
 import { ValidationScheduler } from './produce/validation-scheduler.ts'
-import { KeyCoordination } from './keys/key-coordination.ts'
+import { KeyCoordination, keysTopicSpec } from './keys/key-coordination.ts'
 import { TokenFences } from './produce/token-fences.ts'
 
 /** Timeout of this broker's own requests to the controller, in ms. */
@@ -85,6 +89,8 @@ export class BrokerComponents {
   readonly scrapeSampler: ScrapeSampler
   readonly scrubber: Scrubber
   readonly #producerIds = new ProducerIdSource(() => this.#reserveProducerIds())
+  /** The settings that can change at run time, as of the last applied metadata. */
+  #runtime: RuntimeConfig
   readonly #env: Env
   readonly #config: BrokerConfig
   readonly #resources: BrokerResources
@@ -98,12 +104,16 @@ export class BrokerComponents {
     this.#resources = resources
     this.#fail = fail
     this.authorizer = new Authorizer(env, config, () => this.follower.image)
+    this.#runtime = config
+    const internalTopics = [offsetsTopicSpec(config), transactionTopicSpec(config), keysTopicSpec(config)]
     this.controller = new Controller(env, quorum, {
       nodeId: config.nodeId,
       cluster: config,
       isCaseInsensitive: logs.isCaseInsensitive,
       staticEntries: config.given,
       nodes: () => features.nodes(),
+      internalTopicGoal: (name) =>
+        internalTopics.find((spec) => spec.name === name) ?? { replicationFactor: 3 },
     })
     this.controller.onFailed = fail
     this.gateway = new ControllerGateway(env, {
@@ -148,7 +158,7 @@ export class BrokerComponents {
       nodeId: config.nodeId,
       logs,
       staticEntries: config.given,
-      toLogConfig: (topic) => toLogConfig(topic, config),
+      toLogConfig: (topic) => toLogConfig(topic, this.#runtime),
       onEpochSpent: () => this.upkeep.epochSpent(),
       onReplicaFailed: () => this.upkeep.reportSoon(),
       onLeaderless: () => this.upkeep.reportSoon(),
@@ -178,6 +188,7 @@ export class BrokerComponents {
       groups: this.groups,
       controller: this.gateway,
       producerIds: this.#producerIds,
+      verifiesPartitions: () => this.#runtime.verifiesTransactionPartitions,
       image: () => this.follower.image,
       onDefect: fail,
     })
@@ -276,6 +287,10 @@ export class BrokerComponents {
     const { nodeId, given } = this.#config
     const { listeners, counters, quorum } = this.#resources
     const { before, after } = delta
+    if (delta.changedConfigs.some(({ type }) => type === BROKER_RESOURCE)) {
+      this.#runtime = runtimeConfigOf(after, nodeId, given)
+      this.#resources.logs.maintenance.reconfigure(this.#runtime)
+    }
     const work = this.partitions.apply(delta)
     listeners.connectionLimits = connectionLimitsOf(after, nodeId, given)
     listeners.revokeTokens(after.tokenRevocations)
@@ -323,6 +338,7 @@ export class BrokerComponents {
       replicaSessions: this.replication.replicaSessions,
     }
     const services: BrokerServices = { ...sources, limits: new ClientLimits(this.#env, sources) }
+    this.controller.measureDisk = (brokerId) => measureDisk(services, peers, brokerId)
     this.shares.links.callLocally = (api, request) => handleAsBroker(services, api, request)
     return new RequestDispatcher({
       counters,

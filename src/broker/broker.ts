@@ -1,5 +1,5 @@
 /**
- * The lifecycle of one node, which is both broker and controller. It starts the components in an order that serves
+ * The lifecycle of one node: a broker and controller, or a dedicated controller. It starts the components in an order that serves
  * nothing before it is safe, and stops them in reverse order. A standalone broker is a cluster of one.
  *
  *   start: lock and logs ─► listeners bound ─► metadata quorum ─► registered ─► image in effect ─► unfenced ─► serving
@@ -33,6 +33,7 @@ import {
 } from './config/cluster-config.ts'
 import { renderDiskMetrics } from './disk/disk-metrics.ts'
 import { DiskWatchdog } from './disk/disk-watchdog.ts'
+import type { RequestDispatcher } from './dispatch/request-dispatcher.ts'
 import { Faults } from './faults.ts'
 import { httpAccess } from './http/http-access.ts'
 import { answerHttp } from './http/http-endpoint.ts'
@@ -279,7 +280,11 @@ export class Broker {
     if (this.#closing !== null) return ['The broker is stopping']
     if (!this.#isServing) return ['The broker is starting: it waits for the rest of the cluster']
     const { membership, partitions, replication } = this.#components
-    const problem = this.#resources.disk.unreadiness() ?? membership.unreadiness()
+    const { disk, quorum } = this.#resources
+    const noLeader = quorum.leaderId === null ? 'The metadata quorum has no leader' : null
+    const problem =
+      disk.unreadiness() ??
+      (this.#config.isDedicatedController === true ? noLeader : membership.unreadiness())
     if (problem !== null) return [problem]
     const offline = Array.from(
       partitions.offline(),
@@ -353,7 +358,7 @@ export class Broker {
   }
 
   async #start(): Promise<void> {
-    const { logs, listeners, peers, quorum } = this.#resources
+    const { logs, peers, quorum } = this.#resources
     const { controller, membership, follower, upkeep } = this.#components
     const dispatcher = this.#components.createDispatcher()
     // Others may find the active controller here long before this broker itself serves.
@@ -367,6 +372,7 @@ export class Broker {
     if (peers !== null)
       await awaitObserver(this.#env.clock, quorum, controller.image, this.#config.quorumFetchTimeoutMs)
     await membership.join()
+    if (this.#config.isDedicatedController === true) return this.#startDedicated(dispatcher)
     await controller.reached(membership.brokerEpoch + 1)
     const missing = notVotingProblem(this.#config, quorum.describe().voters)
     if (missing !== null)
@@ -396,8 +402,26 @@ export class Broker {
     logs.maintenance.start()
     upkeep.start()
     this.#components.scrubber.start()
+    this.#serve(dispatcher)
+  }
+
+  /** A dedicated controller follows the metadata like a broker without replicas. Clients can bootstrap from it. */
+  async #startDedicated(dispatcher: RequestDispatcher): Promise<void> {
+    const { controller, follower } = this.#components
+    // Older metadata may assign replicas to this node, and applying it would create their logs.
+    while (!controller.image.dedicatedControllers.includes(this.nodeId))
+      await controller.reached(controller.image.endOffset + 1)
+    controller.follow((delta) => {
+      follower.follow(delta).catch((error: unknown) => this.#fail(error as Error))
+    })
+    await this.#components.metadataInEffect()
+    this.#resources.logs.maintenance.start()
+    this.#serve(dispatcher)
+  }
+
+  #serve(dispatcher: RequestDispatcher): void {
     this.#components.remote.start()
-    listeners.serve((exchange, listenerName, clientHost, principal) => {
+    this.#resources.listeners.serve((exchange, listenerName, clientHost, principal) => {
       if (this.#components.isWithdrawn) exchange.channel.close('The disk has stalled')
       else dispatcher.dispatch(exchange, listenerName, clientHost, principal)
     })

@@ -14,9 +14,10 @@
  * docs/development/faults.md RP-11, RP-12). For topics in memory it is always removed.
  */
 import { ZERO_UUID, isUuidText } from '../bytes/uuid.ts'
-import { configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
+import { BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
 import type { BrokerImage, ListenerImage, TopicImage } from '../metadata/cluster-image.ts'
 import { isInMemory } from '../metadata/config-resolution.ts'
+import { excludedConfig, isExcluded } from '../metadata/config-runtime.ts'
 import { FEATURES, isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { REGISTRATION_ITEMS_MAX, REGISTRATION_TEXT_LENGTH_MAX } from '../metadata/limits.ts'
 import { NO_LEADER } from '../metadata/partition-fold.ts'
@@ -49,6 +50,8 @@ export interface RegisterBroker {
    * incarnation's loss. Default: -1, for an unclean shutdown.
    */
   readonly previousBrokerEpoch?: number
+  /** The node has no broker role. It gets no broker epoch and sends no heartbeats. */
+  readonly isDedicatedController?: boolean
 }
 
 export interface BrokerRegistered {
@@ -158,6 +161,7 @@ function isUncleanElection(record: MetadataRecordInput, { image }: DecisionConte
 
 function register(request: RegisterBroker, context: DecisionContext): Decision<BrokerRegistered> {
   const { brokerId, incarnationId, listeners, rack, logDirs, previousBrokerEpoch = -1 } = request
+  if (request.isDedicatedController === true) return registerController(request, context)
   checkRegistration(request)
   checkFeatures(request, context)
   const current = context.image.brokers.get(brokerId)
@@ -197,6 +201,38 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
   }
   const records = [registration, ...removeFromPartitions(brokerId, lossOf, context)]
   return { records, response: { error: 'NONE', errorMessage: null, brokerEpoch } }
+}
+
+/** A node that was a broker before is unregistered, if it holds no replicas. */
+function registerController(request: RegisterBroker, context: DecisionContext): Decision<BrokerRegistered> {
+  const { image } = context
+  const { brokerId: nodeId } = request
+  checkFeatures(request, context)
+  if (!isVersionFinalized(image, VersionLevel.BALANCER) || replicaCountOf(nodeId, context) > 0)
+    throw new Rejection('INVALID_REGISTRATION', `Cannot register node ${nodeId} as a dedicated controller`)
+  const broker = image.brokers.get(nodeId)
+  if (broker !== undefined && !broker.isFenced && !isSameDisk(broker, request))
+    throw new Rejection('DUPLICATE_BROKER_REGISTRATION', `Broker ${nodeId} is running`)
+  const records = broker === undefined ? [] : removalOf(broker, context)
+  if (!image.dedicatedControllers.includes(nodeId)) records.push({ kind: 'dedicatedController', nodeId })
+  return { records, response: { error: 'NONE', errorMessage: null, brokerEpoch: -1 } }
+}
+
+/** A later broker with the same ID must not inherit the exclusion. */
+function removalOf(
+  { id: brokerId, epoch: brokerEpoch }: BrokerImage,
+  { image }: DecisionContext,
+): MetadataRecordInput[] {
+  const records: MetadataRecordInput[] = [{ kind: 'unregisterBroker', brokerId, brokerEpoch }]
+  if (isExcluded(image, brokerId))
+    records.push({
+      kind: 'config',
+      resourceType: BROKER_RESOURCE,
+      resourceName: String(brokerId),
+      name: excludedConfig.name,
+      value: null,
+    })
+  return records
 }
 
 function featuresOf({ features }: RegisterBroker): NonNullable<RegisterBroker['features']> {
@@ -347,8 +383,7 @@ function unregister({ brokerId }: UnregisterBroker, context: DecisionContext): D
     const problem = `it holds replicas of ${heldCount} partitions, which must be moved to other brokers first`
     throw new Rejection('INVALID_REQUEST', `Cannot unregister broker ${brokerId}: ${problem}`)
   }
-  const record: MetadataRecordInput = { kind: 'unregisterBroker', brokerId, brokerEpoch: broker.epoch }
-  return { records: [record], response: { error: 'NONE', errorMessage: null } }
+  return { records: removalOf(broker, context), response: { error: 'NONE', errorMessage: null } }
 }
 
 function replicaCountOf(brokerId: number, { image }: DecisionContext): number {

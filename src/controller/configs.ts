@@ -31,6 +31,7 @@ import {
   resolveConfigs,
   resolveTopicConfig,
 } from '../metadata/config-resolution.ts'
+import { balancerConfigShape, excludedConfig } from '../metadata/config-runtime.ts'
 import { shareConfigShape } from '../metadata/config-share.ts'
 import { ConfigError, quote, splitList } from '../metadata/config-table.ts'
 import type { ConfigEntries, ConfigTable } from '../metadata/config-table.ts'
@@ -313,6 +314,18 @@ function checkBroker(
   after: ConfigEntries,
   { image, settings }: DecisionContext,
 ): void {
+  const isSet = ({ name }: { readonly name: string }): boolean =>
+    after.has(name) && before.get(name) !== after.get(name)
+  const misplaced = (broker === ALL_BROKERS ? [excludedConfig] : Object.values(balancerConfigShape)).find(
+    isSet,
+  )
+  if (misplaced !== undefined) {
+    const scope =
+      broker === ALL_BROKERS
+        ? 'all brokers: name one broker'
+        : 'one broker: it applies to the whole cluster. Set the cluster default'
+    throw new Rejection('INVALID_CONFIG', `Cannot change ${misplaced.name} for ${scope}`)
+  }
   const changesMinIsr = before.get(MIN_INSYNC_REPLICAS) !== after.get(MIN_INSYNC_REPLICAS)
   if (changesMinIsr && broker !== ALL_BROKERS) {
     const reason = 'all brokers must use the same value. Set the cluster default (empty resource name)'

@@ -18,6 +18,9 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import type { QuorumError } from '../raft/metadata-quorum.ts'
 import type { MetadataQuorum } from '../raft/metadata-quorum.ts'
+import { Balancer } from './balancer/balancer.ts'
+import type { DiskUsage } from './balancer/cluster-plan.ts'
+import { findGrowths, growInternalTopics } from './internal-topics.ts'
 import { BrokerSessions } from './broker-sessions.ts'
 import { alterPartition } from './alter-partition.ts'
 import {
@@ -69,6 +72,9 @@ export class Controller {
   readonly #settings: ControllerSettings
   readonly #processor: CommandProcessor
   readonly #periodicTasks: PeriodicTasks
+  readonly #balancer: Balancer
+  /** The last image in which no internal topic had to grow. */
+  #grownImage: ClusterImage | null = null
   #sessions: BrokerSessions
   #reports = new LogReports()
   /**
@@ -84,6 +90,8 @@ export class Controller {
   onInactive: () => void = () => undefined
   /** Whether the process of a broker has evidently exited. Set by the owner. */
   hasExited: (brokerId: number) => boolean = () => false
+  /** Asks a broker for its disk usage; resolves with null if it does not respond. Set by the owner. */
+  measureDisk: (brokerId: number) => Promise<DiskUsage | null> = () => Promise.resolve(null)
 
   constructor(ports: ControllerPorts, quorum: MetadataQuorum, settings: ControllerSettings) {
     this.#ports = ports
@@ -91,6 +99,13 @@ export class Controller {
     this.#settings = settings
     this.#sessions = this.#newSessions()
     this.#periodicTasks = this.#newPeriodicTasks()
+    this.#balancer = new Balancer(ports, {
+      staticEntries: settings.staticEntries,
+      isActive: () => this.isActive,
+      image: () => this.image,
+      decide: (operation, request) => this.decide(operation, request),
+      measure: (brokerId) => this.measureDisk(brokerId),
+    })
     const brokerStatus: BrokerStatus = {
       mayBeAlive: (brokerId: number): boolean => !this.#sessions.isExpired(brokerId),
       isShutdownPropagated: (brokerId: number): boolean => {
@@ -256,6 +271,10 @@ export class Controller {
     return this.#processor.run(drainBroker, { brokerId })
   }
 
+  balanceCluster(request: RequestOf<'BalanceCluster'>): Promise<ResponseOf<'BalanceCluster'>> {
+    return this.#balancer.handle(request)
+  }
+
   unregisterBroker(brokerId: number): Promise<BrokerUnregistered> {
     return this.#processor.run(unregisterBroker, { brokerId })
   }
@@ -326,6 +345,7 @@ export class Controller {
 
   #activate(epoch: number): void {
     this.#sessions = this.#newSessions()
+    this.#balancer.reset()
     // Whatever ended the previous controller has probably also ended the broker in its process.
     const { lastLeader, nodeId } = this.#quorum
     if (lastLeader !== null && lastLeader.id !== nodeId)
@@ -371,6 +391,8 @@ export class Controller {
           await this.#relieveBrokers()
           this.#reports.prune(this.#processor.tip)
           await this.#replaceLostBrokers()
+          if (this.#hasInternalTopicToGrow()) await this.#growInternalTopics()
+          this.#balancer.tick()
         },
         rebalance: async () => {
           await this.#processor.run(balanceLeaders, null)
@@ -428,6 +450,21 @@ export class Controller {
       const { error, startedCount } = await this.#processor.run(drainBroker, { brokerId: id })
       if (error === 'NONE' && startedCount === 0) lost.settledImage = image
     }
+  }
+
+  #hasInternalTopicToGrow(): boolean {
+    const { image } = this
+    if (image !== this.#grownImage && findGrowths(image, this.#settings).length === 0)
+      this.#grownImage = image
+    return image !== this.#grownImage
+  }
+
+  async #growInternalTopics(): Promise<void> {
+    for (const topic of await this.#processor.run(growInternalTopics, null))
+      this.#ports.logger.info('Adding replicas to an internal topic', {
+        event: 'controller.internal_topic_grown',
+        topic,
+      })
   }
 
   #noteFenced({ after, changedBrokers }: ImageDelta): void {

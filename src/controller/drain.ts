@@ -5,6 +5,8 @@
  */
 import type { BrokerImage, ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
 import { liveBrokers } from '../metadata/cluster-image.ts'
+import { isExcluded } from '../metadata/config-runtime.ts'
+import { isInternalTopic } from '../metadata/topic-name.ts'
 import { PARTITIONS_PER_MOVE_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -54,13 +56,15 @@ export const drainBroker: Operation<DrainBroker, BrokerDrained> = {
         leftCount++
         if (partition.removingReplicas.includes(brokerId)) continue
         const substitute = findSubstitute(partition, brokerId, image, loads)
-        if (substitute === null) stuckCount++
-        if (substitute === null || records.length >= PARTITIONS_PER_MOVE_MAX) continue
         const kept = partition.replicas.filter((id) => !partition.removingReplicas.includes(id))
-        const replicas = kept.map((id) => (id === brokerId ? substitute : id))
+        const isStuck =
+          substitute === null && !(isInternalTopic(topic.name) && shrinksWithCluster(kept, brokerId, image))
+        if (isStuck) stuckCount++
+        if (isStuck || records.length >= PARTITIONS_PER_MOVE_MAX) continue
+        const replicas = kept.flatMap((id) => (id === brokerId ? (substitute ?? []) : id))
         const change = changeOf(partition, startReassignment(partition, replicas, image), rulesOf(topic))
         if (change === null) continue
-        loads.set(substitute, (loads.get(substitute) ?? 0) + 1)
+        if (substitute !== null) loads.set(substitute, (loads.get(substitute) ?? 0) + 1)
         records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...change })
       }
     }
@@ -75,6 +79,12 @@ export const drainBroker: Operation<DrainBroker, BrokerDrained> = {
     leftCount: 0,
     stuckCount: 0,
   }),
+}
+
+/** Whether the broker is excluded, and every broker that stays has a replica already. */
+function shrinksWithCluster(replicas: readonly number[], brokerId: number, image: ClusterImage): boolean {
+  const staying = [...image.brokers.keys()].filter((id) => !isExcluded(image, id))
+  return isExcluded(image, brokerId) && staying.length > 0 && staying.every((id) => replicas.includes(id))
 }
 
 function replicaCounts(image: ClusterImage): Map<number, number> {
@@ -97,7 +107,7 @@ function findSubstitute(
   let best: { readonly id: number; readonly overlap: number; readonly load: number } | null = null
   for (const broker of liveBrokers(image)) {
     const { id } = broker
-    if (id === brokerId || kept.includes(id)) continue
+    if (id === brokerId || kept.includes(id) || isExcluded(image, id)) continue
     const candidate = { id, overlap: domains.overlap(broker), load: loads.get(id) ?? 0 }
     const isBetter =
       best === null ||

@@ -57,6 +57,11 @@ export interface ControllerSettings {
   readonly cluster: ClusterConfig
   /** This broker's static configuration. */
   readonly staticEntries: ConfigEntries
+  /** What an internal topic is to have once the cluster is large enough. Default: internal topics do not grow. */
+  readonly internalTopicGoal?: (name: string) => {
+    readonly replicationFactor: number
+    readonly minInsyncReplicas?: number
+  }
   /** What the voters and the connected nodes support. Default: there are no nodes but the registered brokers. */
   readonly nodes?: () => readonly NodeFeatures[]
 }

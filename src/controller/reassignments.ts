@@ -123,7 +123,7 @@ export function startReassignment(
  * Cancels a reassignment and restores the original replicas.
  * @throws {Rejection} `NO_REASSIGNMENT_IN_PROGRESS`; `INVALID_REPLICA_ASSIGNMENT` if none of them is in the ISR or ELR.
  */
-function cancelReassignment(partition: PartitionImage): PartitionTarget {
+export function cancelReassignment(partition: PartitionImage): PartitionTarget {
   const { addingReplicas, removingReplicas } = partition
   if (addingReplicas.length === 0 && removingReplicas.length === 0)
     throw new Rejection('NO_REASSIGNMENT_IN_PROGRESS', 'Cannot cancel the reassignment: none is in progress')

@@ -3,14 +3,23 @@
  * Kafka gives them, and what governs creation. The broker's own table (listeners, directories, limits) joins this one
  * in the broker layer.
  *
- * Topic defaults, connection limits and throttles can be changed while brokers run (for one broker, or for all with an empty resource
+ * Topic defaults, connection limits, throttles and the settings of config-runtime.ts can be changed while brokers run (for one broker, or for all with an empty resource
  * name); the others are read from the broker's configuration when it starts.
  */
 import { groupBoundShape } from './config-groups.ts'
 import { connectionLimitShape } from './config-limits.ts'
-import { booleanConfig, ConfigTable, INT64_MAX, intConfig, longConfig, wordConfig } from './config-table.ts'
+import {
+  booleanConfig,
+  ConfigTable,
+  doubleConfig,
+  INT64_MAX,
+  intConfig,
+  longConfig,
+  wordConfig,
+} from './config-table.ts'
 import type { ConfigDefinition, ConfigOf } from './config-table.ts'
 import { throttleRateShape } from './config-throttles.ts'
+import { balancerConfigShape, excludedConfig, runtimeConfigShape } from './config-runtime.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from './limits.ts'
 import { topicConfigs } from './topic-config.ts'
 
@@ -137,6 +146,21 @@ const inertDefinitions: readonly ConfigDefinition<unknown>[] = [
       documentation: 'No effect: a broker runs on one event loop.',
     }),
   ),
+  intConfig({
+    name: 'log.cleaner.io.buffer.size',
+    min: 0,
+    fallback: '524288',
+    isInert: true,
+    documentation: 'No effect: the cleaner sizes its own buffers.',
+  }),
+  doubleConfig({
+    name: 'log.cleaner.io.buffer.load.factor',
+    min: 0,
+    max: 1,
+    fallback: '0.9',
+    isInert: true,
+    documentation: 'No effect: the cleaner sizes its own buffers.',
+  }),
   longConfig({
     name: 'replica.alter.log.dirs.io.max.bytes.per.second',
     min: 0,
@@ -157,6 +181,9 @@ export function brokerConfigTable(
     ...byName,
     ...connectionLimitShape,
     ...throttleRateShape,
+    ...runtimeConfigShape,
+    ...balancerConfigShape,
+    excludedConfig,
     ...own,
   })
 }

@@ -8,6 +8,7 @@
  * - The leader of a partition is in its in-sync set, which lies within its replicas.
  * - Broker, leader and partition epochs and `nextProducerId` only rise from one image to the next.
  */
+import type { BalanceRun } from './management-records.ts'
 import { ShardedMap } from './sharded-map.ts'
 import type { ConfigEntries } from './config-table.ts'
 import type { BucketClaim, RemoteLogImage } from './remote-logs.ts'
@@ -28,6 +29,10 @@ export interface ClusterImage extends SecurityImage {
   readonly configs: ShardedMap<ConfigEntries>
   /** Level of each feature, by name. */
   readonly features: ReadonlyMap<string, number>
+  /** The balancer's current or latest run. */
+  readonly balanceRun: BalanceRun | null
+  /** IDs of the nodes that last started without the broker role. */
+  readonly dedicatedControllers: readonly number[]
   /** Producer ids below this one have been handed out (P4). */
   readonly nextProducerId: number
   /** Partitions of all topics. */
@@ -120,6 +125,8 @@ export const EMPTY_IMAGE: ClusterImage = {
   collisionKeys: ShardedMap.empty(),
   configs: ShardedMap.empty(),
   features: new Map(),
+  balanceRun: null,
+  dedicatedControllers: [],
   nextProducerId: 0,
   partitionCount: 0,
   remoteLogs: ShardedMap.empty(),

@@ -10,6 +10,7 @@ import { ConfigError, INT64_MAX, quote, splitList } from './config-table.ts'
 import type { ConfigEntries } from './config-table.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from './features.ts'
 import { topicConfigs } from './topic-config.ts'
+import { balancerConfigShape, excludedConfig, runtimeConfigShape } from './config-runtime.ts'
 
 /** Whether level 1 accepts a value that is valid in this version. */
 type ValueTest = (text: string) => boolean
@@ -55,6 +56,13 @@ const LEVEL_1_BROKER_KEYS = new Map(
 /** A leader of level 2 would append without checking. */
 const CONDITION_CONFIGS = [topicConfigs.shape.conditionalAppendEnable, topicConfigs.shape.fencingLock]
 
+/** A broker of level 2 would ignore them. */
+const RUNTIME_CONFIGS = [
+  ...Object.values(runtimeConfigShape),
+  ...Object.values(balancerConfigShape),
+  excludedConfig,
+]
+
 const LEVEL_1_KEYS = new Map([
   [TOPIC_RESOURCE, LEVEL_1_TOPIC_KEYS],
   [BROKER_RESOURCE, LEVEL_1_BROKER_KEYS],
@@ -71,6 +79,14 @@ export function checkConfigLevel(image: ClusterImage, resourceType: number, entr
     if (value.trim().toLowerCase() === fallback) continue
     const cause = upgradeRequired(image, VersionLevel.KEYS)
     throw new ConfigError('CONFIG_INVALID', name, `Cannot set ${name} to ${quote(value)}: ${cause}`)
+  }
+  for (const { name } of isVersionFinalized(image, VersionLevel.BALANCER) ? [] : RUNTIME_CONFIGS) {
+    if (resourceType !== BROKER_RESOURCE || !entries.has(name)) continue
+    throw new ConfigError(
+      'CONFIG_INVALID',
+      name,
+      `Cannot change ${name} at run time: ${upgradeRequired(image, VersionLevel.BALANCER)}`,
+    )
   }
   if (isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS)) return
   for (const [name, value] of entries) {

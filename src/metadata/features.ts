@@ -41,6 +41,8 @@ export const VersionLevel = {
   KEYS: 3,
   /** Remote log records in the metadata, and the requests that take a consistent cut. */
   TIERED_STORAGE: 3,
+  /** The balancer's runs, dedicated controllers, and the settings of config-runtime.ts at run time. */
+  BALANCER: 3,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

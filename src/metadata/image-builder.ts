@@ -43,6 +43,8 @@ export class ImageBuilder {
   readonly #topicsByName
   readonly #collisionKeys
   readonly #configs
+  #balanceRun: ClusterImage['balanceRun']
+  #dedicatedControllers: readonly number[]
   readonly #features: Map<string, number>
   readonly #security: SecurityBuilder
   #remoteLogs: ShardedMapDraft<RemoteLogImage> | undefined
@@ -58,6 +60,8 @@ export class ImageBuilder {
 
   constructor(base: ClusterImage) {
     this.#base = base
+    this.#balanceRun = base.balanceRun
+    this.#dedicatedControllers = base.dedicatedControllers
     this.#security = new SecurityBuilder(base)
     this.#brokers = new Map(base.brokers)
     this.#topicsById = base.topicsById.edit()
@@ -103,6 +107,16 @@ export class ImageBuilder {
         break
       case 'featureLevel':
         this.#setFeature(record)
+        break
+      case 'balanceRun': {
+        const { kind: _, ...run } = record
+        this.#balanceRun = run
+        break
+      }
+      case 'dedicatedController':
+        this.#dedicatedControllers = [...new Set([...this.#dedicatedControllers, record.nodeId])].sort(
+          (a, b) => a - b,
+        )
         break
       case 'producerIds':
         this.#takeProducerIds(record)
@@ -159,6 +173,8 @@ export class ImageBuilder {
       endOffset,
       epoch,
       brokers: this.#brokers,
+      balanceRun: this.#balanceRun,
+      dedicatedControllers: this.#dedicatedControllers,
       topicsById: this.#topicsById.freeze(),
       topicsByName: this.#topicsByName.freeze(),
       collisionKeys: this.#collisionKeys.freeze(),
@@ -188,6 +204,7 @@ export class ImageBuilder {
       throw invalid(`broker ${id} registers with epoch ${epoch}, which must be above ${previous.epoch}`)
     }
     if (record.incarnationId === ZERO_UUID) throw invalid(`broker ${id} registers without an incarnation id`)
+    this.#dedicatedControllers = this.#dedicatedControllers.filter((nodeId) => nodeId !== id)
     this.#setBroker({
       id,
       incarnationId: record.incarnationId,

@@ -39,6 +39,7 @@ import {
   TokenRevocationRecord,
   UserScramCredentialRecord,
 } from './security-records.ts'
+import { BalanceRunRecord, DedicatedControllerRecord } from './management-records.ts'
 
 /** Listeners of a broker, as registered. */
 const endPoint = struct({
@@ -191,6 +192,8 @@ const recordTypes = {
   tokenRevocation: { type: 1000, schema: TokenRevocationRecord, version: 0 },
   remoteLog: { type: 1001, schema: RemoteLogRecord, version: 0 },
   bucketClaim: { type: 1002, schema: BucketClaimRecord, version: 0 },
+  balanceRun: { type: 1040, schema: BalanceRunRecord, version: 0 },
+  dedicatedController: { type: 1041, schema: DedicatedControllerRecord, version: 0 },
 } as const
 
 type RecordTypes = typeof recordTypes

@@ -41,6 +41,8 @@ export function* snapshotRecords(
     for (const [name, value] of sorted(entries))
       yield { kind: 'config', resourceType, resourceName, name, value }
   }
+  for (const nodeId of image.dedicatedControllers) yield { kind: 'dedicatedController', nodeId }
+  if (image.balanceRun !== null) yield { kind: 'balanceRun', ...image.balanceRun }
   if (image.nextProducerId > 0)
     yield { kind: 'producerIds', brokerId: -1, nextProducerId: image.nextProducerId }
   yield* securityRecords(image)

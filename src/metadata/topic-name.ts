@@ -19,7 +19,7 @@ export const CONSUMER_OFFSETS_TOPIC = '__consumer_offsets'
 export const TRANSACTION_STATE_TOPIC = '__transaction_state'
 export const KEYS_TOPIC = '__millrace_keys'
 
-const internalTopics: ReadonlySet<string> = new Set([
+export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   CONSUMER_OFFSETS_TOPIC,
   TRANSACTION_STATE_TOPIC,
   KEYS_TOPIC,
@@ -27,7 +27,7 @@ const internalTopics: ReadonlySet<string> = new Set([
 
 /** Topics that the broker keeps its own state in; clients see them marked. */
 export function isInternalTopic(name: string): boolean {
-  return internalTopics.has(name)
+  return INTERNAL_TOPICS.has(name)
 }
 
 /**

@@ -64,6 +64,7 @@ import {
   AlterPartitionReassignmentsRequest,
   AlterPartitionReassignmentsResponse,
 } from './messages/alter-partition-reassignments.ts'
+import { BalanceClusterRequest, BalanceClusterResponse } from './messages/balance-cluster.ts'
 import { BrokerHeartbeatRequest, BrokerHeartbeatResponse } from './messages/broker-heartbeat.ts'
 import { BrokerRegistrationRequest, BrokerRegistrationResponse } from './messages/broker-registration.ts'
 import { DescribeQuorumRequest, DescribeQuorumResponse } from './messages/describe-quorum.ts'
@@ -406,6 +407,7 @@ const extensionApis = {
   ExportCredentials: api('ExportCredentials', 1034, ExportCredentialsRequest, ExportCredentialsResponse),
 
   // Cluster management: 1040 to 1049.
+  BalanceCluster: api('BalanceCluster', 1040, BalanceClusterRequest, BalanceClusterResponse),
 } as const
 
 export const apis = { ...publicApis, ...extensionApis } as const

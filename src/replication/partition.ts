@@ -60,6 +60,7 @@ import {
 } from './remote-part.ts'
 import { ackWaiter } from './waiting-acks.ts'
 import type { AckFailure, AckWaiter } from './waiting-acks.ts'
+import type { MoveThrottle } from './move-throttle.ts'
 
 const NO_EPOCH = -1
 
@@ -71,6 +72,8 @@ export class Partition {
   /** The broker's rate limiter for each role, if the topic lists this replica as throttled. */
   leaderThrottle: RateLimiter | null = null
   followerThrottle: RateLimiter | null = null
+  /** Set while the balancer copies the partition to this broker. */
+  moveThrottle: MoveThrottle | null = null
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
   readonly #options: PartitionOptions<Partition>
   readonly #completeness: LogCompleteness

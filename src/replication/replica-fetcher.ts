@@ -250,10 +250,11 @@ export class ReplicaFetcher {
 
   #bytesMaxOf(entry: FetchedPartition): number {
     const { throttle, nodeId } = this.#options
-    const { isr, followerThrottle } = entry.partition
+    const { isr, followerThrottle, moveThrottle } = entry.partition
     if (isr.includes(nodeId)) return PARTITION_BYTES_MAX
-    const limiter = followerThrottle?.isExhausted === true ? followerThrottle : throttle
-    if (!limiter.isExhausted) return Math.min(PARTITION_BYTES_MAX, followerThrottle?.burstBytes ?? Infinity)
+    const own = [followerThrottle, moveThrottle?.limiter].flatMap((each) => each ?? [])
+    const limiter = own.find(({ isExhausted }) => isExhausted) ?? throttle
+    if (!limiter.isExhausted) return Math.min(PARTITION_BYTES_MAX, ...own.map(({ burstBytes }) => burstBytes))
     limiter.whenAvailable(this.#unthrottle)
     this.#throttled.add(entry)
     return 0
@@ -296,12 +297,15 @@ export class ReplicaFetcher {
       for (const result of topic.partitions) {
         const entry = this.#find(topic.topicId, result.partitionIndex)
         if (entry === undefined || requestNumber < entry.firstValidRequest) continue
+        const { log, moveThrottle } = entry.partition
+        const { logEndOffset } = log
         const bytes = entry.applyResponse(result)
         if (bytes === 0) continue
         this.#unsynced.add(entry)
         const isInSync = entry.partition.isr.includes(this.#options.nodeId)
         if (!isInSync) this.#options.throttle.take(bytes)
         entry.partition.followerThrottle?.take(bytes, isInSync)
+        if (!isInSync) moveThrottle?.take(bytes, log.logEndOffset - logEndOffset, result.highWatermark)
       }
     }
     this.#schedule()

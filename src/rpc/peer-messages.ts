@@ -98,7 +98,7 @@ export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | 
  * - `markers`: WriteTxnMarkers from a transaction coordinator.
  * - `verification`: AddPartitionsToTxn from a partition leader. It can wait for markers.
  * - `share-state`, `dead-letters`: the state and the dead letters of share groups.
- * - `offsets`: the ListOffsets requests with which a group coordinator computes lag.
+ * - `offsets`: the ListOffsets requests with which a group coordinator computes lag, and the balancer's DescribeLogDirs.
  * - `repair`: ReadReplica, from a scrub.
  * - `cut`: the steps of a consistent cut.
  *

@@ -62,6 +62,8 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'FetchRequest.topics.partitions.durableOffset':
     'What a follower has made durable; between our brokers only',
   'FetchRequest.topics.partitions.isFull': 'Whether a follower finds no room; between our brokers only',
+  'BrokerRegistrationRequest.isDedicatedController': 'The node has no broker role',
+  'DescribeClusterResponse.dedicatedControllerId': 'The active controller, if it is no broker',
   'ProduceRequest.topicData.partitionData.requiredChecks':
     'The condition headers that the topic must enforce',
   'AlterUserScramCredentialsRequest.upsertions.storedKey': 'A restore has no password',

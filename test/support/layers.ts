@@ -22,7 +22,7 @@ const BASE = ['base', 'bytes', 'env'] as const
 const ADAPTERS = ['env/node', 'env/memory', 'env/sim', 'env/browser'] as const
 
 const BELOW_BROKER = [
-  ...['security', 'coordinator', 'tiered', 'replication', 'controller', 'raft', 'metadata'],
+  ...['placement', 'security', 'coordinator', 'tiered', 'replication', 'controller', 'raft', 'metadata'],
   ...['rpc', 'log', 'records', 'protocol', ...BASE],
 ] as const
 
@@ -35,6 +35,12 @@ export const LAYERS: readonly Layer[] = [
     level: 0,
     folders: ['base'],
     purpose: 'assertions, queues and backoff, with no domain logic',
+    mayImport: [],
+  },
+  {
+    level: 0,
+    folders: ['placement'],
+    purpose: 'the replica planner, shared by the controller and the command',
     mayImport: [],
   },
   {
@@ -125,7 +131,7 @@ export const LAYERS: readonly Layer[] = [
     level: 5,
     folders: ['controller'],
     purpose: 'the active controller: commands in, records out; one file per concern',
-    mayImport: ['security', 'raft', 'metadata', 'protocol', ...BASE],
+    mayImport: ['placement', 'security', 'raft', 'metadata', 'protocol', ...BASE],
   },
   {
     level: 5,
@@ -204,7 +210,7 @@ export const LAYERS: readonly Layer[] = [
     level: null,
     folders: ['cli'],
     purpose: 'the `millrace` command',
-    mayImport: ['index.ts', 'health', 'base', 'cli/launch', 'bench/core'],
+    mayImport: ['index.ts', 'health', 'placement', 'base', 'cli/launch', 'bench/core'],
   },
   {
     level: null,

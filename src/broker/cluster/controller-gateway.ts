@@ -30,6 +30,7 @@ export type ControllerApi =
   | 'AlterPartition'
   | 'AlterPartitionReassignments'
   | 'AlterUserScramCredentials'
+  | 'BalanceCluster'
   | 'BrokerHeartbeat'
   | 'BrokerRegistration'
   | 'CommitRemoteLog'
@@ -83,6 +84,7 @@ const REPEATABLE: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'BrokerHeartbeat',
   'BrokerRegistration',
   'CreateRestorePoint',
+  'BalanceCluster',
   'DescribeQuorum',
   'ListPartitionReassignments',
   'UpdateFeatures',

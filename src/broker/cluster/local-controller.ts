@@ -6,6 +6,7 @@
  * wherever one asks next.
  */
 import { createAcls, deleteAcls } from '../../controller/acls.ts'
+import { rejectBalance } from '../../controller/balancer/balancer.ts'
 import { alterClientQuotas } from '../../controller/client-quotas.ts'
 import { alterPartition } from '../../controller/alter-partition.ts'
 import { alterConfigs, incrementalAlterConfigs } from '../../controller/configs.ts'
@@ -123,6 +124,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
         await withDerivedKeys(cryptography, request, Math.floor(clock.wallTimeMs())),
       ),
     reject: rejectCredentialChanges,
+  },
+  BalanceCluster: {
+    decide: ({ controller }, request) => controller.balanceCluster(request),
+    reject: (_request, error, message) => rejectBalance(error, message),
   },
   BrokerHeartbeat: {
     decide: async ({ controller }, request) => {

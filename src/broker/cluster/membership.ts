@@ -184,7 +184,7 @@ export class Membership {
         const controllerEpoch = this.#options.controllerEpoch()
         if (isTaken && controllerEpoch !== taken.controllerEpoch) taken = { controllerEpoch, sinceMs: nowMs }
         const isTemporary = isTaken ? nowMs - taken.sinceMs < 2 * sessionMs : retriable
-        if (!isTemporary) throw refused(registration.brokerId, name)
+        if (!isTemporary) throw refused(registration, name)
         this.#obstacle = OBSTACLES.get(name) ?? null
       }
       await this.#pause(pauseMs)
@@ -360,7 +360,17 @@ export class Membership {
   }
 }
 
-function refused(brokerId: number, name: string): BrokerError {
+function refused(
+  { brokerId, isDedicatedController }: MembershipOptions['registration'],
+  name: string,
+): BrokerError {
+  if (isDedicatedController && name === 'INVALID_REGISTRATION') {
+    const cause = `it holds replicas, or the cluster is below feature level 3. Start it with the broker role, and run \`millrace cluster upgrade\` and \`millrace broker decommission ${brokerId} --drain-only\``
+    return new BrokerError(
+      'BROKER_NOT_REGISTERED',
+      `Cannot start node ${brokerId} as a dedicated controller: ${cause}`,
+    )
+  }
   const advice = ADVICE.get(name) ?? `the controller returned ${name}`
   return new BrokerError('BROKER_NOT_REGISTERED', `Cannot register broker ${brokerId}: ${advice}`)
 }

@@ -20,20 +20,24 @@ export function endpointsOf(listeners: readonly BoundListener[]): readonly Endpo
 
 /** @param random - Gives this life its id. */
 export function registrationOf(
-  config: Pick<BrokerConfig, 'nodeId' | 'rack'>,
+  config: Pick<BrokerConfig, 'nodeId' | 'rack' | 'isDedicatedController'>,
   { clusterId, directoryId }: Pick<LogManager, 'clusterId' | 'directoryId'>,
   listeners: readonly BoundListener[],
   random: Random,
   features: readonly SupportedFeature[],
 ): MembershipOptions['registration'] {
+  const { isDedicatedController = false } = config
   return {
+    isDedicatedController,
     ...{ brokerId: config.nodeId, clusterId, incarnationId: random.uuid() },
-    listeners: listeners.map(({ name, advertisedHost, advertisedPort, securityProtocol = 'PLAINTEXT' }) => ({
-      name,
-      host: advertisedHost,
-      port: advertisedPort,
-      securityProtocol: SECURITY_PROTOCOLS.indexOf(securityProtocol),
-    })),
+    listeners: (isDedicatedController ? [] : listeners).map(
+      ({ name, advertisedHost, advertisedPort, securityProtocol = 'PLAINTEXT' }) => ({
+        name,
+        host: advertisedHost,
+        port: advertisedPort,
+        securityProtocol: SECURITY_PROTOCOLS.indexOf(securityProtocol),
+      }),
+    ),
     features: features.map(({ name, min, max }) => ({
       name,
       minSupportedVersion: min,

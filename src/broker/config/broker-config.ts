@@ -24,6 +24,7 @@ import { checkRemoteSettings } from './remote-settings.ts'
 import { checkSecurity } from './security-checks.ts'
 import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts'
 import { staticConfigShape } from './static-config.ts'
+import { excludedConfig } from '../../metadata/config-runtime.ts'
 
 export const brokerTable: ConfigTable = brokerConfigTable(staticConfigShape)
 
@@ -107,6 +108,9 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   ])
   const topology = resolveTopology(typed, given, sources.hostName, report)
   checkKafkaKeys(given, report)
+  const excluded = given.get(excludedConfig.name)
+  if (excluded !== undefined)
+    report.reject(excluded, 'it can only be set at run time. Use `millrace broker config`')
   checkScaledDefaults(given, report)
   const lockout = findLockout(typed)
   if (lockout !== null) report.add(new ConfigError('CONFIG_INVALID', 'max.connections.per.ip', lockout))

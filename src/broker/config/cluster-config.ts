@@ -9,7 +9,7 @@ import { hasNeverJoined, METADATA_DIRECTORY } from '../../raft/metadata-log.ts'
 import type { Endpoint } from '../../raft/voter-set.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import { BrokerError } from '../broker-error.ts'
-import { isLoopbackHost, usesTls } from './listener-spec.ts'
+import { isLoopbackHost, SECURITY_PROTOCOLS, usesTls } from './listener-spec.ts'
 import { peerUrl } from './quorum-voters.ts'
 import { lacksClusterSecret } from './security-checks.ts'
 
@@ -120,10 +120,16 @@ export function notVotingProblem(
  */
 export function peerAddresses(
   nodeId: number,
-  config: Pick<BrokerConfig, 'quorumVoters' | 'listeners' | 'interBrokerListener' | 'peerListener'> & {
+  config: Pick<
+    BrokerConfig,
+    'quorumVoters' | 'listeners' | 'interBrokerListener' | 'peerListener' | 'isDedicatedController'
+  > & {
     readonly webSocketPath?: string
   },
-  known: { readonly quorum: readonly Endpoint[]; readonly registered: readonly Endpoint[] },
+  known: {
+    readonly quorum: readonly Endpoint[]
+    readonly registered: readonly (Endpoint & { readonly securityProtocol?: number })[]
+  },
 ): readonly string[] {
   // Never fall back from TLS to plaintext.
   const isTls = usesTls(config.peerListener)
@@ -133,6 +139,9 @@ export function peerAddresses(
       spec.protocol === 'kafka' || usesTls(spec) !== isTls ? [] : [spec.name],
     ),
   )
+  // A dedicated controller has none of the brokers' listeners.
+  for (const { name, securityProtocol = 0 } of config.isDedicatedController === true ? known.registered : [])
+    if (SECURITY_PROTOCOLS[securityProtocol]?.endsWith('SSL') === isTls) names.add(name)
   const rank = ({ name }: Endpoint): number => (name === config.interBrokerListener ? 0 : 1)
   const urlsOf = (listeners: readonly Endpoint[]): string[] =>
     listeners

@@ -30,7 +30,7 @@ export const groupSettingsShape = {
     fallback: '3',
     update: 'read-only',
     documentation:
-      'Replication factor of `__consumer_offsets` at creation, capped at the cluster size. Creation waits until that many brokers are up.',
+      'Replication factor of `__consumer_offsets`, capped at the cluster size and raised as brokers join. Creation waits until that many brokers are up.',
   }),
   offsetsTopicSegmentBytes: intConfig({
     name: 'offsets.topic.segment.bytes',

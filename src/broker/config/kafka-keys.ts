@@ -12,7 +12,7 @@ export const KEY_ALIASES: ReadonlyMap<string, string> = new Map([
 export const TOPOLOGY_KEYS: ReadonlyMap<string, string> = new Map([
   [
     'process.roles',
-    'Must include broker: every node stores partitions. Includes controller exactly if the node is a voter.',
+    'broker, controller or both. With controller alone the node stores no partitions. A voter needs the controller role.',
   ],
   [
     'controller.listener.names',
@@ -127,8 +127,6 @@ export const INERT_KEYS: ReadonlySet<string> = new Set([
   'group.consumer.min.assignment.interval.ms',
   'initial.broker.registration.timeout.ms',
   'inter.broker.protocol.version',
-  'log.cleaner.io.buffer.load.factor',
-  'log.cleaner.io.buffer.size',
   'log.dir.failure.timeout.ms',
   'log.flush.start.offset.checkpoint.interval.ms',
   'log.initial.task.delay.ms',

@@ -20,6 +20,8 @@ interface NodeSettings extends NodeListeners {
 }
 
 export interface Topology extends NodeListeners {
+  /** `process.roles=controller`: the node stores no partitions. */
+  readonly isDedicatedController?: boolean | undefined
   /** The listener that `inter.broker.listener.name` selects. */
   readonly interBrokerListener?: string | undefined
   /** The listener whose security protocol and `ssl.*` settings apply to connections to other nodes. */
@@ -47,7 +49,8 @@ export function resolveTopology(
   const forNodes = all
     .filter(isController)
     .map((spec): ListenerSpec => ({ ...spec, protocol: 'http', isController: true }))
-  if (forClients.length === 0 && forNodes.length > 0)
+  const isDedicatedController = splitList(given.get('process.roles')?.value ?? '').join() === 'controller'
+  if (forClients.length === 0 && forNodes.length > 0 && !isDedicatedController)
     report.reject(given.get('controller.listener.names')!, 'no listener is left for clients')
   const listeners = node.quorumVoters.length === 0 ? forClients : [...forClients, ...forNodes]
   const advertised = node.advertisedListeners.filter(
@@ -75,7 +78,10 @@ export function resolveTopology(
   return {
     listeners: withDefaultHost(listeners, '0.0.0.0'),
     advertisedListeners: withDefaultHost([...advertised, ...implied], hostName ?? 'localhost'),
-    interBrokerListener: listeners.find(({ name }) => name.toUpperCase() === interBrokerName)?.name,
+    interBrokerListener:
+      listeners.find(({ name }) => name.toUpperCase() === interBrokerName)?.name ??
+      (isDedicatedController ? interBrokerName : undefined),
+    ...(isDedicatedController ? { isDedicatedController } : {}),
     peerListener: node.quorumVoters.length === 0 ? undefined : protocols.peerListener(listeners, atVoterPort),
   }
 }
@@ -90,13 +96,14 @@ function checkRoles(
   const roles = splitList(setting.value)
   const isVoter = quorumVoters.length === 0 || quorumVoters.some((voter) => voter.nodeId === nodeId)
   if (roles.length === 0 || roles.some((role) => role !== 'broker' && role !== 'controller'))
-    report.reject(setting, 'it must be "broker" or "broker,controller"')
-  else if (!roles.includes('broker'))
-    report.reject(
-      setting,
-      'dedicated controllers are not supported, because every node stores partitions. Use broker,controller',
-    )
-  else if (isVoter && !roles.includes('controller'))
+    report.reject(setting, 'it must be "broker", "controller" or "broker,controller"')
+  else if (!roles.includes('broker')) {
+    if (quorumVoters.length === 0)
+      report.reject(
+        setting,
+        'dedicated controllers require controller.quorum.voters, or no broker could join',
+      )
+  } else if (isVoter && !roles.includes('controller'))
     report.reject(
       setting,
       'without the controller role, controller.quorum.voters must list other nodes and not this one',

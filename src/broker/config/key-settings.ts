@@ -24,6 +24,6 @@ export const keySettingsShape = {
     fallback: '3',
     update: 'read-only',
     documentation:
-      'Replication factor of `__millrace_keys` at creation, capped at the cluster size. Creation waits until that many brokers are up.',
+      'Replication factor of `__millrace_keys`, capped at the cluster size and raised as brokers join. Creation waits until that many brokers are up.',
   }),
 } as const

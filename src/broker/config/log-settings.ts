@@ -22,7 +22,7 @@ type Upkeep =
   | 'cleanerMapBytes'
   | 'cleanerBytesPerSecond'
 
-export function toLogConfig(topic: TopicConfig, broker: BrokerConfig): LogConfig {
+export function toLogConfig(topic: TopicConfig, broker: Pick<BrokerConfig, 'producerIdExpirationMs'>): LogConfig {
   const isTiered = topic.remoteStorageEnable === 'true'
   const localLimit = (local: number, total: number): number => {
     if (isTiered && local !== -2) return local

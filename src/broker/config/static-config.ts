@@ -6,8 +6,9 @@
  * Names are Kafka's where Kafka has one.
  */
 import { connectionLimitShape } from '../../metadata/config-limits.ts'
-import { doubleConfig, intConfig, longConfig } from '../../metadata/config-table.ts'
+import { intConfig, longConfig } from '../../metadata/config-table.ts'
 import type { ConfigDefinition } from '../../metadata/config-table.ts'
+import { runtimeConfigShape } from '../../metadata/config-runtime.ts'
 import { REGISTRATION_TEXT_LENGTH_MAX } from '../../metadata/limits.ts'
 import { VOTERS_MAX } from '../../raft/voter-set.ts'
 import { parseClientAddress } from './client-addresses.ts'
@@ -284,30 +285,6 @@ export const staticConfigShape = {
     update: 'read-only',
     documentation: 'Interval between retention checks.',
   }),
-  cleanerIntervalMs: longConfig({
-    name: 'log.cleaner.backoff.ms',
-    min: 100,
-    fallback: '15000',
-    update: 'read-only',
-    documentation: 'Interval between searches for a partition to compact.',
-  }),
-  cleanerMapBytes: longConfig({
-    name: 'log.cleaner.dedupe.buffer.size',
-    min: 4096,
-    max: 2 ** 31,
-    fallback: String(32 * MIB),
-    update: 'read-only',
-    documentation:
-      'Maximum memory of a compaction pass, at 32 bytes per key. A partition with more dirty keys also uses a temporary file, of up to 24 bytes per record.',
-  }),
-  cleanerBytesPerSecond: doubleConfig({
-    name: 'log.cleaner.io.max.bytes.per.second',
-    min: 1024,
-    max: Number.MAX_VALUE,
-    fallback: '1.7976931348623157E308',
-    update: 'read-only',
-    documentation: 'Maximum read rate of compaction, which also bounds its writes.',
-  }),
   checkpointMs: longConfig({
     name: 'log.flush.offset.checkpoint.interval.ms',
     min: 100,
@@ -359,13 +336,7 @@ export const staticConfigShape = {
     update: 'read-only',
     documentation: 'Metadata log bytes between snapshots. Data older than the last two snapshots is deleted.',
   }),
-  producerIdExpirationMs: longConfig({
-    name: 'producer.id.expiration.ms',
-    min: 1000,
-    fallback: '86400000',
-    update: 'read-only',
-    documentation: 'How long a partition keeps the state of an idle idempotent producer.',
-  }),
+  ...runtimeConfigShape,
   ...transactionSettingsShape,
   ...keySettingsShape,
   ...diskSettingsShape,

@@ -1,5 +1,5 @@
 /** Settings of the transaction coordinator. Names and defaults are Kafka's, except for the number of partitions. */
-import { booleanConfig, intConfig } from '../../metadata/config-table.ts'
+import { intConfig } from '../../metadata/config-table.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../metadata/limits.ts'
 
 export const transactionSettingsShape = {
@@ -25,13 +25,6 @@ export const transactionSettingsShape = {
     update: 'read-only',
     documentation: 'Interval between checks for expired transactional ids.',
   }),
-  verifiesTransactionPartitions: booleanConfig({
-    name: 'transaction.partition.verification.enable',
-    fallback: 'true',
-    update: 'read-only',
-    documentation:
-      'Whether writes of the older transaction protocol are verified with the coordinator. If not, a late write can leave a hanging transaction.',
-  }),
   transactionTopicPartitions: intConfig({
     name: 'transaction.state.log.num.partitions',
     min: 1,
@@ -48,7 +41,7 @@ export const transactionSettingsShape = {
     fallback: '3',
     update: 'read-only',
     documentation:
-      'Replication factor of `__transaction_state` at creation, capped at the cluster size. Creation waits until that many brokers are up.',
+      'Replication factor of `__transaction_state`, capped at the cluster size and raised as brokers join. Creation waits until that many brokers are up.',
   }),
   transactionTopicMinIsr: intConfig({
     name: 'transaction.state.log.min.isr',
@@ -56,7 +49,7 @@ export const transactionSettingsShape = {
     fallback: '2',
     update: 'read-only',
     documentation:
-      '`min.insync.replicas` of `__transaction_state` at creation, capped at its replication factor.',
+      '`min.insync.replicas` of `__transaction_state`, capped at its replication factor and raised once it has more replicas than this.',
   }),
   transactionTopicSegmentBytes: intConfig({
     name: 'transaction.state.log.segment.bytes',

@@ -2,11 +2,13 @@
  * Creates a coordinator's internal topic when the first client looks for that coordinator.
  *
  * The replication factor decides what a crash can lose, so it is not lowered because some brokers have not started yet
- * (KAFKA-3959). Registered brokers and voters count towards the cluster's size whether they are live or not.
+ * (KAFKA-3959). Registered brokers and voters count towards the cluster's size whether they are live or not;
+ * dedicated controllers and excluded brokers do not. The controller adds replicas as brokers join (controller/internal-topics.ts).
  */
 import type { Logger } from '../../env/index.ts'
 import { liveBrokers } from '../../metadata/cluster-image.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isExcluded } from '../../metadata/config-runtime.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
@@ -93,6 +95,8 @@ export class InternalTopic {
     const { config, image: imageNow, logger } = this.#ports
     const image = imageNow()
     const known = new Set([...image.brokers.keys(), ...config.quorumVoters.map(({ nodeId }) => nodeId)])
+    for (const nodeId of image.dedicatedControllers) known.delete(nodeId)
+    for (const nodeId of known) if (known.size > 1 && isExcluded(image, nodeId)) known.delete(nodeId)
     const wanted = Math.min(this.#spec.replicationFactor, known.size)
     const liveCount = liveBrokers(image).length
     if (liveCount >= wanted) return wanted

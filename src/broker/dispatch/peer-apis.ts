@@ -9,6 +9,7 @@ import { OWN_REQUESTS } from '../cluster/controller-gateway.ts'
 import type { ControllerApi } from '../cluster/controller-gateway.ts'
 import { CONTROLLER_APIS } from '../cluster/local-controller.ts'
 import { answerForwarded } from '../forwarding/forwarded-requests.ts'
+import { handleDescribeLogDirs } from '../handlers/cluster/describe-log-dirs.ts'
 import { handleListOffsets } from '../handlers/records/list-offsets.ts'
 import { handleAsBroker } from '../handlers/share/handle-as-broker.ts'
 import { handleAddPartitionsToTxn } from '../handlers/transactions/transaction-requests.ts'
@@ -54,7 +55,7 @@ const PEER_APIS: Readonly<Record<RequestPurpose, PeerHandlers>> = {
     AddPartitionsToTxn: handleAddPartitionsToTxn,
     DescribeLock: ({ keys }, { name }) => keys.describeLockHere(name),
   },
-  offsets: { ListOffsets: handleListOffsets },
+  offsets: { ListOffsets: handleListOffsets, DescribeLogDirs: handleDescribeLogDirs },
   cut: {
     HoldCommits: ({ cuts }, request) => cuts.participant.holdCommits(request),
     PollUploads: ({ remote }, { cutId }) => remote.uploads.poll(cutId),

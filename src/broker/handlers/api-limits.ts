@@ -211,6 +211,7 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   DrainBroker: FIXED,
   CreateRestorePoint: FIXED,
   RestoreFromBucket: BY_STATE,
+  BalanceCluster: BY_STATE,
 }
 
 /** An entry of the table with all of its fields, and the shape of the API's request. */

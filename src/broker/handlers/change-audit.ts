@@ -5,6 +5,7 @@
 import type { LogFields } from '../../env/index.ts'
 import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
+import { BalanceAction } from '../../protocol/messages/balance-cluster.ts'
 import { nameOfCode, Operation, PatternType, Permission, ResourceType } from '../../security/acl.ts'
 import type { Acl } from '../../security/acl.ts'
 import type { AuditLog } from '../../security/audit.ts'
@@ -62,6 +63,10 @@ const CHANGES: { readonly [K in ApiName]?: ListChanges<K> } = {
     errorCode === 0
       ? topics.map(({ name }) => ({ topic: name, isForced, errorCode }))
       : [{ isForced, errorCode }],
+  BalanceCluster: ({ action }, { errorCode }) =>
+    action === BalanceAction.START || action === BalanceAction.CANCEL
+      ? [{ action: action === BalanceAction.START ? 'start' : 'cancel', errorCode }]
+      : [],
   DrainBroker: ({ brokerId }, { errorCode }) => [{ brokerId, errorCode }],
   RaiseRevision: ({ revision }, { errorCode }) => [{ revision, errorCode }],
   UpdateFeatures: ({ featureUpdates }, { errorCode }) =>

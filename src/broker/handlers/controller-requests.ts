@@ -9,9 +9,10 @@
  * to undo that would need the room that is missing. Its partition has no leader in Metadata (LEADER_NOT_AVAILABLE) until
  * its log could be opened, which is tried every few seconds (docs/development/faults.md ST-8).
  */
+import { liveBrokers } from '../../metadata/cluster-image.ts'
 import type { ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
 import type { ControllerApi } from '../cluster/controller-gateway.ts'
-import type { Handler } from '../services.ts'
+import type { BrokerServices, Handler } from '../services.ts'
 import type { GrowingApi } from '../limits/metadata-growth.ts'
 
 /** Time for a request that names none, in ms. */
@@ -38,6 +39,15 @@ export function askControllerToGrow<A extends GrowingApi>(api: A): Handler<A> {
       context,
       () => ask(services, request, context) as Promise<ResponseInputOf<A>>,
     )
+}
+
+/** Where clients send these requests. They know only brokers, so a live one stands in for a dedicated controller. */
+export function advertisedControllerId({ config, controller, image }: BrokerServices): number {
+  const { dedicatedControllers } = image()
+  const id = controller.leaderId ?? config.nodeId
+  if (!dedicatedControllers.includes(id)) return id
+  const live = liveBrokers(image())
+  return (live.find((broker) => broker.id === config.nodeId) ?? live[0])?.id ?? -1
 }
 
 function timeoutOf(request: object): number {

@@ -44,7 +44,7 @@ export class KeyCoordination {
     const { clock, logger } = ports
     const { config, image, partitions, controller } = parts
     this.#parts = parts
-    this.#topic = new InternalTopic({ logger, config, image, controller }, topicSpec(config))
+    this.#topic = new InternalTopic({ logger, config, image, controller }, keysTopicSpec(config))
     this.#coordinators = new Coordinators(ports, {
       topic: KEYS_TOPIC,
       codec: KEY_CODEC,
@@ -113,7 +113,7 @@ function lockFailure(error: ErrorName): ResponseOf<'DescribeLock'> {
   return { errorCode: errorCode(error), isHeld: false, token: 0 }
 }
 
-function topicSpec(config: BrokerConfig): InternalTopicSpec {
+export function keysTopicSpec(config: BrokerConfig): InternalTopicSpec {
   return {
     name: KEYS_TOPIC,
     partitions: 1,

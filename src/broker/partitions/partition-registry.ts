@@ -206,6 +206,7 @@ export class PartitionRegistry {
   apply(delta: ImageDelta): (() => Promise<void>) | null {
     if (this.#isStopped) return null
     this.#image = delta.after
+    this.#throttles.followBalancer(delta.after, this.#options.staticEntries)
     reportUnreadableConfigs(this.#ports.logger, delta)
     const work = delta.deletedTopics.flatMap((topic) => this.#drop(topic))
     const recopied = this.#updateRemoteLogs(delta)
@@ -218,7 +219,7 @@ export class PartitionRegistry {
         if (typeof partition === 'string') continue
         partition.log.updateConfig(this.#options.toLogConfig(config))
         partition.updateMinInsyncReplicas(config.minInsyncReplicas)
-        this.#throttles.attach(partition, config)
+        this.#throttles.attach(partition, config, this.#imageOf(partition))
       }
     }
     for (const partition of recopied) this.#options.onRemoteLogChanged?.(partition)
@@ -334,7 +335,7 @@ export class PartitionRegistry {
   }
 
   #update(partition: Partition, state: PartitionImage, { config }: ServedTopic): void {
-    this.#throttles.attach(partition, config)
+    this.#throttles.attach(partition, config, state)
     const whenChanged = partition.update(state, config.minInsyncReplicas)
     if (whenChanged === undefined) this.#assign(partition)
     else

@@ -1,6 +1,7 @@
 /**
  * Applies the replication throttle settings (KIP-73): one rate limiter for each side, attached to the partitions that
- * their topics list. replica-entry.ts enforces the leader's, replica-fetcher.ts the follower's.
+ * their topics list. replica-entry.ts enforces the leader's, replica-fetcher.ts the follower's. A third limiter paces
+ * the balancer's copies.
  */
 import type { Clock } from '../../env/index.ts'
 import { resolveConfigs } from '../../metadata/config-resolution.ts'
@@ -9,20 +10,52 @@ import { includesReplica, throttleRateShape } from '../../metadata/config-thrott
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { RateLimiter } from '../../replication/rate-limiter.ts'
+import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
+import { balancerConfigOf } from '../../metadata/config-runtime.ts'
+import type { ConfigEntries } from '../../metadata/config-table.ts'
+import type { BalanceRun } from '../../metadata/management-records.ts'
+import { targetsOf } from '../../placement/disk-room.ts'
+import { MoveThrottle } from '../../replication/move-throttle.ts'
 
 export class ReplicationThrottles {
   readonly #nodeId: number
   readonly #leader: RateLimiter
   readonly #follower: RateLimiter
+  readonly #balancer: RateLimiter
+  /** The partitions that the balancer copies to this broker, as `topicId:partition`. */
+  #incoming: ReadonlySet<string> = new Set()
+  #run: BalanceRun | null = null
 
   constructor(clock: Clock, nodeId: number) {
     this.#nodeId = nodeId
     this.#leader = new RateLimiter(clock, Infinity)
+    this.#balancer = new RateLimiter(clock, Infinity)
     this.#follower = new RateLimiter(clock, Infinity)
   }
 
-  attach(partition: Partition, config: TopicConfig): void {
+  /** Call before the partitions of a new image are attached. */
+  followBalancer(image: ClusterImage, staticEntries: ConfigEntries): void {
+    const run = image.balanceRun
+    if (run !== this.#run) {
+      const moves = run?.moves.filter((move) => targetsOf(move).includes(this.#nodeId)) ?? []
+      this.#incoming = new Set(moves.map(({ topicId, partitionId }) => `${topicId}:${partitionId}`))
+      this.#run = run
+    }
+    if (run === null) return
+    applyRate(
+      this.#balancer,
+      run.throttleBytesPerSecond || balancerConfigOf(image, staticEntries).throttleBytesPerSecond,
+    )
+  }
+
+  attach(partition: Partition, config: TopicConfig, state: PartitionImage | undefined): void {
     const { index } = partition
+    // A partition below its minimum ISR rejects writes until the copy is complete.
+    const isThrottled =
+      this.#incoming.has(`${partition.topicId}:${index}`) &&
+      state?.addingReplicas.includes(this.#nodeId) === true &&
+      state.isr.length >= config.minInsyncReplicas
+    partition.moveThrottle = isThrottled ? (partition.moveThrottle ?? new MoveThrottle(this.#balancer)) : null
     partition.leaderThrottle = includesReplica(config.leaderThrottledReplicas, index, this.#nodeId)
       ? this.#leader
       : null
@@ -39,6 +72,7 @@ export class ReplicationThrottles {
   }
 
   close(): void {
+    this.#balancer.close()
     this.#leader.close()
     this.#follower.close()
   }

@@ -42,6 +42,8 @@ export interface TransactionCoordinationParts extends Omit<MarkerPorts, 'clock'>
   readonly config: BrokerConfig
   readonly controller: ControllerGateway
   readonly producerIds: ProducerIdSource
+  /** `transaction.partition.verification.enable`, which can change at run time. */
+  readonly verifiesPartitions: () => boolean
   /** Null for a standalone broker. */
   readonly peers: Peers | null
   readonly onDefect: (error: Error) => void
@@ -62,7 +64,7 @@ export class TransactionCoordination {
     const { clock, logger, random } = ports
     const { config, image, partitions, controller, producerIds, onDefect } = parts
     this.#parts = { ...parts, clock }
-    this.#topic = new InternalTopic({ logger, config, image, controller }, topicSpec(config))
+    this.#topic = new InternalTopic({ logger, config, image, controller }, transactionTopicSpec(config))
     const common = { clock, logger, random, image, onDefect, counters: this.counters }
     this.#coordinators = new Coordinators(ports, {
       topic: TRANSACTION_STATE_TOPIC,
@@ -184,7 +186,7 @@ export class TransactionCoordination {
   async #callCoordinator(request: PartitionsRequest): Promise<PartitionsResult | null> {
     const { config, peers } = this.#parts
     if (!isValidId(request.transactionalId)) return partitionResults(request.topics, () => 'INVALID_REQUEST')
-    if (request.verifyOnly && !config.verifiesTransactionPartitions)
+    if (request.verifyOnly && !this.#parts.verifiesPartitions())
       return partitionResults(request.topics, () => 'NONE')
     const brokerId = this.findCoordinator(request.transactionalId)
     if (brokerId === config.nodeId) return this.addPartitions(request)
@@ -233,7 +235,7 @@ async function orNull<T>(call: Promise<T>): Promise<T | null> {
   }
 }
 
-function topicSpec(config: BrokerConfig): InternalTopicSpec {
+export function transactionTopicSpec(config: BrokerConfig): InternalTopicSpec {
   return {
     name: TRANSACTION_STATE_TOPIC,
     partitions: config.transactionTopicPartitions,

@@ -4,7 +4,7 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 
 export interface ClusterDescription {
   readonly clusterId: string
-  /** The active controller according to the responding broker; null if there is none. */
+  /** The active controller according to the responding broker; null if there is none. A dedicated one is not in `brokers`. */
   readonly controllerId: number | null
   /** By id, fenced ones included. */
   readonly brokers: readonly BrokerDescription[]

@@ -29,7 +29,11 @@ export async function describeCluster(
   const brokers = answer.brokers
     .map(({ brokerId, host, port, rack, isFenced }) => ({ id: brokerId, host, port, rack, isFenced }))
     .sort((a, b) => a.id - b.id)
-  return { clusterId: answer.clusterId, controllerId: countOrNull(answer.controllerId), brokers }
+  return {
+    clusterId: answer.clusterId,
+    controllerId: countOrNull(answer.dedicatedControllerId) ?? countOrNull(answer.controllerId),
+    brokers,
+  }
 }
 
 export async function describeLogDirs(

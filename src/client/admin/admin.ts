@@ -9,6 +9,8 @@
  * Requests that change something go to the controller (any broker forwards them) and are tried again while it is sure that
  * nothing was done and a later try may succeed (NOT_CONTROLLER, a broker that cannot be reached).
  */
+import * as balance from './admin-balance.ts'
+import type { BalanceOptions, BalancePlan, BalanceStatus } from './admin-balance-types.ts'
 import * as nodes from './admin-cluster.ts'
 import type {
   GroupDescription,
@@ -582,6 +584,31 @@ export class Admin {
   async drainBroker(brokerId: number, options: ValidatingOptions = {}): Promise<DrainProgress> {
     const calls = validation.isRequested(options) ? validation : nodes
     return calls.drainBroker(this.#requests, brokerId, options)
+  }
+
+  /**
+   * What `startBalance` would do. Changes nothing. Kafka does not have the balancer.
+   *
+   * @throws {ClientError} `BROKER_NOT_AVAILABLE`, `INVALID_REPLICATION_FACTOR` (too few brokers), `INVALID_REPLICA_ASSIGNMENT`
+   *   (too few racks), `KAFKA_STORAGE_ERROR` (a full target disk) and others.
+   */
+  async planBalance(options: BalanceOptions = {}): Promise<BalancePlan> {
+    return balance.plan(this.#requests, 'PLAN', options)
+  }
+
+  /** Starts a run, or replans the current one. The controller carries it out. @throws {ClientError} As `planBalance`. */
+  async startBalance(options: BalanceOptions & ValidatingOptions = {}): Promise<BalancePlan> {
+    return balance.plan(this.#requests, validation.isRequested(options) ? 'PLAN' : 'START', options)
+  }
+
+  /** The progress of the current run, or the outcome of the latest. */
+  async describeBalance(options: AdminOptions = {}): Promise<BalanceStatus> {
+    return balance.status(this.#requests, 'DESCRIBE', options)
+  }
+
+  /** Reverts the moves in progress of the current run, if there is one, and then turns continuous balancing off. */
+  async cancelBalance(options: ValidatingOptions = {}): Promise<BalanceStatus> {
+    return balance.status(this.#requests, validation.isRequested(options) ? 'DESCRIBE' : 'CANCEL', options)
   }
 
   /**

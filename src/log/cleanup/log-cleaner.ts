@@ -20,9 +20,9 @@ interface CleanerPorts extends LogPorts {
 
 export interface LogCleanerOptions {
   /** `log.cleaner.dedupe.buffer.size`. */
-  readonly mapBytesMax: number
+  readonly mapBytesMax: () => number
   /** `log.cleaner.io.max.bytes.per.second`, applied to reads. May be Infinity. */
-  readonly bytesPerSecond: number
+  readonly bytesPerSecond: () => number
   /** The time of the `RetentionClock`. */
   readonly nowMs: () => number
   readonly highWatermarkOf: (log: PartitionLog) => number
@@ -74,6 +74,11 @@ export class LogCleaner {
     this.#wake()
   }
 
+  /** Ends the current pause, which was computed for the previous rate. */
+  rateChanged(): void {
+    this.#wake()
+  }
+
   async #dirtiest(
     logs: readonly PartitionLog[],
   ): Promise<{ readonly log: PartitionLog; readonly plan: CompactionPlan } | null> {
@@ -101,7 +106,7 @@ export class LogCleaner {
       await this.#options.saveHighWatermarks()
       const result = await log.compaction.run(plan, this.#options.nowMs(), {
         codecs: this.#codecs,
-        mapBytesMax: this.#options.mapBytesMax,
+        mapBytesMax: this.#options.mapBytesMax(),
         hashKey: this.#randomHashKey(),
         pause: (bytes) => this.#pause(bytes),
       })
@@ -152,7 +157,7 @@ export class LogCleaner {
   /** Always yields to the event loop, so that a long pass does not block requests. */
   async #pause(bytes: number): Promise<void> {
     if (this.#isStopped) return
-    const ms = (bytes / this.#options.bytesPerSecond) * 1000
+    const ms = (bytes / this.#options.bytesPerSecond()) * 1000
     await new Promise<void>((resolve) => {
       const cancel = this.#ports.clock.after(ms, resolve)
       this.#wake = () => {

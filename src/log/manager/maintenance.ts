@@ -47,6 +47,11 @@ export interface MaintenanceHost {
   readonly fail: (cause: FileError) => void
 }
 
+type CleanerOptions = Pick<
+  LogManagerOptions,
+  'cleanerIntervalMs' | 'cleanerMapBytes' | 'cleanerBytesPerSecond'
+>
+
 export class LogMaintenance {
   readonly #ports: LogManagerPorts
   readonly #options: LogManagerOptions
@@ -58,16 +63,19 @@ export class LogMaintenance {
   /** The running cleaner round, which concurrent callers share. */
   #cleaning: Promise<number> | null = null
   #isTrustUnsaved = false
+  #cleanerOptions: CleanerOptions
+  #restartCleanerWait: () => void = () => undefined
 
   constructor(ports: LogManagerPorts, options: LogManagerOptions, host: MaintenanceHost) {
     this.#ports = ports
     this.#options = options
+    this.#cleanerOptions = options
     this.#host = host
     this.#periodic = new PeriodicWork(ports)
     this.#clock = new RetentionClock(ports.clock, host.lastCheckpointMs)
     this.#cleaner = new LogCleaner(ports, {
-      mapBytesMax: options.cleanerMapBytes ?? DEFAULTS.cleanerMapBytes,
-      bytesPerSecond: options.cleanerBytesPerSecond ?? Infinity,
+      mapBytesMax: () => this.#cleanerOptions.cleanerMapBytes ?? DEFAULTS.cleanerMapBytes,
+      bytesPerSecond: () => this.#cleanerOptions.cleanerBytesPerSecond ?? Infinity,
       nowMs: () => this.#clock.nowMs(),
       highWatermarkOf: host.highWatermarkOf,
       saveHighWatermarks: () => this.#saveRecoveryCheckpoints(),
@@ -76,10 +84,13 @@ export class LogMaintenance {
 
   /** Starts the periodic tasks. Call it once. */
   start(): void {
-    const { retentionCheckMs, checkpointMs, cleanerIntervalMs } = this.#options
+    const { retentionCheckMs, checkpointMs } = this.#options
     this.#periodic.every(retentionCheckMs ?? DEFAULTS.retentionCheckMs, () => this.applyRetention())
     this.#periodic.every(checkpointMs ?? DEFAULTS.checkpointMs, () => this.#checkpointDueLogs())
-    this.#periodic.every(cleanerIntervalMs ?? DEFAULTS.cleanerIntervalMs, () => this.compact())
+    this.#restartCleanerWait = this.#periodic.everyAdjustable(
+      () => this.#cleanerOptions.cleanerIntervalMs ?? DEFAULTS.cleanerIntervalMs,
+      () => this.compact(),
+    )
     this.#periodic.every(DIRECTORY_CHECK_MS, () => {
       this.#trustNewBatches()
       return this.#checkDirectory()
@@ -92,6 +103,14 @@ export class LogMaintenance {
     this.#periodic.every(PRODUCER_EXPIRY_MS, async () => {
       for (const log of this.#host.logs()) log.expireProducers()
     })
+  }
+
+  /** The interval and the rate apply at once, the memory from the next pass. */
+  reconfigure(options: CleanerOptions): void {
+    const before = this.#cleanerOptions
+    this.#cleanerOptions = options
+    if (options.cleanerIntervalMs !== before.cleanerIntervalMs) this.#restartCleanerWait()
+    if (options.cleanerBytesPerSecond !== before.cleanerBytesPerSecond) this.#cleaner.rateChanged()
   }
 
   async maintainReserve(): Promise<void> {

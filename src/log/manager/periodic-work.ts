@@ -19,28 +19,47 @@ export class PeriodicWork {
 
   /** Runs `work` repeatedly, `intervalMs` after the end of the previous run. */
   every(intervalMs: number, work: () => Promise<unknown>): void {
-    this.once(intervalMs, async () => {
-      try {
-        await work()
-      } catch (error) {
-        this.#logger.error('Cannot complete periodic log maintenance; retrying later', {
-          event: 'log.periodic_task_failed',
-          error: error as Error,
-        })
-      }
-      this.every(intervalMs, work)
-    })
+    this.everyAdjustable(() => intervalMs, work)
+  }
+
+  /** As `every`, with an interval that can change. @returns A function that restarts the current wait. */
+  everyAdjustable(intervalMs: () => number, work: () => Promise<unknown>): () => void {
+    let cancel: Cancel | null = null
+    const schedule = (): void => {
+      cancel = this.once(intervalMs(), async () => {
+        cancel = null
+        try {
+          await work()
+        } catch (error) {
+          this.#logger.error('Cannot complete periodic log maintenance; retrying later', {
+            event: 'log.periodic_task_failed',
+            error: error as Error,
+          })
+        }
+        schedule()
+      })
+    }
+    schedule()
+    return () => {
+      if (cancel === null) return
+      cancel()
+      schedule()
+    }
   }
 
   /** Runs `task`, which must not reject, after `delayMs`. */
-  once(delayMs: number, task: () => Promise<void>): void {
-    if (this.#isStopped) return
+  once(delayMs: number, task: () => Promise<void>): Cancel {
+    if (this.#isStopped) return () => undefined
     const cancel = this.#clock.after(delayMs, () => {
       this.#timers.delete(cancel)
       const running = task().finally(() => this.#running.delete(running))
       this.#running.add(running)
     })
     this.#timers.add(cancel)
+    return () => {
+      this.#timers.delete(cancel)
+      cancel()
+    }
   }
 
   stop(): void {

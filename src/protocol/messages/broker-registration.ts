@@ -4,6 +4,7 @@
  * v2 data directories (KIP-858) · v3 epoch before a clean shutdown (KIP-966) · v4 features whose lowest level is 0. Version
  * 4 is the only one here: all brokers of a cluster speak it.
  */
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int64, message, string, struct, uint16, uuid } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
 
@@ -33,6 +34,8 @@ export const BrokerRegistrationRequest = message(
     isMigratingZkBroker: bool({ versions: '1+', fallback: false }),
     logDirs: array(uuid(), { versions: '2+', ignorable: true }),
     previousBrokerEpoch: int64({ versions: '3+', ignorable: true, fallback: -1 }), // -1: it did not stop cleanly
+    // Ours: the node has no broker role. It sends no listeners, so a release without this field rejects it.
+    isDedicatedController: bool({ tag: OWN_TAG_FIRST, fallback: false }),
   },
 )
 export type BrokerRegistrationRequest = Infer<typeof BrokerRegistrationRequest>

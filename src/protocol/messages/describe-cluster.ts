@@ -3,6 +3,7 @@
  *
  * v1 asks for brokers or for controllers (KIP-919) · v2 fenced brokers (KIP-1073)
  */
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
 import type { Infer, InferInput } from '../schema/fields.ts'
 import { OPERATIONS_NOT_ASKED } from './metadata.ts'
@@ -38,6 +39,8 @@ export const DescribeClusterResponse = message(
       }),
     ),
     clusterAuthorizedOperations: int32({ fallback: OPERATIONS_NOT_ASKED }), // a bit set
+    // Ours: the active controller, if it is no broker and `controllerId` therefore names another node.
+    dedicatedControllerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
   },
 )
 export type DescribeClusterResponse = Infer<typeof DescribeClusterResponse>

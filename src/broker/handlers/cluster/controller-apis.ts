@@ -1,5 +1,6 @@
 /** Declarations of the cluster APIs that the controller handles. */
 import type { ClientApiName } from '../../../protocol/apis.ts'
+import { BalanceAction } from '../../../protocol/messages/balance-cluster.ts'
 import type { OperationName } from '../../../security/acl.ts'
 import type { ControllerApi } from '../../cluster/controller-gateway.ts'
 import { anyBroker } from '../api-declaration.ts'
@@ -26,6 +27,10 @@ export const controllerApis = {
   RemoveRaftVoter: controllerApi('RemoveRaftVoter', 'ALTER'),
   UpdateFeatures: controllerApi('UpdateFeatures', 'ALTER'),
   UnregisterBroker: controllerApi('UnregisterBroker', 'ALTER'),
+  BalanceCluster: anyBroker<'BalanceCluster'>((call, request, next) => {
+    const isRead = request.action === BalanceAction.DESCRIBE || request.action === BalanceAction.PLAN
+    return onController('BalanceCluster', isRead ? 'DESCRIBE' : 'ALTER')(call, request, next)
+  }, askController('BalanceCluster')),
   DrainBroker: controllerApi('DrainBroker', 'ALTER'),
   CreateRestorePoint: controllerApi('CreateRestorePoint', 'ALTER'),
   RestoreFromBucket: controllerApi('RestoreFromBucket', 'ALTER'),

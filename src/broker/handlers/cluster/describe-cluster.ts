@@ -1,6 +1,6 @@
 /**
  * DescribeCluster (API key 60): the brokers of the cluster and its id (KIP-700), fenced ones on request (KIP-1073).
- * Controllers have no listeners of their own here, so only brokers can be asked for.
+ * Only brokers can be asked for.
  */
 import type {
   DescribeClusterRequest,
@@ -11,6 +11,7 @@ import { findClientAddress } from '../../config/client-addresses.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { CLUSTER_OPERATIONS } from '../authorized-operations.ts'
 import { anyBroker } from '../api-declaration.ts'
+import { advertisedControllerId } from '../controller-requests.ts'
 import { clusterOperations } from './cluster-rules.ts'
 
 const BROKERS = 1
@@ -27,6 +28,7 @@ export function handleDescribeCluster(
   request: DescribeClusterRequest,
   context: RequestContext,
 ): DescribeClusterResponseInput {
+  const { leaderId } = services.controller
   const isForBrokers = request.endpointType === BROKERS
   const brokers = [...services.image().brokers.values()].sort((a, b) => a.id - b.id)
   const error =
@@ -38,7 +40,10 @@ export function handleDescribeCluster(
       : `Cannot describe endpoint type ${request.endpointType}: this listener serves type ${BROKERS} (brokers)`,
     endpointType: request.endpointType,
     clusterId: services.clusterId,
-    controllerId: services.controller.leaderId ?? services.config.nodeId,
+    controllerId: advertisedControllerId(services),
+    ...(leaderId !== null && services.image().dedicatedControllers.includes(leaderId)
+      ? { dedicatedControllerId: leaderId }
+      : {}),
     brokers: !isForBrokers
       ? []
       : brokers.flatMap((broker) => {

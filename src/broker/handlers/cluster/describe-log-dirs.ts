@@ -36,7 +36,7 @@ export const describeLogDirsApi: ApiDeclaration<'DescribeLogDirs'> = {
   },
 }
 
-async function handleDescribeLogDirs(
+export async function handleDescribeLogDirs(
   services: BrokerServices,
   request: DescribeLogDirsRequest,
 ): Promise<DescribeLogDirsResponseInput> {

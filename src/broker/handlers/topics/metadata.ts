@@ -22,6 +22,7 @@ import type { BrokerServices, RequestContext } from '../../services.ts'
 import { CLUSTER_OPERATIONS, TOPIC_OPERATIONS } from '../authorized-operations.ts'
 import { namedOnce } from '../named-once.ts'
 import { auditChanges, isAudited } from '../change-audit.ts'
+import { advertisedControllerId } from '../controller-requests.ts'
 
 type Request = RequestOf<'Metadata'>
 type Response = ResponseInputOf<'Metadata'>
@@ -68,12 +69,12 @@ export function clusterFields(
   services: BrokerServices,
   context: RequestContext,
 ): Pick<Response, 'brokers' | 'clusterId' | 'controllerId'> {
-  const { clusterId, config, controller } = services
+  const { clusterId, config } = services
   const brokers = liveBrokers(services.image()).flatMap((broker) => {
     const address = findClientAddress(config, context, broker)
     return address === null ? [] : [{ nodeId: broker.id, ...address, rack: broker.rack }]
   })
-  return { brokers, clusterId, controllerId: controller.leaderId ?? config.nodeId }
+  return { brokers, clusterId, controllerId: advertisedControllerId(services) }
 }
 
 export function asksForAllTopics({ topics }: Request, { apiVersion }: RequestContext): boolean {

@@ -1,0 +1,39 @@
+/** The metadata of the balancer and of dedicated controllers. Both records need feature level 3. */
+import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../protocol/schema/fields.ts'
+import type { Infer } from '../protocol/schema/fields.ts'
+
+/** Replaces the state of the balancer's latest run. The rest of the plan is not stored: a new controller plans again. */
+export const BalanceRunRecord = message(
+  'BalanceRunRecord',
+  { versions: '0', flexible: '0+' },
+  {
+    state: int8(), // an index of BALANCE_STATES
+    reason: string({ nullable: '0+' }), // of a failure
+    excludedBrokers: array(int32()), // those that this run has excluded
+    minReplicationFactor: int16(),
+    allowSharedRacks: bool(),
+    throttleBytesPerSecond: int64(), // 0: the setting
+    totalCount: int32(),
+    totalBytes: int64(),
+    doneCount: int32(),
+    doneBytes: int64(),
+    moves: array(
+      struct({
+        topicId: uuid(),
+        partitionId: int32(),
+        from: array(int32()),
+        to: array(int32()),
+        sizeBytes: int64(),
+      }),
+    ), // the reassignments in progress that the run has started
+  },
+)
+
+export type BalanceRun = Readonly<Infer<typeof BalanceRunRecord>>
+
+/** A node runs without the broker role, until it registers as a broker. */
+export const DedicatedControllerRecord = message(
+  'DedicatedControllerRecord',
+  { versions: '0', flexible: '0+' },
+  { nodeId: int32() },
+)

@@ -1,0 +1,26 @@
+/**
+ * Paces the copy of one partition for the balancer. Only the backlog counts toward the broker's rate: if new records did
+ * too, the copy of a partition that is written faster than the rate would never end.
+ */
+import type { RateLimiter } from './rate-limiter.ts'
+
+export class MoveThrottle {
+  readonly limiter: RateLimiter
+  /** The leader's, at the last response with records. */
+  #highWatermark: number | null = null
+  /** Offsets by which the leader has advanced, and that no fetch has used up. */
+  #freeOffsets = 0
+
+  constructor(limiter: RateLimiter) {
+    this.limiter = limiter
+  }
+
+  /** Counts a response whose `bytes` have advanced this replica by `offsetCount`. */
+  take(bytes: number, offsetCount: number, highWatermark: number): void {
+    this.#freeOffsets += Math.max(0, highWatermark - (this.#highWatermark ?? highWatermark))
+    this.#highWatermark = highWatermark
+    const free = Math.max(0, Math.min(offsetCount, this.#freeOffsets))
+    this.#freeOffsets -= free
+    this.limiter.take(free === 0 ? bytes : bytes * (1 - free / offsetCount))
+  }
+}
