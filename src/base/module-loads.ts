@@ -1,0 +1,16 @@
+/** Tracks dynamic imports, which take real time. A simulation holds virtual time while one is pending, so that its runs repeat. */
+
+let pendingCount = 0
+
+export async function loadModule<T>(load: () => Promise<T>): Promise<T> {
+  pendingCount++
+  try {
+    return await load()
+  } finally {
+    pendingCount--
+  }
+}
+
+export function isLoadingModule(): boolean {
+  return pendingCount > 0
+}

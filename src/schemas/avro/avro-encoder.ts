@@ -1,0 +1,231 @@
+/** Writes Avro's binary encoding (Avro specification 1.12). Data plane: a schema becomes a tree of closures once. */
+import { getProperty, isList, isObject } from '../core/exact-json.ts'
+import type { Encode } from '../core/format.ts'
+import { quote, SchemaFault, within } from '../core/schema-fault.ts'
+import { ValueWriter } from '../core/value-writer.ts'
+import {
+  deeper,
+  fromLatin1,
+  INT32,
+  INT64,
+  isReal,
+  mismatch,
+  toBytes,
+  toInteger,
+  toReal,
+} from '../core/values.ts'
+import type { ValueStyle } from '../core/values.ts'
+import { typeName } from './avro-schema.ts'
+import type { AvroField, AvroRecord, AvroType, AvroUnion } from './avro-schema.ts'
+import { decimalScale, isWrapped, shapeOf, toDecimal } from './avro-values.ts'
+
+type Write = (writer: ValueWriter, value: unknown, depth: number) => void
+
+/** The form of defaults in a schema: bytes are ISO 8859-1, and unions are never wrapped. */
+const DEFAULTS: ValueStyle = { isJson: true, usesBigInt: false }
+/** Defaults of records that are filled from further defaults can double with each level. */
+const DEFAULT_STEPS_MAX = 100_000
+
+export function avroEncoder(type: AvroType, style: ValueStyle): Encode {
+  const write = new Encoders(style).of(type)
+  return (writer, value) => write(writer, value, 0)
+}
+
+export function encodeDefault({ type, json }: AvroField): Uint8Array {
+  const writer = new ValueWriter()
+  new Encoders(DEFAULTS).of(type)(writer, json['default'], 0)
+  return writer.toBytes()
+}
+
+class Encoders {
+  readonly #style: ValueStyle
+  readonly #records = new Map<AvroRecord, Write>()
+  #stepCount = 0
+
+  constructor(style: ValueStyle) {
+    this.#style = style
+  }
+
+  of(type: AvroType): Write {
+    const style = this.#style
+    switch (type.kind) {
+      case 'null':
+        return (_writer, value) => {
+          if (value !== null) throw mismatch('null', value)
+        }
+      case 'boolean':
+        return (writer, value) => {
+          if (typeof value !== 'boolean') throw mismatch('a boolean', value)
+          writer.varint(value ? 1 : 0)
+        }
+      case 'int':
+        return (writer, value) => writer.zigzag(toInteger(value, INT32, 'an int'))
+      case 'long':
+        return (writer, value) => writer.zigzag(toInteger(value, INT64, 'a long'))
+      case 'float':
+        return (writer, value) => writer.float(toReal(value, style))
+      case 'double':
+        return (writer, value) => writer.double(toReal(value, style))
+      case 'string':
+        return (writer, value) => {
+          if (typeof value !== 'string') throw mismatch('a string', value)
+          writer.text(value, true)
+        }
+      case 'bytes':
+      case 'fixed':
+        return this.#bytes(type)
+      case 'enum': {
+        const indexes = new Map<unknown, number>(type.symbols.map((symbol, index) => [symbol, index]))
+        return (writer, value) => {
+          const index = indexes.get(value)
+          if (index === undefined) throw mismatch(`a symbol of ${type.name}`, value)
+          writer.zigzag(index)
+        }
+      }
+      case 'array':
+      case 'map':
+        return collection(type.kind === 'map', this.of(type.items))
+      case 'union':
+        return this.#union(type)
+      case 'record':
+        return this.#records.get(type) ?? this.#record(type)
+    }
+  }
+
+  #bytes(type: AvroType): Write {
+    const style = this.#style
+    const scale = decimalScale(type, style)
+    return (writer, value) => {
+      let bytes: Uint8Array
+      if (style === DEFAULTS) {
+        if (typeof value !== 'string') throw mismatch('a string', value)
+        bytes = fromLatin1(value)
+      } else bytes = scale === null ? toBytes(value, style) : toDecimal(value, type, scale)
+      if (type.kind !== 'fixed') writer.zigzag(bytes.length)
+      else if (bytes.length !== type.size) throw mismatch(`${type.size} bytes`, bytes)
+      writer.raw(bytes)
+    }
+  }
+
+  #record(type: AvroRecord): Write {
+    const style = this.#style
+    const names = new Set(type.fields.map(({ name }) => name))
+    // On first use, which ends the recursion of recursive types.
+    let fields:
+      | {
+          readonly field: AvroField
+          readonly write: Write
+          readonly isInherited: boolean
+          fallback?: Uint8Array
+        }[]
+      | undefined
+    const write: Write = (writer, value, depth) => {
+      if (!isObject(value)) throw mismatch(`an object for ${type.name}`, value)
+      fields ??= type.fields.map((field) => ({
+        field,
+        write: this.of(field.type),
+        isInherited: field.name in Object.prototype,
+      }))
+      if (style === DEFAULTS) {
+        this.#stepCount += 1 + fields.length
+        if (this.#stepCount > DEFAULT_STEPS_MAX) throw new SchemaFault('', 'the default is too large')
+      } else
+        // A misspelled field would be lost without a trace.
+        for (const key in value)
+          if (!names.has(key) && value[key] !== undefined && typeof value[key] !== 'function')
+            throw new SchemaFault('', `${type.name} has no field ${quote(key)}`)
+      const inner = deeper(depth)
+      for (const one of fields) {
+        const { name, json } = one.field
+        try {
+          const given = one.isInherited ? getProperty(value, name) : value[name]
+          if (given !== undefined) one.write(writer, given, inner)
+          else if (json['default'] === undefined)
+            throw new SchemaFault('', 'the field is missing and has no default')
+          else if (style === DEFAULTS) one.write(writer, json['default'], inner)
+          else writer.raw((one.fallback ??= encodeDefault(one.field)))
+        } catch (error) {
+          throw within(name, error)
+        }
+      }
+    }
+    this.#records.set(type, write)
+    return write
+  }
+
+  /** A value is wrapped, or goes to the first branch that accepts it. */
+  #union(type: AvroUnion): Write {
+    const style = this.#style
+    const branches = type.branches.map((branch, index) => ({
+      index,
+      name: typeName(branch),
+      shape: shapeOf(branch, style),
+      write: this.of(branch),
+    }))
+    const byName = new Map(branches.map((branch) => [branch.name, branch]))
+    const mustWrap = isWrapped(type, style)
+    /** Whether an object with this one key can only be a wrapper, as in Avro's own JSON encoding. */
+    const isWrapper = (key: string): boolean =>
+      mustWrap ||
+      !type.branches.some(
+        (one) => one.kind === 'map' || (one.kind === 'record' && one.fields.some(({ name }) => name === key)),
+      )
+    const hasStrings = branches.some(({ shape }) => shape === 'string')
+    const expected = `one of ${branches.map(({ name }) => name).join(', ')}`
+    const objectCount = branches.filter(({ shape }) => shape === 'object').length
+    return (writer, value, depth) => {
+      const shape = !hasStrings && isReal(value, style) ? 'number' : shapeOfValue(value)
+      if (style !== DEFAULTS && isObject(value)) {
+        const keys = Object.keys(value)
+        const branch = keys.length === 1 ? byName.get(keys[0]!) : undefined
+        if (branch !== undefined && isWrapper(branch.name)) {
+          writer.zigzag(branch.index)
+          branch.write(writer, value[branch.name], depth)
+          return
+        }
+        // Trying each record at each level would take exponential time.
+        if (objectCount > 1) throw mismatch(`an object whose only key is ${expected}`, value)
+      }
+      if (style === DEFAULTS && ++this.#stepCount > DEFAULT_STEPS_MAX)
+        throw new SchemaFault('', 'the default is too large')
+      const start = writer.position
+      let fault: SchemaFault | undefined
+      for (const branch of branches) {
+        if (branch.shape !== shape) continue
+        try {
+          writer.zigzag(branch.index)
+          branch.write(writer, value, depth)
+          return
+        } catch (error) {
+          if (!(error instanceof SchemaFault)) throw error
+          fault ??= error
+          writer.position = start
+        }
+      }
+      throw fault ?? mismatch(expected, value)
+    }
+  }
+}
+
+function shapeOfValue(value: unknown): string {
+  if (typeof value !== 'object') return typeof value === 'bigint' ? 'number' : typeof value
+  return value === null ? 'null' : isList(value) ? 'array' : value instanceof Uint8Array ? 'bytes' : 'object'
+}
+
+function collection(isMap: boolean, write: Write): Write {
+  return (writer, value, depth) => {
+    const keys = isMap && isObject(value) && !(value instanceof Map) ? Object.keys(value) : null
+    const items = keys !== null ? Object.values(value as object) : !isMap && isList(value) ? value : null
+    if (items === null) throw mismatch(isMap ? 'a plain object' : 'an array', value)
+    if (items.length > 0) writer.zigzag(items.length)
+    for (let index = 0; index < items.length; index++) {
+      try {
+        if (keys !== null) writer.text(keys[index]!, true)
+        write(writer, items[index], depth)
+      } catch (error) {
+        throw within(`[${quote(keys?.[index] ?? index)}]`, error)
+      }
+    }
+    writer.zigzag(0)
+  }
+}

@@ -1,0 +1,81 @@
+/** Prints an Avro schema without what does not change its meaning: white space, repeated namespaces and `{"type":"int"}` for `"int"`. */
+import { stringifyJson } from '../core/exact-json.ts'
+import type { JsonObject } from '../core/exact-json.ts'
+import { splitName } from './avro-schema.ts'
+import type { AvroField, AvroNamed, AvroSchema, AvroType } from './avro-schema.ts'
+
+/** @param normalizes - Also sorts aliases and custom attributes. */
+export function printAvro({ root, imported }: AvroSchema, normalizes: boolean): string {
+  const printed = new Set<AvroNamed>(imported)
+
+  /** The attributes of the specification in a fixed order, then the others. */
+  function object(known: JsonObject, json: JsonObject): string {
+    const others = Object.entries(json).filter(([key]) => !Object.hasOwn(known, key))
+    if (normalizes) others.sort(([a], [b]) => (a < b ? -1 : 1))
+    const members = [
+      ...Object.entries(known).flatMap(([key, text]) => (typeof text === 'string' ? `"${key}":${text}` : [])),
+      ...others.map(([key, item]) => `${JSON.stringify(key)}:${value(item)!}`),
+    ]
+    return `{${members.join(',')}}`
+  }
+  function value(item: unknown): string | undefined {
+    return item === undefined ? undefined : stringifyJson(item, { sortsKeys: normalizes })
+  }
+  function aliases(names: readonly string[]): string | undefined {
+    return names.length === 0 ? undefined : value(normalizes ? names.toSorted() : names)
+  }
+  function field({ name, type, aliases: names, json }: AvroField, namespace: string): string {
+    const known = {
+      name: value(name),
+      type: print(type, namespace),
+      doc: value(json['doc']),
+      default: value(json['default']),
+      order: json['order'] === 'ascending' ? undefined : value(json['order']),
+      aliases: aliases(names),
+    }
+    return object(known, json)
+  }
+  function named(type: AvroNamed, outer: string): string {
+    const { namespace, name } = splitName(type.name)
+    if (printed.has(type)) return JSON.stringify(relative(type.name, outer))
+    printed.add(type)
+    const known = {
+      type: value(type.json['type']),
+      name: value(name),
+      namespace: namespace === outer ? undefined : value(namespace),
+      doc: value(type.json['doc']),
+      ...(type.kind === 'record' && {
+        fields: `[${type.fields.map((one) => field(one, namespace)).join(',')}]`,
+      }),
+      ...(type.kind === 'enum' && { symbols: value(type.symbols), default: value(type.json['default']) }),
+      ...(type.kind === 'fixed' && { size: value(type.size) }),
+      aliases: aliases(
+        type.aliases.map((alias) =>
+          namespace !== '' && !alias.includes('.') ? `.${alias}` : relative(alias, namespace),
+        ),
+      ),
+    }
+    return object(known, type.json)
+  }
+  function print(type: AvroType, namespace: string): string {
+    if ('name' in type) return named(type, namespace)
+    if (type.kind === 'union') return `[${type.branches.map((branch) => print(branch, namespace)).join(',')}]`
+    const kind = `"${type.kind}"`
+    if ('items' in type)
+      return object(
+        { type: kind, [type.kind === 'map' ? 'values' : 'items']: print(type.items, namespace) },
+        type.json,
+      )
+    return Object.keys(type.json).length <= 1 ? kind : object({ type: kind }, type.json)
+  }
+
+  return print(root, '')
+}
+
+/** The short name of a type such as `a.string` would mean the primitive. */
+function relative(fullName: string, outer: string): string {
+  const { namespace, name } = splitName(fullName)
+  return namespace === outer && !/^(null|boolean|int|long|float|double|bytes|string)$/.test(name)
+    ? name
+    : fullName
+}

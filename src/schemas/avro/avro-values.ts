@@ -1,0 +1,63 @@
+/** How Avro's unions and decimals appear in JavaScript and JSON. */
+import { mismatch } from '../core/values.ts'
+import type { ValueStyle } from '../core/values.ts'
+import type { AvroType, AvroUnion } from './avro-schema.ts'
+
+/** Converting between digits and bytes takes quadratic time. Longer decimals stay bytes. */
+const DECIMAL_DIGITS_MAX = 1000
+
+/** If two branches have the same JavaScript type, a value other than null is wrapped as `{ [branch name]: value }`, as in `avsc`. */
+export function isWrapped({ branches }: AvroUnion, style: ValueStyle): boolean {
+  return new Set(branches.map((branch) => shapeOf(branch, style))).size < branches.length
+}
+
+export function shapeOf({ kind }: AvroType, style: ValueStyle): string {
+  if (kind === 'int' || kind === 'long' || kind === 'float' || kind === 'double') return 'number'
+  if (kind === 'bytes' || kind === 'fixed') return style.isJson ? 'string' : 'bytes'
+  if (kind === 'record' || kind === 'map') return 'object'
+  return kind === 'enum' ? 'string' : kind
+}
+
+/** The scale of a decimal, which JSON shows as a string of digits. Null for other types. */
+export function decimalScale({ json }: AvroType, style: ValueStyle): number | null {
+  const { logicalType, precision, scale = 0 } = json
+  if (
+    !style.isJson ||
+    logicalType !== 'decimal' ||
+    typeof precision !== 'number' ||
+    typeof scale !== 'number'
+  )
+    return null
+  return Number.isInteger(scale) && scale >= 0 && scale <= precision && precision <= DECIMAL_DIGITS_MAX
+    ? scale
+    : null
+}
+
+/** @param bytes - The unscaled value in big-endian two's complement. */
+export function fromDecimal(bytes: Uint8Array, scale: number): string {
+  if (bytes.length > DECIMAL_DIGITS_MAX) throw mismatch('a decimal', bytes)
+  const value = BigInt.asIntN(
+    8 * bytes.length,
+    bytes.reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n),
+  )
+  const digits = String(value < 0n ? -value : value).padStart(scale + 1, '0')
+  return (
+    (value < 0n ? '-' : '') + (scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`)
+  )
+}
+
+export function toDecimal(value: unknown, type: AvroType, scale: number): Uint8Array {
+  const precision = Number(type.json['precision'])
+  const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint'
+  const [, sign, whole, fraction = ''] = /^(-?)(\d+)(?:\.(\d+))?$/.exec(isScalar ? String(value) : '') ?? []
+  const digits = `${whole ?? ''}${fraction.padEnd(scale, '0')}`.replace(/^0+(?=\d)/, '')
+  if (whole === undefined || fraction.length > scale || digits.length > precision)
+    throw mismatch(`a decimal of at most ${precision} digits, ${scale} of them after the point`, value)
+  const unscaled = BigInt(sign! + digits)
+  let size = 1
+  while (BigInt.asIntN(8 * size, unscaled) !== unscaled) size++
+  if (type.kind === 'fixed') size = Math.max(size, Math.min(type.size, DECIMAL_DIGITS_MAX))
+  return Uint8Array.from({ length: size }, (_, index) =>
+    Number(BigInt.asUintN(8, unscaled >> BigInt(8 * (size - 1 - index)))),
+  )
+}

@@ -1,0 +1,137 @@
+/** JSON that keeps 64-bit integers, bounds its depth and reports the line and column of an error. `JSON.parse` does none of these. */
+import { quote, SchemaFault } from './schema-fault.ts'
+
+export type JsonObject = Readonly<Record<string, unknown>>
+
+const SPACE = /[ \t\r\n]*/y
+const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y
+/** Longer integers become doubles, because parsing a bigint takes quadratic time. */
+const EXACT_INTEGER = /^-?\d{16,80}$/
+
+export function isObject(value: unknown): value is JsonObject {
+  return (
+    typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array)
+  )
+}
+
+export function isList(value: unknown): value is readonly unknown[] {
+  return Array.isArray(value)
+}
+
+/** Also for the key `__proto__`, which an assignment would take for the prototype. */
+export function setProperty(object: Record<string, unknown>, key: string, value: unknown): void {
+  if (key !== '__proto__') object[key] = value
+  else Object.defineProperty(object, key, { value, enumerable: true, writable: true, configurable: true })
+}
+
+/** Reads a property that may have the name of a member of `Object.prototype`. Getters of classes count. */
+export function getProperty(object: JsonObject, key: string): unknown {
+  return key in Object.prototype && !Object.hasOwn(object, key) ? undefined : object[key]
+}
+
+/** Integers beyond 2^53 become bigints. @throws {SchemaFault} */
+export function parseJson(text: string, depthMax: number): unknown {
+  let position = 0
+
+  function fail(reason: string): never {
+    const before = text.slice(0, position)
+    throw new SchemaFault(
+      `line ${before.split('\n').length}, column ${position - before.lastIndexOf('\n')}`,
+      reason,
+    )
+  }
+  function expected(what: string): never {
+    fail(
+      `invalid JSON: expected ${what}, found ${position < text.length ? quote(text[position]) : 'the end'}`,
+    )
+  }
+  function peek(): string | undefined {
+    SPACE.lastIndex = position
+    SPACE.test(text)
+    position = SPACE.lastIndex
+    return text[position]
+  }
+  function take(character: string): boolean {
+    if (peek() !== character) return false
+    position++
+    return true
+  }
+  function string(): string {
+    if (peek() !== '"') expected('a string')
+    let end = position + 1
+    while (end < text.length && text[end] !== '"') end += text[end] === '\\' ? 2 : 1
+    try {
+      const parsed = JSON.parse(text.slice(position, end + 1)) as string
+      position = end + 1
+      return parsed
+    } catch {
+      fail('invalid JSON: the string has a control character, an unknown escape or no end')
+    }
+  }
+  function scalar(): unknown {
+    SCALAR.lastIndex = position
+    const [token] = SCALAR.exec(text) ?? expected('a value')
+    const parsed: unknown = JSON.parse(token)
+    if (parsed === Infinity || parsed === -Infinity) fail('the number is too large')
+    position += token.length
+    return !Number.isSafeInteger(parsed) && EXACT_INTEGER.test(token) ? BigInt(token) : parsed
+  }
+  function value(depth: number): unknown {
+    const first = peek()
+    if (first === '"') return string()
+    if (first !== '[' && first !== '{') return scalar()
+    if (depth === depthMax) fail(`it is nested more than ${depthMax} levels deep`)
+    position++
+    if (first === '[') {
+      const items: unknown[] = []
+      if (take(']')) return items
+      do items.push(value(depth + 1))
+      while (take(','))
+      return take(']') ? items : expected('"," or "]"')
+    }
+    const object: Record<string, unknown> = {}
+    if (take('}')) return object
+    do {
+      const key = string()
+      if (!take(':')) expected('":"')
+      setProperty(object, key, value(depth + 1))
+    } while (take(','))
+    return take('}') ? object : expected('"," or "}"')
+  }
+
+  const parsed = value(0)
+  return peek() === undefined ? parsed : expected('the end')
+}
+
+export interface JsonLayout {
+  readonly sortsKeys?: boolean
+  /** Default: everything on one line. */
+  readonly isIndented?: boolean
+}
+
+/** As `JSON.stringify`, with bigints as their digits. */
+export function stringifyJson(value: unknown, layout: JsonLayout = {}, margin = '\n'): string {
+  if (typeof value === 'bigint') return String(value)
+  if (value === undefined) return 'null'
+  if (typeof value !== 'object' || value === null) return JSON.stringify(value)
+  if ('toJSON' in value && typeof value.toJSON === 'function') return JSON.stringify(value)
+  const inner = `${margin}  `
+  const enclose = (open: string, parts: readonly string[], close: string): string =>
+    layout.isIndented === true && parts.length > 0
+      ? open + inner + parts.join(`,${inner}`) + margin + close
+      : open + parts.join(',') + close
+  if (isList(value))
+    return enclose(
+      '[',
+      Array.from(value, (item) => stringifyJson(item, layout, inner)),
+      ']',
+    )
+  const entries = Object.entries(value).filter(([, item]) => item !== undefined)
+  if (layout.sortsKeys === true) entries.sort(([a], [b]) => (a < b ? -1 : 1))
+  const colon = layout.isIndented === true ? ': ' : ':'
+  return enclose(
+    '{',
+    entries.map(([key, item]) => JSON.stringify(key) + colon + stringifyJson(item, layout, inner)),
+    '}',
+  )
+}

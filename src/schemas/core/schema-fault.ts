@@ -1,0 +1,51 @@
+/** The error of parsers and codecs. */
+
+/** Messages quote names that the client chose. */
+const QUOTE_LENGTH_MAX = 120
+
+/** An invalid schema or value. The message is the place and the cause; the caller adds what it attempted. */
+export class SchemaFault extends Error {
+  override readonly name = 'SchemaFault'
+  readonly place: string
+  readonly reason: string
+
+  constructor(place: string, reason: string) {
+    super(place === '' ? reason : `at ${shorten(place)}: ${reason}`)
+    this.place = place
+    this.reason = reason
+  }
+}
+
+/** Adds a step to the place of a fault while the stack unwinds, so that valid values pay nothing for paths. */
+export function within(step: string, error: unknown): unknown {
+  if (!(error instanceof SchemaFault)) return error
+  const { place, reason } = error
+  return new SchemaFault(place === '' || place.startsWith('[') ? step + place : `${step}.${place}`, reason)
+}
+
+/** Names the referenced schema in which a fault lies. */
+export function inImport<T>(name: string, parse: () => T): T {
+  try {
+    return parse()
+  } catch (error) {
+    if (!(error instanceof SchemaFault)) throw error
+    throw new SchemaFault('', `in reference ${quote(name)}, ${error.message}`)
+  }
+}
+
+/** A short description of any value. */
+export function quote(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(shorten(value))
+  if (value === undefined) return 'nothing'
+  if (value instanceof Uint8Array) return `${value.length} bytes`
+  if (Array.isArray(value)) return 'an array'
+  if (typeof value === 'number' || typeof value === 'bigint' || typeof value === 'boolean')
+    return String(value)
+  return value === null ? 'null' : typeof value === 'object' ? 'an object' : `a ${typeof value}`
+}
+
+/** Keeps both ends, which say the most about a path. */
+export function shorten(text: string): string {
+  if (text.length <= 2 * QUOTE_LENGTH_MAX) return text
+  return `${text.slice(0, QUOTE_LENGTH_MAX)}…${text.slice(-QUOTE_LENGTH_MAX)}`
+}

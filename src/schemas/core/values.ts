@@ -1,0 +1,108 @@
+/** The JavaScript and JSON forms of the scalars that Avro and Protobuf share. */
+import { VALUE_DEPTH_MAX } from './limits.ts'
+import { quote, SchemaFault } from './schema-fault.ts'
+
+export interface ValueStyle {
+  /** The values are those of a JSON text: bytes are base64, and `NaN` and `Infinity` are strings. */
+  readonly isJson: boolean
+  /** 64-bit integers are always bigints, not only beyond 2^53. */
+  readonly usesBigInt: boolean
+}
+
+export interface IntegerRange {
+  readonly min: number
+  /** Excluded; a power of two, so it is exact. */
+  readonly end: number
+}
+
+export const INT32: IntegerRange = { min: -(2 ** 31), end: 2 ** 31 }
+export const UINT32: IntegerRange = { min: 0, end: 2 ** 32 }
+export const INT64: IntegerRange = { min: -(2 ** 63), end: 2 ** 63 }
+export const UINT64: IntegerRange = { min: 0, end: 2 ** 64 }
+
+const NON_FINITE: readonly unknown[] = ['NaN', 'Infinity', '-Infinity']
+
+export function mismatch(expected: string, value: unknown): SchemaFault {
+  return new SchemaFault('', `expected ${expected}, found ${quote(value)}`)
+}
+
+export function narrow(value: bigint): number | bigint {
+  const number = Number(value)
+  return Number.isSafeInteger(number) ? number : value
+}
+
+/** A number beyond 2^53 is refused: it has lost digits already. */
+export function isInteger(value: unknown, { min, end }: IntegerRange): value is number | bigint {
+  const isExact = typeof value === 'bigint' || (typeof value === 'number' && Number.isSafeInteger(value))
+  return isExact && value >= min && value < end
+}
+
+export function toInteger(value: unknown, range: IntegerRange, type: string): number | bigint {
+  if (isInteger(value, range)) return value
+  const needsBigInt = range.end > 2 ** 53 && Number.isInteger(value) && !Number.isSafeInteger(value)
+  throw mismatch(needsBigInt ? `${type} (beyond 2^53, as a bigint)` : type, value)
+}
+
+export function isReal(value: unknown, style: ValueStyle): boolean {
+  return (
+    typeof value === 'number' || (style.isJson && (typeof value === 'bigint' || NON_FINITE.includes(value)))
+  )
+}
+
+export function toReal(value: unknown, style: ValueStyle): number {
+  if (isReal(value, style)) return Number(value)
+  throw mismatch('a number', value)
+}
+
+/** In JSON, a 32-bit float gets the shortest decimal that converts back to it: 0.1, not 0.10000000149011612. */
+export function fromReal(value: number, style: ValueStyle, isFloat: boolean): number | string {
+  if (!style.isJson) return value
+  if (!Number.isFinite(value)) return String(value)
+  for (let digits = 1; isFloat && digits <= 9; digits++) {
+    const short = Number(value.toPrecision(digits))
+    if (Math.fround(short) === value) return short
+  }
+  return value
+}
+
+export function toBytes(value: unknown, style: ValueStyle): Uint8Array {
+  if (value instanceof Uint8Array) return value
+  const bytes = style.isJson && typeof value === 'string' ? fromBase64(value) : null
+  if (bytes === null) throw mismatch(style.isJson ? 'bytes in base64' : 'a Uint8Array', value)
+  return bytes
+}
+
+export function fromBytes(bytes: Uint8Array, style: ValueStyle): Uint8Array | string {
+  return style.isJson ? toBase64(bytes) : bytes
+}
+
+/** An object that contains itself would otherwise overflow the stack. */
+export function deeper(depth: number): number {
+  if (depth < VALUE_DEPTH_MAX) return depth + 1
+  throw new SchemaFault('', `the value is nested more than ${VALUE_DEPTH_MAX} levels deep`)
+}
+
+export function toBase64(bytes: Uint8Array): string {
+  return btoa(toLatin1(bytes))
+}
+
+/** Null if the text is not base64. */
+export function fromBase64(text: string): Uint8Array | null {
+  try {
+    return fromLatin1(atob(text))
+  } catch {
+    return null
+  }
+}
+
+export function toLatin1(bytes: Uint8Array): string {
+  let text = ''
+  for (const byte of bytes) text += String.fromCharCode(byte)
+  return text
+}
+
+export function fromLatin1(text: string): Uint8Array {
+  const bytes = new Uint8Array(text.length)
+  for (let index = 0; index < text.length; index++) bytes[index] = text.charCodeAt(index)
+  return bytes
+}

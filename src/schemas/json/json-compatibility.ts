@@ -1,0 +1,392 @@
+/**
+ * Decides whether a reader's JSON Schema accepts every document that a writer's accepts.
+ *
+ * Invariant: with the `STRICT` policy, no findings means that it does. The converse does not hold: keywords without a rule here,
+ * such as `if`, must stay the same.
+ */
+import type { Schema } from '@cfworker/json-schema'
+import { Comparison } from '../core/comparison.ts'
+import { isList, isObject, stringifyJson } from '../core/exact-json.ts'
+import type { Finding } from '../core/format.ts'
+import { quote } from '../core/schema-fault.ts'
+import type { CompatibilityPolicy } from '../core/schema-types.ts'
+import { compareBounds, typesOf, valuesOf, valueText } from './json-keywords.ts'
+import { childrenOf, findViolation, IN_PLACE, LISTS, MAPS, SINGLE, targetOf, TYPES } from './json-schema.ts'
+import type { JsonNode, JsonSchema } from './json-schema.ts'
+
+/** Groups of keywords that the writer must have unchanged, by the type that they apply to. */
+const UNCHANGED: readonly (readonly [type: string | null, keywords: readonly string[]])[] = [
+  [null, ['if', 'then', 'else']],
+  ['array', ['contains', 'minContains', 'maxContains']],
+  ['object', ['dependencies']],
+  ['object', ['dependentRequired']],
+  ['object', ['dependentSchemas']],
+]
+const ANNOTATIONS =
+  /^(title|description|default|examples|deprecated|definitions|id|\$(id|schema|comment|defs|anchor|ref))$/
+/** One schema for each type, to consider the types of a writer one at a time. */
+const ONLY = new Map(TYPES.map((type): [string, Schema] => [type, { only: type }]))
+
+export function compareJsonSchemas(
+  reader: JsonSchema,
+  writer: JsonSchema,
+  policy: CompatibilityPolicy,
+): Finding[] {
+  return new Inclusion(reader, writer, policy).of(reader.root, [writer.root], '#')
+}
+
+class Inclusion {
+  readonly #documents: readonly JsonSchema[]
+  readonly #isLenient: boolean
+  readonly #comparison = new Comparison()
+  /** For each branch of a writer's `anyOf` or `oneOf`, a schema that says that this branch applies. */
+  readonly #choices = new Map<readonly JsonNode[], readonly Schema[]>()
+  /** What the schemas of `#choices` stand for. */
+  readonly #chosen = new Map<
+    Schema,
+    { readonly among: readonly JsonNode[]; readonly excluded: readonly JsonNode[] }
+  >()
+
+  constructor(reader: JsonSchema, writer: JsonSchema, policy: CompatibilityPolicy) {
+    this.#documents = [reader, writer]
+    this.#isLenient = policy === 'LENIENT'
+  }
+
+  /** Why `reader` refuses a value that all of `given` accept. */
+  of(reader: JsonNode, given: readonly JsonNode[], place: string): Finding[] {
+    const writer = this.#expand(given)
+    if (reader === true || writer === null || writer.some((one) => this.#isSame(reader, one))) return []
+    return this.#comparison.once([reader, ...writer], place, () => {
+      const types = this.#typesOf(writer)
+      if (types.length === 0) return []
+      const values = valuesOf(writer)
+      if (values !== undefined) return this.#values(reader, writer, values, place)
+      const choices = this.#openChoices(writer)
+      if (choices !== null) return choices.flatMap((choice) => this.of(reader, [...writer, choice], place))
+      if (reader === false)
+        return [{ place, rule: 'NOT_ALLOWED', detail: 'the writer allows it, and the reader does not' }]
+      if (types.length > 1) {
+        const findings = types.flatMap((type) => this.of(reader, [...writer, ONLY.get(type)!], place))
+        // One line for all missing types.
+        return findings.filter(
+          (one, index) =>
+            index === findings.findIndex((other) => other.place === one.place && other.rule === one.rule),
+        )
+      }
+      return this.#ofType(reader, writer, types[0]!, place)
+    })
+  }
+
+  #ofType(reader: Schema, writer: readonly Schema[], type: string, place: string): Finding[] {
+    const finding = (rule: string, detail: string): Finding[] => [{ place, rule, detail }]
+    if (!typesOf([reader]).includes(type))
+      return finding('TYPE_NARROWED', `the writer allows the type ${type}, and the reader does not`)
+    if (valuesOf([reader]) !== undefined) {
+      if (type === 'null' || type === 'boolean')
+        return this.#values(reader, writer, type === 'null' ? [null] : [true, false], place)
+      return finding('ENUM_NARROWED', 'the reader lists the allowed values, and the writer does not')
+    }
+    const findings = [
+      ...compareBounds(reader, writer, type, place),
+      ...this.#parts(reader).flatMap((part) => this.of(part, writer, place)),
+      ...this.#alternatives(reader, writer, place),
+      ...(type === 'object' ? this.#properties(reader, writer, place) : []),
+      ...(type === 'array' ? this.#items(reader, writer, place) : []),
+    ]
+    if (reader.not !== undefined && !this.#isDisjoint(reader.not, writer))
+      findings.push(
+        ...finding('NOT_TYPE_EXTENDED', 'the reader excludes values with "not" that the writer may allow'),
+      )
+    const unevaluated =
+      type === 'object' ? 'unevaluatedProperties' : type === 'array' ? 'unevaluatedItems' : null
+    const isContextual = reader.$recursiveRef !== undefined || reader['$dynamicRef'] !== undefined
+    if (isContextual || (unevaluated !== null && reader[unevaluated] !== undefined && !isPlain(reader)))
+      findings.push(
+        ...finding(
+          'SCHEMA_CHANGED',
+          'a schema with dynamic references, or with "unevaluated" keywords and subschemas, must stay the same',
+        ),
+      )
+    for (const [appliesTo, keywords] of UNCHANGED) {
+      if ((appliesTo ?? type) !== type || reader[keywords[0]!] === undefined) continue
+      if (!writer.some((one) => keywords.every((keyword) => this.#hasSame(reader, one, keyword))))
+        findings.push(
+          ...finding(
+            'KEYWORD_CHANGED',
+            `the reader's ${keywords.map(quote).join(', ')} must be the same as the writer's`,
+          ),
+        )
+    }
+    return findings
+  }
+
+  #values(reader: JsonNode, writer: readonly Schema[], values: readonly unknown[], place: string): Finding[] {
+    const listed = new Set(typeof reader === 'object' ? reader.enum : [])
+    // Validating against a long list would take quadratic time.
+    const unlisted =
+      typeof reader === 'object' && reader.enum !== undefined
+        ? { ...reader, enum: undefined, __absolute_ref__: reader.__absolute_ref__ }
+        : reader
+    for (const value of values) {
+      this.#comparison.step(place)
+      const violation = findViolation(
+        this.#ownerOf(reader),
+        listed.has(value) ? (unlisted as JsonNode) : reader,
+        value,
+      )
+      if (violation !== null && writer.every((one) => this.#accepts(one, value)))
+        return [
+          {
+            place,
+            rule: 'ENUM_NARROWED',
+            detail: `the writer allows ${valueText(value)}, and the reader does not`,
+          },
+        ]
+    }
+    return []
+  }
+
+  #alternatives(reader: Schema, writer: readonly Schema[], place: string): Finding[] {
+    return (['anyOf', 'oneOf'] as const).flatMap((keyword): Finding[] => {
+      const branches = reader[keyword]
+      if (branches === undefined || writer.some((one) => this.#hasSame(reader, one, keyword))) return []
+      const index = branches.findIndex((branch) => this.of(branch, writer, place).length === 0)
+      if (index < 0) {
+        const [closest, ...others] = branches.filter((branch) => !this.#isDisjoint(branch, writer))
+        if (closest !== undefined && others.length === 0) return this.of(closest, writer, place)
+        return [
+          {
+            place,
+            rule: 'SUM_TYPE_NARROWED',
+            detail: `no branch of the reader's ${keyword} accepts all values of the writer`,
+          },
+        ]
+      }
+      if (keyword === 'anyOf' || this.#isLenient) return []
+      const overlap = branches.findIndex(
+        (branch, other) => other !== index && !this.#isDisjoint(branch, writer),
+      )
+      if (overlap < 0) return []
+      const detail = `a value of the writer may match branches ${index} and ${overlap} of the reader's oneOf; use anyOf, or a required property with a const`
+      return [{ place, rule: 'ONE_OF_AMBIGUOUS', detail }]
+    })
+  }
+
+  #properties(reader: Schema, writer: readonly Schema[], outer: string): Finding[] {
+    const findings: Finding[] = []
+    const required = new Set(writer.flatMap((one) => one.required ?? []))
+    for (const name of reader.required ?? [])
+      if (!required.has(name))
+        findings.push({
+          place: `${outer}/${name}`,
+          rule: 'REQUIRED_PROPERTY_ADDED',
+          detail: 'the reader requires this property, and the writer does not',
+        })
+
+    const declared = new Set(writer.flatMap(({ properties = {} }) => Object.keys(properties)))
+    for (const name of new Set([...Object.keys(reader.properties ?? {}), ...declared])) {
+      const place = `${outer}/${name}`
+      const written = writer.flatMap((one) => schemasOfProperty(one, name))
+      const isOpen = !declared.has(name) && written.every((node) => node === true)
+      if (isOpen && this.#isLenient && !required.has(name)) continue
+      const found = schemasOfProperty(reader, name).flatMap((node) => this.of(node, written, place))
+      if (found.length > 0 && isOpen) {
+        const detail =
+          'the writer allows any value for this undeclared property; set "additionalProperties": false from the first version on, or use the compatibility policy LENIENT'
+        findings.push({ place, rule: 'PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL', detail })
+      } else if (found.length > 0 && reader.properties?.[name] === undefined && restOf(reader) === false)
+        findings.push({
+          place,
+          rule: 'PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL',
+          detail: 'the writer has this property, and the reader allows no undeclared ones',
+        })
+      else findings.push(...found)
+    }
+
+    // Names that neither side declares.
+    const patterns = reader.patternProperties ?? {}
+    const others: [string | null, JsonNode][] = [...Object.entries(patterns), [null, restOf(reader)]]
+    for (const [pattern, node] of others) {
+      const place = `${outer}/${pattern ?? '*'}`
+      const covers = (one: Schema): boolean => {
+        const own = one.patternProperties ?? {}
+        const same = pattern !== null && Object.hasOwn(own, pattern) ? own[pattern] : undefined
+        const rest = this.#isLenient && restOf(one) === true && one.type !== undefined ? false : restOf(one)
+        const candidates = Object.entries(own).flatMap(([key, child]) =>
+          pattern === null && Object.hasOwn(patterns, key) ? [] : [child],
+        )
+        return (same === undefined ? [rest, ...candidates] : [same]).every(
+          (child) => this.of(node, [child], place).length === 0,
+        )
+      }
+      if (!writer.some(covers))
+        findings.push({
+          place,
+          rule: 'ADDITIONAL_PROPERTIES_NARROWED',
+          detail: 'the writer allows undeclared properties that the reader does not',
+        })
+    }
+    if (reader.propertyNames !== undefined)
+      findings.push(
+        ...this.of(
+          reader.propertyNames,
+          [ONLY.get('string')!, ...writer.map((one) => one.propertyNames ?? true)],
+          `${outer}/propertyNames`,
+        ),
+      )
+    return findings
+  }
+
+  #items(reader: Schema, writer: readonly Schema[], place: string): Finding[] {
+    const prefixCount = Math.max(...[reader, ...writer].map(({ prefixItems = [] }) => prefixItems.length))
+    const count = Math.min(prefixCount + 1, ...writer.map(({ maxItems = Infinity }) => maxItems))
+    return Array.from({ length: count }, (_, index) =>
+      this.of(
+        schemaOfItem(reader, index),
+        writer.map((one) => schemaOfItem(one, index)),
+        `${place}/${index < prefixCount ? index : '*'}`,
+      ),
+    ).flat()
+  }
+
+  /** True only if no value matches both. */
+  #isDisjoint(node: JsonNode, given: readonly JsonNode[]): boolean {
+    const [own, writer] = [this.#expand([node]), this.#expand(given)]
+    if (own === null || writer === null || this.#isEmpty([...own, ...writer], 0)) return true
+    const excluded = writer.flatMap((one) => [
+      ...(one.not === undefined ? [] : [one.not]),
+      ...(this.#chosen.get(one)?.excluded ?? []),
+    ])
+    return excluded.some((other) => this.of(other, [node], '').length === 0)
+  }
+
+  /** Looks for conflicting types or constants, also in required properties. */
+  #isEmpty(given: readonly JsonNode[], depth: number): boolean {
+    this.#comparison.step('')
+    const schemas = this.#expand(given)
+    if (schemas === null) return true
+    const types = this.#typesOf(schemas)
+    if (types.length === 0) return true
+    const values = valuesOf(schemas)
+    if (values !== undefined)
+      return !values.some((value) => schemas.every((one) => this.#accepts(one, value)))
+    if (depth > 1 || types.join() !== 'object') return false
+    const required = new Set(schemas.flatMap((one) => one.required ?? []))
+    return [...required].some((name) =>
+      this.#isEmpty(
+        schemas.flatMap((one) => schemasOfProperty(one, name)),
+        depth + 1,
+      ),
+    )
+  }
+
+  /** Whether both are written the same, apart from annotations. */
+  #isSame(a: JsonNode | undefined, b: JsonNode | undefined): boolean {
+    if (typeof a !== 'object' || typeof b !== 'object') return a === b
+    const differences = this.#comparison.once(['same', a, b], '', () => {
+      const keywords = Object.keys({ ...a, ...b }).filter((keyword) => !ANNOTATIONS.test(keyword))
+      const isSame =
+        keywords.every((keyword) => this.#hasSame(a, b, keyword)) &&
+        this.#isSame(this.#targetOf(a), this.#targetOf(b))
+      return isSame ? [] : [{ place: '', rule: '', detail: '' }]
+    })
+    return differences.length === 0
+  }
+
+  #hasSame(a: Schema, b: Schema, keyword: string): boolean {
+    const text = (value: unknown): string =>
+      value === undefined ? '' : stringifyJson(value, { sortsKeys: true })
+    if (![...SINGLE, ...LISTS, ...MAPS].includes(keyword)) return text(a[keyword]) === text(b[keyword])
+    const names = (value: unknown): string =>
+      keyword === 'dependencies' && isObject(value)
+        ? text(Object.entries(value).filter(([, item]) => isList(item)))
+        : ''
+    const [left, right] = [childrenOf(a, [keyword]), new Map(childrenOf(b, [keyword]))]
+    return (
+      left.length === right.size &&
+      left.every(([path, node]) => this.#isSame(node, right.get(path))) &&
+      names(a[keyword]) === names(b[keyword])
+    )
+  }
+
+  /** With everything that `$ref` and `allOf` add. Null if nothing can match. */
+  #expand(given: readonly JsonNode[]): Schema[] | null {
+    const nodes = new Set(given)
+    for (const node of nodes)
+      if (typeof node === 'object') for (const part of this.#parts(node)) nodes.add(part)
+    return nodes.has(false) ? null : [...nodes].filter((node) => typeof node === 'object')
+  }
+
+  /** The branches of the first `anyOf` or `oneOf` for which no branch has been chosen. */
+  #openChoices(writer: readonly Schema[]): readonly Schema[] | null {
+    for (const schema of writer)
+      for (const among of [schema.anyOf, schema.oneOf]) {
+        if (among === undefined || writer.some((one) => this.#chosen.get(one)?.among === among)) continue
+        const choices =
+          this.#choices.get(among) ??
+          among.map((branch, index) => {
+            const choice: Schema = { allOf: [branch] }
+            this.#chosen.set(choice, {
+              among,
+              excluded: among === schema.oneOf ? among.toSpliced(index, 1) : [],
+            })
+            return choice
+          })
+        this.#choices.set(among, choices)
+        return choices
+      }
+    return null
+  }
+
+  #typesOf(schemas: readonly Schema[]): string[] {
+    return typesOf(schemas).filter((type) =>
+      schemas.every((one) => one === ONLY.get(type) || ONLY.get(String(one['only'])) !== one),
+    )
+  }
+
+  #parts(schema: Schema): JsonNode[] {
+    const target = this.#targetOf(schema)
+    return [...(target === undefined ? [] : [target]), ...(schema.allOf ?? [])]
+  }
+
+  /** The branch of a choice is in every expansion beside it, and is tested by itself. */
+  #accepts(schema: Schema, value: unknown): boolean {
+    return this.#chosen.has(schema) || findViolation(this.#ownerOf(schema), schema, value) === null
+  }
+
+  #targetOf(schema: Schema): JsonNode | undefined {
+    return targetOf(this.#ownerOf(schema), schema)
+  }
+
+  #ownerOf(node: JsonNode): JsonSchema {
+    return (
+      this.#documents.find(({ places }) => typeof node === 'object' && places.has(node)) ??
+      this.#documents[0]!
+    )
+  }
+}
+
+/** Without subschemas for the value itself, `unevaluatedProperties` means `additionalProperties`, and likewise for items. */
+function isPlain(schema: Schema): boolean {
+  return [...IN_PLACE, '$ref', 'contains'].every((keyword) => schema[keyword] === undefined)
+}
+
+function restOf(schema: Schema): JsonNode {
+  return schema.additionalProperties ?? (isPlain(schema) ? schema.unevaluatedProperties : undefined) ?? true
+}
+
+function schemasOfProperty(schema: Schema, name: string): JsonNode[] {
+  const declared = schema.properties?.[name]
+  const nodes = Object.entries(schema.patternProperties ?? {}).flatMap(([pattern, node]) =>
+    new RegExp(pattern, 'u').test(name) ? [node] : [],
+  )
+  if (declared !== undefined) nodes.push(declared)
+  return nodes.length > 0 ? nodes : [restOf(schema)]
+}
+
+function schemaOfItem(schema: Schema, index: number): JsonNode {
+  const rest = schema.items as JsonNode | undefined
+  return (
+    schema.prefixItems?.[index] ?? rest ?? (isPlain(schema) ? schema.unevaluatedItems : undefined) ?? true
+  )
+}

@@ -1,0 +1,283 @@
+/**
+ * Parses JSON Schema, drafts 4 to 2020-12, with `@cfworker/json-schema`, which generates no code. Older drafts are rewritten to
+ * the keywords of 2020-12, so that validation and comparison know one dialect.
+ *
+ * Invariant: a `$ref` resolves within the schema and its registered references. Nothing is ever fetched.
+ */
+import { dereference, validate } from '@cfworker/json-schema'
+import type { Schema } from '@cfworker/json-schema'
+import { isList, isObject, parseJson } from '../core/exact-json.ts'
+import { SCHEMA_DEPTH_MAX, VALUE_DEPTH_MAX } from '../core/limits.ts'
+import { inImport, quote, SchemaFault, shorten } from '../core/schema-fault.ts'
+import type { SchemaSource } from '../core/schema-types.ts'
+import { findSlowness } from './slow-pattern.ts'
+
+export type JsonNode = Schema | boolean
+
+export interface JsonSchema {
+  /** As written, with exact numbers. */
+  readonly document: unknown
+  readonly root: JsonNode
+  /** Subschemas by absolute URI. It has the target of every `$ref`. */
+  readonly lookup: Record<string, JsonNode>
+  /** The subschemas of the document and its references, each with its JSON pointer. */
+  readonly places: ReadonlyMap<Schema, string>
+}
+
+const BASE = 'https://schemas.invalid/'
+const PATTERN_LENGTH_MAX = 2000
+
+export const SINGLE = [
+  'items',
+  'additionalItems',
+  'unevaluatedItems',
+  'contains',
+  'additionalProperties',
+  'unevaluatedProperties',
+  'propertyNames',
+  'not',
+  'if',
+  'then',
+  'else',
+]
+export const LISTS = ['prefixItems', 'allOf', 'anyOf', 'oneOf']
+export const MAPS = ['properties', 'patternProperties', 'dependentSchemas', 'dependencies']
+const DEFINITIONS = ['definitions', '$defs']
+/** These apply to the value itself, not to a part of it. */
+export const IN_PLACE = [
+  'allOf',
+  'anyOf',
+  'oneOf',
+  'not',
+  'if',
+  'then',
+  'else',
+  'dependentSchemas',
+  'dependencies',
+]
+export const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object']
+
+const each = (keywords: readonly string[], schema: Schema): Record<string, Schema> =>
+  Object.fromEntries(keywords.map((keyword) => [keyword, schema]))
+const NAMES: Schema = { type: 'array', items: { type: 'string' } }
+/** The keywords of one subschema. */
+const META: Schema = {
+  type: ['object', 'boolean'],
+  properties: {
+    ...each(SINGLE, { type: ['object', 'boolean'] }),
+    ...each(LISTS, { type: 'array', minItems: 1 }),
+    ...each([...MAPS, ...DEFINITIONS], { type: 'object' }),
+    ...each(['$ref', '$id', '$schema', '$anchor', 'pattern', 'format'], { type: 'string' }),
+    ...each(['minimum', 'maximum'], { type: 'number' }),
+    ...each(['exclusiveMinimum', 'exclusiveMaximum'], { type: ['number', 'boolean'] }),
+    ...each(
+      ['Length', 'Items', 'Properties', 'Contains'].flatMap((name) => [`min${name}`, `max${name}`]),
+      { type: 'integer', minimum: 0 },
+    ),
+    items: { type: ['object', 'boolean', 'array'] },
+    type: { if: { type: 'array' }, then: { items: { enum: TYPES } }, else: { enum: TYPES } },
+    multipleOf: { type: 'number', exclusiveMinimum: 0 },
+    uniqueItems: { type: 'boolean' },
+    enum: { type: 'array' },
+    required: NAMES,
+    dependentRequired: { type: 'object', additionalProperties: NAMES },
+  },
+}
+const META_LOOKUP = dereference(META)
+
+export function parseJsonSchema({ text, imports }: SchemaSource): JsonSchema {
+  const lookup = Object.create(null) as Record<string, JsonNode>
+  const places = new Map<Schema, string>()
+  const documents = new Map<string, JsonNode>()
+  const load = (name: string, source: string): JsonNode => {
+    const node = parseDoubles(source, SCHEMA_DEPTH_MAX) as JsonNode
+    const nodes = new Map<Schema, string>()
+    collect(node, `${name}#`, nodes)
+    const own = Object.create(null) as Record<string, JsonNode>
+    try {
+      dereference(node, own, new URL(name, BASE))
+    } catch (error) {
+      throw new SchemaFault('', `an $id or $ref is invalid: ${shorten((error as Error).message)}`)
+    }
+    Object.assign(lookup, own)
+    const isOld = typeof node === 'object' && /draft-0[3-7]/.test(node.$schema ?? '')
+    for (const [schema, place] of nodes) {
+      modernize(schema, place, isOld)
+      places.set(schema, place)
+    }
+    return node
+  }
+  for (const { name, text: source } of imports)
+    documents.set(
+      name,
+      inImport(name, () => load(name, source)),
+    )
+  const root = load('', text)
+  for (const [schema, place] of places) {
+    if (schema.$ref === undefined) continue
+    const target = resolve(schema, lookup, documents)
+    if (target === undefined)
+      throw new SchemaFault(
+        `${place}/$ref`,
+        `${quote(schema.$ref)} is neither in this schema nor among its references. Schemas are never fetched: register it and add a reference`,
+      )
+    lookup[schema.__absolute_ref__ ?? schema.$ref] = target
+    // A target below an unknown keyword has not been visited. The loop reaches what is added.
+    if (typeof target === 'object' && !places.has(target)) {
+      const nodes = new Map<Schema, string>()
+      collect(target, schema.$ref, nodes)
+      for (const [node, at] of nodes) if (!places.has(node)) places.set(modernize(node, at, false), at)
+    }
+  }
+  const parsed = { document: parseJson(text, SCHEMA_DEPTH_MAX), root, lookup, places }
+  const finite = new Set<Schema>()
+  for (const schema of places.keys()) checkFinite(parsed, schema, new Set(), finite)
+  return parsed
+}
+
+export function checkPatterns({ places }: JsonSchema): void {
+  for (const [{ pattern, patternProperties = {} }, place] of places) {
+    // The patterns of references were checked when they were registered.
+    if (!place.startsWith('#')) continue
+    for (const source of [...Object.keys(patternProperties), ...(pattern === undefined ? [] : [pattern])]) {
+      const slowness =
+        source.length > PATTERN_LENGTH_MAX
+          ? `has more than ${PATTERN_LENGTH_MAX} characters`
+          : findSlowness(source)
+      if (slowness !== null)
+        throw new SchemaFault(
+          `${place}/${source === pattern ? 'pattern' : 'patternProperties'}`,
+          `the pattern ${quote(source)} ${slowness}`,
+        )
+    }
+  }
+}
+
+/** The first reason why a value is invalid, or null. */
+export function findViolation(
+  { lookup }: Pick<JsonSchema, 'lookup'>,
+  node: JsonNode,
+  value: unknown,
+): SchemaFault | null {
+  const { errors } = validate(value, node, '2020-12', lookup, true)
+  // The errors go from the outermost keyword to the cause.
+  const cause =
+    errors.find(
+      ({ keyword }) => !/^(properties|patternProperties|items|prefixItems|\$ref|allOf|if)$/.test(keyword),
+    ) ?? errors[0]
+  return cause === undefined ? null : new SchemaFault(decodeURI(cause.instanceLocation), shorten(cause.error))
+}
+
+export function targetOf({ lookup }: JsonSchema, schema: Schema): JsonNode | undefined {
+  return schema.$ref === undefined ? undefined : lookup[schema.__absolute_ref__ ?? schema.$ref]
+}
+
+/** The validator knows no bigints, and tests for properties with `in`, so objects must inherit none. */
+export function parseDoubles(text: string, depthMax = VALUE_DEPTH_MAX): unknown {
+  const convert = (value: unknown): unknown => {
+    if (isList(value)) return value.map(convert)
+    if (!isObject(value)) return typeof value === 'bigint' ? Number(value) : value
+    const copy = Object.create(null) as Record<string, unknown>
+    for (const [key, item] of Object.entries(value)) copy[key] = convert(item)
+    return copy
+  }
+  return convert(parseJson(text, depthMax))
+}
+
+/** The subschemas under these keywords, each with its path. */
+export function childrenOf(schema: Schema, keywords: readonly string[]): [path: string, node: JsonNode][] {
+  return keywords.flatMap((keyword): [string, JsonNode][] => {
+    const value: unknown = schema[keyword]
+    if (value === undefined) return []
+    if (SINGLE.includes(keyword) && !isList(value)) return [[keyword, value as JsonNode]]
+    return Object.entries(value as Record<string, JsonNode>)
+      .filter(([, node]) => keyword !== 'dependencies' || !isList(node))
+      .map(([key, node]) => [`${keyword}/${key}`, node])
+  })
+}
+
+function collect(node: JsonNode, place: string, places: Map<Schema, string>): void {
+  const violation = findViolation({ lookup: META_LOOKUP }, META, node)
+  if (violation !== null) throw new SchemaFault(place + violation.place.slice(1), violation.reason)
+  if (typeof node === 'boolean') return
+  places.set(node, place)
+  for (const [path, child] of childrenOf(node, [...SINGLE, ...LISTS, ...MAPS, ...DEFINITIONS]))
+    collect(child, `${place}/${path}`, places)
+}
+
+/** @param isOld - Up to draft 7, the siblings of `$ref` have no effect. */
+function modernize(schema: Schema, place: string, isOld: boolean): Schema {
+  if (isOld && schema.$ref !== undefined)
+    for (const keyword of Object.keys(schema)) if (keyword !== '$ref') Reflect.deleteProperty(schema, keyword)
+  if (isList(schema.items))
+    Object.assign(schema, { prefixItems: schema.items, items: schema.additionalItems })
+  delete schema.additionalItems
+  for (const [bound, exclusive] of [
+    ['minimum', 'exclusiveMinimum'],
+    ['maximum', 'exclusiveMaximum'],
+  ] as const)
+    if (typeof schema[exclusive] === 'boolean')
+      Object.assign(schema, { [exclusive]: schema[exclusive] ? schema[bound] : undefined })
+  if (schema.pattern !== undefined) schema.pattern = unicodePattern(schema.pattern, `${place}/pattern`)
+  if (schema.patternProperties !== undefined)
+    schema.patternProperties = Object.fromEntries(
+      Object.entries(schema.patternProperties).map(([source, node]) => [
+        unicodePattern(source, `${place}/patternProperties`),
+        node,
+      ]),
+    )
+  return schema
+}
+
+/** The validator uses the `u` flag, which refuses what other engines allow: needless escapes, and a dash after `\w` in a class. */
+function unicodePattern(source: string, place: string): string {
+  const rewritten = source.replace(
+    /\\(?:([dws])-|(.))/gis,
+    (escape, set: string | undefined, character: string) => {
+      if (set !== undefined) return `\\${set}\\x2d`
+      return /[ !"#%&',:;<=>@_`~-]/.test(character) ? `\\x${character.charCodeAt(0).toString(16)}` : escape
+    },
+  )
+  try {
+    new RegExp(rewritten, 'u')
+    return rewritten
+  } catch (error) {
+    throw new SchemaFault(
+      place,
+      `${quote(source)} is not an ECMAScript pattern:${(error as Error).message.split(':').at(-1)!}`,
+    )
+  }
+}
+
+/** A reference's name is the `$ref` as written, whatever `$id` either document has. */
+function resolve(
+  schema: Schema,
+  lookup: Record<string, JsonNode>,
+  documents: ReadonlyMap<string, JsonNode>,
+): JsonNode | undefined {
+  const [name = '', fragment = ''] = schema.$ref!.split('#')
+  const document = documents.get(name) ?? documents.get(name.replace(/^\.\//, ''))
+  if (document === undefined) return lookup[schema.__absolute_ref__ ?? '']
+  if (fragment === '' || typeof document === 'boolean') return document
+  return lookup[new URL(`#${fragment}`, document.__absolute_uri__).href]
+}
+
+/** Validation would never end if a schema applied itself to the same value. */
+function checkFinite(
+  parsed: JsonSchema,
+  node: JsonNode | undefined,
+  open: Set<Schema>,
+  finite: Set<Schema>,
+): void {
+  if (typeof node !== 'object' || finite.has(node)) return
+  if (open.has(node))
+    throw new SchemaFault(
+      parsed.places.get(node) ?? '',
+      'the schema refers to itself without a property or item in between',
+    )
+  open.add(node)
+  checkFinite(parsed, targetOf(parsed, node), open, finite)
+  for (const [, child] of childrenOf(node, IN_PLACE)) checkFinite(parsed, child, open, finite)
+  open.delete(node)
+  finite.add(node)
+}

@@ -1,0 +1,18 @@
+/** Protobuf for the registry. Text keeps its comments, but they do not count for its identity: a descriptor has none. */
+import type { FormatRules } from '../core/format.ts'
+import { SchemaFault } from '../core/schema-fault.ts'
+import { compareProto } from './proto-compatibility.ts'
+import { printProto } from './proto-printer.ts'
+import { parseProtoSchema } from './proto-schema.ts'
+import type { ProtoSchema } from './proto-schema.ts'
+
+export const protoRules: FormatRules<ProtoSchema> = {
+  parse: parseProtoSchema,
+  check({ file }) {
+    const parts = [file.message_type, file.enum_type, file.service, file.extension, file.dependency]
+    if (parts.every((part) => part.length === 0)) throw new SchemaFault('', 'it declares nothing')
+  },
+  print: (schema, normalizes) => (normalizes ? printProto(schema, true) : schema.text),
+  identify: printProto,
+  compare: compareProto,
+}

@@ -1,0 +1,140 @@
+/** A Protobuf schema with its imports, from `.proto` text or a FileDescriptorProto in base64, and back to the latter. */
+import { isList, isObject } from '../core/exact-json.ts'
+import { inImport, quote, SchemaFault } from '../core/schema-fault.ts'
+import type { SchemaSource } from '../core/schema-types.ts'
+import { ValueReader } from '../core/value-reader.ts'
+import { ValueWriter } from '../core/value-writer.ts'
+import { fromBase64, toBase64 } from '../core/values.ts'
+import { DESCRIPTOR_FILE, findBuiltInFile } from './built-in-files.ts'
+import type { FileDescriptor } from './descriptor.ts'
+import { readMessage } from './proto-decoder.ts'
+import { writeMessage } from './proto-encoder.ts'
+import { descriptorFile, parseProto } from './proto-parser.ts'
+import { findOption, printProto } from './proto-printer.ts'
+import { ProtoTypes } from './proto-types.ts'
+import type { ProtoMessage } from './proto-types.ts'
+
+export interface ProtoSchema {
+  /** As given, or printed from the descriptor. */
+  readonly text: string
+  readonly file: FileDescriptor
+  /** The top-level messages of the file. */
+  readonly messages: readonly ProtoMessage[]
+  /** The types of descriptor.proto, with the custom options of the file and its imports. */
+  readonly descriptorTypes: ProtoTypes
+}
+
+const PLAIN = { isJson: false, usesBigInt: false }
+const FILE_TYPE = 'google.protobuf.FileDescriptorProto'
+
+let plainTypes: ProtoTypes | undefined
+
+export function parseProtoSchema(source: SchemaSource): ProtoSchema {
+  const bytes = descriptorBytes(source.text)
+  if (bytes === null) return { text: source.text, ...link(parseProto(source.text), source) }
+  // Custom options can be decoded only after the imports are known. Parsing the printed text applies the parser's checks.
+  const { descriptorTypes } = link(decodeFile(bytes, builtInTypes()), source)
+  const text = printProto(link(decodeFile(bytes, descriptorTypes), source), false)
+  return { text, ...link(parseProto(text), source) }
+}
+
+/** Options that no imported file defines are left out. */
+export function serializeProto({ file, descriptorTypes }: ProtoSchema): string {
+  const type = descriptorTypes.messages.get(FILE_TYPE)!
+  const writer = new ValueWriter()
+  writeMessage(writer, type, withKnownOptions({ ...file, name: 'default' }, type, file.package ?? ''), PLAIN)
+  return toBase64(writer.toBytes())
+}
+
+/** Every `.proto` text that declares something has a character that base64 lacks. */
+function descriptorBytes(text: string): Uint8Array | null {
+  return /^[\w+/]+=*$/.test(text.trim()) ? fromBase64(text) : null
+}
+
+function decodeFile(bytes: Uint8Array, types: ProtoTypes): FileDescriptor {
+  try {
+    const file = readMessage(new ValueReader(bytes), types.messages.get(FILE_TYPE)!, PLAIN) as FileDescriptor
+    if (file.syntax === 'proto2' || file.syntax === '') delete file.syntax
+    if (file.package === '') delete file.package
+    return file
+  } catch (error) {
+    if (!(error instanceof SchemaFault)) throw error
+    throw new SchemaFault(
+      '',
+      `it is neither .proto text nor a FileDescriptorProto in base64 (${error.message})`,
+    )
+  }
+}
+
+function link(file: FileDescriptor, { imports }: SchemaSource): Omit<ProtoSchema, 'text'> {
+  const types = new ProtoTypes()
+  const texts = new Map(imports.map(({ name, text }) => [name, text]))
+  const states = new Map<string, 'open' | 'linked'>()
+  const addImports = ({ dependency }: FileDescriptor): void => {
+    for (const path of dependency) {
+      if (states.get(path) === 'open')
+        throw new SchemaFault(`import ${quote(path)}`, 'the file imports itself')
+      if (states.has(path)) continue
+      const text = texts.get(path) ?? findBuiltInFile(path)
+      if (text === null && path !== DESCRIPTOR_FILE)
+        throw new SchemaFault(
+          `import ${quote(path)}`,
+          'no reference has this name; register the file and add a reference to it',
+        )
+      states.set(path, 'open')
+      inImport(path, () => {
+        const bytes = descriptorBytes(text ?? '')
+        const imported =
+          path === DESCRIPTOR_FILE
+            ? descriptorFile()
+            : bytes === null
+              ? parseProto(text!)
+              : decodeFile(bytes, builtInTypes())
+        addImports(imported)
+        types.add(imported)
+      })
+      states.set(path, 'linked')
+    }
+  }
+  addImports(file)
+  return {
+    file,
+    messages: types.add(file),
+    descriptorTypes: states.has(DESCRIPTOR_FILE) ? types : builtInTypes(),
+  }
+}
+
+function builtInTypes(): ProtoTypes {
+  if (plainTypes === undefined) (plainTypes = new ProtoTypes()).add(descriptorFile())
+  return plainTypes
+}
+
+/** Gives options the names and shapes that their types declare: the text does not say which are lists. */
+function withKnownOptions(value: unknown, type: ProtoMessage, scope: string): unknown {
+  if (!isObject(value)) return value
+  const entries = Object.entries(value).flatMap(([key, item]) => {
+    const field = findOption(type, key, scope)
+    if (field === undefined) return []
+    const items = (isList(item) ? item : [item]).map((one) =>
+      'message' in field.type ? withKnownOptions(one, field.type.message, scope) : one,
+    )
+    const isMap = 'message' in field.type && field.type.message.isMapEntry
+    const map = (): unknown =>
+      Object.fromEntries(items.filter(isObject).map((entry) => [String(entry['key']), entry['value']]))
+    const shaped = isMap ? map() : field.isRepeated ? items : items.at(-1)
+    return !type.name.endsWith('Options') || isWritable(type, { [field.name]: shaped })
+      ? [[field.name, shaped] as const]
+      : []
+  })
+  return Object.fromEntries(entries)
+}
+
+function isWritable(type: ProtoMessage, value: unknown): boolean {
+  try {
+    writeMessage(new ValueWriter(), type, value, PLAIN)
+    return true
+  } catch (error) {
+    if (error instanceof SchemaFault) return false
+    throw error
+  }
+}

@@ -1,0 +1,83 @@
+/** Runs a job of the registry. A format and its library are loaded by the first job that needs them. */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { loadModule } from '../base/module-loads.ts'
+import type { FormatRules } from './core/format.ts'
+import { FINDINGS_MAX } from './core/limits.ts'
+import { SchemaFault, shorten } from './core/schema-fault.ts'
+import type { SchemaSource, SchemaType } from './core/schema-types.ts'
+import { toBase64 } from './core/values.ts'
+import type { CompareJob, JobOutcome, JobResults, ParseJob, SchemaJob } from './schema-job.ts'
+
+const RULES: Readonly<Record<SchemaType, () => Promise<FormatRules<unknown>>>> = {
+  AVRO: async () => (await import('./avro/avro-rules.ts')).avroRules,
+  PROTOBUF: async () => (await import('./protobuf/proto-rules.ts')).protoRules,
+  JSON: async () => (await import('./json/json-rules.ts')).jsonRules,
+}
+
+const utf8 = new TextEncoder()
+
+export async function runSchemaJob(job: SchemaJob): Promise<JobOutcome> {
+  if (job.kind === 'serialize') {
+    const { parseProtoSchema, serializeProto } = await loadModule(() => import('./protobuf/proto-schema.ts'))
+    return attempt(() => serializeProto(parseProtoSchema(job.source)))
+  }
+  const rules = await loadModule(RULES[job.source.type])
+  return attempt(() => (job.kind === 'parse' ? parse(rules, job) : compare(rules, job)))
+}
+
+function attempt<Result>(run: () => Result): JobOutcome<Result> {
+  try {
+    return { result: run() }
+  } catch (error) {
+    if (error instanceof SchemaFault) return { fault: error.message }
+    // Types can form a chain of any length without being nested in the text.
+    if (error instanceof RangeError) return { fault: 'its types are nested too deeply' }
+    // A descriptor may lack any field, and the libraries throw what they like at unusual input.
+    return { fault: `it is malformed (${shorten((error as Error).message)})` }
+  }
+}
+
+function parse(
+  rules: FormatRules<unknown>,
+  { source, references, normalizes, isNew }: ParseJob,
+): JobResults['parse'] {
+  const schema = rules.parse(source)
+  const checked = attempt(() => {
+    if (isNew) rules.check(schema)
+  })
+  const hash = (isNormal: boolean): string =>
+    toBase64(sha256(utf8.encode(`${source.type}\n${references}\n${rules.identify(schema, isNormal)}`)))
+  return {
+    text: rules.print(schema, normalizes),
+    hash: hash(normalizes),
+    normalHash: hash(true),
+    objection: 'fault' in checked ? checked.fault : null,
+  }
+}
+
+function compare(
+  rules: FormatRules<unknown>,
+  { source, others, isBackward, isForward, policy }: CompareJob,
+): string[] {
+  const schema = rules.parse(source)
+  const explain = (version: number, other: SchemaSource): string[] => {
+    if (other.type !== source.type)
+      return [
+        `SCHEMA_TYPE_CHANGED: version ${version} is ${other.type}, and the new schema is ${source.type}`,
+      ]
+    const earlier = rules.parse(other)
+    const sentences = (lead: string, reader: unknown, writer: unknown): string[] =>
+      rules
+        .compare(reader, writer, policy)
+        .map(({ rule, place, detail }) => `${rule} at ${shorten(place)}: ${shorten(detail)} (${lead})`)
+    return [
+      ...(isBackward ? sentences(`reader: the new schema, writer: version ${version}`, schema, earlier) : []),
+      ...(isForward ? sentences(`reader: version ${version}, writer: the new schema`, earlier, schema) : []),
+    ]
+  }
+  for (const { version, source: other } of others) {
+    const sentences = explain(version, other)
+    if (sentences.length > 0) return [...new Set(sentences)].slice(0, FINDINGS_MAX)
+  }
+  return []
+}

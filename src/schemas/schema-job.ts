@@ -1,0 +1,49 @@
+/** The work that the registry does off the event loop. Jobs and results are plain data, so that they can cross threads. */
+import type { CompatibilityPolicy, SchemaSource } from './core/schema-types.ts'
+
+export interface ParseJob {
+  readonly kind: 'parse'
+  readonly source: SchemaSource
+  /** Part of the schema's identity. */
+  readonly references: string
+  readonly normalizes: boolean
+  /** See `FormatRules.check`. */
+  readonly isNew: boolean
+}
+
+export interface CompareJob {
+  readonly kind: 'compare'
+  readonly source: SchemaSource
+  readonly others: readonly { readonly version: number; readonly source: SchemaSource }[]
+  readonly isBackward: boolean
+  readonly isForward: boolean
+  readonly policy: CompatibilityPolicy
+}
+
+/** Converts Protobuf text to a FileDescriptorProto in base64. */
+export interface SerializeJob {
+  readonly kind: 'serialize'
+  readonly source: SchemaSource
+}
+
+export type SchemaJob = ParseJob | CompareJob | SerializeJob
+
+export interface ParsedSchema {
+  readonly text: string
+  /** Equal for schemas that share an ID. */
+  readonly hash: string
+  /** Equal for schemas with the same normal form. */
+  readonly normalHash: string
+}
+
+export interface JobResults {
+  /** `objection` is why `FormatRules.check` refuses the schema. */
+  readonly parse: ParsedSchema & { readonly objection: string | null }
+  /** One sentence for each incompatibility. */
+  readonly compare: readonly string[]
+  readonly serialize: string
+}
+
+/** `fault` is the place and cause that make the schema invalid. */
+export type JobOutcome<Result = JobResults[SchemaJob['kind']]> =
+  { readonly result: Result } | { readonly fault: string }
