@@ -10,6 +10,7 @@ import type { UserConfig } from 'vite'
 
 const LIBRARY = ['index', 'client', 'testing', 'kafkajs', 'protocol']
 const RECORDS_WORKER = 'src/node/records-worker.ts'
+const SCHEMA_WORKER = 'src/node/schema-worker.ts'
 const TIMERS = [
   'setTimeout',
   'clearTimeout',
@@ -104,6 +105,7 @@ const modules: UserConfig = {
       input: {
         'cli/main': 'cli/main.ts',
         'lib/records-worker': RECORDS_WORKER,
+        'lib/schema-worker': SCHEMA_WORKER,
         'lib/metronome': 'bench/core/metronome.ts',
         ...Object.fromEntries(LIBRARY.map((name) => [`lib/${name}`, `src/${name}.ts`])),
       },
@@ -131,6 +133,7 @@ const commonjs: UserConfig = {
     rolldownOptions: {
       input: {
         'records-worker': RECORDS_WORKER,
+        'schema-worker': SCHEMA_WORKER,
         ...Object.fromEntries(LIBRARY.map((name) => [name, `src/${name}.ts`])),
       },
       output: {

@@ -74,6 +74,17 @@ export { Transaction } from './client/producer/transaction/transaction.ts'
 export type { TransactionState } from './client/producer/transaction/transaction.ts'
 export { TransactionError } from './client/producer/transaction/transaction-error.ts'
 export type { TransactionErrorKind } from './client/producer/transaction/transaction-error.ts'
+export { SchemaRegistry } from './client/schemas/schema-registry.ts'
+export { SchemaRegistryError } from './client/schemas/schema-registry-error.ts'
+export type * from './client/schemas/schema-types.ts'
+export type {
+  CompatibilityLevel,
+  CompatibilityPolicy,
+  RegistryMode,
+  SchemaReference,
+  SchemaType,
+} from './schemas/core/schema-types.ts'
+export type { OutgoingHttpRequest, SendHttp } from './env/http-client.ts'
 export { bytes, json, text } from './client/serde.ts'
 export type { Deserializer, Payload, Serde, Serializer } from './client/serde.ts'
 export type { SetUserOptions, UserDescription, UserOptions } from './client/admin/admin-users.ts'

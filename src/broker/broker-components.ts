@@ -47,6 +47,9 @@ import { registrationOf } from './cluster/registration.ts'
 import { ReplicationLinks } from './partitions/replication-links.ts'
 import { RequestDispatcher } from './dispatch/request-dispatcher.ts'
 import { forwardingBetween } from './forwarding/request-forwarding.ts'
+import { RegistryServer } from './schemas/registry-server.ts'
+import { SchemaCoordination, schemasTopicSpec } from './schemas/schema-coordination.ts'
+import { SchemaValidation } from './schemas/schema-validation.ts'
 import { Scrubber } from './scrub/scrubber.ts'
 import type { BrokerServices } from './services.ts'
 import { RemoteStorage } from './tiered/remote-storage.ts'
@@ -79,6 +82,7 @@ export class BrokerComponents {
   readonly replication: ReplicationLinks
   readonly partitions: PartitionRegistry
   readonly groups: GroupCoordination
+  readonly schemas: RegistryServer
   readonly shares: ShareCoordination
   readonly transactions: TransactionCoordination
   readonly cuts: Cuts
@@ -91,6 +95,8 @@ export class BrokerComponents {
   readonly #producerIds = new ProducerIdSource(() => this.#reserveProducerIds())
   /** The settings that can change at run time, as of the last applied metadata. */
   #runtime: RuntimeConfig
+  readonly #schemaCoordination: SchemaCoordination
+  readonly #quotas: ClientQuotas
   readonly #env: Env
   readonly #config: BrokerConfig
   readonly #resources: BrokerResources
@@ -105,7 +111,12 @@ export class BrokerComponents {
     this.#fail = fail
     this.authorizer = new Authorizer(env, config, () => this.follower.image)
     this.#runtime = config
-    const internalTopics = [offsetsTopicSpec(config), transactionTopicSpec(config), keysTopicSpec(config)]
+    const internalTopics = [
+      offsetsTopicSpec(config),
+      transactionTopicSpec(config),
+      keysTopicSpec(config),
+      schemasTopicSpec(config),
+    ]
     this.controller = new Controller(env, quorum, {
       nodeId: config.nodeId,
       cluster: config,
@@ -171,6 +182,21 @@ export class BrokerComponents {
       config,
       partitions: this.partitions,
       controller: this.gateway,
+      image: () => this.follower.image,
+    })
+    this.#quotas = new ClientQuotas(env.clock, config, () => this.follower.image)
+    this.#schemaCoordination = new SchemaCoordination(env, {
+      config,
+      partitions: this.partitions,
+      controller: this.gateway,
+      image: () => this.follower.image,
+    })
+    this.schemas = new RegistryServer(env, {
+      config,
+      peers,
+      coordination: this.#schemaCoordination,
+      authorizer: this.authorizer,
+      quotas: this.#quotas,
       image: () => this.follower.image,
     })
     this.shares = new ShareCoordination(env, {
@@ -296,6 +322,7 @@ export class BrokerComponents {
     listeners.revokeTokens(after.tokenRevocations)
     counters.isr.record(delta, nodeId)
     this.groups.apply(delta)
+    this.#schemaCoordination.apply(delta)
     this.transactions.apply(delta)
     this.keys.apply(delta)
     // A new controller has none of the earlier reports.
@@ -314,7 +341,7 @@ export class BrokerComponents {
       clock: this.#env.clock,
       logger: this.#env.logger,
       authorizer: this.authorizer,
-      quotas: new ClientQuotas(this.#env.clock, this.#config, () => this.follower.image),
+      quotas: this.#quotas,
       image: () => this.follower.image,
       partitions: this.partitions,
       isHeard: () => this.membership.hasLease,
@@ -324,6 +351,8 @@ export class BrokerComponents {
       validation: new ValidationScheduler(this.#env),
       appendOrder: new AppendOrder(listeners.writeBudget),
       groups: this.groups,
+      schemas: this.schemas,
+      schemaValidation: new SchemaValidation(this.#env.clock, this.schemas),
       shares: this.shares,
       transactions: this.transactions,
       cuts: this.cuts,
@@ -359,6 +388,8 @@ export class BrokerComponents {
     this.remote.stop()
     this.replication.close()
     this.controller.stop()
+    this.schemas.close()
+    this.#schemaCoordination.close()
     this.shares.close()
     this.transactions.close()
     this.keys.close()

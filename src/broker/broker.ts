@@ -37,6 +37,7 @@ import type { RequestDispatcher } from './dispatch/request-dispatcher.ts'
 import { Faults } from './faults.ts'
 import { httpAccess } from './http/http-access.ts'
 import { answerHttp } from './http/http-endpoint.ts'
+import { respondAsRegistry } from './http/registry-endpoint.ts'
 import { Certificates } from './network/certificates.ts'
 import { Listeners } from './network/listeners.ts'
 import type { BoundListener } from './config/listener-spec.ts'
@@ -177,6 +178,13 @@ export class Broker {
             replicasBehind: () =>
               broker === null ? null : describeReplicasBehind(broker.image, config.nodeId),
             metrics: () => broker?.scrapeMetrics() ?? '',
+            registry: () =>
+              respondAsRegistry(
+                broker !== null && broker.#isServing ? broker.#components.schemas : null,
+                config,
+                request,
+                principal,
+              ),
             access: () => {
               const authorizer = broker !== null && broker.#isServing ? broker.#components.authorizer : null
               return httpAccess(config, authorizer, request, principal)

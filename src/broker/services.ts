@@ -20,6 +20,8 @@ import type { BrokerCounters } from './http/metrics.ts'
 import type { ClientLimits } from './limits/client-limits.ts'
 import type { PartitionRegistry } from './partitions/partition-registry.ts'
 import type { ProducerIdSource } from './cluster/producer-id-source.ts'
+import type { RegistryServer } from './schemas/registry-server.ts'
+import type { SchemaValidation } from './schemas/schema-validation.ts'
 import type { ShareCoordination } from './share/share-coordination.ts'
 import type { TransactionCoordination } from './transactions/transaction-coordination.ts'
 import type { AppendOrder } from './produce/append-order.ts'
@@ -50,6 +52,8 @@ export interface BrokerServices {
   readonly validation: ValidationScheduler
   readonly appendOrder: AppendOrder
   readonly groups: GroupCoordination
+  readonly schemas: RegistryServer
+  readonly schemaValidation: SchemaValidation
   readonly shares: ShareCoordination
   readonly transactions: TransactionCoordination
   readonly cuts: Cuts

@@ -7,7 +7,7 @@ import { checkSasl, checkTls } from './security-options.ts'
 import type { SaslOptions } from './security-options.ts'
 
 /** The clock, randomness, network and logger that the portable client runs on. */
-export type ClientPorts = Pick<Env, 'clock' | 'random' | 'network' | 'logger' | 'cryptography'>
+export type ClientPorts = Pick<Env, 'clock' | 'random' | 'network' | 'logger' | 'cryptography' | 'sendHttp'>
 
 /** Options of a client. Its producers, consumers and admin share them. */
 export interface ClientOptions {

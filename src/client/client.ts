@@ -21,6 +21,8 @@ import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
 import { Queue } from './queue/queue.ts'
 import type { QueueOptions } from './queue/queue-options.ts'
+import { SchemaRegistry } from './schemas/schema-registry.ts'
+import type { SchemaRegistryOptions } from './schemas/schema-types.ts'
 import type { Payload } from './serde.ts'
 import type { ClientEvents, ClientStats } from './monitor-types.ts'
 import { Election } from './keys/election.ts'
@@ -35,6 +37,7 @@ export class Client {
   readonly #cluster: Cluster
   readonly #open = new Set<{ close(): Promise<void> }>()
   #admin: Admin | null = null
+  #schemas: SchemaRegistry | null = null
   #keySession: KeySession | null = null
   /** What is made from now on is closed from the beginning. */
   #isEnding = false
@@ -127,6 +130,16 @@ export class Client {
   /** Returns a service, to register with or to list the live members of. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
   service(name: string): Service {
     return new Service(this.#keyStore(), name)
+  }
+
+  /**
+   * Returns the cluster's schema registry or, with a `url`, another Confluent-compatible one. It needs no closing.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+   */
+  schemas(options?: SchemaRegistryOptions): SchemaRegistry {
+    if (options !== undefined) return new SchemaRegistry(this.#cluster, options)
+    return (this.#schemas ??= new SchemaRegistry(this.#cluster, undefined))
   }
 
   /** Returns the admin interface, which needs no closing. */

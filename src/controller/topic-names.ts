@@ -5,6 +5,7 @@ import {
   CLUSTER_METADATA_TOPIC,
   CONSUMER_OFFSETS_TOPIC,
   KEYS_TOPIC,
+  SCHEMAS_TOPIC,
   TRANSACTION_STATE_TOPIC,
   findTopicNameProblem,
   RESERVED_TOPIC_NAMES,
@@ -50,6 +51,7 @@ export class TopicNames {
     if (name === CONSUMER_OFFSETS_TOPIC) return
     if (name === TRANSACTION_STATE_TOPIC && isVersionFinalized(this.#image, VersionLevel.TRANSACTIONS)) return
     if (name === KEYS_TOPIC && isVersionFinalized(this.#image, VersionLevel.KEYS)) return
+    if (name === SCHEMAS_TOPIC && isVersionFinalized(this.#image, VersionLevel.SCHEMA_REGISTRY)) return
 
     const key = topicCollisionKey(name)
     if (RESERVED_TOPIC_NAMES.includes(key))

@@ -136,7 +136,7 @@ function checkInternalTopic(name: string, config: ConfigEntries): void {
   if (config.get('cleanup.policy')?.trim() === 'compact') return
   throw new Rejection(
     'INVALID_TOPIC_EXCEPTION',
-    `Cannot create topic ${quote(name)}: the name is reserved for ${name === CONSUMER_OFFSETS_TOPIC ? 'group offsets' : 'transactions'}, which require cleanup.policy=compact`,
+    `Cannot create topic ${quote(name)}: the name is reserved for ${name === CONSUMER_OFFSETS_TOPIC ? 'group offsets' : name.startsWith('__millrace_') ? name.slice('__millrace_'.length) : 'transactions'}, which require cleanup.policy=compact`,
   )
 }
 

@@ -6,6 +6,7 @@ import type { Clock } from './clock.ts'
 import type { ReadConsoleFile } from './console-files.ts'
 import type { Cryptography } from './crypto.ts'
 import type { FileSystem } from './files.ts'
+import type { SendHttp } from './http-client.ts'
 import type { Logger } from './logger.ts'
 import type { Network } from './network.ts'
 import type { OpenObjectStore } from './object-store.ts'
@@ -26,6 +27,10 @@ export interface Env {
   readonly readUrl?: (url: string) => Promise<string>
   /** Validates large compressed batches for a broker. Absent: the event loop does. */
   readonly recordsWorker?: WorkerThread
+  /** Parses and compares schemas for a broker. Absent: the event loop does. */
+  readonly schemaWorker?: WorkerThread
+  /** For a client of another schema registry. Absent on simulated machines. */
+  readonly sendHttp?: SendHttp
   /** Absent where there is no TLS. */
   readonly loadKeystores?: LoadKeystores
   /** Absent on simulated machines. */

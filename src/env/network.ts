@@ -205,7 +205,11 @@ export interface HttpRequest {
   readonly method: string
   /** Path without the query. */
   readonly path: string
+  /** Without the question mark. */
+  readonly query?: string
   readonly headers: ReadonlyMap<string, string>
+  /** Reads the body; call it once at most. Resolves to null if it has more than `bytesMax` bytes, or the connection ends first. */
+  readonly readBody?: (bytesMax: number) => Promise<Uint8Array | null>
   /** As on `Connection`. */
   readonly remote?: string
   readonly tls?: TlsPeer | undefined
@@ -217,6 +221,8 @@ export interface HttpResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   readonly body: string | Uint8Array
+  /** Leaves the connection open for further requests. Default false. */
+  readonly keepsAlive?: boolean
 }
 
 export type NetworkErrorCode =

@@ -8,3 +8,8 @@ export interface WorkerThread {
    */
   run(job: unknown): Promise<unknown>
 }
+
+/** A job has exceeded the thread's time or memory, and was ended. The message continues a sentence about the job. */
+export class WorkerLimitError extends Error {
+  override readonly name = 'WorkerLimitError'
+}

@@ -88,6 +88,13 @@ export function checkConfigLevel(image: ClusterImage, resourceType: number, entr
       `Cannot change ${name} at run time: ${upgradeRequired(image, VersionLevel.BALANCER)}`,
     )
   }
+  const validation = [...entries.keys()].find((name) => name.endsWith('.schema.validation'))
+  if (validation !== undefined && !isVersionFinalized(image, VersionLevel.SCHEMA_REGISTRY))
+    throw new ConfigError(
+      'CONFIG_INVALID',
+      validation,
+      `Cannot set ${validation}: ${upgradeRequired(image, VersionLevel.SCHEMA_REGISTRY)}`,
+    )
   if (isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS)) return
   for (const [name, value] of entries) {
     if (LEVEL_1_KEYS.get(resourceType)?.get(name)?.(value.trim()) === true) continue

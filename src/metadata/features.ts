@@ -37,6 +37,8 @@ export const VersionLevel = {
   QUEUE_STATE: 3,
   /** Records that revoke tokens. */
   TOKEN_REVOCATION: 3,
+  /** The schema registry's topic and peer connections, and the topic configs for schema validation. */
+  SCHEMA_REGISTRY: 3,
   /** The key store, and the topic configs for conditional append and fencing. */
   KEYS: 3,
   /** Remote log records in the metadata, and the requests that take a consistent cut. */

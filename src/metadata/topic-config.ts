@@ -252,6 +252,18 @@ export const topicConfigs = new ConfigTable('topic', {
     'the name of a lock, or empty',
     (text) => text,
   ),
+  validatesKeySchema: booleanConfig({
+    name: 'confluent.key.schema.validation',
+    fallback: 'false',
+    documentation:
+      'Whether each key must start with a schema ID that is registered under the subject TOPIC-key. Null keys pass.',
+  }),
+  validatesValueSchema: booleanConfig({
+    name: 'confluent.value.schema.validation',
+    fallback: 'false',
+    documentation:
+      'Whether each value must start with a schema ID that is registered under the subject TOPIC-value. Tombstones pass.',
+  }),
   leaderThrottledReplicas: throttledReplicasConfig('leader'),
   followerThrottledReplicas: throttledReplicasConfig('follower'),
   preallocate: booleanConfig({

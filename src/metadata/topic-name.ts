@@ -18,11 +18,13 @@ export const CLUSTER_METADATA_TOPIC = '__cluster_metadata'
 export const CONSUMER_OFFSETS_TOPIC = '__consumer_offsets'
 export const TRANSACTION_STATE_TOPIC = '__transaction_state'
 export const KEYS_TOPIC = '__millrace_keys'
+export const SCHEMAS_TOPIC = '__millrace_schemas'
 
 export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   CONSUMER_OFFSETS_TOPIC,
   TRANSACTION_STATE_TOPIC,
   KEYS_TOPIC,
+  SCHEMAS_TOPIC,
 ])
 
 /** Topics that the broker keeps its own state in; clients see them marked. */
@@ -40,6 +42,7 @@ export const RESERVED_TOPIC_NAMES: readonly string[] = [
   TRANSACTION_STATE_TOPIC,
   '__share_group_state',
   KEYS_TOPIC,
+  SCHEMAS_TOPIC,
 ]
 
 /** @returns Why `name` cannot name a topic, as a sentence without its subject, or null when it can. */

@@ -6,6 +6,7 @@ import './client-runtime.ts'
 import { checkObject } from '../client/check-options.ts'
 import { Client as PortableClient } from '../client/client.ts'
 import type { ClientOptions, ClientPorts } from '../client/client-options.ts'
+import { sendHttp } from '../env/browser/send-http.ts'
 import type { Logger } from '../env/index.ts'
 import { NodeClock } from '../env/node/node-clock.ts'
 import { lineLogger, writeToStandardError } from '../env/node/node-logger.ts'
@@ -23,7 +24,7 @@ function environment(isGuest: boolean): ClientPorts {
     const clock = new NodeClock({ isGuest })
     const logger = lineLogger('warn', writeToStandardError)
     const network = joinNetworks(inProcessNetwork(clock), new NodeNetwork(clock, logger, isGuest))
-    env = { clock, random: new NodeRandom(), network, logger }
+    env = { clock, random: new NodeRandom(), network, logger, sendHttp }
     shared.set(isGuest, env)
   }
   return env

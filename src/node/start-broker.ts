@@ -18,7 +18,7 @@ import { ClientError } from '../client/client-error.ts'
 import { brokerClass } from './broker-class.ts'
 import { inProcessNetwork, joinNetworks } from './in-process.ts'
 import { useNativeCrc32c } from './native.ts'
-import { recordsWorker } from './start-records-worker.ts'
+import { recordsWorker, schemaWorker } from './start-workers.ts'
 
 export interface StartBrokerOptions extends ConfigSources {
   /** Keep everything in memory: no file is read or written, and all data is lost when the broker stops. */
@@ -98,6 +98,7 @@ export async function startBrokerOn(
   const env = {
     ...machine,
     recordsWorker: recordsWorker(),
+    schemaWorker: schemaWorker(),
     loadKeystores,
     readConsoleFile,
     files: ephemeral ? memoryFiles : machine.files,

@@ -24,6 +24,12 @@ import {
 } from './messages/cut.ts'
 import { ExportCredentialsRequest, ExportCredentialsResponse } from './messages/export-credentials.ts'
 import { RestoreBatchesRequest, RestoreBatchesResponse } from './messages/restore-batches.ts'
+import {
+  ForwardSchemaRequestRequest,
+  ForwardSchemaRequestResponse,
+  SchemaRegistryRequest,
+  SchemaRegistryResponse,
+} from './messages/schema-registry.ts'
 import { DeleteRecordsRequest, DeleteRecordsResponse } from './messages/delete-records.ts'
 import { DeleteTopicsRequest, DeleteTopicsResponse } from './messages/delete-topics.ts'
 import { DescribeClusterRequest, DescribeClusterResponse } from './messages/describe-cluster.ts'
@@ -393,6 +399,13 @@ const extensionApis = {
   DescribeLock: peerApi('DescribeLock', 1018, DescribeLockRequest, DescribeLockResponse),
 
   // Schema registry: 1020 to 1029.
+  SchemaRegistry: api('SchemaRegistry', 1020, SchemaRegistryRequest, SchemaRegistryResponse),
+  ForwardSchemaRequest: peerApi(
+    'ForwardSchemaRequest',
+    1021,
+    ForwardSchemaRequestRequest,
+    ForwardSchemaRequestResponse,
+  ),
 
   // Tiered storage and restore: 1030 to 1039.
   CommitRemoteLog: peerApi('CommitRemoteLog', 1035, CommitRemoteLogRequest, CommitRemoteLogResponse),

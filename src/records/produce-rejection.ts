@@ -6,6 +6,7 @@ export type ProduceFault =
   | 'MESSAGE_TOO_LARGE'
   | 'INVALID_TIMESTAMP'
   | 'UNSUPPORTED_COMPRESSION_TYPE'
+  | 'NOT_ENOUGH_REPLICAS'
 
 /** Record errors per batch and per response. A small compressed batch can hold millions of invalid records. */
 export const RECORD_ERRORS_MAX = 10_000
@@ -22,6 +23,8 @@ export interface Rejection {
   readonly message: string
   /** Empty when the batch is invalid as a whole. */
   readonly recordErrors: readonly InvalidRecord[]
+  /** A record has a schema ID that the rules do not list, so newer rules may accept the batch. */
+  readonly hasUnknownSchemaId?: boolean
 }
 
 export function reject(

@@ -15,6 +15,8 @@ import type { BatchHeader } from './batch-header.ts'
 import { RECORD_ERRORS_MAX, reject } from './produce-rejection.ts'
 import type { InvalidRecord, ProduceFault, Rejection } from './produce-rejection.ts'
 import { RecordError } from './record-error.ts'
+import { SchemaIdCheck } from './schema-id.ts'
+import type { SchemaIdRules } from './schema-id.ts'
 import { VarintCursor } from './varint-cursor.ts'
 
 /** Every varint of a record takes a byte at least: length, timestamp, offset, key, value, headers; and attributes. */
@@ -36,6 +38,8 @@ export interface RecordRules {
   readonly requiresKeys: boolean
   /** The batch comes from a log, where compaction may have removed some of its records. */
   readonly allowsGaps?: boolean
+  /** What keys and values that are not null must start with. Null or absent: anything. */
+  readonly schemaIds?: SchemaIdRules
 }
 
 export function isStorableTimestamp(timestampMs: number): boolean {
@@ -61,6 +65,7 @@ export function walkRecords(
   let maxTimestamp = NO_TIMESTAMP
   // Neighbours usually share a timestamp, which is then checked once.
   let checkedDelta = NaN
+  const schemas = rules.schemaIds === undefined ? null : new SchemaIdCheck(bytes, rules.schemaIds)
   let timestampFault: string | null = null
   const allowsGaps = rules.allowsGaps === true
   let previousDelta = -1
@@ -77,7 +82,11 @@ export function walkRecords(
       const offsetDelta = cursor.varint()
       const keyLength = cursor.varint()
       skip(cursor, keyLength, recordEnd, true)
-      skip(cursor, cursor.varint(), recordEnd, true)
+      const keyEnd = cursor.position
+      const valueLength = cursor.varint()
+      skip(cursor, valueLength, recordEnd, true)
+      const schemaFault =
+        schemas === null ? null : schemas.findFault(keyEnd, keyLength, cursor.position, valueLength)
       const headerCount = cursor.varint()
       if (headerCount < 0) return reject('INVALID_RECORD', `record ${index} has ${headerCount} headers`)
       for (let left = headerCount; left > 0; left--) {
@@ -103,6 +112,8 @@ export function walkRecords(
         previousDelta = offsetDelta
       } else if (offsetDelta !== index) {
         recordErrors.push(invalidRecord(index, `has offset delta ${offsetDelta}, expected ${index}`))
+      } else if (schemaFault !== null) {
+        recordErrors.push(invalidRecord(index, schemaFault))
       }
     }
   } catch (error) {
@@ -112,9 +123,9 @@ export function walkRecords(
   if (cursor.position !== cursor.end && recordErrors.length < RECORD_ERRORS_MAX) {
     return reject('INVALID_RECORD', `${cursor.end - cursor.position} bytes follow its ${recordCount} records`)
   }
-  return recordErrors.length === 0
-    ? maxTimestamp
-    : reject(batchError, recordErrors[0]!.batchIndexErrorMessage, recordErrors)
+  if (recordErrors.length === 0) return maxTimestamp
+  const rejection = reject(batchError, recordErrors[0]!.batchIndexErrorMessage, recordErrors)
+  return schemas?.hasUnknownId === true ? { ...rejection, hasUnknownSchemaId: true } : rejection
 }
 
 function invalidRecord(batchIndex: number, fault: string): InvalidRecord {

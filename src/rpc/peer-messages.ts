@@ -98,6 +98,7 @@ export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | 
  * - `markers`: WriteTxnMarkers from a transaction coordinator.
  * - `verification`: AddPartitionsToTxn from a partition leader. It can wait for markers.
  * - `share-state`, `dead-letters`: the state and the dead letters of share groups.
+ * - `schema-reads`, `schema-writes`: requests to the schema registry, on their way to its leader.
  * - `offsets`: the ListOffsets requests with which a group coordinator computes lag, and the balancer's DescribeLogDirs.
  * - `repair`: ReadReplica, from a scrub.
  * - `cut`: the steps of a consistent cut.
@@ -115,6 +116,8 @@ export type PeerPurpose =
   | 'share-state'
   | 'dead-letters'
   | 'offsets'
+  | 'schema-reads'
+  | 'schema-writes'
   | 'repair'
   | 'cut'
 
@@ -130,6 +133,8 @@ const PURPOSES: ReadonlyMap<PeerPurpose, number> = new Map([
   ['repair', 9],
   ['share-state', 10],
   ['dead-letters', 11],
+  ['schema-reads', 20],
+  ['schema-writes', 21],
   ['cut', 30],
 ])
 

@@ -58,6 +58,12 @@ export function aclOperations(
   return withImplied(allowed) & ~denied
 }
 
+/** Whether an ACL other than one for all resources applies, for any principal. */
+export function isNamedByAcl(acls: AclIndex, type: ResourceTypeName, name: string): boolean {
+  const wildcard = acls.byPattern.get(patternKey(ResourceType[type], PatternType.LITERAL, WILDCARD))
+  return matchingPatterns(acls, ResourceType[type], name).some((pattern) => pattern !== wildcard)
+}
+
 /** One name for each topic pattern with an ACL for the subject, and one that only the wildcard matches. */
 export function* representativeTopics(acls: AclIndex, subject: Subject): IterableIterator<string> {
   yield UNNAMED

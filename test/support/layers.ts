@@ -23,7 +23,7 @@ const ADAPTERS = ['env/node', 'env/memory', 'env/sim', 'env/browser'] as const
 
 const BELOW_BROKER = [
   ...['placement', 'security', 'coordinator', 'tiered', 'replication', 'controller', 'raft', 'metadata'],
-  ...['rpc', 'log', 'records', 'protocol', ...BASE],
+  ...['rpc', 'log', 'schemas', 'records', 'protocol', ...BASE],
 ] as const
 
 export const PUBLIC_SURFACES = [
@@ -92,6 +92,12 @@ export const LAYERS: readonly Layer[] = [
     mayImport: ['bytes', 'base'],
   },
   {
+    level: 2,
+    folders: ['schemas'],
+    purpose: 'Avro, Protobuf and JSON Schema: parsing, compatibility and codecs',
+    mayImport: ['bytes', 'base'],
+  },
+  {
     level: 3,
     folders: ['log'],
     purpose: "one partition's log on disk: segments, indexes, epochs, producer state, recovery, retention",
@@ -125,7 +131,7 @@ export const LAYERS: readonly Layer[] = [
     level: 4,
     folders: ['client'],
     purpose: 'connection pool, metadata cache, producer, consumer, admin; Node and browser',
-    mayImport: ['security', 'rpc', 'protocol', 'records', ...BASE],
+    mayImport: ['security', 'rpc', 'schemas', 'protocol', 'records', ...BASE],
   },
   {
     level: 5,
@@ -151,7 +157,7 @@ export const LAYERS: readonly Layer[] = [
     folders: ['coordinator'],
     purpose:
       'the coordinator runtime and the group and transaction coordinators: state machines over internal topics',
-    mayImport: ['metadata', 'records', 'protocol', ...BASE],
+    mayImport: ['metadata', 'schemas', 'records', 'protocol', ...BASE],
   },
   {
     level: 7,
@@ -163,7 +169,7 @@ export const LAYERS: readonly Layer[] = [
     level: 8,
     folders: ['node'],
     purpose: 'brokers and clients bound to the real adapters',
-    mayImport: ['client', 'broker', 'tiered', 'security', 'log', 'records', ...BASE, ...ADAPTERS],
+    mayImport: ['client', 'broker', 'tiered', 'security', 'log', 'schemas', 'records', ...BASE, ...ADAPTERS],
   },
   {
     level: 8,
@@ -188,6 +194,7 @@ export const LAYERS: readonly Layer[] = [
       'security',
       'log',
       'metadata',
+      'schemas',
       'protocol',
       'records',
       ...BASE,
@@ -238,9 +245,13 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   'crc-32': ['src/bytes/crc32c.ts', 'bench/limits/'],
   '@node-rs/crc32': ['src/env/node/', 'bench/limits/'],
   fastq: ['src/base/serial-queue.ts'],
-  '@noble/hashes': ['src/env/sim/sim-crypto.ts', 'src/rpc/peer-proof.ts'],
+  '@noble/hashes': ['src/env/sim/sim-crypto.ts', 'src/rpc/peer-proof.ts', 'src/schemas/run-schema-job.ts'],
   commander: ['cli/', 'bench/main.ts'],
   jose: ['src/security/', 'src/env/node/'],
+  avsc: ['src/schemas/avro/avro-check.ts'],
+  protobufjs: ['src/schemas/protobuf/proto-parser.ts'],
+  '@cfworker/json-schema': ['src/schemas/json/'],
+  diff: ['src/client/schemas/schema-diff.ts'],
   '@aws-sdk/client-s3': ['src/env/node/object-store/'],
   'node-forge': ['src/env/node/'],
   'reflect-metadata': ['src/env/node/'],
@@ -277,9 +288,18 @@ export const NODE_FOLDERS: readonly string[] = ['src/env/node/', 'cli/', 'bench/
 
 /** Folders that also run in browsers, where `Buffer` does not exist. */
 export const BROWSER_FOLDERS: readonly string[] = [
-  ...['base', 'bytes', 'protocol', 'records', 'rpc', 'client', 'env/browser', 'health', 'console'].map(
-    (name) => `src/${name}/`,
-  ),
+  ...[
+    'base',
+    'bytes',
+    'protocol',
+    'records',
+    'schemas',
+    'rpc',
+    'client',
+    'env/browser',
+    'health',
+    'console',
+  ].map((name) => `src/${name}/`),
   ...['src/client.ts', 'src/browser.ts', 'src/protocol.ts'],
 ]
 
@@ -288,6 +308,7 @@ export const ENTRY_POINTS: readonly string[] = [
   ...PUBLIC_SURFACES.map((name) => `src/${name}`),
   ...['cli/main.ts', 'bench/main.ts', 'bench/worker-main.ts', 'bench/core/metronome.ts'],
   'src/node/records-worker.ts',
+  'src/node/schema-worker.ts',
   'src/console/main.tsx',
   // Stands in place of engine.ts in the browser's build.
   'src/protocol/schema/engine-interpreted.ts',

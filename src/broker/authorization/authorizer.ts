@@ -9,6 +9,7 @@ import {
   aclOperations,
   EVERY_OPERATION,
   hostSpellings,
+  isNamedByAcl,
   operationBit,
   representativeTopics,
   scopeOperations,
@@ -97,8 +98,27 @@ export class Access {
   /** For a resource that the client named: a denial goes to the audit log. */
   check(operation: OperationName, type: ResourceTypeName, name: string = CLUSTER_NAME): boolean {
     if (this.allows(operation, type, name)) return true
-    this.#options.onDenied({ operation, resourceType: type, resourceName: name })
+    this.auditDenial(operation, type, name)
     return false
+  }
+
+  auditDenial(operation: OperationName, type: ResourceTypeName, name: string): void {
+    this.#options.onDenied({ operation, resourceType: type, resourceName: name })
+  }
+
+  /** As `allows` for a topic resource, which has the ACLs of `parent` unless one names it. A token may list either. */
+  allowsInheriting(operation: OperationName, name: string, parent: string): boolean {
+    const { acls, scope } = this.#options
+    const inScope =
+      scope === undefined
+        ? EVERY_OPERATION
+        : scopeOperations(scope, 'TOPIC', name) | scopeOperations(scope, 'TOPIC', parent)
+    return (
+      (inScope &
+        this.#byAcls('TOPIC', isNamedByAcl(acls, 'TOPIC', name) ? name : parent) &
+        operationBit(operation)) !==
+      0
+    )
   }
 
   /** For filtering a list, or trying one of several sufficient permissions: nothing is logged. */

@@ -18,6 +18,7 @@ import { diskSettingsShape } from './disk-settings.ts'
 import { groupSettingsShape } from './group-settings.ts'
 import { remoteSettingsShape } from './remote-settings.ts'
 import { scrubSettingsShape } from './scrub-settings.ts'
+import { schemaSettingsShape } from './schema-settings.ts'
 import { transactionSettingsShape } from './transaction-settings.ts'
 import { parseListenerSpecs } from './listener-spec.ts'
 import type { ListenerSpec } from './listener-spec.ts'
@@ -337,6 +338,7 @@ export const staticConfigShape = {
     documentation: 'Metadata log bytes between snapshots. Data older than the last two snapshots is deleted.',
   }),
   ...runtimeConfigShape,
+  ...schemaSettingsShape,
   ...transactionSettingsShape,
   ...keySettingsShape,
   ...diskSettingsShape,

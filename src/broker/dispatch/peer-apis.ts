@@ -10,6 +10,7 @@ import type { ControllerApi } from '../cluster/controller-gateway.ts'
 import { CONTROLLER_APIS } from '../cluster/local-controller.ts'
 import { answerForwarded } from '../forwarding/forwarded-requests.ts'
 import { handleDescribeLogDirs } from '../handlers/cluster/describe-log-dirs.ts'
+import { handleForwardedSchemaRequest } from '../handlers/cluster/schema-registry.ts'
 import { handleListOffsets } from '../handlers/records/list-offsets.ts'
 import { handleAsBroker } from '../handlers/share/handle-as-broker.ts'
 import { handleAddPartitionsToTxn } from '../handlers/transactions/transaction-requests.ts'
@@ -65,6 +66,8 @@ const PEER_APIS: Readonly<Record<RequestPurpose, PeerHandlers>> = {
     ReadReplica: handleReadReplica,
     ReadProducerState: ({ remote }, request) => remote.port.handleReadProducerState(request),
   },
+  'schema-reads': { ForwardSchemaRequest: handleForwardedSchemaRequest },
+  'schema-writes': { ForwardSchemaRequest: handleForwardedSchemaRequest },
   'share-state': {
     OpenShareState: ({ shares }, request) => shares.links.handleOpen(request),
     WriteShareState: ({ shares }, request) => shares.links.handleWrite(request),

@@ -30,7 +30,7 @@ import { HANDLE_LOCALLY } from '../handlers/api-declaration.ts'
 import type { FanOut, Forwarding, RequestPart } from '../handlers/api-declaration.ts'
 import { declarationOf } from '../handlers/index.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
-import { PRINCIPAL_SINCE_VERSION, principalFields } from './forwarded-principal.ts'
+import { PRINCIPAL_SINCE_VERSION, principalFields } from '../authorization/forwarded-principal.ts'
 
 /**
  * Time for an answer beyond what the request itself allows for waiting, in ms. A broker that is gone is noticed sooner, by

@@ -83,6 +83,9 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   IncrementalAlterConfigs: BY_REQUEST,
   ListConfigResources: BY_STATE,
 
+  // The registry bounds its own requests and state.
+  SchemaRegistry: BY_STATE,
+
   FindCoordinator: BY_REQUEST,
   JoinGroup: {
     ...BY_STATE,

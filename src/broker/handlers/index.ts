@@ -14,6 +14,7 @@ import { describeLogDirsApi } from './cluster/describe-log-dirs.ts'
 import { describeQuorumApi } from './cluster/describe-quorum.ts'
 import { incrementalAlterConfigsApi } from './cluster/incremental-alter-configs.ts'
 import { listConfigResourcesApi } from './cluster/list-config-resources.ts'
+import { schemaRegistryApi } from './cluster/schema-registry.ts'
 import { coordinatorApis } from './groups/coordinator-apis.ts'
 import { keyApis } from './keys/key-apis.ts'
 import { deleteRecordsApi } from './records/delete-records.ts'
@@ -43,6 +44,7 @@ const declarations: ApiDeclarations<ClientApiName> = {
   ApiVersions: apiVersionsApi,
   DescribeCluster: describeClusterApi,
   DescribeQuorum: describeQuorumApi,
+  SchemaRegistry: schemaRegistryApi,
   DescribeLogDirs: describeLogDirsApi,
   DescribeConfigs: describeConfigsApi,
   IncrementalAlterConfigs: incrementalAlterConfigsApi,

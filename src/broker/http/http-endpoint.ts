@@ -1,10 +1,13 @@
 /**
  * What the broker's port answers to plain HTTP: `/healthz` (the process works), `/readyz` (it serves every partition
- * it should), `/syncz` (it is also in every ISR), `/metrics`.
- * Everything is read-only. Probes need no credentials; metrics and the reasons for not being ready name
+ * it should), `/syncz` (it is also in every ISR), `/metrics`, and the schema registry, which has a route table of its own.
+ * Probes need no credentials; metrics and the reasons for not being ready name
  * topics and groups, and need DESCRIBE on the cluster.
  */
 import type { HttpRequest, HttpResponse } from '../../env/index.ts'
+import { RouteTable } from '../route-table.ts'
+import type { Route } from '../route-table.ts'
+import { isRegistryPath } from '../schemas/registry-routes.ts'
 
 export type HttpAccess = 'allowed' | 'denied' | 'unauthenticated' | 'starting'
 
@@ -14,6 +17,8 @@ export interface HealthSources {
   /** Which of its replicas are outside the ISR; null if none is. */
   readonly replicasBehind: () => string | null
   readonly metrics: () => string | Promise<string>
+  /** Serves the request as the schema registry. */
+  readonly registry: () => Promise<HttpResponse>
   /** Whether the client may describe the cluster. */
   readonly access: () => HttpAccess
 }
@@ -38,43 +43,65 @@ const REJECTIONS: Readonly<Record<Exclude<HttpAccess, 'allowed'>, HttpResponse>>
   },
 }
 
-export function answerHttp(
-  request: HttpRequest,
-  sources: HealthSources,
-): HttpResponse | Promise<HttpResponse> {
-  if (request.method !== 'GET' && request.method !== 'HEAD') {
-    return {
-      status: 405,
-      headers: { ...PLAIN_TEXT, allow: 'GET, HEAD' },
-      body: 'Only GET and HEAD are supported\n',
-    }
-  }
-  switch (request.path) {
-    case '/healthz':
-      return { status: 200, headers: PLAIN_TEXT, body: 'ok\n' }
-    case '/readyz':
-      return probeResponse('ready', sources.unreadiness(), sources)
-    case '/syncz': {
+type Handle = (sources: HealthSources) => HttpResponse | Promise<HttpResponse>
+
+const ROUTES = new RouteTable<Route<'anyone' | 'describes-cluster', Handle>>([
+  {
+    method: 'GET',
+    path: '/healthz',
+    authorize: 'anyone',
+    handle: () => ({ status: 200, headers: PLAIN_TEXT, body: 'ok\n' }),
+  },
+  {
+    method: 'GET',
+    path: '/readyz',
+    authorize: 'anyone',
+    handle: (sources) => probeResponse('ready', sources.unreadiness(), sources),
+  },
+  {
+    method: 'GET',
+    path: '/syncz',
+    authorize: 'anyone',
+    handle(sources) {
       const behind = sources.replicasBehind()
       return probeResponse(
         'in sync',
         [...sources.unreadiness(), ...(behind === null ? [] : [behind])],
         sources,
       )
-    }
-    case '/metrics': {
-      const access = sources.access()
-      if (access !== 'allowed') return REJECTIONS[access]
+    },
+  },
+  {
+    method: 'GET',
+    path: '/metrics',
+    authorize: 'describes-cluster',
+    handle(sources) {
       const text = sources.metrics()
       return typeof text === 'string' ? metricsResponse(text) : text.then(metricsResponse)
+    },
+  },
+])
+
+export function answerHttp(
+  request: HttpRequest,
+  sources: HealthSources,
+): HttpResponse | Promise<HttpResponse> {
+  if (isRegistryPath(request.path)) return sources.registry()
+  if (request.method !== 'GET' && request.method !== 'HEAD')
+    return {
+      status: 405,
+      headers: { ...PLAIN_TEXT, allow: 'GET, HEAD' },
+      body: 'Only GET and HEAD are supported\n',
     }
-    default:
-      return {
-        status: 404,
-        headers: PLAIN_TEXT,
-        body: 'This is a Millrace broker: see /healthz, /readyz and /metrics, or connect a Kafka client over TCP or WebSocket\n',
-      }
-  }
+  const match = ROUTES.match(request.method, request.path)
+  if (match.kind === 'missing')
+    return {
+      status: 404,
+      headers: PLAIN_TEXT,
+      body: 'This is a Millrace broker: see /healthz, /readyz and /metrics, or connect a Kafka client over TCP or WebSocket\n',
+    }
+  const access = match.route.authorize === 'anyone' ? 'allowed' : sources.access()
+  return access === 'allowed' ? match.route.handle(sources) : REJECTIONS[access]
 }
 
 function probeResponse(state: string, reasons: readonly string[], sources: HealthSources): HttpResponse {

@@ -33,6 +33,7 @@ import { SaslGate } from '../authentication/sasl-gate.ts'
 import { isConsoleOrigin } from './console-origin.ts'
 import { respondWithConsole } from './console-page.ts'
 import { restrictedUser } from '../authorization/restricted-user.ts'
+import { isRegistryPath } from '../schemas/registry-routes.ts'
 import { overlapOf } from '../handlers/pipelining.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { lacksClusterSecret } from '../config/security-checks.ts'
@@ -244,8 +245,10 @@ export class Listeners {
     if (authenticator === undefined && request.isFromForeignPage === true) return MISDIRECTED
     const page = await this.#respondWithConsole(spec, request)
     if (page !== null) return page
+    if (spec.isController === true && isRegistryPath(request.path))
+      return { status: 404, headers: {}, body: '' }
     if (authenticator === undefined) return http(request, principalOf(tlsUser))
-    // A password is hashed only if it can change the response: to the metrics, or to the reasons of a failed probe.
+    // A password is hashed only if it can change the response: to the metrics, the registry, or the reasons of a failed probe.
     const anonymous = await http(request, null)
     // Until the metadata is current, a password that was replaced would still be accepted.
     if (this.#sink === null || (anonymous.status !== 401 && anonymous.status !== 503)) return anonymous

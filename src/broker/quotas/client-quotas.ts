@@ -103,6 +103,13 @@ export class ClientQuotas {
     return served instanceof Promise ? served.then(finish) : finish(served)
   }
 
+  /** Charges time that was spent outside `meter`. @returns How long the client is over its quota, in ms. */
+  chargeTime({ principal, clientId }: Pick<MeteredRequest, 'principal' | 'clientId'>, ms: number): number {
+    if (this.#image().quotas.size === 0) return 0
+    const { time } = this.#ratesOf({ channel: principal, principal, clientId })
+    return this.#charge(time, ms === 0 ? 0 : ms + REQUEST_OVERHEAD_MS)
+  }
+
   #charge(rate: Rate | null, amount: number): number {
     return rate === null ? 0 : this.#accounts.charge(rate, amount)
   }
@@ -113,7 +120,11 @@ export class ClientQuotas {
     return { ...context, answerBytesMax: Math.min(context.answerBytesMax, bytesMax) }
   }
 
-  #ratesOf({ channel, principal: { name: user }, clientId }: MeteredRequest): ClientRates {
+  #ratesOf({
+    channel,
+    principal: { name: user },
+    clientId,
+  }: Pick<MeteredRequest, 'channel' | 'principal' | 'clientId'>): ClientRates {
     const { quotas } = this.#image()
     const cached = this.#ratesByChannel.get(channel)
     if (cached?.quotas === quotas && cached.user === user && cached.clientId === clientId) return cached

@@ -53,7 +53,7 @@ interface Endpoint {
 }
 
 /** What a connection is for; long polls must not stand before other requests, as answers come in order. */
-export type Purpose = 'requests' | `fetches ${string}`
+export type Purpose = 'requests' | 'schemas' | `fetches ${string}`
 
 type MetadataResponse = ResponseOf<'Metadata'>
 

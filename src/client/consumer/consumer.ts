@@ -347,9 +347,11 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
           this.#turnBytes += BAD_RECORD_BYTES
           if (this.#turnBytes >= TURN_BYTES_MAX) return this.#endTurn()
         }
+        if (chunk.awaited !== null) break
         const missing = chunk.findMissingCodec(this.#codecs)
         if (missing !== null) return this.#load(missing, partition)
         const records = chunk.read(this.#config, this.#codecs)
+        this.#wakeUpFor(chunk)
         if (chunk.isRead) {
           this.#turnBytes += chunk.size
           partition.currentChunk() // drops it
@@ -370,6 +372,10 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       throw partition.error
     }
     return null
+  }
+
+  #wakeUpFor({ awaited }: { readonly awaited: Promise<void> | null }): void {
+    void awaited?.then(() => this.#wakeUp())
   }
 
   #dropIfDeleted(topic: string, error: unknown): boolean {

@@ -28,6 +28,7 @@ import { readRecords } from '../../records/record-reader.ts'
 import type { RecordCursor } from '../../records/record-reader.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { ConsumerRecord } from './consumer-options.ts'
+import { DeserializerPending } from '../deserializer-pending.ts'
 import type { Deserializer } from '../serde.ts'
 import { runtime } from '../runtime.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
@@ -77,6 +78,9 @@ export class FetchedChunk {
   #batch: RecordCursor | null = null
   #failure: ClientError | null = null
   #badRecord: BadRecord | null = null
+  /** The current record of `#batch` has yet to be deserialized. */
+  #isRecordHeld = false
+  #awaited: Promise<void> | null = null
   /** Records below are skipped; moves up as records are read. */
   #nextOffset: number
   /** Aborted transactions that did not begin yet, by first offset; null when nothing is filtered. */
@@ -138,6 +142,11 @@ export class FetchedChunk {
     return this.#badRecord
   }
 
+  /** What a deserializer waits for; reading continues when it has resolved. */
+  get awaited(): Promise<void> | null {
+    return this.#awaited
+  }
+
   skipBadRecord(): void {
     this.#nextOffset = this.#badRecord!.record.offset + 1
     this.#badRecord = null
@@ -163,7 +172,12 @@ export class FetchedChunk {
     const startPosition = this.#position
     try {
       while (this.#position < this.#end && records.length < RECORDS_PER_PART) {
-        if (this.#badRecord !== null || this.#position - startPosition >= BYTES_PER_PART) break
+        if (
+          this.#badRecord !== null ||
+          this.#awaited !== null ||
+          this.#position - startPosition >= BYTES_PER_PART
+        )
+          break
         if (this.#batch === null) {
           if (this.findMissingCodec(codecs) !== null) break
           this.#openBatch(codecs, options.checksCrc)
@@ -195,7 +209,9 @@ export class FetchedChunk {
     const { deserializeKey, deserializeValue } = options
     const { topic, partition } = this
     const firstOffset = this.#nextOffset
-    while (batch.next()) {
+    const isHeld = this.#isRecordHeld
+    this.#isRecordHeld = false
+    for (let hasRecord = isHeld || batch.next(); hasRecord; hasRecord = batch.next()) {
       const { offset, timestamp, headers } = batch
       if (offset < firstOffset) continue
       let key: K
@@ -204,6 +220,10 @@ export class FetchedChunk {
         key = deserializeKey(batch.key)
         value = deserializeValue(batch.value)
       } catch (thrown) {
+        if (thrown instanceof DeserializerPending) {
+          this.#hold(thrown)
+          return
+        }
         const message = `Cannot deserialize the record at offset ${offset} of ${topic}-${partition}: ${toError(thrown).message}`
         const error = new ClientError('CLIENT_BAD_FORMAT', message, {
           cause: thrown,
@@ -221,6 +241,13 @@ export class FetchedChunk {
       if (records.length >= RECORDS_PER_PART && batch.remaining > 0) return
     }
     this.#endBatch()
+  }
+
+  #hold({ ready }: DeserializerPending): void {
+    this.#isRecordHeld = true
+    this.#awaited = ready.then(() => {
+      this.#awaited = null
+    })
   }
 
   #isSkipped(batch: Uint8Array): boolean {

@@ -15,6 +15,7 @@ import { errorOf, reasonOf } from './failure-reason.ts'
 import type { Lease } from './lease.ts'
 import type { QueueConfig, QueueRecord, RunConfig } from './queue-options.ts'
 import { RejectError } from './reject-error.ts'
+import { DeserializerPending } from '../deserializer-pending.ts'
 
 export class HandlerPool<K, V> {
   readonly #cluster: Cluster
@@ -98,6 +99,10 @@ export class HandlerPool<K, V> {
 
   #start(lease: Lease): void {
     const record = this.#deserialize(lease.record!)
+    if (record instanceof DeserializerPending) {
+      void this.#startWhenReady(lease, record)
+      return
+    }
     if (record instanceof ClientError) {
       lease.finish('release', record.message.slice(0, REASON_LENGTH_MAX))
       return
@@ -114,6 +119,16 @@ export class HandlerPool<K, V> {
       this.#running.delete(lease)
       this.#dispatch()
     })
+  }
+
+  /** The lease keeps its slot, so waiting for a schema does not use up the record's deliveries. */
+  async #startWhenReady(lease: Lease, { ready }: DeserializerPending): Promise<void> {
+    this.#running.set(lease, null)
+    await ready
+    if (!this.#running.delete(lease)) return
+    if (lease.isHeld) this.#start(lease)
+    else lease.finish('release')
+    this.#dispatch()
   }
 
   async #handle(lease: Lease, record: QueueRecord<K, V>): Promise<void> {
@@ -142,7 +157,7 @@ export class HandlerPool<K, V> {
   }
 
   /** Returns an error if a deserializer throws. The record is retried, since another worker may be able to read it. */
-  #deserialize(raw: QueueRecord): QueueRecord<K, V> | ClientError {
+  #deserialize(raw: QueueRecord): QueueRecord<K, V> | ClientError | DeserializerPending {
     const { deserializeKey, deserializeValue, group } = this.#config
     const { monitor, ports } = this.#cluster
     try {
@@ -150,6 +165,7 @@ export class HandlerPool<K, V> {
       monitor.counters.consumer.records++
       return record
     } catch (cause) {
+      if (cause instanceof DeserializerPending) return cause
       const message = `Cannot deserialize ${describe(raw)}: ${toError(cause).message}`
       const error = new ClientError('CLIENT_BAD_FORMAT', message, { cause, ...locationOf(raw) })
       monitor.emit('deserializeError', { record: raw, error })

@@ -16,6 +16,7 @@ import { BrowserNetwork } from './browser-network.ts'
 import type { WebSocketConstructor } from './browser-network.ts'
 import { BrowserRandom } from './browser-random.ts'
 import type { RandomSource } from './browser-random.ts'
+import { sendHttp } from './send-http.ts'
 
 /** Platform options of the browser client. */
 export interface BrowserEnvOptions {
@@ -50,6 +51,7 @@ export function browserEnv(options: BrowserEnvOptions = {}): Env {
     clock,
     random: new BrowserRandom(platform.crypto),
     files: noFiles,
+    sendHttp,
     network: new BrowserNetwork(clock, options.WebSocket ?? platform.WebSocket ?? null),
     logger: options.logger ?? silentLogger,
   }

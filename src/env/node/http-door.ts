@@ -1,9 +1,8 @@
 /**
  * The HTTP side of a listening port: plain requests for the owner's handler, and upgrades to WebSocket.
  *
- * Node's HTTP server is used without listening: sockets whose first byte is a letter are given to it. Every
- * exchange is one request on one connection, which is closed after the answer; so the deadline for the first
- * message bounds all of it, and nothing can be smuggled behind it. Request bodies are not read.
+ * Node's HTTP server is used without listening: sockets whose first byte is a letter are given to it. http-exchange.ts
+ * bounds plain requests. Only the first request of a connection can be an upgrade.
  *
  * An upgrade is refused unless it asks for a subprotocol that is spoken here and comes either from no page at all or
  * from a welcome `Origin` that addressed this port by a name of its own (faults.md X16). The page's own host is not welcome
@@ -11,7 +10,7 @@
  * meant this machine. Nodes of the cluster are not pages: one with an `Origin` is none.
  */
 import { createServer } from 'node:http'
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import { isIP, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
@@ -19,6 +18,8 @@ import type { WebSocket } from 'ws'
 import { assert } from '../../base/assert.ts'
 import type { Logger } from '../logger.ts'
 import type { HttpRequest, HttpResponse, ListenOptions, Subprotocol } from '../network.ts'
+import { exchange, hasExchanged, HTTP_IDLE_MS } from './http-exchange.ts'
+import type { SetDeadline } from './http-exchange.ts'
 import { remoteOf } from './socket-connection.ts'
 import { tlsPeerOf } from './tls/acceptor.ts'
 import { receiverOptions } from './websocket-connection.ts'
@@ -40,13 +41,18 @@ export interface HttpDoor {
 export function openHttpDoor(
   options: ListenOptions,
   logger: Logger,
+  setDeadline: SetDeadline,
   onWebSocket: (webSocket: WebSocket, socket: Socket, isProxied: boolean) => void,
 ): HttpDoor {
   const { messageBytesMax, handshakeMs } = options.limits
   const server = createServer(
     { maxHeaderSize: HEAD_BYTES_MAX, headersTimeout: handshakeMs, requestTimeout: handshakeMs },
-    (request, response) => void answer(request, response, options, logger),
+    (request, response) =>
+      void exchange(request, response, setDeadline, (readBody) =>
+        respond(request, readBody, options, logger),
+      ),
   )
+  server.keepAliveTimeout = HTTP_IDLE_MS
   server.maxHeadersCount = HEADERS_MAX + 1 // Node drops those above without a word; one more shows that there are.
   // What is malformed or too large gets Node's own short answer, and no more.
   server.on('clientError', (error, socket) => {
@@ -67,7 +73,7 @@ export function openHttpDoor(
     // Node types it for other servers too; ours is only ever given sockets.
     assert(stream instanceof Socket, 'An upgrade comes on a socket')
     const socket = stream
-    const refusal = refusalOf(request, options)
+    const refusal = hasExchanged(socket) ? '400 Bad Request' : refusalOf(request, options)
     if (refusal !== null) {
       socket.on('error', () => undefined) // It is being closed; its owner has been answered.
       socket.end(`HTTP/1.1 ${refusal}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`)
@@ -146,31 +152,24 @@ function hasTooManyHeaders(request: IncomingMessage): boolean {
   return request.rawHeaders.length / 2 > HEADERS_MAX
 }
 
-async function answer(
+async function respond(
   request: IncomingMessage,
-  response: ServerResponse,
+  readBody: NonNullable<HttpRequest['readBody']>,
   options: ListenOptions,
   logger: Logger,
-): Promise<void> {
-  response.shouldKeepAlive = false
-  let answered: HttpResponse = { status: 404, headers: {}, body: '' }
+): Promise<HttpResponse> {
+  if (hasTooManyHeaders(request)) return { status: 431, headers: {}, body: '' }
+  if (!options.protocols.includes('http') || options.http === undefined)
+    return { status: 404, headers: {}, body: '' }
   try {
-    if (hasTooManyHeaders(request)) answered = { status: 431, headers: {}, body: '' }
-    else if (options.protocols.includes('http') && options.http !== undefined)
-      answered = await options.http(toRequest(request, options))
+    return await options.http({ ...toRequest(request, options), readBody })
   } catch (error) {
     logger.error('Cannot respond to an HTTP request: its handler failed', {
       event: 'http.handler_failed',
       error: error as Error,
     })
-    answered = { status: 500, headers: {}, body: '' }
+    return { status: 500, headers: {}, body: '' }
   }
-  if (response.destroyed) return
-  response.writeHead(answered.status, {
-    ...answered.headers,
-    'content-length': Buffer.byteLength(answered.body),
-  })
-  response.end(request.method === 'HEAD' ? undefined : answered.body)
 }
 
 function toRequest(request: IncomingMessage, options: ListenOptions): HttpRequest {
@@ -178,10 +177,11 @@ function toRequest(request: IncomingMessage, options: ListenOptions): HttpReques
   for (const [name, value] of Object.entries(request.headers)) {
     if (value !== undefined) headers.set(name, Array.isArray(value) ? value.join(', ') : value)
   }
-  const path = (request.url ?? '/').split('?', 1)[0]!
+  const [, path = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(request.url ?? '/') ?? []
   return {
     method: request.method ?? 'GET',
     path,
+    query,
     headers,
     remote: remoteOf(request.socket),
     tls: tlsPeerOf(request.socket),

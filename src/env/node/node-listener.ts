@@ -51,8 +51,8 @@ interface Newcomer extends Watched {
   readonly reads: DirectReads | null
   /** The TCP socket, which is the one that is counted. */
   readonly raw: Socket
-  /** Monotonic. */
-  readonly firstMessageByMs: number
+  /** Monotonic. For HTTP, it moves with each request. */
+  firstMessageByMs: number
 }
 
 export class NodeListener implements Listener {
@@ -94,9 +94,14 @@ export class NodeListener implements Listener {
       options.requestMemory,
     )
     this.#door = options.protocols.some((protocol) => protocol !== 'kafka')
-      ? openHttpDoor(options, logger, (webSocket, socket, isProxied) => {
-          this.#onWebSocket(webSocket, socket, isProxied)
-        })
+      ? openHttpDoor(
+          options,
+          logger,
+          (socket, ms) => this.#setDeadline(socket, ms),
+          (webSocket, socket, isProxied) => {
+            this.#onWebSocket(webSocket, socket, isProxied)
+          },
+        )
       : null
     this.#tls =
       options.tls === undefined
@@ -187,12 +192,12 @@ export class NodeListener implements Listener {
     this.#countByAddress.set(address, ofAddress + 1)
     this.#counted.set(socket, address)
     const firstMessageByMs = this.#clock.monotonicMs() + limits.handshakeMs
-    const newcomer = {
+    const newcomer: Newcomer = {
       reads,
       raw: socket,
       firstMessageByMs,
       checkDeadlines: (nowMs: number) => {
-        if (nowMs < firstMessageByMs || socket.destroyed) return
+        if (nowMs < newcomer.firstMessageByMs || socket.destroyed) return
         this.#logger.debug('Closed a connection that sent no complete request in time after connecting', {
           event: 'network.handshake_timeout',
           remote: remoteOf(socket),
@@ -316,6 +321,11 @@ export class NodeListener implements Listener {
       limits: { firstMessageByMs, ...this.#options.limits, unfinished: this.#unfinished, onTrusted },
       reads,
     }
+  }
+
+  #setDeadline(socket: Socket, ms: number): void {
+    const newcomer = this.#newcomers.get(socket)
+    if (newcomer !== undefined) newcomer.firstMessageByMs = this.#clock.monotonicMs() + ms
   }
 
   #forgetNewcomer(socket: Socket): void {

@@ -24,6 +24,7 @@ import { SimNetwork } from './sim-network.ts'
 import { SimNode } from './sim-node.ts'
 import type { SimProcess } from './sim-node.ts'
 import { formatLabel, Trace } from './trace.ts'
+import { isLoadingModule } from '../../base/module-loads.ts'
 
 export interface SimulationOptions {
   readonly seed: number | string
@@ -239,6 +240,10 @@ export class Simulation {
         let hasEnded = false
         const turn = () => {
           if (hasEnded) return
+          if (isLoadingModule()) {
+            setImmediate(turn)
+            return
+          }
           try {
             if (this.#putOff.length > 0) this.#doPutOff()
             else {

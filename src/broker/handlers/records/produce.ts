@@ -170,7 +170,7 @@ function validateAndAppend(call: Call, write: Write): Promise<void> | null {
   if ('errorCode' in partition) return refuseBatch(call, write, partition)
   const job = checkBatch(call, partition, write.data)
   if ('errorCode' in job) return refuseBatch(call, write, job)
-  const records = call.services.validation.validate(job)
+  const records = validateRecords(call.services, (partition as Partition).topic, job)
   if (!(records instanceof Promise) && ((job.checks ?? 0) & CHECKS_TOKEN) === 0) {
     conclude(call, write, partition, job, records)
     return null
@@ -215,6 +215,17 @@ function appendWhenReady(
     return asking?.then((wasHeard) => finish(result, wasHeard && partition.leaderState === leaderState))
   }
   return records instanceof Promise ? records.then(checkToken) : (checkToken(records) ?? null)
+}
+
+function validateRecords(
+  services: BrokerServices,
+  topic: string,
+  job: RecordsJob,
+): RecordsResult | Promise<RecordsResult> {
+  const config = services.partitions.topicConfig(topic)
+  return config.validatesKeySchema || config.validatesValueSchema
+    ? services.schemaValidation.run(topic, config, job, services.validation)
+    : services.validation.validate(job)
 }
 
 /** The partition, if the batch may be appended to it now; otherwise the error. */

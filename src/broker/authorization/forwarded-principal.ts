@@ -16,7 +16,7 @@ export function principalFields({
   return { user: name, scope: { topics, groups, transactionalIds, operations } }
 }
 
-export function principalOf({ user, scope }: RequestOf<'Forward'>): Principal {
+export function principalOf({ user, scope }: Pick<RequestOf<'Forward'>, 'user' | 'scope'>): Principal {
   if (scope === null) return { name: user }
   const operations = scope.operations.flatMap((code) => nameOfCode(Operation, code) ?? [])
   return { name: user, scope: { ...scope, operations } }

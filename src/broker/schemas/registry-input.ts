@@ -1,0 +1,212 @@
+/** Reads the parameters and the body of a request to the registry. Invalid input throws a `RegistryError`. */
+import type { VersionSelector } from '../../coordinator/schemas/registry-queries.ts'
+import { invalidSchema } from '../../coordinator/schemas/registration.ts'
+import type { SchemaInput } from '../../coordinator/schemas/registration.ts'
+import { isList, isObject } from '../../schemas/core/exact-json.ts'
+import type { JsonObject } from '../../schemas/core/exact-json.ts'
+import { IMPORTS_MAX, SUBJECT_LENGTH_MAX } from '../../schemas/core/limits.ts'
+import { RegistryError } from '../../schemas/core/registry-error.ts'
+import type { REGISTRY_ERRORS } from '../../schemas/core/registry-error.ts'
+import { quote } from '../../schemas/core/schema-fault.ts'
+import { cleanText, decodeText } from '../../schemas/core/schema-text.ts'
+import { SCHEMA_ID_MAX, SCHEMA_TYPES } from '../../schemas/core/schema-types.ts'
+import type { SchemaReference } from '../../schemas/core/schema-types.ts'
+
+type ErrorName = keyof typeof REGISTRY_ERRORS
+
+const REFERENCE_NAME_LENGTH_MAX = 1024
+/** Outside its strings, a body is small. Millions of nested arrays would hold up the event loop. */
+const BODY_VALUES_MAX = 10_000
+
+export class RegistryInput {
+  readonly #parameters: ReadonlyMap<string, string>
+  readonly #query: URLSearchParams
+  readonly #bytes: Uint8Array
+  #body: JsonObject | null = null
+
+  constructor(parameters: ReadonlyMap<string, string>, query: string, body: Uint8Array) {
+    this.#parameters = parameters
+    this.#query = new URLSearchParams(query)
+    this.#bytes = body
+  }
+
+  /** Null if the route has none: it is about the whole registry. */
+  get scope(): string | null {
+    return this.#parameters.has('subject') ? this.subject : null
+  }
+
+  get subject(): string {
+    const encoded = this.#parameters.get('subject') ?? ''
+    const invalid = (cause: string): RegistryError =>
+      new RegistryError('INVALID_SUBJECT', `Cannot use subject ${quote(encoded)}: ${cause}`)
+    let subject: string
+    try {
+      subject = decodeURIComponent(encoded)
+    } catch {
+      throw invalid('its percent-encoding is invalid')
+    }
+    if (subject.length > SUBJECT_LENGTH_MAX)
+      throw invalid(`it has more than ${SUBJECT_LENGTH_MAX} characters`)
+    if (/\p{Cc}|^\.\.?$/u.test(subject)) throw invalid('it is a dot or two, or has a control character')
+    if (subject.startsWith(':.')) throw invalid('schema contexts are not supported')
+    return subject
+  }
+
+  get version(): VersionSelector {
+    const text = this.#parameters.get('version') ?? ''
+    if (text === 'latest' || text === '-1') return 'latest'
+    if (isId(Number(text)) && /^\d+$/.test(text)) return Number(text)
+    throw new RegistryError(
+      'INVALID_VERSION',
+      `Cannot use version ${quote(text)}: expected 1 to ${SCHEMA_ID_MAX}, or "latest"`,
+    )
+  }
+
+  get hasVersion(): boolean {
+    return this.#parameters.has('version')
+  }
+
+  get id(): number {
+    const text = this.#parameters.get('id') ?? ''
+    if (/^\d{1,10}$/.test(text)) return Number(text)
+    throw new RegistryError('SCHEMA_NOT_FOUND', `Cannot find schema ${quote(text)}`)
+  }
+
+  text(name: string): string {
+    return this.#query.get(name) ?? ''
+  }
+
+  /** Python's client writes `True` and `False`. */
+  flag(name: string): boolean {
+    const text = this.text(name).toLowerCase()
+    if (text === 'true' || text === 'false' || text === '') return text === 'true'
+    throw new RegistryError(
+      'BAD_REQUEST',
+      `Cannot use ${name}=${quote(this.text(name))}: expected true or false`,
+    )
+  }
+
+  /** Applies `offset` and `limit`, and takes no more items than that needs. */
+  page<T>(items: Iterable<T>, defaultLimit = Infinity): T[] {
+    const [offset, limit] = [Math.max(0, this.#integer('offset') ?? 0), this.#integer('limit') ?? -1]
+    const end = offset + (limit < 0 ? defaultLimit : limit)
+    const taken: T[] = []
+    let index = 0
+    for (const item of items) {
+      if (index >= end) break
+      if (index++ >= offset) taken.push(item)
+    }
+    return taken
+  }
+
+  get body(): JsonObject {
+    return (this.#body ??= parseBody(this.#bytes))
+  }
+
+  /** A field of the body that has one of these values in any case, or is absent. */
+  choice<T extends string>(name: string, choices: readonly T[], error: ErrorName): T | undefined {
+    const value = this.body[name] ?? undefined
+    const found = choices.find((choice) => typeof value === 'string' && choice === value.toUpperCase())
+    if (found !== undefined || value === undefined) return found
+    throw new RegistryError(
+      error,
+      `Cannot use ${quote(value)} as "${name}": expected one of ${choices.join(', ')}`,
+    )
+  }
+
+  /** An ID or version in the body. Clients send 0 or -1 for none. */
+  number(name: string): number | null {
+    const value = this.body[name] ?? 0
+    if (value === 0 || value === -1) return null
+    if (isId(value)) return value
+    throw new RegistryError(
+      'BAD_REQUEST',
+      `Cannot use ${quote(value)} as "${name}": expected 1 to ${SCHEMA_ID_MAX}`,
+    )
+  }
+
+  /** Dropping a rule, such as one that encrypts a field, would be worse than refusing it. */
+  refuseFields(names: readonly string[], error: ErrorName): void {
+    const isSet = (value: unknown): boolean =>
+      isObject(value) || isList(value)
+        ? Object.values(value).some(isSet)
+        : value !== undefined && value !== null && value !== false && value !== ''
+    const name = names.find((one) => isSet(this.body[one]))
+    if (name !== undefined) throw new RegistryError(error, `Cannot use "${name}": it is not supported`)
+  }
+
+  get schema(): SchemaInput {
+    const { schema, references } = this.body
+    if (typeof schema !== 'string' || schema.trim() === '')
+      throw invalidSchema(`"schema" must be its text as a string, found ${quote(schema)}`)
+    this.refuseFields(['ruleSet', 'metadata'], 'INVALID_SCHEMA')
+    return {
+      subject: this.subject,
+      type: this.choice('schemaType', SCHEMA_TYPES, 'INVALID_SCHEMA') ?? 'AVRO',
+      text: cleanText(schema),
+      references: parseReferences(references ?? []),
+      // Clients send `false` by default, which must not override the subject's config.
+      normalizes: this.flag('normalize') || undefined,
+    }
+  }
+
+  #integer(name: string): number | null {
+    const text = this.text(name)
+    if (text === '' || /^-?\d{1,10}$/.test(text)) return text === '' ? null : Number(text)
+    throw new RegistryError('BAD_REQUEST', `Cannot use ${name}=${quote(text)}: expected an integer`)
+  }
+}
+
+function parseBody(bytes: Uint8Array): JsonObject {
+  const invalid = (cause: string): RegistryError =>
+    new RegistryError('BAD_REQUEST', `Cannot read the request body: ${cause}`)
+  const text = decodeText(bytes)
+  if (text === null) throw invalid('it is neither UTF-8 nor UTF-16')
+  if (countValues(text) > BODY_VALUES_MAX)
+    throw invalid(`it has more than ${BODY_VALUES_MAX} values; "schema" must be a string`)
+  let body: unknown
+  try {
+    body = JSON.parse(text)
+  } catch (error) {
+    throw invalid(`it is not JSON (${(error as Error).message})`)
+  }
+  if (!isObject(body)) throw invalid('expected a JSON object')
+  return body
+}
+
+function countValues(text: string): number {
+  let count = 0
+  for (let index = 0, isInString = false; index < text.length; index++) {
+    const character = text[index]
+    if (character === '"') isInString = !isInString
+    else if (isInString && character === '\\') index++
+    else if (!isInString && (character === ',' || character === '[' || character === '{')) count++
+  }
+  return count
+}
+
+function parseReferences(value: unknown): SchemaReference[] {
+  if (!isList(value) || value.length > IMPORTS_MAX)
+    throw invalidSchema(`"references" must be an array of at most ${IMPORTS_MAX} items`)
+  const names = new Set<string>()
+  return value.map((item, index) => {
+    const { name, subject, version } = isObject(item) ? item : {}
+    if (
+      typeof name !== 'string' ||
+      name === '' ||
+      name.length > REFERENCE_NAME_LENGTH_MAX ||
+      typeof subject !== 'string' ||
+      !(isId(version) || version === -1)
+    )
+      throw invalidSchema(
+        `reference ${index} needs a "name" of at most ${REFERENCE_NAME_LENGTH_MAX} characters, a "subject" and a "version"`,
+      )
+    if (names.has(name)) throw invalidSchema(`two references have the name ${quote(name)}`)
+    names.add(name)
+    return { name, subject, version }
+  })
+}
+
+function isId(value: unknown): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= SCHEMA_ID_MAX
+}

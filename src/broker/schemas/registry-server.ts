@@ -1,0 +1,298 @@
+/**
+ * Serves a request to the registry on any broker:
+ *
+ *   route ─► authorize ─► the leader, here or by ForwardSchemaRequest ─► quota ─► handler ─► audit
+ *
+ * Invariant: a request waits for a leader until its deadline and is repeated after a failover, except for a deletion that may have
+ * been applied: repeated, the deletion of `latest` would remove a second version.
+ */
+import { backoffMs } from '../../base/backoff.ts'
+import type { SchemaShard } from '../../coordinator/schemas/schema-shard.ts'
+import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
+import type { Env } from '../../env/index.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
+import { ChannelError } from '../../rpc/client-channel.ts'
+import type { Peers } from '../../rpc/peers.ts'
+import { isObject } from '../../schemas/core/exact-json.ts'
+import { REGISTRY_ERRORS, RegistryError } from '../../schemas/core/registry-error.ts'
+import { quote } from '../../schemas/core/schema-fault.ts'
+import { ANONYMOUS, principalText } from '../../security/principal.ts'
+import type { Authorizer } from '../authorization/authorizer.ts'
+import { principalFields } from '../authorization/forwarded-principal.ts'
+import { restrictedUser } from '../authorization/restricted-user.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import type { ClientQuotas } from '../quotas/client-quotas.ts'
+import { BODY_BYTES_MAX, errorReply, REGISTRY_TIMEOUT_MS, textReply } from './registry-call.ts'
+import type { RegistryCall, RegistryReply } from './registry-call.ts'
+import { RegistryInput } from './registry-input.ts'
+import type { RegistryRoute } from './registry-route.ts'
+import { REGISTRY_ROUTES } from './registry-routes.ts'
+import { RequestSlots } from './request-slots.ts'
+import type { SchemaCoordination } from './schema-coordination.ts'
+import { SchemaJobs } from './schema-jobs.ts'
+import { SubjectAccess } from './subject-access.ts'
+
+const BACKOFF = { initialMs: 10, maxMs: 250 }
+/** A job that starts at the deadline, and its commit. */
+const FORWARD_GRACE_MS = 10_000
+/** The statuses by which the leader says that it did not apply a request, or may have. They never reach a client. */
+const NOT_APPLIED = 503
+const OUTCOME_UNKNOWN = 504
+
+export interface RegistryServerParts {
+  readonly config: BrokerConfig
+  readonly coordination: SchemaCoordination
+  readonly authorizer: Authorizer
+  readonly quotas: ClientQuotas
+  /** Null for a standalone broker. */
+  readonly peers: Peers | null
+  readonly image: () => ClusterImage
+}
+
+/** A request that has a route and is authorized. */
+interface Admitted {
+  readonly call: RegistryCall
+  readonly route: RegistryRoute
+  readonly input: RegistryInput
+  readonly access: SubjectAccess
+  readonly user: string | null
+  /** It may wait for the worker thread. */
+  readonly isSlow: boolean
+  readonly deadlineMs: number
+}
+
+export class RegistryServer {
+  /** For the bodies that are being received. */
+  readonly uploads = new RequestSlots()
+  readonly #ports: Pick<Env, 'clock' | 'random'>
+  readonly #parts: RegistryServerParts
+  readonly #jobs: SchemaJobs
+  readonly #received = new RequestSlots()
+  readonly #led = new RequestSlots()
+  readonly #pauses = new Set<() => void>()
+  #isClosed = false
+
+  constructor(ports: Pick<Env, 'clock' | 'random' | 'logger' | 'schemaWorker'>, parts: RegistryServerParts) {
+    this.#ports = ports
+    this.#parts = parts
+    this.#jobs = new SchemaJobs(ports)
+  }
+
+  /** For a client, or for this broker. */
+  serve(call: RegistryCall): Promise<RegistryReply> {
+    return replying(() => {
+      const request = this.#admit(call)
+      return this.#received.hold(request.user, call.body.length, () => this.#repeat(request))
+    })
+  }
+
+  /** For another broker, which takes this one for the leader. */
+  serveForwarded(call: RegistryCall): Promise<RegistryReply> {
+    return replying(() =>
+      this.#parts.coordination.isEnabled ? this.#asLeader(this.#admit(call)) : textReply('', NOT_APPLIED),
+    )
+  }
+
+  /** Ends the requests that wait for a leader. */
+  close(): void {
+    this.#isClosed = true
+    for (const end of [...this.#pauses]) end()
+  }
+
+  #admit(call: RegistryCall): Admitted {
+    const { authorizer, config, coordination, image } = this.#parts
+    const { method, requester } = call
+    const [, path = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(call.target) ?? []
+    const match = REGISTRY_ROUTES.match(method, path.replace(/\/$/, ''))
+    if (match.kind === 'missing') {
+      if (match.allowed.length === 0)
+        throw new RegistryError('NO_ROUTE', `Cannot find ${quote(path)}: the registry has no such route`)
+      throw new RegistryError(
+        'METHOD_NOT_ALLOWED',
+        `Cannot use the method on ${quote(path)}: expected ${match.allowed.join(', ')}`,
+      )
+    }
+    if (call.body.length > BODY_BYTES_MAX) throw bodyTooLarge()
+    if (!coordination.isEnabled)
+      throw new RegistryError(
+        'NOT_PERMITTED',
+        `Cannot use the schema registry: ${upgradeRequired(image(), VersionLevel.SCHEMA_REGISTRY)}`,
+      )
+    const { route, parameters } = match
+    const input = new RegistryInput(parameters, query, call.body)
+    const access = new SubjectAccess(
+      requester && authorizer.accessOf(requester, `${route.method} ${route.path}`),
+    )
+    route.authorize(access, input)
+    return {
+      call,
+      route,
+      input,
+      access,
+      user: requester && restrictedUser(config, requester.principal),
+      isSlow: route.method !== 'GET' || input.text('format') !== '',
+      deadlineMs: this.#ports.clock.monotonicMs() + Math.min(call.timeoutMs, REGISTRY_TIMEOUT_MS),
+    }
+  }
+
+  async #repeat(request: Admitted): Promise<RegistryReply> {
+    const { clock, random } = this.#ports
+    let mayBeApplied = false
+    for (let attempt = 1; ; attempt++) {
+      const reply = await this.#attempt(request)
+      if (reply.status !== NOT_APPLIED && reply.status !== OUTCOME_UNKNOWN) return reply
+      mayBeApplied ||= reply.status === OUTCOME_UNKNOWN && request.route.kind === 'write'
+      const isOver = this.#isClosed || clock.monotonicMs() >= request.deadlineMs
+      if (mayBeApplied && (isOver || request.route.method === 'DELETE'))
+        throw new RegistryError(
+          'TIMED_OUT',
+          "Cannot confirm the change: the registry's leader failed or changed. It may have been applied",
+        )
+      if (isOver) {
+        const cause = this.#parts.coordination.hasTopic
+          ? `${SCHEMAS_TOPIC} has no reachable leader, or too few in-sync replicas`
+          : `creating ${SCHEMAS_TOPIC} needs a controller and schema.registry.replication.factor live brokers`
+        throw new RegistryError('NO_LEADER', `Cannot reach the schema registry: ${cause}. Retry later`)
+      }
+      await this.#pause(backoffMs(BACKOFF, attempt, random))
+    }
+  }
+
+  async #attempt(request: Admitted): Promise<RegistryReply> {
+    const { coordination, config, peers } = this.#parts
+    const { call, route, isSlow, deadlineMs } = request
+    const timeoutMs = Math.max(1, Math.ceil(deadlineMs - this.#ports.clock.monotonicMs()))
+    if (!coordination.hasTopic) {
+      if (route.kind === 'write' && !request.input.flag('validateOnly')) await coordination.ensureTopic()
+      else if (await coordination.isUnused(timeoutMs)) return this.#handle(request, coordination.emptyShard)
+    }
+    const { leaderId } = coordination
+    if (leaderId === config.nodeId) return this.#asLeader(request)
+    if (leaderId === null || peers === null) return textReply('', NOT_APPLIED)
+    const { requester, ...fields } = call
+    const { principal = ANONYMOUS, clientHost = '', clientId = null } = requester ?? {}
+    const forwarded = {
+      ...fields,
+      ...principalFields(principal),
+      user: principal.name,
+      timeoutMs,
+      isFromBroker: requester === null,
+      clientHost,
+      clientId,
+    }
+    try {
+      // A connection responds in order, so reads have their own.
+      return await peers
+        .channel(leaderId, isSlow ? 'schema-writes' : 'schema-reads')
+        .call('ForwardSchemaRequest', forwarded, { timeoutMs: timeoutMs + FORWARD_GRACE_MS })
+    } catch (error) {
+      if (!(error instanceof ChannelError)) throw error
+      return textReply('', error.wasSent ? OUTCOME_UNKNOWN : NOT_APPLIED)
+    }
+  }
+
+  #asLeader(request: Admitted): Promise<RegistryReply> {
+    const serve = async (): Promise<RegistryReply> => {
+      const shard = this.#parts.coordination.findShard()
+      if (typeof shard === 'string') return textReply('', NOT_APPLIED)
+      try {
+        return await this.#handle(request, shard)
+      } catch (error) {
+        if (!(error instanceof CoordinatorFailure)) throw error
+        if (error.error === 'MESSAGE_TOO_LARGE') throw new RegistryError('TOO_LARGE', error.message)
+        return textReply('', OUTCOME_UNKNOWN)
+      }
+    }
+    return this.#led.hold(request.user, request.call.body.length, (turns) =>
+      turns !== null && request.isSlow ? turns.run(serve) : serve(),
+    )
+  }
+
+  async #handle(request: Admitted, shard: SchemaShard): Promise<RegistryReply> {
+    const { call, route, input, access, user, deadlineMs } = request
+    const { clock } = this.#ports
+    const charge = (ms: number): number =>
+      call.requester === null ? 0 : this.#parts.quotas.chargeTime(call.requester, ms)
+    const delayMs = charge(0)
+    if (delayMs > 0)
+      throw new RegistryError(
+        'THROTTLED',
+        `Cannot accept the request: the user's request_percentage quota is used up. Retry in ${delayMs} ms`,
+      )
+    try {
+      const startMs = clock.monotonicMs()
+      const handled = route.handle({
+        input,
+        access,
+        shard,
+        owner: user ?? undefined,
+        run: this.#jobs.runner(deadlineMs, charge),
+      })
+      charge(clock.monotonicMs() - startMs)
+      const result = await handled
+      this.#audit(request, 'NONE', result)
+      return textReply(typeof result === 'string' ? result : JSON.stringify(result))
+    } catch (error) {
+      const name =
+        error instanceof RegistryError
+          ? Object.entries(REGISTRY_ERRORS).find(([, code]) => code === error.errorCode)?.[0]
+          : undefined
+      this.#audit(request, name ?? 'REQUEST_TIMED_OUT', null)
+      throw error
+    }
+  }
+
+  /** Never logs a schema's text. */
+  #audit({ call: { requester }, route, input }: Admitted, result: string, response: unknown): void {
+    const { authorizer } = this.#parts
+    if (
+      route.kind !== 'write' ||
+      requester === null ||
+      (!authorizer.isEnabled && requester.principal.name === ANONYMOUS.name)
+    )
+      return
+    authorizer.audit.write('change', {
+      principal: principalText(requester.principal),
+      host: requester.clientHost.slice(1),
+      clientId: requester.clientId,
+      api: `${route.method} ${route.path}`,
+      subject: input.scope,
+      ...(input.text('permanent') !== '' && { permanent: input.text('permanent') }),
+      ...(input.text('validateOnly') !== '' && { validateOnly: input.text('validateOnly') }),
+      ...(response !== null && {
+        response: isObject(response) || Array.isArray(response) ? JSON.stringify(response) : Number(response),
+      }),
+      result,
+    })
+  }
+
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        cancel()
+        this.#pauses.delete(end)
+        resolve()
+      }
+      const cancel = this.#ports.clock.after(ms, end)
+      this.#pauses.add(end)
+    })
+  }
+}
+
+export function bodyTooLarge(): RegistryError {
+  return new RegistryError(
+    'TOO_LARGE',
+    `Cannot read the request body: it has more than ${BODY_BYTES_MAX} bytes`,
+  )
+}
+
+export async function replying(serve: () => RegistryReply | Promise<RegistryReply>): Promise<RegistryReply> {
+  try {
+    return await serve()
+  } catch (error) {
+    if (error instanceof RegistryError) return errorReply(error)
+    throw error
+  }
+}

@@ -1,0 +1,120 @@
+/** The registry's topic and, while this broker leads it, its shard. Nothing runs until the first write creates the topic. */
+import { SCHEMA_CODEC } from '../../coordinator/schemas/schema-record.ts'
+import type { SchemaRecord } from '../../coordinator/schemas/schema-record.ts'
+import { SchemaShard } from '../../coordinator/schemas/schema-shard.ts'
+import type { NoShard } from '../../coordinator/runtime.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import type { ImageDelta } from '../../metadata/image-delta.ts'
+import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import type { ControllerGateway } from '../cluster/controller-gateway.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import { Coordinators } from '../coordinator/coordinators.ts'
+import type { CoordinatorsPorts } from '../coordinator/coordinators.ts'
+import { InternalTopic } from '../coordinator/internal-topic.ts'
+import type { PartitionRegistry } from '../partitions/partition-registry.ts'
+import type { InternalTopicSpec } from '../coordinator/internal-topic.ts'
+
+const COMMIT_TIMEOUT_MS = 5000
+/** A schema of the largest size, with every character escaped. */
+const BATCH_BYTES_MAX = 8_388_608
+const SEGMENT_BYTES = 16_777_216
+const COMPACTED = { 'cleanup.policy': 'compact' }
+
+export interface SchemaCoordinationParts {
+  readonly config: BrokerConfig
+  readonly controller: Pick<ControllerGateway, 'call'>
+  readonly partitions: PartitionRegistry
+  readonly image: () => ClusterImage
+}
+
+export class SchemaCoordination {
+  /** Stands in for the registry before its topic exists. */
+  readonly emptyShard: SchemaShard
+  readonly #parts: SchemaCoordinationParts
+  readonly #topic: InternalTopic
+  readonly #coordinators: Coordinators<SchemaRecord, SchemaShard>
+
+  constructor(ports: CoordinatorsPorts, parts: SchemaCoordinationParts) {
+    const { config, image, partitions } = parts
+    const limits = { bytesMax: config.schemaBytesMax, userPercent: config.userMemoryPercent }
+    this.#parts = parts
+    this.emptyShard = new SchemaShard({
+      ...limits,
+      read: () => Promise.resolve(),
+      write: () => Promise.reject(new Error('The registry has no topic')),
+    })
+    this.#topic = new InternalTopic({ ...parts, logger: ports.logger }, schemasTopicSpec(config))
+    this.#coordinators = new Coordinators(ports, {
+      topic: SCHEMAS_TOPIC,
+      codec: SCHEMA_CODEC,
+      image,
+      partitions,
+      writeTimeoutMs: COMMIT_TIMEOUT_MS,
+      roundMs: 0,
+      createShard: (_index, write, _leaderEpoch, read) => new SchemaShard({ ...limits, write, read }),
+    })
+  }
+
+  get isEnabled(): boolean {
+    return isVersionFinalized(this.#parts.image(), VersionLevel.SCHEMA_REGISTRY)
+  }
+
+  /** As far as this broker knows. */
+  get hasTopic(): boolean {
+    return this.#parts.image().topicsByName.has(SCHEMAS_TOPIC)
+  }
+
+  get leaderId(): number | null {
+    return this.#parts.image().topicsByName.get(SCHEMAS_TOPIC)?.partitions[0]?.leader ?? null
+  }
+
+  findShard(): SchemaShard | NoShard {
+    return this.#coordinators.shardAt(0)
+  }
+
+  ensureTopic(): Promise<void> {
+    return this.#topic.ensure()
+  }
+
+  /** Asks the controller, because this broker's metadata may lack a topic that another broker has written to already. */
+  async isUnused(timeoutMs: number): Promise<boolean> {
+    const configs = Object.entries(COMPACTED).map(([name, value]) => ({ name, value }))
+    const topics = [{ name: SCHEMAS_TOPIC, numPartitions: 1, replicationFactor: 1, assignments: [], configs }]
+    const response = await this.#parts.controller.call(
+      'CreateTopics',
+      { topics, timeoutMs, validateOnly: true },
+      timeoutMs,
+    )
+    // The name is checked first, so a full cluster also shows that it is free.
+    return ['NONE', 'POLICY_VIOLATION', 'INVALID_PARTITIONS'].includes(
+      errorByCode(response.topics[0]!.errorCode).name,
+    )
+  }
+
+  apply(delta: ImageDelta): void {
+    if (this.isEnabled) this.#coordinators.apply(delta)
+  }
+
+  close(): void {
+    this.#coordinators.close()
+  }
+}
+
+export function schemasTopicSpec(config: BrokerConfig): InternalTopicSpec {
+  return {
+    name: SCHEMAS_TOPIC,
+    partitions: 1,
+    replicationFactor: config.schemaTopicReplicationFactor,
+    replicationFactorSetting: 'schema.registry.replication.factor',
+    minInsyncReplicas: config.schemaTopicMinIsr,
+    configs: {
+      ...COMPACTED,
+      durability: 'disk',
+      'max.message.bytes': String(BATCH_BYTES_MAX),
+      'segment.bytes': String(SEGMENT_BYTES),
+      'unclean.leader.election.enable': 'false',
+    },
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * Permissions on subjects. ACLs and tokens name a subject as the topic `@subjects/NAME`: no real topic can have that name, and
+ * Kafka's tools and released clients know the resource type. The subjects `TOPIC-key` and `TOPIC-value` follow the ACLs of their
+ * topic until an ACL names them.
+ */
+import { RegistryError } from '../../schemas/core/registry-error.ts'
+import { quote } from '../../schemas/core/schema-fault.ts'
+import type { OperationName } from '../../security/acl.ts'
+import type { Access } from '../authorization/authorizer.ts'
+
+const SUBJECT_PREFIX = '@subjects/'
+
+export class SubjectAccess {
+  /** Null: nothing restricts the client. */
+  readonly #access: Access | null
+
+  constructor(access: Access | null) {
+    this.#access = access
+  }
+
+  mayRead(subject: string): boolean {
+    return this.#allows('DESCRIBE', subject)
+  }
+
+  /** @param subject - Null: the cluster. @throws {RegistryError} `FORBIDDEN`. */
+  require(operation: OperationName, subject: string | null): void {
+    if (
+      subject === null
+        ? this.#access?.check(operation, 'CLUSTER') !== false
+        : this.#allows(operation, subject)
+    )
+      return
+    if (subject !== null) this.#access?.auditDenial(operation, 'TOPIC', SUBJECT_PREFIX + subject)
+    const resource = subject === null ? 'the cluster' : `subject ${quote(subject)}`
+    throw new RegistryError(
+      'FORBIDDEN',
+      `Cannot access the schema registry: ${operation} on ${resource} is required`,
+    )
+  }
+
+  /** The error does not name the subjects. @throws {RegistryError} `FORBIDDEN`. */
+  requireSchema(id: number, uses: Iterable<{ readonly subject: string }>): void {
+    for (const { subject } of uses) if (this.mayRead(subject)) return
+    this.#access?.auditDenial('DESCRIBE', 'TOPIC', `@schemas/${id}`)
+    throw new RegistryError(
+      'FORBIDDEN',
+      `Cannot read schema ${id}: DESCRIBE on one of its subjects is required`,
+    )
+  }
+
+  #allows(operation: OperationName, subject: string): boolean {
+    const name = SUBJECT_PREFIX + subject
+    const topic = /^([\w.-]+)-(?:key|value)$/.exec(subject)?.[1]
+    return this.#access?.allowsInheriting(operation, name, topic ?? name) ?? true
+  }
+}

@@ -1,0 +1,13 @@
+/** How a synchronous deserializer waits, as for a schema that it must fetch. */
+
+/** A consumer or queue that catches it calls the deserializer again when `ready` resolves. Other partitions continue meanwhile. */
+export class DeserializerPending extends Error {
+  override readonly name = 'DeserializerPending'
+  /** Never rejects. */
+  readonly ready: Promise<void>
+
+  constructor(message: string, ready: Promise<void>) {
+    super(message)
+    this.ready = ready
+  }
+}

@@ -1,0 +1,110 @@
+/** Converts between the client's types and the JSON of the REST API. Another registry's responses are untrusted. */
+import { isList, isObject, stringifyJson } from '../../schemas/core/exact-json.ts'
+import type { JsonObject } from '../../schemas/core/exact-json.ts'
+import { cleanText, decodeText } from '../../schemas/core/schema-text.ts'
+import { SCHEMA_TYPES } from '../../schemas/core/schema-types.ts'
+import type { SchemaReference, SchemaType } from '../../schemas/core/schema-types.ts'
+import { checkObject, oneOf, show } from '../check-options.ts'
+import { ClientError } from '../client-error.ts'
+import { SchemaRegistryError } from './schema-registry-error.ts'
+import type { RegisteredSchema, SchemaDefinition, SchemaVersion } from './schema-types.ts'
+
+export interface SchemaBody {
+  readonly schema: string
+  readonly schemaType?: SchemaType
+  readonly references?: readonly SchemaReference[] | null
+}
+
+export interface VersionBody extends SchemaBody {
+  readonly subject: string
+  readonly version: number
+  readonly id: number
+  readonly ruleSet?: unknown
+}
+
+export function subjectPath(subject: string): string {
+  if (typeof subject === 'string' && !/^\.{0,2}$|\p{Cs}/u.test(subject)) return encodeURIComponent(subject)
+  throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use subject ${show(subject)}: expected a name`)
+}
+
+export function versionPath(subject: string, version: number | 'latest'): string {
+  return `/subjects/${subjectPath(subject)}/versions/${encodeURIComponent(version)}`
+}
+
+/** The flags that are set, as a query. */
+export function query(flags: Readonly<Record<string, boolean | undefined>>): string {
+  const names = Object.keys(flags).filter((name) => flags[name] === true)
+  return names.length === 0 ? '' : `?${names.map((name) => `${name}=true`).join('&')}`
+}
+
+/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+export function toBody(definition: SchemaDefinition): SchemaBody {
+  checkObject('a schema definition', definition)
+  const { type = 'AVRO', schema, references = [] } = definition
+  const isDocument = type !== 'PROTOBUF' && (isObject(schema) || isList(schema))
+  const text = schema instanceof Uint8Array ? decodeText(schema) : isDocument ? stringifyJson(schema) : schema
+  if (typeof text !== 'string')
+    throw new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      'Cannot use the schema: expected text, bytes in UTF-8 or UTF-16, or for Avro and JSON Schema an object',
+    )
+  // Old registries know neither field.
+  return {
+    schema: cleanText(text),
+    ...(oneOf('type', type, SCHEMA_TYPES) !== 'AVRO' && { schemaType: type }),
+    ...(references.length > 0 && { references }),
+  }
+}
+
+export function toSchema(id: number, { schema, schemaType, references }: SchemaBody): RegisteredSchema {
+  return {
+    id,
+    type: schemaType ?? 'AVRO',
+    schema,
+    references: (references ?? []).map(({ name, subject, version }) => ({ name, subject, version })),
+  }
+}
+
+export function toVersion(body: VersionBody): SchemaVersion {
+  return { subject: body.subject, version: body.version, ...toSchema(body.id, body) }
+}
+
+export function isSchemaBody(value: unknown): value is SchemaBody & JsonObject {
+  if (!isObject(value) || typeof value['schema'] !== 'string') return false
+  const references = value['references'] ?? []
+  const isReference = (one: unknown): boolean =>
+    isObject(one) && isString(one['name']) && isString(one['subject']) && isInteger(one['version'])
+  return (
+    SCHEMA_TYPES.some((type) => type === (value['schemaType'] ?? 'AVRO')) &&
+    isList(references) &&
+    references.every(isReference)
+  )
+}
+
+export function isVersionBody(value: unknown): value is VersionBody {
+  return isSchemaBody(value) && isString(value['subject']) && isInteger(value['version']) && hasId(value)
+}
+
+export function hasId(value: unknown): value is { readonly id: number } {
+  return isObject(value) && isInteger(value['id'])
+}
+
+export function isString(value: unknown): value is string {
+  return typeof value === 'string'
+}
+
+export function isInteger(value: unknown): value is number {
+  return Number.isInteger(value)
+}
+
+export function listOf<T>(isItem: (value: unknown) => value is T): (value: unknown) => value is T[] {
+  return (value): value is T[] => isList(value) && value.every(isItem)
+}
+
+/** Turns a 404 into null. */
+export function orNull<T>(call: Promise<T>): Promise<T | null> {
+  return call.catch((error: unknown) => {
+    if (error instanceof SchemaRegistryError && error.status === 404) return null
+    throw error
+  })
+}

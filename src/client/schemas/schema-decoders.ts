@@ -1,0 +1,114 @@
+/**
+ * The decoders of one deserializer, by schema ID. Data plane once a schema is known.
+ *
+ * Invariant: a record counts as undecodable only on the registry's word. While the registry is unreachable or refuses the login,
+ * `decode` keeps waiting, so that a policy such as `skip` loses nothing.
+ */
+import { SCHEMA_PREFIX_BYTES, schemaIdAt } from '../../records/schema-id.ts'
+import type { Decode } from '../../schemas/core/format.ts'
+import { abortable, pause } from '../backoff.ts'
+import { ClientError, toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { DeserializerPending } from '../deserializer-pending.ts'
+import type { SchemaCallOptions } from './schema-types.ts'
+
+/** Beyond this, the oldest decoder is dropped. */
+const DECODERS_MAX = 1000
+/** An ID may be imported later, and a permission granted. */
+const FAILURE_MS = 10_000
+const RETRY_MS = 1000
+const ATTEMPTED = 'Cannot fetch a schema'
+
+type Entry = Decode | { readonly error: Error; readonly untilMs: number }
+
+export class SchemaDecoders {
+  readonly #cluster: Cluster
+  readonly #load: (id: number, options: SchemaCallOptions) => Promise<Decode>
+  readonly #entries = new Map<number, Entry>()
+  readonly #loads = new Map<number, Promise<void>>()
+
+  constructor(cluster: Cluster, load: (id: number, options: SchemaCallOptions) => Promise<Decode>) {
+    this.#cluster = cluster
+    this.#load = load
+  }
+
+  /** @throws {DeserializerPending} Until the schema is fetched. */
+  decode(bytes: Uint8Array): unknown {
+    const id = idOf(bytes)
+    const decode = this.#find(id)
+    if (decode !== null) return decode(bytes, SCHEMA_PREFIX_BYTES)
+    const message = `Cannot decode the value yet: schema ${id} is being fetched. Outside a consumer, use \`await decode(bytes)\``
+    throw new DeserializerPending(message, this.#waitFor(id))
+  }
+
+  /** Rejects if the registry stays unreachable. */
+  async fetchAndDecode(bytes: Uint8Array, options: SchemaCallOptions): Promise<unknown> {
+    const id = idOf(bytes)
+    for (;;) {
+      const decode = this.#find(id)
+      if (decode !== null) return decode(bytes, SCHEMA_PREFIX_BYTES)
+      await abortable(this.#fetch(id, options), ATTEMPTED, options.signal)
+    }
+  }
+
+  #find(id: number): Decode | null {
+    const entry = this.#entries.get(id)
+    if (typeof entry === 'function') return entry
+    if (entry !== undefined && entry.untilMs > this.#cluster.ports.clock.monotonicMs()) throw entry.error
+    return null
+  }
+
+  async #waitFor(id: number): Promise<void> {
+    const { ports, closeSignal } = this.#cluster
+    try {
+      await this.#fetch(id, {})
+    } catch (error) {
+      ports.logger.warn('Cannot fetch a schema; retrying', {
+        event: 'client.schema_retry',
+        id,
+        error: toError(error),
+      })
+      // Once the client is closed, the next attempt fails for good.
+      await pause(ports.clock, RETRY_MS, ATTEMPTED, closeSignal).catch(() => undefined)
+    }
+  }
+
+  #fetch(id: number, { timeoutMs }: SchemaCallOptions): Promise<void> {
+    const store = (entry: Entry): void => {
+      if (this.#entries.size >= DECODERS_MAX) this.#entries.delete(this.#entries.keys().next().value!)
+      this.#entries.set(id, entry)
+    }
+    const fail = (error: unknown): void => {
+      if (error instanceof ClientError && isTransient(error)) throw error
+      store({ error: toError(error), untilMs: this.#cluster.ports.clock.monotonicMs() + FAILURE_MS })
+    }
+    const load =
+      this.#loads.get(id) ??
+      this.#load(id, { timeoutMs })
+        .then(store, fail)
+        .finally(() => this.#loads.delete(id))
+    this.#loads.set(id, load)
+    return load
+  }
+}
+
+function isTransient({ retriable, code }: ClientError): boolean {
+  return (
+    retriable ||
+    [
+      'SASL_AUTHENTICATION_FAILED',
+      'CLIENT_CANNOT_CONNECT',
+      'CLIENT_CODEC_UNAVAILABLE',
+      'CLIENT_PROTOCOL_VIOLATED',
+    ].includes(code)
+  )
+}
+
+function idOf(bytes: Uint8Array): number {
+  const id = schemaIdAt(bytes, 0, bytes.length)
+  if (id !== 0) return id
+  throw new ClientError(
+    'CLIENT_BAD_FORMAT',
+    'Cannot decode the value: it does not start with a zero byte and a schema ID',
+  )
+}

@@ -1,0 +1,38 @@
+/** Compares two schemas line by line. JSON is indented first, since registries store it on one line. */
+import { diffArrays } from 'diff'
+import { parseJson, stringifyJson } from '../../schemas/core/exact-json.ts'
+import { SCHEMA_DEPTH_MAX } from '../../schemas/core/limits.ts'
+import { SchemaFault } from '../../schemas/core/schema-fault.ts'
+import type { RegisteredSchema, SchemaDiffLine } from './schema-types.ts'
+
+/** The search takes time quadratic in the number of changed lines. With more, everything is shown as replaced. */
+const CHANGES_MAX = 2000
+
+export function diffSchemas(from: RegisteredSchema, to: RegisteredSchema): SchemaDiffLine[] {
+  const [before, after] = [linesOf(from), linesOf(to)]
+  // A comma appears whenever an item is added at the end of a list.
+  const comparator = (a: string, b: string): boolean => a === b || a === `${b},` || b === `${a},`
+  const parts = diffArrays(before, after, { comparator, maxEditLength: CHANGES_MAX }) ?? [
+    { value: before, added: false, removed: true },
+    { value: after, added: true, removed: false },
+  ]
+  return parts.flatMap(({ value, added, removed }) =>
+    value.map((text): SchemaDiffLine => ({ change: added ? 'added' : removed ? 'removed' : 'none', text })),
+  )
+}
+
+function linesOf({ type, schema, references }: RegisteredSchema): string[] {
+  const comments = references.map(
+    ({ name, subject, version }) => `// ${name}: version ${version} of ${subject}`,
+  )
+  return [...comments, ...(type === 'PROTOBUF' ? schema.trimEnd() : indent(schema)).split('\n')]
+}
+
+function indent(text: string): string {
+  try {
+    return stringifyJson(parseJson(text, SCHEMA_DEPTH_MAX), { isIndented: true })
+  } catch (error) {
+    if (error instanceof SchemaFault) return text // Another registry may accept more than JSON.
+    throw error
+  }
+}

@@ -1,0 +1,276 @@
+/** The public interface to a schema registry. Codecs, comparisons and their libraries are loaded by the calls that need them. */
+import { loadModule } from '../../base/module-loads.ts'
+import { schemaIdAt } from '../../records/schema-id.ts'
+import { isObject } from '../../schemas/core/exact-json.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { RegistryRequests } from './registry-requests.ts'
+import {
+  hasId,
+  isInteger,
+  isSchemaBody,
+  isString,
+  isVersionBody,
+  listOf,
+  orNull,
+  query,
+  subjectPath,
+  toBody,
+  toSchema,
+  toVersion,
+  versionPath,
+} from './rest-shapes.ts'
+import type { SchemaSerdes } from './schema-serdes.ts'
+import type {
+  DecodedJson,
+  RegisteredSchema,
+  SchemaCallOptions,
+  SchemaDefinition,
+  SchemaDeserializer,
+  SchemaDeserializerOptions,
+  SchemaDiffLine,
+  SchemaExport,
+  SchemaReadOptions,
+  SchemaRegistryOptions,
+  SchemaSerde,
+  SchemaSerdeOptions,
+  SchemaSettings,
+  SchemaVersion,
+} from './schema-types.ts'
+
+/**
+ * A schema registry, and serializers for its schemas. Get one from `client.schemas()`.
+ *
+ * Every method may throw a `SchemaRegistryError`, or a `ClientError` if the registry cannot be reached.
+ */
+export class SchemaRegistry {
+  readonly #requests: RegistryRequests
+  #serdes: Promise<SchemaSerdes> | null = null
+
+  /** @hidden */
+  constructor(cluster: Cluster, options: SchemaRegistryOptions | undefined) {
+    this.#requests = new RegistryRequests(cluster, options)
+  }
+
+  /** Registers or finds a schema, and returns a serializer and deserializer for it. `T` is not checked against the schema. */
+  async serde<T = unknown>(options: SchemaSerdeOptions): Promise<SchemaSerde<T>> {
+    return (await this.#loadSerdes()).serde<T>(options)
+  }
+
+  /** Returns a deserializer for values of any schema and format. */
+  async deserializer<T = unknown>(options: SchemaDeserializerOptions = {}): Promise<SchemaDeserializer<T>> {
+    return (await this.#loadSerdes()).deserializer<T>(options)
+  }
+
+  /**
+   * Decodes a key or value to JSON text. Returns null if it does not start with a schema ID that the registry knows.
+   *
+   * @throws {ClientError} `CLIENT_BAD_FORMAT` if it does not match that schema.
+   */
+  async toJson(bytes: Uint8Array, options: SchemaCallOptions = {}): Promise<DecodedJson | null> {
+    return schemaIdAt(bytes, 0, bytes.length) === 0 ? null : (await this.#loadSerdes()).toJson(bytes, options)
+  }
+
+  /** Returns a function that encodes JSON text as `toJson` prints it, and throws `CLIENT_BAD_FORMAT` for text that does not fit. */
+  async jsonEncoder(options: SchemaSerdeOptions): Promise<(json: string) => Uint8Array> {
+    return (await this.#loadSerdes()).jsonEncoder(options)
+  }
+
+  /** Adds a version to a subject, unless the subject has the schema already. Returns the schema's ID. */
+  async register(
+    subject: string,
+    definition: SchemaDefinition,
+    options: SchemaCallOptions = {},
+  ): Promise<number> {
+    const body = toBody(definition)
+    const target = `/subjects/${subjectPath(subject)}/versions${query({ normalize: definition.normalize })}`
+    return (await this.#requests.send('POST', target, body, options, hasId)).id
+  }
+
+  /** Finds the version of a subject that has this schema. */
+  async lookUp(
+    subject: string,
+    definition: SchemaDefinition,
+    options: SchemaReadOptions = {},
+  ): Promise<SchemaVersion> {
+    const body = toBody(definition)
+    const target = `/subjects/${subjectPath(subject)}${query({ normalize: definition.normalize, deleted: options.deleted })}`
+    return toVersion(await this.#requests.send('POST', target, body, options, isVersionBody))
+  }
+
+  /** Returns why a schema is incompatible with the versions that the subject's level names, or with `version`. Empty if it is compatible. */
+  async check(
+    subject: string,
+    definition: SchemaDefinition,
+    options: SchemaCallOptions & { readonly version?: number | 'latest' | undefined } = {},
+  ): Promise<string[]> {
+    const body = toBody(definition)
+    const path =
+      options.version === undefined
+        ? `/subjects/${subjectPath(subject)}/versions`
+        : versionPath(subject, options.version)
+    const target = `/compatibility${path}${query({ verbose: true, normalize: definition.normalize })}`
+    const { is_compatible: isCompatible, messages } = await this.#requests.send(
+      'POST',
+      target,
+      body,
+      options,
+      isObject,
+    )
+    if (isCompatible === true) return []
+    return listOf(isString)(messages) && messages.length > 0 ? messages : ['The registry gives no reason']
+  }
+
+  /** Lists the subjects that the client may read. */
+  listSubjects(options: SchemaReadOptions = {}): Promise<string[]> {
+    return this.#requests.send(
+      'GET',
+      `/subjects${query({ deleted: options.deleted })}`,
+      null,
+      options,
+      listOf(isString),
+    )
+  }
+
+  /** Lists the version numbers of a subject. */
+  async listVersions(subject: string, options: SchemaReadOptions = {}): Promise<number[]> {
+    return this.#requests.send(
+      'GET',
+      `/subjects/${subjectPath(subject)}/versions${query({ deleted: options.deleted })}`,
+      null,
+      options,
+      listOf(isInteger),
+    )
+  }
+
+  /** Returns one version of a subject. */
+  async getVersion(
+    subject: string,
+    version: number | 'latest' = 'latest',
+    options: SchemaReadOptions = {},
+  ): Promise<SchemaVersion> {
+    return toVersion(
+      await this.#requests.send(
+        'GET',
+        versionPath(subject, version) + query({ deleted: options.deleted }),
+        null,
+        options,
+        isVersionBody,
+      ),
+    )
+  }
+
+  /** Returns the schema with an ID. */
+  async getSchema(id: number, options: SchemaCallOptions = {}): Promise<RegisteredSchema> {
+    return toSchema(
+      id,
+      await this.#requests.send('GET', `/schemas/ids/${encodeURIComponent(id)}`, null, options, isSchemaBody),
+    )
+  }
+
+  /** Returns the lines of `to`, laid out for reading, with their differences from `from`. Sends no request. */
+  async diff(from: RegisteredSchema, to: RegisteredSchema): Promise<SchemaDiffLine[]> {
+    return (await loadModule(() => import('./schema-diff.ts'))).diffSchemas(from, to)
+  }
+
+  /** Soft-deletes a subject or one `version`; with `permanent`, removes what is soft-deleted already. Returns the version numbers. */
+  async delete(
+    subject: string,
+    options: SchemaCallOptions & {
+      readonly version?: number | 'latest' | undefined
+      readonly permanent?: boolean | undefined
+    } = {},
+  ): Promise<number[]> {
+    const { version, permanent } = options
+    if (version === undefined)
+      return this.#requests.send(
+        'DELETE',
+        `/subjects/${subjectPath(subject)}${query({ permanent })}`,
+        null,
+        options,
+        listOf(isInteger),
+      )
+    return [
+      await this.#requests.send(
+        'DELETE',
+        versionPath(subject, version) + query({ permanent }),
+        null,
+        options,
+        isInteger,
+      ),
+    ]
+  }
+
+  /** Returns the settings that a subject has itself or, for null, those of the registry. */
+  async getSettings(subject: string | null, options: SchemaCallOptions = {}): Promise<SchemaSettings> {
+    const scope = subject === null ? '' : `/${subjectPath(subject)}`
+    const config = await orNull(this.#requests.send('GET', `/config${scope}`, null, options, isObject))
+    const mode = await orNull(this.#requests.send('GET', `/mode${scope}`, null, options, isObject))
+    const found = {
+      compatibility: config?.['compatibilityLevel'],
+      compatibilityPolicy: config?.['compatibilityPolicy'],
+      normalize: config?.['normalize'],
+      mode: mode?.['mode'],
+    }
+    return Object.fromEntries(
+      Object.entries(found).filter(([, value]) => value !== undefined && value !== null),
+    )
+  }
+
+  /** Changes the given settings of a subject or, for null, of the registry. */
+  async setSettings(
+    subject: string | null,
+    settings: SchemaSettings,
+    options: SchemaCallOptions = {},
+  ): Promise<void> {
+    const { mode, ...config } = settings
+    const scope = subject === null ? '' : `/${subjectPath(subject)}`
+    const setMode = (): Promise<unknown> =>
+      this.#requests.send('PUT', `/mode${scope}`, { mode }, options, isObject)
+    // A read-only mode refuses changes to the config.
+    const isReadOnly = mode?.startsWith('READONLY')
+    if (isReadOnly === false) await setMode()
+    if (Object.values<unknown>(config).some((value) => value !== undefined))
+      await this.#requests.send('PUT', `/config${scope}`, config, options, isObject)
+    if (isReadOnly === true) await setMode()
+  }
+
+  /** Reads the subjects that start with `prefix`, with soft-deleted versions, settings and the subjects that they reference. */
+  async export(
+    options: SchemaCallOptions & { readonly prefix?: string | undefined } = {},
+  ): Promise<SchemaExport> {
+    return (await loadModule(() => import('./schema-transfer.ts'))).exportSchemas(
+      this,
+      this.#requests,
+      options,
+    )
+  }
+
+  /**
+   * Writes an export to the cluster's own registry, with its IDs and version numbers. It checks for conflicts first, and can be
+   * repeated. It needs ALTER on the cluster.
+   *
+   * @param options - With `validateOnly`, it only checks for conflicts.
+   * @returns The number of versions that the registry lacked.
+   */
+  async import(
+    contents: SchemaExport,
+    options: SchemaCallOptions & { readonly validateOnly?: boolean | undefined } = {},
+  ): Promise<number> {
+    return (await loadModule(() => import('./schema-transfer.ts'))).importSchemas(
+      this,
+      this.#requests,
+      contents,
+      options,
+    )
+  }
+
+  #loadSerdes(): Promise<SchemaSerdes> {
+    return (this.#serdes ??= loadModule(() => import('./schema-serdes.ts')).then(
+      ({ SchemaSerdes }) => new SchemaSerdes(this, this.#requests.cluster),
+      (error: unknown) => {
+        this.#serdes = null // In a browser, the download may succeed the next time.
+        throw error
+      },
+    ))
+  }
+}

@@ -1,0 +1,219 @@
+/** Builds serializers and deserializers from a registry's schemas and their references. */
+import { loadModule } from '../../base/module-loads.ts'
+import { schemaIdAt, schemaPrefix } from '../../records/schema-id.ts'
+import { parseJson, stringifyJson } from '../../schemas/core/exact-json.ts'
+import type { FormatCodecs } from '../../schemas/core/format.ts'
+import { IMPORTS_MAX, VALUE_DEPTH_MAX } from '../../schemas/core/limits.ts'
+import { SchemaFault } from '../../schemas/core/schema-fault.ts'
+import type { SchemaReference, SchemaSource, SchemaType } from '../../schemas/core/schema-types.ts'
+import { ValueWriter } from '../../schemas/core/value-writer.ts'
+import type { ValueStyle } from '../../schemas/core/values.ts'
+import { checkOptions, oneOf } from '../check-options.ts'
+import { ClientError, codecError, toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { orNull, toBody, toSchema } from './rest-shapes.ts'
+import { SchemaDecoders } from './schema-decoders.ts'
+import type { SchemaRegistry } from './schema-registry.ts'
+import type {
+  DecodedJson,
+  RegisteredSchema,
+  SchemaCallOptions,
+  SchemaDeserializer,
+  SchemaDeserializerOptions,
+  SchemaSerde,
+  SchemaSerdeOptions,
+} from './schema-types.ts'
+
+const CODECS: Readonly<Record<SchemaType, () => Promise<FormatCodecs>>> = {
+  AVRO: async () => (await import('../../schemas/avro/avro-codecs.ts')).avroCodecs,
+  PROTOBUF: async () => (await import('../../schemas/protobuf/proto-codecs.ts')).protoCodecs,
+  JSON: async () => (await import('../../schemas/json/json-codecs.ts')).jsonCodecs,
+}
+
+const JSON_STYLE: ValueStyle = { isJson: true, usesBigInt: false }
+const COMMON_OPTIONS = { timeoutMs: true, signal: true, int64: true } as const
+const SERDE_OPTIONS: Readonly<Record<keyof SchemaSerdeOptions, true>> = {
+  ...COMMON_OPTIONS,
+  subject: true,
+  type: true,
+  schema: true,
+  references: true,
+  normalize: true,
+  register: true,
+  version: true,
+  message: true,
+}
+
+export class SchemaSerdes {
+  readonly #registry: SchemaRegistry
+  readonly #cluster: Cluster
+  readonly #jsonDecoders: SchemaDecoders
+
+  constructor(registry: SchemaRegistry, cluster: Cluster) {
+    this.#registry = registry
+    this.#cluster = cluster
+    this.#jsonDecoders = this.#decoders(null, JSON_STYLE)
+  }
+
+  async serde<T>(options: SchemaSerdeOptions): Promise<SchemaSerde<T>> {
+    checkOptions('the options of a serde', options, SERDE_OPTIONS)
+    const style = styleOf(options)
+    const { id, source, encode } = await this.#encoder(options, style)
+    const serialize = (value: T | null): Uint8Array | null => (value === null ? null : encode(value))
+    return {
+      id,
+      serialize: serialize as SchemaSerde<T>['serialize'],
+      ...this.#deserializer<T>(source, style, options),
+    }
+  }
+
+  async deserializer<T>(options: SchemaDeserializerOptions): Promise<SchemaDeserializer<T>> {
+    checkOptions('the options of a deserializer', options, { ...COMMON_OPTIONS, reader: true })
+    const style = styleOf(options)
+    if (options.reader === undefined) return this.#deserializer<T>(null, style, options)
+    const reader = await this.#sourceOf(toSchema(0, toBody(options.reader)), options)
+    const codecs = await loadCodecs(reader.type)
+    // An invalid reader would otherwise make every record look bad.
+    checked('use the reader schema', () => codecs.decoder(reader, reader, style), 'CLIENT_BAD_ARGUMENT')
+    return this.#deserializer<T>(reader, style, options)
+  }
+
+  async toJson(bytes: Uint8Array, options: SchemaCallOptions): Promise<DecodedJson | null> {
+    const id = schemaIdAt(bytes, 0, bytes.length)
+    return orNull(
+      this.#jsonDecoders.fetchAndDecode(bytes, options).then((value) => ({ id, json: stringifyJson(value) })),
+    )
+  }
+
+  async jsonEncoder(options: SchemaSerdeOptions): Promise<(json: string) => Uint8Array> {
+    checkOptions('the options of a JSON encoder', options, SERDE_OPTIONS)
+    const { encode } = await this.#encoder(options, JSON_STYLE)
+    return (json) => encode(checked('parse the value', () => parseJson(json, VALUE_DEPTH_MAX)))
+  }
+
+  async #encoder(
+    options: SchemaSerdeOptions,
+    style: ValueStyle,
+  ): Promise<{ id: number; source: SchemaSource; encode: (value: unknown) => Uint8Array }> {
+    const { id, ...schema } = await this.#resolve(options)
+    const source = await this.#sourceOf(schema, options)
+    const codecs = await loadCodecs(source.type)
+    const write = checked(
+      `use schema ${id}`,
+      () => codecs.encoder(source, { ...style, message: options.message }),
+      'CLIENT_BAD_ARGUMENT',
+    )
+    const prefix = schemaPrefix(id)
+    const writer = new ValueWriter()
+    const encode = (value: unknown): Uint8Array => {
+      writer.position = 0
+      writer.raw(prefix)
+      try {
+        write(writer, value)
+      } catch (error) {
+        throw toClientError(`encode the value with schema ${id}`, error, 'CLIENT_BAD_FORMAT')
+      }
+      return writer.toBytes()
+    }
+    return { id, source, encode }
+  }
+
+  async #resolve(options: SchemaSerdeOptions): Promise<RegisteredSchema> {
+    const { subject, schema, version, register = true } = options
+    if (schema === undefined) return this.#registry.getVersion(subject, version, options)
+    if (version !== undefined)
+      throw new ClientError('CLIENT_BAD_ARGUMENT', 'Cannot use both schema and version: give one of them')
+    const definition = { ...options, schema }
+    if (!register) return this.#registry.lookUp(subject, definition, options)
+    return this.#registry.getSchema(await this.#registry.register(subject, definition, options), options)
+  }
+
+  #deserializer<T>(
+    reader: SchemaSource | null,
+    style: ValueStyle,
+    { timeoutMs }: SchemaCallOptions,
+  ): SchemaDeserializer<T> {
+    const decoders = this.#decoders(reader, style)
+    return {
+      deserialize: (bytes) => (bytes === null ? null : (decoders.decode(bytes) as T)),
+      decode: (bytes) => decoders.fetchAndDecode(bytes, { timeoutMs }) as Promise<T>,
+    }
+  }
+
+  #decoders(reader: SchemaSource | null, style: ValueStyle): SchemaDecoders {
+    return new SchemaDecoders(this.#cluster, async (id, options) => {
+      const writer = await this.#sourceOf(await this.#registry.getSchema(id, options), options)
+      const attempt = `decode the value with schema ${id}`
+      if (reader !== null && reader.type !== writer.type)
+        throw new ClientError(
+          'CLIENT_BAD_FORMAT',
+          `Cannot ${attempt}: it is ${writer.type}, and the reader's schema is ${reader.type}`,
+        )
+      const codecs = await loadCodecs(writer.type)
+      const decode = checked(attempt, () => codecs.decoder(writer, reader, style))
+      return (bytes, start) => {
+        try {
+          return decode(bytes, start)
+        } catch (error) {
+          throw toClientError(attempt, error, 'CLIENT_BAD_FORMAT')
+        }
+      }
+    })
+  }
+
+  /** Fetches what the schema references, directly or not. */
+  async #sourceOf(
+    { type, schema, references }: Omit<RegisteredSchema, 'id'>,
+    { timeoutMs, signal }: SchemaCallOptions,
+  ): Promise<SchemaSource> {
+    const imports: { name: string; text: string }[] = []
+    const seen = new Set<string>()
+    const visit = async (all: readonly SchemaReference[]): Promise<void> => {
+      for (const { name, subject, version } of all) {
+        if (seen.has(name)) continue
+        if (seen.add(name).size > IMPORTS_MAX)
+          throw new ClientError(
+            'CLIENT_BAD_FORMAT',
+            `Cannot use a schema with more than ${IMPORTS_MAX} references`,
+          )
+        const imported = await this.#registry.getVersion(subject, version, {
+          timeoutMs,
+          signal,
+          deleted: version !== -1,
+        })
+        await visit(imported.references)
+        imports.push({ name, text: imported.schema })
+      }
+    }
+    await visit(references)
+    return { type, text: schema, imports }
+  }
+}
+
+function loadCodecs(type: SchemaType): Promise<FormatCodecs> {
+  return loadModule(CODECS[type]).catch((error: unknown) => {
+    throw codecError(`Cannot load the codec for ${type}`, toError(error))
+  })
+}
+
+function styleOf({ int64 = 'auto' }: Pick<SchemaDeserializerOptions, 'int64'>): ValueStyle {
+  return { isJson: false, usesBigInt: oneOf('int64', int64, ['auto', 'bigint']) === 'bigint' }
+}
+
+type FaultCode = 'CLIENT_BAD_FORMAT' | 'CLIENT_BAD_ARGUMENT'
+
+function checked<T>(attempt: string, run: () => T, code: FaultCode = 'CLIENT_BAD_FORMAT'): T {
+  try {
+    return run()
+  } catch (error) {
+    throw toClientError(attempt, error, code)
+  }
+}
+
+function toClientError(attempt: string, error: unknown, code: FaultCode): ClientError {
+  return new ClientError(
+    code,
+    `Cannot ${attempt}: ${toError(error).message}`,
+    error instanceof SchemaFault ? {} : { cause: error },
+  )
+}

@@ -1,0 +1,122 @@
+/** The options and results of `client.schemas()`. */
+import type {
+  CompatibilityLevel,
+  CompatibilityPolicy,
+  RegistryMode,
+  SchemaReference,
+  SchemaType,
+} from '../../schemas/core/schema-types.ts'
+import type { Deserializer, Serializer } from '../serde.ts'
+
+/** Where a registry other than the cluster's own is, and how to log in to it. */
+export interface SchemaRegistryOptions {
+  /** The base URL of a Confluent-compatible registry. */
+  readonly url: string
+  readonly username?: string | undefined
+  readonly password?: string | undefined
+  /** A bearer token, or a function that is called for each request. */
+  readonly token?: string | (() => string | Promise<string>) | undefined
+  readonly headers?: Readonly<Record<string, string>> | undefined
+}
+
+/** Options of every call to a registry. */
+export interface SchemaCallOptions {
+  /** For each request with its retries, in ms. Default: the client's `requestTimeoutMs`. */
+  readonly timeoutMs?: number | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Options of a read that can include soft-deleted subjects and versions. */
+export interface SchemaReadOptions extends SchemaCallOptions {
+  readonly deleted?: boolean | undefined
+}
+
+/** A schema to register, look up or check. */
+export interface SchemaDefinition {
+  /** Default `AVRO`. */
+  readonly type?: SchemaType | undefined
+  /** Its text, the bytes of its file in UTF-8 or UTF-16, or an object for Avro and JSON Schema. */
+  readonly schema: string | Uint8Array | object
+  readonly references?: readonly SchemaReference[] | undefined
+  /** Ignores the order of attributes, Protobuf fields and references. Default: as the subject is configured. */
+  readonly normalize?: boolean | undefined
+}
+
+/** A schema as a registry stores it. */
+export interface RegisteredSchema {
+  readonly id: number
+  readonly type: SchemaType
+  readonly schema: string
+  readonly references: readonly SchemaReference[]
+}
+
+/** One version of a subject. */
+export interface SchemaVersion extends RegisteredSchema {
+  readonly subject: string
+  readonly version: number
+}
+
+/** The settings of a subject or a registry. An absent one is inherited. */
+export interface SchemaSettings {
+  readonly compatibility?: CompatibilityLevel | undefined
+  readonly compatibilityPolicy?: CompatibilityPolicy | undefined
+  readonly normalize?: boolean | undefined
+  readonly mode?: RegistryMode | undefined
+}
+
+/** One line of the difference between two versions. */
+export interface SchemaDiffLine {
+  readonly change: 'added' | 'removed' | 'none'
+  readonly text: string
+}
+
+/** The contents of a registry, as plain JSON. */
+export interface SchemaExport {
+  /** New schemas get IDs above it. */
+  readonly highestId: number
+  readonly settings: SchemaSettings
+  readonly subjects: readonly { readonly subject: string; readonly settings: SchemaSettings }[]
+  readonly versions: readonly (SchemaVersion & { readonly isDeleted: boolean })[]
+}
+
+/** Options of `deserializer`. */
+export interface SchemaDeserializerOptions extends SchemaCallOptions {
+  /** With `bigint`, 64-bit integers are always bigints. Default `auto`: numbers, and bigints beyond 2^53. */
+  readonly int64?: 'auto' | 'bigint' | undefined
+  /** The schema into which values are resolved. Default: each value has the shape that its writer gave it. */
+  readonly reader?: SchemaDefinition | undefined
+}
+
+/** Options of `serde`. Without `schema`, a registered version of the subject is used. */
+export interface SchemaSerdeOptions
+  extends Partial<SchemaDefinition>, Omit<SchemaDeserializerOptions, 'reader'> {
+  /** By convention `TOPIC-value` or `TOPIC-key`. */
+  readonly subject: string
+  /** If false, `schema` must be registered already. Default true. */
+  readonly register?: boolean | undefined
+  /** Without `schema`. Default `latest`. */
+  readonly version?: number | 'latest' | undefined
+  /** Protobuf: the message to write. Default: the first of the file. */
+  readonly message?: string | undefined
+}
+
+/** Reads values in Confluent's wire format, and fetches their schemas on first sight. Null stays null. */
+export interface SchemaDeserializer<T> {
+  /** For consumers and queues, which wait while a schema is fetched. */
+  readonly deserialize: Deserializer<T | null>
+  /** For bytes from anywhere else. */
+  decode(bytes: Uint8Array): Promise<T>
+}
+
+/** Writes values with one schema, and resolves values of other versions into it. */
+export interface SchemaSerde<T> extends SchemaDeserializer<T> {
+  /** The ID that `serialize` writes. */
+  readonly id: number
+  readonly serialize: ((value: T) => Uint8Array) & Serializer<T | null>
+}
+
+/** A key or value as JSON text, with 64-bit integers in all their digits. */
+export interface DecodedJson {
+  readonly id: number
+  readonly json: string
+}

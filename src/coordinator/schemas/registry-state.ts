@@ -1,0 +1,181 @@
+/**
+ * The contents of the registry, with an index for each lookup, so that none depends on the number of schemas.
+ *
+ * Invariant: only `replay` changes it, and no record depends on another one being there, since compaction removes any prefix of
+ * a key's history.
+ */
+import { assertNever } from '../../base/assert.ts'
+import type {
+  Owned,
+  SchemaRecord,
+  StoredConfig,
+  StoredMode,
+  StoredSchema,
+  StoredVersion,
+} from './schema-record.ts'
+
+export interface SubjectVersion extends StoredVersion {
+  readonly subject: string
+  readonly version: number
+}
+
+/** Heap bytes of an entry with its places in the indexes, beside its text. */
+const ENTRY_BYTES = 400
+const NONE: readonly never[] = []
+
+export class RegistryState {
+  readonly schemas = new Map<number, StoredSchema>()
+  readonly configs = new Map<string | null, StoredConfig>()
+  readonly modes = new Map<string | null, StoredMode>()
+  /** No schema has ever had a higher ID. */
+  highestId = 0
+  /** Estimated heap size. */
+  sizeBytes = 0
+  /** Ascending by version; never empty. */
+  readonly #subjects = new Map<string, readonly SubjectVersion[]>()
+  #sortedSubjects: readonly string[] | null = null
+  readonly #idsByHash = new MultiMap<string, number>()
+  readonly #usesById = new MultiMap<number, SubjectVersion>()
+  /** The IDs of the schemas that reference a version, by `version subject`. */
+  readonly #referrers = new MultiMap<string, number>()
+  readonly #bytesByOwner = new Map<string, number>()
+
+  /** Sorted; with those that have only soft-deleted versions. */
+  subjects(): readonly string[] {
+    return (this.#sortedSubjects ??= [...this.#subjects.keys()].sort())
+  }
+
+  /** Ascending; with soft-deleted ones. */
+  versionsOf(subject: string): readonly SubjectVersion[] {
+    return this.#subjects.get(subject) ?? NONE
+  }
+
+  findVersion(subject: string, version: number): SubjectVersion | undefined {
+    return this.versionsOf(subject).findLast((one) => one.version === version)
+  }
+
+  /** An import can give one schema several IDs; this is any of them. */
+  findId(hash: string): number | undefined {
+    const [id] = this.#idsByHash.get(hash)
+    return id
+  }
+
+  usesOf(id: number): Iterable<SubjectVersion> {
+    return this.#usesById.get(id)
+  }
+
+  referrersOf({ subject, version }: SubjectVersion): Iterable<number> {
+    return this.#referrers.get(`${version} ${subject}`)
+  }
+
+  bytesOf(owner: string): number {
+    return this.#bytesByOwner.get(owner) ?? 0
+  }
+
+  /** By how much the record would change `sizeBytes`. */
+  growthBy(record: SchemaRecord): number {
+    return sizeOf(record, record.value) - sizeOf(record, this.#entryOf(record))
+  }
+
+  replay(record: SchemaRecord): void {
+    if (record.kind === 'highest-id') {
+      this.highestId = Math.max(this.highestId, record.value.id)
+      return
+    }
+    this.#charge(record, this.#entryOf(record), -1)
+    this.#charge(record, record.value, 1)
+    switch (record.kind) {
+      case 'schema':
+        this.#indexSchema(record.id, 'remove')
+        store(this.schemas, record.id, record.value)
+        this.#indexSchema(record.id, 'add')
+        break
+      case 'version':
+        this.#replayVersion(record.subject, record.version, record.value)
+        break
+      case 'config':
+        store(this.configs, record.subject, record.value)
+        break
+      case 'mode':
+        store(this.modes, record.subject, record.value)
+        break
+      default:
+        assertNever(record)
+    }
+  }
+
+  #indexSchema(id: number, change: 'add' | 'remove'): void {
+    const schema = this.schemas.get(id)
+    if (schema === undefined) return
+    this.#idsByHash[change](schema.hash, id)
+    for (const { subject, version } of schema.references) this.#referrers[change](`${version} ${subject}`, id)
+  }
+
+  #replayVersion(subject: string, version: number, value: StoredVersion | null): void {
+    const before = this.findVersion(subject, version)
+    if (before !== undefined) this.#usesById.remove(before.id, before)
+    const others = this.versionsOf(subject).filter((one) => one !== before)
+    const entry = value && { subject, version, id: value.id, isDeleted: value.isDeleted, owner: value.owner }
+    if (entry !== null) this.#usesById.add(entry.id, entry)
+    const versions =
+      entry === null
+        ? others
+        : others.toSpliced(others.findLastIndex((one) => one.version < version) + 1, 0, entry)
+    if (this.#subjects.has(subject) !== versions.length > 0) this.#sortedSubjects = null
+    store(this.#subjects, subject, versions.length > 0 ? versions : null)
+  }
+
+  #entryOf(record: SchemaRecord): SchemaRecord['value'] | undefined {
+    if (record.kind === 'highest-id') return record.value
+    if (record.kind === 'schema') return this.schemas.get(record.id)
+    if (record.kind === 'version') return this.findVersion(record.subject, record.version)
+    return (record.kind === 'config' ? this.configs : this.modes).get(record.subject)
+  }
+
+  #charge(record: SchemaRecord, entry: SchemaRecord['value'] | undefined, sign: 1 | -1): void {
+    const bytes = sign * sizeOf(record, entry)
+    const owner = (entry as Owned | null | undefined)?.owner
+    this.sizeBytes += bytes
+    if (owner !== undefined) store(this.#bytesByOwner, owner, this.bytesOf(owner) + bytes || null)
+  }
+}
+
+/** A character takes up to two bytes. */
+function sizeOf(record: SchemaRecord, entry: SchemaRecord['value'] | undefined): number {
+  if (entry === null || entry === undefined) return 0
+  const texts = [
+    'subject' in record ? (record.subject ?? '') : '',
+    ...('text' in entry
+      ? [entry.text, ...entry.references.flatMap(({ name, subject }) => [name, subject, subject])]
+      : []),
+  ]
+  const entryCount = 1 + ('text' in entry ? entry.references.length : 0)
+  return texts.reduce((bytes, text) => bytes + 2 * text.length, entryCount * ENTRY_BYTES)
+}
+
+function store<K, V>(map: Map<K, V>, key: K, value: V | null): void {
+  if (value === null) map.delete(key)
+  else map.set(key, value)
+}
+
+/** Nearly every key has one value, which is stored without a set. */
+class MultiMap<K, V> {
+  readonly #values = new Map<K, V | Set<V>>()
+
+  get(key: K): Iterable<V> {
+    const found = this.#values.get(key)
+    return found instanceof Set ? found : found === undefined ? NONE : [found]
+  }
+
+  add(key: K, value: V): void {
+    const found = this.#values.get(key)
+    if (found instanceof Set) found.add(value)
+    else this.#values.set(key, found === undefined ? value : new Set([found, value]))
+  }
+
+  remove(key: K, value: V): void {
+    const found = this.#values.get(key)
+    if (found instanceof Set) found.delete(value)
+    if (found instanceof Set ? found.size === 0 : found === value) this.#values.delete(key)
+  }
+}

@@ -1,0 +1,97 @@
+/**
+ * The schema registry in one leader epoch. There is one shard, because IDs are global. Control plane.
+ *
+ * Invariants (docs/development/faults.md SR2, SR3):
+ * - One change is decided at a time, so the state does not move under a decision that waits for a job. Commits overlap.
+ * - Every outcome that was taken from the state, errors included, leaves only after a commit or the read barrier.
+ */
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { RegistryError } from '../../schemas/core/registry-error.ts'
+import type { Shard } from '../runtime.ts'
+import type { ShardRead, ShardWrite } from '../shard-context.ts'
+import { RegistryState } from './registry-state.ts'
+import type { SchemaRecord } from './schema-record.ts'
+
+export interface Decision<Result> {
+  readonly records: readonly SchemaRecord[]
+  readonly result: Result
+}
+
+export interface SchemaShardOptions {
+  readonly write: ShardWrite<SchemaRecord>
+  readonly read: ShardRead
+  /** The limit of `RegistryState.sizeBytes`. */
+  readonly bytesMax: number
+  /** How much a restricted user may take of what the others leave. */
+  readonly userPercent: number
+}
+
+export class SchemaShard implements Shard<SchemaRecord> {
+  readonly #state = new RegistryState()
+  readonly #options: SchemaShardOptions
+  /** The broker bounds the requests in progress. */
+  readonly #changes = new SerialQueue(Infinity)
+
+  constructor(options: SchemaShardOptions) {
+    this.#options = options
+  }
+
+  /** @throws {RegistryError | CoordinatorFailure} */
+  async query<Result>(read: (state: RegistryState) => Result | Promise<Result>): Promise<Result> {
+    try {
+      return await read(this.#state)
+    } finally {
+      await this.#options.read()
+    }
+  }
+
+  /**
+   * @param owner - The restricted user who asks, if any.
+   * @throws {RegistryError | CoordinatorFailure}
+   */
+  async change<Result>(
+    owner: string | undefined,
+    decide: (state: RegistryState) => Decision<Result> | Promise<Decision<Result>>,
+  ): Promise<Result> {
+    const { write, read } = this.#options
+    const decided = this.#changes.run(async () => {
+      const { records, result } = await decide(this.#state)
+      this.#checkRoom(owner, records)
+      return { result, committed: records.length > 0 ? write(records) : read() }
+    })
+    const { result, committed } = await decided.catch(async (error: unknown) => {
+      await read()
+      throw error
+    })
+    await committed
+    return result
+  }
+
+  replay(record: SchemaRecord): void {
+    this.#state.replay(record)
+  }
+
+  loaded(): void {
+    // The registry has no timers.
+  }
+
+  close(): void {
+    // Whoever waits fails at its next read or write.
+  }
+
+  #checkRoom(owner: string | undefined, records: readonly SchemaRecord[]): void {
+    const state = this.#state
+    const { bytesMax, userPercent } = this.#options
+    const growth = records.reduce((sum, record) => sum + state.growthBy(record), 0)
+    const own = owner === undefined ? state.sizeBytes : state.bytesOf(owner)
+    const limit =
+      owner === undefined ? bytesMax : Math.floor(((bytesMax - state.sizeBytes + own) * userPercent) / 100)
+    if (growth <= 0 || own + growth <= limit) return
+    const bound =
+      owner === undefined ? 'schema.registry.max.bytes' : "the user's share of schema.registry.max.bytes"
+    throw new RegistryError(
+      'NOT_PERMITTED',
+      `Cannot store ${growth} more bytes: ${own} are in use, and ${bound} is ${limit}. Delete versions permanently, or raise the setting`,
+    )
+  }
+}

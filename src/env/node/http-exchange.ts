@@ -1,0 +1,98 @@
+/**
+ * One plain HTTP request and its response.
+ *
+ * Invariants:
+ * - A body is read only if the handler asks for it, and up to the size that it gives.
+ * - A connection is closed after the response unless that asks to keep it, so only clients that the handler accepts can stay.
+ * - A connection has one request in progress. A pipelined one is not handled, and ends the connection after the current response.
+ * - A connection always has a deadline: the listener's for its first request, and those below afterwards.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import type { HttpRequest, HttpResponse } from '../network.ts'
+
+/** How long a kept connection may take to send the head of its next request. */
+export const HTTP_IDLE_MS = 30_000
+/** Added to `HTTP_IDLE_MS`, so that a client which heeds the announced time never writes to a closing connection. */
+const IDLE_GRACE_MS = 5000
+/** For a body to arrive, and for the handler and the response. */
+const EXCHANGE_MS = 40_000
+/** Closing a socket with unread bytes resets it, and the client may then lose the response. */
+const LINGER_MS = 2000
+/** A client that leaves more unread is not waiting for its responses. */
+const UNSENT_BYTES_MAX = 1024 * 1024
+
+/** Sets the time from now after which the socket is closed. */
+export type SetDeadline = (socket: Socket, ms: number) => void
+
+const lastResponses = new WeakMap<Socket, ServerResponse>()
+
+export function hasExchanged(socket: Socket): boolean {
+  return lastResponses.has(socket)
+}
+
+export async function exchange(
+  request: IncomingMessage,
+  response: ServerResponse,
+  setDeadline: SetDeadline,
+  handle: (readBody: NonNullable<HttpRequest['readBody']>) => Promise<HttpResponse>,
+): Promise<void> {
+  const { socket } = request
+  const previous = lastResponses.get(socket)
+  if (previous !== undefined && !(previous.writableEnded && previous.shouldKeepAlive)) {
+    previous.shouldKeepAlive = false
+    return
+  }
+  if (socket.writableLength > UNSENT_BYTES_MAX) {
+    socket.destroy()
+    return
+  }
+  lastResponses.set(socket, response)
+  if (previous !== undefined) setDeadline(socket, EXCHANGE_MS)
+  const {
+    status,
+    headers,
+    body,
+    keepsAlive = false,
+  } = await handle((bytesMax) => {
+    setDeadline(socket, EXCHANGE_MS)
+    return readBody(request, bytesMax)
+  })
+  if (response.destroyed) return
+  const hasBody =
+    request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length']) > 0
+  const hasUnreadBody = hasBody && !request.complete
+  response.shouldKeepAlive &&= keepsAlive && !hasUnreadBody
+  response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) })
+  const content = request.method === 'HEAD' ? '' : body
+  if (hasUnreadBody) {
+    setDeadline(socket, LINGER_MS)
+    response.write(content)
+    request.resume().once('end', () => response.end())
+    return
+  }
+  if (response.shouldKeepAlive) setDeadline(socket, HTTP_IDLE_MS + IDLE_GRACE_MS)
+  response.end(content)
+}
+
+function readBody(request: IncomingMessage, bytesMax: number): Promise<Uint8Array | null> {
+  if (request.destroyed) return Promise.resolve(null)
+  return new Promise((resolve) => {
+    // One buffer that doubles: a list of chunks would cost an object for each byte of a slow sender.
+    let body = Buffer.alloc(0)
+    let size = 0
+    const take = (chunk: Buffer): void => {
+      if (size + chunk.length > bytesMax) {
+        request.off('data', take)
+        resolve(null)
+        return
+      }
+      if (size + chunk.length > body.length)
+        body = Buffer.concat([body], Math.min(bytesMax, Math.max(2 * size, size + chunk.length)))
+      size += chunk.copy(body, size)
+    }
+    request.on('data', take)
+    request.once('end', () => resolve(body.subarray(0, size)))
+    request.once('close', () => resolve(null))
+  })
+}

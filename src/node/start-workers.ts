@@ -1,0 +1,20 @@
+/** Locates the modules of a broker's worker threads, which the compiler and the bundles put beside this one. */
+import { NodeWorker } from '../env/node/node-worker.ts'
+import type { WorkerThread } from '../env/worker.ts'
+
+/** A schema of the largest size takes well under a second. */
+const SCHEMA_JOB_LIMITS = { timeoutMs: 5000, heapMiB: 512 }
+
+export function recordsWorker(): WorkerThread {
+  return new NodeWorker(() => locate('records-worker'))
+}
+
+export function schemaWorker(): WorkerThread {
+  return new NodeWorker(() => locate('schema-worker'), SCHEMA_JOB_LIMITS)
+}
+
+function locate(module: string): URL {
+  const here = import.meta.url
+  const name = here.endsWith('.cjs') ? `${module}.cjs` : `${module}.js`
+  return new URL(name, here)
+}
