@@ -38,6 +38,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./queue/queue.ts')).queueCommand(context),
   },
   {
+    name: 'schema',
+    summary: 'list, register, check, compare, delete and import schemas',
+    load: async (context) => (await import('./schema/schema.ts')).schemaCommand(context),
+  },
+  {
     name: 'transaction',
     summary: 'list, describe and abort transactions',
     load: async (context) => (await import('./transaction/transaction.ts')).transactionCommand(context),

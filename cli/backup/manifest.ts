@@ -73,6 +73,7 @@ const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   '__consumer_offsets',
   '__transaction_state',
   '__share_group_state',
+  '__millrace_schemas',
   '__millrace_keys',
 ])
 

@@ -28,6 +28,12 @@ export function loadingConfigs({ recordBytesMax, saved }: VerifiedTopic): Config
     ...('conditional.append.enable' in saved.configs && { 'conditional.append.enable': 'false' }),
     ...('fencing.lock' in saved.configs && { 'fencing.lock': '' }),
     'cleanup.policy': 'delete',
+    // Old records may have the ID of a deleted version.
+    ...Object.fromEntries(
+      Object.keys(saved.configs).flatMap((key) =>
+        key.endsWith('.schema.validation') ? [[key, 'false']] : [],
+      ),
+    ),
     'retention.ms': '-1',
     'retention.bytes': '-1',
     'message.timestamp.type': 'CreateTime',

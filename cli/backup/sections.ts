@@ -2,6 +2,7 @@
 import type { AdminOptions, Client } from '../../src/index.ts'
 import { keySection } from './key-section.ts'
 import { aclsSection, quotasSection, usersSection } from './security-sections.ts'
+import { schemaSection } from './schema-section.ts'
 
 export interface BackupSection<Saved = unknown> {
   /** The key in the manifest, and the name that `--skip` accepts. */
@@ -26,4 +27,10 @@ export interface BackupSection<Saved = unknown> {
   restore(client: Client, saved: Saved, options: AdminOptions): Promise<void>
 }
 
-export const SECTIONS: readonly BackupSection[] = [usersSection, quotasSection, aclsSection, keySection]
+export const SECTIONS: readonly BackupSection[] = [
+  usersSection,
+  quotasSection,
+  aclsSection,
+  keySection,
+  schemaSection,
+]

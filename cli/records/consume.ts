@@ -15,6 +15,7 @@ import { codeOf } from '../errors.ts'
 import { placeOf } from '../group/group-view.ts'
 import { selectPartitions } from '../offsets.ts'
 import {
+  addDecodingOptions,
   addIsolationOption,
   addPrinterOptions,
   findStarts,
@@ -42,7 +43,7 @@ export function consumeCommand(context: Context): Command {
   const command = new Command('consume')
     .description(
       'Print the records of topics from the beginning, then follow them until Ctrl-C or a limit. ' +
-        'In a pipe, prints only the values, byte for byte.',
+        'In a pipe, prints only the values, byte for byte, unless --decode is given.',
     )
     .argument('<topics...>', 'topic names')
     .option(
@@ -68,6 +69,7 @@ export function consumeCommand(context: Context): Command {
     )
   addIsolationOption(command)
   addPrinterOptions(command)
+  addDecodingOptions(command)
   return addConnectOptions(command).action((topics: string[], options: ConsumeOptions) =>
     withReading(context, options, (reading) => consume(reading, [...new Set(topics)], options)),
   )

@@ -23,6 +23,8 @@ const RECORD_FIELDS = [
   'partition',
   'topic',
   'offset',
+  // Added by --decode, and ignored: `key` and `value` hold the bytes.
+  ...['keySchemaId', 'keyJson', 'valueSchemaId', 'valueJson'],
 ]
 const FORMAT_ADVICE =
   'Expected one object per line, such as {"key":"k","value":"v"}. To write each line as a value, omit --input ndjson'

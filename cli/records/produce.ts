@@ -15,10 +15,12 @@ import type { InputRecord } from './input-json.ts'
 import { INPUT_FORMATS } from './input-lines.ts'
 import { checkJsonValue, isBlank } from './json-lines.ts'
 import { findBytes } from './lines.ts'
+import { addEncodingOptions, openEncoders } from './record-encoding.ts'
+import type { Encode, EncodingOptions } from './record-encoding.ts'
 import { Production, STDIN } from './production.ts'
 import type { ProductionOptions, RecordParser } from './production.ts'
 
-interface ProduceOptions extends ConnectOptions, ProductionOptions {
+interface ProduceOptions extends ConnectOptions, ProductionOptions, EncodingOptions {
   readonly key?: string
   readonly keySeparator?: string
   readonly header?: readonly (readonly [string, string])[]
@@ -73,7 +75,7 @@ export function produceCommand(context: Context): Command {
     )
     .option('-q, --quiet', 'print no progress or summary')
     .addHelpText('after', INPUT_HELP)
-  return addConnectOptions(command).action(
+  return addConnectOptions(addEncodingOptions(command)).action(
     async (topic: string, files: string[], options: ProduceOptions) => {
       checkFlags(options)
       for (const file of files) if (file !== STDIN) await checkFile(file)
@@ -84,7 +86,12 @@ export function produceCommand(context: Context): Command {
           topic,
           partition === undefined ? undefined : [partition],
         )
-        const parse = recordParser(topic, partitions.length, options)
+        const parse = recordParser(
+          topic,
+          partitions.length,
+          options,
+          await openEncoders(context, client, topic, options),
+        )
         await new Production(context, topic, options, parse).run(client, files.length > 0 ? files : [STDIN])
       })
     },
@@ -116,7 +123,12 @@ async function checkFile(file: string): Promise<void> {
     throw new CommandError(EXIT.usage, `Cannot read ${file}: it is a directory`)
 }
 
-function recordParser(topic: string, partitionCount: number, options: ProduceOptions): RecordParser {
+function recordParser(
+  topic: string,
+  partitionCount: number,
+  options: ProduceOptions,
+  encode: Readonly<Record<'key' | 'value', Encode>>,
+): RecordParser {
   const { header, tombstone = false, keepPartition = false } = options
   const parse = options.input === 'ndjson' ? parseJsonRecord : lineParser(options)
   return (line, note) => {
@@ -133,8 +145,8 @@ function recordParser(topic: string, partitionCount: number, options: ProduceOpt
     return {
       topic,
       partition: keepPartition ? partition : options.partition,
-      key: options.key ?? key,
-      value: tombstone && value?.length === 0 ? null : value,
+      key: encode.key(options.key ?? key),
+      value: encode.value(tombstone && value?.length === 0 ? null : value),
       headers: headers === undefined ? header : [...headers, ...(header ?? [])],
       timestamp,
     }
@@ -145,6 +157,7 @@ function lineParser({
   input,
   keySeparator,
   tombstone = false,
+  encode = false,
 }: ProduceOptions): (line: Uint8Array, note: (text: string) => void) => InputRecord | null {
   const separator = keySeparator === undefined ? null : Buffer.from(keySeparator)
   const split = (line: Uint8Array): InputRecord | null => {
@@ -154,7 +167,7 @@ function lineParser({
   }
   const notesBlanks = input === 'auto' || input === 'text'
   return (line, note) => {
-    if (input === 'jsonl' && isBlank(line)) return null
+    if ((input === 'jsonl' || (encode && !tombstone)) && isBlank(line)) return null
     const record = split(line)
     if (record === null) {
       if (input === 'whole' || !isBlank(line))

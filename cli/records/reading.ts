@@ -12,6 +12,9 @@ import { placeOf } from '../group/group-view.ts'
 import { onInterrupt } from '../interrupts.ts'
 import { listRanges, resolvePosition } from '../offsets.ts'
 import type { Notices } from '../terminal/notices.ts'
+import { addRegistryOption, openRegistry } from '../schema/registry-flags.ts'
+import type { RegistryFlags } from '../schema/registry-flags.ts'
+import { decodingPrinter } from './record-decoding.ts'
 import { PRESETS } from './record-format.ts'
 import { recordPrinter } from './record-printer.ts'
 import type { PrinterOptions, RecordPrinter } from './record-printer.ts'
@@ -20,6 +23,10 @@ const ISOLATIONS = ['read_uncommitted', 'read_committed'] as const
 
 export interface IsolationOptions {
   readonly isolation: (typeof ISOLATIONS)[number]
+}
+
+interface DecodingOptions extends RegistryFlags {
+  readonly decode?: boolean
 }
 
 export interface Reading extends IsolationOptions {
@@ -51,10 +58,21 @@ export function addPrinterOptions(command: Command): Command {
     .addOption(new Option('-o, --output <format>', 'print records as JSON').choices(['json', 'ndjson']))
 }
 
+export function addDecodingOptions(command: Command): Command {
+  return addRegistryOption(
+    command
+      .option(
+        '--decode',
+        'show keys and values that have a schema as JSON (default on a terminal, without -o)',
+      )
+      .option('--no-decode', 'show them as bytes'),
+  )
+}
+
 /** Runs `read`, then completes the output. Ctrl-C is a normal exit. */
 export async function withReading(
   context: Context,
-  options: ConnectOptions & PrinterOptions & IsolationOptions,
+  options: ConnectOptions & PrinterOptions & IsolationOptions & DecodingOptions,
   read: (reading: Reading) => Promise<void>,
 ): Promise<void> {
   const printer = createPrinter(context, options)
@@ -67,9 +85,18 @@ export async function withReading(
   // A group member replaces the handler, so look it up on each call.
   const unwatch = context.out.onReaderGone(() => context.onBrokenPipe())
   try {
-    await withClient(context, options, (client, notices) =>
-      read({ context, client, printer, notices, signal, isolation: options.isolation }),
-    )
+    await withClient(context, options, (client, notices) => {
+      // A pipe gets the bytes unless it asks, so that `consume | produce` copies records.
+      const isRequested = options.decode ?? options.registry !== undefined
+      const decodes = options.decode ?? (isRequested || (context.out.isTty && options.output === undefined))
+      const shown = decodes
+        ? decodingPrinter(context, openRegistry(context, client, options.registry), printer, {
+            isRequested,
+            signal,
+          })
+        : printer
+      return read({ context, client, printer: shown, notices, signal, isolation: options.isolation })
+    })
   } catch (error) {
     if (!signal.aborted || codeOf(error) !== 'CLIENT_ABORTED') throw error
   } finally {

@@ -8,6 +8,7 @@
  * text with everything escaped that could act on it. In JSON they are text when they are UTF-8, else base64, and
  * `keyEncoding` and `valueEncoding` say which.
  */
+import type { DecodedJson } from '../../src/index.ts'
 import { isoTime } from '../terminal/format.ts'
 import { unescape } from '../arguments.ts'
 import { InvalidArgumentError } from 'commander'
@@ -23,6 +24,9 @@ export interface ShownRecord {
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
   readonly headers: readonly { readonly key: string; readonly value: Uint8Array | null }[]
+  /** Set for a key or value that was decoded with its schema. */
+  readonly keyJson?: DecodedJson | null
+  readonly valueJson?: DecodedJson | null
 }
 
 /** Formats by name, as `--format` takes them. */

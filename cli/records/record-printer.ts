@@ -7,6 +7,7 @@ import { isoTime } from '../terminal/format.ts'
 import { jsonLine } from '../terminal/output.ts'
 import { compileFormat, payloadText, toRecordObject } from './record-format.ts'
 import type { RecordWriter, ShownRecord } from './record-format.ts'
+import { printableJson } from '../terminal/terminal.ts'
 import type { Terminal } from '../terminal/terminal.ts'
 
 export interface RecordPrinter {
@@ -23,12 +24,14 @@ export interface PrinterOptions {
 /** @throws {InvalidArgumentError} For a format with an unknown placeholder. */
 export function recordPrinter({ out }: Context, { format, output }: PrinterOptions): RecordPrinter {
   if (output === 'json') return arrayPrinter(out)
-  const write =
+  const writeText =
+    format === undefined && out.isTty
+      ? (record: ShownRecord) => colouredLine(out, record)
+      : compileFormat(format ?? 'value', out.isTty)
+  const write: RecordWriter =
     output === 'ndjson'
-      ? (record: ShownRecord) => `${jsonLine(toPlacedObject(record))}\n`
-      : format === undefined && out.isTty
-        ? (record: ShownRecord) => colouredLine(out, record)
-        : compileFormat(format ?? 'value', out.isTty)
+      ? (record) => `${toJsonLine(record)}\n`
+      : (record) => writeText(withJsonPayloads(record))
   return {
     print: (records) => out.write(join(records, write)),
     end: () => Promise.resolve(),
@@ -40,17 +43,27 @@ function arrayPrinter(out: Terminal): RecordPrinter {
   let count = 0
   return {
     print: (records) =>
-      out.write(
-        records
-          .map((record) => `${count++ === 0 ? '[\n' : ',\n'}${jsonLine(toPlacedObject(record))}`)
-          .join(''),
-      ),
+      out.write(records.map((record) => `${count++ === 0 ? '[\n' : ',\n'}${toJsonLine(record)}`).join('')),
     end: () => out.write(count === 0 ? '[]\n' : '\n]\n'),
   }
 }
 
-function toPlacedObject(record: ShownRecord): object {
-  return { topic: record.topic, partition: record.partition, ...toRecordObject(record) }
+/** Decoded JSON is inserted as text, because parsing it would round its 64-bit integers. */
+function toJsonLine(record: ShownRecord): string {
+  const line = jsonLine({ topic: record.topic, partition: record.partition, ...toRecordObject(record) })
+  const field = (part: string, decoded: ShownRecord['keyJson']): string =>
+    decoded ? `,"${part}SchemaId":${decoded.id},"${part}Json":${printableJson(decoded.json)}` : ''
+  return `${line.slice(0, -1)}${field('key', record.keyJson)}${field('value', record.valueJson)}}`
+}
+
+function withJsonPayloads(record: ShownRecord): ShownRecord {
+  const { key, value, keyJson, valueJson } = record
+  if (!keyJson && !valueJson) return record
+  return {
+    ...record,
+    key: keyJson ? Buffer.from(keyJson.json) : key,
+    value: valueJson ? Buffer.from(valueJson.json) : value,
+  }
 }
 
 function join(records: readonly ShownRecord[], write: RecordWriter): Uint8Array {

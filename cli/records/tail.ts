@@ -13,6 +13,7 @@ import type { Context } from '../context.ts'
 import { listRanges, selectPartitions } from '../offsets.ts'
 import { Backlog } from './backlog.ts'
 import {
+  addDecodingOptions,
   addIsolationOption,
   addPrinterOptions,
   findStarts,
@@ -42,7 +43,7 @@ export function tailCommand(context: Context): Command {
   const command = new Command('tail')
     .description(
       'Print the last records of a topic in timestamp order, then follow it until Ctrl-C. ' +
-        'In a pipe, prints only the values, byte for byte. To read a whole topic or a range, use `millrace consume`.',
+        'In a pipe, prints only the values, byte for byte, unless --decode is given. To read a whole topic or a range, use `millrace consume`.',
     )
     .argument('<topic>', 'topic name')
     .addOption(
@@ -69,6 +70,7 @@ export function tailCommand(context: Context): Command {
     .option('-e, --exit-at-end', 'stop at the end instead of following')
   addIsolationOption(command)
   addPrinterOptions(command)
+  addDecodingOptions(command)
   return addConnectOptions(command).action((topic: string, options: TailOptions) =>
     withReading(context, options, (reading) =>
       withTopic(reading.client, topic, () => tail(reading, topic, options)),

@@ -8,6 +8,7 @@ import { EXIT } from '../exit-codes.ts'
 export interface AclFlags {
   readonly user?: readonly string[]
   readonly topic?: readonly string[]
+  readonly subject?: readonly string[]
   readonly group?: readonly string[]
   readonly transactionalId?: readonly string[]
   readonly key?: readonly string[]
@@ -39,6 +40,7 @@ export function addAclFlags(command: Command): Command {
   return command
     .option('--user <name>', "user, or '*' for everyone (repeatable)", append)
     .option('--topic <name>', "topic, or '*' for all (repeatable)", append)
+    .option('--subject <name>', "schema subject, or '*' for all (repeatable)", append)
     .option('--group <id>', "group, or '*' for all (repeatable)", append)
     .option('--transactional-id <id>', "transactional ID, or '*' for all (repeatable)", append)
     .option('--key <key>', "key of the key store, or '*' for all; locks need --prefixed (repeatable)", append)
@@ -105,6 +107,11 @@ function resourcesOf(flags: AclFlags): Resource[] {
   const cluster: Resource = { resourceType: 'CLUSTER', resourceName: 'kafka-cluster', patternType: 'LITERAL' }
   return [
     ...named('TOPIC', flags.topic),
+    ...(flags.subject ?? []).map((name): Resource => ({
+      resourceType: 'TOPIC',
+      resourceName: `@subjects/${name === '*' ? '' : name}`,
+      patternType: name === '*' ? 'PREFIXED' : patternType,
+    })),
     ...named('GROUP', flags.group),
     ...named('TRANSACTIONAL_ID', flags.transactionalId),
     ...named('TOPIC', flags.key).map(keyResource),

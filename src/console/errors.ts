@@ -10,5 +10,7 @@ export function isDenied(error: unknown): boolean {
 }
 
 export function isMissing(error: unknown): boolean {
-  return ['UNKNOWN_TOPIC_OR_PARTITION', 'GROUP_ID_NOT_FOUND'].includes(codeOf(error) ?? '')
+  return ['UNKNOWN_TOPIC_OR_PARTITION', 'GROUP_ID_NOT_FOUND', 'RESOURCE_NOT_FOUND'].includes(
+    codeOf(error) ?? '',
+  )
 }

@@ -12,6 +12,7 @@ import { download } from './download.ts'
 import { indentJson } from './json-tokens.ts'
 import { detectEncoding, ENCODINGS, hexDump, previewOf, toText } from './payload.ts'
 import type { Encoding } from './payload.ts'
+import { useDecoded } from './use-decoded.ts'
 
 /** Laying out more text than this would stall the page. */
 const SHOWN_BYTES_MAX = 64 * 1024
@@ -61,9 +62,10 @@ export const RecordDetails = memo(function RecordDetails({
 })
 
 export function Preview({ bytes }: { readonly bytes: Uint8Array | null }): ReactNode {
+  const decoded = useDecoded(bytes)
   if (bytes === null || bytes.length === 0)
     return <i className="dimmed">{bytes === null ? 'null' : 'empty'}</i>
-  const text = previewOf(bytes)
+  const text = previewOf(decoded === null || decoded instanceof Error ? bytes : decoded.json)
   return (
     <bdi className="name mono" dir="ltr" title={text}>
       {text}
@@ -78,7 +80,12 @@ interface PayloadProps {
 }
 
 function Payload({ title, bytes, fileName }: PayloadProps): ReactNode {
-  const detected = useMemo(() => (bytes === null ? 'text' : detectEncoding(bytes)), [bytes])
+  const outcome = useDecoded(bytes)
+  const decoded = outcome instanceof Error ? null : outcome
+  const detected = useMemo(
+    () => (decoded !== null ? 'json' : bytes === null ? 'text' : detectEncoding(bytes)),
+    [bytes, decoded],
+  )
   const [chosen, setChosen] = useState<Encoding | null>(null)
   if (bytes === null)
     return (
@@ -87,10 +94,14 @@ function Payload({ title, bytes, fileName }: PayloadProps): ReactNode {
       </Panel>
     )
   const encoding = chosen ?? detected
+  const shown = encoding === 'json' && decoded !== null ? decoded.json : bytes
   const label = `Download the ${title.toLowerCase()}`
   const aside = (
     <Group gap="xs">
-      <span className="dimmed">{formatBytes(bytes.length)}</span>
+      <span className="dimmed">
+        {decoded !== null && `Schema ${decoded.id} · `}
+        {formatBytes(bytes.length)}
+      </span>
       <SegmentedControl
         size="xs"
         aria-label={`${title} format`}
@@ -112,9 +123,10 @@ function Payload({ title, bytes, fileName }: PayloadProps): ReactNode {
   return (
     <Panel title={title} aside={aside}>
       <pre className="payload mono" tabIndex={0}>
-        {render(bytes.subarray(0, SHOWN_BYTES_MAX), encoding)}
+        {render(shown.subarray(0, SHOWN_BYTES_MAX), encoding)}
       </pre>
-      {bytes.length > SHOWN_BYTES_MAX && (
+      {outcome instanceof Error && <div className="stale">{visible(outcome.message)}</div>}
+      {shown.length > SHOWN_BYTES_MAX && (
         <div className="stale">
           Only the first {formatBytes(SHOWN_BYTES_MAX)} are shown. Download it to see the rest.
         </div>

@@ -1,6 +1,7 @@
 /** The console's sections: navigation, shortcut and pages of each. */
 import {
   ArrowLeftRight,
+  Braces,
   Gauge,
   Grid3x3,
   KeyRound,
@@ -20,6 +21,8 @@ import { GroupsPage } from '../groups/groups-page.tsx'
 import { LocksPage } from '../locks/locks-page.tsx'
 import { QueuePage } from '../queues/queue-page.tsx'
 import { QueuesPage } from '../queues/queues-page.tsx'
+import { SchemasPage } from '../schemas/schemas-page.tsx'
+import { SubjectPage } from '../schemas/subject-page.tsx'
 import { AclsPage } from '../security/acls-page.tsx'
 import { UsersPage } from '../security/users-page.tsx'
 import { TopicPage } from '../topics/topic-page.tsx'
@@ -60,6 +63,13 @@ export const SECTIONS: readonly Section[] = [
     icon: ListChecks,
     key: 'q',
     page: (name) => (name === '' ? <QueuesPage /> : <QueuePage groupId={name} />),
+  },
+  {
+    path: 'schemas',
+    label: 'Schemas',
+    icon: Braces,
+    key: 's',
+    page: (name) => (name === '' ? <SchemasPage /> : <SubjectPage subject={name} />),
   },
   {
     path: 'transactions',

@@ -1,0 +1,220 @@
+/** `millrace schema …`: the command tree, and the commands that change the registry. */
+import { Command, Option } from 'commander'
+import type {
+  CompatibilityLevel,
+  CompatibilityPolicy,
+  RegistryMode,
+  SchemaSettings,
+} from '../../src/index.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { canAsk, confirm } from '../terminal/confirm.ts'
+import { counted } from '../terminal/format.ts'
+import { addOutputOption, outputFormat, printFields } from '../terminal/output.ts'
+import type { Column } from '../terminal/output.ts'
+import { printable } from '../terminal/terminal.ts'
+import { LOGIN_HELP, openRegistry, parseVersion } from './registry-flags.ts'
+import { addSchemaFile, readSchemaFile } from './schema-file.ts'
+import type { SchemaFileFlags } from './schema-file.ts'
+import { diffCommand, getCommand, listCommand, VERSION_COLUMNS } from './schema-view.ts'
+
+interface ConfigureOptions extends OutputOptions {
+  readonly compatibility?: string
+  readonly policy?: string
+  readonly mode?: string
+}
+
+const LEVELS = [
+  'backward',
+  'backward-transitive',
+  'forward',
+  'forward-transitive',
+  'full',
+  'full-transitive',
+  'none',
+]
+/** Short, so that a wrong address is reported soon. */
+const SOURCE_TIMEOUT_MS = 10_000
+
+const SETTING_COLUMNS: readonly Column<SchemaSettings>[] = [
+  { name: 'compatibility', title: 'Compatibility', value: ({ compatibility = 'BACKWARD' }) => compatibility },
+  {
+    name: 'compatibilityPolicy',
+    title: 'Policy',
+    value: ({ compatibilityPolicy = 'STRICT' }) => compatibilityPolicy,
+  },
+  { name: 'mode', title: 'Mode', value: ({ mode = 'READWRITE' }) => mode },
+]
+
+export function schemaCommand(context: Context): Command {
+  const command = new Command('schema').description(
+    'Manage the Avro, Protobuf and JSON schemas of the schema registry',
+  )
+  for (const create of [
+    listCommand,
+    getCommand,
+    registerCommand,
+    checkCommand,
+    diffCommand,
+    configureCommand,
+    deleteCommand,
+    importCommand,
+  ])
+    command.addCommand(create(context))
+  return command
+}
+
+function registerCommand(context: Context): Command {
+  const command = new Command('register')
+    .summary('add a version to a subject')
+    .description(
+      'Add a schema to a subject as its next version, if it is compatible. A schema that the subject has already keeps its version and ID.',
+    )
+  addOutputOption(addSchemaFile(command))
+  return addConnectOptions(command).action(
+    async (subject: string, file: string, options: OutputOptions & SchemaFileFlags) => {
+      const definition = await readSchemaFile(context, file, options)
+      await withClient(context, options, async (client) => {
+        await client.schemas().register(subject, definition)
+        const version = await client.schemas().lookUp(subject, definition)
+        await printFields(context.out, outputFormat(options.output, context.out), VERSION_COLUMNS, version)
+      })
+    },
+  )
+}
+
+function checkCommand(context: Context): Command {
+  const command = new Command('check')
+    .summary('test whether a schema is valid and compatible')
+    .description(
+      "Test a schema at the subject's compatibility level without registering it. Prints the reasons and exits with 1 if it is incompatible.",
+    )
+    .option('--against <version>', 'compare with this version only', parseVersion)
+  return addConnectOptions(addSchemaFile(command)).action(
+    async (
+      subject: string,
+      file: string,
+      options: ConnectOptions & SchemaFileFlags & { readonly against?: number | 'latest' },
+    ) => {
+      const definition = await readSchemaFile(context, file, options)
+      const reasons = await withClient(context, options, (client) =>
+        client.schemas().check(subject, definition, { version: options.against }),
+      )
+      await context.out.line(
+        `${reasons.length === 0 ? 'Compatible' : 'Incompatible'} with ${printable(subject)}`,
+      )
+      for (const reason of reasons) await context.out.line(`  ${printable(reason)}`)
+      if (reasons.length > 0) context.exitCode = EXIT.failed
+    },
+  )
+}
+
+function configureCommand(context: Context): Command {
+  const command = new Command('configure')
+    .summary('show or set the compatibility level and mode')
+    .description(
+      'Set the given settings of a subject, or without one the defaults of the registry. Prints the settings in effect.',
+    )
+    .argument('[subject]', 'subject name')
+    .addOption(
+      new Option('--compatibility <level>', 'what a new version must be compatible with').choices(LEVELS),
+    )
+    .addOption(
+      new Option(
+        '--policy <name>',
+        'for JSON Schema; lenient allows adding a property to an open object',
+      ).choices(['strict', 'lenient']),
+    )
+    .addOption(
+      new Option('--mode <mode>', 'which writes are accepted').choices([
+        'readwrite',
+        'readonly',
+        'readonly-override',
+        'import',
+      ]),
+    )
+  return addConnectOptions(addOutputOption(command)).action(
+    (subject: string | undefined, options: ConfigureOptions) =>
+      withClient(context, options, async (client) => {
+        const registry = client.schemas()
+        const constant = (text: string | undefined): string | undefined =>
+          text?.toUpperCase().replace('-', '_')
+        await registry.setSettings(subject ?? null, {
+          compatibility: constant(options.compatibility) as CompatibilityLevel | undefined,
+          compatibilityPolicy: constant(options.policy) as CompatibilityPolicy | undefined,
+          mode: constant(options.mode) as RegistryMode | undefined,
+        })
+        const global = await registry.getSettings(null)
+        const own = subject === undefined ? {} : await registry.getSettings(subject)
+        const settings = {
+          ...global,
+          ...own,
+          ...(global.mode === 'READONLY_OVERRIDE' && { mode: global.mode }),
+        }
+        await printFields(context.out, outputFormat(options.output, context.out), SETTING_COLUMNS, settings)
+      }),
+  )
+}
+
+function deleteCommand(context: Context): Command {
+  const command = new Command('delete')
+    .summary('delete a subject or one of its versions')
+    .description(
+      'Soft-delete a subject or version: it is hidden, and its records can still be decoded. ' +
+        '--permanent then removes it, which needs a confirmation or --yes.',
+    )
+    .argument('<subject>', 'subject name')
+    .argument('[version]', 'a number or latest (default: all versions)', parseVersion)
+    .option('--permanent', 'remove what is soft-deleted; records with its ID can no longer be decoded')
+    .option('-y, --yes', 'skip the confirmation prompt')
+  return addConnectOptions(command).action(
+    async (
+      subject: string,
+      version: number | 'latest' | undefined,
+      options: ConnectOptions & { readonly permanent?: boolean; readonly yes?: boolean },
+    ) => {
+      const { permanent = false, yes = false } = options
+      const question = `Permanently delete ${version === undefined ? '' : `version ${version} of `}${printable(subject)}? Its records can no longer be decoded.`
+      if (permanent && !yes && !(canAsk(context) && (await confirm(context, question))))
+        throw new CommandError(
+          EXIT.usage,
+          'Cannot delete schemas permanently: it was not confirmed',
+          'Pass --yes',
+        )
+      const deleted = await withClient(context, options, (client) =>
+        client.schemas().delete(subject, { version, permanent }),
+      )
+      await context.out.line(
+        `${permanent ? 'Permanently deleted' : 'Soft-deleted'} ${deleted.length === 1 ? 'version' : 'versions'} ${deleted.join(', ')} of ${printable(subject)}`,
+      )
+    },
+  )
+}
+
+function importCommand(context: Context): Command {
+  const command = new Command('import')
+    .summary('copy another registry with its IDs')
+    .description(
+      'Copy the subjects, versions, IDs and settings of a Confluent-compatible registry. Nothing is written if an ID or version ' +
+        `belongs to another schema here. Repeat it to add what is new. For the source, ${LOGIN_HELP}.`,
+    )
+    .argument('<url>', 'the source, such as http://registry:8081')
+    .option('--prefix <text>', 'only subjects that start with this, and those that they reference')
+    .option('--dry-run', 'only check for conflicts')
+  return addConnectOptions(command).action(
+    (url: string, options: ConnectOptions & { readonly prefix?: string; readonly dryRun?: boolean }) =>
+      withClient(context, options, async (client) => {
+        await client.connect()
+        const contents = await openRegistry(context, client, url).export({
+          prefix: options.prefix,
+          timeoutMs: SOURCE_TIMEOUT_MS,
+        })
+        const count = await client.schemas().import(contents, { validateOnly: options.dryRun })
+        const summary = `${counted(count, 'version')} of ${counted(contents.subjects.length, 'subject')}; ${contents.versions.length - count} existed already`
+        await context.out.line(`${options.dryRun === true ? 'Would import' : 'Imported'} ${summary}`)
+      }),
+  )
+}
