@@ -26,6 +26,11 @@
       <artifactId>gson</artifactId>
       <version>2.13.1</version>
     </dependency>
+    <dependency>
+      <groupId>org.apache.avro</groupId>
+      <artifactId>avro</artifactId>
+      <version>1.12.2</version>
+    </dependency>
     <!-- The client's OAuth login needs these two, but does not declare them. -->
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>

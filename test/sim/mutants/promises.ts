@@ -9,6 +9,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('P', 1, 4),
   ...numbered('G', 1, 9),
   ...numbered('K', 1, 6),
+  ...numbered('SR', 1, 4),
   ...numbered('T', 1, 8),
   ...numbered('A', 1, 6),
   ...numbered('Q', 1, 6), // docs/development/share-design.md

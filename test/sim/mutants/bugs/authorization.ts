@@ -68,7 +68,7 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'acl-scope-not-forwarded',
-    file: 'src/broker/forwarding/forwarded-principal.ts',
+    file: 'src/broker/authorization/forwarded-principal.ts',
     find: 'return { name: user, scope: { ...scope, operations } }',
     replace: 'return { name: user }',
     what: 'a forwarded request loses the scope of its token',

@@ -15,6 +15,7 @@ import { LOG_TRANSACTION_BUGS } from './log-transactions.ts'
 import { RAFT_BUGS } from './raft.ts'
 import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
+import { SCHEMA_BUGS } from './schemas.ts'
 import { SCRUB_BUGS } from './scrub.ts'
 import { SHARE_GROUP_BUGS } from './share-groups.ts'
 import { CLASSIC_CLIENT_BUGS } from './classic-client.ts'
@@ -39,6 +40,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...SHARE_GROUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
   ...KEY_BUGS,
+  ...SCHEMA_BUGS,
   ...CLIENT_BUGS,
   ...TRANSACTION_CLIENT_BUGS,
   ...CLASSIC_CLIENT_BUGS,

@@ -1,0 +1,64 @@
+/** Mutants of the schema registry. */
+import type { PlantedBug } from '../planted-bug.ts'
+
+const SHARD = 'src/coordinator/schemas/schema-shard.ts'
+const VALIDATION = 'src/broker/schemas/schema-validation.ts'
+
+function caughtBy(name: string): Pick<PlantedBug, 'breaks' | 'scenarios' | 'catcher'> {
+  return {
+    breaks: [name.slice(0, 3)],
+    scenarios: [],
+    catcher: { test: { file: 'test/sim/scenarios/schema-registry.test.ts', name } },
+  }
+}
+
+export const SCHEMA_BUGS: readonly PlantedBug[] = [
+  {
+    id: 'schema-id-follows-the-stored-ones',
+    file: 'src/coordinator/schemas/registration.ts',
+    find: '?? state.highestId + 1',
+    replace: '?? Math.max(0, ...state.schemas.keys()) + 1',
+    what: 'a permanent deletion frees the highest ID',
+    ...caughtBy('SR1 SR2: IDs'),
+  },
+  {
+    id: 'schema-id-before-its-commit',
+    file: SHARD,
+    find: 'await committed',
+    replace: 'committed.catch(() => undefined)',
+    what: 'a registration is acknowledged before it is committed',
+    ...caughtBy('SR1: an ID is not'),
+  },
+  {
+    id: 'schema-decisions-overlap',
+    file: SHARD,
+    find: 'this.#changes.run(async',
+    replace: 'Promise.resolve().then(async',
+    what: 'a change is decided while another waits for its job',
+    ...caughtBy('SR2: a decision'),
+  },
+  {
+    id: 'schema-read-without-barrier',
+    file: SHARD,
+    find: 'await this.#options.read()',
+    replace: '',
+    what: 'a deposed leader responds from its own state',
+    ...caughtBy('SR3:'),
+  },
+  {
+    id: 'validation-trusts-its-cache',
+    file: VALIDATION,
+    find: '(hasUnknownId(result) ? lookUp() : result)',
+    replace: 'result',
+    what: 'an ID that the cache lacks is refused without a lookup',
+    ...caughtBy('SR4:'),
+  },
+  {
+    id: 'validation-refuses-without-a-registry',
+    file: VALIDATION,
+    find: 'isCurrent || !hasUnknownId(result)',
+    replace: 'true',
+    what: 'a failed lookup makes a valid record invalid',
+    ...caughtBy('SR4:'),
+  },
+]
