@@ -11,6 +11,7 @@ import { findSecurityTargets } from './security-targets.ts'
 import { atLeast, below, type Reader, type TargetResult } from './target.ts'
 import { findQueueTargets } from './queue-targets.ts'
 import { findTransactionTargets } from './transaction-targets.ts'
+import { findSchemaTargets } from './schema-targets.ts'
 
 /** The machine's limits that writing is held against; they are measured in the same rounds. */
 export const LIMIT_CASES = ['WebSocket one way, 64 KiB', 'append, group commit'] as const
@@ -47,6 +48,7 @@ export function findTargets(report: Report): TargetResult[] {
     ...findTransactionTargets(get),
     ...findQueueTargets(get),
     ...findKeyTargets(get),
+    ...findSchemaTargets(get),
   ]
 }
 

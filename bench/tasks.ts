@@ -12,7 +12,9 @@ import { keyLoad } from './load/key-load.ts'
 import { openLoopLoad } from './load/open-loop-load.ts'
 import { producerLoad } from './load/producer-load.ts'
 import { queueLoad } from './load/queue-load.ts'
+import { registryLoad } from './load/registry-load.ts'
 import { requestLoad } from './load/request-load.ts'
+import { schemaLoad } from './load/schema-load.ts'
 import { topicLoad } from './load/topic-load.ts'
 import { transactionLoad } from './load/transaction-load.ts'
 import { kafkaLoad } from './peers/kafka-load.ts'
@@ -38,7 +40,9 @@ export const tasks = {
   'queue-load': queueLoad,
   'rabbitmq-load': rabbitmqLoad,
   'redis-load': redisLoad,
+  'registry-load': registryLoad,
   'request-load': requestLoad,
+  'schema-load': schemaLoad,
   'topic-load': topicLoad,
   'transaction-load': transactionLoad,
 } as const

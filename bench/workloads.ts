@@ -15,6 +15,7 @@ import { open } from './workloads/open.ts'
 import { produce } from './workloads/produce.ts'
 import { queues } from './workloads/queues.ts'
 import { requests } from './workloads/requests.ts'
+import { schemas } from './workloads/schemas.ts'
 import { security } from './workloads/security.ts'
 import { startup } from './workloads/startup.ts'
 import { transactions } from './workloads/transactions.ts'
@@ -41,5 +42,6 @@ export const workloads: readonly Workload[] = [
   transactions,
   queues,
   keys,
+  schemas,
   groups,
 ]
