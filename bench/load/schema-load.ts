@@ -66,9 +66,9 @@ export async function schemaLoad(bootstrap: string): Promise<{
           await producer.sendAll(chunk)
         }
       }
-      const cost = await timed(
-        async () => void (await Promise.all(Array.from({ length: CHUNKS_IN_FLIGHT }, sendOn))),
-      )
+      const cost = await timed(async () => {
+        await Promise.all(Array.from({ length: CHUNKS_IN_FLIGHT }, sendOn))
+      })
       await producer.close()
       await client.admin().deleteTopics([topic])
       return {

@@ -56,6 +56,29 @@ skipUnless(program)('a page in Chromium', () => {
     await client.close()
     done(read.map((each) => each.length === 500 && each.every((value, index) => value === values[index])))`
 
+  it('serializes with every schema format under a strict policy', async () => {
+    const { report } = await page(`
+      const client = new Client({ bootstrap: '${broker.webSocketUrl}' })
+      const schemas = {
+        AVRO: { type: 'record', name: 'A', fields: [{ name: 'id', type: 'long' }] },
+        PROTOBUF: 'syntax = "proto3"; message A { int64 id = 1; }',
+        JSON: { required: ['id'] },
+      }
+      const ids = []
+      for (const [type, schema] of Object.entries(schemas)) {
+        const serde = await client.schemas().serde({ subject: type, type, schema })
+        ids.push(String((await serde.decode(serde.serialize({ id: 2n ** 62n + 1n }))).id))
+      }
+      await client.close()
+      done(ids.join())`)
+
+    expect(JSON.stringify(await report)).toContain(
+      Array(3)
+        .fill(2n ** 62n + 1n)
+        .join(),
+    )
+  })
+
   it('writes and reads with none, gzip, snappy and lz4 under a strict policy', async () => {
     const codecs = ['none', 'gzip', 'snappy', 'lz4']
 

@@ -17,7 +17,14 @@ it('importing the package loads neither the broker nor another package', () => {
     code += text
   }
   expect([...specifiers].filter((one) => !/^(\.\/|node:)/.test(one))).toEqual([])
-  const classes = ['GroupConsumer', 'LogManager', 'NodeListener', 'NodeFileSystem']
+  const classes = [
+    'GroupConsumer',
+    'LogManager',
+    'NodeListener',
+    'NodeFileSystem',
+    'SchemaSerdes',
+    'ValueReader',
+  ]
   expect(classes.filter((name) => new RegExp(`\\b${name} = class\\b`).test(code))).toEqual(['GroupConsumer'])
 })
 

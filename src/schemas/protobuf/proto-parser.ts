@@ -147,7 +147,7 @@ function emptyMessage(name: string): MessageDescriptor {
 }
 
 function toField(
-  field: Field & { readonly rule?: string; readonly protoName?: string },
+  field: Field & { readonly rule?: string },
   prefix: string,
   details: Details,
 ): FieldDescriptor {
@@ -156,7 +156,8 @@ function toField(
     json_name: customName,
     ...options
   } = optionsOf(field.parsedOptions).options ?? {}
-  const name = field.protoName ?? field.name
+  // Until a field is resolved, only one from JSON has `protoName`.
+  const name = field.protoName || field.name
   const sibling = field.parent?.get(field.type)
   const isGroup = sibling instanceof protobuf.Type && 'group' in sibling && sibling.group === true
   return {

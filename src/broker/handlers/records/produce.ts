@@ -170,7 +170,7 @@ function validateAndAppend(call: Call, write: Write): Promise<void> | null {
   if ('errorCode' in partition) return refuseBatch(call, write, partition)
   const job = checkBatch(call, partition, write.data)
   if ('errorCode' in job) return refuseBatch(call, write, job)
-  const records = validateRecords(call.services, (partition as Partition).topic, job)
+  const records = validateRecords(call.services, partition.topic, job)
   if (!(records instanceof Promise) && ((job.checks ?? 0) & CHECKS_TOKEN) === 0) {
     conclude(call, write, partition, job, records)
     return null
