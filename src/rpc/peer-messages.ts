@@ -30,6 +30,9 @@ export const HANDSHAKE_BYTES_MAX = 512
 /** Keeps a rejection within `HANDSHAKE_BYTES_MAX` at 3 bytes per character. */
 const REASON_CHARACTERS_MAX = 160
 
+/** No node that ignores `shortApis` knows an API with this key or a higher one. */
+const SHORT_KEY_MIN = 1010
+
 const MAGIC = [0x4d, 0x50] as const
 const FIRST = { versions: '0', flexible: '0+' } as const
 const VERSION = 0
@@ -66,8 +69,10 @@ const Challenge = message('PeerChallenge', FIRST, {
 const Proof = message('PeerProof', FIRST, { proof: bytes() })
 const Welcome = message('PeerWelcome', FIRST, {
   proof: bytes(),
-  /** The versions that the acceptor serves (peer-versions.ts). At 5 bytes each, 94 APIs fit `HANDSHAKE_BYTES_MAX`. */
+  /** The versions that the acceptor serves (peer-versions.ts), at 5 bytes each. Released nodes accept no more than `HANDSHAKE_BYTES_MAX`. */
   apis: array(struct({ key: int16(), first: int8(), last: int8() }), { tag: 0 }),
+  /** On the wire only: those of `apis` from `SHORT_KEY_MIN` on that have just version 0, at 2 bytes each. */
+  shortApis: array(int16(), { tag: 1 }),
 })
 const Refusal = message('PeerRefusal', FIRST, { code: int16(), reason: string() })
 
@@ -82,7 +87,9 @@ const MESSAGES = [
 export type PeerHello = { readonly kind: 'PeerHello' } & Readonly<Infer<typeof Hello>>
 export type PeerChallenge = { readonly kind: 'PeerChallenge' } & Readonly<Infer<typeof Challenge>>
 export type PeerProof = { readonly kind: 'PeerProof' } & Readonly<Infer<typeof Proof>>
-export type PeerWelcome = { readonly kind: 'PeerWelcome' } & Readonly<Infer<typeof Welcome>>
+export type PeerWelcome = { readonly kind: 'PeerWelcome' } & Readonly<
+  Omit<Infer<typeof Welcome>, 'shortApis'>
+>
 export type PeerRefusal = { readonly kind: 'PeerRefusal' } & Readonly<Infer<typeof Refusal>>
 export type PeerMessage = PeerHello | PeerChallenge | PeerProof | PeerWelcome | PeerRefusal
 
@@ -199,7 +206,7 @@ export function encodePeerMessage(sent: PeerMessage): Uint8Array {
   for (const letter of MAGIC) writer.int8(letter)
   writer.int8(kind)
   // `declared` is the declaration from which the type of `sent` was inferred.
-  encodeMessage<Shape>(declared, VERSION, sent, writer)
+  encodeMessage<Shape>(declared, VERSION, sent.kind === 'PeerWelcome' ? shortened(sent) : sent, writer)
   const pieces = writer.finish()
   if (pieces.length === 1) return pieces[0]!
   const frame = new Uint8Array(pieces.reduce((size, piece) => size + piece.length, 0))
@@ -229,5 +236,16 @@ export function decodePeerMessage(frame: Uint8Array): PeerMessage {
       reader.position,
     )
   }
-  return { kind: entry.declared.name, ...body } as PeerMessage
+  if (entry.declared !== Welcome) return { kind: entry.declared.name, ...body } as PeerMessage
+  const { proof, apis, shortApis } = body as Infer<typeof Welcome>
+  return {
+    kind: 'PeerWelcome',
+    proof,
+    apis: [...apis, ...shortApis.map((key) => ({ key, first: 0, last: 0 }))],
+  }
+}
+
+function shortened({ proof, apis = [] }: PeerWelcome): Infer<typeof Welcome> {
+  const short = apis.filter(({ key, last }) => key >= SHORT_KEY_MIN && last === 0)
+  return { proof, apis: apis.filter((api) => !short.includes(api)), shortApis: short.map(({ key }) => key) }
 }

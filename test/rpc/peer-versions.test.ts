@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { Simulation } from '../../src/env/sim/simulation.ts'
 import { apis } from '../../src/protocol/apis.ts'
 import { decodeRequest } from '../../src/protocol/frame.ts'
-import { encodePeerMessage, HANDSHAKE_BYTES_MAX } from '../../src/rpc/peer-messages.ts'
+import { decodePeerMessage, encodePeerMessage, HANDSHAKE_BYTES_MAX } from '../../src/rpc/peer-messages.ts'
 import { PeerVersions, SERVED_APIS, UnsupportedByPeerError } from '../../src/rpc/peer-versions.ts'
 import { answer, PeerCluster, simWorld } from './support/peer-world.ts'
 
@@ -55,4 +55,5 @@ it('treats a peer without a list as the first release', () => {
 it('lists its APIs within the handshake size that the first release accepts', () => {
   const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: new Uint8Array(32), apis: SERVED_APIS })
   expect(welcome.length).toBeLessThanOrEqual(HANDSHAKE_BYTES_MAX)
+  expect(new Set(decodePeerMessage(welcome).apis)).toEqual(new Set(SERVED_APIS))
 })
