@@ -10,6 +10,7 @@ import type { Report } from './report.ts'
 import { findSecurityTargets } from './security-targets.ts'
 import { atLeast, below, type Reader, type TargetResult } from './target.ts'
 import { findQueueTargets } from './queue-targets.ts'
+import { findTieredTargets } from './tiered-targets.ts'
 import { findTransactionTargets } from './transaction-targets.ts'
 import { findSchemaTargets } from './schema-targets.ts'
 
@@ -49,6 +50,7 @@ export function findTargets(report: Report): TargetResult[] {
     ...findQueueTargets(get),
     ...findKeyTargets(get),
     ...findSchemaTargets(get),
+    ...findTieredTargets(get),
   ]
 }
 

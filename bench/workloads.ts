@@ -18,6 +18,7 @@ import { requests } from './workloads/requests.ts'
 import { schemas } from './workloads/schemas.ts'
 import { security } from './workloads/security.ts'
 import { startup } from './workloads/startup.ts'
+import { tiered } from './workloads/tiered.ts'
 import { transactions } from './workloads/transactions.ts'
 
 export const workloads: readonly Workload[] = [
@@ -43,5 +44,6 @@ export const workloads: readonly Workload[] = [
   queues,
   keys,
   schemas,
+  tiered,
   groups,
 ]

@@ -1,6 +1,6 @@
 /**
  * Installs what `compare` needs and no package manager of the system has: Kafka's jars from Maven Central, librdkafka's
- * Python package from PyPI, etcd from conda-forge, and the load generators in Go, which it builds.
+ * Python package from PyPI, etcd and MinIO from conda-forge, and the load generators in Go, which it builds.
  * Servers that Debian packages are left to `apt-get`, and named.
  */
 import { execFileSync } from 'node:child_process'
@@ -16,6 +16,7 @@ export const KAFKA_JARS = `kafka-${KAFKA_VERSION}-jars`
 export const PYTHON_FOLDER = 'python'
 export const FRANZ_GO_PROGRAM = 'franz-go-load'
 export const ETCD_FOLDER = 'etcd'
+export const MINIO_FOLDER = 'minio'
 export const ETCD_LOAD_PROGRAM = 'etcd-load'
 
 const DEBIAN_PACKAGES = ['redis-server', 'nats-server', 'rabbitmq-server'] as const
@@ -84,18 +85,9 @@ export function installPeers(packages: string, say: (text: string) => void): voi
       '-o',
       join(packages, ETCD_LOAD_PROGRAM),
     ])
-    run('micromamba', [
-      'create',
-      '-q',
-      '-y',
-      '-p',
-      join(packages, ETCD_FOLDER),
-      '--override-channels',
-      '-c',
-      'conda-forge',
-      'etcd',
-    ])
+    installConda(join(packages, ETCD_FOLDER), 'etcd')
   })
+  attempt('MinIO', () => installConda(join(packages, MINIO_FOLDER), 'minio-server'))
   const missing = DEBIAN_PACKAGES.filter((name) => findCommand(name) === null)
   if (missing.length > 0) say(`Still to be installed, as root: apt-get install ${missing.join(' ')}`)
 }
@@ -106,6 +98,10 @@ export function generatorSource(name: string): string {
     fileURLToPath(new URL(folder + name, import.meta.url)),
   )
   return paths.find((path) => existsSync(path)) ?? paths[0]!
+}
+
+function installConda(prefix: string, name: string): void {
+  run('micromamba', ['create', '-q', '-y', '-p', prefix, '--override-channels', '-c', 'conda-forge', name])
 }
 
 function run(command: string, commandLine: readonly string[]): void {

@@ -193,3 +193,30 @@ groups:
         annotations:
           summary: 'The scrub found a corrupt segment on {{ $labels.instance }}'
           description: Check the disk.
+
+      - alert: MillraceTieredStorageFailing
+        expr: millrace_remote_problems{job=~"millrace.*"} > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Tiered storage fails on {{ $labels.instance }}'
+          description: Run millrace cluster health, which names the cause. The disks fill until uploads resume.
+
+      - alert: MillraceUploadLagging
+        expr: max by (job, topic) (millrace_remote_upload_lag_seconds{job=~"millrace.*"}) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Records of {{ $labels.topic }} have waited {{ $value | humanizeDuration }} for their upload'
+          description: Run millrace cluster storage. Check the bucket, the upload rate limit and open transactions.
+
+      - alert: MillraceRestorePointOld
+        expr: max by (job) (millrace_remote_restore_point_age_seconds{job=~"millrace.*"}) > 900
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The newest restore point is {{ $value | humanizeDuration }} old'
+          description: A restore from the bucket would lose everything since then. Run millrace cluster health.

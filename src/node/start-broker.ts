@@ -88,6 +88,11 @@ export async function startBrokerOn(
       'CLIENT_BAD_ARGUMENT',
       'Cannot start the broker: logFormat must be "text" or "json"',
     )
+  if (ephemeral && config.isRemoteStorageEnabled && config.remoteUrl === '')
+    throw new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      'Cannot use tiered storage: an ephemeral broker has no data directory for the bucket. Set remote.log.storage.url, such as to a temporary file:///directory',
+    )
   const machine = nodeEnv({
     isGuest,
     logLevel,

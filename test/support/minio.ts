@@ -4,13 +4,11 @@ import { devNull, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3'
+import { BUCKET, CREDENTIALS, minioCommand, REGION } from '../../bench/peers/minio.ts'
 import { LineProcess } from './child-process.ts'
 import { reservePorts } from './free-ports.ts'
 
 const START_TIMEOUT_MS = 60_000
-const BUCKET = 'millrace'
-const REGION = 'us-east-1'
-const CREDENTIALS = { accessKeyId: 'dummy-access-key', secretAccessKey: 'dummy-secret-key' }
 /** The key that server-side encryption uses. */
 export const MINIO_KMS_KEY_ID = 'dummy-kms-key'
 
@@ -52,20 +50,12 @@ export async function startMinio(parent = tmpdir()): Promise<Minio> {
   const directory = mkdtempSync(join(parent, 'millrace-minio-'))
   const address = `127.0.0.1:${(await reservePorts(1))[0]}`
   const endpoint = `http://${address}`
-  const args = ['server', '--quiet', '--address', address, '--certs-dir', 'certs', join(directory, 'data')]
-  const server = new LineProcess('minio', args, {
+  const { commandLine, environment } = minioCommand(directory, address)
+  const server = new LineProcess('minio', commandLine, {
     cwd: directory,
     env: {
-      HOME: directory,
-      MINIO_UPDATE: 'off',
-      MINIO_BROWSER: 'off',
-      MINIO_CALLHOME_ENABLE: 'off',
-      MINIO_ROOT_USER: CREDENTIALS.accessKeyId,
-      MINIO_ROOT_PASSWORD: CREDENTIALS.secretAccessKey,
-      MINIO_SITE_REGION: REGION,
+      ...environment,
       MINIO_KMS_SECRET_KEY: `${MINIO_KMS_KEY_ID}:${Buffer.alloc(32).toString('base64')}`,
-      // Otherwise it refuses a directory on the root disk, and preallocates much memory.
-      MINIO_CI_CD: 'on',
     },
   })
   const client = new S3Client({ endpoint, region: REGION, credentials: CREDENTIALS, forcePathStyle: true })

@@ -35,6 +35,18 @@ auth:
   # Fails the installation unless TLS is on, because PLAIN and HTTP logins would send passwords unencrypted.
   requireTls: false
 
+remoteStorage:
+  # s3://bucket/prefix, or file:///directory on a volume that all pods share. Setting it turns tiered storage on.
+  url: ''
+  # For a store other than AWS.
+  endpoint: ''
+  region: ''
+  # A Secret with the keys access-key-id and secret-access-key. Default: the credential chain of the AWS SDK.
+  existingSecret: ''
+
+# An existing service account, such as one that is bound to an IAM role for the bucket.
+serviceAccountName: ''
+
 networkPolicy:
   enabled: true
   # NetworkPolicy peers that may reach the broker port, such as clients and Prometheus. Empty: every source.

@@ -35,6 +35,13 @@
       <version>${kafka.version}</version>
     </dependency>
     <dependency>
+      <!-- LocalTieredStorage -->
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-storage</artifactId>
+      <version>${kafka.version}</version>
+      <classifier>test</classifier>
+    </dependency>
+    <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
       <version>1.7.36</version>

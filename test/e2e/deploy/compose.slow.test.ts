@@ -1,7 +1,7 @@
 /** The Compose file: three real brokers started from the variables that Compose resolves. */
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { Client } from '../../../src/index.ts'
+import { Client, loadBrokerConfig } from '../../../src/index.ts'
 import { MAIN } from '../../support/broker-process.ts'
 import { LineProcess, run } from '../../support/child-process.ts'
 import { reservePorts } from '../../support/free-ports.ts'
@@ -9,14 +9,30 @@ import { skipUnless } from '../../support/programs.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { DEPLOY, tool, useHosts } from './support.ts'
 
-const resolve = (secret: string) =>
+const resolve = (secret: string, variables = {}) =>
   run('docker-compose', ['--file', join(DEPLOY, 'docker/compose.yaml'), 'config', '--format', 'json'], {
-    env: { MILLRACE_CLUSTER_SECRET: secret },
+    env: { MILLRACE_CLUSTER_SECRET: secret, ...variables },
   })
+
+/** A variable without a value is left out of the container. */
+const givenVariables = (environment) =>
+  Object.fromEntries(Object.entries(environment).filter(([, value]) => value !== null))
 
 skipUnless(tool('docker-compose', 'version'))('the Compose file', () => {
   it('has no default secret', async () => {
     expect((await resolve('')).err).toContain('MILLRACE_CLUSTER_SECRET')
+  })
+
+  it('turns tiered storage on if it is given a bucket', async () => {
+    const { out } = await resolve('a secret for one test', {
+      MILLRACE_REMOTE_LOG_STORAGE_SYSTEM_ENABLE: 'true',
+      MILLRACE_REMOTE_LOG_STORAGE_URL: 's3://b/p',
+    })
+    const environment = givenVariables(JSON.parse(out).services.broker1.environment)
+    expect(loadBrokerConfig({ environment: new Map(Object.entries(environment)) })).toMatchObject({
+      isRemoteStorageEnabled: true,
+      remoteUrl: 's3://b/p',
+    })
   })
 
   it('forms a cluster that a client on the host can use', async () => {
@@ -33,7 +49,9 @@ skipUnless(tool('docker-compose', 'version'))('the Compose file', () => {
           .replace(`0.0.0.0:${target}`, `127.0.0.1:${hostPorts[index]}`)
           .replace(`localhost:${published}`, `localhost:${hostPorts[index]}`)
           .replace('0.0.0.0', addressOf(index))
-      const env = Object.fromEntries(Object.entries(environment).map(([name, value]) => [name, adapt(value)]))
+      const env = Object.fromEntries(
+        Object.entries(givenVariables(environment)).map(([name, value]) => [name, adapt(value)]),
+      )
       return new LineProcess(process.execPath, [MAIN, 'start', '--log-format', 'json'], {
         cwd: temporaryDirectory('compose'),
         env: { ...env, ...variables, MILLRACE_CONFIG: join(DEPLOY, 'docker/broker.properties') },

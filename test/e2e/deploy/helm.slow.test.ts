@@ -2,8 +2,9 @@
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { parseAllDocuments } from 'yaml'
+import { flagsOf } from '../../../src/broker/config/broker-config.ts'
 import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
-import { Client } from '../../../src/index.ts'
+import { Client, loadBrokerConfig } from '../../../src/index.ts'
 import { run } from '../../support/child-process.ts'
 import { reservePortRange } from '../../support/free-ports.ts'
 import { skipUnless } from '../../support/programs.ts'
@@ -98,6 +99,31 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     const [{ env, resources }] = (await render())('StatefulSet').spec.template.spec.containers
     const heapMiB = Number(env.find(({ name }) => name === 'NODE_OPTIONS').value.split('=')[1])
     expect(Number.parseInt(resources.limits.memory) * 1024).toBeGreaterThanOrEqual(1.75 * heapMiB + 2122)
+  })
+
+  it('gives the brokers their bucket, with its keys from a Secret', async () => {
+    const remoteStorage = { url: 's3://b/p', endpoint: 'http://127.0.0.1:9', existingSecret: 'bucket' }
+    const { spec } = (await render({ remoteStorage, serviceAccountName: 'log' }))('StatefulSet').spec.template
+    const [{ args, env }] = spec.containers
+    const flags = args.filter((arg) => arg.startsWith('--set=remote.')).map((arg) => arg.split('=').slice(1))
+    const fromSecret = env.filter(({ valueFrom }) => valueFrom?.secretKeyRef?.name === 'bucket')
+    const environment = Object.fromEntries(
+      fromSecret.map(({ name, valueFrom }) => [name, valueFrom.secretKeyRef.key]),
+    )
+    expect(
+      loadBrokerConfig({
+        flags: flagsOf(Object.fromEntries(flags)),
+        environment: new Map(Object.entries(environment)),
+      }),
+    ).toMatchObject({
+      isRemoteStorageEnabled: true,
+      remoteUrl: remoteStorage.url,
+      remoteEndpoint: remoteStorage.endpoint,
+      remoteAccessKeyId: 'access-key-id',
+      remoteSecretAccessKey: 'secret-access-key',
+    })
+    expect(spec.serviceAccountName).toBe('log')
+    expect(JSON.stringify((await render())('StatefulSet'))).not.toMatch(/remote/i)
   })
 
   it('admits only the broker port, and brokers besides the listed peers', async () => {

@@ -1,6 +1,7 @@
 /** The alert rules and the dashboard: on synthetic series with promtool, and with Prometheus against three real brokers. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished } from 'vitest'
 import { parse } from 'yaml'
 import { Cluster } from '../../../src/testing.ts'
@@ -45,6 +46,9 @@ const CASES = {
   CertificateReloadFailed: { millrace_tls_reload_failed: ['1x40', '0x40'] },
   SegmentsUnrepaired: { millrace_scrub_unrepaired_segments: ['1x40', '0x38 1 1'] },
   CorruptionFound: { millrace_scrub_corrupt_segments_total: ['0x29 1x10', '0x40'] },
+  TieredStorageFailing: { millrace_remote_problems: ['1x40', '0x38 1 1'] },
+  UploadLagging: { millrace_remote_upload_lag_seconds: ['0+60x40', '60x40'] },
+  RestorePointOld: { millrace_remote_restore_point_age_seconds: ['0+60x40', '60x40'] },
 }
 
 function slowHistogram(name: string, labels: string) {
@@ -122,7 +126,11 @@ skipUnless(tool('promtool'))('the alert rules', () => {
 
 skipUnless(tool('prometheus'))('Prometheus, scraping three brokers', () => {
   it('has data for every panel, knows the metrics of every rule, and raises alerts when a broker dies', async () => {
-    const cluster = await Cluster.start({ brokers: 3 })
+    const settings = {
+      'remote.log.storage.system.enable': 'true',
+      'remote.log.storage.url': pathToFileURL(temporaryDirectory('bucket')).href,
+    }
+    const cluster = await Cluster.start({ brokers: 3, settings })
     onTestFinished(() => cluster.close())
     const targets = cluster.bootstrap.split(',')
     const query = await startPrometheus(targets)

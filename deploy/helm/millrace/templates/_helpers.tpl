@@ -75,6 +75,17 @@ min.insync.replicas: {{ max 1 (sub $factor 1) }}
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users: User:admin
 {{- end }}
+{{- with .Values.remoteStorage }}
+{{- if .url }}
+remote.log.storage.system.enable: true
+remote.log.storage.url: {{ quote .url }}
+{{- range $key, $value := pick . "endpoint" "region" }}
+{{- if $value }}
+remote.log.storage.s3.{{ $key }}: {{ quote $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end -}}
 
 {{/* The action of a probe. Takes the root context and a path. */}}

@@ -25,7 +25,7 @@ spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
-      {{- range $key := list "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" }}
+      {{- range $key := list "nodeSelector" "tolerations" "topologySpreadConstraints" "priorityClassName" "serviceAccountName" }}
       {{- with index $.Values $key }}
       {{ $key }}: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -92,6 +92,15 @@ spec:
                   key: admin-password
             - name: MILLRACE_SASL_BOOTSTRAP_USERS
               value: admin="$(ADMIN_PASSWORD)"
+            {{- end }}
+            {{- with $secret := .Values.remoteStorage.existingSecret }}
+            {{- range list "access-key-id" "secret-access-key" }}
+            - name: MILLRACE_REMOTE_LOG_STORAGE_S3_{{ . | upper | replace "-" "_" }}
+              valueFrom:
+                secretKeyRef:
+                  name: {{ quote $secret }}
+                  key: {{ . }}
+            {{- end }}
             {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}

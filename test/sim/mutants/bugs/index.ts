@@ -19,6 +19,7 @@ import { SCHEMA_BUGS } from './schemas.ts'
 import { SCRUB_BUGS } from './scrub.ts'
 import { SHARE_GROUP_BUGS } from './share-groups.ts'
 import { CLASSIC_CLIENT_BUGS } from './classic-client.ts'
+import { TIERED_BUGS } from './tiered.ts'
 import { TRANSACTION_CLIENT_BUGS } from './transaction-client.ts'
 import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
 
@@ -31,6 +32,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LOG_TRANSACTION_BUGS,
   ...SCRUB_BUGS,
   ...CUT_BUGS,
+  ...TIERED_BUGS,
   ...RAFT_BUGS,
   ...UPGRADE_BUGS,
   ...CONTROLLER_BUGS,

@@ -1,5 +1,6 @@
 /** Tiered topics: reads, retention, outages and failover. The invariants are O1 to O6 of docs/development/faults.md. */
 import { describe, expect, it } from 'vitest'
+import { baseOffsetAt } from '../../../src/records/batch-header.ts'
 import { BatchBuilder } from '../../../src/records/batch-builder.ts'
 import { BUCKET, damageIn, DELAY_MS, range, TIERED, TieredWorld, valueOf } from '../support/tiered-world.ts'
 
@@ -34,10 +35,19 @@ async function fetchOnce(world, wanted, maxWaitMs = 5000) {
   return { results, tookMs: world.cluster.simulation.nowMs - startMs }
 }
 
+async function firstOffsetFetched(world, fetchOffset) {
+  const topics = [{ topic: 't', partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 1 }] }]
+  const request = { replicaId: -1, maxWaitMs: 5000, minBytes: 1, maxBytes: 1e6, topics }
+  const { responses } = await world.cluster.call(world.cluster.leader('t'), 'Fetch', 11, request)
+  return baseOffsetAt(responses[0].partitions[0].records, 0)
+}
+
 describe('reads', () => {
   it('O3: return every record across the boundary, by offset and by time', async () => {
     const world = await tieredWorld('reads')
-    expect(await world.read('t')).toEqual(range(0, 40).map((index) => [index, null, valueOf(index)]))
+    expect(await world.read('t'), 'O3').toEqual(range(0, 40).map((index) => [index, null, valueOf(index)]))
+    // The client would hide a batch that it has seen.
+    for (const offset of range(0, 40)) expect(await firstOffsetFetched(world, offset), 'O3').toBe(offset)
     expect(await world.offsetsIn('t', { from: 17 })).toEqual(range(17, 40))
     await world.run(() => world.remoteLog('t').endOffset === 40)
     const found = []
@@ -230,6 +240,22 @@ describe('faults', () => {
       expect(await world.problems()).toEqual([])
     },
   )
+
+  it('O1: a segment stays until the controller has committed its copy', async () => {
+    const world = await tieredWorld('uncommitted', {
+      brokers: 4,
+      assignments: [[4]],
+      configs: { 'min.insync.replicas': '1' },
+    })
+    world.bucket.setFaults({ state: 'outage' })
+    await world.produce('t', 40, 52)
+    const count = segmentsOf(world).length
+    world.cluster.simulation.network.partition(['b4'], ['b1', 'b2', 'b3'])
+    world.bucket.heal()
+    await world.run(() => segmentsOf(world).length > count)
+    await world.cluster.pass(2000)
+    world.check()
+  })
 
   it('O2: the upload of a deposed leader changes nothing', async () => {
     const world = await tieredWorld('deposed', {
