@@ -7,6 +7,7 @@ export { Admin } from './client/admin/admin.ts'
 export type * from './client/admin/admin-balance-types.ts'
 export type * from './client/admin/admin-cluster-types.ts'
 export type * from './client/admin/admin-group-types.ts'
+export type { PermissionQuery } from './client/admin/admin-permissions.ts'
 export type * from './client/admin/admin-types.ts'
 export { ClientError } from './client/client-error.ts'
 export type {

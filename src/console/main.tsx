@@ -8,15 +8,18 @@ import './cluster/cluster.css'
 import './records/records.css'
 import { MantineProvider } from '@mantine/core'
 import { createRoot } from 'react-dom/client'
+import { loadSignIn } from './session/saved-sign-in.ts'
 import { readSettings } from './session/settings.ts'
 import { App } from './shell/app.tsx'
 import { theme } from './shell/theme.ts'
 
 const root = document.getElementById('console')!
+const settings = readSettings(root)
+const saved = settings.mechanisms.length === 0 ? null : await loadSignIn()
 
 // The page's policy forbids the style elements that Mantine would generate; theme.css has the variables.
 createRoot(root).render(
   <MantineProvider theme={theme} defaultColorScheme="auto" withCssVariables={false} withGlobalClasses={false}>
-    <App settings={readSettings(root)} />
+    <App settings={settings} saved={saved} />
   </MantineProvider>,
 )

@@ -70,6 +70,7 @@ import {
   AlterPartitionReassignmentsRequest,
   AlterPartitionReassignmentsResponse,
 } from './messages/alter-partition-reassignments.ts'
+import { DescribePermissionsRequest, DescribePermissionsResponse } from './messages/describe-permissions.ts'
 import { BalanceClusterRequest, BalanceClusterResponse } from './messages/balance-cluster.ts'
 import { BrokerHeartbeatRequest, BrokerHeartbeatResponse } from './messages/broker-heartbeat.ts'
 import { BrokerRegistrationRequest, BrokerRegistrationResponse } from './messages/broker-registration.ts'
@@ -421,6 +422,12 @@ const extensionApis = {
 
   // Cluster management: 1040 to 1049.
   BalanceCluster: api('BalanceCluster', 1040, BalanceClusterRequest, BalanceClusterResponse),
+  DescribePermissions: api(
+    'DescribePermissions',
+    1045,
+    DescribePermissionsRequest,
+    DescribePermissionsResponse,
+  ),
 } as const
 
 export const apis = { ...publicApis, ...extensionApis } as const

@@ -94,6 +94,30 @@ describe('authorization (A4)', () => {
     expect(await calls()).toEqual(Array(2).fill('INVALID_CONFIG'))
   })
 
+  it('tells a user its own permissions, whether or not the resources exist', async () => {
+    const { alice, grant } = await start()
+    await grant('alice', 'READ TOPIC open', 'CREATE TOPIC later', 'WRITE TRANSACTIONAL_ID t', 'ALTER CLUSTER')
+    const resources = [
+      [2, 'open'],
+      [2, 'secret'],
+      [2, 'missing'],
+      [2, ''],
+      [5, 't'],
+      [4, ''],
+      [99, 'x'],
+    ].map(([resourceType, resourceName]) => ({ resourceType, resourceName }))
+    const [read, write, create, alter, describes] = [3, 4, 5, 7, 8].map((code) => 1 << code)
+    expect((await alice('DescribePermissions', { resources })).authorizedOperations).toEqual([
+      read | describes,
+      0,
+      0,
+      read | create | describes,
+      write | describes,
+      alter | describes,
+      0,
+    ])
+  })
+
   it('requires READ for a cut, WRITE and ALTER_CONFIGS to restore batches, and ALTER to export credentials', async () => {
     const { alice, grant } = await start()
     const calls = async () => [

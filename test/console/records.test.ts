@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { KEPT_BYTES_MAX } from '../../src/console/records/kept-records.ts'
 import { locate, PAGE_RECORDS_MAX, readPage } from '../../src/console/records/record-page.ts'
+import { searchOf } from '../../src/console/records/search.ts'
 import { Tail, TAIL_RECORDS_MAX } from '../../src/console/records/tail.ts'
 import { Prng } from '../../src/env/sim/prng.ts'
 import { Client } from '../../src/index.ts'
@@ -18,7 +19,15 @@ async function setUp(filter = '') {
     await broker.close()
   })
   await client.admin().createTopics([{ name: 't', partitions: 3, configs: { 'retention.ms': -1 } }])
-  return { client, selection: { topic: 't', partitions: [0, 1, 2], filter, isolation: 'read_uncommitted' } }
+  return {
+    client,
+    selection: {
+      topic: 't',
+      partitions: [0, 1, 2],
+      search: searchOf('text', '', filter, 'auto'),
+      isolation: 'read_uncommitted',
+    },
+  }
 }
 
 async function readAllPages(client, selection) {
@@ -26,7 +35,7 @@ async function readAllPages(client, selection) {
   const pages = []
   let { positions } = await locate(client, selection, { offset: 0 }, signal)
   while (positions.length > 0) {
-    const page = await readPage(client, selection, positions, { signal, onRead: () => undefined })
+    const page = await readPage(client, selection, positions, { signal, onProgress: () => undefined })
     pages.push(page.records)
     positions = page.next
   }

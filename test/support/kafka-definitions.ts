@@ -93,6 +93,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'Why records are released or rejected',
   'ListGroupsRequest.brokerId':
     'Whose groups, where all brokers have one address; Kafka answers for the broker that is asked',
+  'ListTransactionsRequest.brokerId': 'As in ListGroupsRequest',
   'ShareFetchRequest.brokerId': 'The broker of the share session, where all brokers have one address',
   'ShareAcknowledgeRequest.brokerId': 'As in ShareFetchRequest',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.acquiredCount': 'Locked records',

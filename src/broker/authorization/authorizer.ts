@@ -147,6 +147,13 @@ export class Access {
     return false
   }
 
+  /** The operations that are each allowed on some topic, existing or not. Linear in the number of ACLs. */
+  operationsOnSomeTopic(): number {
+    const { acls, subject, scope } = this.#options
+    const names = [...(scope?.topics ?? []), ...representativeTopics(acls, subject)]
+    return names.reduce((mask, name) => mask | this.operations('TOPIC', name), 0)
+  }
+
   /** As `check`, for any key of the key store, existing or not. Linear in the number of ACLs unless all keys are allowed. */
   checkSomeKey(operation: OperationName): boolean {
     const { acls, subject, scope } = this.#options

@@ -192,6 +192,7 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   ListLeases: BY_STATE,
   RaiseRevision: FIXED,
 
+  DescribePermissions: BY_REQUEST,
   DescribeAcls: BY_STATE,
   CreateAcls: BY_REQUEST,
   DeleteAcls: BY_STATE,

@@ -7,6 +7,7 @@ import { changeAclsApi, describeAclsApi } from './cluster/acls.ts'
 import { apiVersionsApi } from './cluster/api-versions.ts'
 import { authenticationApis } from './cluster/authentication-apis.ts'
 import { controllerApis } from './cluster/controller-apis.ts'
+import { describePermissionsApi } from './cluster/describe-permissions.ts'
 import { describeClientQuotasApi } from './cluster/describe-client-quotas.ts'
 import { describeClusterApi } from './cluster/describe-cluster.ts'
 import { describeConfigsApi } from './cluster/describe-configs.ts'
@@ -49,6 +50,7 @@ const declarations: ApiDeclarations<ClientApiName> = {
   DescribeConfigs: describeConfigsApi,
   IncrementalAlterConfigs: incrementalAlterConfigsApi,
   ListConfigResources: listConfigResourcesApi,
+  DescribePermissions: describePermissionsApi,
   DescribeAcls: describeAclsApi,
   CreateAcls: changeAclsApi('CreateAcls'),
   DeleteAcls: changeAclsApi('DeleteAcls'),

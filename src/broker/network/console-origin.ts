@@ -25,6 +25,12 @@ export function isConsoleOrigin(origin: string, { usesTls, host, advertised }: C
     .some((url) => URL.canParse(url) && new URL(url).origin === origin)
 }
 
+/** Whether a `Host` header is one of these addresses. */
+export function isAdvertisedHost(host: string, advertised: readonly ClientAddress[]): boolean {
+  const names = [host, `${host}:80`, `${host}:443`].map((name) => name.toLowerCase())
+  return advertised.flatMap(authoritiesOf).some((authority) => names.includes(authority.toLowerCase()))
+}
+
 function authoritiesOf({ host, port }: ClientAddress): string[] {
   const names = [host.includes(':') ? `[${host}]` : host, ...(isLoopbackHost(host) ? LOOPBACK_NAMES : [])]
   return names.map((name) => `${name}:${port}`)

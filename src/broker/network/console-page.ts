@@ -9,6 +9,8 @@ import type { HttpRequest, HttpResponse } from '../../env/index.ts'
 export interface ConsoleSettings {
   readonly isReadOnly: boolean
   readonly webSocketPath: string
+  /** False if the page was requested through a port forward or a proxy. */
+  readonly isAdvertised: boolean
   /** Empty if the listener does not use SASL. */
   readonly mechanisms: readonly string[]
 }

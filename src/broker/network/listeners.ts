@@ -30,7 +30,7 @@ import type { UserCredentials } from '../authentication/credential-store.ts'
 import { authenticateHttp } from '../authentication/http-authentication.ts'
 import { PasswordQueue } from '../authentication/password-queue.ts'
 import { SaslGate } from '../authentication/sasl-gate.ts'
-import { isConsoleOrigin } from './console-origin.ts'
+import { isAdvertisedHost, isConsoleOrigin } from './console-origin.ts'
 import { respondWithConsole } from './console-page.ts'
 import { restrictedUser } from '../authorization/restricted-user.ts'
 import { isRegistryPath } from '../schemas/registry-routes.ts'
@@ -39,6 +39,7 @@ import type { BrokerConfig } from '../config/broker-config.ts'
 import { lacksClusterSecret } from '../config/security-checks.ts'
 import type { Certificates } from './certificates.ts'
 import { clientHostOf } from '../config/client-addresses.ts'
+import type { ClientAddress } from '../config/client-addresses.ts'
 import { ConnectionQuota } from './connection-quota.ts'
 import { formatListenerSpec, portProtocols, usesSasl, usesTls } from '../config/listener-spec.ts'
 import type { ListenerSpec } from '../config/listener-spec.ts'
@@ -266,22 +267,28 @@ export class Listeners {
     const settings = {
       isReadOnly: config.consoleMode === 'read-only',
       webSocketPath: config.webSocketPath,
+      isAdvertised: isAdvertisedHost(request.headers.get('host') ?? '', this.#advertisedAddresses(spec)),
       mechanisms: [...(this.#authenticators.get(spec.name)?.mechanisms.keys() ?? [])],
     }
     return respondWithConsole(request, settings, readConsoleFile)
   }
 
   #isConsoleOrigin(spec: ListenerSpec, origin: string, host: string): boolean {
-    const { config, brokers } = this.#options
-    if (config.consoleMode === 'off') return false
-    const advertised = [...(brokers?.() ?? [])]
-      .flatMap(({ listeners }) => listeners)
-      .filter(({ name }) => name === spec.name)
+    if (this.#options.config.consoleMode === 'off') return false
     return isConsoleOrigin(origin, {
       usesTls: usesTls(spec),
       host,
-      advertised: config.webSocketAddress === null ? advertised : [...advertised, config.webSocketAddress],
+      advertised: this.#advertisedAddresses(spec),
     })
+  }
+
+  /** Of all brokers, for this listener. */
+  #advertisedAddresses(spec: ListenerSpec): ClientAddress[] {
+    const { config, brokers } = this.#options
+    const advertised = [...(brokers?.() ?? [])]
+      .flatMap(({ listeners }) => listeners)
+      .filter(({ name }) => name === spec.name)
+    return config.webSocketAddress === null ? advertised : [...advertised, config.webSocketAddress]
   }
 
   #accept(connection: Connection, spec: ListenerSpec, quota: ConnectionQuota): void {

@@ -33,10 +33,10 @@ export async function listTransactions(
     const body = { stateFilters: states, producerIdFilters: producerIds }
     const responses = await Promise.all(
       Array.from(requests.cluster.nodes.keys(), (brokerId) =>
-        requests.link(brokerId).request('ListTransactions', body, { signal, timeoutMs }),
+        requests.link(brokerId).request('ListTransactions', { ...body, brokerId }, { signal, timeoutMs }),
       ),
     )
-    // Brokers behind a shared WebSocket address each list the whole cluster.
+    // Older brokers behind a shared WebSocket address each list the whole cluster.
     const found = new Map<string, TransactionListing>()
     for (const { errorCode, unknownStateFilters, transactionStates } of responses) {
       if (errorCode !== 0) throw brokerError(attempted, errorCode)

@@ -11,6 +11,8 @@
  */
 import * as balance from './admin-balance.ts'
 import type { BalanceOptions, BalancePlan, BalanceStatus } from './admin-balance-types.ts'
+import { checkPermissions } from './admin-permissions.ts'
+import type { PermissionQuery } from './admin-permissions.ts'
 import * as nodes from './admin-cluster.ts'
 import type {
   GroupDescription,
@@ -486,6 +488,11 @@ export class Admin {
   /** Deletes the ACLs that match any of the filters, and returns them. The filter `{}` matches all. */
   deleteAcls(filters: readonly AclFilter[], options: AdminOptions = {}): Promise<Required<AclBinding>[]> {
     return acls.deleteAcls(this.#requests, filters, options)
+  }
+
+  /** Whether this client's user has each permission. Needs none itself, and audits no denial. Kafka does not support it. */
+  checkPermissions(queries: readonly PermissionQuery[], options: AdminOptions = {}): Promise<boolean[]> {
+    return checkPermissions(this.#requests, queries, options)
   }
 
   /** Lists the quotas of the entities that include the given user and client id; by default all. */

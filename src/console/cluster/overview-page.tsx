@@ -1,20 +1,19 @@
 /** The first page: health, throughput, the replica map, brokers and the metadata quorum. */
-import { Alert } from '@mantine/core'
-import { TriangleAlert } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { ClusterDescription, TopicDescription } from '../../browser.ts'
-import { counted, formatBytes, formatCount, sumOf, visible } from '../ui/format.ts'
+import { counted, formatAge, formatBytes, formatCount, formatTime, sumOf } from '../ui/format.ts'
 import { Loaded, Page } from '../ui/states.tsx'
 import { Stat } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
 import { BrokersPanel } from './brokers-panel.tsx'
 import { hasProblem, partitionRows } from './partitions.ts'
-import { useDisks, useTopics, useUsage } from './queries.ts'
+import { useDisks, useLogDirs, useTopics, useUsage } from './queries.ts'
 import { useCluster } from '../session/use-cluster.ts'
 import { QuorumPanel } from './quorum-panel.tsx'
 import { ReplicaMap } from './replica-map.tsx'
 import { useFindings } from './use-findings.ts'
 import { statusOf } from '../../health/finding.ts'
+import { FindingsAlert } from './findings-alert.tsx'
 
 const TONES = { Healthy: 'good', Degraded: 'warn', Unavailable: 'bad', Unknown: 'neutral' } as const
 
@@ -81,24 +80,12 @@ function Overview({ cluster, topics }: Props): ReactNode {
         >
           {formatCount(partitions.length)}
         </Stat>
-        <Stat label="Stored" detail="All replicas on live brokers">
+        <Stat label="Stored" detail="On all live brokers">
           {formatBytes(sumOf(disks.map(({ logBytes }) => logBytes)))}
         </Stat>
+        <RestorePoint />
       </div>
-      {status !== 'Unknown' && findings.length > 0 && (
-        <Alert
-          color={status === 'Degraded' ? 'yellow' : 'red'}
-          icon={<TriangleAlert size={18} />}
-          py="sm"
-          className="wrapping"
-        >
-          {findings.map(({ message, advice }) => (
-            <div key={message}>
-              {visible(message)}. <span className="dimmed">{visible(advice)}.</span>
-            </div>
-          ))}
-        </Alert>
-      )}
+      {status !== 'Unknown' && <FindingsAlert findings={findings} />}
       <div className="columns">
         <TimeChart title="Records written per second" samples={usage?.recordRates ?? []} />
         <TimeChart title="Bytes written per second" samples={usage?.byteRates ?? []} isBytes />
@@ -107,5 +94,21 @@ function Overview({ cluster, topics }: Props): ReactNode {
       <BrokersPanel cluster={cluster} partitions={partitions} />
       <QuorumPanel />
     </>
+  )
+}
+
+/** Shown if the brokers have a bucket. Only the active controller knows the time. */
+function RestorePoint(): ReactNode {
+  const buckets = useLogDirs()?.logDirs.flatMap(({ bucket }) => bucket ?? []) ?? []
+  if (buckets.length === 0) return null
+  const times = buckets.flatMap(({ restorePointMs }) => restorePointMs ?? [])
+  const newestMs = times.length === 0 ? null : Math.max(...times)
+  return (
+    <Stat
+      label="Restore point"
+      detail={newestMs === null ? 'None reported yet' : formatTime(newestMs).slice(0, 19)}
+    >
+      {newestMs === null ? '–' : `${formatAge(newestMs)} ago`}
+    </Stat>
   )
 }

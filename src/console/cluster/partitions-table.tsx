@@ -7,6 +7,7 @@ import { Empty } from '../ui/states.tsx'
 import { Status } from '../ui/text.tsx'
 import { describeReplica, isUnderReplicated, replicaLag, replicaState } from './partitions.ts'
 import type { PartitionRow } from './partitions.ts'
+import { MoveAction } from './move-action.tsx'
 
 const COLUMNS: readonly Column<PartitionRow>[] = [
   { ...numberColumn('Partition', ({ partition }) => partition, String), width: '84px' },
@@ -44,6 +45,7 @@ const COLUMNS: readonly Column<PartitionRow>[] = [
   numberColumn('Start offset', ({ usage }) => usage?.startOffset ?? null),
   numberColumn('End offset', ({ usage }) => usage?.endOffset ?? null),
   numberColumn('Size', ({ usage }) => usage?.sizeBytes ?? null, formatBytes),
+  { title: '', width: '48px', cell: (row) => <MoveAction row={row} /> },
 ]
 
 interface Props {

@@ -8,7 +8,7 @@ import { navigate } from '../route.ts'
 import { Action, ConfirmForm } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
 import type { Column } from '../ui/data-table.tsx'
-import { formatCount, sumOf } from '../ui/format.ts'
+import { formatAge, formatCount, sumOf, visible } from '../ui/format.ts'
 import { withSample } from '../ui/history.ts'
 import type { Sample } from '../ui/history.ts'
 import { Empty, Loaded, Page, Panel } from '../ui/states.tsx'
@@ -18,6 +18,10 @@ import { partitionKey, readGroupPartitions } from './group-lag.ts'
 import type { GroupPartition } from './group-lag.ts'
 import { MembersTable } from './members-table.tsx'
 import { ResetForm } from './reset-form.tsx'
+import { onGroup, onTopic } from '../session/permissions.ts'
+import { OffsetLink } from '../records/offset-link.tsx'
+import { OpenTransactions } from './open-transactions.tsx'
+import { useWaiting } from './use-waiting.ts'
 
 interface GroupView {
   readonly group: GroupDescription
@@ -47,15 +51,25 @@ export function GroupPage({ groupId }: { readonly groupId: string }): ReactNode 
     return `Deleted group ${groupId}`
   }
   const { data } = query
+  const topics = [...new Set(data?.partitions.map(({ topic }) => topic))]
   const actions = data && (
     <>
-      <Action label="Delete group" icon={Trash2}>
+      <Action needs={[onGroup('DELETE', groupId)]} label="Delete group" icon={Trash2}>
         <ConfirmForm
           submit="Delete"
           run={remove}
         >{`This permanently deletes the committed offsets of ${groupId}. The group must have no members.`}</ConfirmForm>
       </Action>
-      <Action label="Reset offsets" icon={History} look="primary" isWide>
+      <Action
+        needs={[
+          onGroup('READ', groupId),
+          ...(topics.length === 0 ? [] : [topics.map((topic) => onTopic('READ', topic))]),
+        ]}
+        label="Reset offsets"
+        icon={History}
+        look="primary"
+        isWide
+      >
         <ResetForm group={data.group} partitions={data.partitions} />
       </Action>
     </>
@@ -78,18 +92,50 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
       (assignment ?? []).map((one) => [partitionKey(one), clientId]),
     ),
   )
+  const waiting = useWaiting(group.groupId, partitions)
+  /** The timestamp of the oldest record that the group has not committed. */
+  const oldestOf = (one: GroupPartition): number | null => {
+    const timestamp = waiting.data?.nextRecords.get(partitionKey(one))?.timestamp ?? -1
+    return one.lag === 0 || timestamp < 0 ? null : timestamp
+  }
+  /** Markers and compacted offsets may lie between the committed offset and the next record. */
+  const skipOf = (one: GroupPartition): number => {
+    const next = waiting.data?.nextRecords.get(partitionKey(one))
+    return next?.committed === one.committed ? next.offset + 1 - next.committed : 1
+  }
+  const timestamps = partitions.flatMap((one) => oldestOf(one) ?? [])
   const columns: Column<GroupPartition>[] = [
     nameColumn('Topic', ({ topic }) => topic, 'topics'),
     numberColumn('Partition', ({ partition }) => partition, String),
-    numberColumn('Committed', ({ committed }) => committed),
+    {
+      ...numberColumn('Committed', ({ committed }) => committed),
+      cell: (one) => <OffsetLink {...one} offset={one.committed} />,
+    },
     numberColumn('End offset', ({ endOffset }) => endOffset),
     numberColumn('Lag', ({ lag }) => lag),
+    numberColumn('Lag in time', oldestOf, formatAge),
     nameColumn('Client', (one) => owners.get(partitionKey(one)) ?? ''),
+    {
+      title: '',
+      width: '48px',
+      cell: (one) => (
+        <Action
+          label={`Reset ${one.topic}-${one.partition}`}
+          icon={History}
+          look="icon"
+          isWide
+          needs={[onGroup('READ', group.groupId), onTopic('READ', one.topic)]}
+        >
+          <ResetForm group={group} partitions={partitions} only={{ ...one, shift: skipOf(one) }} />
+        </Action>
+      ),
+    },
   ]
   return (
     <>
       <div className="stats">
         <Stat label="Lag">{formatCount(lags.at(-1)?.value ?? null)}</Stat>
+        <Stat label="Lag in time">{formatAge(timestamps.length === 0 ? null : Math.min(...timestamps))}</Stat>
         <Stat label="Members">{group.members.length}</Stat>
         <Stat label="Protocol">{group.kind}</Stat>
         <Stat label="Assignor">
@@ -97,13 +143,12 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
         </Stat>
         <Stat label="Coordinator">Broker {group.coordinator}</Stat>
       </div>
-      <TimeChart title="Lag over time" samples={lags} />
-      <Panel title="Members">
-        <MembersTable
-          members={group.members}
-          empty={<Empty title="No members">Offsets can be reset while no consumer is running.</Empty>}
-        />
-      </Panel>
+      {waiting.error !== null && (
+        <div className="stale">
+          Lag in time and open transactions are not up to date. {visible(waiting.error.message)}
+        </div>
+      )}
+      <OpenTransactions transactions={waiting.data?.transactions ?? []} />
       <Panel title="Offsets">
         <DataTable
           label="Offsets"
@@ -112,6 +157,13 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
           keyOf={partitionKey}
           maxHeight="480px"
           empty={<Empty title="No committed offsets" />}
+        />
+      </Panel>
+      <TimeChart title="Lag over time" samples={lags} />
+      <Panel title="Members">
+        <MembersTable
+          members={group.members}
+          empty={<Empty title="No members">Offsets can be reset while no consumer is running.</Empty>}
         />
       </Panel>
     </>

@@ -3,7 +3,7 @@ import { Alert, Group, NativeSelect, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
-import type { GroupDescription } from '../../browser.ts'
+import type { GroupDescription, TopicPartition } from '../../browser.ts'
 import { useSession } from '../session/session.ts'
 import { ActionForm } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
@@ -40,20 +40,24 @@ const COLUMNS: readonly Column<PlannedReset>[] = [
 interface Props {
   readonly group: GroupDescription
   readonly partitions: readonly GroupPartition[]
+  /** Starts the form as a shift of one partition. */
+  readonly only?: TopicPartition & { readonly shift: number }
 }
 
-export function ResetForm({ group: { groupId, members }, partitions }: Props): ReactNode {
+export function ResetForm({ group: { groupId, members }, partitions, only }: Props): ReactNode {
   const { admin } = useSession()
-  const [topic, setTopic] = useInputState('')
-  const [kind, setKind] = useInputState<ResetKind>('earliest')
-  const [argument, setArgument] = useInputState('')
+  const [topic, setTopic] = useInputState(only?.topic ?? '')
+  const [partition, setPartition] = useInputState(String(only?.partition ?? ''))
+  const [kind, setKind] = useInputState<ResetKind>(only === undefined ? 'earliest' : 'shift')
+  const [argument, setArgument] = useInputState(only === undefined ? '' : String(only.shift))
+  const ofTopic = partitions.filter((one) => topic === '' || one.topic === topic)
   const plan = useQuery({
     // Members commit until they leave, so a plan from before then is out of date.
-    queryKey: ['reset', groupId, topic, kind, argument, members.length],
+    queryKey: ['reset', groupId, topic, partition, kind, argument, members.length],
     queryFn: () =>
       planReset(
         admin,
-        partitions.filter((one) => topic === '' || one.topic === topic),
+        ofTopic.filter((one) => partition === '' || String(one.partition) === partition),
         kind,
         argument,
       ),
@@ -91,7 +95,20 @@ export function ResetForm({ group: { groupId, members }, partitions }: Props): R
           label="Topic"
           data={[{ value: '', label: 'All topics' }, ...new Set(partitions.map((one) => one.topic))]}
           value={topic}
-          onChange={setTopic}
+          onChange={(event) => {
+            setTopic(event)
+            setPartition('')
+          }}
+        />
+        <NativeSelect
+          label="Partition"
+          data={[
+            { value: '', label: 'All partitions' },
+            ...(topic === '' ? [] : ofTopic.map((one) => String(one.partition))),
+          ]}
+          disabled={topic === ''}
+          value={partition}
+          onChange={setPartition}
         />
         <NativeSelect
           label="Reset to"

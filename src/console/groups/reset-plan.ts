@@ -22,7 +22,7 @@ export async function planReset(
   const targets = await targetsOf(admin, partitions, kind, argument)
   return partitions.flatMap(({ topic, partition, committed, startOffset, endOffset }, index) => {
     if (startOffset === null || endOffset === null)
-      throw new Error(`Cannot plan the reset: the leader of ${topic}-${partition} does not respond`)
+      throw new Error(`Cannot read the offsets of ${topic}-${partition}: its leader does not respond`)
     const target = targets[index] ?? null
     if (target === null) return []
     const offset = Math.min(Math.max(target, startOffset), endOffset)

@@ -5,12 +5,13 @@ import { Ban, Search } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { Client, LeaseDescription, LockClaim } from '../../browser.ts'
 import { useParameter } from '../route.ts'
-import { READ, useSession } from '../session/session.ts'
+import { READ, TOKEN_USER, useSession } from '../session/session.ts'
 import { Action, ConfirmForm } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
 import type { Column } from '../ui/data-table.tsx'
 import { formatDuration } from '../ui/format.ts'
 import { Empty, Loaded, Page, Panel } from '../ui/states.tsx'
+import { onCluster, onTopic } from '../session/permissions.ts'
 
 interface ClaimRow extends LockClaim {
   readonly name: string
@@ -51,7 +52,7 @@ const LEASE_COLUMNS: readonly Column<LeaseDescription>[] = [
   numberColumn('Keys', ({ keyCount }) => keyCount),
   numberColumn('TTL', ({ ttlMs }) => ttlMs, duration),
   numberColumn('Remaining', ({ remainingMs }) => remainingMs, duration),
-  { title: '', width: '48px', cell: ({ id }) => <Revoke id={id} /> },
+  { title: '', width: '48px', cell: (lease) => <Revoke {...lease} /> },
 ]
 
 export function LocksPage(): ReactNode {
@@ -114,12 +115,19 @@ export function LocksPage(): ReactNode {
   )
 }
 
-function Revoke({ id }: { readonly id: number }): ReactNode {
-  const { client } = useSession()
+function Revoke({ id, user: owner }: LeaseDescription): ReactNode {
+  const { client, user } = useSession()
+  // The page does not know the name in a token or a certificate, so such a user may own any lease.
+  const mayOwn = user === null || user === TOKEN_USER || user === owner
   const run = async (): Promise<string> =>
     (await client.keys().revokeLease(id)) ? `Revoked lease ${id}` : `Lease ${id} had already ended`
   return (
-    <Action label={`Revoke lease ${id}`} icon={Ban} look="icon">
+    <Action
+      needs={[onTopic('WRITE'), ...(mayOwn ? [] : [onCluster('ALTER')])]}
+      label={`Revoke lease ${id}`}
+      icon={Ban}
+      look="icon"
+    >
       <ConfirmForm submit="Revoke" run={run}>
         This deletes the keys of the lease. If it holds a lock, the next waiter gets it before the holder
         hears of that.

@@ -16,6 +16,8 @@ import { formatTime, visible } from '../ui/format.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
 import { DiscardForm, RedriveForm } from './dead-letter-forms.tsx'
+import { useMay } from '../session/permissions.ts'
+import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
 
 const LISTED_MAX = 100
 /** Each listing opens a consumer and reads records. */
@@ -67,6 +69,7 @@ export function DeadLettersPanel({
         .map((letter) => ({ ...letter, ...detached(letter) }))
     },
   })
+  const mayChoose = useMay(discardNeeds(groupId, topic)) && !isReadOnly
   if (topic === '')
     return (
       <Panel title="Dead letters">
@@ -92,10 +95,10 @@ export function DeadLettersPanel({
   const aside =
     chosen.length > 0 ? (
       <Group gap="xs">
-        <Action label={`Discard ${chosen.length} chosen`} icon={Trash2}>
+        <Action needs={discardNeeds(groupId, topic)} label={`Discard ${chosen.length} chosen`} icon={Trash2}>
           <DiscardForm groupId={groupId} only={chosen} />
         </Action>
-        <Action label={`Redrive ${chosen.length} chosen`} icon={Redo2}>
+        <Action needs={redriveNeeds(groupId, topic)} label={`Redrive ${chosen.length} chosen`} icon={Redo2}>
           <RedriveForm groupId={groupId} only={chosen} />
         </Action>
       </Group>
@@ -111,7 +114,7 @@ export function DeadLettersPanel({
           <DataTable
             label="Dead letters"
             rows={letters}
-            columns={isReadOnly ? COLUMNS : [choice, ...COLUMNS]}
+            columns={!mayChoose ? COLUMNS : [choice, ...COLUMNS]}
             keyOf={idOf}
             maxHeight="300px"
             onRowClick={open}

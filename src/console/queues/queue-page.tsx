@@ -18,6 +18,7 @@ import { TimeChart } from '../ui/time-chart.tsx'
 import { DiscardForm, RedriveForm } from './dead-letter-forms.tsx'
 import { findDeadLetterFailures } from '../../health/queue-findings.ts'
 import { DeadLettersPanel } from './dead-letters-panel.tsx'
+import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
 
 interface QueueView {
   readonly queue: QueueDescription
@@ -48,12 +49,18 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
     },
   })
   const queue = query.data?.queue
-  const actions = (queue?.settings.deadLetterTopic ?? '') !== '' && (
+  const deadLetterTopic = queue?.settings.deadLetterTopic ?? ''
+  const actions = deadLetterTopic !== '' && (
     <>
-      <Action label="Discard dead letters" icon={Trash2}>
+      <Action needs={discardNeeds(groupId, deadLetterTopic)} label="Discard dead letters" icon={Trash2}>
         <DiscardForm groupId={groupId} />
       </Action>
-      <Action label="Redrive dead letters" icon={Redo2} look="primary">
+      <Action
+        needs={redriveNeeds(groupId, deadLetterTopic)}
+        label="Redrive dead letters"
+        icon={Redo2}
+        look="primary"
+      >
         <RedriveForm groupId={groupId} />
       </Action>
     </>

@@ -1,12 +1,14 @@
 /** Which records a page keeps, and how much memory they may take. */
 import type { ConsumerOptions, ConsumerRecord } from '../../browser.ts'
-import { toText } from './payload.ts'
+import type { KeyFormat } from './keys.ts'
+import type { Search } from './search.ts'
 
 export interface RecordSelection {
   readonly topic: string
   readonly partitions: readonly number[]
-  /** Empty for all records. */
-  readonly filter: string
+  /** Null for all records. */
+  readonly search: Search | null
+  readonly keyFormat: KeyFormat
   readonly isolation: 'read_uncommitted' | 'read_committed'
 }
 
@@ -20,18 +22,6 @@ export const FETCH_LIMITS = {
   prefetchBytesMax: 8 * 1024 * 1024,
   partitionBytesMax: 512 * 1024,
 } satisfies ConsumerOptions
-
-/** Searches the key, the value and the headers, ignoring case. */
-export function matcherOf(filter: string): (record: ConsumerRecord) => boolean {
-  if (filter === '') return () => true
-  const needle = filter.toLowerCase()
-  const contains = (bytes: Uint8Array | null): boolean =>
-    bytes !== null && toText(bytes).toLowerCase().includes(needle)
-  return ({ key, value, headers }) =>
-    contains(value) ||
-    contains(key) ||
-    headers.some((header) => header.key.toLowerCase().includes(needle) || contains(header.value))
-}
 
 /** How many records from the start of the list are within both bounds. */
 export function countFitting(records: readonly ConsumerRecord[], countMax: number): number {

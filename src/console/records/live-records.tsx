@@ -65,13 +65,14 @@ export function LiveRecords({ selection }: { readonly selection: RecordSelection
   )
   const waiting = (
     <Empty title="Waiting for records">
-      {selection.filter === ''
+      {selection.search === null
         ? 'New records appear here as they are written.'
         : 'No recent record matches. Choose Oldest to search the whole topic.'}
     </Empty>
   )
   return (
     <RecordsTable
+      selection={selection}
       records={error === null ? records : []}
       summary={summary}
       controls={controls}

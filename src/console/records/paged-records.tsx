@@ -1,61 +1,81 @@
-/** Records from an offset or a time, a page at a time. */
-import { Button } from '@mantine/core'
-import { ChevronLeft, ChevronRight, RotateCw } from 'lucide-react'
-import { useEffect, useState } from 'react'
+/** Records from an offset or a time, a page at a time. A search shows its matches and progress while it runs. */
+import { Button, Progress } from '@mantine/core'
+import { ChevronLeft, ChevronRight, RotateCw, X } from 'lucide-react'
+import { useEffect, useRef, useState } from 'react'
 import type { ReactNode } from 'react'
-import type { Assignment } from '../../browser.ts'
+import { setParameters } from '../route.ts'
 import { useSession } from '../session/session.ts'
 import { counted } from '../ui/format.ts'
 import { Empty, Failure, Loading } from '../ui/states.tsx'
 import { Status } from '../ui/text.tsx'
 import type { RecordSelection } from './kept-records.ts'
+import { findKeyPartitions } from './key-partitions.ts'
+import type { KeyPartitions } from './key-partitions.ts'
 import { locate, readPage } from './record-page.ts'
-import type { RecordPage, Start } from './record-page.ts'
+import type { PageProgress, Position, RecordPage, Start } from './record-page.ts'
 import { RecordsTable } from './records-table.tsx'
 
 const PROGRESS_MS = 250
+const NOTHING_READ: PageProgress = { records: [], readCount: 0, share: 0 }
 
 interface Props {
   readonly selection: RecordSelection
   readonly start: Start
+  /** Whether a search for a key may leave out partitions. The selection then has all of the topic's. */
+  readonly mayNarrow: boolean
 }
 
-type State =
-  | { readonly kind: 'reading'; readonly readCount: number }
-  | { readonly kind: 'read'; readonly page: RecordPage }
-  | { readonly kind: 'failed'; readonly error: Error }
+type State = PageProgress &
+  (
+    | { readonly kind: 'reading' | 'cancelled' }
+    | { readonly kind: 'read'; readonly next: RecordPage['next'] }
+    | { readonly kind: 'failed'; readonly error: Error }
+  )
 
 /** The properties must not change; give the component another key instead. */
-export function PagedRecords({ selection, start }: Props): ReactNode {
+export function PagedRecords({ selection, start, mayNarrow }: Props): ReactNode {
   const { client } = useSession()
   /** Where each page after the first starts. */
-  const [trail, setTrail] = useState<readonly (readonly Assignment[])[]>([])
-  const [state, setState] = useState<State>({ kind: 'reading', readCount: 0 })
+  const [trail, setTrail] = useState<readonly (readonly Position[])[]>([])
+  const [state, setState] = useState<State>({ kind: 'reading', ...NOTHING_READ })
   const [unavailableCount, setUnavailableCount] = useState(0)
+  const [narrowed, setNarrowed] = useState<KeyPartitions | null>(null)
+  const cancel = useRef<() => void>(undefined)
+  const { search } = selection
 
   useEffect(() => {
     const stop = new AbortController()
     const { signal } = stop
-    let readCount = 0
-    const report = (): void => setState({ kind: 'reading', readCount })
+    let progress = NOTHING_READ
+    const report = (): void => setState({ kind: 'reading', ...progress })
     const timer = setInterval(report, PROGRESS_MS)
     const finish = (result: State): void => {
       clearInterval(timer)
       if (!signal.aborted) setState(result)
     }
-    const read = async (): Promise<RecordPage> => {
-      let positions = trail.at(-1)
-      if (positions === undefined) {
-        const located = await locate(client, selection, start, signal)
-        setUnavailableCount(located.unavailableCount)
-        positions = located.positions
-      }
-      return readPage(client, selection, positions, { signal, onRead: (count) => (readCount += count) })
+    const locateFirstPage = async (): Promise<readonly Position[]> => {
+      const found =
+        mayNarrow && search?.kind === 'key'
+          ? await findKeyPartitions(client, selection, search.keys, signal)
+          : null
+      setNarrowed(found)
+      const located = await locate(client, { ...selection, ...found }, start, signal)
+      setUnavailableCount(located.unavailableCount)
+      return located.positions
+    }
+    const read = async (): Promise<RecordPage> =>
+      readPage(client, selection, trail.at(-1) ?? (await locateFirstPage()), {
+        signal,
+        onProgress: (next) => (progress = next),
+      })
+    cancel.current = () => {
+      finish({ kind: 'cancelled', ...progress })
+      stop.abort()
     }
     report()
     read().then(
-      (page) => finish({ kind: 'read', page }),
-      (error: unknown) => finish({ kind: 'failed', error: error as Error }),
+      (page) => finish({ kind: 'read', ...progress, ...page }),
+      (error: unknown) => finish({ kind: 'failed', ...NOTHING_READ, error: error as Error }),
     )
     return () => {
       stop.abort()
@@ -63,15 +83,24 @@ export function PagedRecords({ selection, start }: Props): ReactNode {
     }
   }, [trail])
 
-  const { records = [], next = [] } = state.kind === 'read' ? state.page : {}
+  const { kind, readCount, share } = state
+  // Without a search, the first page would reorder itself as each partition arrives.
+  const records = search === null && kind === 'reading' ? [] : state.records
+  const next = kind === 'read' ? state.next : []
+  const percent = Math.floor(100 * share)
   const summary = (
     <>
       <span className="dimmed">
-        Page {trail.length + 1}:{' '}
-        {state.kind === 'reading'
-          ? `searched ${counted(state.readCount, 'record')}…`
-          : counted(records.length, 'record')}
+        Page {trail.length + 1}: {counted(records.length, 'record')}
+        {search !== null && `, searched ${counted(readCount, 'record')}`}
       </span>
+      {kind === 'reading' && search !== null && (
+        <>
+          <Progress aria-label="Search progress" value={percent} w={120} />
+          <span className="dimmed">{percent}%</span>
+        </>
+      )}
+      {kind === 'cancelled' && <Status tone="warn">Cancelled at {percent}%</Status>}
       {unavailableCount > 0 && (
         <Status tone="warn">{counted(unavailableCount, 'partition')} unavailable and left out</Status>
       )}
@@ -80,9 +109,15 @@ export function PagedRecords({ selection, start }: Props): ReactNode {
   const look = { variant: 'default', size: 'xs' }
   const controls = (
     <>
-      <Button {...look} leftSection={<RotateCw size={13} />} onClick={() => setTrail([...trail])}>
-        Reload
-      </Button>
+      {kind === 'reading' ? (
+        <Button {...look} leftSection={<X size={13} />} onClick={() => cancel.current?.()}>
+          Cancel
+        </Button>
+      ) : (
+        <Button {...look} leftSection={<RotateCw size={13} />} onClick={() => setTrail([...trail])}>
+          Reload
+        </Button>
+      )}
       <Button
         {...look}
         leftSection={<ChevronLeft size={13} />}
@@ -101,11 +136,33 @@ export function PagedRecords({ selection, start }: Props): ReactNode {
       </Button>
     </>
   )
-  return <RecordsTable records={records} summary={summary} controls={controls} empty={placeholderOf(state)} />
+  return (
+    <>
+      {narrowed !== null && (
+        <div className="toolbar records-summary">
+          <span className="dimmed">
+            Reading only {narrowed.partitions.length === 1 ? 'partition' : 'partitions'}{' '}
+            {narrowed.partitions.join(', ')}: a sample of the keys is partitioned by {narrowed.partitioner}.
+          </span>
+          <button className="link-button" onClick={() => setParameters({ scope: 'all' })}>
+            Search all partitions
+          </button>
+        </div>
+      )}
+      <RecordsTable
+        selection={selection}
+        records={records}
+        summary={summary}
+        controls={controls}
+        empty={placeholderOf(state)}
+      />
+    </>
+  )
 }
 
 function placeholderOf(state: State): ReactNode {
   if (state.kind === 'reading') return <Loading />
   if (state.kind === 'failed') return <Failure error={state.error} />
+  if (state.kind === 'cancelled') return <Empty title="No records so far">Reload to start again.</Empty>
   return <Empty title="No records">Nothing matches from this position to the end of the topic.</Empty>
 }

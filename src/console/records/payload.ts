@@ -11,7 +11,7 @@ export const ENCODINGS = [
 ]
 
 /** More than a table cell can show. */
-const PREVIEW_BYTES = 240
+export const PREVIEW_BYTES = 240
 const HEX_LINE_BYTES = 16
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -104,6 +104,6 @@ function looksBinary(text: string): boolean {
   return text.includes('\ufffd') || text.includes('\0')
 }
 
-function toHex(bytes: Uint8Array): string {
+export function toHex(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join(' ')
 }

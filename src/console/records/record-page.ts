@@ -5,17 +5,33 @@
  * successive pages show every record once. Timestamps may decrease within a partition, so a record is ordered by the
  * largest timestamp up to it.
  */
-import type { Assignment, Client, ConsumerRecord } from '../../browser.ts'
+import type { Client, ConsumerRecord, TopicPartition } from '../../browser.ts'
 import { READ } from '../session/session.ts'
-import { countFitting, detached, FETCH_LIMITS, matcherOf } from './kept-records.ts'
+import { countFitting, detached, FETCH_LIMITS } from './kept-records.ts'
 import type { RecordSelection } from './kept-records.ts'
+import { batchMatcherOf } from './search.ts'
 
 export type Start = { readonly offset: number } | { readonly timestamp: number }
+
+/** The offsets of a partition that are left to read. */
+export interface Position extends TopicPartition {
+  readonly from: number
+  /** When the first page was read. */
+  readonly endOffset: number
+}
+
+export interface PageProgress {
+  /** The matches so far. An earlier record of another partition may still displace one. */
+  readonly records: readonly ConsumerRecord[]
+  readonly readCount: number
+  /** Of the offsets to read, from 0 to 1. */
+  readonly share: number
+}
 
 export interface RecordPage {
   readonly records: readonly ConsumerRecord[]
   /** Where the next page starts; empty after the last page. */
-  readonly next: readonly Assignment[]
+  readonly next: readonly Position[]
 }
 
 interface Candidate {
@@ -31,15 +47,26 @@ export async function locate(
   { topic, partitions }: RecordSelection,
   start: Start,
   signal: AbortSignal,
-): Promise<{ readonly positions: readonly Assignment[]; readonly unavailableCount: number }> {
+): Promise<{ readonly positions: readonly Position[]; readonly unavailableCount: number }> {
   const ranges = await client.admin().listOffsetRanges(
     partitions.map((partition) => ({ topic, partition })),
     { ...READ, signal },
   )
-  const positions = ranges.flatMap(({ partition, startOffset, endOffset }): Assignment[] => {
-    if (startOffset === null || endOffset === null) return []
-    const offset = Math.max(startOffset, 'offset' in start ? start.offset : 0)
-    return offset >= endOffset ? [] : [{ topic, partition, from: 'offset' in start ? offset : start }]
+  const filled = ranges.flatMap(({ partition, startOffset, endOffset }) =>
+    startOffset === null || endOffset === null || startOffset === endOffset
+      ? []
+      : [{ partition, startOffset, endOffset }],
+  )
+  const offsets =
+    'offset' in start
+      ? filled.map(() => start)
+      : await client.admin().listOffsets(
+          filled.map(({ partition }) => ({ topic, partition, at: start })),
+          { signal },
+        )
+  const positions = filled.flatMap(({ partition, startOffset, endOffset }, index): Position[] => {
+    const from = Math.max(startOffset, offsets[index]!.offset ?? endOffset)
+    return from >= endOffset ? [] : [{ topic, partition, from, endOffset }]
   })
   const unavailableCount = ranges.filter(
     ({ startOffset, endOffset }) => startOffset === null || endOffset === null,
@@ -47,28 +74,38 @@ export async function locate(
   return { positions, unavailableCount }
 }
 
-/** @param onRead - Receives the size of each batch. */
+/** @param onProgress - Called after each batch. */
 export async function readPage(
   client: Client,
-  { topic, filter, isolation }: RecordSelection,
-  positions: readonly Assignment[],
-  { signal, onRead }: { readonly signal: AbortSignal; readonly onRead: (count: number) => void },
+  { topic, search, isolation }: RecordSelection,
+  positions: readonly Position[],
+  {
+    signal,
+    onProgress,
+  }: { readonly signal: AbortSignal; readonly onProgress: (progress: PageProgress) => void },
 ): Promise<RecordPage> {
   if (positions.length === 0) return { records: [], next: [] }
-  const matches = matcherOf(filter)
   const ranks = new Map<number, number>()
   const nextOffsets = new Map<number, number>()
   const postpone = ({ partition, offset }: ConsumerRecord): unknown =>
     nextOffsets.set(partition, Math.min(offset, nextOffsets.get(partition) ?? offset))
+  const starts = new Map(positions.map((position) => [position.partition, position]))
+  const reached = new Map(positions.map(({ partition, from }) => [partition, from]))
+  const offsetCount = positions.reduce((sum, { from, endOffset }) => sum + Math.max(0, endOffset - from), 0)
+  let passedCount = 0
+  let readCount = 0
   let kept: Candidate[] = []
   /** The first record that did not fit. Nothing behind it can be on this page. */
   let cutoff: Candidate | undefined
 
   const consumer = client.consumer({ ...FETCH_LIMITS, isolation, untilEnd: true, onOutOfRange: 'beginning' })
   try {
-    consumer.assign(positions)
-    for await (const { partition, records } of consumer.batches({ signal })) {
-      onRead(records.length)
+    consumer.assign(positions.map(({ partition, from }) => ({ topic, partition, from })))
+    for await (const { partition, records, nextOffset } of consumer.batches({ signal })) {
+      readCount += records.length
+      passedCount += nextOffset - reached.get(partition)!
+      reached.set(partition, nextOffset)
+      const matches = await batchMatcherOf(client, search, records, signal)
       const found: Candidate[] = []
       for (const record of records) {
         const candidate = { record, rank: Math.max(record.timestamp, ranks.get(partition) ?? -1) }
@@ -80,7 +117,6 @@ export async function readPage(
         }
         if (matches(record)) found.push({ ...candidate, record: detached(record) })
       }
-      if (found.length === 0) continue
       kept = [...kept, ...found].sort(compare)
       const excess = kept.splice(
         countFitting(
@@ -90,13 +126,18 @@ export async function readPage(
       )
       for (const { record } of excess) postpone(record)
       cutoff = excess[0] ?? cutoff
+      onProgress({
+        records: kept.map(({ record }) => record),
+        readCount,
+        share: Math.min(1, passedCount / Math.max(1, offsetCount)),
+      })
     }
   } finally {
     await consumer.close()
   }
   return {
     records: kept.map(({ record }) => record),
-    next: [...nextOffsets].map(([partition, from]) => ({ topic, partition, from })),
+    next: [...nextOffsets].map(([partition, from]) => ({ ...starts.get(partition)!, from })),
   }
 }
 

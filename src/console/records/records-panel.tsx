@@ -1,10 +1,9 @@
 /** Browses a topic's records. Everything that selects them is in the page's address. */
-import { Checkbox, SegmentedControl, TextInput } from '@mantine/core'
+import { Checkbox, Group, SegmentedControl, TextInput } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
 import type { ReactNode } from 'react'
 import type { TopicDescription } from '../../browser.ts'
 import { setParameters, useParameter, useRoute } from '../route.ts'
-import { FilterInput } from '../ui/filter-input.tsx'
 import { parseInteger, parseTime, timeFieldOf } from '../ui/input.ts'
 import { Empty } from '../ui/states.tsx'
 import type { RecordSelection } from './kept-records.ts'
@@ -12,6 +11,9 @@ import { LiveRecords } from './live-records.tsx'
 import { PagedRecords } from './paged-records.tsx'
 import { PartitionInput } from './partition-input.tsx'
 import type { Start } from './record-page.ts'
+import { KEY_FORMATS } from './keys.ts'
+import { SearchInputs } from './search-inputs.tsx'
+import { searchOf } from './search.ts'
 
 const MODES = [
   { value: 'live', label: 'Live' },
@@ -84,12 +86,14 @@ function Toolbar({ topic }: Props): ReactNode {
         value={partition}
         onChange={setPartition}
       />
-      <FilterInput label="Filter keys, values, headers" />
       <Checkbox
         label="Committed only"
         checked={isolation !== ''}
         onChange={(event) => setIsolation(event.target.checked ? 'read_committed' : '')}
       />
+      <Group gap="sm" w="100%">
+        <SearchInputs />
+      </Group>
     </div>
   )
 }
@@ -106,7 +110,11 @@ function Records({ topic, query }: Props & { readonly query: URLSearchParams }):
   return start === null ? (
     <LiveRecords selection={selection} />
   ) : (
-    <PagedRecords selection={selection} start={start} />
+    <PagedRecords
+      selection={selection}
+      start={start}
+      mayNarrow={selection.partitions.length > 1 && !query.has('scope')}
+    />
   )
 }
 
@@ -117,10 +125,12 @@ function selectionOf({ name, partitions }: TopicDescription, query: URLSearchPar
     .filter((one) => chosen === null || String(one) === chosen)
   if (numbers.length === 0)
     throw new Error(`Cannot read partition ${chosen ?? ''}: the topic has no such partition`)
+  const keyFormat = KEY_FORMATS.find(({ value }) => value === query.get('keys'))?.value ?? 'auto'
   return {
     topic: name,
     partitions: numbers,
-    filter: query.get('q') ?? '',
+    search: searchOf(query.get('by') ?? '', query.get('name') ?? '', query.get('q') ?? '', keyFormat),
+    keyFormat,
     isolation: query.has('isolation') ? 'read_committed' : 'read_uncommitted',
   }
 }

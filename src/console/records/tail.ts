@@ -4,8 +4,9 @@
  */
 import type { Client, ConsumerRecord } from '../../browser.ts'
 import { READ } from '../session/session.ts'
-import { countFitting, detached, FETCH_LIMITS, matcherOf } from './kept-records.ts'
+import { countFitting, detached, FETCH_LIMITS } from './kept-records.ts'
 import type { RecordSelection } from './kept-records.ts'
+import { batchMatcherOf } from './search.ts'
 
 export interface TailView {
   /** The newest first. */
@@ -48,15 +49,15 @@ export class Tail {
 
   /** Reads until the signal aborts it, or the client fails. */
   async run(signal: AbortSignal): Promise<void> {
-    const { topic, partitions, filter, isolation } = this.#selection
+    const { topic, partitions, search, isolation } = this.#selection
     if (!this.#hasStarted) await this.#findBacklog(signal)
-    const matches = matcherOf(filter)
     const consumer = this.#client.consumer({ ...FETCH_LIMITS, isolation, onOutOfRange: 'beginning' })
     try {
       consumer.assign(
         partitions.map((partition) => ({ topic, partition, from: this.#positions.get(partition) ?? 'end' })),
       )
       for await (const { partition, records, nextOffset, highWatermark } of consumer.batches({ signal })) {
+        const matches = await batchMatcherOf(this.#client, search, records, signal)
         for (const record of records) {
           this.#unmergedBytes += record.value?.length ?? 0
           if (matches(record)) this.#collected.push(record)
@@ -66,7 +67,7 @@ export class Tail {
         if (this.#unmergedCount > READS_PER_MERGE || this.#unmergedBytes > BYTES_PER_MERGE) this.#merge()
         // Committed records may end long before the high watermark.
         const skips =
-          filter === '' && isolation === 'read_uncommitted' && highWatermark - nextOffset > LAG_MAX
+          search === null && isolation === 'read_uncommitted' && highWatermark - nextOffset > LAG_MAX
         const position = skips ? highWatermark - TAIL_RECORDS_MAX : nextOffset
         if (skips) consumer.seek({ topic, partition }, position)
         this.#skippedCount += position - nextOffset

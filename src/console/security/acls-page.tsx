@@ -11,6 +11,7 @@ import type { Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
 import { AclForm } from './acl-form.tsx'
+import { onCluster } from '../session/permissions.ts'
 
 type Acl = Required<AclBinding>
 
@@ -40,7 +41,7 @@ export function AclsPage(): ReactNode {
   const actions = query.data && (
     <>
       <FilterInput label="Filter principals or resources" />
-      <Action label="Create ACL" icon={Plus} look="primary">
+      <Action needs={[onCluster('ALTER')]} label="Create ACL" icon={Plus} look="primary">
         <AclForm />
       </Action>
     </>
@@ -76,7 +77,7 @@ function DeleteAcl({ acl }: { readonly acl: Acl }): ReactNode {
     return deleted.length > 0 ? 'Deleted the ACL' : 'The ACL was already deleted'
   }
   return (
-    <Action label="Delete ACL" icon={Trash2} look="icon">
+    <Action needs={[onCluster('ALTER')]} label="Delete ACL" icon={Trash2} look="icon">
       <ConfirmForm
         submit="Delete"
         run={run}

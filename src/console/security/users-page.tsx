@@ -12,6 +12,7 @@ import { DataTable, nameColumn } from '../ui/data-table.tsx'
 import type { Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
+import { onCluster } from '../session/permissions.ts'
 
 const COLUMNS: readonly Column<UserDescription>[] = [
   nameColumn('User', ({ name }) => name),
@@ -36,7 +37,7 @@ export function UsersPage(): ReactNode {
   const actions = (
     <>
       <FilterInput label="Filter users" />
-      <Action label="Create user" icon={Plus} look="primary">
+      <Action needs={[onCluster('ALTER')]} label="Create user" icon={Plus} look="primary">
         <PasswordForm />
       </Action>
     </>
@@ -72,10 +73,15 @@ function UserActions({ name }: { readonly name: string }): ReactNode {
   }
   return (
     <>
-      <Action label={`Change the password of ${name}`} icon={KeyRound} look="icon">
+      <Action
+        needs={[onCluster('ALTER')]}
+        label={`Change the password of ${name}`}
+        icon={KeyRound}
+        look="icon"
+      >
         <PasswordForm existing={name} />
       </Action>
-      <Action label={`Delete user ${name}`} icon={Trash2} look="icon">
+      <Action needs={[onCluster('ALTER')]} label={`Delete user ${name}`} icon={Trash2} look="icon">
         <ConfirmForm submit="Delete" run={remove}>
           The user can no longer sign in. Its ACLs and open connections remain.
         </ConfirmForm>

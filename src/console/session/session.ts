@@ -1,9 +1,10 @@
-/** One user's connection and everything cached from it. Credentials stay in memory, and signing out discards all of it. */
+/** One user's connection and everything cached from it. Signing out discards all of it. */
 import { QueryClient } from '@tanstack/react-query'
 import { createContext, useContext } from 'react'
 import { Client } from '../../browser.ts'
 import type { Admin, SaslOptions } from '../../browser.ts'
 import { isDenied } from '../errors.ts'
+import { routedSocket } from './routed-socket.ts'
 import type { Settings } from './settings.ts'
 
 export interface Session {
@@ -17,6 +18,7 @@ export interface Session {
 
 /** Reads give up early: the next poll repeats them, and a dead broker must not freeze the page. */
 export const READ = { timeoutMs: 4000 } as const
+export const TOKEN_USER = 'Token holder'
 const POLL_MS = 2000
 /** Brokers write each denial to their audit log. */
 export const DENIED_POLL_MS = 60_000
@@ -30,11 +32,11 @@ export function useSession(): Session {
 
 export function openSession(settings: Settings, sasl?: SaslOptions): Session {
   const scheme = location.protocol === 'https:' ? 'wss' : 'ws'
-  const client = new Client({
-    bootstrap: `${scheme}://${location.host}${settings.webSocketPath}`,
-    clientId: 'millrace-console',
-    sasl,
-  })
+  const bootstrap = `${scheme}://${location.host}${settings.webSocketPath}`
+  const client = new Client(
+    { bootstrap, clientId: 'millrace-console', sasl },
+    { WebSocket: routedSocket(bootstrap, settings.isAdvertised) },
+  )
   const queries = new QueryClient({
     defaultOptions: {
       // The browser's offline flag says nothing about a broker on this machine.
@@ -47,7 +49,7 @@ export function openSession(settings: Settings, sasl?: SaslOptions): Session {
       mutations: { networkMode: 'always', gcTime: 0 },
     },
   })
-  const user = sasl === undefined ? null : sasl.mechanism === 'OAUTHBEARER' ? 'Token holder' : sasl.username
+  const user = sasl === undefined ? null : sasl.mechanism === 'OAUTHBEARER' ? TOKEN_USER : sasl.username
   return { client, admin: client.admin(), queries, isReadOnly: settings.isReadOnly, user }
 }
 

@@ -6,6 +6,8 @@ export type Mechanism = SaslOptions['mechanism']
 export interface Settings {
   readonly isReadOnly: boolean
   readonly webSocketPath: string
+  /** Whether the page was loaded from an address that a broker advertises. */
+  readonly isAdvertised: boolean
   /** Empty if the listener needs no sign-in. */
   readonly mechanisms: readonly Mechanism[]
 }

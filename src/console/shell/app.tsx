@@ -2,18 +2,27 @@
 import { QueryClientProvider } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { ReactNode } from 'react'
+import type { SaslOptions } from '../../browser.ts'
+import { forgetSignIn } from '../session/saved-sign-in.ts'
 import { closeSession, openSession, SessionContext } from '../session/session.ts'
 import type { Settings } from '../session/settings.ts'
 import { SignIn } from './sign-in.tsx'
 import { Notices } from '../ui/notices.tsx'
 import { Shell } from './shell.tsx'
 
-export function App({ settings }: { readonly settings: Settings }): ReactNode {
+interface Props {
+  readonly settings: Settings
+  /** The credentials from before a reload. */
+  readonly saved: SaslOptions | null
+}
+
+export function App({ settings, saved }: Props): ReactNode {
   const [session, setSession] = useState(() =>
-    settings.mechanisms.length === 0 ? openSession(settings) : null,
+    settings.mechanisms.length === 0 ? openSession(settings) : saved && openSession(settings, saved),
   )
   if (session === null) return <SignIn settings={settings} onSignedIn={setSession} />
   const signOut = (): void => {
+    void forgetSignIn()
     setSession(null)
     document.title = 'Millrace'
     void closeSession(session)

@@ -8,11 +8,14 @@ import {
   Layers,
   ListChecks,
   LockKeyhole,
+  Scale,
   ShieldCheck,
+  SlidersHorizontal,
   Users,
 } from 'lucide-react'
 import type { LucideIcon } from 'lucide-react'
 import type { ReactNode } from 'react'
+import { BalancerPage } from '../balancer/balancer-page.tsx'
 import { BrokerPage } from '../cluster/broker-page.tsx'
 import { OverviewPage } from '../cluster/overview-page.tsx'
 import { ReplicationPage } from '../cluster/replication-page.tsx'
@@ -24,6 +27,7 @@ import { QueuesPage } from '../queues/queues-page.tsx'
 import { SchemasPage } from '../schemas/schemas-page.tsx'
 import { SubjectPage } from '../schemas/subject-page.tsx'
 import { AclsPage } from '../security/acls-page.tsx'
+import { QuotasPage } from '../security/quotas-page.tsx'
 import { UsersPage } from '../security/users-page.tsx'
 import { TopicPage } from '../topics/topic-page.tsx'
 import { TopicsPage } from '../topics/topics-page.tsx'
@@ -43,6 +47,7 @@ export interface Section {
 export const SECTIONS: readonly Section[] = [
   { path: '', label: 'Overview', icon: Gauge, key: 'o', page: () => <OverviewPage /> },
   { path: 'replication', label: 'Replication', icon: Grid3x3, key: 'r', page: () => <ReplicationPage /> },
+  { path: 'balancer', label: 'Balancer', icon: Scale, key: 'b', page: () => <BalancerPage /> },
   {
     path: 'topics',
     label: 'Topics',
@@ -81,6 +86,7 @@ export const SECTIONS: readonly Section[] = [
   { path: 'locks', label: 'Locks', icon: LockKeyhole, key: 'l', page: () => <LocksPage /> },
   { path: 'users', label: 'Users', icon: KeyRound, key: 'u', page: () => <UsersPage /> },
   { path: 'acls', label: 'ACLs', icon: ShieldCheck, key: 'a', page: () => <AclsPage /> },
+  { path: 'quotas', label: 'Quotas', icon: SlidersHorizontal, key: 'c', page: () => <QuotasPage /> },
 ]
 
 export function pageOf([first, name = '', tab = '']: readonly string[]): ReactNode {

@@ -98,9 +98,9 @@ function ConnectionAlert({ onSignOut }: Props): ReactNode {
     )
   return (
     <Alert color="yellow" icon={<Loader size={16} color="yellow" />} title="Cannot reach the cluster">
-      The console keeps trying; what it shows may be out of date. If the brokers are running, this browser
-      must be able to reach their advertised addresses, and their websocket.origins and websocket.hosts must
-      admit {location.origin}.
+      The console keeps trying; what it shows may be out of date. Check that the broker at {location.host} is
+      running, and that a port forward or proxy in front of it passes WebSockets on. Under a name that no
+      broker advertises, websocket.hosts must list {location.hostname}.
     </Alert>
   )
 }

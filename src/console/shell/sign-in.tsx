@@ -5,6 +5,7 @@ import type { ReactNode } from 'react'
 import type { SaslOptions } from '../../browser.ts'
 import { Logo } from './logo.tsx'
 import { ErrorAlert } from '../ui/states.tsx'
+import { saveSignIn } from '../session/saved-sign-in.ts'
 import { closeSession, openSession } from '../session/session.ts'
 import type { Session } from '../session/session.ts'
 import type { Mechanism, Settings } from '../session/settings.ts'
@@ -42,6 +43,7 @@ export function SignIn({ settings, onSignedIn }: Props): ReactNode {
         throw new Error('Cannot use SCRAM: browsers allow it only over HTTPS or on localhost')
       session = openSession(settings, sasl)
       await session.client.connect()
+      await saveSignIn(sasl)
       onSignedIn(session)
     } catch (thrown) {
       setError(thrown as Error)

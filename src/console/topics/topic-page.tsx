@@ -1,6 +1,6 @@
-/** One topic: its records, partitions and settings. */
+/** One topic: its records, partitions, consumers and settings. */
 import { useQuery } from '@tanstack/react-query'
-import { Plus, Send, Trash2 } from 'lucide-react'
+import { Plus, Scissors, Send, Trash2 } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { TopicDescription } from '../../browser.ts'
 import { PartitionsTable } from '../cluster/partitions-table.tsx'
@@ -19,8 +19,13 @@ import { Stat } from '../ui/text.tsx'
 import { ConfigPanel } from '../ui/config-panel.tsx'
 import { AddPartitionsForm, DeleteTopicForm } from './topic-forms.tsx'
 import { TopicStatus } from './topic-status.tsx'
+import { onCluster, onTopic, useMay } from '../session/permissions.ts'
+import { ReassignmentsPanel } from '../balancer/reassignments-panel.tsx'
+import { ConsumersPanel } from './consumers-panel.tsx'
+import { RemoteStats, useRemote } from './remote-stats.tsx'
+import { TrimForm } from './trim-form.tsx'
 
-const TABS = { records: 'Records', partitions: 'Partitions', settings: 'Settings' }
+const TABS = { records: 'Records', partitions: 'Partitions', consumers: 'Consumers', settings: 'Settings' }
 
 /** The responding broker may not know a topic that was created a moment ago. */
 const MISSING_RETRIES = 2
@@ -37,13 +42,16 @@ export function TopicPage({ name, tab }: { readonly name: string; readonly tab: 
   const topic = isMissing(query.error) ? undefined : query.data
   const actions = topic?.isInternal === false && (
     <>
-      <Action label="Delete topic" icon={Trash2}>
+      <Action needs={[[onTopic('DELETE', name), onCluster('DELETE')]]} label="Delete topic" icon={Trash2}>
         <DeleteTopicForm topic={topic} />
       </Action>
-      <Action label="Add partitions" icon={Plus}>
+      <Action label="Trim records" icon={Scissors} isWide needs={[onTopic('DELETE', name)]}>
+        <TrimForm topic={topic} />
+      </Action>
+      <Action needs={[onTopic('ALTER', name)]} label="Add partitions" icon={Plus}>
         <AddPartitionsForm topic={topic} />
       </Action>
-      <Action label="Produce record" icon={Send} look="primary" isWide>
+      <Action needs={[onTopic('WRITE', name)]} label="Produce record" icon={Send} look="primary" isWide>
         <ProduceForm topic={topic} />
       </Action>
     </>
@@ -67,12 +75,17 @@ export function TopicPage({ name, tab }: { readonly name: string; readonly tab: 
 function Topic({ topic, tab }: { readonly topic: TopicDescription; readonly tab: string }): ReactNode {
   const usage = useUsage(topic.name, [topic]).data
   const partitions = usage?.topics.get(topic.name) ?? []
+  const remote = useRemote(topic.name)
+  const mayDescribeCluster = useMay([onCluster('DESCRIBE')])
   return (
     <>
       <div className="stats">
         <Stat label="Records">{formatCount(sumOf(partitions.map(recordCountOf)))}</Stat>
-        <Stat label="Records per second">{formatCount(usage?.recordRates.at(-1)?.value ?? null)}</Stat>
-        <Stat label="Size">{formatBytes(sumOf(partitions.map(({ sizeBytes }) => sizeBytes)))}</Stat>
+        <Stat label="Records/s">{formatCount(usage?.recordRates.at(-1)?.value ?? null)}</Stat>
+        <Stat label={remote.length > 0 ? 'Local size' : 'Size'}>
+          {formatBytes(sumOf(partitions.map(({ sizeBytes }) => sizeBytes)))}
+        </Stat>
+        <RemoteStats remote={remote} partitionCount={topic.partitions.length} />
         <Stat label="Partitions">{formatCount(topic.partitions.length)}</Stat>
         <Stat label="Replication factor">{topic.partitions[0]?.replicas.length}</Stat>
       </div>
@@ -88,11 +101,13 @@ function Topic({ topic, tab }: { readonly topic: TopicDescription; readonly tab:
         ))}
       </nav>
       {tab === 'records' && <RecordsPanel topic={topic} />}
+      {tab === 'partitions' && mayDescribeCluster && <ReassignmentsPanel topic={topic.name} />}
       {tab === 'partitions' && (
         <div className="panel">
           <PartitionsTable rows={partitionRows([topic], usage)} />
         </div>
       )}
+      {tab === 'consumers' && <ConsumersPanel topic={topic.name} />}
       {tab === 'settings' && <ConfigPanel resource={{ type: 'topic', name: topic.name }} />}
     </>
   )

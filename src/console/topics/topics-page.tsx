@@ -16,6 +16,7 @@ import { Empty, Loaded, Page } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
 import { CreateTopicForm } from './topic-forms.tsx'
 import { TopicStatus } from './topic-status.tsx'
+import { onCluster, onTopic } from '../session/permissions.ts'
 
 export function TopicsPage(): ReactNode {
   const topics = useTopics()
@@ -31,7 +32,12 @@ export function TopicsPage(): ReactNode {
         onChange={(event) => setInternal(event.target.checked ? 'yes' : '')}
       />
       <FilterInput label="Filter topics" />
-      <Action label="Create topic" icon={Plus} look="primary">
+      <Action
+        needs={[[onCluster('CREATE'), onTopic('CREATE')]]}
+        label="Create topic"
+        icon={Plus}
+        look="primary"
+      >
         <CreateTopicForm />
       </Action>
     </>

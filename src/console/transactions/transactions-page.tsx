@@ -1,19 +1,18 @@
 /** Transactional IDs and their open transactions. */
 import { Switch } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
-import { Ban } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { Admin, TransactionDescription } from '../../browser.ts'
 import { describeEach } from '../session/describe-each.ts'
 import { READ, useSession } from '../session/session.ts'
 import { useParameter } from '../route.ts'
-import { Action, ConfirmForm } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
 import type { Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { formatDuration, formatTime } from '../ui/format.ts'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
 import { StateBadge } from '../ui/text.tsx'
+import { AbortAction } from './abort-action.tsx'
 
 const COLUMNS: readonly Column<TransactionDescription>[] = [
   nameColumn('Transactional ID', ({ transactionalId }) => transactionalId),
@@ -42,7 +41,8 @@ const COLUMNS: readonly Column<TransactionDescription>[] = [
   {
     title: '',
     width: '48px',
-    cell: ({ state, transactionalId }) => state === 'Ongoing' && <Abort transactionalId={transactionalId} />,
+    cell: ({ state, transactionalId }) =>
+      state === 'Ongoing' && <AbortAction transactionalId={transactionalId} />,
   },
 ]
 
@@ -85,21 +85,6 @@ export function TransactionsPage(): ReactNode {
         </Loaded>
       </div>
     </Page>
-  )
-}
-
-function Abort({ transactionalId }: { readonly transactionalId: string }): ReactNode {
-  const { admin } = useSession()
-  const run = async (): Promise<string> => {
-    await admin.fenceProducers([transactionalId])
-    return `Fenced ${transactionalId} and aborted its open transaction`
-  }
-  return (
-    <Action label={`Abort ${transactionalId}`} icon={Ban} look="icon">
-      <ConfirmForm submit="Abort" run={run}>
-        This aborts the open transaction and fences its producer, which must be restarted.
-      </ConfirmForm>
-    </Action>
   )
 }
 

@@ -1,12 +1,14 @@
 /**
- * Every change that the console makes is an `Action`: a button that opens an `ActionForm`. A read-only console renders no
- * action, so this is the one place that applies the setting.
+ * Every change that the console makes is an `Action`: a button that opens an `ActionForm`. This is the one place that
+ * hides it from a read-only console, and from a user without the permissions.
  */
 import { ActionIcon, Button, Group, Modal, Stack, Text, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import type { LucideIcon } from 'lucide-react'
 import { createContext, useContext, useState } from 'react'
 import type { ReactNode } from 'react'
+import { useMay } from '../session/permissions.ts'
+import type { Need } from '../session/permissions.ts'
 import { useSession } from '../session/session.ts'
 import { NoticeContext } from './notices.tsx'
 import { visible } from './format.ts'
@@ -18,6 +20,8 @@ interface ActionProps {
   /** `icon` is for table rows. */
   readonly look?: 'primary' | 'default' | 'icon'
   readonly isWide?: boolean
+  /** The permissions without which the brokers would deny it. */
+  readonly needs: readonly Need[]
   /** Mounted while the dialog is open, so each use starts with empty fields. */
   readonly children: ReactNode
 }
@@ -29,10 +33,12 @@ export function Action({
   icon: Icon,
   look = 'default',
   isWide = false,
+  needs,
   children,
 }: ActionProps): ReactNode {
   const [isOpen, setOpen] = useState(false)
-  if (useSession().isReadOnly) return null
+  const isPermitted = useMay(needs)
+  if (useSession().isReadOnly || !isPermitted) return null
   const title = visible(label)
   const open = (): void => setOpen(true)
   const close = (): void => setOpen(false)

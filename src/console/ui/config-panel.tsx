@@ -13,6 +13,7 @@ import { FilterInput, useFilter } from './filter-input.tsx'
 import { formatBytes, formatDuration } from './format.ts'
 import { Empty, Loaded } from './states.tsx'
 import { Name } from './text.tsx'
+import { onCluster, onTopic } from '../session/permissions.ts'
 
 const SOURCES: Readonly<Record<ConfigSource, string>> = {
   topic: 'Topic',
@@ -39,6 +40,8 @@ export function ConfigPanel({ resource }: Props): ReactNode {
       return described!.configs.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1))
     },
   })
+  const need =
+    resource.type === 'topic' ? onTopic('ALTER_CONFIGS', resource.name) : onCluster('ALTER_CONFIGS')
   const columns: Column<ConfigEntry>[] = [
     nameColumn('Setting', ({ name }) => name),
     { title: 'Value', width: 'minmax(200px, 2fr)', cell: (entry) => <Value entry={entry} /> },
@@ -53,7 +56,7 @@ export function ConfigPanel({ resource }: Props): ReactNode {
       width: '48px',
       cell: (entry) =>
         !entry.isReadOnly && (
-          <Action label={`Edit ${entry.name}`} icon={Pencil} look="icon">
+          <Action needs={[need]} label={`Edit ${entry.name}`} icon={Pencil} look="icon">
             <EditForm resource={resource} entry={entry} />
           </Action>
         ),

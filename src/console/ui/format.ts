@@ -35,6 +35,11 @@ export function formatDuration(ms: number): string {
   return ms < 172_800_000 ? `${Math.round(ms / 3_600_000)} h` : `${Math.round(ms / 86_400_000)} days`
 }
 
+/** The time since then, by the browser's clock. */
+export function formatAge(timestamp: number | null): string {
+  return timestamp === null || timestamp < 0 ? UNKNOWN : formatDuration(Math.max(0, Date.now() - timestamp))
+}
+
 /** In the browser's time zone, as `2030-01-31 23:59:59.999`. */
 export function formatTime(timestamp: number | null): string {
   if (timestamp === null || timestamp < 0) return UNKNOWN

@@ -8,6 +8,10 @@ export function parseInteger(name: string, text: string, min = 0): number {
   throw new Error(`Cannot use "${text}" as ${name}: expected a whole number${range}`)
 }
 
+export function parseBrokerIds(text: string): number[] {
+  return (text.match(/[^\s,]+/g) ?? []).map((id) => parseInteger('a broker ID', id))
+}
+
 /** Without a zone, the time is the browser's. */
 export function parseTime(text: string): number {
   const timestamp = Date.parse(text)

@@ -4,6 +4,7 @@
  * v1 duration filter (KIP-994) · v2 pattern (KIP-1152)
  */
 import { array, int16, int32, int64, message, string, struct } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 
 export const ListTransactionsRequest = message(
   'ListTransactionsRequest',
@@ -13,6 +14,8 @@ export const ListTransactionsRequest = message(
     producerIdFilters: array(int64()),
     durationFilter: int64({ versions: '1+', fallback: -1 }), // ms
     transactionalIdPattern: string({ versions: '2+', nullable: '2+', fallback: null }),
+    // Ours: whose transactions, where an address does not say it; -1: those of the broker that gets the request.
+    brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
   },
 )
 

@@ -1,6 +1,6 @@
 /** Which origins count as the console's own. */
 import { expect, it } from 'vitest'
-import { isConsoleOrigin } from '../../../src/broker/network/console-origin.ts'
+import { isAdvertisedHost, isConsoleOrigin } from '../../../src/broker/network/console-origin.ts'
 
 it.each([
   ['https://b.example:9092', true],
@@ -15,4 +15,18 @@ it.each([
     { host: 'c.example', port: 443 },
   ]
   expect(isConsoleOrigin(origin, { usesTls: true, host: 'a.example:9092', advertised })).toBe(expected)
+})
+
+it.each([
+  ['localhost:9092', true],
+  ['C.example', true],
+  ['localhost:19092', false],
+  ['d.example:9092', false],
+  ['', false],
+])('the host %j is advertised: %s', (host, expected) => {
+  const advertised = [
+    { host: '127.0.0.1', port: 9092 },
+    { host: 'c.example', port: 443 },
+  ]
+  expect(isAdvertisedHost(host, advertised)).toBe(expected)
 })

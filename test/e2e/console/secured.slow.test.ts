@@ -16,6 +16,7 @@ import {
   openAction,
   program,
   rows,
+  screenshot,
   stat,
   STEADY_SETTINGS,
   submit,
@@ -36,6 +37,8 @@ skipUnless(program)('the console on a secured cluster', () => {
     await page.getByLabel('Password', { exact: true }).fill(password)
     await button(page, 'Sign in').click()
   }
+
+  const actions = (page) => page.locator('.page-header button').allTextContents()
 
   /** Each broker applies a change of users or ACLs a moment after the controller has confirmed it. */
   async function untilApplied() {
@@ -107,25 +110,25 @@ skipUnless(program)('the console on a secured cluster', () => {
       [`User:${name}`, 'ALLOW', 'READ', 'TOPIC', 'public', 'LITERAL', '*', ''],
     ])
     await go(page, 'topics')
+    await page.reload()
     await page.getByRole('link', { name: 'secret' }).waitFor()
+    await button(page, 'Create topic').waitFor()
     expect(
       await page.evaluate(() => JSON.stringify([localStorage, sessionStorage, document.cookie])),
     ).not.toContain(security.password)
 
     await untilApplied()
     await button(page, 'Sign out').click()
+    await page.reload()
     await signIn(page, name, 'her password')
     await page.getByRole('link', { name: 'public' }).waitFor()
     expect((await rows(page, 'Topics')).map(([topic]) => topic)).toEqual(['public'])
     await page.getByRole('link', { name: 'public' }).click()
     await eventually(async () => (await rows(page, 'Records')).length).toBe(3)
-    const remove = await openAction(page, 'Delete topic')
-    await remove.getByRole('textbox').fill('public')
-    await button(remove, 'Delete').click()
-    await remove.getByText('TOPIC_AUTHORIZATION_FAILED').waitFor()
-    for (const path of ['topics/secret', 'users', 'acls', '']) {
+    for (const path of ['topics/secret', 'users', 'acls', 'quotas', 'balancer', '']) {
       await go(page, path)
       await page.getByText('Not permitted').waitFor()
+      expect(await actions(page)).toEqual([])
     }
     await eventually(() => stat(page, 'Health')).toBe('Healthy')
 
@@ -139,6 +142,54 @@ skipUnless(program)('the console on a secured cluster', () => {
     await eventually(async () => (await client.admin().listUsers()).map((one) => one.name)).not.toContain(
       name,
     )
+  })
+
+  it('offers only the actions that ACLs and a token allow', async () => {
+    const admin = client.admin()
+    await admin.setUser('bob', { password: 'his password' })
+    const allow = (operation, resourceType, resourceName, patternType = 'LITERAL') => ({
+      principal: 'User:bob',
+      permission: 'ALLOW',
+      operation,
+      resourceType,
+      resourceName,
+      patternType,
+    })
+    await admin.createAcls([
+      allow('READ', 'TOPIC', 'public'),
+      allow('WRITE', 'TOPIC', 'public'),
+      allow('CREATE', 'TOPIC', 'bob.', 'PREFIXED'),
+      allow('DELETE', 'GROUP', 'readers'),
+    ])
+    await admin.alterGroupOffsets('readers', [{ topic: 'public', partition: 0, offset: 0 }])
+    await untilApplied()
+    const page = await open('topics')
+    await signIn(page, 'bob', 'his password')
+    await eventually(() => actions(page)).toEqual(['Create topic'])
+    await go(page, 'topics/public/partitions')
+    await eventually(async () => (await rows(page, 'Partitions')).length).toBe(3)
+    await eventually(() => actions(page)).toEqual(['Produce record'])
+    expect(await page.getByRole('button', { name: /^Move/ }).count()).toBe(0)
+    await screenshot(page, 'limited')
+    await go(page, 'groups/readers')
+    await eventually(() => stat(page, 'Lag in time')).toMatch(/\d/)
+    await eventually(() => actions(page)).toEqual(['Delete group'])
+    expect(await button(page, 'Reset public-0').count()).toBe(0)
+
+    await button(page, 'Sign out').click()
+    await go(page, 'topics/public')
+    await page.getByLabel('Method').selectOption('OAUTHBEARER')
+    const scope = { user: security.username, topics: ['pub*'], operations: ['READ', 'DELETE'] }
+    await page
+      .getByLabel('Token', { exact: true })
+      .fill(await createToken({ secret: security.tokenSecret, ...scope }))
+    await button(page, 'Sign in').click()
+    await eventually(() => actions(page)).toEqual(['Delete topic', 'Trim records'])
+
+    // A saved sign-in expires.
+    await page.clock.setFixedTime(Date.now() + 13 * 3_600_000)
+    await page.reload()
+    await button(page, 'Sign in').waitFor()
   })
 
   it('signs in with a token, and offers no change when it is read-only', async () => {

@@ -84,6 +84,12 @@ export async function submit(dialog, name) {
   await dialog.waitFor({ state: 'detached' })
 }
 
+/** Saves a picture of the page for review if CONSOLE_SCREENSHOTS names a directory. */
+export async function screenshot(page, name) {
+  const directory = process.env.CONSOLE_SCREENSHOTS
+  if (directory !== undefined) await page.screenshot({ path: `${directory}/${name}.png` })
+}
+
 export async function downloadFrom(page, control) {
   const [download] = await Promise.all([page.waitForEvent('download'), control.click()])
   return readFileSync(await download.path())

@@ -7,7 +7,7 @@ import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclarations, FanOut, Forwarding } from '../api-declaration.ts'
 import { byCoordinator } from '../fan-out.ts'
 import { handleInitProducerId, rejectInitProducerId } from './init-producer-id.ts'
-import { toCoordinator, toLeader } from '../routes.ts'
+import { toBroker, toCoordinator, toLeader } from '../routes.ts'
 import type { RoutePorts } from '../routes.ts'
 import {
   failedDescription,
@@ -51,7 +51,7 @@ const describeFanOut: FanOut<'DescribeTransactions'> = byCoordinator({
 /** Lists the transactions of all brokers for a client that cannot query each. */
 const listFanOut: FanOut<'ListTransactions'> = {
   split({ nodeId, image, hasSharedAddress }, request) {
-    if (!hasSharedAddress) return null
+    if (request.brokerId >= 0 || !hasSharedAddress) return null
     const live = [...image().brokers.values()].filter(({ id, isFenced }) => !isFenced || id === nodeId)
     return live.map(({ id }) => ({ brokerId: id === nodeId ? null : id, request }))
   },
@@ -159,7 +159,7 @@ export const transactionApis: ApiDeclarations<TransactionApi> = {
     handle: handleListTransactions,
     pipelining: 'none',
     forwarding: forward(
-      () => null,
+      (ports, { brokerId }) => toBroker(ports, brokerId),
       () => failedListing(UNAVAILABLE),
       listFanOut,
     ),

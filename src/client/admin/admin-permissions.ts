@@ -1,0 +1,40 @@
+/** Asks what the client's own user may do. Control plane. */
+import { Operation, ResourceType } from '../../security/acl.ts'
+import type { OperationName } from '../../security/acl.ts'
+import { checkObject, oneOf } from '../check-options.ts'
+import { ClientError } from '../client-error.ts'
+import type { AdminRequests } from './admin-requests.ts'
+import type { AdminOptions } from './admin-types.ts'
+
+/** An operation on a resource, for `checkPermissions`. */
+export interface PermissionQuery {
+  readonly operation: Exclude<OperationName, 'ALL'>
+  readonly resourceType: 'TOPIC' | 'GROUP' | 'TRANSACTIONAL_ID' | 'CLUSTER'
+  /** Omit it for the cluster, or to ask about any topic, existing or not. */
+  readonly resourceName?: string | undefined
+}
+
+const RESOURCE_TYPES = ['TOPIC', 'GROUP', 'TRANSACTIONAL_ID', 'CLUSTER'] as const
+const OPERATIONS = Object.keys(Operation).filter((name) => name !== 'ALL')
+
+export async function checkPermissions(
+  requests: AdminRequests,
+  queries: readonly PermissionQuery[],
+  options: AdminOptions,
+): Promise<boolean[]> {
+  const attempted = 'Cannot check permissions'
+  const list: unknown = queries
+  if (!Array.isArray(list)) throw new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: expected a list`)
+  const resources = queries.map((query) => {
+    checkObject('a permission', query)
+    oneOf('operation', query.operation, OPERATIONS)
+    const type = oneOf('resourceType', query.resourceType, RESOURCE_TYPES)
+    return { resourceType: ResourceType[type], resourceName: query.resourceName ?? '' }
+  })
+  const { authorizedOperations } = await requests.ask('DescribePermissions', attempted, options, () => ({
+    resources,
+  }))
+  return queries.map(
+    ({ operation }, index) => (((authorizedOperations[index] ?? 0) >> Operation[operation]) & 1) === 1,
+  )
+}

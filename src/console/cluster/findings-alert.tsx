@@ -1,0 +1,51 @@
+/** The cluster's problems, each with its remedy and links to the partitions that it affects. */
+import { Alert } from '@mantine/core'
+import { TriangleAlert } from 'lucide-react'
+import { useState } from 'react'
+import type { ReactNode } from 'react'
+import { statusOf } from '../../health/finding.ts'
+import type { Finding } from '../../health/finding.ts'
+import { hrefOf } from '../route.ts'
+import { formatCount, visible } from '../ui/format.ts'
+
+const FIRST_LINKS = 8
+const MORE_LINKS = 200
+
+export function FindingsAlert({ findings }: { readonly findings: readonly Finding[] }): ReactNode {
+  if (findings.length === 0) return null
+  return (
+    <Alert
+      color={statusOf(findings) === 'degraded' ? 'yellow' : 'red'}
+      icon={<TriangleAlert size={18} />}
+      py="sm"
+      className="wrapping"
+    >
+      {findings.map(({ name, message, advice, partitions }, index) => (
+        <div key={`${name} ${index}`} className="finding" data-name={name}>
+          {visible(message)}. <span className="dimmed">{visible(advice)}.</span>
+          {partitions.length > 0 && <Partitions names={partitions} />}
+        </div>
+      ))}
+    </Alert>
+  )
+}
+
+function Partitions({ names }: { readonly names: readonly string[] }): ReactNode {
+  const [count, setCount] = useState(FIRST_LINKS)
+  // Operators know their own topics better than the internal ones.
+  const ordered = names.toSorted((a, b) => Number(a.startsWith('__')) - Number(b.startsWith('__')))
+  return (
+    <div className="finding-partitions">
+      {ordered.slice(0, count).map((name) => (
+        <a key={name} href={hrefOf(['topics', name.slice(0, name.lastIndexOf('-')), 'partitions'])}>
+          {visible(name)}
+        </a>
+      ))}
+      {names.length > count && (
+        <button className="link-button" onClick={() => setCount(count + MORE_LINKS)}>
+          and {formatCount(names.length - count)} more
+        </button>
+      )}
+    </div>
+  )
+}

@@ -1,0 +1,62 @@
+/** The open transactions in the partitions where a group lags. */
+import type { ReactNode } from 'react'
+import { OffsetLink } from '../records/offset-link.tsx'
+import { AbortAction } from '../transactions/abort-action.tsx'
+import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
+import type { Column } from '../ui/data-table.tsx'
+import { formatAge } from '../ui/format.ts'
+import { Panel } from '../ui/states.tsx'
+import { Status } from '../ui/text.tsx'
+import { partitionKey } from './group-lag.ts'
+import type { OpenTransaction } from './use-waiting.ts'
+
+const COLUMNS: readonly Column<OpenTransaction>[] = [
+  nameColumn(
+    'Transactional ID',
+    ({ transactionalId, producerId }) => transactionalId ?? `Unknown (producer ${producerId})`,
+  ),
+  nameColumn('Partition', ({ topic, partition }) => `${topic}-${partition}`),
+  {
+    ...numberColumn('First offset', (one) => one.transactionStartOffset),
+    cell: (one) => <OffsetLink {...one} offset={one.transactionStartOffset} />,
+  },
+  numberColumn('Open for', ({ startTimestamp }) => startTimestamp, formatAge),
+  {
+    title: 'Effect',
+    width: '190px',
+    cell: ({ isBlocking }) => (
+      <Status tone={isBlocking ? 'bad' : 'neutral'}>
+        {isBlocking ? 'Holds the group' : 'None at present'}
+      </Status>
+    ),
+  },
+  {
+    title: '',
+    width: '48px',
+    cell: ({ transactionalId }) =>
+      transactionalId !== null && <AbortAction transactionalId={transactionalId} />,
+  },
+]
+
+export function OpenTransactions({
+  transactions,
+}: {
+  readonly transactions: readonly OpenTransaction[]
+}): ReactNode {
+  if (transactions.length === 0) return null
+  return (
+    <Panel
+      title="Open transactions"
+      aside={<span className="dimmed">A read_committed consumer waits until they end</span>}
+    >
+      <DataTable
+        label="Open transactions"
+        rows={transactions}
+        columns={COLUMNS}
+        keyOf={(one) => `${partitionKey(one)} ${one.producerId}`}
+        maxHeight="280px"
+        empty={null}
+      />
+    </Panel>
+  )
+}

@@ -1,0 +1,158 @@
+/** Polls what a group is waiting at: the next record of each lagging partition, and the open transactions there. */
+import { useQuery } from '@tanstack/react-query'
+import type { Admin, Client, ProducerDescription } from '../../browser.ts'
+import { peek } from '../records/peek.ts'
+import { onTopic } from '../session/permissions.ts'
+import { READ, useSession } from '../session/session.ts'
+import { partitionKey } from './group-lag.ts'
+import type { GroupPartition } from './group-lag.ts'
+
+export interface NextRecord {
+  /** The group's offset when the record was looked up. */
+  readonly committed: number
+  readonly offset: number
+  readonly timestamp: number
+}
+
+export interface OpenTransaction extends ProducerDescription {
+  readonly transactionStartOffset: number
+  /** Null if no coordinator reports it, or if the user may not describe it. */
+  readonly transactionalId: string | null
+  readonly startTimestamp: number | null
+  /** A `read_committed` group has nothing to read until it ends. */
+  readonly isBlocking: boolean
+}
+
+export interface Waiting {
+  /** By `partitionKey`. */
+  readonly nextRecords: ReadonlyMap<string, NextRecord>
+  readonly transactions: readonly OpenTransaction[]
+}
+
+/** Each partition costs a fetch of one batch whenever its offset has moved. */
+const PARTITIONS_MAX = 100
+const POLL_MS = 5000
+
+export function useWaiting(
+  groupId: string,
+  partitions: readonly GroupPartition[],
+): { data: Waiting | undefined; error: Error | null } {
+  const { client, admin, queries } = useSession()
+  const queryKey = ['waiting', groupId]
+  return useQuery({
+    queryKey,
+    refetchInterval: POLL_MS,
+    gcTime: 0,
+    queryFn: async ({ signal }): Promise<Waiting> => {
+      const lagging = (
+        await readable(
+          admin,
+          partitions.filter(({ lag }) => (lag ?? 0) > 0),
+        )
+      )
+        .sort((a, b) => b.lag! - a.lag!)
+        .slice(0, PARTITIONS_MAX)
+      const nextRecords = await readNextRecords(
+        client,
+        lagging,
+        queries.getQueryData<Waiting>(queryKey),
+        signal,
+      )
+      return { nextRecords, transactions: await readTransactions(client, lagging, signal) }
+    },
+  })
+}
+
+/** Asking first keeps denials out of the audit log. */
+async function readable(admin: Admin, partitions: GroupPartition[]): Promise<GroupPartition[]> {
+  if (partitions.length === 0) return []
+  const topics = [...new Set(partitions.map(({ topic }) => topic))]
+  const allowed = await admin.checkPermissions(
+    topics.map((topic) => onTopic('READ', topic)),
+    READ,
+  )
+  return partitions.filter(({ topic }) => allowed[topics.indexOf(topic)])
+}
+
+async function readNextRecords(
+  client: Client,
+  partitions: readonly GroupPartition[],
+  previous: Waiting | undefined,
+  signal: AbortSignal,
+): Promise<Map<string, NextRecord>> {
+  const found = new Map<string, NextRecord>()
+  const moved = new Map<string, GroupPartition>()
+  for (const one of partitions) {
+    const known = previous?.nextRecords.get(partitionKey(one))
+    if (known?.committed === one.committed && known.offset >= one.startOffset!)
+      found.set(partitionKey(one), known)
+    else moved.set(partitionKey(one), one)
+  }
+  const positions = [...moved.values()].map(({ topic, partition, committed }) => ({
+    topic,
+    partition,
+    from: committed!,
+  }))
+  await peek(client, positions, { isolation: 'read_uncommitted', signal }, (batch) => {
+    const { offset, timestamp } = batch.records[0]!
+    found.set(partitionKey(batch), {
+      committed: moved.get(partitionKey(batch))!.committed!,
+      offset,
+      timestamp,
+    })
+    return null
+  })
+  return found
+}
+
+async function readTransactions(
+  client: Client,
+  partitions: readonly GroupPartition[],
+  signal: AbortSignal,
+): Promise<OpenTransaction[]> {
+  if (partitions.length === 0) return []
+  const admin = client.admin()
+  const producers = await admin.describeProducers(
+    partitions.map(({ topic, partition }) => ({ topic, partition })),
+    READ,
+  )
+  const open = producers.flatMap(({ transactionStartOffset, ...rest }) =>
+    transactionStartOffset === null ? [] : [{ ...rest, transactionStartOffset }],
+  )
+  if (open.length === 0) return []
+  const listed = await admin.listTransactions({
+    ...READ,
+    producerIds: open.map(({ producerId }) => producerId),
+  })
+  const described = await admin.describeTransactions(
+    listed.map(({ transactionalId }) => transactionalId),
+    READ,
+  )
+
+  // The offsets up to a transaction may hold only markers and aborted records, which a group never commits past.
+  const affected = partitions.filter((one) =>
+    open.some((producer) => partitionKey(producer) === partitionKey(one)),
+  )
+  const blocked = new Map(affected.map((one) => [partitionKey(one), one.committed!]))
+  const positions = affected.map(({ topic, partition, committed }) => ({
+    topic,
+    partition,
+    from: committed!,
+  }))
+  await peek(client, positions, { isolation: 'read_committed', signal }, (batch) => {
+    blocked.delete(partitionKey(batch))
+    return null
+  })
+  return open.map((producer) => {
+    const { transactionalId = null, startTimestamp = null } =
+      described.find(({ producerId }) => producerId === producer.producerId) ?? {}
+    const key = partitionKey(producer)
+    const isFirst = !open.some(
+      (other) =>
+        partitionKey(other) === key && other.transactionStartOffset < producer.transactionStartOffset,
+    )
+    // A group that has committed an offset inside the transaction reads uncommitted records.
+    const isBlocking = isFirst && (blocked.get(key) ?? Infinity) <= producer.transactionStartOffset
+    return { ...producer, transactionalId, startTimestamp, isBlocking }
+  })
+}

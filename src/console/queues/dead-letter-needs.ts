@@ -1,0 +1,12 @@
+/** The permissions that discarding and redriving dead letters need. */
+import { onGroup, onTopic } from '../session/permissions.ts'
+import type { Need } from '../session/permissions.ts'
+
+export function discardNeeds(groupId: string, deadLetterTopic: string): Need[] {
+  return [onTopic('READ', deadLetterTopic), onGroup('READ', `${groupId}.millrace-redrive`)]
+}
+
+/** The form can choose any topic as the destination. */
+export function redriveNeeds(groupId: string, deadLetterTopic: string): Need[] {
+  return [...discardNeeds(groupId, deadLetterTopic), onTopic('WRITE')]
+}

@@ -1,0 +1,85 @@
+/**
+ * Works out which partitions can hold a key. Brokers do not know how producers partition, so a partitioner counts as
+ * known if it explains where a sample of the oldest and newest keys are. Partitions that were added since the oldest
+ * records make every partitioner fail.
+ */
+import { keyPartitioner } from '../../browser.ts'
+import type { Assignment, Client } from '../../browser.ts'
+import { READ } from '../session/session.ts'
+import { peek } from './peek.ts'
+
+export interface KeyPartitions {
+  readonly partitioner: string
+  readonly partitions: readonly number[]
+}
+
+const PARTITIONERS: Readonly<Record<string, (key: Uint8Array, count: number) => number>> = {
+  // Java, franz-go, kafkajs and Millrace.
+  murmur2: (key, count) => keyPartitioner('', key, count)!,
+  // librdkafka.
+  'CRC-32': (key, count) => crc32(key) % count,
+  // Sarama.
+  'FNV-1a': (key, count) =>
+    Math.abs(key.reduce((hash, byte) => Math.imul(hash ^ byte, 0x0100_0193), 0x811c_9dc5 | 0) % count),
+}
+
+const SAMPLED_PARTITIONS_MAX = 3
+const SAMPLED_RECORDS_MAX = 200
+/** With fewer, two partitions could fit by chance, or hide that partitions were added. */
+const DISTINCT_KEYS_MIN = 16
+
+/** Null if the partitioner is not known. */
+export async function findKeyPartitions(
+  client: Client,
+  { topic, partitions }: { readonly topic: string; readonly partitions: readonly number[] },
+  keys: readonly Uint8Array[],
+  signal: AbortSignal,
+): Promise<KeyPartitions | null> {
+  const ranges = await client.admin().listOffsetRanges(
+    partitions.map((partition) => ({ topic, partition })),
+    { ...READ, signal },
+  )
+  const filled = ranges.flatMap(({ partition, startOffset, endOffset }) =>
+    startOffset === null || endOffset === null || startOffset === endOffset
+      ? []
+      : [{ partition, startOffset, endOffset }],
+  )
+  // The lowest partitions have existed for longest.
+  const oldest = filled
+    .slice(0, SAMPLED_PARTITIONS_MAX)
+    .map(({ partition, startOffset }) => ({ topic, partition, from: startOffset }))
+  const newest = filled
+    .slice(-SAMPLED_PARTITIONS_MAX)
+    .map(({ partition, startOffset, endOffset }) => ({
+      topic,
+      partition,
+      from: Math.max(startOffset, endOffset - SAMPLED_RECORDS_MAX),
+    }))
+  let fitting = Object.entries(PARTITIONERS)
+  const distinct = new Set<string>()
+  const sample = (positions: readonly Assignment[]): Promise<void> =>
+    peek(client, positions, { isolation: 'read_uncommitted', signal }, ({ partition, records }) => {
+      for (const { key } of records.slice(0, SAMPLED_RECORDS_MAX)) {
+        if (key === null || key.length === 0) continue
+        fitting = fitting.filter(([, partitionOf]) => partitionOf(key, partitions.length) === partition)
+        distinct.add(key.subarray(0, 256).join())
+      }
+      return null
+    })
+  await sample(oldest)
+  await sample(newest)
+  const [found] = fitting
+  if (found === undefined || distinct.size < DISTINCT_KEYS_MIN) return null
+  const holding = new Set(keys.map((key) => found[1](key, partitions.length)))
+  return { partitioner: found[0], partitions: partitions.filter((partition) => holding.has(partition)) }
+}
+
+/** The IEEE polynomial; record batches use Castagnoli's. */
+function crc32(bytes: Uint8Array): number {
+  let crc = -1
+  for (const byte of bytes) {
+    crc ^= byte
+    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (0xedb8_8320 & -(crc & 1))
+  }
+  return ~crc >>> 0
+}

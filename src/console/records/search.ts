@@ -1,0 +1,129 @@
+/** What a search looks for, and whether a record matches. */
+import type { Client, ConsumerRecord } from '../../browser.ts'
+import { codeOf } from '../errors.ts'
+import { READ } from '../session/session.ts'
+import { encodingsOf } from './keys.ts'
+import type { KeyFormat } from './keys.ts'
+import { toText } from './payload.ts'
+
+export type Search =
+  /** A substring of the key, the value or a header, ignoring case. */
+  | { readonly kind: 'text'; readonly text: string }
+  | { readonly kind: 'key'; readonly keys: readonly Uint8Array[] }
+  /** `name` is that of a header, or the path of a JSON field. An empty `text` accepts any value. */
+  | { readonly kind: 'header' | 'field'; readonly name: string; readonly text: string }
+
+export const SEARCH_KINDS = [
+  { value: 'text', label: 'Any text' },
+  { value: 'key', label: 'Exact key' },
+  { value: 'header', label: 'Header' },
+  { value: 'field', label: 'JSON field' },
+] as const
+
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
+
+/** Null if nothing has been entered. */
+export function searchOf(kind: string, name: string, text: string, keyFormat: KeyFormat): Search | null {
+  if (kind === 'header' || kind === 'field') return name === '' ? null : { kind, name, text }
+  if (text === '') return null
+  return kind === 'key' ? { kind, keys: encodingsOf(text, keyFormat) } : { kind: 'text', text }
+}
+
+/** The matcher for one batch. A search for a field sees values that have a schema as JSON. */
+export async function batchMatcherOf(
+  client: Client,
+  search: Search | null,
+  records: readonly ConsumerRecord[],
+  signal: AbortSignal,
+): Promise<(record: ConsumerRecord) => boolean> {
+  const matches = matcherOf(search)
+  if (search?.kind !== 'field') return matches
+  const decoded = new Map<ConsumerRecord, ConsumerRecord>()
+  for (const record of records) {
+    if (record.value?.[0] !== 0) continue
+    try {
+      const found = await client.schemas().toJson(record.value, { ...READ, signal })
+      if (found !== null) decoded.set(record, { ...record, value: new TextEncoder().encode(found.json) })
+    } catch (error) {
+      // Bytes that do not fit their schema have no fields. Any other failure could hide a match.
+      if (codeOf(error) !== 'CLIENT_BAD_FORMAT') throw error
+    }
+  }
+  return (record) => matches(decoded.get(record) ?? record)
+}
+
+export function matcherOf(search: Search | null): (record: ConsumerRecord) => boolean {
+  switch (search?.kind) {
+    case undefined:
+      return () => true
+    case 'text':
+      return containing(search.text.toLowerCase())
+    case 'key':
+      return ({ key }) => search.keys.some((wanted) => isEqual(key, wanted))
+    case 'header': {
+      const wanted = new TextEncoder().encode(search.text)
+      return ({ headers }) =>
+        headers.some(
+          ({ key, value }) => key === search.name && (search.text === '' || isEqual(value, wanted)),
+        )
+    }
+    case 'field': {
+      const path = search.name
+        .replace(/^\$\./, '')
+        .replace(/\[(\d+)\]/g, '.$1')
+        .replace(/^\./, '')
+      return ({ value }) => value !== null && hasField(toText(value), path, search.text)
+    }
+  }
+}
+
+function containing(needle: string): (record: ConsumerRecord) => boolean {
+  const contains = (bytes: Uint8Array | null): boolean =>
+    bytes !== null && toText(bytes).toLowerCase().includes(needle)
+  return ({ key, value, headers }) =>
+    contains(value) ||
+    contains(key) ||
+    headers.some((header) => header.key.toLowerCase().includes(needle) || contains(header.value))
+}
+
+function isEqual(bytes: Uint8Array | null, wanted: Uint8Array): boolean {
+  return bytes?.length === wanted.length && wanted.every((byte, index) => bytes[index] === byte)
+}
+
+function hasField(json: string, path: string, text: string): boolean {
+  const found = valuesAt(parse(json), path)
+  if (text === '') return found.length > 0
+  return found.flat().some((value) => {
+    if (typeof value !== 'number')
+      return (typeof value !== 'object' || value === null) && String(value) === text
+    if (text.trim() === '' || value !== Number(text)) return false
+    if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return true
+    // Neighbouring 64-bit IDs round to the same number, so their digits decide.
+    const quoted = json.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : `"${token}"`))
+    return valuesAt(parse(quoted), path).flat().includes(text)
+  })
+}
+
+/** A name may itself contain dots. An array takes an index, or else passes the path to each of its objects. */
+function valuesAt(value: unknown, path: string): unknown[] {
+  if (typeof value !== 'object' || value === null) return []
+  if (Array.isArray(value) && !/^\d+(\.|$)/.test(path))
+    return value.flatMap((item: unknown) => (Array.isArray(item) ? [] : valuesAt(item, path)))
+  const fields = value as Readonly<Record<string, unknown>>
+  if (Object.hasOwn(fields, path)) return [fields[path]]
+  for (let end = path.indexOf('.'); end >= 0; end = path.indexOf('.', end + 1)) {
+    const name = path.slice(0, end)
+    if (Object.hasOwn(fields, name)) return valuesAt(fields[name], path.slice(end + 1))
+  }
+  return []
+}
+
+function parse(json: string): unknown {
+  // Throwing for each record would make a topic without JSON slow to search.
+  if (!/^\s*[[{]/.test(json)) return undefined
+  try {
+    return JSON.parse(json)
+  } catch {
+    return undefined // A value that is not JSON has no fields.
+  }
+}

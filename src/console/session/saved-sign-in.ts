@@ -1,0 +1,89 @@
+/**
+ * Keeps a sign-in across reloads of one tab. The credentials are encrypted in the tab's session storage, with a key of
+ * their own in IndexedDB that scripts cannot export. Closing the tab discards the former, and signing out both.
+ */
+import type { SaslOptions } from '../../browser.ts'
+
+interface Saved {
+  /** Also identifies the key. */
+  readonly expiresAtMs: number
+  readonly iv: readonly number[]
+  readonly data: readonly number[]
+}
+
+const NAME = 'millrace-sign-in'
+const LIFETIME_MS = 12 * 3_600_000
+/** A browser's storage can hang, and the form is better than an empty page. */
+const STORAGE_TIMEOUT_MS = 5000
+const CIPHER = 'AES-GCM'
+const IV_BYTES = 12
+
+/** Never rejects: without Web Crypto or storage, the sign-in lasts until the next reload. */
+export async function saveSignIn(sasl: SaslOptions): Promise<void> {
+  await attempt(async () => {
+    const expiresAtMs = Date.now() + LIFETIME_MS
+    const key = await crypto.subtle.generateKey({ name: CIPHER, length: 256 }, false, ['encrypt', 'decrypt'])
+    const iv = crypto.getRandomValues(new Uint8Array(IV_BYTES))
+    const data = await crypto.subtle.encrypt(
+      { name: CIPHER, iv },
+      key,
+      new TextEncoder().encode(JSON.stringify(sasl)),
+    )
+    await withKeys((keys) => keys.put(key, expiresAtMs))
+    const saved: Saved = { expiresAtMs, iv: [...iv], data: [...new Uint8Array(data)] }
+    sessionStorage.setItem(NAME, JSON.stringify(saved))
+  })
+}
+
+/** Null if there is none, or if it has expired. */
+export function loadSignIn(): Promise<SaslOptions | null> {
+  return attempt(async () => {
+    const saved = readSaved()
+    if (saved === null) return null
+    const key = await withKeys((keys) => keys.get(saved.expiresAtMs) as IDBRequest<CryptoKey | undefined>)
+    if (key === undefined) return null
+    const text = await crypto.subtle.decrypt(
+      { name: CIPHER, iv: new Uint8Array(saved.iv) },
+      key,
+      new Uint8Array(saved.data),
+    )
+    return JSON.parse(new TextDecoder().decode(text)) as SaslOptions
+  })
+}
+
+export async function forgetSignIn(): Promise<void> {
+  await attempt(async () => {
+    const saved = readSaved()
+    sessionStorage.removeItem(NAME)
+    if (saved !== null) await withKeys((keys) => keys.delete(saved.expiresAtMs))
+  })
+}
+
+function readSaved(): Saved | null {
+  return JSON.parse(sessionStorage.getItem(NAME) ?? 'null') as Saved | null
+}
+
+function attempt<T>(work: () => Promise<T>): Promise<T | null> {
+  const timeout = new Promise<null>((resolve) => setTimeout(resolve, STORAGE_TIMEOUT_MS, null))
+  // Every failure has the same remedy, which is to sign in again.
+  return Promise.race([work().catch(() => null), timeout])
+}
+
+/** Deletes the expired keys first. */
+function withKeys<T>(use: (keys: IDBObjectStore) => IDBRequest<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const fail = (): void => reject(new Error('Cannot use the storage of the browser'))
+    const opening = indexedDB.open(NAME)
+    opening.onupgradeneeded = () => opening.result.createObjectStore(NAME)
+    opening.onerror = fail
+    opening.onsuccess = () => {
+      const transaction = opening.result.transaction(NAME, 'readwrite')
+      const keys = transaction.objectStore(NAME)
+      keys.delete(IDBKeyRange.upperBound(Date.now()))
+      const request = use(keys)
+      transaction.oncomplete = () => resolve(request.result)
+      transaction.onabort = fail
+      opening.result.close()
+    }
+  })
+}

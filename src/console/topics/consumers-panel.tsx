@@ -1,0 +1,88 @@
+/** The groups and queues that read a topic. */
+import { useQuery } from '@tanstack/react-query'
+import type { ReactNode } from 'react'
+import type { Admin } from '../../browser.ts'
+import { readGroupPartitions } from '../groups/group-lag.ts'
+import { describeEach } from '../session/describe-each.ts'
+import { READ, useSession } from '../session/session.ts'
+import { DataTable, numberColumn } from '../ui/data-table.tsx'
+import type { Column } from '../ui/data-table.tsx'
+import { sumOf } from '../ui/format.ts'
+import { Empty, Loaded } from '../ui/states.tsx'
+import { Name, StateBadge } from '../ui/text.tsx'
+
+interface Row {
+  readonly groupId: string
+  readonly isQueue: boolean
+  readonly state: string
+  /** Those that are assigned a partition of the topic. */
+  readonly memberCount: number
+  /** Of each of its partitions in the topic. */
+  readonly lags: readonly (number | null)[]
+}
+
+const COLUMNS: readonly Column<Row>[] = [
+  {
+    title: 'Name',
+    width: 'minmax(140px, 2fr)',
+    cell: ({ groupId, isQueue }) => <Name text={groupId} to={[isQueue ? 'queues' : 'groups', groupId]} />,
+    sortBy: ({ groupId }) => groupId,
+  },
+  { title: 'Type', cell: ({ isQueue }) => (isQueue ? 'Queue' : 'Group') },
+  { title: 'State', width: 'minmax(170px, 1fr)', cell: ({ state }) => <StateBadge state={state} /> },
+  numberColumn('Members', ({ memberCount }) => memberCount),
+  numberColumn('Partitions', ({ lags }) => lags.length),
+  numberColumn('Lag', ({ lags }) => sumOf(lags)),
+]
+
+export function ConsumersPanel({ topic }: { readonly topic: string }): ReactNode {
+  const { admin } = useSession()
+  const query = useQuery({ queryKey: ['consumers', topic], queryFn: () => readConsumers(admin, topic) })
+  return (
+    <div className="panel">
+      <Loaded query={query}>
+        {(rows) => (
+          <DataTable
+            label="Consumers"
+            rows={rows}
+            columns={COLUMNS}
+            keyOf={({ groupId }) => groupId}
+            maxHeight="max(320px, 100vh - 300px)"
+            empty={
+              <Empty title="No consumers to show">A consumer without a group does not appear here.</Empty>
+            }
+          />
+        )}
+      </Loaded>
+    </div>
+  )
+}
+
+async function readConsumers(admin: Admin, topic: string): Promise<Row[]> {
+  const listed = await admin.listGroups(READ)
+  const idsOf = (isQueue: boolean): string[] =>
+    listed.filter(({ kind }) => (kind === 'share') === isQueue).map(({ groupId }) => groupId)
+  const [groups, queues] = await Promise.all([
+    describeEach(idsOf(false), (ids) => admin.describeGroups(ids, READ)),
+    describeEach(idsOf(true), (ids) => admin.describeQueues(ids, READ)),
+  ])
+  const offsets = await readGroupPartitions(admin, groups)
+  const isOfTopic = (one: { readonly topic: string }): boolean => one.topic === topic
+  return [
+    ...groups.map((group, index) => ({
+      ...group,
+      isQueue: false,
+      lags: offsets[index]!.filter(isOfTopic).map(({ lag }) => lag),
+    })),
+    ...queues.map((queue) => ({
+      ...queue,
+      isQueue: true,
+      lags: queue.partitions.filter(isOfTopic).map(({ depth }) => depth),
+    })),
+  ]
+    .filter(({ lags }) => lags.length > 0)
+    .map(({ groupId, isQueue, state, members, lags }) => ({
+      ...{ groupId, isQueue, state, lags },
+      memberCount: members.filter(({ assignment }) => assignment?.some(isOfTopic) === true).length,
+    }))
+}
