@@ -295,6 +295,8 @@ skipUnless(program)('the console behind a port forward', () => {
     await createTopic(
       'skewed',
       Array.from({ length: 9 }, () => [1]),
+      // A partition below its minimum is copied without the throttle.
+      { 'min.insync.replicas': 1 },
     )
     await producer.sendAll(
       Array.from({ length: 45 }, (_, index) => ({
