@@ -2,7 +2,7 @@
 import { Operation, ResourceType } from '../../security/acl.ts'
 import type { OperationName } from '../../security/acl.ts'
 import { checkObject, oneOf } from '../check-options.ts'
-import { ClientError } from '../client-error.ts'
+import { brokerError, ClientError } from '../client-error.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 
@@ -31,9 +31,15 @@ export async function checkPermissions(
     const type = oneOf('resourceType', query.resourceType, RESOURCE_TYPES)
     return { resourceType: ResourceType[type], resourceName: query.resourceName ?? '' }
   })
-  const { authorizedOperations } = await requests.ask('DescribePermissions', attempted, options, () => ({
-    resources,
-  }))
+  const { errorCode, authorizedOperations } = await requests.ask(
+    'DescribePermissions',
+    attempted,
+    options,
+    () => ({
+      resources,
+    }),
+  )
+  if (errorCode !== 0) throw brokerError(attempted, errorCode)
   return queries.map(
     ({ operation }, index) => (((authorizedOperations[index] ?? 0) >> Operation[operation]) & 1) === 1,
   )

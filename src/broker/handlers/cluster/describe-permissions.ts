@@ -8,6 +8,7 @@ export const describePermissionsApi = anyBroker<'DescribePermissions'>(
     let onSomeTopic: number | undefined
     return {
       throttleTimeMs: 0,
+      errorCode: 0,
       authorizedOperations: resources.map(({ resourceType, resourceName }) => {
         const type = nameOfCode(ResourceType, resourceType)
         if (type === undefined) return 0
@@ -18,6 +19,7 @@ export const describePermissionsApi = anyBroker<'DescribePermissions'>(
   },
   (_services, { resources }) => ({
     throttleTimeMs: 0,
+    errorCode: 0,
     authorizedOperations: resources.map(({ resourceType }) =>
       nameOfCode(ResourceType, resourceType) === undefined ? 0 : EVERY_OPERATION,
     ),
