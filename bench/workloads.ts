@@ -1,6 +1,7 @@
 /** All workloads, in the order in which they run. */
 import { limits } from './limits/limits.ts'
 import type { Workload } from './workload.ts'
+import { balance } from './workloads/balance.ts'
 import { clusterEndToEnd } from './workloads/cluster-end-to-end.ts'
 import { clusterIdle, clusterStartup } from './workloads/cluster-life.ts'
 import { clusterConsume, clusterProduce, clusterRequests } from './workloads/cluster-throughput.ts'
@@ -38,6 +39,7 @@ export const workloads: readonly Workload[] = [
   clusterRequests,
   clusterEndToEnd,
   failOver,
+  balance,
   clusterStartup,
   clusterIdle,
   transactions,

@@ -20,6 +20,14 @@ export function parseSize(text: string): number {
   return bytes
 }
 
+/** `50MiB` or `50MiB/s` in bytes per second. */
+export function parseRate(text: string): number {
+  const bytes = findSize(text.replace(/\/s$/, ''))
+  if (bytes === null || bytes < 1024)
+    throw new InvalidArgumentError('Expected a rate of at least 1KiB, such as 50MiB.')
+  return bytes
+}
+
 /** From this many digits on a bare number is ms since 1970 (2001 and later), never a year. */
 const EPOCH_MS_DIGITS_MIN = 12
 
@@ -174,7 +182,9 @@ export function parseSetting(
   const parsed = parseKeyValue(text, previous)
   const key = text.slice(0, text.indexOf('=')).trim()
   const value = parsed.get(key)!.trim()
-  const parse = key.endsWith('.ms') ? parseDuration : key.endsWith('.bytes') ? parseSize : String
+  const isSize =
+    key.endsWith('.bytes') || (/\.(bytes\.per\.second|throttled\.rate)$/.test(key) && /[kmgtb]$/i.test(value))
+  const parse = key.endsWith('.ms') ? parseDuration : isSize ? parseSize : String
   return new Map(parsed).set(key, /^(-?\d+)?$/.test(value) ? value : String(parse(value)))
 }
 

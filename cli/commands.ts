@@ -59,12 +59,12 @@ export const COMMANDS: readonly CommandEntry[] = [
   },
   {
     name: 'broker',
-    summary: 'list, describe and decommission brokers',
+    summary: 'list, describe, configure and decommission brokers',
     load: async (context) => (await import('./cluster/broker.ts')).brokerCommand(context),
   },
   {
     name: 'cluster',
-    summary: 'describe the cluster and check its health',
+    summary: 'check, balance, resize and configure the cluster',
     load: async (context) => (await import('./cluster/cluster.ts')).clusterCommand(context),
   },
   {

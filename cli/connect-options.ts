@@ -7,7 +7,7 @@ export const SASL_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN', 'OAUT
 
 /** The flags that take a value. */
 const CONNECT_FLAG =
-  /^(-b|--bootstrap|--bootstrap-server|--connect-timeout|--profile|--tls-(ca|cert|key)|--sasl-mechanism|--username|--(password|token)-file)$/
+  /^(-b|--bootstrap|--bootstrap-server|--connect-timeout|--profile|--command-config|--tls-(ca|cert|key)|--sasl-mechanism|--username|--(password|token)-file)$/
 
 /** Adds the flags whose values a profile can store. */
 export function addAddressOptions(command: Command): Command {

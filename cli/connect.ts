@@ -2,6 +2,7 @@
  * What all client commands share: `-b` and how long to look for a broker, a client that is closed whatever happens, and
  * topics that are not there told with the nearest name.
  */
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { Client, ClientOptions } from '../src/index.ts'
 import { addAddressOptions, passOptionsDown } from './connect-options.ts'
@@ -30,12 +31,18 @@ export interface ConnectOptions extends SecurityFlags {
   /** In ms. */
   readonly connectTimeout?: number
   readonly profile?: string | undefined
+  readonly commandConfig?: string | undefined
 }
 
 /** Adds the options of `ConnectOptions`. */
 export function addConnectOptions(command: Command): Command {
   return addAddressOptions(command)
     .option('--profile <name>', 'use a saved connection profile')
+    .addOption(
+      new Option('--command-config <file>', 'read the connection from Kafka client properties').conflicts(
+        'profile',
+      ),
+    )
     .hook('preSubcommand', passOptionsDown)
     .addHelpText(
       'after',
@@ -52,12 +59,31 @@ export async function resolveConnection(
   options: ConnectOptions,
   mayPrompt = false,
 ): Promise<ClientOptions & { readonly connectTimeoutMs: number }> {
+  if (options.commandConfig !== undefined) {
+    const { readCommandConfig } = await import('./command-config.ts')
+    const file = await readCommandConfig(options.commandConfig)
+    const { tls, sasl } = await securityOptions(context, await applySecurityFlags(file, options), mayPrompt)
+    return {
+      bootstrap:
+        options.bootstrap ?? file.bootstrap ?? context.environment[BOOTSTRAP_VARIABLE] ?? BOOTSTRAP_DEFAULT,
+      connectTimeoutMs: options.connectTimeout ?? CONNECT_TIMEOUT_MS,
+      tls:
+        file.tlsOptions === undefined
+          ? tls
+          : { ...file.tlsOptions, ...(typeof tls === 'object' ? withoutUndefined(tls) : {}) },
+      sasl,
+    }
+  }
   const profile = await selectProfile(context, options)
   return {
     bootstrap: options.bootstrap ?? profile.bootstrap,
     connectTimeoutMs: options.connectTimeout ?? profile.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
     ...(await securityOptions(context, await applySecurityFlags(profile, options), mayPrompt)),
   }
+}
+
+function withoutUndefined<T extends object>(fields: T): Partial<T> {
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as Partial<T>
 }
 
 async function selectProfile(context: Context, options: ConnectOptions): Promise<Profile> {

@@ -11,6 +11,7 @@ export type { RestoredRange, StoredCredential } from './client/backup/backup-cli
 export type { BatchChunk } from './client/backup/read-batches.ts'
 export type { Cut, CutRange, CutSources } from './client/backup/take-cut.ts'
 export type { DroppedTransaction } from './records/dropped-transactions.ts'
+export { loadKeystores } from './node/lazy-keystores.ts'
 export { createToken } from './node/create-token.ts'
 export type { TokenOptions } from './node/create-token.ts'
 export type { TokenOperation } from './security/token-format.ts'

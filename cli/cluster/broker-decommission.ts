@@ -36,11 +36,14 @@ export function decommissionCommand(context: Context): Command {
     .addArgument(new Argument('<id>', 'the broker').argParser(parseBrokerId))
     .option('--drain-only', 'exit once the broker holds no replicas')
   return addConnectOptions(command).action((id: number, options: DecommissionOptions) =>
-    withClient(context, options, (client) => decommission(context, client, id, options)),
+    withClient(context, options, async (client) => {
+      await exclude(client, id)
+      await decommission(context, client, id, options)
+    }),
   )
 }
 
-async function decommission(
+export async function decommission(
   context: Context,
   client: Client,
   id: number,
@@ -85,6 +88,18 @@ async function decommission(
   await out.line(`Broker ${id} was removed from the cluster`)
 }
 
+/** Keeps the balancer from refilling the broker. Clusters without one, and users who may not use it, drain all the same. */
+async function exclude(client: Client, id: number): Promise<void> {
+  const admin = client.admin()
+  try {
+    await admin.planBalance({ exclude: [id], allowSharedRacks: true })
+    await admin.alterConfigs([{ type: 'broker', name: String(id), set: { 'balancer.exclude': true } }])
+  } catch (error) {
+    // The drain reports any other obstacle itself.
+    if (codeOf(error) === 'KAFKA_STORAGE_ERROR') throw error
+  }
+}
+
 /** @returns False if it came back, or got replicas, since somebody looked: to be tried again. */
 async function unregister(client: Client, id: number): Promise<boolean> {
   try {
@@ -97,7 +112,7 @@ async function unregister(client: Client, id: number): Promise<boolean> {
 }
 
 /** A broker that is gone and still a voter would count against the majority for ever. */
-async function takeVote({ out }: Context, client: Client, id: number): Promise<void> {
+export async function takeVote({ out }: Context, client: Client, id: number): Promise<void> {
   const admin = client.admin()
   const { voters } = await admin.describeQuorum()
   if (!voters.some(({ nodeId }) => nodeId === id)) return

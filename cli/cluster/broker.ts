@@ -10,12 +10,14 @@ import type { Context } from '../context.ts'
 import { addOutputOption, outputFormat, printFields, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import type { OutputOptions } from '../connect.ts'
+import { brokerConfigCommand } from './runtime-config.ts'
 
 export function brokerCommand(context: Context): Command {
   return new Command('broker')
-    .description('List, describe and decommission brokers')
+    .description('List, describe, configure and decommission brokers')
     .addCommand(listCommand(context))
     .addCommand(describeCommand(context))
+    .addCommand(brokerConfigCommand(context))
     .addCommand(decommissionCommand(context))
 }
 

@@ -22,12 +22,23 @@ import {
   toObject,
 } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
+import { balanceCommand } from './balance.ts'
+import { reassignPlanCommand } from './reassign-plan.ts'
+import { growCommand, shrinkCommand } from './resize.ts'
+import { clusterConfigCommand } from './runtime-config.ts'
 
 export function clusterCommand(context: Context): Command {
   return new Command('cluster')
-    .description('Describe the cluster, check its health, manage its metadata quorum and feature levels')
+    .description(
+      'Describe, check, balance, resize and configure the cluster; manage its quorum and feature levels',
+    )
     .addCommand(describeCommand(context))
     .addCommand(healthCommand(context))
+    .addCommand(balanceCommand(context))
+    .addCommand(growCommand(context))
+    .addCommand(shrinkCommand(context))
+    .addCommand(reassignPlanCommand(context))
+    .addCommand(clusterConfigCommand(context))
     .addCommand(quorumCommand(context))
     .addCommand(storageCommand(context))
     .addCommand(restorePointCommand(context))

@@ -5,6 +5,7 @@ export interface Place {
   readonly pid: number
   readonly clusterId: string
   readonly nodeId: number
+  readonly isDedicatedController?: true
   readonly listeners: readonly {
     readonly name: string
     readonly host: string

@@ -1,7 +1,7 @@
 /**
  * `millrace consume`: reads topics from the beginning, optionally up to a count or a position, alone or in a group.
  *
- * Invariant: a group's offset never passes a record that was not printed. A limit may fall inside a batch, so offsets
+ * Invariant: a group's offset never passes a record that was neither printed nor filtered out. A limit may fall inside a batch, so offsets
  * are committed explicitly after each write to stdout.
  */
 import { Command, Option } from 'commander'
@@ -109,10 +109,11 @@ async function print(
     notices.recovered()
     const stop = stops?.of({ topic, partition }) ?? Infinity
     if (nextOffset >= stop) consumer.pause([{ topic, partition }])
-    const printed = records.filter(({ offset }, index) => offset < stop && index < remaining)
+    const matching = records.filter((record) => record.offset >= stop || reading.matches(record))
+    const printed = matching.filter(({ offset }, index) => offset < stop && index < remaining)
     await printer.print(printed)
     if (!(await reading.context.out.flush())) return
-    const offset = records[printed.length]?.offset ?? nextOffset
+    const offset = matching[printed.length]?.offset ?? nextOffset
     if ('group' in consumer) await commit(reading, consumer, { topic, partition, offset })
     remaining -= printed.length
     if (remaining === 0) return

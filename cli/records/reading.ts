@@ -18,6 +18,8 @@ import { decodingPrinter } from './record-decoding.ts'
 import { PRESETS } from './record-format.ts'
 import { recordPrinter } from './record-printer.ts'
 import type { PrinterOptions, RecordPrinter } from './record-printer.ts'
+import { parseFilter } from './record-filter.ts'
+import type { RecordFilter } from './record-filter.ts'
 
 const ISOLATIONS = ['read_uncommitted', 'read_committed'] as const
 
@@ -33,6 +35,8 @@ export interface Reading extends IsolationOptions {
   readonly context: Context
   readonly client: Client
   readonly printer: RecordPrinter
+  /** Whether a record passes `--filter`. */
+  readonly matches: RecordFilter
   readonly notices: Notices
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal
@@ -55,6 +59,11 @@ export function addPrinterOptions(command: Command): Command {
         'output',
       ),
     )
+    .option(
+      '--filter <condition>',
+      'only records where key, value, header.NAME or value.FIELD is (=), is not (!=) or contains (~) a text; may be repeated',
+      parseFilter,
+    )
     .addOption(new Option('-o, --output <format>', 'print records as JSON').choices(['json', 'ndjson']))
 }
 
@@ -72,7 +81,7 @@ export function addDecodingOptions(command: Command): Command {
 /** Runs `read`, then completes the output. Ctrl-C is a normal exit. */
 export async function withReading(
   context: Context,
-  options: ConnectOptions & PrinterOptions & IsolationOptions & DecodingOptions,
+  options: ConnectOptions & PrinterOptions & IsolationOptions & DecodingOptions & { readonly filter?: RecordFilter },
   read: (reading: Reading) => Promise<void>,
 ): Promise<void> {
   const printer = createPrinter(context, options)
@@ -95,7 +104,7 @@ export async function withReading(
             signal,
           })
         : printer
-      return read({ context, client, printer: shown, notices, signal, isolation: options.isolation })
+      return read({ context, client, printer: shown, matches: options.filter ?? (() => true), notices, signal, isolation: options.isolation })
     })
   } catch (error) {
     if (!signal.aborted || codeOf(error) !== 'CLIENT_ABORTED') throw error

@@ -124,8 +124,9 @@ async function printLast(
     await withConsumer(context, consumer, async () => {
       for await (const { records, partition, nextOffset } of consumer.batches({ signal })) {
         const window = windows.get(partition)!
-        for (const record of records) backlog.add(record)
-        window.found += records.length
+        const matching = records.filter(reading.matches)
+        for (const record of matching) backlog.add(record)
+        window.found += matching.length
         window.endOffset = Math.max(nextOffset, window.endOffset)
       }
     })
@@ -136,13 +137,13 @@ async function printLast(
 
 /** In a group, requesting the next batch marks the previous one for commit, so only printed records are committed. */
 function follow(
-  { context, printer, notices, signal }: Reading,
+  { context, printer, matches, notices, signal }: Reading,
   consumer: Pick<Consumer, 'batches' | 'close'>,
 ): Promise<void> {
   return withConsumer(context, consumer, async () => {
     for await (const { records } of consumer.batches({ signal })) {
       notices.recovered()
-      await printer.print(records)
+      await printer.print(records.filter(matches))
     }
   })
 }

@@ -45,6 +45,7 @@ export async function describePlace(
             : `${scheme}://${address}${config.webSocketPath === '/' ? '' : config.webSocketPath}`,
       }
     }),
+    ...(config.isDedicatedController === true ? { isDedicatedController: true } : {}),
     consoleUrl: findConsoleUrl(broker, config),
     dataDirectory: isEphemeral ? null : resolve(config.dataDirectory),
     durability: isEphemeral ? 'memory' : durability,
@@ -129,9 +130,12 @@ export async function printPlace(
   const address = first?.bootstrap ?? first?.url ?? null
   const where =
     profileFlag(access) ?? (address === null || first?.port === KAFKA_PORT ? '' : ` -b ${address}`)
-  await row('Try it', `npx millrace topic create events${where}`)
-  await row('', `echo hello | npx millrace produce events${where}`)
-  await row('', `npx millrace tail events${where}`)
+  if (place.isDedicatedController === true) await row('Role', 'controller; clients connect to the brokers')
+  else {
+    await row('Try it', `npx millrace topic create events${where}`)
+    await row('', `echo hello | npx millrace produce events${where}`)
+    await row('', `npx millrace tail events${where}`)
+  }
   await row('Stop it', 'Ctrl-C')
   await out.line()
 }

@@ -5,7 +5,6 @@
 import { Command, Option } from 'commander'
 import type { Client, Reassignment, TopicDescription } from '../../src/index.ts'
 import { parseBrokerIds, parsePartitions, parseReplicationFactor } from '../arguments.ts'
-import type { OutputOptions } from '../connect.ts'
 import { getBroker, viewCluster } from '../cluster/cluster-view.ts'
 import { addConnectOptions, withClient, withTopic } from '../connect.ts'
 import type { Context } from '../context.ts'
@@ -13,42 +12,19 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
-import type { Column } from '../terminal/output.ts'
-import { waitFor } from '../terminal/progress.ts'
+import { addMoveOptions, manageMoves, MOVE_COLUMNS, startMoves } from '../cluster/moves.ts'
+import type { Move, MoveOptions } from '../cluster/moves.ts'
+import { writePlanFile } from '../cluster/plan-file.ts'
 import { countMachines, spread } from './spread.ts'
 
-interface ReassignOptions extends OutputOptions {
+interface ReassignOptions extends MoveOptions {
   readonly partitions?: readonly number[]
   readonly replicas?: readonly number[]
   readonly spread?: boolean
   readonly brokers?: readonly number[]
   readonly replicationFactor?: number
-  readonly cancel?: boolean
-  readonly dryRun?: boolean
-  readonly wait?: boolean
+  readonly save?: string
 }
-
-interface Move {
-  readonly topic: string
-  readonly partition: number
-  readonly from: readonly number[]
-  readonly to: readonly number[]
-}
-
-const MOVE_COLUMNS: readonly Column<Move>[] = [
-  { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
-  { name: 'partition', title: 'PARTITION', value: ({ partition }) => partition, unit: 'id' },
-  { name: 'from', title: 'FROM', value: ({ from }) => from },
-  { name: 'to', title: 'TO', value: ({ to }) => to },
-]
-
-const UNDER_WAY_COLUMNS: readonly Column<Reassignment>[] = [
-  { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
-  { name: 'partition', title: 'PARTITION', value: ({ partition }) => partition, unit: 'id' },
-  { name: 'replicas', title: 'REPLICAS', value: ({ replicas }) => replicas },
-  { name: 'adding', title: 'COMING', value: ({ adding }) => adding },
-  { name: 'removing', title: 'GOING', value: ({ removing }) => removing },
-]
 
 export function reassignCommand(context: Context): Command {
   const command = new Command('reassign')
@@ -66,13 +42,13 @@ export function reassignCommand(context: Context): Command {
     .addOption(
       new Option('--replicas <ids>', 'brokers such as 1,2,3, the preferred leader first')
         .argParser(parseBrokerIds)
-        .conflicts(['spread', 'cancel']),
+        .conflicts(['spread', 'cancel', 'verify']),
     )
     .addOption(
       new Option(
         '--spread',
         'balance replicas and leaders across racks, machines and brokers, with few moves',
-      ).conflicts('cancel'),
+      ).conflicts(['cancel', 'verify']),
     )
     .addOption(
       new Option('--brokers <ids>', 'with --spread: target brokers (default: all live brokers)').argParser(
@@ -85,10 +61,8 @@ export function reassignCommand(context: Context): Command {
         'with --spread: new number of replicas per partition',
       ).argParser(parseReplicationFactor),
     )
-    .option('--cancel', 'cancel the reassignments in progress')
-    .option('--dry-run', 'show the plan without applying it')
-    .option('--wait', 'wait for completion; Ctrl-C stops waiting but does not cancel')
-  addOutputOption(command)
+    .option('--save <file>', 'also write the plan in the format of kafka-reassign-partitions')
+  addOutputOption(addMoveOptions(command))
   return addConnectOptions(command).action((topic: string, options: ReassignOptions) =>
     withClient(context, options, (client) =>
       withTopic(client, topic, () => reassign(context, client, topic, options)),
@@ -115,20 +89,9 @@ async function reassign(
   const [topic] = await admin.describeTopics([name])
   const partitions = chosen(topic!, options)
   const asked = partitions.map(({ partition }) => ({ topic: name, partition }))
+  if (options.replicas === undefined && options.spread !== true)
+    return manageMoves(context, client, asked, options, `No reassignments of ${name} are in progress`)
   const underWay = await admin.listPartitionReassignments(asked)
-  if (options.cancel === true) {
-    await admin.alterPartitionReassignments(
-      underWay.map(({ partition }) => ({ topic: name, partition, replicas: null })),
-    )
-    await printRows(out, format, UNDER_WAY_COLUMNS, underWay, 'No reassignments to cancel')
-    if (underWay.length > 0) await context.err.line(`Cancelled ${counted(underWay.length, 'reassignment')}`)
-    return
-  }
-  if (options.replicas === undefined && options.spread !== true) {
-    await printRows(out, format, UNDER_WAY_COLUMNS, underWay, `No reassignments of ${name} are in progress`)
-    if (options.wait === true) await waitForMoves(context, client, asked)
-    return
-  }
   const moves = await plan(client, name, partitions, underWay, options)
   await printRows(
     out,
@@ -137,14 +100,8 @@ async function reassign(
     moves,
     `The replicas of ${name} already match the requested assignment`,
   )
-  if (moves.length === 0 || options.dryRun === true) return
-  await admin.alterPartitionReassignments(
-    moves.map(({ partition, to }) => ({ topic: name, partition, replicas: to })),
-  )
-  const told = moves.map(({ topic: moved, partition }) => ({ topic: moved, partition }))
-  if (options.wait === true) await waitForMoves(context, client, told)
-  else
-    await context.err.line(`Reassignment started; follow it with \`millrace topic reassign ${name} --wait\``)
+  if (options.save !== undefined) await writePlanFile(options.save, moves)
+  if (moves.length > 0) await startMoves(context, client, moves, options, `topic reassign ${name}`)
 }
 
 type Described = TopicDescription['partitions'][number]
@@ -206,25 +163,4 @@ async function plan(
   return partitions
     .map(({ partition }, index) => ({ topic, partition, from: from[index]!, to: to[index]! }))
     .filter((move) => move.from.join() !== move.to.join())
-}
-
-async function waitForMoves(
-  context: Context,
-  client: Client,
-  asked: readonly { readonly topic: string; readonly partition: number }[],
-): Promise<void> {
-  const { err } = context
-  let left = asked.length
-  const isDone = await waitFor(context, async (progress) => {
-    const moving = await client.admin().listPartitionReassignments(asked)
-    left = moving.length
-    if (left > 0)
-      await progress.show(`Moving: ${asked.length - left} of ${counted(asked.length, 'partition')} done`)
-    return left === 0
-  })
-  await err.line(
-    isDone
-      ? `Done: ${counted(asked.length, 'partition')}`
-      : `Interrupted: the reassignment of ${counted(left, 'partition')} continues in the background`,
-  )
 }

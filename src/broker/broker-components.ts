@@ -239,8 +239,17 @@ export class BrokerComponents {
       apply: (delta) => this.#apply(delta),
       advanced: () => this.membership.beatNow(),
     })
+    const runtime = (): RuntimeConfig => this.#runtime
     this.remote = new RemoteStorage(env, {
-      config,
+      config: {
+        ...config,
+        get remoteCopyBytesPerSecond() {
+          return runtime().remoteCopyBytesPerSecond
+        },
+        get remoteFetchBytesPerSecond() {
+          return runtime().remoteFetchBytesPerSecond
+        },
+      },
       logs,
       peers,
       partitions: this.partitions,

@@ -21,6 +21,7 @@ import { findDiskProblems } from './disk-findings.ts'
 import type { StuckTransaction } from './stuck-transactions.ts'
 import type { Finding, HealthStatus } from './finding.ts'
 import { humanCount } from '../base/human-count.ts'
+import { findSingleFailures } from './single-failures.ts'
 import { statusOf } from './finding.ts'
 
 export interface HealthFacts {
@@ -80,6 +81,13 @@ export function assessHealth(facts: HealthFacts): Health {
       return { ...one, name, topic, minInsyncReplicas, adding: moving.get(name) ?? [] }
     }),
   )
+  const removing = new Map(reassignments.map((one) => [`${one.topic}-${one.partition}`, one.removing]))
+  const internal = new Set(topics.filter(({ isInternal }) => isInternal).map(({ name }) => name))
+  const exposed = partitions.map((one) => ({
+    ...one,
+    isInternal: internal.has(one.topic),
+    replicas: one.replicas.filter((id) => removing.get(one.name)?.includes(id) !== true),
+  }))
   const down = cluster.brokers.filter(({ isFenced }) => isFenced)
   const findings = [
     ...(quorum === null ? [noController()] : []),
@@ -103,7 +111,7 @@ export function assessHealth(facts: HealthFacts): Health {
     partitionCount: partitions.length,
     movingCount: reassignments.length,
     findings,
-    notes: lowMinIsr(partitions),
+    notes: [...lowMinIsr(partitions), ...findSingleFailures(cluster.brokers, exposed, quorum)],
   }
 }
 

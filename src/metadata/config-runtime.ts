@@ -1,8 +1,8 @@
-/** Settings of the log cleaner, producers and the balancer. From feature level 3 they can be changed at run time. */
+/** Settings of the log cleaner, producers, tiered storage and the balancer. From feature level 3 they can be changed at run time. */
 import { ALL_BROKERS, BROKER_RESOURCE, configsOf } from './cluster-image.ts'
 import type { ClusterImage } from './cluster-image.ts'
 import { brokerLayers, resolveConfigs } from './config-resolution.ts'
-import { booleanConfig, doubleConfig, intConfig, longConfig } from './config-table.ts'
+import { booleanConfig, doubleConfig, INT64_MAX, intConfig, longConfig } from './config-table.ts'
 import type { ConfigEntries, ConfigOf } from './config-table.ts'
 
 const MIB = 2 ** 20
@@ -41,11 +41,27 @@ export const runtimeConfigShape = {
     documentation:
       'Whether writes of the older transaction protocol are verified with the coordinator. If not, a late write can leave a hanging transaction.',
   }),
+  remoteCopyBytesPerSecond: longConfig({
+    name: 'remote.log.manager.copy.max.bytes.per.second',
+    min: 1,
+    fallback: String(INT64_MAX),
+    documentation: 'Maximum rate at which the broker uploads to the bucket.',
+  }),
+  remoteFetchBytesPerSecond: longConfig({
+    name: 'remote.log.manager.fetch.max.bytes.per.second',
+    min: 1,
+    fallback: String(INT64_MAX),
+    documentation: 'Maximum rate at which the broker downloads from the bucket for consumers.',
+  }),
 } as const
 
 export type RuntimeConfig = ConfigOf<typeof runtimeConfigShape>
 
-export function runtimeConfigOf(image: ClusterImage, nodeId: number, staticEntries: ConfigEntries): RuntimeConfig {
+export function runtimeConfigOf(
+  image: ClusterImage,
+  nodeId: number,
+  staticEntries: ConfigEntries,
+): RuntimeConfig {
   return resolveConfigs(runtimeConfigShape, brokerLayers(image, nodeId, staticEntries))
 }
 
@@ -60,7 +76,8 @@ export const balancerConfigShape = {
     name: 'balancer.interval.ms',
     min: 100,
     fallback: '60000',
-    documentation: 'Interval between the checks of the continuous balancer. It also checks when a broker joins.',
+    documentation:
+      'Interval between the checks of the continuous balancer. It also checks when a broker joins.',
   }),
   throttleBytesPerSecond: longConfig({
     name: 'balancer.throttle.bytes.per.second',
@@ -74,12 +91,14 @@ export const balancerConfigShape = {
     min: 1,
     max: 1000,
     fallback: '2',
-    documentation: 'Partitions that a broker sends or receives at a time. One below 1 MiB counts as a sixteenth.',
+    documentation:
+      'Partitions that a broker sends or receives at a time. One below 1 MiB counts as a sixteenth.',
   }),
   growsInternalTopics: booleanConfig({
     name: 'balancer.internal.topics.enable',
     fallback: 'true',
-    documentation: 'Whether internal topics gain replicas as brokers join, up to their configured replication factors.',
+    documentation:
+      'Whether internal topics gain replicas as brokers join, up to their configured replication factors.',
   }),
 } as const
 
@@ -87,7 +106,10 @@ export type BalancerConfig = ConfigOf<typeof balancerConfigShape>
 
 export function balancerConfigOf(image: ClusterImage, staticEntries: ConfigEntries): BalancerConfig {
   return resolveConfigs(balancerConfigShape, [
-    { source: 'dynamic default broker', entries: configsOf(image, { type: BROKER_RESOURCE, name: ALL_BROKERS }) },
+    {
+      source: 'dynamic default broker',
+      entries: configsOf(image, { type: BROKER_RESOURCE, name: ALL_BROKERS }),
+    },
     { source: 'static broker', entries: staticEntries },
   ])
 }

@@ -3,18 +3,22 @@ import type { Clock } from '../env/index.ts'
 
 export class Pacer {
   readonly #clock: Clock
-  readonly #bytesPerMs: number
+  readonly #bytesPerSecond: () => number
+  #lastRate = 0
   #freeAtMs = 0
 
-  constructor(clock: Clock, bytesPerSecond: number) {
+  constructor(clock: Clock, bytesPerSecond: () => number) {
     this.#clock = clock
-    this.#bytesPerMs = bytesPerSecond / 1000
+    this.#bytesPerSecond = bytesPerSecond
   }
 
   async admit(bytes: number): Promise<void> {
     const nowMs = this.#clock.monotonicMs()
-    const startMs = Math.max(nowMs, this.#freeAtMs)
-    this.#freeAtMs = startMs + bytes / this.#bytesPerMs
+    const rate = this.#bytesPerSecond()
+    // Time that was reserved at another rate no longer counts.
+    const startMs = rate === this.#lastRate ? Math.max(nowMs, this.#freeAtMs) : nowMs
+    this.#lastRate = rate
+    this.#freeAtMs = startMs + bytes / (rate / 1000)
     if (startMs - nowMs >= 1) await pause(this.#clock, startMs - nowMs)
   }
 }

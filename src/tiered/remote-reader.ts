@@ -32,7 +32,7 @@ export interface RemoteSource {
 
 export interface ReaderOptions {
   readonly cacheBytes: number
-  readonly bytesPerSecond: number
+  readonly bytesPerSecond: () => number
   /** Called when a download that a consumer waits for has ended. */
   readonly onLoaded: (source: RemoteSource, offset: number, error: ObjectStoreError | null) => void
 }

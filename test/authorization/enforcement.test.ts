@@ -78,6 +78,16 @@ describe('authorization (A4)', () => {
     await grant('alice', 'CLUSTER_ACTION CLUSTER', 'DESCRIBE CLUSTER')
     expect(errorsOf(await fetchFrom(alice, ['secret'], { replicaId: 2 }))).toEqual([DENIED])
     expect(errorsOf(await alice('DrainBroker', { brokerId: 3 }))).toEqual(['CLUSTER_AUTHORIZATION_FAILED'])
+    for (const action of [0, 1, 2, 3]) {
+      const request = {
+        action,
+        excludedBrokers: [],
+        minReplicationFactor: 0,
+        allowSharedRacks: false,
+        throttleBytesPerSecond: 0,
+      }
+      expect(errorsOf(await alice('BalanceCluster', request))).toEqual(['CLUSTER_AUTHORIZATION_FAILED'])
+    }
     await grant('alice', 'ALTER CLUSTER')
     expect(errorsOf(await alice('DrainBroker', { brokerId: 3 }))).toEqual([])
   })

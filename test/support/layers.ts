@@ -256,7 +256,7 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   'node-forge': ['src/env/node/'],
   'reflect-metadata': ['src/env/node/'],
   '@peculiar/x509': ['src/env/node/'],
-  'properties-file': ['src/broker/config/', 'cli/server/'],
+  'properties-file': ['src/broker/config/', 'cli/server/', 'cli/command-config.ts'],
   'string-width': ['cli/terminal/'],
   re2js: ['src/coordinator/groups/subscription-pattern.ts'],
   pako: ['src/records/compression/'],

@@ -4,7 +4,6 @@ import type { ConfigDefinition, ConfigOf } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSettings } from './given-setting.ts'
 
 const URL_KEY = 'remote.log.storage.url'
-const UNLIMITED = '9223372036854775807'
 
 function textConfig(
   name: string,
@@ -87,18 +86,6 @@ export const remoteSettingsShape = {
     1,
     '1000',
     'How often a leader looks for records to upload.',
-  ),
-  remoteCopyBytesPerSecond: numberConfig(
-    'remote.log.manager.copy.max.bytes.per.second',
-    1,
-    UNLIMITED,
-    'Maximum upload rate of the broker.',
-  ),
-  remoteFetchBytesPerSecond: numberConfig(
-    'remote.log.manager.fetch.max.bytes.per.second',
-    1,
-    UNLIMITED,
-    'Maximum download rate of the broker for consumers.',
   ),
   remoteCacheBytes: numberConfig(
     'remote.log.cache.bytes',

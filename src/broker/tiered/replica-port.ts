@@ -24,6 +24,7 @@ import type { RemoteSource } from '../../tiered/remote-reader.ts'
 import type { RemoteSettings } from '../config/remote-settings.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import type { RemoteProblems } from './problems.ts'
+import type { RuntimeConfig } from '../../metadata/config-runtime.ts'
 
 const RETRY_MS = 500
 const PEER_CALL = { timeoutMs: 10_000 }
@@ -33,7 +34,7 @@ const LOOKUPS_WAITING_MAX = 10_000
 const FILLER_OFFSETS_MAX = 2 ** 31 - 1
 
 export interface ReplicaPortParts {
-  readonly settings: RemoteSettings
+  readonly settings: RemoteSettings & Pick<RuntimeConfig, 'remoteFetchBytesPerSecond'>
   readonly manifests: Manifests
   readonly problems: RemoteProblems
   readonly image: () => ClusterImage
@@ -53,7 +54,7 @@ export class ReplicaPort implements RemotePort {
     this.#parts = parts
     this.reader = new RemoteReader(clock, parts.manifests, {
       cacheBytes: parts.settings.remoteCacheBytes,
-      bytesPerSecond: parts.settings.remoteFetchBytesPerSecond,
+      bytesPerSecond: () => parts.settings.remoteFetchBytesPerSecond,
       onLoaded: (source, offset, error) => this.#noteRead(source, offset, error),
     })
   }

@@ -66,7 +66,7 @@ export class Uploads {
     const { config, bucket, partitions, commit, nowMs } = parts
     this.#env = env
     this.#parts = parts
-    this.#pacer = new Pacer(env.clock, config.remoteCopyBytesPerSecond)
+    this.#pacer = new Pacer(env.clock, () => config.remoteCopyBytesPerSecond)
     this.#ports = {
       ...{ clock: env.clock, random: env.random, manifests: bucket.manifests, commit, nowMs },
       delayMs: config.remoteUploadDelayMs,

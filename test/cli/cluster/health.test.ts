@@ -183,3 +183,34 @@ describe('describeLoss()', () => {
     expect(describeLoss({ ...target, offlineReplicas: [1, 2, 3] })).toContain('cannot elect a leader')
   })
 })
+
+describe('what one failure would take down', () => {
+  const notesOf = (given: HealthFacts) => {
+    const { status, notes } = assessHealth(given)
+    return [status, ...notes.map(({ message }) => message)]
+  }
+
+  it('is a note, and leaves the cluster healthy', () => {
+    expect(notesOf(facts())).toEqual(['healthy'])
+    expect(notesOf(facts({ replicas: [1], isr: [1] }))).toEqual([
+      'healthy',
+      expect.stringMatching(/^t-0 has one replica/),
+    ])
+    expect(notesOf(facts({ replicas: [1, 2], isr: [1, 2] }))).toEqual([
+      'healthy',
+      expect.stringMatching(/no more replicas than min.insync/),
+    ])
+    const quorum = { ...facts().quorum!, voters: [voter(1, 50_000)] }
+    expect(notesOf(facts({}, { quorum }))).toEqual(['healthy', expect.stringMatching(/one voter/)])
+  })
+
+  it('includes a rack that holds too many replicas or voters', () => {
+    const { cluster } = facts()
+    const brokers = cluster.brokers.map((broker) => ({ ...broker, rack: broker.id === 3 ? 'b' : 'a' }))
+    expect(notesOf(facts({}, { cluster: { ...cluster, brokers } }))).toEqual([
+      'healthy',
+      expect.stringMatching(/too many replicas in one rack/),
+      expect.stringMatching(/too many voters in one rack/),
+    ])
+  })
+})

@@ -214,3 +214,34 @@ it('O6: a second cluster leaves the bucket alone until it takes it by force, and
   expect((await world.problems())[0]).toContain('owns it now')
   expect(damageIn(await world.verify())).toEqual([])
 })
+
+it('works when the active controller is a dedicated one, and after the balancer has moved local tails', async () => {
+  const world = await TieredWorld.start('dedicated', {
+    brokers: 1,
+    settings: { 'default.replication.factor': 2, 'min.insync.replicas': 1 },
+  })
+  const { cluster } = world
+  await cluster.restart(
+    cluster.host(1),
+    'close',
+    (cluster.host(1).settings = { 'process.roles': 'controller' }),
+  )
+  for (const _ of [2, 3]) await world.run(cluster.begin(cluster.addHost()))
+  await cluster.createTopic('t', { configs: TIERED })
+  await world.produce('t', 0, 30)
+  await world.run(world.admin.alterGroupOffsets('g', at('t', 12)))
+  await world.run(() => world.localStart('t') >= 20)
+  await world.run(cluster.begin(cluster.addHost()))
+  await world.run(world.admin.startBalance({ exclude: [cluster.partition('t').leader] }))
+  await world.run(() => cluster.image.balanceRun.state === 2)
+  expect(cluster.partition('t').isr).toContain(4)
+  expect(await world.offsetsIn('t')).toEqual(range(0, 30))
+  await world.run(world.admin.createRestorePoint({ timeoutMs: 20_000 }))
+
+  await world.loseAllDisks()
+  await cluster.pass(5 * DELAY_MS)
+  await restore(world)
+  expect(await world.offsetsIn('t')).toEqual(range(0, 30))
+  expect(await positionsOf(world, 'g')).toEqual({ t: 12 })
+  expect(cluster.partition('t').replicas).not.toContain(1)
+})

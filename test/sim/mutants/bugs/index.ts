@@ -3,6 +3,7 @@ import type { PlantedBug } from '../planted-bug.ts'
 import { AUTHENTICATION_BUGS } from './authentication.ts'
 import { AUTHORIZATION_BUGS } from './authorization.ts'
 import { BAD_DISK_BUGS } from './bad-disks.ts'
+import { BALANCER_BUGS } from './balancer.ts'
 import { CLIENT_BUGS } from './clients.ts'
 import { CONTROLLER_BUGS } from './controller.ts'
 import { CUT_BUGS } from './cut.ts'
@@ -37,6 +38,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...UPGRADE_BUGS,
   ...CONTROLLER_BUGS,
   ...FAILOVER_BUGS,
+  ...BALANCER_BUGS,
   ...BAD_DISK_BUGS,
   ...GROUP_BUGS,
   ...SHARE_GROUP_BUGS,

@@ -1,0 +1,122 @@
+/**
+ * `millrace cluster grow` and `shrink`: everything that follows from a new number of brokers, namely replicas, balance and
+ * voters. The cluster keeps what is done, so either command can be repeated after an interruption.
+ */
+import { Argument, Command } from 'commander'
+import type { BrokerDescription, Client } from '../../src/index.ts'
+import { parseBrokerIds, parseReplicationFactor } from '../arguments.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { EXIT } from '../exit-codes.ts'
+import { counted } from '../terminal/format.ts'
+import { addRunOptions, describePlan, followRun, goalOf } from './balance.ts'
+import type { RunOptions } from './balance.ts'
+import { decommission, takeVote } from './broker-decommission.ts'
+import { getBroker } from './cluster-view.ts'
+import { votersLeft } from './quorum-voters.ts'
+
+/** The replicas and voters that tolerate one failure. */
+const SAFE_COUNT = 3
+
+export function growCommand(context: Context): Command {
+  const command = new Command('grow')
+    .summary('put newly started brokers to work')
+    .description(
+      'Put newly started brokers to work: bring the metadata quorum to three voters and every partition to three ' +
+        'replicas, as far as there are brokers, and balance the cluster.',
+    )
+    .option(
+      '-r, --replication-factor <count>',
+      'raise partitions to this many replicas instead',
+      parseReplicationFactor,
+    )
+  return addConnectOptions(addRunOptions(command)).action((options: RunOptions) =>
+    withClient(context, options, (client) => grow(context, client, options)),
+  )
+}
+
+export function shrinkCommand(context: Context): Command {
+  const command = new Command('shrink')
+    .summary('remove brokers and rebalance the rest')
+    .description(
+      'Remove brokers: move their replicas away at the throttle, pass their votes to brokers that stay, wait for you to ' +
+        'stop them, and unregister them.',
+    )
+    .addArgument(
+      new Argument('<ids...>', 'the brokers').argParser((text, previous: readonly number[] = []) => [
+        ...previous,
+        ...parseBrokerIds(text),
+      ]),
+    )
+    .option('--drain-only', 'exit once the brokers hold no replicas and no votes')
+  return addConnectOptions(addRunOptions(command)).action(
+    (ids: readonly number[], options: RunOptions & { readonly drainOnly?: boolean }) =>
+      withClient(context, options, async (client) => {
+        const { brokers } = await client.admin().describeCluster()
+        const exclude = [...new Set(ids)].map((id) => getBroker(brokers, id).id)
+        const plan = await client.admin().startBalance(goalOf({ ...options, exclude }))
+        await context.err.line(describePlan(plan))
+        if (!(await followRun(context, client))) return
+        const staying = brokers.filter(({ id }) =>
+          plan.brokers.some((row) => row.brokerId === id && !row.isExcluded),
+        )
+        await fillQuorum(context, client, staying, exclude)
+        for (const id of exclude) await takeVote(context, client, id)
+        await context.out.line(
+          `No replicas are left on ${exclude.length === 1 ? 'broker' : 'brokers'} ${exclude.join(', ')}`,
+        )
+        for (const id of options.drainOnly === true ? [] : exclude) {
+          await decommission(context, client, id, {})
+          if (context.exitCode === EXIT.interrupted) return
+        }
+      }),
+  )
+}
+
+async function grow(context: Context, client: Client, options: RunOptions): Promise<void> {
+  const admin = client.admin()
+  const { brokers: rows } = await admin.planBalance(goalOf(options))
+  const { brokers } = await admin.describeCluster()
+  const staying = brokers.filter(({ id }) => rows.some((row) => row.brokerId === id && !row.isExcluded))
+  // A second replica would make writes with min.insync.replicas=2 depend on both brokers.
+  const { replicationFactor = staying.length >= SAFE_COUNT ? SAFE_COUNT : 1 } = options
+  const plan = await admin.startBalance(goalOf({ ...options, replicationFactor }))
+  await context.err.line(describePlan(plan))
+  await fillQuorum(context, client, staying, [])
+  if (!(await followRun(context, client))) return
+  await context.out.line(`The cluster is balanced over ${counted(staying.length, 'broker')}`)
+  const keys = ['default.replication.factor']
+  const [described] = await admin.describeConfigs([{ type: 'broker', name: String(staying[0]!.id) }], {
+    keys,
+  })
+  if (Number(described?.configs[0]?.value) < replicationFactor)
+    await context.err.note(
+      `New topics get fewer replicas: set default.replication.factor=${replicationFactor} in every broker's file`,
+    )
+}
+
+/** Adds voters until three stay, in other racks and on other machines where possible. Dedicated controllers are left as they are. */
+async function fillQuorum(
+  { out }: Context,
+  client: Client,
+  staying: readonly BrokerDescription[],
+  leavingIds: readonly number[],
+): Promise<void> {
+  const admin = client.admin()
+  const { brokers } = await admin.describeCluster()
+  const voterIds = (await admin.describeQuorum()).voters.map(({ nodeId }) => nodeId)
+  if (!voterIds.every((id) => brokers.some((broker) => broker.id === id))) return
+  const kept = brokers.filter(({ id }) => voterIds.includes(id) && !leavingIds.includes(id))
+  // Two voters fail twice as often as one.
+  const wanted = staying.length >= SAFE_COUNT ? SAFE_COUNT : 1
+  const shared = ({ rack, host }: BrokerDescription): number =>
+    2 * kept.filter((voter) => rack !== null && voter.rack === rack).length +
+    kept.filter((voter) => voter.host === host).length
+  while (kept.length < wanted) {
+    const next = staying.filter(({ id }) => !voterIds.includes(id)).sort((a, b) => shared(a) - shared(b))[0]!
+    await admin.addVoter(next.id)
+    voterIds.push(next.id)
+    kept.push(next)
+    await out.line(`Node ${next.id} is now a voter: ${votersLeft(voterIds.length)}`)
+  }
+}

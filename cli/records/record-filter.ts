@@ -1,0 +1,56 @@
+/** `--filter` of `consume` and `tail`: a field, an operator and a text, such as `value.user.id=7`. */
+import { InvalidArgumentError } from 'commander'
+import type { ShownRecord } from './record-format.ts'
+
+export type RecordFilter = (record: ShownRecord) => boolean
+
+const CONDITION = /^(key|value|header\.[^=~]+?|value\.[^=~]+?)(=|!=|~)(.*)$/s
+
+/** A repeated flag requires all of its conditions. */
+export function parseFilter(text: string, previous: RecordFilter = () => true): RecordFilter {
+  const [, field, operator, operand] = CONDITION.exec(text) ?? []
+  if (field === undefined)
+    throw new InvalidArgumentError(
+      'Expected key, value, header.NAME or value.FIELD, then =, != or ~, and a text, such as key=user-1.',
+    )
+  const wanted = Buffer.from(operand!)
+  const valuesOf = reader(field)
+  const isMatch = (bytes: Uint8Array | null): boolean =>
+    bytes !== null && (operator === '~' ? viewOf(bytes).includes(wanted) : wanted.equals(bytes))
+  return (record) => previous(record) && valuesOf(record).some(isMatch) === (operator !== '!=')
+}
+
+function reader(field: string): (record: ShownRecord) => (Uint8Array | null)[] {
+  if (field === 'key' || field === 'value') return (record) => [record[field]]
+  const name = field.slice(field.indexOf('.') + 1)
+  if (field.startsWith('header.'))
+    return ({ headers }) => headers.filter(({ key }) => key === name).map(({ value }) => value)
+  const path = name.split('.')
+  return ({ value }) => [value === null ? null : findJsonField(value, path)]
+}
+
+/** A string as its characters, anything else as JSON. Null if the value is not JSON or lacks the field. */
+function findJsonField(bytes: Uint8Array, path: readonly string[]): Uint8Array | null {
+  let found: unknown
+  try {
+    // Integers beyond 2^53 are quoted first, so that an ID is not rounded.
+    found = JSON.parse(
+      viewOf(bytes)
+        .toString()
+        .replace(/"(?:[^"\\]|\\.)*"|-?[\d.eE+-]+/g, (token) =>
+          /^-?\d{16,}$/.test(token) ? `"${token}"` : token,
+        ),
+    )
+  } catch {
+    return null // A topic may mix JSON with other values.
+  }
+  for (const name of path) {
+    if (typeof found !== 'object' || found === null || !Object.hasOwn(found, name)) return null
+    found = (found as Record<string, unknown>)[name]
+  }
+  return Buffer.from(typeof found === 'string' ? found : JSON.stringify(found))
+}
+
+function viewOf({ buffer, byteOffset, byteLength }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, byteLength)
+}

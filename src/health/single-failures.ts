@@ -1,0 +1,120 @@
+/** Warns of what the loss of one broker, machine or rack would take down. These notes do not change the status. */
+import { humanCount } from '../base/human-count.ts'
+import type { BrokerDescription, QuorumDescription } from '../client.ts'
+import type { Finding } from './finding.ts'
+
+type Note = Omit<Finding, 'status' | 'name'>
+
+export interface ExposedPartition {
+  readonly name: string
+  readonly topic: string
+  readonly isInternal: boolean
+  /** After any reassignment in progress. */
+  readonly replicas: readonly number[]
+  readonly minInsyncReplicas: number
+}
+
+const NAMED_MAX = 4
+
+export function findSingleFailures(
+  brokers: readonly BrokerDescription[],
+  partitions: readonly ExposedPartition[],
+  quorum: QuorumDescription | null | undefined,
+): Note[] {
+  const voterIds = quorum?.voters.map(({ nodeId }) => nodeId) ?? []
+  // Nobody expects a lone node to survive itself.
+  if (new Set([...brokers.map(({ id }) => id), ...voterIds]).size < 2) return []
+  const grow =
+    brokers.length < 3
+      ? 'Start at least three brokers, then run `millrace cluster grow`'
+      : 'Run `millrace cluster grow`'
+  const single = partitions.filter(({ replicas }) => replicas.length === 1)
+  const tight = partitions.filter(
+    ({ replicas, minInsyncReplicas }) => replicas.length > 1 && minInsyncReplicas >= replicas.length,
+  )
+  const exposed = new Set([...single, ...tight])
+  const safe = partitions.filter((partition) => !exposed.has(partition))
+  return [
+    ...fewVoters(voterIds, brokers, grow),
+    ...note(
+      single.filter(({ isInternal }) => isInternal),
+      'one replica: if its broker fails, the groups, transactions or other state in it are unavailable',
+      grow,
+    ),
+    ...note(
+      single.filter(({ isInternal }) => !isInternal),
+      'one replica: if its broker fails, it is offline',
+      grow,
+    ),
+    ...note(
+      tight,
+      'no more replicas than min.insync.replicas: if one broker fails, acks=all is rejected',
+      'Add a replica with `millrace cluster balance --replication-factor N --run`, or lower min.insync.replicas',
+    ),
+    ...sharedDomains('rack', ({ rack }) => rack, brokers, safe, voterIds),
+    ...sharedDomains('machine', ({ host }) => host, brokers, safe, voterIds),
+  ]
+}
+
+function fewVoters(voterIds: readonly number[], brokers: readonly BrokerDescription[], grow: string): Note[] {
+  if (voterIds.length === 0 || voterIds.length >= 3) return []
+  const areBrokers = voterIds.every((id) => brokers.some((broker) => broker.id === id))
+  return [
+    {
+      message: `The metadata quorum has ${voterIds.length === 1 ? 'one voter' : 'two voters'}: if node ${voterIds.join(' or ')} fails, no leader can be elected`,
+      advice: areBrokers ? grow : 'Run three controllers, and add each with `millrace cluster quorum add ID`',
+      partitions: [],
+    },
+  ]
+}
+
+function sharedDomains(
+  kind: 'rack' | 'machine',
+  domainOf: (broker: BrokerDescription) => string | null,
+  brokers: readonly BrokerDescription[],
+  partitions: readonly ExposedPartition[],
+  voterIds: readonly number[],
+): Note[] {
+  const domains = new Map(brokers.map((broker) => [broker.id, domainOf(broker)]))
+  const domainCount = new Set(domains.values()).size
+  // One host can be a proxy for all brokers, so a single domain proves nothing.
+  if (domainCount < 2) return []
+  const leftAfterWorst = (ids: readonly number[]): number =>
+    Math.min(
+      ...ids.map(
+        (id) =>
+          ids.filter(
+            (other) =>
+              other !== id && ((domains.get(id) ?? null) === null || domains.get(other) !== domains.get(id)),
+          ).length,
+      ),
+    )
+  const found = partitions.filter(
+    ({ replicas, minInsyncReplicas }) => leftAfterWorst(replicas) < minInsyncReplicas,
+  )
+  const spread = domainCount < 3 ? `Add a broker in a third ${kind}, then ` : 'To spread them, '
+  const notes = note(
+    found,
+    `too many replicas in one ${kind}: if it fails, acks=all is rejected`,
+    `${spread}run \`millrace cluster balance --run\``,
+  )
+  if (voterIds.length < 3 || 2 * leftAfterWorst(voterIds) > voterIds.length) return notes
+  const message = `The metadata quorum has too many voters in one ${kind}: if it fails, no leader can be elected`
+  return [
+    ...notes,
+    {
+      message,
+      advice: `${spread}move votes with \`millrace cluster quorum add\` and \`remove\``,
+      partitions: [],
+    },
+  ]
+}
+
+function note(found: readonly ExposedPartition[], risk: string, advice: string): Note[] {
+  if (found.length === 0) return []
+  const topics = [...new Set(found.map(({ topic }) => topic))]
+  const named = `${topics.slice(0, NAMED_MAX).join(', ')}${topics.length > NAMED_MAX ? ', …' : ''}`
+  const subject =
+    found.length === 1 ? found[0]!.name : `Each of ${humanCount(found.length)} partitions of ${named}`
+  return [{ message: `${subject} has ${risk}`, advice, partitions: found.map(({ name }) => name) }]
+}

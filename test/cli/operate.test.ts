@@ -1,0 +1,80 @@
+/** Run-time settings, `--command-config` and `--filter`. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, expect, it } from 'vitest'
+import { readCommandConfig } from '../../cli/command-config.ts'
+import { runCommand } from '../support/run-command.ts'
+import { removeTemporaryDirectories, temporaryDirectory } from '../support/temp-directory.ts'
+import { useBroker } from './embedded.ts'
+
+const fixture = useBroker()
+const { millrace } = fixture
+afterAll(removeTemporaryDirectories)
+
+function fileOf(text: string): string {
+  const path = join(temporaryDirectory('operate'), 'file')
+  writeFileSync(path, text)
+  return path
+}
+
+it('changes settings for the cluster and for one broker, and rejects the others', async () => {
+  const key = 'log.cleaner.backoff.ms'
+  expect((await millrace(`cluster config -c ${key}=1m`)).out).toBe(`${key}\t60000\tcluster-default\tfalse\n`)
+  expect((await millrace(`broker config 1 -c ${key}=2s`)).out).toContain('2000\tbroker')
+  expect((await millrace(`broker config 1 --reset ${key}`)).out).toContain('60000\tcluster-default')
+  expect((await millrace('cluster config -c balancer.throttle.bytes.per.second=1MiB')).out).toContain(
+    '1048576',
+  )
+  expect((await millrace('cluster config -c log.cleaner.backof.ms=1s')).err).toContain(`Did you mean ${key}?`)
+  expect((await millrace('cluster config -c node.id=2')).err).toContain('restart')
+  expect((await millrace('broker config 1 -c balancer.continuous.enable=true')).err).toContain(
+    'whole cluster',
+  )
+})
+
+it('filters by key, header and JSON field, and commits past what it skips', async () => {
+  const values = [
+    '{"id":9007199254740993}',
+    'plain',
+    '{"id":9007199254740992,"user":{"name":"a=b"}}',
+    '{"id":1}',
+  ]
+  const topic = await fixture.createTopic(
+    values.map((value, index) => ({ key: `k${index % 2}`, value, headers: { n: `${index}` } })),
+  )
+  const offsets = async (line) => (await millrace(`${line} -e -f %o`)).out.replaceAll('\n', '')
+  expect(await offsets(`consume ${topic} --filter key=k1`)).toBe('13')
+  expect(await offsets(`consume ${topic} --filter key=k1 --filter header.n!=1`)).toBe('3')
+  expect(await offsets(`consume ${topic} --filter value.id=9007199254740993`)).toBe('0')
+  expect(await offsets(`consume ${topic} --filter value.user.name=a=b`)).toBe('2')
+  expect(await offsets(`tail ${topic} -n 1 --filter value~lai`)).toBe('1')
+  expect(await offsets(`consume ${topic} -g g -n 1 --filter key=k1`)).toBe('1')
+  expect(await offsets(`consume ${topic} -g g --filter key=k1`)).toBe('3')
+  expect((await millrace(`consume ${topic} --filter offset=1`)).code).toBe(2)
+})
+
+it('connects with the properties of Kafka’s tools', async () => {
+  const topic = await fixture.createTopic()
+  const path = fileOf(`bootstrap.servers=${fixture.bootstrap}\nrequest.timeout.ms=1`)
+  expect((await runCommand(['--command-config', path, 'topic', 'list'])).out).toContain(topic)
+  const jaas = String.raw`sasl.jaas.config=a.B required username='u' \
+    password="p \\"q";`
+  const sasl = 'security.protocol=SASL_PLAINTEXT\nsasl.mechanism='
+  expect(await readCommandConfig(fileOf(`${sasl}PLAIN\n${jaas}`))).toMatchObject({
+    username: 'u',
+    password: 'p "q',
+  })
+  await expect(readCommandConfig(fileOf(`${sasl}GSSAPI`))).rejects.toThrow('sasl.mechanism must be')
+})
+
+it.each([
+  ['{', 'not JSON'],
+  ['{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1,1]}]}', 'each once'],
+  [
+    '{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1],"log_dirs":["/x"]}]}',
+    'one data directory',
+  ],
+  ['{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1]}]}', 'no partition'],
+])('rejects the plan %s', async (plan, reason) => {
+  expect((await millrace(`cluster reassign ${fileOf(plan)}`)).err).toContain(reason)
+})
