@@ -93,7 +93,9 @@ function nonVoterSettings({ listeners, peerListener }: BrokerConfig): Settings {
   return { 'process.roles': 'broker', ...(peer !== undefined && { 'inter.broker.listener.name': peer.name }) }
 }
 
-function checkNodeIds({ nodeId, quorumVoters }: BrokerConfig): void {
+function checkNodeIds({ nodeId, quorumVoters, isDedicatedController }: BrokerConfig): void {
+  if (isDedicatedController === true)
+    throw new CommandError(EXIT.usage, 'Cannot use --processes: a dedicated controller runs as one process')
   if (nodeId < NODE_ID_STRIDE) {
     const voter = quorumVoters.find(
       (each) => each.nodeId !== nodeId && each.nodeId % NODE_ID_STRIDE === nodeId,

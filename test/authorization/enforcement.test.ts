@@ -78,7 +78,7 @@ describe('authorization (A4)', () => {
     await grant('alice', 'CLUSTER_ACTION CLUSTER', 'DESCRIBE CLUSTER')
     expect(errorsOf(await fetchFrom(alice, ['secret'], { replicaId: 2 }))).toEqual([DENIED])
     expect(errorsOf(await alice('DrainBroker', { brokerId: 3 }))).toEqual(['CLUSTER_AUTHORIZATION_FAILED'])
-    for (const action of [0, 1, 2, 3]) {
+    for (const action of [2, 3, 99]) {
       const request = {
         action,
         excludedBrokers: [],

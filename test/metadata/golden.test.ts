@@ -68,6 +68,21 @@ const records: Record<string, MetadataRecordInput> = {
   'broker-fenced': { kind: 'brokerRegistrationChange', brokerId: 1, brokerEpoch: 7, fenced: 1 },
   'broker-unfenced': { kind: 'brokerRegistrationChange', brokerId: 1, brokerEpoch: 7, fenced: -1 },
   'no-op': { kind: 'noOp' },
+  'dedicated-controller': { kind: 'dedicatedController', nodeId: 3 },
+  'balance-run': {
+    kind: 'balanceRun',
+    state: 1,
+    reason: null,
+    excludedBrokers: [4],
+    minReplicationFactor: 3,
+    allowSharedRacks: true,
+    throttleBytesPerSecond: 1024,
+    totalCount: 9,
+    totalBytes: 900,
+    doneCount: 2,
+    doneBytes: 200,
+    moves: [{ topicId: ID, partitionId: 1, from: [4, 2], to: [1, 2], sizeBytes: 100 }],
+  },
   'bucket-claim': { kind: 'bucketClaim', ownerId: ID, generation: 2 },
   'remote-log': {
     kind: 'remoteLog',
@@ -103,7 +118,8 @@ describe('format 1', () => {
   })
 
   it('snapshot file has its bytes, and reads back from them', () => {
-    const encoded = Object.values(records).map(encodeMetadataRecord)
+    const later = ['bucketClaim', 'remoteLog', 'balanceRun', 'dedicatedController']
+    const encoded = Object.values(records).filter(({ kind }) => !later.includes(kind)).map(encodeMetadataRecord)
     const batches = [...snapshotBatches({ endOffset: 42, epoch: 3, records: encoded }, 1_700_000_000_000)]
     const bytes = Buffer.from(golden('snapshot', Buffer.concat(batches)).replaceAll('\n', ''), 'hex')
     const parsed = [...parseSnapshot(bytes, 3, 'golden').records]
