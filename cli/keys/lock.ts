@@ -21,7 +21,8 @@ interface LockFlags extends ConnectOptions {
   readonly value?: string
 }
 
-const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+/** Each would end this process and leave the command running without the lock; SIGUSR1 would start Node's debugger. */
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
 const DEFAULT_TTL_MS = 15_000
 /** The client gives up a tenth of the TTL before the broker. The command gets half of that to stop by itself. */
 const GRACE_SHARE = 0.05

@@ -152,6 +152,19 @@ describe('millrace lock', () => {
     },
   )
 
+  it('passes on the signals that would otherwise end it and leave the command running', async () => {
+    await using broker = await startBroker()
+    const script =
+      'for s in QUIT USR1 USR2; do trap "echo $s" $s; done; echo ready; while kill -0 $PPID; do sleep 0.05; done'
+    const holder = lock(broker, '--', 'sh', '-c', `ulimit -c 0; ${script}`)
+    await holder.line()
+    for (const name of ['USR2', 'QUIT', 'USR1']) {
+      process.kill(holder.pid, `SIG${name}`)
+      await holder.line((line) => line === name)
+    }
+    expect((await holder.kill('SIGTERM')).code).toBe(143)
+  })
+
   it('kills the command and its children when the lock is lost', { timeout: 60_000 }, async () => {
     await using broker = await startBroker()
     const holder = lock(broker, '--ttl', '3s', '--', 'sh', '-c', 'trap "" TERM; sleep 600 & echo $!; wait')
