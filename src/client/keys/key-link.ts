@@ -32,6 +32,8 @@ export interface KeyCall extends KeyCallOptions {
   readonly attempted: string
   /** `once`: a write that must not be applied twice. `repeatable`: one that may. Absent: it changes nothing. */
   readonly write?: 'once' | 'repeatable'
+  /** The signal ends only the retries: a request that is on its way is awaited, so that its result can be undone. */
+  readonly finishesAttempt?: boolean
   readonly purpose?: Purpose
   /** How long the request itself lets the broker wait. */
   readonly expectedMs?: number
@@ -105,7 +107,7 @@ export class KeyLink {
   #send<A extends KeyApi>(
     api: A,
     body: RequestInputOf<A>,
-    { attempted, signal, purpose = REQUESTS, silenceMsMax }: KeyCall,
+    { attempted, signal, purpose = REQUESTS, silenceMsMax, finishesAttempt = false }: KeyCall,
     deadlineMs: number,
     expectedMs: number,
     attempt: { wasSent: boolean },
@@ -113,7 +115,7 @@ export class KeyLink {
     const { config, ports } = this.cluster
     let isOver = false
     const bodyFor = (): RequestInputOf<A> => {
-      if (isOver) throw new ClientError('CLIENT_ABORTED', `${attempted}: aborted`)
+      if (isOver || signal?.aborted === true) throw new ClientError('CLIENT_ABORTED', `${attempted}: aborted`)
       attempt.wasSent = true
       return body
     }
@@ -126,7 +128,7 @@ export class KeyLink {
       const options = { timeoutMs: expectedMs + (silenceMsMax ?? config.requestTimeoutMs), expectedMs }
       this.#coordinator.request(api, bodyFor, options, purpose).then(resolve, reject).finally(cancel)
     })
-    return abortable(sending, attempted, signal).finally(() => (isOver = true))
+    return abortable(sending, attempted, finishesAttempt ? undefined : signal).finally(() => (isOver = true))
   }
 }
 

@@ -1,7 +1,7 @@
 /** What the keys, locks, elections and services of one client share: its way to the store, its leases and its poll. */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { GRANTED_LEASE, NO_LEASE } from '../../protocol/key-limits.ts'
-import { pause } from '../backoff.ts'
+import { abortable, pause } from '../backoff.ts'
 import { show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -49,6 +49,8 @@ export class KeySession {
   readonly link: KeyLink
   readonly leases: LeaseKeeper
   readonly poller: WatchPoller
+  /** Leased keys on their way, until they are kept or revoked. */
+  readonly #creations = new Set<Promise<unknown>>()
   #isClosed = false
 
   constructor(cluster: Cluster) {
@@ -61,10 +63,26 @@ export class KeySession {
     return this.#isClosed || this.link.cluster.isClosed
   }
 
-  /** Creates the key `name/id` under a lease of its own. A retry recognizes the key by its random ID. */
+  /**
+   * Creates the key `name/id` under a lease of its own. If the caller aborts or the client closes meanwhile, the lease is
+   * revoked, because an abandoned claim would hold its lock for a whole TTL.
+   */
   async createLeased(request: LeasedKeyRequest): Promise<LeasedKey> {
-    const { attempted, name, value, ttlMs, isClaim, signal, timeoutMs } = request
+    const { attempted, signal } = request
     if (this.isClosed) throw closedError()
+    const creating = this.#createLeased(request)
+    const result = abortable(creating, attempted, signal)
+    const settled: Promise<unknown> = result
+      .catch(async () => (await creating).lease.revoke())
+      .catch(() => undefined)
+      .finally(() => this.#creations.delete(settled))
+    this.#creations.add(settled)
+    return result
+  }
+
+  /** A retry recognizes the key by its random ID. */
+  async #createLeased(request: LeasedKeyRequest): Promise<LeasedKey> {
+    const { attempted, name, value, ttlMs, isClaim, signal, timeoutMs } = request
     const { clock, random } = this.link.cluster.ports
     const key = `${name}/${isClaim ? CLAIM_MARK : ''}${random.uuid()}`
     const sentAtMs = clock.monotonicMs()
@@ -75,9 +93,13 @@ export class KeySession {
         changes: [{ key, value, leaseId: GRANTED_LEASE, isClaim }],
         grantedTtlMs: ttlMs,
       },
-      { attempted, write: 'repeatable', signal, timeoutMs },
+      { attempted, write: 'repeatable', signal, timeoutMs, finishesAttempt: true },
     )
     const lease = await this.leases.keep(conflict?.leaseId ?? revision, ttlMs, sentAtMs)
+    if (this.#isClosed) {
+      await lease.revoke()
+      throw closedError()
+    }
     return { key, createRevision: conflict?.createRevision ?? revision, lease, isHolder }
   }
 
@@ -141,7 +163,7 @@ export class KeySession {
     this.poller.close(closedError())
     let cancel = (): void => undefined
     const late = new Promise<void>((resolve) => (cancel = this.link.cluster.closeTimer.start(resolve)))
-    await Promise.race([this.leases.close(), late])
+    await Promise.race([Promise.all([this.leases.close(), ...this.#creations]), late])
     cancel()
   }
 

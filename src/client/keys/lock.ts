@@ -81,8 +81,8 @@ async function acquire(session: KeySession, name: string, options: LockOptions):
     try {
       claim = await session.createLeased(request)
     } catch (error) {
-      // A claim that was written after all expires with its lease.
       throwIfAborted(signal, attempted)
+      // A claim that was written after all expires with its lease.
       if (hasCode(error, 'OUTCOME_UNKNOWN') && clock.monotonicMs() < deadlineMs) continue
       throw error
     }

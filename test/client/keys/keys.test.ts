@@ -325,6 +325,24 @@ describe('A lock', () => {
     },
   )
 
+  it.each(['aborts', 'closes its client'])(
+    'is not left to a caller that %s while its claim is on its way',
+    async (how) => {
+      const { cluster, run, client } = await start()
+      const [app, other, stop] = [client('a'), client('b'), new AbortController()]
+      await run(app.keys().get('k'))
+      const { log } = cluster.leader(KEYS_TOPIC).broker.view.partitions.lookupReplica(KEYS_TOPIC, 0)
+      const result = app
+        .lock('job', () => 'ran', { ttlMs: 3_600_000, signal: stop.signal })
+        .catch(({ code }) => code)
+      await run(() => log.logEndOffset > 0)
+      if (how === 'aborts') stop.abort()
+      else await run(app.close())
+      expect(await run(result)).toBe(how === 'aborts' ? 'CLIENT_ABORTED' : 'CLIENT_CLOSED')
+      expect(await run(other.lock('job', () => 'ran', { waitMs: 1000 }))).toBe('ran')
+    },
+  )
+
   it('is released when its client closes, after the signal, and its claim cannot be overwritten', async () => {
     const { cluster, run, client } = await start()
     const [holder, other, held] = [client('a'), client('b'), gate()]
