@@ -5,7 +5,7 @@
 import type { AdminOptions, Client, KeyEntry } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { REVISION_MARGIN } from '../keys/revision-margin.ts'
+import { REVISION_MARGIN } from '../../src/base/revision-margin.ts'
 import { counted } from '../terminal/format.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
 import type { BackupSection } from './sections.ts'

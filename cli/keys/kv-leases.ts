@@ -9,7 +9,7 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
-import { REVISION_MARGIN } from './revision-margin.ts'
+import { REVISION_MARGIN } from '../../src/base/revision-margin.ts'
 
 interface ClaimRow extends LockClaim {
   readonly name: string

@@ -1,4 +1,4 @@
-/** `millrace kv`, and keys and conditional topics in a backup. test/e2e/lock-command.slow.test.ts runs `millrace lock`. */
+/** `millrace kv`, and keys and conditional topics in a backup. test/e2e/coordination.slow.test.ts runs `millrace lock`. */
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { silentLogger } from '../../src/index.ts'

@@ -1,4 +1,5 @@
 /** The key store on this broker: its topic, its shard while this broker leads that, and the way to it from other brokers. */
+import { PARTITION_EPOCH_STEP } from '../../controller/recovered-image.ts'
 import { KEY_CODEC } from '../../coordinator/keys/key-record.ts'
 import type { KeyRecord } from '../../coordinator/keys/key-record.ts'
 import { KeyShard } from '../../coordinator/keys/key-shard.ts'
@@ -53,7 +54,14 @@ export class KeyCoordination {
       writeTimeoutMs: WRITE_TIMEOUT_MS,
       // A client waits for each of these writes.
       roundMs: 0,
-      createShard: (_index, write, _leaderEpoch, read) => new KeyShard({ clock, config, write, read }),
+      createShard: (_index, write, leaderEpoch, read) =>
+        new KeyShard({
+          clock,
+          config,
+          write,
+          read,
+          recoveryCount: () => countRecoveries(image(), leaderEpoch),
+        }),
     })
   }
 
@@ -74,7 +82,8 @@ export class KeyCoordination {
   }
 
   findShard(): KeyShard | NoShard {
-    return this.isEnabled ? this.#coordinators.findShard(SHARD_KEY) : 'NOT_COORDINATOR'
+    const shard = this.isEnabled ? this.#coordinators.findShard(SHARD_KEY) : 'NOT_COORDINATOR'
+    return typeof shard === 'string' || shard.followRecoveries() ? shard : 'COORDINATOR_LOAD_IN_PROGRESS'
   }
 
   /** Asks the coordinator, wherever it is. Never rejects for a failure of the cluster. */
@@ -109,8 +118,16 @@ export class KeyCoordination {
   }
 }
 
+/**
+ * A quorum recovery and a restore each advance the leader epoch by a step. The bucket's generation counts the clusters that have
+ * owned it, so it also covers a restore without the store's topic, and a second restore of the same point.
+ */
+function countRecoveries({ bucketClaim }: ClusterImage, leaderEpoch: number): number {
+  return Math.floor(leaderEpoch / PARTITION_EPOCH_STEP) + Math.max(0, (bucketClaim?.generation ?? 0) - 1)
+}
+
 function lockFailure(error: ErrorName): ResponseOf<'DescribeLock'> {
-  return { errorCode: errorCode(error), isHeld: false, token: 0 }
+  return { errorCode: errorCode(error), isHeld: false, token: 0, remainingMs: 0 }
 }
 
 export function keysTopicSpec(config: BrokerConfig): InternalTopicSpec {

@@ -77,7 +77,7 @@ export function findConditionFailure(
       message: conflictMessage(expectedOffset, logEndOffset),
       isConflict: true,
     }
-  if (verdict === 'stale' || isLockKnown)
+  if (verdict === 'stale' || (verdict === 'unknown' && isLockKnown))
     return { error: 'INVALID_RECORD', message: staleTokenMessage(token) }
   // Every client retries this error.
   const message = 'Cannot check the fencing token: the key store is not available'

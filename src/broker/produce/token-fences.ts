@@ -6,7 +6,9 @@
  * and tokens rise with each holder. So the fence depends on nothing that retention, compaction or a new replica could lose,
  * and a made-up token cannot raise it.
  *
- * Invariant (docs/development/faults.md K5): the tokens in a partition's log never decrease.
+ * Invariants (docs/development/faults.md K5):
+ * - The tokens in a partition's log never decrease.
+ * - A holder is trusted only for the time that its lease had left when the leader asked, so nothing is appended after its expiry.
  *
  * Data plane: a batch of the known holder costs two lookups.
  */
@@ -17,18 +19,26 @@ import type { LeaderState } from '../../replication/leader-state.ts'
 import type { Partition } from '../../replication/partition.ts'
 
 /**
- * The holder is confirmed again after this long, so that one that has lost the lock is refused even before its successor
- * writes. That is a courtesy: if the key store does not respond within the same time, the holder's writes continue.
+ * The holder is confirmed again after this long, so that one that has released the lock is refused even before its successor
+ * writes. If the key store does not respond within the same time, the holder's writes continue while its lease lasts.
  */
 const RECHECK_MS = 1000
+/** Allows for clocks that run at different rates. */
+const TRUSTED_SHARE = 0.99
 
 type Lock = ResponseOf<'DescribeLock'>
 
+/** `lapsed`: the last known holder, whose lease may have expired. `unknown`: the key store has not been heard, or has not issued this token. */
+export type TokenVerdict = 'holder' | 'stale' | 'lapsed' | 'unknown'
+
+/** The partitions of a topic share one, and so its rechecks. Times are monotonic. */
 interface Fence {
   readonly lockName: string
   /** No lower token will ever hold the lock. */
   readonly token: number
   readonly isHeld: boolean
+  checkedAtMs: number
+  trustedUntilMs: number
 }
 
 export class TokenFences {
@@ -36,8 +46,8 @@ export class TokenFences {
   readonly #describeLock: (name: string) => Promise<Lock>
   /** For one partition in one leader epoch. */
   readonly #fences = new WeakMap<LeaderState, Fence>()
-  /** When a topic's holder was last confirmed, so that its partitions share one recheck. */
-  readonly #rechecks = new WeakMap<TopicConfig, { readonly token: number; readonly atMs: number }>()
+  /** The latest that any partition of a topic has learned. */
+  readonly #latest = new WeakMap<TopicConfig, Fence>()
 
   constructor(clock: Clock, describeLock: (name: string) => Promise<Lock>) {
     this.#clock = clock
@@ -45,53 +55,51 @@ export class TokenFences {
   }
 
   /** Asks the key store if `judge` needs it. @returns Null if it does not; otherwise whether the key store responded. */
-  prepare({ leaderState }: Partition, config: TopicConfig, token: number): Promise<boolean> | null {
-    const lockName = config.fencingLock
-    if (leaderState === null) return null
-    const verdict = this.#judge(leaderState, lockName, token)
-    if (verdict === 'stale') return null
-    const recheck = this.#rechecks.get(config)
-    if (
-      verdict === 'holder' &&
-      recheck?.token === token &&
-      this.#clock.monotonicMs() - recheck.atMs < RECHECK_MS
-    )
-      return null
-    const learned = this.#describeLock(lockName).then((lock) => this.#learn(leaderState, config, lock))
-    if (verdict === 'unknown') return learned
+  prepare(partition: Partition, config: TopicConfig, token: number): Promise<boolean> | null {
+    const { leaderState } = partition
+    const verdict = this.judge(partition, config, token)
+    if (leaderState === null || verdict === 'stale') return null
+    const nowMs = this.#clock.monotonicMs()
+    if (verdict !== 'holder') return this.#ask(leaderState, config, nowMs)
+    const fence = this.#fences.get(leaderState)!
+    const isSuperseded = (this.#latest.get(config)?.token ?? token) > token
+    if (!isSuperseded && nowMs - fence.checkedAtMs < RECHECK_MS) return null
     return new Promise((resolve, reject) => {
       const cancel = this.#clock.after(RECHECK_MS, () => {
-        this.#rechecks.set(config, { token, atMs: this.#clock.monotonicMs() })
+        fence.checkedAtMs = this.#clock.monotonicMs()
         resolve(false)
       })
-      learned.then(resolve, reject).finally(cancel)
+      this.#ask(leaderState, config, nowMs).then(resolve, reject).finally(cancel)
     })
   }
 
-  /** Call in the turn of the append. `unknown`: the key store has not been heard, or has not issued this token. */
-  judge({ leaderState }: Partition, config: TopicConfig, token: number): 'holder' | 'stale' | 'unknown' {
-    return leaderState === null ? 'unknown' : this.#judge(leaderState, config.fencingLock, token)
-  }
-
-  #judge(leader: LeaderState, lockName: string, token: number): 'holder' | 'stale' | 'unknown' {
-    const fence = this.#fences.get(leader)
-    if (fence?.lockName !== lockName) return 'unknown'
+  /** Call in the turn of the append. */
+  judge({ leaderState }: Partition, config: TopicConfig, token: number): TokenVerdict {
+    const fence = leaderState === null ? undefined : this.#fences.get(leaderState)
+    if (fence?.lockName !== config.fencingLock) return 'unknown'
     if (token < fence.token) return 'stale'
-    return token === fence.token && fence.isHeld ? 'holder' : 'unknown'
+    if (token > fence.token || !fence.isHeld) return 'unknown'
+    return this.#clock.monotonicMs() < fence.trustedUntilMs ? 'holder' : 'lapsed'
   }
 
-  #learn(leader: LeaderState, config: TopicConfig, { errorCode, isHeld, token }: Lock): boolean {
-    if (errorCode !== 0) return false
+  async #ask(leader: LeaderState, config: TopicConfig, askedAtMs: number): Promise<boolean> {
     const lockName = config.fencingLock
-    const known = this.#fences.get(leader)
-    // Responses can overtake each other. For one token, "held" is the later state.
-    if (
-      known?.lockName === lockName &&
-      (known.token > token || (known.token === token && known.isHeld && !isHeld))
-    )
-      return true
-    this.#fences.set(leader, { lockName, token, isHeld })
-    this.#rechecks.set(config, { token, atMs: this.#clock.monotonicMs() })
+    const { errorCode, isHeld, token, remainingMs } = await this.#describeLock(lockName)
+    if (errorCode !== 0) return false
+    const heard = { lockName, token, isHeld, checkedAtMs: 0, trustedUntilMs: -Infinity }
+    const fence = laterOf(this.#latest.get(config), laterOf(this.#fences.get(leader), heard))
+    if (fence.token === token && isHeld) {
+      fence.checkedAtMs = this.#clock.monotonicMs()
+      fence.trustedUntilMs = Math.max(fence.trustedUntilMs, askedAtMs + remainingMs * TRUSTED_SHARE)
+    }
+    this.#fences.set(leader, fence)
+    this.#latest.set(config, fence)
     return true
   }
+}
+
+/** Responses can overtake each other. For one token, "held" is the later state. */
+function laterOf(known: Fence | undefined, heard: Fence): Fence {
+  if (known?.lockName !== heard.lockName || known.token < heard.token) return heard
+  return known.token > heard.token || known.isHeld || !heard.isHeld ? known : heard
 }

@@ -8,7 +8,7 @@
  * encoding of the protocol; a later version may add tagged ones.
  */
 import { ByteReader } from '../../bytes/byte-reader.ts'
-import { bool, bytes, int32, int64, message, string } from '../../protocol/schema/fields.ts'
+import { bool, bytes, int32, int64, message, string, struct } from '../../protocol/schema/fields.ts'
 import type { Infer } from '../../protocol/schema/fields.ts'
 import type { RecordCodec } from '../record-codec.ts'
 import { decodeWhole, encodePrefixed } from '../records/coordinator-record.ts'
@@ -34,9 +34,23 @@ export interface Lease {
   readonly clientHost: string
 }
 
+/** The last recovery that the store has followed. */
+export interface Recovery {
+  readonly count: number
+  /** The revision at which the store continued; 0 if it never had to. */
+  readonly revision: number
+}
+
+export const NO_RECOVERY: Recovery = { count: 0, revision: 0 }
+
 export type KeyRecord =
   /** `recordCount` records follow, unless compaction has removed some. */
-  | { readonly kind: 'revision'; readonly revision: number; readonly recordCount: number }
+  | {
+      readonly kind: 'revision'
+      readonly revision: number
+      readonly recordCount: number
+      readonly recovery: Recovery
+    }
   | { readonly kind: 'entry'; readonly key: string; readonly entry: Entry | null }
   | { readonly kind: 'lease'; readonly id: number; readonly lease: Lease | null }
 
@@ -51,7 +65,11 @@ const VALUE_FORMAT = { versions: '0', flexible: '0+' } as const
 
 const EntryKey = message('EntryKey', KEY_FORMAT, { key: string() })
 const LeaseKey = message('LeaseKey', KEY_FORMAT, { id: int64() })
-const RevisionValue = message('RevisionValue', VALUE_FORMAT, { revision: int64(), recordCount: int32() })
+const RevisionValue = message('RevisionValue', VALUE_FORMAT, {
+  revision: int64(),
+  recordCount: int32(),
+  recovery: struct({ count: int32(), revision: int64() }, { tag: 0 }),
+})
 const EntryValue = message('EntryValue', VALUE_FORMAT, {
   value: bytes(),
   revision: int64(),

@@ -7,8 +7,10 @@
  * - A lease lasts at least its TTL from the arrival of its last confirmed renewal. Deadlines are on the monotonic clock and are
  *   not stored: each coordinator starts every lease in full. Expiry is a write, so a deposed coordinator ends no lease.
  * - A lease past its deadline is not renewed, gets no key, and is granted no lock, even before its expiry is written.
+ * - The same holds for a lease from before a recovery, which may have ended in the writes that were lost. Its keys stay until it
+ *   expires or is revoked, because its holder may still be running.
  */
-import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import type { RequestOf, ResponseInputOf, ResponseOf } from '../../protocol/apis.ts'
 import {
   CHANGE_BYTES_MAX,
   lockNameOf,
@@ -16,6 +18,7 @@ import {
   RAISED_REVISION_MAX,
   REQUEST_ITEMS_MAX,
 } from '../../protocol/key-limits.ts'
+import { REVISION_MARGIN } from '../../base/revision-margin.ts'
 import { DeadlineQueue } from '../deadline-queue.ts'
 import { CoordinatorFailure, errorOf } from '../shard-context.ts'
 import type { ShardContext } from '../shard-context.ts'
@@ -23,7 +26,7 @@ import { checkChange } from './change-checks.ts'
 import { decideChange } from './decide-change.ts'
 import type { Writer } from './decide-change.ts'
 import { KeyHistory } from './key-history.ts'
-import type { Entry, KeyRecord } from './key-record.ts'
+import type { Entry, KeyRecord, Recovery } from './key-record.ts'
 import { entryBytes, KeyStore } from './key-store.ts'
 import type { LiveLease } from './key-store.ts'
 import { WaitingPolls } from './waiting-polls.ts'
@@ -40,7 +43,10 @@ export interface KeyConfig {
   readonly keysHistoryBytesMax: number
 }
 
-export type KeyContext = Pick<ShardContext<KeyRecord, KeyConfig>, 'clock' | 'config' | 'write' | 'read'>
+export type KeyContext = Pick<ShardContext<KeyRecord, KeyConfig>, 'clock' | 'config' | 'write' | 'read'> & {
+  /** Changes whenever the cluster has continued from an earlier state, by at least the number of times that it has. */
+  readonly recoveryCount: () => number
+}
 
 /** Whether the client may read a key. */
 type Visibility = (key: string) => boolean
@@ -87,6 +93,23 @@ export class KeyShard {
     this.#isActive = false
     this.#expiries.clear()
     this.#polls.wakeAll()
+  }
+
+  /**
+   * After a recovery, skips the revisions that the lost writes can have used, which also ends the history. Call it before each
+   * request. Responses wait for this write as for any other.
+   *
+   * @returns False while the log refuses the write; the shard must then serve nothing.
+   */
+  followRecoveries(): boolean {
+    const { store } = this
+    const count = this.#context.recoveryCount()
+    if (count === store.recovery.count) return true
+    const revision = store.revision + REVISION_MARGIN * Math.max(1, count - store.recovery.count)
+    void errorOf(this.#commit([], revision, { count, revision }))
+    if (count !== store.recovery.count) return false
+    this.#polls.wakeAll()
+    return true
   }
 
   async get(key: string): Promise<ResponseInputOf<'GetKey'>> {
@@ -170,15 +193,13 @@ export class KeyShard {
 
   /** @param user - Null lists the leases of all users. */
   async listLeases(afterId: number, user: string | null): Promise<ResponseInputOf<'ListLeases'>> {
-    const nowMs = this.#context.clock.monotonicMs()
     const leases = []
     let hasMore = false
     for (const [id, lease] of this.store.leases) {
       if (id <= afterId || (user !== null && lease.user !== user)) continue
       hasMore = leases.length === LEASE_PAGE_MAX
       if (hasMore) break
-      const remainingMs = Math.max(0, Math.floor(this.#deadlines.get(id)! - nowMs))
-      leases.push({ ...lease, id, remainingMs, keyCount: lease.keys.size })
+      leases.push({ ...lease, id, remainingMs: this.#remainingMs(id), keyCount: lease.keys.size })
     }
     await this.#context.read()
     return { leases, hasMore }
@@ -196,11 +217,14 @@ export class KeyShard {
     return { revision }
   }
 
-  async describeLock(name: string): Promise<{ readonly isHeld: boolean; readonly token: number }> {
+  async describeLock(name: string): Promise<Omit<ResponseOf<'DescribeLock'>, 'errorCode'>> {
+    const { revision, recovery } = this.store
     const holder = this.store.findHolder(name)
-    const token = holder?.createRevision ?? this.store.revision + 1
+    const isHeld = holder !== null && holder.leaseId > recovery.revision
+    const token = holder === null ? revision + 1 : Math.max(holder.createRevision, recovery.revision)
+    const remainingMs = isHeld ? this.#remainingMs(holder.leaseId) : 0
     await this.#context.read()
-    return { isHeld: holder !== null, token }
+    return { isHeld, token, remainingMs }
   }
 
   /** @param quietRevision - No change up to it concerns the watches. */
@@ -238,7 +262,11 @@ export class KeyShard {
 
   readonly #findLease = (id: number): LiveLease | null => {
     const isLive = (this.#deadlines.get(id) ?? -Infinity) > this.#context.clock.monotonicMs()
-    return isLive ? this.store.leases.get(id)! : null
+    return isLive && id > this.store.recovery.revision ? this.store.leases.get(id)! : null
+  }
+
+  #remainingMs(id: number): number {
+    return Math.max(0, Math.floor(this.#deadlines.get(id)! - this.#context.clock.monotonicMs()))
   }
 
   #restart(id: number, ttlMs: number): void {
@@ -264,8 +292,12 @@ export class KeyShard {
   }
 
   /** Writes one revision. Polls wake in this turn, so the commit of its batch is their read barrier, too. */
-  async #commit(records: readonly KeyRecord[], revision = this.store.revision + 1): Promise<void> {
-    const header: KeyRecord = { kind: 'revision', revision, recordCount: records.length }
+  async #commit(
+    records: readonly KeyRecord[],
+    revision = this.store.revision + 1,
+    recovery: Recovery = this.store.recovery,
+  ): Promise<void> {
+    const header: KeyRecord = { kind: 'revision', revision, recordCount: records.length, recovery }
     const written = this.#context.write([header, ...records])
     const isTaken = this.store.revision === revision
     if (isTaken) for (const record of records) if (record.kind === 'entry') this.#polls.wake(record.key)

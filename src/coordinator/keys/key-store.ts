@@ -7,7 +7,8 @@
  *   those keys follow.
  */
 import { lockNameOf, NO_LEASE } from '../../protocol/key-limits.ts'
-import type { Entry, KeyRecord, Lease } from './key-record.ts'
+import { NO_RECOVERY } from './key-record.ts'
+import type { Entry, KeyRecord, Lease, Recovery } from './key-record.ts'
 import { SortedKeys } from './sorted-keys.ts'
 
 /** The heap of an entry beside its key and value: the object, the array, and its slots in the indexes. */
@@ -29,6 +30,7 @@ export function leaseBytes({ user, clientId, clientHost }: Lease): number {
 
 export class KeyStore {
   #revision = 0
+  #recovery = NO_RECOVERY
   #bytes = 0
   readonly #entries = new Map<string, Entry>()
   readonly #order = new SortedKeys()
@@ -41,6 +43,10 @@ export class KeyStore {
 
   get revision(): number {
     return this.#revision
+  }
+
+  get recovery(): Recovery {
+    return this.#recovery
   }
 
   /** The estimated memory of all keys and leases. */
@@ -82,6 +88,7 @@ export class KeyStore {
   }
 
   replay(record: KeyRecord): void {
+    if (record.kind === 'revision') this.#recovery = record.recovery
     if (record.kind === 'revision') this.#revision = record.revision
     else if (record.kind === 'entry') this.#replayEntry(record.key, record.entry)
     else this.#replayLease(record.id, record.lease)

@@ -48,4 +48,5 @@ export const DescribeLockResponse = message('DescribeLockResponse', VERSIONS, {
   errorCode: int16(),
   isHeld: bool(),
   token: int64(), // the holder's, or else the lowest that a later holder can have
+  remainingMs: int32(), // of the holder's lease
 })

@@ -275,4 +275,48 @@ describe('A fenced topic', () => {
       /^NOT_ENOUGH_REPLICAS .* key store is not available/,
     )
   })
+
+  it.each(['the same', 'a new'])(
+    'K5: refuses a holder whose lease has expired, at %s leader that cannot reach the key store',
+    async (which) => {
+      const { cluster, run, client, produce, values } = await withTopic(FENCED)
+      const [a, first, second] = [client('a'), gate(), gate()]
+      void a.lock('writer', first.enter, { ttlMs: 2000 })
+      await run(() => first.lock !== null)
+      const own = [[[TOKEN, String(first.lock.token)]]]
+      expect(await produce(own)).toBe(0)
+      void client('b').lock('writer', second.enter, { ttlMs: 60_000 })
+      cluster.simulation.node('a').pause()
+      await run(() => second.lock !== null)
+      const admin = client('operator').admin()
+      const requireReplicas = (count) =>
+        run(admin.alterConfigs([{ type: 'topic', name: KEYS_TOPIC, set: { 'min.insync.replicas': count } }]))
+      await requireReplicas('3')
+      const leader = cluster.leader('t')
+      cluster.kill(which === 'a new' ? leader : cluster.hosts.find((host) => host !== leader), 'crash')
+      await cluster.pass(3 * SESSION_MS)
+
+      expect(await produce(own), 'K5').toMatch(/^NOT_ENOUGH_REPLICAS .* key store is not available/)
+      await requireReplicas('2')
+      await cluster.pass(500)
+      expect(await produce(own)).toMatch(/stale fencing token/)
+      expect(await values()).toEqual(['raw'])
+    },
+  )
+
+  it('K5: refuses a holder from the moment that its lease expires, however recently it has written', async () => {
+    const { cluster, run, client, produce } = await withTopic(FENCED)
+    for (const delayMs of [0, 300, 600]) {
+      const [first, second] = [gate(), gate()]
+      void client(`a${delayMs}`).lock('writer', first.enter, { ttlMs: 2000 })
+      await run(() => first.lock !== null)
+      const released = client(`b${delayMs}`).lock('writer', second.enter)
+      cluster.simulation.node(`a${delayMs}`).pause()
+      const own = [[[TOKEN, String(first.lock.token)]]]
+      for (await cluster.pass(delayMs); second.lock === null; await cluster.pass(50)) await produce(own)
+      expect(String(await produce(own)), 'K5').toMatch(/stale fencing token/)
+      second.leave()
+      await run(released)
+    }
+  })
 })

@@ -14,12 +14,13 @@ const everything = () => true
 function stage(seed = 'keys') {
   const simulation = new Simulation({ seed })
   const { clock, random } = simulation.env('broker')
-  const world = { simulation, random, isRefusing: false }
+  const world = { simulation, random, isRefusing: false, recoveryCount: 0 }
   /** A shard that has loaded `log` and appends to it. */
   world.load = (log) => {
     const shard = new KeyShard({
       clock,
       config: { keysBytesMax: 2 ** 30, keysHistoryBytesMax: 2 ** 30 },
+      recoveryCount: () => world.recoveryCount,
       read: async () => undefined,
       async write(records) {
         if (world.isRefusing) throw new CoordinatorFailure('COORDINATOR_NOT_AVAILABLE', 'refused')
@@ -103,6 +104,20 @@ it('K3: treats a lease as ended from its deadline, while the log refuses its exp
   world.isRefusing = false
   await world.simulation.run(2000)
   expect(await poll(shard, [], ['job/a', 'job/b'])).toMatchObject({ heldClaims: [1], lostClaims: [0] })
+})
+
+it('K2: serves nothing after a recovery until the log takes its new revision, and raises that once', async () => {
+  const world = stage()
+  const log = []
+  await change(world.load(log), [{ key: 'k', value: Uint8Array.of(1) }])
+  Object.assign(world, { recoveryCount: 1, isRefusing: true })
+  const shard = world.load(log)
+  expect(shard.followRecoveries()).toBe(false)
+  world.isRefusing = false
+  expect(shard.followRecoveries()).toBe(true)
+  await change(shard, [{ key: 'k', value: Uint8Array.of(2) }])
+  const next = world.load(compact(log, log.length, log.length, true))
+  expect([next.followRecoveries(), next.store.revision]).toEqual([true, 1e12 + 2])
 })
 
 it('SortedKeys agrees with a sorted array across chunk splits', () => {
