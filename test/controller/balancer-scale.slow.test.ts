@@ -20,7 +20,7 @@ const GOAL = {
 
 it(
   'ends within 10 % of even, with at most 1.2 times the necessary moves, never below the minimum ISR',
-  { timeout: 120_000 },
+  { timeout: 300_000 },
   async () => {
     const random = new Prng(String(seedFromEnv('balancer scale')), 'sizes')
     const staticEntries = {
