@@ -82,3 +82,34 @@ export async function startMinio(context: WorkloadContext, packages: string): Pr
   }
   return { servers: new ServerGroup([server]), client, settings }
 }
+
+/** Reads the segment objects under a prefix with the plain SDK. */
+export async function readRanges(
+  { client }: Minio,
+  prefix: string,
+  rangeBytes: number,
+  inFlight: number,
+): Promise<{ readonly bytes: number; readonly elapsedMs: number }> {
+  const { GetObjectCommand, ListObjectsV2Command } = await import('@aws-sdk/client-s3')
+  const listing = await client.send(new ListObjectsV2Command({ Bucket: BUCKET, Prefix: prefix }))
+  const ranges = (listing.Contents ?? [])
+    .filter(({ Key }) => Key!.endsWith('.segment'))
+    .flatMap(({ Key, Size }) =>
+      Array.from({ length: Math.ceil(Size! / rangeBytes) }, (_, index) => ({
+        Key,
+        Range: `bytes=${index * rangeBytes}-${(index + 1) * rangeBytes - 1}`,
+      })),
+    )
+    .values()
+  let bytes = 0
+  const download = async (): Promise<void> => {
+    for (const range of ranges) {
+      const { Body } = await client.send(new GetObjectCommand({ Bucket: BUCKET, ...range }))
+      const { length } = await Body!.transformToByteArray()
+      bytes += length
+    }
+  }
+  const startMs = performance.now()
+  await Promise.all(Array.from({ length: inFlight }, download))
+  return { bytes, elapsedMs: performance.now() - startMs }
+}

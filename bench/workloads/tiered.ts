@@ -12,7 +12,7 @@ import type { ProduceWork } from '../load/producer-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { awaitInSync } from '../load/topics.ts'
 import type { TopicSpec } from '../load/topics.ts'
-import { BUCKET, startMinio } from '../peers/minio.ts'
+import { readRanges, startMinio } from '../peers/minio.ts'
 import type { Minio } from '../peers/minio.ts'
 import { measureUsage } from '../usage.ts'
 import type { LoadResult } from '../usage.ts'
@@ -155,36 +155,14 @@ function readCase({ cluster, reader, work }: Bench): Case {
   }
 }
 
-function rangeCase({ client }: Minio, inFlight: number): Case {
+function rangeCase(minio: Minio, inFlight: number): Case {
   return {
     name: `ranged GETs, ${inFlight} in flight`,
     section: 'read',
     conditions: { ...NO_CONDITIONS, recordBytes: RANGE_BYTES, inFlightMax: inFlight, transport: 'TCP' },
     run: async () => {
-      const { GetObjectCommand, ListObjectsV2Command } = await import('@aws-sdk/client-s3')
-      const listing = await client.send(
-        new ListObjectsV2Command({ Bucket: BUCKET, Prefix: `logs/${HISTORY}-` }),
-      )
-      const ranges = (listing.Contents ?? [])
-        .filter(({ Key }) => Key!.endsWith('.segment'))
-        .flatMap(({ Key, Size }) =>
-          Array.from({ length: Math.ceil(Size! / RANGE_BYTES) }, (_, index) => ({
-            Key,
-            Range: `bytes=${index * RANGE_BYTES}-${(index + 1) * RANGE_BYTES - 1}`,
-          })),
-        )
-        .values()
-      let bytes = 0
-      const download = async (): Promise<void> => {
-        for (const range of ranges) {
-          const { Body } = await client.send(new GetObjectCommand({ Bucket: BUCKET, ...range }))
-          const { length } = await Body!.transformToByteArray()
-          bytes += length
-        }
-      }
-      const startMs = performance.now()
-      await Promise.all(Array.from({ length: inFlight }, download))
-      const value = bytes / 1e3 / (performance.now() - startMs)
+      const { bytes, elapsedMs } = await readRanges(minio, `logs/${HISTORY}-`, RANGE_BYTES, inFlight)
+      const value = bytes / 1e3 / elapsedMs
       return {
         metrics: [{ name: 'throughput', unit: 'MB/s', value, better: 'higher' }],
         work: `${bytes} bytes`,

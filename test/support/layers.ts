@@ -252,7 +252,7 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   protobufjs: ['src/schemas/protobuf/proto-parser.ts'],
   '@cfworker/json-schema': ['src/schemas/json/'],
   diff: ['src/client/schemas/schema-diff.ts'],
-  '@aws-sdk/client-s3': ['src/env/node/object-store/'],
+  '@aws-sdk/client-s3': ['src/env/node/object-store/', 'bench/peers/minio.ts'],
   'node-forge': ['src/env/node/'],
   'reflect-metadata': ['src/env/node/'],
   '@peculiar/x509': ['src/env/node/'],

@@ -13,7 +13,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'local retention deletes segments that are not in the bucket',
     breaks: ['O1'],
     scenarios: [],
-    catcher: storage('O1: during a bucket outage'),
+    catcher: storage('O1: during a bucket'),
   },
   {
     id: 'copy-counts-before-its-commit',
