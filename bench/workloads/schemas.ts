@@ -25,7 +25,7 @@ export const schemas: Workload = {
           broker,
           () =>
             load.call('produce', {
-              records: isToy ? 10_000 : 2_000_000,
+              records: isToy ? 10_000 : 1_500_000,
               validates,
               durability,
             }) as Promise<LoadResult>,
@@ -38,7 +38,7 @@ export const schemas: Workload = {
         conditions: NO_CONDITIONS,
         run: async () => {
           const { records, elapsedMs, work } = (await load.call('serialize', {
-            records: isToy ? 1000 : 100_000,
+            records: isToy ? 1000 : 50_000,
             confluentPath,
           })) as LoadResult
           return {
@@ -61,7 +61,7 @@ export const schemas: Workload = {
         run: async () => {
           const { records, elapsedMs, work, heapBytesPerSchema } = (await registry.call(
             'lookUp',
-            isToy ? 100 : 10_000,
+            isToy ? 100 : 4000,
           )) as LoadResult & { heapBytesPerSchema: number }
           return {
             work,

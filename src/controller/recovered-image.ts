@@ -16,6 +16,14 @@ export const RECOVERY_OFFSET_STEP = 1_000_000_000
 export const PRODUCER_ID_STEP = 1_000_000_000
 export const PARTITION_EPOCH_STEP = 1_000_000
 
+/**
+ * Grows with each quorum recovery and each restore from a bucket, and also with each billion producer IDs. Unlike a leader epoch,
+ * it serves a topic that was created after the recovered state.
+ */
+export function countRecoveries({ nextProducerId }: ClusterImage): number {
+  return Math.floor(nextProducerId / PRODUCER_ID_STEP)
+}
+
 export interface QuorumSurvivor {
   readonly nodeId: number
   /** The other voters, whose replicas are presumed lost. */

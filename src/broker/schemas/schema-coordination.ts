@@ -1,4 +1,5 @@
 /** The registry's topic and, while this broker leads it, its shard. Nothing runs until the first write creates the topic. */
+import { countRecoveries } from '../../controller/recovered-image.ts'
 import { SCHEMA_CODEC } from '../../coordinator/schemas/schema-record.ts'
 import type { SchemaRecord } from '../../coordinator/schemas/schema-record.ts'
 import { SchemaShard } from '../../coordinator/schemas/schema-shard.ts'
@@ -38,10 +39,14 @@ export class SchemaCoordination {
 
   constructor(ports: CoordinatorsPorts, parts: SchemaCoordinationParts) {
     const { config, image, partitions } = parts
-    const limits = { bytesMax: config.schemaBytesMax, userPercent: config.userMemoryPercent }
+    const options = {
+      bytesMax: config.schemaBytesMax,
+      userPercent: config.userMemoryPercent,
+      countRecoveries: () => countRecoveries(image()),
+    }
     this.#parts = parts
     this.emptyShard = new SchemaShard({
-      ...limits,
+      ...options,
       read: () => Promise.resolve(),
       write: () => Promise.reject(new Error('The registry has no topic')),
     })
@@ -53,7 +58,7 @@ export class SchemaCoordination {
       partitions,
       writeTimeoutMs: COMMIT_TIMEOUT_MS,
       roundMs: 0,
-      createShard: (_index, write, _leaderEpoch, read) => new SchemaShard({ ...limits, write, read }),
+      createShard: (_index, write, _leaderEpoch, read) => new SchemaShard({ ...options, write, read }),
     })
   }
 
@@ -78,7 +83,10 @@ export class SchemaCoordination {
     return this.#topic.ensure()
   }
 
-  /** Asks the controller, because this broker's metadata may lack a topic that another broker has written to already. */
+  /**
+   * Asks the controller, because this broker's metadata may lack a topic that another broker has written to already. A deposed
+   * controller may lack it too, until it resigns.
+   */
   async isUnused(timeoutMs: number): Promise<boolean> {
     const configs = Object.entries(COMPACTED).map(([name, value]) => ({ name, value }))
     const topics = [{ name: SCHEMAS_TOPIC, numPartitions: 1, replicationFactor: 1, assignments: [], configs }]

@@ -103,9 +103,9 @@ export const getHighestId: Handle = ({ shard }) => shard.query(({ highestId }) =
 
 export const raiseHighestId: Handle = ({ shard, input, owner }) => {
   const id = input.number('id') ?? 0
-  return shard.change(owner, ({ highestId }) => ({
-    records: id > highestId ? [{ kind: 'highest-id', value: { id } }] : [],
-    result: { id: Math.max(id, highestId) },
+  return shard.change(owner, (state) => ({
+    records: state.reserve(id),
+    result: { id: Math.max(id, state.highestId) },
   }))
 }
 

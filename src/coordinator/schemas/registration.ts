@@ -21,7 +21,7 @@ import {
   liveVersions,
 } from './registry-queries.ts'
 import type { RegistryState, SubjectVersion } from './registry-state.ts'
-import type { SchemaRecord, StoredSchema } from './schema-record.ts'
+import type { StoredSchema } from './schema-record.ts'
 import type { Decision } from './schema-shard.ts'
 
 /** @throws {RegistryError} `INVALID_SCHEMA`. */
@@ -106,8 +106,7 @@ export async function register(
       `Cannot register a schema under subject ${quote(subject)}: it is incompatible at level ${level}. ${findings.join('. ')}`,
     )
   }
-  const records: SchemaRecord[] = []
-  if (id > state.highestId) records.push({ kind: 'highest-id', value: { id } })
+  const records = state.reserve(id)
   if (!state.schemas.has(id)) records.push({ kind: 'schema', id, value: { ...schema, owner } })
   records.push({
     kind: 'version',

@@ -5,6 +5,7 @@
  * a key's history.
  */
 import { assertNever } from '../../base/assert.ts'
+import { SCHEMA_ID_MAX } from '../../schemas/core/schema-types.ts'
 import type {
   Owned,
   SchemaRecord,
@@ -21,14 +22,14 @@ export interface SubjectVersion extends StoredVersion {
 
 /** Heap bytes of an entry with its places in the indexes, beside its text. */
 const ENTRY_BYTES = 400
+/** How many IDs a lost cluster may have issued beyond the state that was recovered. Producers still use them. */
+const RECOVERY_ID_STEP = 100_000
 const NONE: readonly never[] = []
 
 export class RegistryState {
   readonly schemas = new Map<number, StoredSchema>()
   readonly configs = new Map<string | null, StoredConfig>()
   readonly modes = new Map<string | null, StoredMode>()
-  /** No schema has ever had a higher ID. */
-  highestId = 0
   /** Estimated heap size. */
   sizeBytes = 0
   /** Ascending by version; never empty. */
@@ -39,6 +40,26 @@ export class RegistryState {
   /** The IDs of the schemas that reference a version, by `version subject`. */
   readonly #referrers = new MultiMap<string, number>()
   readonly #bytesByOwner = new Map<string, number>()
+  readonly #countRecoveries: () => number
+  #highest = { id: 0, recoveryCount: 0 }
+
+  /** @param countRecoveries - How often the cluster has continued from a state that may lack acknowledged writes. */
+  constructor(countRecoveries: () => number) {
+    this.#countRecoveries = countRecoveries
+  }
+
+  /** No schema has ever had a higher ID, even one that a recovery has lost. */
+  get highestId(): number {
+    const { id, recoveryCount } = this.#highest
+    const skipped = RECOVERY_ID_STEP * Math.max(0, this.#countRecoveries() - recoveryCount)
+    return Math.min(id + skipped, SCHEMA_ID_MAX)
+  }
+
+  /** The records that make `highestId` at least `id`. */
+  reserve(id: number): SchemaRecord[] {
+    if (id <= this.highestId) return []
+    return [{ kind: 'highest-id', value: { id, recoveryCount: this.#countRecoveries() } }]
+  }
 
   /** Sorted; with those that have only soft-deleted versions. */
   subjects(): readonly string[] {
@@ -79,7 +100,8 @@ export class RegistryState {
 
   replay(record: SchemaRecord): void {
     if (record.kind === 'highest-id') {
-      this.highestId = Math.max(this.highestId, record.value.id)
+      const { id, recoveryCount = 0 } = record.value
+      if (id > this.#highest.id) this.#highest = { id, recoveryCount }
       return
     }
     this.#charge(record, this.#entryOf(record), -1)

@@ -6,7 +6,7 @@
  *   ["version", subject, version]     StoredVersion
  *   ["config", subject or null]       StoredConfig; a null subject stands for the whole registry
  *   ["mode", subject or null]         StoredMode
- *   ["highest-id"]                    { id }; never removed, so an ID outlives its schema
+ *   ["highest-id"]                    { id, recoveryCount }; never removed, so an ID outlives its schema
  *
  * A later release may add fields to a value. A new kind of key needs a feature level.
  */
@@ -60,7 +60,7 @@ export type SchemaRecord =
     }
   | { readonly kind: 'config'; readonly subject: string | null; readonly value: StoredConfig | null }
   | { readonly kind: 'mode'; readonly subject: string | null; readonly value: StoredMode | null }
-  | { readonly kind: 'highest-id'; readonly value: { readonly id: number } }
+  | { readonly kind: 'highest-id'; readonly value: { readonly id: number; readonly recoveryCount?: number } }
 
 /** The parts of each kind's key, and the fields that its value must have. */
 const LAYOUTS = new Map<unknown, { readonly key: readonly string[]; readonly fields: readonly string[] }>([

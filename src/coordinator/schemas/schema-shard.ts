@@ -24,16 +24,19 @@ export interface SchemaShardOptions {
   readonly bytesMax: number
   /** How much a restricted user may take of what the others leave. */
   readonly userPercent: number
+  /** See `RegistryState`. */
+  readonly countRecoveries: () => number
 }
 
 export class SchemaShard implements Shard<SchemaRecord> {
-  readonly #state = new RegistryState()
+  readonly #state: RegistryState
   readonly #options: SchemaShardOptions
   /** The broker bounds the requests in progress. */
   readonly #changes = new SerialQueue(Infinity)
 
   constructor(options: SchemaShardOptions) {
     this.#options = options
+    this.#state = new RegistryState(options.countRecoveries)
   }
 
   /** @throws {RegistryError | CoordinatorFailure} */

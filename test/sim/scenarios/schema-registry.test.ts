@@ -30,6 +30,7 @@ it.each(Array.from({ length: SEED_COUNT }, (_, index) => SEED + index))(
     const { random, clock } = cluster.simulation.env('nemesis')
     const given = new Map()
     const kept = []
+    const reused = []
     let isRunning = true
     let count = 0
     const writers = [0, 1, 2].map(async (writer) => {
@@ -40,7 +41,7 @@ it.each(Array.from({ length: SEED_COUNT }, (_, index) => SEED + index))(
         const number = count++
         const id = await outcome(schemas.register(`own-${number}`, numbered(number)))
         if (typeof id !== 'number') continue
-        expect(given.has(id), `SR1: ID ${id} is given twice`).toBe(false)
+        if (given.has(id)) reused.push(id)
         given.set(id, number)
         if (number % 2 === 0) kept.push(id)
         else
@@ -50,7 +51,7 @@ it.each(Array.from({ length: SEED_COUNT }, (_, index) => SEED + index))(
     })
     for (const fault of ['power cut', 'isolate', 'crash', 'blackout']) {
       const before = given.size
-      await cluster.run(() => given.size > before + 2)
+      await cluster.run(() => given.size > before + 2 || reused.length > 0)
       await cluster.pass(random.below(300))
       const leader = cluster.leader(TOPIC)
       const victims = fault === 'blackout' ? cluster.hosts : fault === 'isolate' ? [] : [leader]
@@ -63,6 +64,7 @@ it.each(Array.from({ length: SEED_COUNT }, (_, index) => SEED + index))(
     }
     isRunning = false
     await cluster.run(Promise.all(writers))
+    expect(reused, 'SR1: IDs that were given twice').toEqual([])
     const { versions, highestId } = await cluster.run(cluster.client('checker').schemas().export())
     const docs = new Map(versions.map(({ id, schema }) => [id, JSON.parse(schema).doc]))
     expect(
@@ -98,6 +100,7 @@ it('SR2: a decision that waits for a job sees no other change', async () => {
     write: async (records) => records.forEach((one) => shard.replay(one)),
     bytesMax: 1e6,
     userPercent: 50,
+    countRecoveries: () => 0,
   })
   const next = () =>
     shard.change(undefined, async ({ highestId }) => {
@@ -123,7 +126,8 @@ it('SR4: validation takes a new ID at once, forgets a deleted one, and outlasts 
     seed: SEED,
     settings: { 'schema.registry.replication.factor': '1' },
   })
-  const client = cluster.client('app')
+  // It must outwait a failed lookup, or the producer would retry without seeing the response.
+  const client = cluster.client('app', { requestTimeoutMs: 5000 })
   const schemas = client.schemas()
   const register = async (number) =>
     (await cluster.run(schemas.serde({ subject: 't-value', ...numbered(number) }))).serialize(

@@ -4,11 +4,14 @@ import type { PlantedBug } from '../planted-bug.ts'
 const SHARD = 'src/coordinator/schemas/schema-shard.ts'
 const VALIDATION = 'src/broker/schemas/schema-validation.ts'
 
-function caughtBy(name: string): Pick<PlantedBug, 'breaks' | 'scenarios' | 'catcher'> {
+function caughtBy(
+  name: string,
+  file = 'schema-registry',
+): Pick<PlantedBug, 'breaks' | 'scenarios' | 'catcher'> {
   return {
     breaks: [name.slice(0, 3)],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/schema-registry.test.ts', name } },
+    catcher: { test: { file: `test/sim/scenarios/${file}.test.ts`, name } },
   }
 }
 
@@ -20,6 +23,14 @@ export const SCHEMA_BUGS: readonly PlantedBug[] = [
     replace: '?? Math.max(0, ...state.schemas.keys()) + 1',
     what: 'a permanent deletion frees the highest ID',
     ...caughtBy('SR1 SR2: IDs'),
+  },
+  {
+    id: 'schema-id-reused-after-a-restore',
+    file: 'src/coordinator/schemas/registry-state.ts',
+    find: 'id + skipped',
+    replace: 'id',
+    what: 'a restored registry issues the IDs that the lost cluster issued after its restore point',
+    ...caughtBy('SR1: schemas survive', 'schema-recovery.slow'),
   },
   {
     id: 'schema-id-before-its-commit',
