@@ -102,4 +102,19 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: histories,
   },
+  {
+    id: 'fence-outlasts-lease',
+    file: 'src/broker/produce/token-fences.ts',
+    find: "? 'holder' : 'lapsed'",
+    replace: "? 'holder' : 'holder'",
+    what: 'a partition trusts a holder whose lease may have expired',
+    breaks: ['K5'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/client/keys/conditional-append.test.ts',
+        name: 'K5: refuses a holder from the moment',
+      },
+    },
+  },
 ]
