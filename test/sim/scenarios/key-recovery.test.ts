@@ -6,8 +6,6 @@ import { gate, KEYS_TOPIC } from '../../client/keys/support.ts'
 import { DIRECTORY, SimCluster } from '../support/sim-cluster.ts'
 import { range, TIERED, TieredWorld, valueOf } from '../support/tiered-world.ts'
 
-const HOUR_MS = 3_600_000
-
 async function fencedWorld(seed) {
   const world = await TieredWorld.start(seed)
   await world.cluster.createTopic('t', { configs: { ...TIERED, 'fencing.lock': 'writer' } })
@@ -79,11 +77,11 @@ it('K3, K5: a restored holder cannot write or renew, and keeps others out until 
   const world = await fencedWorld('leases')
   const { cluster } = world
   const [dead, live, next, heir] = [gate(), gate(), gate(), gate()]
-  void world.client.lock('writer', dead.enter, { ttlMs: 20_000 })
+  void world.client.lock('writer', dead.enter, { ttlMs: 15_000 })
   const stopped = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve))
   const liveResult = world
     .newClient()
-    .lock('other', (lock) => (void live.enter(lock), stopped(lock)), { ttlMs: HOUR_MS / 12 })
+    .lock('other', (lock) => (void live.enter(lock), stopped(lock)), { ttlMs: 150_000 })
     .catch(({ code }) => code)
   await world.run(() => dead.lock !== null && live.lock !== null)
   await storeLastPoint(world)
@@ -97,8 +95,8 @@ it('K3, K5: a restored holder cannot write or renew, and keeps others out until 
   void world.client.lock('other', (lock) => ((heir.wasFree = live.lock.signal.aborted), heir.enter(lock)))
   await world.run(() => next.lock !== null)
   await world.run(send(world.client, next.lock.token))
-  await world.run(() => heir.lock !== null, HOUR_MS / 40)
-  expect([heir.wasFree, await liveResult], 'K3').toEqual([true, 'LOCK_LOST'])
+  await world.run(() => heir.lock !== null)
+  expect([heir.wasFree, await world.run(liveResult)], 'K3').toEqual([true, 'LOCK_LOST'])
 })
 
 it('K2: no token repeats after a quorum recovery from a replica that was behind', async () => {
