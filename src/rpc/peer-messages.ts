@@ -245,7 +245,7 @@ export function decodePeerMessage(frame: Uint8Array): PeerMessage {
   }
 }
 
-function shortened({ proof, apis = [] }: PeerWelcome): Infer<typeof Welcome> {
+function shortened({ proof, apis }: PeerWelcome): Infer<typeof Welcome> {
   const short = apis.filter(({ key, last }) => key >= SHORT_KEY_MIN && last === 0)
   return { proof, apis: apis.filter((api) => !short.includes(api)), shortApis: short.map(({ key }) => key) }
 }

@@ -224,7 +224,7 @@ describe('a handshake', () => {
     expect(challenge.kind).toBe('send')
     // It has said all it says without a proof.
     for (const kind of ['PeerProof', 'PeerWelcome'] as const) {
-      const step = victim.receive(encodePeerMessage({ kind, proof: new Uint8Array(32) }))
+      const step = victim.receive(encodePeerMessage({ kind, proof: new Uint8Array(32), apis: [] }))
       expect(step.kind).toBe('reject')
     }
   })
@@ -233,7 +233,7 @@ describe('a handshake', () => {
     const hello = new DiallerHandshake(self(1), context(), 2, 'raft').start()
     if (hello.kind !== 'send') throw new Error('A dialler begins')
     const proof = encodePeerMessage({ kind: 'PeerProof', proof: new Uint8Array(32) })
-    const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: new Uint8Array(32) })
+    const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: new Uint8Array(32), apis: [] })
     const nonsense = Uint8Array.from([0, 18, 0, 3])
     for (const frame of [proof, welcome, nonsense]) {
       expect(refusalOf(new AcceptorHandshake(self(2), context()).receive(frame))).toBe(
