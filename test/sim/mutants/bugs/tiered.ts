@@ -74,7 +74,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'a block from the bucket is served without a check of its CRC',
     breaks: ['O3'],
     scenarios: [],
-    catcher: storage('O3: serve nothing of an object after corrupt'),
+    catcher: storage('O3: serve nothing of an object'),
   },
   {
     id: 'unclean-leader-reuses-remote-offsets',
@@ -84,7 +84,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'an unclean leader keeps records at offsets that the bucket has assigned to others',
     breaks: ['O4'],
     scenarios: [],
-    catcher: storage('O4: an unclean leader with 60'),
+    catcher: storage('O4: an unclean leader with'),
   },
   {
     id: 'sweep-deletes-newer-objects',
