@@ -288,7 +288,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
     const hello = dialler(2).start()
     if (hello.kind !== 'send') throw new Error('A dialler begins')
     const proof = encodePeerMessage({ kind: 'PeerProof', proof: new Uint8Array(32) })
-    const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: new Uint8Array(32) })
+    const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: new Uint8Array(32), apis: [] })
     const attacks: Record<string, Uint8Array[]> = {
       'a request at once': [request(1)],
       'a request after the Hello': [hello.frame, request(1)],
