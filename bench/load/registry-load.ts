@@ -7,7 +7,7 @@ import { runInNewContext } from 'node:vm'
 import { Client, startBroker } from '../../src/index.ts'
 import { timed, type LoadResult } from '../usage.ts'
 
-const WRITERS = 64
+const WRITERS = 16
 /** Makes the heap hold the code and buffers that any number of schemas needs. */
 const WARM_UP_COUNT = 500
 
