@@ -2,6 +2,7 @@
  * The partition changes that follow from a change in a broker's state, one record per affected partition.
  * partition-change.ts chooses the leader (docs/development/faults.md R15, RP-11, RP-12).
  */
+import { isBalancing } from '../metadata/balanced-partitions.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../metadata/cluster-image.ts'
 import { configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
 import { explainConfig } from '../metadata/config-resolution.ts'
@@ -54,6 +55,7 @@ export function electionRules(
     : undefined
   const rulesOf = (layers: readonly ConfigLayer[]): ElectionRules => ({
     mayLead,
+    isBalancing: (partition) => isBalancing(image, partition),
     comparison:
       parseConfig(durability, explainConfig(durability, layers).value) === 'memory' ? undefined : comparison,
     minInsyncReplicas: parseConfig(minInsyncReplicas, explainConfig(minInsyncReplicas, layers).value),

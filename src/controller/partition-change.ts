@@ -17,6 +17,7 @@
  * - Every leader change and every replica removal bumps the leader epoch. A replica that is added again must fetch in
  *   the new epoch before it counts (RP-10).
  */
+import { minIsrWhileBalancing } from '../metadata/balanced-partitions.ts'
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import { NO_LEADER } from '../metadata/partition-fold.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
@@ -36,6 +37,8 @@ export interface ElectionRules {
   /** Whether the broker may be elected: registered, unfenced and not in controlled shutdown. */
   readonly mayLead: (brokerId: number) => boolean
   readonly minInsyncReplicas: number
+  /** Whether the balancer moves the partition. Its new replicas then do not raise its minimum ISR. */
+  readonly isBalancing?: (partition: PartitionImage) => boolean
   /** `unclean.leader.election.enable` of the topic. */
   readonly allowsUnclean: boolean
   /** Absent where logs are not compared. */
@@ -75,7 +78,7 @@ export interface PartitionTarget {
 export function changeOf(
   before: PartitionImage,
   target: PartitionTarget,
-  rules: ElectionRules,
+  topicRules: ElectionRules,
 ): PartitionChange | null {
   const assignment = completeReassignment(
     {
@@ -85,8 +88,12 @@ export function changeOf(
       isr: target.isr ?? before.isr,
     },
     before.leader,
-    rules,
+    topicRules,
   )
+  const rules =
+    topicRules.isBalancing?.(before) === true
+      ? { ...topicRules, minInsyncReplicas: minIsrWhileBalancing(topicRules.minInsyncReplicas, assignment) }
+      : topicRules
   const { replicas } = assignment
   const elected = elect(before, assignment, target, rules)
   const { leader, isr, isUnclean } = elected

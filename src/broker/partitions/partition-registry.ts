@@ -16,6 +16,7 @@ import type { Cancel, Clock, Logger } from '../../env/index.ts'
 import type { LogConfig } from '../../log/log-config.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
+import { isBalancing, minIsrWhileBalancing } from '../../metadata/balanced-partitions.ts'
 import { BROKER_RESOURCE, EMPTY_IMAGE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
@@ -218,8 +219,10 @@ export class PartitionRegistry {
       for (const partition of partitions) {
         if (typeof partition === 'string') continue
         partition.log.updateConfig(this.#options.toLogConfig(config))
-        partition.updateMinInsyncReplicas(config.minInsyncReplicas)
-        this.#throttles.attach(partition, config, this.#imageOf(partition))
+        const state = this.#imageOf(partition)
+        const minIsr = this.#minIsrOf(config, state)
+        partition.updateMinInsyncReplicas(minIsr)
+        this.#throttles.attach(partition, config, state, minIsr)
       }
     }
     for (const partition of recopied) this.#options.onRemoteLogChanged?.(partition)
@@ -334,9 +337,16 @@ export class PartitionRegistry {
     ]
   }
 
+  #minIsrOf({ minInsyncReplicas }: TopicConfig, state: PartitionImage | undefined): number {
+    return state !== undefined && isBalancing(this.#image, state)
+      ? minIsrWhileBalancing(minInsyncReplicas, state)
+      : minInsyncReplicas
+  }
+
   #update(partition: Partition, state: PartitionImage, { config }: ServedTopic): void {
-    this.#throttles.attach(partition, config, state)
-    const whenChanged = partition.update(state, config.minInsyncReplicas)
+    const minIsr = this.#minIsrOf(config, state)
+    this.#throttles.attach(partition, config, state, minIsr)
+    const whenChanged = partition.update(state, minIsr)
     if (whenChanged === undefined) this.#assign(partition)
     else
       void whenChanged.then(() => {

@@ -48,13 +48,13 @@ export class ReplicationThrottles {
     )
   }
 
-  attach(partition: Partition, config: TopicConfig, state: PartitionImage | undefined): void {
+  attach(partition: Partition, config: TopicConfig, state: PartitionImage | undefined, minIsr: number): void {
     const { index } = partition
     // A partition below its minimum ISR rejects writes until the copy is complete.
     const isThrottled =
       this.#incoming.has(`${partition.topicId}:${index}`) &&
       state?.addingReplicas.includes(this.#nodeId) === true &&
-      state.isr.length >= config.minInsyncReplicas
+      state.isr.length >= minIsr
     partition.moveThrottle = isThrottled ? (partition.moveThrottle ?? new MoveThrottle(this.#balancer)) : null
     partition.leaderThrottle = includesReplica(config.leaderThrottledReplicas, index, this.#nodeId)
       ? this.#leader

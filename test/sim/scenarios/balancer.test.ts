@@ -1,4 +1,4 @@
-/** The balancer, growing internal topics and dedicated controllers, under load and faults in virtual time. */
+/** The balancer, growing internal topics and dedicated controllers, under load and faults in virtual time (docs/development/faults.md B1 to B8). */
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'
@@ -32,7 +32,8 @@ async function start({ added = 1, settings = {}, seed = 'balancer', racks = [] a
   const admin = client.admin()
   const status = () => cluster.run(admin.describeBalance({ timeoutMs: 20_000 }))
   const untilEnded = async () => {
-    await cluster.run(() => cluster.hasImage && (cluster.image.balanceRun?.state ?? 0) > 1, 120_000)
+    const hasEnded = () => cluster.hasImage && (cluster.image.balanceRun?.state ?? 0) > 1
+    for (let step = 0; step < 600 && !hasEnded(); step++) await cluster.pass(100)
     return status()
   }
   const set = (name, set) => cluster.run(admin.alterConfigs([{ type: 'broker', name, set }]))
@@ -63,12 +64,21 @@ function watchMinIsr(cluster: SimCluster): void {
         for (const [index, before] of topic.partitions.entries()) {
           const { replicas, isr } = image.topicsById.get(topic.id)?.partitions[index] ?? before
           if (replicas.join() !== before.replicas.join())
-            expect(isr.length).toBeGreaterThanOrEqual(Math.min(2, before.isr.length))
+            expect(isr.length, 'B1: ISR size after a change of replicas').toBeGreaterThanOrEqual(
+              Math.min(2, before.isr.length),
+            )
         }
       }
       previous.set(host.id, image)
     },
   }
+}
+
+/** A topic whose one replica is fewer than the cluster's `min.insync.replicas`. */
+async function createSingle(cluster: SimCluster, producer): Promise<void> {
+  await cluster.createTopic('single', { assignments: [[1]] })
+  for (let count = 0; count < 20; count++)
+    await cluster.run(producer.send({ topic: 'single', value: RECORD }))
 }
 
 function startLoad(cluster: SimCluster): ClusterLoad {
@@ -87,7 +97,10 @@ describe('the balancer', () => {
     expect(plan.replicaMoveCount).toBe(6)
     await cluster.run(() => cluster.image.balanceRun!.moves.length > 0)
     await cluster.restart(cluster.controller!, 'power cut')
-    expect(await untilEnded()).toMatchObject({ state: 'finished', moves: [] })
+    expect(await untilEnded(), 'B2: the run under a new controller').toMatchObject({
+      state: 'finished',
+      moves: [],
+    })
     expect(loadsOf(cluster)).toEqual({ replicas: [6, 6, 6, 6], leaders: [2, 2, 2, 2] })
     expect((await cluster.run(admin.planBalance())).totalCount).toBe(0)
     await load.finish()
@@ -99,7 +112,10 @@ describe('the balancer', () => {
     const before = cluster.image.topicsByName.get('bulk')!.partitions.map(({ replicas }) => replicas)
     await cluster.run(admin.startBalance({ exclude: [1], throttleBytesPerSecond: 1024 }))
     await cluster.pass(5000)
-    expect((await status()).moves.map(({ topic }) => topic)).toContain('bulk')
+    expect(
+      (await status()).moves.map(({ topic }) => topic),
+      'B3: copies in progress',
+    ).toContain('bulk')
     await cluster.run(cluster.end(cluster.host(4), 'close'))
     await cluster.run(
       admin.alterPartitionReassignments([{ topic: TOPIC, partition: 0, replicas: [1, 2, 3, 4] }]),
@@ -124,7 +140,52 @@ describe('the balancer', () => {
       )
       await cluster.pass(50)
     }
-    expect(loadsOf(cluster).replicas).toEqual([0, 8, 8, 8])
+    expect(loadsOf(cluster).replicas, 'B4: replicas of each broker').toEqual([0, 8, 8, 8])
+  })
+
+  it.each([1, 3])(
+    'throttles a single replica that moves to %i brokers, and accepts writes meanwhile',
+    async (factor) => {
+      const { cluster, admin, producer, untilEnded } = await start()
+      await createSingle(cluster, producer)
+      await cluster.run(
+        admin.startBalance({ exclude: [1], minReplicationFactor: factor, throttleBytesPerSecond: 1024 }),
+      )
+      await cluster.run(
+        admin.alterConfigs([{ type: 'broker', name: '', set: { 'balancer.max.moves.per.broker': 10 } }]),
+      )
+      await cluster.pass(5000)
+      expect(cluster.partition('single').isr, 'B3, B8: the ISR during the copy').toEqual([1])
+      const leader = cluster.host(1).broker!.view.partitions.lookupReplica('single', 0)
+      expect(leader.isUnderMinIsr, 'B8: the leader rejects writes').toBe(false)
+      expect(await cluster.run(producer.send({ topic: 'single', value: 'a' }))).toMatchObject({ offset: 20 })
+      await cluster.run(admin.startBalance({ throttleBytesPerSecond: 10_000_000 }))
+      expect((await untilEnded()).state).toBe('finished')
+      expect(cluster.partition('single').isr).toHaveLength(factor)
+      expect(await cluster.run(producer.send({ topic: 'single', value: 'b' }))).toMatchObject({ offset: 21 })
+    },
+  )
+
+  it('does not keep a new replica eligible while the old one commits alone', async () => {
+    const { cluster, admin, producer } = await start({ added: 0 })
+    await createSingle(cluster, producer)
+    const throttle = (name, rate) => ({
+      type: 'broker',
+      name,
+      set: { 'follower.replication.throttled.rate': rate },
+    })
+    const set = { 'follower.replication.throttled.replicas': '0:3' }
+    await cluster.run(admin.alterConfigs([throttle('3', 1024), { type: 'topic', name: 'single', set }]))
+    await cluster.run(admin.startBalance({ minReplicationFactor: 3 }))
+    await cluster.run(() => cluster.partition('single').isr.includes(2))
+    await cluster.run(cluster.end(cluster.host(2), 'close'))
+    await cluster.run(() => cluster.partition('single').isr.length === 1)
+    await cluster.run(producer.send({ topic: 'single', value: 'a' }))
+    expect(cluster.partition('single'), 'B8, R2: broker 2 lacks a committed record').toMatchObject({
+      isr: [1],
+      eligibleLeaderReplicas: [],
+      lastKnownEligibleLeaders: [],
+    })
   })
 
   it('when continuous, fills a broker that joins and then writes no metadata', async () => {
@@ -166,10 +227,11 @@ describe('the balancer', () => {
   })
 
   it('gives up when a target fills during the run', async () => {
-    const { cluster, admin, untilEnded } = await start()
+    const { cluster, admin, status } = await start()
     await cluster.run(admin.startBalance({ exclude: [1], throttleBytesPerSecond: 1024 }))
     cluster.host(4).broker!.view.logs.space = async () => ({ totalBytes: 1e6, usableBytes: 1, state: 'full' })
-    expect(await untilEnded()).toMatchObject({
+    await cluster.pass(7000)
+    expect(await status(), 'B5: the run with a full target').toMatchObject({
       state: 'failed',
       reason: expect.stringMatching(/broker 4 is full/),
     })
@@ -199,8 +261,9 @@ it('internal topics gain replicas, and then their minimum ISR, as brokers join',
     await cluster.run(cluster.begin(cluster.addHost()))
     await cluster.pass(3000)
     for (const name of ['__consumer_offsets', '__transaction_state'])
-      for (const { isr } of cluster.image.topicsByName.get(name)!.partitions) expect(isr).toHaveLength(count)
-    expect(minIsr()).toBe(expected)
+      for (const { isr } of cluster.image.topicsByName.get(name)!.partitions)
+        expect(isr, 'B6: the ISR').toHaveLength(count)
+    expect(minIsr(), `B6: the minimum ISR with ${count} replicas`).toBe(expected)
   }
   expect(cluster.partition(TOPIC).replicas).toEqual([1])
 })
@@ -216,6 +279,10 @@ describe('dedicated controllers', () => {
     await cluster.createTopic(TOPIC, { partitions: PARTITIONS })
     const client = cluster.client('operator')
     const admin = client.admin()
+    await cluster.call(cluster.host(4), 'FindCoordinator', 4, { keyType: 0, coordinatorKeys: ['billing'] })
+    await cluster.pass(1000)
+    const offsets = cluster.image.topicsByName.get('__consumer_offsets')?.partitions[0]
+    expect(offsets?.replicas.toSorted(), 'B7: replicas of an internal topic').toEqual([4, 5])
     await cluster.run(admin.alterGroupOffsets('billing', [{ topic: TOPIC, partition: 0, offset: 0 }]))
     const described = await cluster.run(admin.describeCluster())
     expect(described).toMatchObject({ controllerId: cluster.controller!.id, brokers: [{ id: 4 }, { id: 5 }] })
@@ -245,6 +312,36 @@ describe('dedicated controllers', () => {
     await cluster.untilWhole()
     expect([...cluster.image.brokers.keys()].sort()).toEqual([2, 3, 4])
   })
+})
+
+it('a cleaner rate that is set at run time slows a pass, and releases it', async () => {
+  const cluster = await SimCluster.start({
+    brokers: 1,
+    settings: {
+      'log.cleaner.backoff.ms': '200',
+      'default.replication.factor': '1',
+      'min.insync.replicas': '1',
+    },
+  })
+  await cluster.createTopic(TOPIC, { configs: { 'cleanup.policy': 'compact', 'segment.ms': '100' } })
+  const client = cluster.client('operator')
+  const setRate = (rate) =>
+    cluster.run(
+      client
+        .admin()
+        .alterConfigs([{ type: 'broker', name: '', set: { 'log.cleaner.io.max.bytes.per.second': rate } }]),
+    )
+  await setRate(1024)
+  const producer = client.producer()
+  for (let count = 0; count < 8; count++) {
+    await cluster.run(producer.send({ topic: TOPIC, key: 'k', value: RECORD }))
+    await cluster.pass(500)
+  }
+  const { log } = cluster.host(1).broker!.view.partitions.lookupReplica(TOPIC, 0)
+  expect(log.sizeBytes).toBeGreaterThan(70_000)
+  await setRate(null)
+  await cluster.pass(1000)
+  expect(log.sizeBytes).toBeLessThan(30_000)
 })
 
 it('a cleaner interval that is set at run time applies at once', async () => {

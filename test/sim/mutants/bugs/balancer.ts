@@ -1,9 +1,9 @@
 /** Mutants of the balancer, of growing internal topics and of dedicated controllers. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-function caughtBy(name: string): Pick<PlantedBug, 'breaks' | 'scenarios' | 'catcher'> {
+function caughtBy(invariant: string, name: string): Pick<PlantedBug, 'breaks' | 'scenarios' | 'catcher'> {
   return {
-    breaks: ['R17'],
+    breaks: [invariant],
     scenarios: [],
     catcher: { test: { file: 'test/sim/scenarios/balancer.test.ts', name } },
   }
@@ -16,7 +16,7 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     find: 'isExhausted || (isDue && this.#waiting === null)',
     replace: 'isExhausted',
     what: 'a new controller does not plan the rest of the run',
-    ...caughtBy('resumes after its controller dies'),
+    ...caughtBy('B2', 'resumes after its controller dies'),
   },
   {
     id: 'balancer-drops-replicas-at-once',
@@ -25,7 +25,7 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     replace:
       '{ replicas: move.to, isr: partition.isr.filter((id) => id === partition.leader && move.to.includes(id)) }',
     what: 'a move replaces the replicas before the new ones are in sync',
-    ...caughtBy('resumes after its controller dies'),
+    ...caughtBy('B1', 'resumes after its controller dies'),
   },
   {
     id: 'balancer-unthrottled',
@@ -33,7 +33,7 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     find: 'partition.moveThrottle = isThrottled ?',
     replace: 'partition.moveThrottle = false ?',
     what: 'the balancer copies at full speed',
-    ...caughtBy('copies at its throttle'),
+    ...caughtBy('B3', 'copies at its throttle'),
   },
   {
     id: 'balancer-throttles-new-records',
@@ -41,7 +41,7 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     find: 'free === 0 ? bytes : bytes * (1 - free / offsetCount)',
     replace: 'bytes',
     what: 'the copy of a busy partition never catches up',
-    ...caughtBy('written faster than the throttle'),
+    ...caughtBy('B4', 'written faster than the throttle'),
   },
   {
     id: 'balancer-ignores-filling-target',
@@ -49,7 +49,7 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     find: 'isDue && run.moves.length > 0',
     replace: 'false',
     what: 'a run goes on although its target has filled up',
-    ...caughtBy('gives up when a target fills'),
+    ...caughtBy('B5', 'gives up when a target fills'),
   },
   {
     id: 'internal-min-isr-without-spare',
@@ -57,7 +57,7 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     find: 'partition.isr.length > minIsr',
     replace: 'partition.isr.length >= minIsr',
     what: 'the minimum ISR rises with the second replica, so that either failure stops transactions',
-    ...caughtBy('internal topics gain replicas'),
+    ...caughtBy('B6', 'internal topics gain replicas'),
   },
   {
     id: 'dedicated-controller-counts-as-broker',
@@ -65,6 +65,22 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     find: 'for (const nodeId of image.dedicatedControllers) known.delete(nodeId)',
     replace: '',
     what: 'internal topics wait for brokers that are dedicated controllers',
-    ...caughtBy('hold no replicas'),
+    ...caughtBy('B7', 'hold no replicas'),
+  },
+  {
+    id: 'balancer-move-raises-min-isr',
+    file: 'src/broker/partitions/partition-registry.ts',
+    find: 'isBalancing(this.#image, state) ? minIsrWhileBalancing(minInsyncReplicas, state) : minInsyncReplicas',
+    replace: 'minInsyncReplicas',
+    what: 'a single replica rejects writes while it moves, and is copied at full speed',
+    ...caughtBy('B8', 'throttles a single replica'),
+  },
+  {
+    id: 'balancer-min-isr-disagrees',
+    file: 'src/controller/partition-change.ts',
+    find: 'topicRules.isBalancing?.(before) === true',
+    replace: 'false',
+    what: 'the controller keeps a new replica eligible while the leader commits without it',
+    ...caughtBy('B8', 'does not keep a new replica eligible'),
   },
 ]

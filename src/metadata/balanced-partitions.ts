@@ -1,0 +1,31 @@
+/**
+ * The minimum ISR of a partition that the balancer moves (docs/development/faults.md B8).
+ *
+ * `min.insync.replicas` is capped at the number of replicas. If new replicas counted, a partition with a single replica
+ * would reject writes for the whole of a throttled copy. The leader and the controller must apply the same cap: otherwise
+ * the ELR could keep a replica that lacks committed records.
+ */
+import type { ClusterImage, PartitionImage } from './cluster-image.ts'
+
+const balancedByImage = new WeakMap<ClusterImage, ReadonlySet<PartitionImage | undefined>>()
+
+/** Whether the balancer has a move of the partition in progress. @param partition - An object of `image`. */
+export function isBalancing(image: ClusterImage, partition: PartitionImage): boolean {
+  const moves = image.balanceRun?.moves ?? []
+  if (moves.length === 0) return false
+  let balanced = balancedByImage.get(image)
+  if (balanced === undefined) {
+    balanced = new Set(
+      moves.map(({ topicId, partitionId }) => image.topicsById.get(topicId)?.partitions[partitionId]),
+    )
+    balancedByImage.set(image, balanced)
+  }
+  return balanced.has(partition)
+}
+
+export function minIsrWhileBalancing(
+  minInsyncReplicas: number,
+  { replicas, addingReplicas }: Pick<PartitionImage, 'replicas' | 'addingReplicas'>,
+): number {
+  return Math.min(minInsyncReplicas, replicas.length - addingReplicas.length)
+}
