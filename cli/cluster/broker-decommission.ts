@@ -11,13 +11,14 @@
 import { Argument, Command } from 'commander'
 import type { Client } from '../../src/index.ts'
 import { parseBrokerId } from '../arguments.ts'
-import { addressOf, getBroker } from './cluster-view.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { addressOf, getBroker, viewCluster } from './cluster-view.ts'
+import { addConnectOptions, TELL_TIMEOUT_MS, withClient } from '../connect.ts'
 import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError, codeOf } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
+import { findLackOfRoom } from './moves.ts'
 import { votersLeft } from './quorum-voters.ts'
 import { waitFor } from '../terminal/progress.ts'
 import type { Progress } from '../terminal/progress.ts'
@@ -37,6 +38,7 @@ export function decommissionCommand(context: Context): Command {
     .option('--drain-only', 'exit once the broker holds no replicas')
   return addConnectOptions(command).action((id: number, options: DecommissionOptions) =>
     withClient(context, options, async (client) => {
+      await checkRoom(client, id)
       await exclude(client, id)
       await decommission(context, client, id, options)
     }),
@@ -86,6 +88,41 @@ export async function decommission(
     return
   }
   await out.line(`Broker ${id} was removed from the cluster`)
+}
+
+/** The drain chooses targets without regard to their disks, so every broker that it may choose needs room for its share. */
+async function checkRoom(client: Client, id: number): Promise<void> {
+  const { brokers, topics } = await viewCluster(client)
+  const live = brokers.filter((broker) => !broker.isFenced && broker.id !== id).map((broker) => broker.id)
+  const exclusions = await Promise.all(live.map((each) => isExcluded(client, each)))
+  const candidates = live.filter((_, index) => exclusions[index] === false)
+  const moves = topics.flatMap(({ name: topic, partitions }) =>
+    partitions
+      .filter(({ replicas }) => replicas.includes(id))
+      .map(({ partition, replicas: from }) => {
+        const to = candidates.filter((each) => !from.includes(each))
+        return { topic, partition, from, to, share: 1 / to.length }
+      }),
+  )
+  const full = await findLackOfRoom(client, moves)
+  if (full !== null)
+    throw new CommandError(
+      EXIT.failed,
+      `Cannot decommission broker ${id}: ${full}`,
+      'Free space there, or exclude it with `millrace broker config ID --config balancer.exclude=true`',
+    )
+}
+
+/** False if the broker does not respond, or the user may not read its settings. */
+async function isExcluded(client: Client, id: number): Promise<boolean> {
+  const described = await client
+    .admin()
+    .describeConfigs([{ type: 'broker', name: String(id) }], {
+      keys: ['balancer.exclude'],
+      timeoutMs: TELL_TIMEOUT_MS,
+    })
+    .catch(() => [])
+  return described[0]?.configs[0]?.value?.trim().toLowerCase() === 'true'
 }
 
 /** Keeps the balancer from refilling the broker. Clusters without one, and users who may not use it, drain all the same. */

@@ -140,10 +140,17 @@ export async function manageMoves(
     )
 }
 
-/** A broker that does not report its disk is assumed to have room. */
-async function checkRoom(client: Client, moves: readonly Move[]): Promise<void> {
+/**
+ * A broker that does not report its disk is assumed to have room.
+ * @param moves - `share` is the fraction of the partition's size that counts; 1 by default.
+ * @returns The cause for an error message, or null if everything fits.
+ */
+export async function findLackOfRoom(
+  client: Client,
+  moves: readonly (Move & { readonly share?: number })[],
+): Promise<string | null> {
   const copies = moves.filter((move) => targetsOf(move).length > 0)
-  if (copies.length === 0) return
+  if (copies.length === 0) return null
   const ids = [...new Set(copies.flatMap(({ from, to }) => [...from, ...to]))]
   const { logDirs } = await describeDisks(client.admin(), ids, { timeoutMs: TELL_TIMEOUT_MS })
   const sizes = new Map<string, number>()
@@ -152,9 +159,13 @@ async function checkRoom(client: Client, moves: readonly Move[]): Promise<void> 
   const room = new Map(logDirs.map((directory) => [directory.brokerId, roomOf(directory)]))
   const sized = copies.map((move) => ({
     ...move,
-    sizeBytes: sizes.get(`${move.topic}-${move.partition}`) ?? 0,
+    sizeBytes: (sizes.get(`${move.topic}-${move.partition}`) ?? 0) * (move.share ?? 1),
   }))
-  const full = findFullTarget(sized, (id) => room.get(id) ?? Infinity)
+  return findFullTarget(sized, (id) => room.get(id) ?? Infinity)
+}
+
+async function checkRoom(client: Client, moves: readonly Move[]): Promise<void> {
+  const full = await findLackOfRoom(client, moves)
   if (full !== null)
     throw new CommandError(
       EXIT.failed,

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
 import { readCommandConfig } from '../../cli/command-config.ts'
+import { startBroker } from '../../src/testing.ts'
 import { runCommand } from '../support/run-command.ts'
 import { removeTemporaryDirectories, temporaryDirectory } from '../support/temp-directory.ts'
 import { useBroker } from './embedded.ts'
@@ -65,6 +66,30 @@ it('connects with the properties of Kafka’s tools', async () => {
     password: 'p "q',
   })
   await expect(readCommandConfig(fileOf(`${sasl}GSSAPI`))).rejects.toThrow('sasl.mechanism must be')
+})
+
+it('trusts the stores that the properties name, and no others', async () => {
+  const broker = await startBroker({ secure: true })
+  try {
+    const { ca, username, password } = broker.security
+    const list = (ssl) => {
+      const sasl = `sasl.mechanism=PLAIN\nsasl.username=${username}\nsasl.password=${password}`
+      const path = fileOf(
+        `bootstrap.servers=${broker.bootstrap}\nsecurity.protocol=SASL_SSL\n${sasl}\n${ssl}`,
+      )
+      return runCommand(['--command-config', path, 'topic', 'list'])
+    }
+    for (const ssl of [
+      `ssl.truststore.type=PEM\nssl.truststore.location=${fileOf(ca)}`,
+      `ssl.ca.location=${fileOf(ca)}`,
+      `ssl.truststore.certificates=${ca.trim().replaceAll('\n', ' \\\n')}`,
+    ])
+      expect(await list(ssl), ssl).toMatchObject({ code: 0 })
+    expect((await list('')).err).toMatch(/certificate/)
+    expect((await list(`ssl.truststore.location=${fileOf('text')}`)).err).toContain('found no certificate')
+  } finally {
+    await broker.close()
+  }
 })
 
 it.each([

@@ -16,6 +16,22 @@ import {
 } from '../support/raw-transactions.ts'
 import { SimCluster } from '../support/sim-cluster.ts'
 
+it('verifies partitions only while the run-time setting says so', async () => {
+  const cluster = await startCluster()
+  const admin = cluster.client('admin').admin()
+  const setVerification = async (value) => {
+    const set = { 'transaction.partition.verification.enable': value }
+    await cluster.run(admin.alterConfigs([{ type: 'broker', name: '', set }]))
+    await cluster.pass(200)
+  }
+  const producer = await RawProducer.start(cluster, 1)
+  expect(await producer.produce(0)).toBe('INVALID_TXN_STATE')
+  await setVerification(false)
+  expect(await producer.produce(0)).toBe('NONE')
+  await setVerification(null)
+  expect(await producer.produce(1)).toBe('INVALID_TXN_STATE')
+})
+
 describe.each([1, 2])('Transaction protocol %i', (protocol) => {
   it('T1, T2: commits and aborts records and offsets, with one marker for each partition', async () => {
     const cluster = await startCluster()
