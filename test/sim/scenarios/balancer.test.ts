@@ -48,8 +48,9 @@ const loadsOf = ({ image, hosts }: SimCluster) => ({
   leaders: hosts.map(({ id }) => partitionsOf(image).filter(({ leader }) => leader === id).length),
 })
 
-/** Checks every committed image: no change of a partition's replicas leaves it below `min.insync.replicas`. */
-function watchMinIsr(cluster: SimCluster): void {
+/** Watches every committed image. @returns The partitions that a change of replicas leaves below `min.insync.replicas`. */
+function watchMinIsr(cluster: SimCluster): ReadonlySet<string> {
+  const weakened = new Set<string>()
   const { observer } = cluster
   const previous = new Map<number, ClusterImage>()
   cluster.observer = {
@@ -63,15 +64,14 @@ function watchMinIsr(cluster: SimCluster): void {
         : []) {
         for (const [index, before] of topic.partitions.entries()) {
           const { replicas, isr } = image.topicsById.get(topic.id)?.partitions[index] ?? before
-          if (replicas.join() !== before.replicas.join())
-            expect(isr.length, 'B1: ISR size after a change of replicas').toBeGreaterThanOrEqual(
-              Math.min(2, before.isr.length),
-            )
+          if (replicas.join() !== before.replicas.join() && isr.length < Math.min(2, before.isr.length))
+            weakened.add(`${topic.name}-${index}`)
         }
       }
       previous.set(host.id, image)
     },
   }
+  return weakened
 }
 
 /** A topic whose one replica is fewer than the cluster's `min.insync.replicas`. */
@@ -83,19 +83,19 @@ async function createSingle(cluster: SimCluster, producer): Promise<void> {
 
 function startLoad(cluster: SimCluster): ClusterLoad {
   const places = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: TOPIC, partition }))
-  const load = new ClusterLoad(cluster, { places, producers: [{ lingerMs: 5 }], consumers: [100_000] })
-  watchMinIsr(cluster)
-  return load
+  return new ClusterLoad(cluster, { places, producers: [{ lingerMs: 5 }], consumers: [100_000] })
 }
 
 describe('the balancer', () => {
   it('resumes after its controller dies, loses no record, and is then quiet', async () => {
     const { cluster, admin, untilEnded } = await start()
     const load = startLoad(cluster)
+    const weakened = watchMinIsr(cluster)
     await load.progress()
     const plan = await cluster.run(admin.startBalance({ throttleBytesPerSecond: 30_000 }))
     expect(plan.replicaMoveCount).toBe(6)
     await cluster.run(() => cluster.image.balanceRun!.moves.length > 0)
+    expect([...weakened], 'B1: partitions below the minimum ISR').toEqual([])
     await cluster.restart(cluster.controller!, 'power cut')
     expect(await untilEnded(), 'B2: the run under a new controller').toMatchObject({
       state: 'finished',
@@ -104,6 +104,7 @@ describe('the balancer', () => {
     expect(loadsOf(cluster)).toEqual({ replicas: [6, 6, 6, 6], leaders: [2, 2, 2, 2] })
     expect((await cluster.run(admin.planBalance())).totalCount).toBe(0)
     await load.finish()
+    expect([...weakened], 'B1: partitions below the minimum ISR').toEqual([])
   })
 
   it('copies at its throttle, and on cancel reverts only its own moves', async () => {
