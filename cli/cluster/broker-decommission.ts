@@ -45,6 +45,12 @@ export function decommissionCommand(context: Context): Command {
   )
 }
 
+/** Waits until the broker holds no replica. @returns False after Ctrl-C. */
+export function untilDrained(context: Context, client: Client, id: number): Promise<boolean> {
+  const drain = new Drain(client, id)
+  return waitFor(context, (progress) => drain.step(progress))
+}
+
 export async function decommission(
   context: Context,
   client: Client,

@@ -70,6 +70,8 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     throw error
   })
   const reassignments = quorum === null ? [] : await admin.listPartitionReassignments(null, options)
+  // Earlier releases have no balancer.
+  const balance = reassignments.length === 0 ? null : await admin.describeBalance(options).catch(() => null)
   const topics = await admin.describeTopics(null)
   const cluster = await admin.describeCluster()
   const described = await admin.describeConfigs(
@@ -102,6 +104,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     minInsyncReplicas,
     quorum,
     reassignments,
+    balancerMoves: balance?.moves,
     ...disks,
     stuckTransactions,
     queues,

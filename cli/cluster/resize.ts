@@ -11,7 +11,7 @@ import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 import { addRunOptions, describePlan, followRun, goalOf } from './balance.ts'
 import type { RunOptions } from './balance.ts'
-import { decommission, takeVote } from './broker-decommission.ts'
+import { decommission, takeVote, untilDrained } from './broker-decommission.ts'
 import { getBroker } from './cluster-view.ts'
 import { votersLeft } from './quorum-voters.ts'
 
@@ -57,6 +57,8 @@ export function shrinkCommand(context: Context): Command {
         const plan = await client.admin().startBalance(goalOf({ ...options, exclude }))
         await context.err.line(describePlan(plan))
         if (!(await followRun(context, client))) return
+        // The balancer does not wait for reassignments that others have started.
+        for (const id of exclude) if (!(await untilDrained(context, client, id))) return
         const staying = brokers.filter(({ id }) =>
           plan.brokers.some((row) => row.brokerId === id && !row.isExcluded),
         )

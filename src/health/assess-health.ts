@@ -14,6 +14,7 @@ import type {
   QuorumReplica,
   Reassignment,
   TopicDescription,
+  TopicPartition,
 } from '../client.ts'
 import { findDeadLetterFailures } from './queue-findings.ts'
 import { findBucketProblems } from './bucket-findings.ts'
@@ -32,6 +33,8 @@ export interface HealthFacts {
   /** Null: no quorum leader responded. Undefined: not known, or not permitted. */
   readonly quorum: QuorumDescription | null | undefined
   readonly reassignments: readonly Reassignment[]
+  /** The balancer's moves in progress. Their new replicas do not raise the minimum ISR. */
+  readonly balancerMoves?: readonly TopicPartition[] | undefined
   /** Of the brokers that responded. */
   readonly logDirs: readonly (Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'> &
     Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside' | 'bucket'>>)[]
@@ -74,11 +77,14 @@ interface Placed extends PartitionDescription {
 export function assessHealth(facts: HealthFacts): Health {
   const { cluster, topics, quorum, reassignments } = facts
   const moving = new Map(reassignments.map((one) => [`${one.topic}-${one.partition}`, one.adding]))
+  const balancing = new Set(facts.balancerMoves?.map((one) => `${one.topic}-${one.partition}`))
   const partitions = topics.flatMap(({ name: topic, partitions: all }) =>
     all.map((one): Placed => {
       const name = `${topic}-${one.partition}`
-      const minInsyncReplicas = Math.min(facts.minInsyncReplicas.get(topic) ?? 1, one.replicas.length)
-      return { ...one, name, topic, minInsyncReplicas, adding: moving.get(name) ?? [] }
+      const adding = moving.get(name) ?? []
+      const replicaCount = one.replicas.length - (balancing.has(name) ? adding.length : 0)
+      const minInsyncReplicas = Math.min(facts.minInsyncReplicas.get(topic) ?? 1, replicaCount)
+      return { ...one, name, topic, minInsyncReplicas, adding }
     }),
   )
   const removing = new Map(reassignments.map((one) => [`${one.topic}-${one.partition}`, one.removing]))

@@ -35,6 +35,11 @@ export function useFindings(
     enabled: names.length > 0,
     queryFn: () => admin.listPartitionReassignments(null, READ),
   })
+  const balance = useQuery({
+    queryKey: ['balance'],
+    enabled: names.length > 0,
+    queryFn: () => admin.describeBalance(READ),
+  })
   const queues = useQuery({
     queryKey: ['health-queues'],
     refetchInterval: QUEUE_POLL_MS,
@@ -53,6 +58,7 @@ export function useFindings(
     quorum: hasNoController ? null : quorum.data,
     minInsyncReplicas: minimums.data ?? new Map(),
     reassignments: names.length > 0 ? (reassignments.data ?? []) : [],
+    balancerMoves: balance.data?.moves,
     ...(useLogDirs() ?? { logDirs: [] }),
     queues: queues.data,
     stuckTransactions: stuckTransactions.data,
