@@ -22,7 +22,7 @@ export function checkRemoteConfigs(config: TopicConfig, wasTiered: boolean, cont
 
 function findMissingSupport({ image, settings }: DecisionContext): string | null {
   if (settings.staticEntries.get(SYSTEM_ENABLE)?.toLowerCase() !== 'true')
-    return `the brokers have no bucket. Set ${SYSTEM_ENABLE}=true and remote.log.storage.url on every broker`
+    return `the active controller has no bucket. Set ${SYSTEM_ENABLE}=true and remote.log.storage.url on every broker and controller`
   if (isVersionFinalized(image, VersionLevel.TIERED_STORAGE)) return null
   return upgradeRequired(image, VersionLevel.TIERED_STORAGE)
 }

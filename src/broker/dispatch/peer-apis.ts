@@ -60,6 +60,7 @@ const PEER_APIS: Readonly<Record<RequestPurpose, PeerHandlers>> = {
   cut: {
     HoldCommits: ({ cuts }, request) => cuts.participant.holdCommits(request),
     PollUploads: ({ remote }, { cutId }) => remote.uploads.poll(cutId),
+    CreateRestorePoint: ({ remote }, request) => remote.createRestorePoint(request),
     MarkPartitions: ({ cuts }, request) => cuts.participant.markPartitions(request),
   },
   repair: {

@@ -116,7 +116,7 @@ function openStore({ openObjectStore }: Env, settings: RemoteSettings, directory
 }
 
 export const NOT_ENABLED =
-  'Cannot use the bucket: tiered storage is off on this broker. Set remote.log.storage.system.enable=true and remote.log.storage.url'
+  'Cannot use the bucket: tiered storage is off on this node. Set remote.log.storage.system.enable=true and remote.log.storage.url on every broker and controller'
 
 function refuse(): Promise<never> {
   return Promise.reject(new ObjectStoreError('STORE_NOT_FOUND', NOT_ENABLED))

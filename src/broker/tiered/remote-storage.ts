@@ -17,6 +17,7 @@ import type { Cuts } from '../cut/cuts.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import { BucketKeeper } from './bucket-keeper.ts'
 import { Bucket, NOT_ENABLED } from './bucket.ts'
+import { ControllerStatus } from './controller-status.ts'
 import { CommitError, commitRemoteLog } from './log-commits.ts'
 import type { CommitPorts } from './log-commits.ts'
 import { RemoteProblems } from './problems.ts'
@@ -54,6 +55,7 @@ export class RemoteStorage {
   readonly uploads: Uploads
   readonly keeper: BucketKeeper
   readonly #restorer: Restorer
+  readonly #controllerStatus: ControllerStatus
   readonly #env: Env
   readonly #parts: RemoteStorageParts
   readonly #commits: CommitPorts
@@ -92,6 +94,7 @@ export class RemoteStorage {
       poll: (brokerId, cutId) => this.#poll(brokerId, cutId),
     })
     this.#restorer = new Restorer({ clock, logger, controller, bucket, keeper: this.keeper })
+    this.#controllerStatus = new ControllerStatus({ nodeId: config.nodeId, gateway, peers, image, problems })
     if (config.isRemoteStorageEnabled)
       cuts.onMarked = (partition, mark) => this.uploads.onMarked(partition, mark)
   }
@@ -136,7 +139,7 @@ export class RemoteStorage {
     return {
       url: this.bucket.store.url,
       uploadDelayMs,
-      restorePointMs: this.keeper.restorePointMs ?? -1,
+      restorePointMs: this.keeper.restorePointMs ?? this.#controllerStatus.restorePointMs ?? -1,
       problems,
     }
   }
@@ -185,13 +188,14 @@ export class RemoteStorage {
   async #trim(partition: Partition): Promise<void> {
     const { maintenance } = this.#parts.logs
     const { log } = partition
-    while (this.#trimming.get(partition) === true && partition.stopped === null) {
+    const isRunning = (): boolean => partition.stopped === null
+    while (this.#trimming.get(partition) === true && isRunning()) {
       this.#trimming.set(partition, false)
       // Followers get the start offset from their leader.
       const startOffset = partition.isLeader ? Math.min(partition.startOffset, partition.highWatermark) : 0
       if (startOffset > log.logStartOffset)
         await maintenance.forEach([log], () => log.deleteRecordsBefore(startOffset))
-      if (partition.stopped === null) await maintenance.applyRetention([log])
+      if (isRunning()) await maintenance.applyRetention([log])
     }
     this.#trimming.delete(partition)
   }
@@ -213,6 +217,7 @@ export class RemoteStorage {
       .catch((error: unknown) => {
         if (!(error instanceof ObjectStoreError)) this.#parts.onDefect(error as Error)
       })
+    this.#controllerStatus.refresh().catch(this.#parts.onDefect)
     const isSettled = bucket.isOwned || this.listProblems().some(({ kind }) => kind === 'bucket')
     this.#cancelCheck = this.#env.clock.after(isSettled ? bucket.periodMs : OWNER_RETRY_MS, () =>
       this.#checkOwner(),

@@ -46,7 +46,7 @@ export interface LogDirDescription {
     readonly url: string
     /** `remote.log.upload.max.delay.ms`. */
     readonly uploadDelayMs: number
-    /** The time of the newest restore point. Only the active controller knows it. */
+    /** The time of the newest restore point. Only the active controller reports it, or every broker if that is a dedicated one. */
     readonly restorePointMs: number | null
     /** Lasting failures, with their causes. */
     readonly problems: readonly { readonly kind: string; readonly message: string }[]

@@ -92,7 +92,7 @@ export const DescribeLogDirsResponse = message(
       {
         url: string(),
         uploadDelayMs: int64(),
-        restorePointMs: int64(), // from the active controller, otherwise -1
+        restorePointMs: int64(), // from the active controller or on behalf of a dedicated one, otherwise -1
         problems: array(struct({ kind: string(), message: string() })),
       },
       { versions: '2+', nullable: '2+', tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: null },

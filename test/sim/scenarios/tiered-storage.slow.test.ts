@@ -365,7 +365,7 @@ it.each([
   [{ 'retention.ms': '10', 'local.retention.ms': '11' }, 'local.retention.ms (11) exceeds retention.ms (10)'],
   [{ 'retention.bytes': '10', 'local.retention.bytes': '-1' }, 'local.retention.bytes (-1) exceeds'],
   [{ 'remote.log.copy.disable': 'true' }, 'remote.log.copy.disable=true requires'],
-  [{}, 'the brokers have no bucket', { 'remote.log.storage.system.enable': false }],
+  [{}, 'the active controller has no bucket', { 'remote.log.storage.system.enable': false }],
 ])('a tiered topic with %j is refused', async (configs, cause, settings = {}) => {
   const world = await TieredWorld.start('configs', {
     brokers: 1,
