@@ -1,8 +1,10 @@
 /** `millrace restore --from-bucket`: asks the cluster to restore from its bucket, and reports what each partition has. */
-import type { BucketRestoreResult } from '../../src/index.ts'
+import type { BucketRestoreResult, ClientError } from '../../src/index.ts'
 import { withClient } from '../connect.ts'
 import type { OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
 import { counted, humanBytes, isoTime } from '../terminal/format.ts'
 import { formatJson, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
@@ -62,6 +64,11 @@ export function restoreFromBucket(context: Context, options: BucketRestoreOption
     const result = await client
       .admin()
       .restoreFromBucket({ url, topics, prefix, replicationFactor, groups, force, validateOnly })
+      .catch((error: unknown) => {
+        // The usual advice for this code names a flag of `topic create`.
+        const { code, message } = error as ClientError
+        throw code === 'TOPIC_ALREADY_EXISTS' ? new CommandError(EXIT.failed, message) : error
+      })
     const format = outputFormat(options.output, out)
     const own = result.topics.filter(({ isInternal }) => !isInternal)
     const rows = own.flatMap(({ name: topic, isCopied, partitions }) =>

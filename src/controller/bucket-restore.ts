@@ -14,14 +14,18 @@ import {
   TOPIC_RESOURCE,
 } from '../metadata/cluster-image.ts'
 import type { ClusterImage, TopicImage } from '../metadata/cluster-image.ts'
+import { explainConfig } from '../metadata/config-resolution.ts'
 import { quote } from '../metadata/config-table.ts'
 import { PARTITIONS_TOTAL_MAX } from '../metadata/limits.ts'
+import { encodeMetadataRecord } from '../metadata/records.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
+import { topicConfigs } from '../metadata/topic-config.ts'
 import { isInternalTopic } from '../metadata/topic-name.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
+import { METADATA_BATCH_BYTES_MAX } from '../raft/metadata-quorum.ts'
 import { entityKey } from '../security/quota.ts'
 import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
 import type { DecisionContext, Operation, Outcome } from './operation.ts'
@@ -32,10 +36,14 @@ import { TopicNames } from './topic-names.ts'
 /** Objects that the previous owner still uploads get lower versions, so they are collected. */
 const VERSION_STEP = 1_000_000_000
 const MIN_INSYNC_REPLICAS = 'min.insync.replicas'
+/** Upper bounds of what a batch adds to its records. */
+const FRAMING_BYTES = { batch: 61, record: 16 }
 
 export interface RestoredTopic {
   readonly saved: TopicImage
   readonly name: string
+  /** Saved group positions refer to the ID. False if this cluster may have deleted a topic with it: IDs are never reused. */
+  readonly keepsId: boolean
   /** By partition. Without a directory, the partition continues empty at `endOffset`. */
   readonly logs: readonly RemoteLogImage[]
 }
@@ -55,6 +63,7 @@ export const restoreFromBucket: Operation<BucketRestore, Outcome> = {
   decide(request, context) {
     try {
       const records = [...topicRecords(request, context), ...clusterRecords(request, context.image)]
+      checkSize(records)
       return { records: request.validateOnly ? [] : records, response: SUCCESS }
     } catch (error) {
       if (!(error instanceof Rejection)) throw error
@@ -77,6 +86,19 @@ export function rejectRestore(error: ErrorName, message: string): ResponseOf<'Re
   return { ...outcomeOf(error, message), ...nothing }
 }
 
+/** The quorum would refuse the batch too, but not in a dry run, and only after the bucket was taken over. */
+function checkSize(records: readonly MetadataRecordInput[]): void {
+  const bytes = records.reduce(
+    (sum, record) => sum + encodeMetadataRecord(record).length + FRAMING_BYTES.record,
+    FRAMING_BYTES.batch,
+  )
+  if (bytes > METADATA_BATCH_BYTES_MAX)
+    throw new Rejection(
+      'POLICY_VIOLATION',
+      `Cannot restore: it needs ${Math.ceil(bytes / 2 ** 20)} MiB of metadata, at most ${METADATA_BATCH_BYTES_MAX / 2 ** 20} MiB are allowed. Restore some topics first, with --topic and --no-groups`,
+    )
+}
+
 function* topicRecords(request: BucketRestore, context: DecisionContext): Iterable<MetadataRecordInput> {
   const { image, random, settings } = context
   const names = new TopicNames(image, settings.isCaseInsensitive ?? false)
@@ -96,10 +118,9 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     else throw existsAlready(name)
     names.add(name)
     const replicationFactor = replicationFactorOf(saved, request, brokers.length)
-    // Groups refer to topics by ID. A single topic may be one that this cluster deleted, and IDs are never reused.
-    const topicId = request.isWholeCluster && !image.topicsById.has(saved.id) ? saved.id : random.uuid()
+    const topicId = topic.keepsId && !image.topicsById.has(saved.id) ? saved.id : random.uuid()
     yield { kind: 'topic', name, topicId }
-    for (const [key, value] of topicConfigsOf(request, topic, replicationFactor))
+    for (const [key, value] of topicConfigsOf(request, topic, replicationFactor, image))
       yield { kind: 'config', resourceType: TOPIC_RESOURCE, resourceName: name, name: key, value }
     const start = leaders.pickLeast(brokers, random)
     const layout = { start, firstIndex: 0, partitionCount: logs.length, replicationFactor }
@@ -118,7 +139,7 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
 
 function existsAlready(name: string): Rejection {
   const remedy = isInternalTopic(name)
-    ? 'Clients have used this cluster. Stop them; --force replaces the state in internal topics'
+    ? 'Clients or an earlier restore have used this cluster. Stop the clients; --force replaces the state in internal topics'
     : 'Delete it, or restore single topics, if necessary under a prefix'
   return new Rejection('TOPIC_ALREADY_EXISTS', `Cannot restore ${quote(name)}: the topic exists. ${remedy}`)
 }
@@ -138,16 +159,31 @@ function replicationFactorOf(
 }
 
 function topicConfigsOf(
-  { saved: image }: BucketRestore,
+  { saved: image, isWholeCluster }: BucketRestore,
   { saved }: RestoredTopic,
   replicationFactor: number,
+  current: ClusterImage,
 ): Map<string, string> {
   const own = configsOf(image, { type: TOPIC_RESOURCE, name: saved.name })
   // Throttles name brokers of the lost cluster.
   const configs = new Map([...own].filter(([key]) => !key.endsWith('.replication.throttled.replicas')))
   if (Number(configs.get(MIN_INSYNC_REPLICAS)) > replicationFactor)
     configs.set(MIN_INSYNC_REPLICAS, String(replicationFactor))
-  return configs
+  return isWholeCluster ? configs : new Map([...savedRetention(image, current), ...configs])
+}
+
+/** Single topics come without the cluster-wide configs, and under other defaults their history could be deleted at once. */
+function* savedRetention(saved: ClusterImage, current: ClusterImage): Iterable<[string, string]> {
+  const { cleanupPolicy, retentionMs, retentionBytes } = topicConfigs.shape
+  for (const definition of [cleanupPolicy, retentionMs, retentionBytes]) {
+    const defaultIn = (image: ClusterImage): string | null => {
+      const entries = configsOf(image, { type: BROKER_RESOURCE, name: ALL_BROKERS })
+      const { value, source } = explainConfig(definition, [{ source: 'dynamic default broker', entries }])
+      return source === 'default' ? null : value
+    }
+    const value = defaultIn(saved)
+    if (value !== null && value !== defaultIn(current)) yield [definition.name, value]
+  }
 }
 
 /** Users and quotas that the new cluster already has stay as they are, so that a restore does not lock out whoever runs it. */

@@ -18,6 +18,8 @@ export interface SavedTopic {
 
 export interface RestoreSource {
   readonly timestampMs: number
+  /** Whether this cluster stored the restore point. */
+  readonly isOwn: boolean
   readonly image: ClusterImage
   /** All topics of the restore point. */
   readonly all: readonly SavedTopic[]
@@ -58,7 +60,7 @@ export async function findSource(
     })
     if (read === null) continue
     seen.add(generation)
-    const source = { ...read, timestampMs, notes }
+    const source = { ...read, timestampMs, notes, isOwn: generation === ownGeneration }
     if (request.topics === null) {
       const isWanted = (topic: SavedTopic): boolean =>
         !isRestored(topic) && (request.withGroups || topic.saved.name !== CONSUMER_OFFSETS_TOPIC)

@@ -43,6 +43,8 @@ export interface RestorerParts {
 
 export class Restorer {
   readonly #parts: RestorerParts
+  /** The saved IDs of the topics that this node has restored. They may have been deleted since. */
+  readonly #restoredIds = new Set<string>()
   #isBusy = false
 
   constructor(parts: RestorerParts) {
@@ -101,6 +103,7 @@ export class Restorer {
     const positions = await this.#readPositions(source, request)
     if (!request.validateOnly) {
       await this.#decide(source, request)
+      for (const { saved } of source.topics) this.#restoredIds.add(saved.id)
       const fields = { url, timestampMs: source.timestampMs, topics: source.topics.length }
       logger.info('Restored topics from the bucket', { event: 'remote.restored', ...fields })
     }
@@ -141,7 +144,7 @@ export class Restorer {
     }
   }
 
-  async #decide({ image: saved, topics }: RestoreSource, request: Request): Promise<void> {
+  async #decide({ image: saved, topics, isOwn }: RestoreSource, request: Request): Promise<void> {
     const restore: BucketRestore = {
       ...request,
       saved,
@@ -149,6 +152,7 @@ export class Restorer {
       topics: topics.map((topic) => ({
         saved: topic.saved,
         name: request.prefix + topic.saved.name,
+        keepsId: !isOwn && request.prefix === '' && !this.#restoredIds.has(topic.saved.id),
         logs: topic.copies.map(({ log }) => log),
       })),
     }

@@ -1,5 +1,8 @@
 /** Restores from the bucket. The invariants are O1 to O7 of docs/development/faults.md. */
 import { expect, it } from 'vitest'
+import { GROUP_RESOURCE } from '../../../src/metadata/cluster-image.ts'
+import { encodeMetadataRecord } from '../../../src/metadata/records.ts'
+import { readRestorePoint, writeRestorePoint } from '../../../src/tiered/restore-points.ts'
 import { BUCKET, damageIn, DELAY_MS, range, TIERED, TieredWorld } from '../support/tiered-world.ts'
 import { startBroker } from '../support/sim-cluster.ts'
 
@@ -226,7 +229,7 @@ it('works when the active controller is a dedicated one, and after the balancer 
     'close',
     (cluster.host(1).settings = { 'process.roles': 'controller' }),
   )
-  for (const _ of [2, 3]) await world.run(cluster.begin(cluster.addHost()))
+  for (let added = 0; added < 2; added++) await world.run(cluster.begin(cluster.addHost()))
   await cluster.createTopic('t', { configs: TIERED })
   await world.produce('t', 0, 30)
   await world.run(world.admin.alterGroupOffsets('g', at('t', 12)))
@@ -244,4 +247,98 @@ it('works when the active controller is a dedicated one, and after the balancer 
   expect(await world.offsetsIn('t')).toEqual(range(0, 30))
   expect(await positionsOf(world, 'g')).toEqual({ t: 12 })
   expect(cluster.partition('t').replicas).not.toContain(1)
+})
+
+it.each([
+  ['without positions', { groups: false }, {}],
+  ['with positions', {}, { force: true }],
+])('keeps every position in a restore of several steps, the first %s', async (_name, first, last) => {
+  const world = await filledWorld('steps')
+  await world.run(world.admin.setUser('alice', { password: 'a long password' }))
+  await world.run(world.admin.createRestorePoint())
+  await world.loseAllDisks()
+  await restore(world, { topics: ['t'], ...first })
+  await world.cluster.pass(5 * DELAY_MS)
+  expect((await restore(world, last)).userCount).toBe(1)
+  expect(await positionsOf(world, 'g')).toEqual({ t: 12, other: 3 })
+})
+
+it('gives a topic a new ID if it is restored, deleted and restored again', async () => {
+  const world = await filledWorld('twice', { settings: { 'remote.log.upload.max.delay.ms': 30_000 } })
+  const idOf = () => world.cluster.image.topicsByName.get('t').id
+  const savedId = idOf()
+  await world.loseAllDisks()
+  await restore(world, { topics: ['t'] })
+  expect(idOf()).toBe(savedId)
+  await world.run(world.admin.deleteTopics(['t']))
+  await restore(world, { topics: ['t'] })
+  expect(idOf()).not.toBe(savedId)
+  expect(await world.offsetsIn('t')).toEqual(range(0, 30))
+})
+
+it('keeps the history of a single topic whose retention was a cluster-wide config', async () => {
+  const world = await TieredWorld.start('retention')
+  await world.run(world.admin.alterConfigs([{ type: 'broker', name: '', set: { 'log.retention.ms': '-1' } }]))
+  await world.cluster.createTopic('t', { configs: TIERED })
+  await world.produce('t', 0, 30, { firstMs: 1000 })
+  await world.run(world.admin.createRestorePoint({ timeoutMs: 20_000 }))
+  await world.loseAllDisks()
+  await restore(world, { topics: ['t'] })
+  await world.cluster.pass(10 * DELAY_MS)
+  expect(await world.offsetsIn('t')).toEqual(range(0, 30))
+})
+
+it('refuses a restore of too much metadata in a dry run, and before it takes the bucket', async () => {
+  const world = await filledWorld('too large')
+  await world.loseAllDisks()
+  const key = world.bucket.keys(BUCKET, 'restore-points/').at(-1)
+  const store = world.cluster.simulation.env('editor').openObjectStore({ url: BUCKET })
+  const point = await world.run(readRestorePoint(store, key))
+  const config = { kind: 'config', resourceType: GROUP_RESOURCE, name: 'padding', value: 'x'.repeat(30_000) }
+  const padding = range(0, 600).map((index) => encodeMetadataRecord({ ...config, resourceName: `g${index}` }))
+  await world.run(writeRestorePoint(store, key, { ...point, metadata: [...point.metadata, ...padding] }))
+  for (const validateOnly of [true, false])
+    await expect(restore(world, { validateOnly })).rejects.toThrow('--topic and --no-groups')
+  expect(world.bucket.keys(BUCKET, 'owners/')).toHaveLength(1)
+})
+
+it('reports the restore points and the failures of a dedicated controller through the brokers', async () => {
+  const world = await TieredWorld.start('dedicated status', { brokers: 1 })
+  const { cluster } = world
+  const restartController = (settings) =>
+    cluster.restart(
+      cluster.host(1),
+      'close',
+      (cluster.host(1).settings = { 'process.roles': 'controller', ...settings }),
+    )
+  await restartController({})
+  await world.run(cluster.begin(cluster.addHost()))
+  const { timestampMs } = await world.run(world.admin.createRestorePoint({ timeoutMs: 20_000 }))
+  await cluster.pass(3 * DELAY_MS)
+  const [{ bucket }] = await world.run(world.admin.describeLogDirs())
+  expect(bucket.restorePointMs).toBeGreaterThanOrEqual(timestampMs)
+
+  await restartController({ 'remote.log.storage.system.enable': false })
+  await cluster.pass(10 * DELAY_MS)
+  expect(await world.problems()).toEqual([expect.stringMatching(/^restore-point: Controller 1: .* is off/)])
+  await restartController({})
+  await cluster.pass(10 * DELAY_MS)
+  expect(await world.problems()).toEqual([])
+})
+
+it('restores through a broker while a dedicated controller waits 15 seconds for the previous owner', async () => {
+  const settings = { 'remote.log.upload.max.delay.ms': 60_000, 'default.replication.factor': 2 }
+  const world = await TieredWorld.start('forwarded', { brokers: 1, settings })
+  const { cluster } = world
+  const host = cluster.host(1)
+  await cluster.restart(host, 'close', (host.settings = { 'process.roles': 'controller' }))
+  for (let added = 0; added < 2; added++) await world.run(cluster.begin(cluster.addHost()))
+  await cluster.createTopic('t', { configs: TIERED })
+  await world.produce('t', 0, 3)
+  await world.run(world.admin.createRestorePoint({ timeoutMs: 20_000 }))
+  await world.run(() => world.bucket.keys(BUCKET).includes('heartbeat'))
+  await world.loseAllDisks()
+  await cluster.pass(5000)
+  await restore(world)
+  expect(await world.offsetsIn('t')).toEqual(range(0, 3))
 })
