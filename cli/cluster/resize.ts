@@ -43,8 +43,8 @@ export function shrinkCommand(context: Context): Command {
         'stop them, and unregister them.',
     )
     .addArgument(
-      new Argument('<ids...>', 'the brokers').argParser((text, previous: readonly number[] = []) => [
-        ...previous,
+      new Argument('<ids...>', 'the brokers').argParser((text, previous: readonly number[] | undefined) => [
+        ...(previous ?? []),
         ...parseBrokerIds(text),
       ]),
     )

@@ -68,18 +68,16 @@ it('shrinks only when an earlier reassignment has left the broker', async () => 
   await millrace('topic reassign slow --replicas 2 --throttle 1KiB')
   // Without a throttle the copy ends, but long after the balancer has found nothing else to move.
   const released = sleep(2000).then(() =>
-    client
-      .admin()
-      .alterConfigs([
-        {
-          type: 'topic',
-          name: 'slow',
-          set: {
-            'leader.replication.throttled.replicas': null,
-            'follower.replication.throttled.replicas': null,
-          },
+    client.admin().alterConfigs([
+      {
+        type: 'topic',
+        name: 'slow',
+        set: {
+          'leader.replication.throttled.replicas': null,
+          'follower.replication.throttled.replicas': null,
         },
-      ]),
+      },
+    ]),
   )
   const { out } = await millrace('cluster shrink 4 --drain-only')
   const [{ partitions }] = await client.admin().describeTopics(['slow'])

@@ -276,7 +276,7 @@ describe('dedicated controllers', () => {
     })
     for (const host of cluster.hosts) host.settings = { 'process.roles': 'controller' }
     await cluster.begun()
-    for (const _ of [4, 5]) await cluster.run(cluster.begin(cluster.addHost()))
+    for (let count = 0; count < 2; count++) await cluster.run(cluster.begin(cluster.addHost()))
     await cluster.createTopic(TOPIC, { partitions: PARTITIONS })
     const client = cluster.client('operator')
     const admin = client.admin()
