@@ -63,7 +63,7 @@ export async function startMinio(context: WorkloadContext, packages: string): Pr
     defaultsMode: 'standard',
   })
   context.onClose(() => client.destroy())
-  for (const endMs = performance.now() + START_MS_MAX; ; await sleep(RETRY_MS)) {
+  for (const endMs = performance.now() + START_MS_MAX; ;) {
     try {
       await client.send(new CreateBucketCommand({ Bucket: BUCKET }))
       break
@@ -71,6 +71,7 @@ export async function startMinio(context: WorkloadContext, packages: string): Pr
       if ((error as Error).name === 'BucketAlreadyOwnedByYou') break
       server.requireRunning()
       if (performance.now() > endMs) throw error
+      await sleep(RETRY_MS)
     }
   }
   const settings = {

@@ -40,8 +40,11 @@ export async function awaitStorage(
   topic: string,
   holds: (storage: Storage) => boolean,
 ): Promise<void> {
-  for (const endMs = performance.now() + WAIT_MS_MAX; !holds(await storageOf(client, topic)); await sleep(50))
+  const endMs = performance.now() + WAIT_MS_MAX
+  while (!holds(await storageOf(client, topic))) {
     if (performance.now() > endMs) throw new Error(`Cannot measure ${topic}: its segments stay on the disks`)
+    await sleep(50)
+  }
 }
 
 export function memoryCases(context: WorkloadContext): Case[] {

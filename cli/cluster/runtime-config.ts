@@ -52,10 +52,11 @@ export function clusterConfigCommand(context: Context): Command {
 function addConfigOptions(command: Command): Command {
   command
     .option('-c, --config <key=value>', 'change a setting; may be repeated', parseSetting)
-    .option('--reset <key>', 'remove a change; may be repeated', (key, previous: readonly string[] = []) => [
-      ...previous,
-      key,
-    ])
+    .option(
+      '--reset <key>',
+      'remove a change; may be repeated',
+      (key, previous: readonly string[] | undefined) => [...(previous ?? []), key],
+    )
     .option('--all', 'also show defaults')
     .option('--dry-run', 'validate the changes without applying them')
   return addConnectOptions(addOutputOption(command))

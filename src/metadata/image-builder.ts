@@ -108,11 +108,9 @@ export class ImageBuilder {
       case 'featureLevel':
         this.#setFeature(record)
         break
-      case 'balanceRun': {
-        const { kind: _, ...run } = record
-        this.#balanceRun = run
+      case 'balanceRun':
+        this.#balanceRun = fieldsOf(record)
         break
-      }
       case 'dedicatedController':
         this.#dedicatedControllers = [...new Set([...this.#dedicatedControllers, record.nodeId])].sort(
           (a, b) => a - b,
@@ -317,7 +315,8 @@ export class ImageBuilder {
     else entries.set(name, value)
   }
 
-  #setRemoteLog({ kind: _, topicId, partitionId, ...log }: RecordOfKind<'remoteLog'>): void {
+  #setRemoteLog(record: RecordOfKind<'remoteLog'>): void {
+    const { topicId, partitionId, ...log } = fieldsOf(record)
     const topic = this.#topicDrafts.get(topicId) ?? this.#topicsById.get(topicId)
     if (topic?.partitions[partitionId] === undefined)
       throw invalid(`there is no partition ${partitionId} of topic ${topicId}`)
@@ -389,4 +388,10 @@ export class ImageBuilder {
 
 function invalid(problem: string): MetadataError {
   return new MetadataError('METADATA_RECORD_INVALID', `Cannot apply a metadata record: ${problem}`)
+}
+
+function fieldsOf<R extends { readonly kind: string }>(record: R): Omit<R, 'kind'> {
+  const fields = { ...record }
+  Reflect.deleteProperty(fields, 'kind')
+  return fields
 }

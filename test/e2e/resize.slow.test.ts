@@ -14,7 +14,7 @@ const MAIN = join(import.meta.dirname, '../../dist/cli/main.js')
 afterAll(removeTemporaryDirectories)
 
 function commandAt(bootstrap: string) {
-  const attempt = (line: string, onError = (_text: string): void => undefined) =>
+  const attempt = (line: string, onError = () => undefined) =>
     new Promise<{ code: number; out: string; err: string }>((resolve) => {
       const child = execFile(
         process.execPath,

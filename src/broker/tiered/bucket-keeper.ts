@@ -76,8 +76,10 @@ export class BucketKeeper {
   onOwner(owner: Owner | null): void {
     if (this.findRefusal() !== null) return
     const { bucket } = this.#parts
-    if (!bucket.isOwnedBy(owner))
-      return this.#inBackground('bucket', () => this.queue.run(() => this.#claim()))
+    if (!bucket.isOwnedBy(owner)) {
+      this.#inBackground('bucket', () => this.queue.run(() => this.#claim()))
+      return
+    }
     const heartbeat = { id: this.#env.random.uuid(), timestampMs: Math.floor(this.#env.clock.wallTimeMs()) }
     this.#inBackground('bucket', () =>
       writeHeartbeat(bucket.store, { ...heartbeat, periodMs: bucket.periodMs }),

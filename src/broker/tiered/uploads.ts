@@ -99,7 +99,10 @@ export class Uploads {
       for (const task of this.#cut?.tasks ?? []) this.#unmark(task)
       this.#cut = { id: mark.cutId, tasks: [] }
     }
-    if (copyKindOf(partition.topic, this.#ports.configOf(partition)) === null) return mark.release()
+    if (copyKindOf(partition.topic, this.#ports.configOf(partition)) === null) {
+      mark.release()
+      return
+    }
     const task = this.#taskOf(partition)
     task.uploader.marked = { mark, hasStarted: false, copy: null }
     this.#cut.tasks.push(task)
@@ -161,7 +164,7 @@ export class Uploads {
   }
 
   #startSteps(): void {
-    if (this.#isStopped || !this.#parts.bucket.isOwned) return this.#waiting.clear()
+    if (this.#isStopped || !this.#parts.bucket.isOwned) this.#waiting.clear()
     for (const task of this.#waiting) {
       if (this.#activeCount >= STEPS_MAX) return
       this.#waiting.delete(task)

@@ -62,7 +62,7 @@ export async function createRestorePoint(
   const attempted = 'Cannot create a restore point'
   const { clock } = requests.cluster.ports
   const deadlineMs = clock.monotonicMs() + requests.timeoutMs(options)
-  for (let sinceMs = -1; ; await pause(clock, POLL_MS, attempted, options.signal)) {
+  for (let sinceMs = -1; ;) {
     const request = { sinceMs }
     const response = await requests.ask('CreateRestorePoint', attempted, options, () => request)
     const isRetriable = response.errorCode === errorCode('REQUEST_TIMED_OUT')
@@ -76,6 +76,7 @@ export async function createRestorePoint(
         errorCode('REQUEST_TIMED_OUT'),
         response.problem ?? 'the uploads are still in progress',
       )
+    await pause(clock, POLL_MS, attempted, options.signal)
   }
 }
 

@@ -49,8 +49,19 @@ const DEFAULT_GOAL: BalanceGoal = { excludedBrokers: [], minReplicationFactor: 0
 
 export function rejectBalance(error: ErrorName, message: string | null): Response {
   return {
-    throttleTimeMs: 0, ...outcomeOf(error, message), state: 0, isContinuous: false, reason: null, throttleBytesPerSecond: 0,
-    totalCount: 0, totalBytes: 0, doneCount: 0, doneBytes: 0, replicaMoveCount: 0, moves: [], brokers: [],
+    throttleTimeMs: 0,
+    ...outcomeOf(error, message),
+    state: 0,
+    isContinuous: false,
+    reason: null,
+    throttleBytesPerSecond: 0,
+    totalCount: 0,
+    totalBytes: 0,
+    doneCount: 0,
+    doneBytes: 0,
+    replicaMoveCount: 0,
+    moves: [],
+    brokers: [],
   }
 }
 
@@ -116,15 +127,22 @@ export class Balancer {
       throw refusal('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.BALANCER))
     if (action === BalanceAction.CANCEL) {
       await this.#write(cancelRun)
-      if (activeRun(image) !== null) this.#ports.logger.info('Cancelled the balancer run', { event: 'balancer.cancelled' })
+      if (activeRun(image) !== null)
+        this.#ports.logger.info('Cancelled the balancer run', { event: 'balancer.cancelled' })
       this.reset()
       return this.#describe()
     }
     if (action !== BalanceAction.PLAN && action !== BalanceAction.START)
       throw refusal('INVALID_REQUEST', `unknown action ${action}`)
     const throttleConfig = balancerConfigShape.throttleBytesPerSecond
-    if (throttle !== 0 && (!Number.isSafeInteger(throttle) || throttleConfig.parse(String(throttle)) === undefined))
-      throw refusal('INVALID_REQUEST', `the throttle is ${throttle} bytes per second, and must be ${throttleConfig.allowed}`)
+    if (
+      throttle !== 0 &&
+      (!Number.isSafeInteger(throttle) || throttleConfig.parse(String(throttle)) === undefined)
+    )
+      throw refusal(
+        'INVALID_REQUEST',
+        `the throttle is ${throttle} bytes per second, and must be ${throttleConfig.allowed}`,
+      )
     const run = activeRun(image) ?? DEFAULT_GOAL
     const goal: BalanceGoal = {
       excludedBrokers: [...new Set(request.excludedBrokers)],
@@ -150,7 +168,11 @@ export class Balancer {
     this.#waiting = null
     await this.#write((context) => beginRun(context, goal, throttle, moves))
     this.#adopt(moves)
-    this.#ports.logger.info('Started a balancer run', { event: 'balancer.started', partitions: moves.length, bytes: bytesOf(moves) })
+    this.#ports.logger.info('Started a balancer run', {
+      event: 'balancer.started',
+      partitions: moves.length,
+      bytes: bytesOf(moves),
+    })
   }
 
   async #round(): Promise<void> {
@@ -182,7 +204,10 @@ export class Balancer {
         // Sizes change all the time under load, so the closing plans ignore them. Otherwise a run might never end.
         const { moves } = await this.#plan(goal, isExhausted ? 'counts' : 'disks')
         this.#adopt(moves)
-        if (moves.length + run.moves.length === 0) return await this.#end(run, null)
+        if (moves.length + run.moves.length === 0) {
+          await this.#end(run, null)
+          return
+        }
       }
     } catch (error) {
       if (!(error instanceof Rejection)) throw error
@@ -198,7 +223,9 @@ export class Balancer {
       waiting = step.waiting
       // Without a plan, the moves that will follow are unknown, and the totals stay.
       return step.records.map((record) =>
-        record.kind === 'balanceRun' && planned === null ? { ...record, totalCount: run.totalCount, totalBytes: run.totalBytes } : record,
+        record.kind === 'balanceRun' && planned === null
+          ? { ...record, totalCount: run.totalCount, totalBytes: run.totalBytes }
+          : record,
       )
     })
     if (planned !== null) this.#waiting = waiting
@@ -209,9 +236,15 @@ export class Balancer {
     this.#waiting = null
     this.#obstacle = null
     const { clock, logger } = this.#ports
-    this.#nextCheckMs = clock.monotonicMs() + balancerConfigOf(this.#host.image(), this.#host.staticEntries).intervalMs
-    if (failure === null) logger.info('Finished the balancer run', { event: 'balancer.finished', partitions: run.doneCount })
-    else logger.warn('Cannot finish the balancer run; reverted its moves in progress', { event: 'balancer.failed', reason: failure })
+    this.#nextCheckMs =
+      clock.monotonicMs() + balancerConfigOf(this.#host.image(), this.#host.staticEntries).intervalMs
+    if (failure === null)
+      logger.info('Finished the balancer run', { event: 'balancer.finished', partitions: run.doneCount })
+    else
+      logger.warn('Cannot finish the balancer run; reverted its moves in progress', {
+        event: 'balancer.failed',
+        reason: failure,
+      })
   }
 
   /** @throws {Rejection} If a disk that receives a copy has filled up. */
@@ -219,7 +252,8 @@ export class Balancer {
     const usage = await this.#measure(new Set(moves.flatMap(targetsOf)))
     const started = moves.map((move) => ({ ...move, sizeBytes: 0 }))
     const full = findFullTarget(started, (id) => usage.get(id)?.roomBytes ?? Infinity)
-    if (full !== null) throw refusal('KAFKA_STORAGE_ERROR', `${full}. Free space there, or exclude the broker`)
+    if (full !== null)
+      throw refusal('KAFKA_STORAGE_ERROR', `${full}. Free space there, or exclude the broker`)
   }
 
   async #plan(goal: BalanceGoal, depth: PlanGoal): Promise<ClusterPlan> {
@@ -254,7 +288,10 @@ export class Balancer {
   #noteObstacle({ message }: Error): void {
     if (message === this.#obstacle || !this.#host.isActive()) return
     this.#obstacle = message
-    this.#ports.logger.warn('Cannot balance the cluster now; retrying later', { event: 'balancer.blocked', reason: message })
+    this.#ports.logger.warn('Cannot balance the cluster now; retrying later', {
+      event: 'balancer.blocked',
+      reason: message,
+    })
   }
 
   #describe(): Response {
@@ -267,8 +304,18 @@ export class Balancer {
     const { state, reason, totalCount, totalBytes, doneCount, doneBytes, moves } = image.balanceRun
     const [stuck] = run !== null && moves.length === 0 ? this.#named(this.#waiting?.slice(0, 1) ?? []) : []
     return {
-      ...idle, state, totalCount, totalBytes, doneCount, doneBytes,
-      reason: reason ?? obstacle ?? (stuck === undefined || doneCount === 0 ? null : `Waiting for the replicas of ${stuck.topic}-${stuck.partition} to be in sync`),
+      ...idle,
+      state,
+      totalCount,
+      totalBytes,
+      doneCount,
+      doneBytes,
+      reason:
+        reason ??
+        obstacle ??
+        (stuck === undefined || doneCount === 0
+          ? null
+          : `Waiting for the replicas of ${stuck.topic}-${stuck.partition} to be in sync`),
       throttleBytesPerSecond: (run?.throttleBytesPerSecond ?? 0) || throttleBytesPerSecond,
       moves: this.#named(moves),
     }
