@@ -41,6 +41,19 @@ it.each([
   expect((await parse(type, schema)).fault).toContain(message)
 })
 
+it.each([
+  [{ pattern: 'a*a*a*a*b' }, { enum: ['a'.repeat(300)] }, '#/pattern'],
+  [{ items: { pattern: 'a*a*a*a*b' } }, { const: ['a'.repeat(300)] }, '#/items/pattern'],
+  [{ pattern: `^${'a?'.repeat(30)}${'a'.repeat(30)}` }, { const: 'a'.repeat(30) }, '#/pattern'],
+  [
+    { patternProperties: { 'a*a*a*a*b': {} } },
+    { properties: { ['a'.repeat(300)]: {} } },
+    '#/patternProperties',
+  ],
+])('names a pattern that would be slow in a comparison (%#)', async (reader, writer, place) => {
+  await expect(findings('JSON', reader, writer)).rejects.toThrow(`at ${place}: the pattern`)
+})
+
 it('tells exponential patterns from nested ones that are safe', () => {
   const slow = [
     '(a*)*b',

@@ -11,7 +11,18 @@ import type { Finding } from '../core/format.ts'
 import { quote } from '../core/schema-fault.ts'
 import type { CompatibilityPolicy } from '../core/schema-types.ts'
 import { compareBounds, typesOf, valuesOf, valueText } from './json-keywords.ts'
-import { childrenOf, findViolation, IN_PLACE, LISTS, MAPS, SINGLE, targetOf, TYPES } from './json-schema.ts'
+import {
+  checkMatchCost,
+  checkOwnPatterns,
+  childrenOf,
+  findViolation,
+  IN_PLACE,
+  LISTS,
+  MAPS,
+  SINGLE,
+  targetOf,
+  TYPES,
+} from './json-schema.ts'
 import type { JsonNode, JsonSchema } from './json-schema.ts'
 
 /** Groups of keywords that the writer must have unchanged, by the type that they apply to. */
@@ -129,6 +140,7 @@ class Inclusion {
         : reader
     for (const value of values) {
       this.#comparison.step(place)
+      checkMatchCost(this.#ownerOf(reader), reader, value)
       const violation = findViolation(
         this.#ownerOf(reader),
         listed.has(value) ? (unlisted as JsonNode) : reader,
@@ -186,10 +198,10 @@ class Inclusion {
     const declared = new Set(writer.flatMap(({ properties = {} }) => Object.keys(properties)))
     for (const name of new Set([...Object.keys(reader.properties ?? {}), ...declared])) {
       const place = `${outer}/${name}`
-      const written = writer.flatMap((one) => schemasOfProperty(one, name))
+      const written = writer.flatMap((one) => this.#ofProperty(one, name))
       const isOpen = !declared.has(name) && written.every((node) => node === true)
       if (isOpen && this.#isLenient && !required.has(name)) continue
-      const found = schemasOfProperty(reader, name).flatMap((node) => this.of(node, written, place))
+      const found = this.#ofProperty(reader, name).flatMap((node) => this.of(node, written, place))
       if (found.length > 0 && isOpen) {
         const detail =
           'the writer allows any value for this undeclared property; set "additionalProperties": false from the first version on, or use the compatibility policy LENIENT'
@@ -274,7 +286,7 @@ class Inclusion {
     const required = new Set(schemas.flatMap((one) => one.required ?? []))
     return [...required].some((name) =>
       this.#isEmpty(
-        schemas.flatMap((one) => schemasOfProperty(one, name)),
+        schemas.flatMap((one) => this.#ofProperty(one, name)),
         depth + 1,
       ),
     )
@@ -351,7 +363,14 @@ class Inclusion {
 
   /** The branch of a choice is in every expansion beside it, and is tested by itself. */
   #accepts(schema: Schema, value: unknown): boolean {
-    return this.#chosen.has(schema) || findViolation(this.#ownerOf(schema), schema, value) === null
+    if (this.#chosen.has(schema)) return true
+    checkMatchCost(this.#ownerOf(schema), schema, value)
+    return findViolation(this.#ownerOf(schema), schema, value) === null
+  }
+
+  #ofProperty(schema: Schema, name: string): JsonNode[] {
+    if (schema.patternProperties !== undefined) checkOwnPatterns(this.#ownerOf(schema), schema, name.length)
+    return schemasOfProperty(schema, name)
   }
 
   #targetOf(schema: Schema): JsonNode | undefined {

@@ -10,7 +10,7 @@ import { isList, isObject, parseJson } from '../core/exact-json.ts'
 import { SCHEMA_DEPTH_MAX, VALUE_DEPTH_MAX } from '../core/limits.ts'
 import { inImport, quote, SchemaFault, shorten } from '../core/schema-fault.ts'
 import type { SchemaSource } from '../core/schema-types.ts'
-import { findSlowness } from './slow-pattern.ts'
+import { estimateSteps, findSlowness } from './slow-pattern.ts'
 
 export type JsonNode = Schema | boolean
 
@@ -26,6 +26,8 @@ export interface JsonSchema {
 
 const BASE = 'https://schemas.invalid/'
 const PATTERN_LENGTH_MAX = 2000
+/** Of one search during a comparison; about a third of a second. */
+const PATTERN_STEPS_MAX = 1e8
 
 export const SINGLE = [
   'items',
@@ -151,6 +153,36 @@ export function checkPatterns({ places }: JsonSchema): void {
         )
     }
   }
+}
+
+/** @throws {SchemaFault} If a pattern in or below `node` can be slow on a text in `value`. */
+export function checkMatchCost(document: JsonSchema, node: JsonNode, value: unknown): void {
+  const length = longestText(value)
+  const nodes = new Set([node])
+  for (const schema of nodes) {
+    if (typeof schema === 'boolean') continue
+    checkOwnPatterns(document, schema, length)
+    for (const [, child] of childrenOf(schema, [...SINGLE, ...LISTS, ...MAPS])) nodes.add(child)
+    nodes.add(targetOf(document, schema) ?? true)
+  }
+}
+
+/** @throws {SchemaFault} */
+export function checkOwnPatterns({ places }: JsonSchema, schema: Schema, length: number): void {
+  const { pattern, patternProperties = {} } = schema
+  const sources = [...Object.keys(patternProperties), ...(typeof pattern === 'string' ? [pattern] : [])]
+  const slow = sources.find((source) => estimateSteps(source, length) > PATTERN_STEPS_MAX)
+  if (slow === undefined) return
+  throw new SchemaFault(
+    `${places.get(schema) ?? '#'}/${slow === pattern ? 'pattern' : 'patternProperties'}`,
+    `the pattern ${quote(slow)} can be too slow to compare with a listed value or name of ${length} characters. Simplify it, or use the compatibility level NONE for this version`,
+  )
+}
+
+function longestText(value: unknown): number {
+  if (typeof value === 'string') return value.length
+  const parts = isList(value) ? value : isObject(value) ? Object.entries(value).flat() : []
+  return parts.reduce((max: number, part) => Math.max(max, longestText(part)), 0)
 }
 
 /** The first reason why a value is invalid, or null. */

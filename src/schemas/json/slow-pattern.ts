@@ -42,6 +42,39 @@ export function findSlowness(pattern: string): string | null {
   }
 }
 
+/** A rough upper bound on the steps of one search in a text of `length` characters, for a pattern that is not exponential. */
+export function estimateSteps(pattern: string, length: number): number {
+  const lookarounds: Expression[] = []
+  const root = parse(pattern.match(TOKEN)?.reverse() ?? [], lookarounds)
+  const { loops, paths } = measure({ kind: 'sequence', parts: [root, ...lookarounds] })
+  // The ways to divide the text among the loops. Without an anchor, the start is one more.
+  const count = loops + (pattern.startsWith('^') ? 0 : 1)
+  let steps = paths
+  for (let index = 1; index <= count; index++) steps *= (length + index) / index
+  return steps
+}
+
+/** The most unbounded repetitions on one path through the expression, and the number of paths. */
+function measure(expression: Expression): { readonly loops: number; readonly paths: number } {
+  if (expression.kind === 'character') return { loops: 0, paths: 1 }
+  if (expression.kind === 'repeat') {
+    const { min, max } = expression
+    const { loops, paths } = measure(expression.body)
+    if (max === Infinity) return { loops: loops + 1, paths }
+    return { loops: loops * max, paths: paths ** max * (max - min + 1) }
+  }
+  const isChoice = expression.kind === 'choice'
+  return expression.parts
+    .map(measure)
+    .reduce(
+      (sum, { loops, paths }) =>
+        isChoice
+          ? { loops: Math.max(sum.loops, loops), paths: sum.paths + paths }
+          : { loops: sum.loops + loops, paths: sum.paths * paths },
+      { loops: 0, paths: isChoice ? 0 : 1 },
+    )
+}
+
 /** @param tokens - Reversed; consumed up to the closing parenthesis. */
 function parse(tokens: string[], lookarounds: Expression[]): Expression {
   const choices: Expression[][] = [[]]
