@@ -56,7 +56,7 @@ export const tiered: Workload = {
     const settings = {
       ...TIERING,
       // Smaller than the history, so that every read is cold.
-      'remote.log.cache.bytes': String(context.isToy ? 0 : 64 * MIB),
+      'remote.log.cache.bytes': String(context.isToy ? 0 : 48 * MIB),
       ...(minio?.settings ?? {
         'remote.log.storage.url': pathToFileURL(join(context.directory, 'bucket')).href,
       }),
@@ -66,7 +66,7 @@ export const tiered: Workload = {
     context.onClose(() => client.close())
     const writer = await startLoad(context, 'producer-load', cluster.bootstrap)
     const reader = await startLoad(context, 'consumer-load', cluster.bootstrap)
-    const work = { recordBytes: RECORD_BYTES, records: ((context.isToy ? 20 : 640) * MIB) / RECORD_BYTES }
+    const work = { recordBytes: RECORD_BYTES, records: ((context.isToy ? 20 : 320) * MIB) / RECORD_BYTES }
     const bench = { directory, cluster, minio, client, writer, reader, work }
     let history: Promise<void> | null = null
     const withHistory = (each: Case): Case => ({

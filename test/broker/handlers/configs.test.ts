@@ -231,6 +231,9 @@ describe.each(versionsOf('DescribeLogDirs'))('DescribeLogDirs v%i', (version) =>
         isFutureKey: false,
         corruptSegments: 0,
         isIncomplete: false,
+        remoteBytes: -1,
+        uploadLagBytes: 0,
+        uploadLagMs: 0,
       },
     ]
     expect(all.topics.find(({ name }) => name === topic)!.partitions).toEqual(wanted)
