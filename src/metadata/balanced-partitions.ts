@@ -29,3 +29,14 @@ export function minIsrWhileBalancing(
 ): number {
   return Math.min(minInsyncReplicas, replicas.length - addingReplicas.length)
 }
+
+/** A move that another reassignment has replaced ends without a change of its partition, and its cap ends with it. */
+export function topicsWithEndedMoves(before: ClusterImage, after: ClusterImage): string[] {
+  if (before.balanceRun === after.balanceRun) return []
+  return (before.balanceRun?.moves ?? []).flatMap(({ topicId, partitionId }) => {
+    const topic = after.topicsById.get(topicId)
+    const partition = topic?.partitions[partitionId]
+    const isStillMoving = partition !== undefined && partition.addingReplicas.length > 0
+    return isStillMoving && !isBalancing(after, partition) ? [topic!.name] : []
+  })
+}

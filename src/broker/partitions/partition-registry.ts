@@ -16,7 +16,11 @@ import type { Cancel, Clock, Logger } from '../../env/index.ts'
 import type { LogConfig } from '../../log/log-config.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import { isBalancing, minIsrWhileBalancing } from '../../metadata/balanced-partitions.ts'
+import {
+  isBalancing,
+  minIsrWhileBalancing,
+  topicsWithEndedMoves,
+} from '../../metadata/balanced-partitions.ts'
 import { BROKER_RESOURCE, EMPTY_IMAGE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
@@ -489,8 +493,9 @@ export class PartitionRegistry {
       yield* this.#topics
       return
     }
-    for (const { type, name } of delta.changedConfigs) {
-      const served = type === TOPIC_RESOURCE ? this.#topics.get(name) : undefined
+    const names = delta.changedConfigs.flatMap(({ type, name }) => (type === TOPIC_RESOURCE ? name : []))
+    for (const name of new Set([...names, ...topicsWithEndedMoves(delta.before, delta.after)])) {
+      const served = this.#topics.get(name)
       if (served !== undefined) yield [name, served]
     }
   }

@@ -189,6 +189,26 @@ describe('the balancer', () => {
     })
   })
 
+  it("applies the controller's minimum ISR once a reassignment has replaced its move", async () => {
+    const { cluster, admin, producer } = await start({ added: 0 })
+    await createSingle(cluster, producer)
+    await cluster.run(
+      admin.alterConfigs([
+        { type: 'broker', name: '', set: { 'follower.replication.throttled.rate': 1024 } },
+        { type: 'topic', name: 'single', set: { 'follower.replication.throttled.replicas': '0:2,0:3' } },
+      ]),
+    )
+    const { id } = cluster.image.topicsByName.get('single')!
+    const isBalancing = () => cluster.image.balanceRun!.moves.some(({ topicId }) => topicId === id)
+    await cluster.run(admin.startBalance({ minReplicationFactor: 3, throttleBytesPerSecond: 1024 }))
+    await cluster.run(isBalancing)
+    await cluster.run(admin.alterPartitionReassignments([{ topic: 'single', partition: 0, replicas: [3] }]))
+    await cluster.run(() => !isBalancing())
+    await cluster.pass(100)
+    const leader = cluster.host(1).broker!.view.partitions.lookupReplica('single', 0)
+    expect([cluster.partition('single').isr, leader.isUnderMinIsr], 'B8').toEqual([[1], true])
+  })
+
   it('when continuous, fills a broker that joins and then writes no metadata', async () => {
     const { cluster, join, untilEnded, set } = await start({ added: 0 })
     await set('', { 'balancer.continuous.enable': true, 'balancer.interval.ms': 1000 })
