@@ -1,5 +1,6 @@
 /** What a log promises while nothing fails. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { TailCacheBudget } from '../../src/log/write/tail-cache.ts'
 import { USUAL_LATENCY } from '../../src/env/sim/sim-disk.ts'
 import type { PartitionLog } from '../../src/log/partition-log.ts'
 import { readBatchHeader } from '../../src/records/batch-header.ts'
@@ -395,6 +396,18 @@ describe('Retention', () => {
       expect([log.logStartOffset, log.logEndOffset, log.sizeBytes]).toEqual([30, 30, 0])
       expect(append(log, {})).toMatchObject({ baseOffset: 30 })
       await whenDurable(log, 31)
+      await log.close()
+    })
+  })
+
+  it('releases the cached batches of deleted segments', async () => {
+    using charges = vi.spyOn(TailCacheBudget.prototype, 'add')
+    const cachedBytes = () => charges.mock.calls.reduce((sum, [bytes]) => sum + bytes, 0)
+    await withLog('cache', { segmentBytes: 300, retentionMs: -1, retentionBytes: 700 }, async (log) => {
+      for (let index = 0; index < 30; index++) append(log)
+      await whenDurable(log, 30)
+      expect(await log.applyRetention(0, 30)).toBeGreaterThan(0)
+      expect(cachedBytes()).toBe(log.sizeBytes)
       await log.close()
     })
   })

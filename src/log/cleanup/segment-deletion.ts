@@ -75,6 +75,7 @@ export async function deleteSegmentsBelowStart(core: LogCore): Promise<number> {
     await retryWhileFull(core, () => removeLogFiles(core.ports, removed, []))
   }
   const firstOffset = core.segments.first.baseOffset
+  core.cache.evictBelow(firstOffset) // A cached batch keeps its segment in memory, which no budget counts.
   core.removeAborted((markerOffset) => markerOffset < firstOffset)
   await removeLogFiles(
     core.ports,

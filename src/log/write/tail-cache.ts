@@ -166,7 +166,7 @@ export class TailCache {
     }
   }
 
-  /** Drops the written batches below `offset`, because compaction is about to change them on disk (docs/development/faults.md D9). */
+  /** Drops the written batches below `offset`, because they were deleted, or compaction is about to change them (docs/development/faults.md D9). */
   evictBelow(offset: number): void {
     let bytes = 0
     for (const batch of this.batchesFrom(0)) {
