@@ -128,6 +128,7 @@ function clean(text: string, { secrets }: S3Target): string {
 /** @returns Empty unless the path leads to a string or number. */
 function textAt(root: unknown, ...path: string[]): string {
   let value = root
-  for (const name of path) value = typeof value === 'object' && value !== null ? Reflect.get(value, name) : null
+  for (const name of path)
+    value = typeof value === 'object' && value !== null ? Reflect.get(value, name) : null
   return typeof value === 'string' || typeof value === 'number' ? String(value) : ''
 }
