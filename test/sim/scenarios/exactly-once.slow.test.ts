@@ -6,6 +6,7 @@ import { SESSION_MS, startJob } from '../support/transform-job.ts'
 const SEEDS = Array.from({ length: Number(process.env.EXACTLY_ONCE_SEEDS ?? 4) }, (_, index) => index + 1)
 const WORKERS = ['w1', 'w2', 'w3']
 const FAULT_COUNT = 14
+const ROUNDS_MAX = 3
 
 it.each(SEEDS)('gives exact results while brokers and workers fail (seed %i)', async (seed) => {
   await using job = await startJob({ seed, transactionProtocol: seed % 2 === 0 ? 1 : 'auto' })
@@ -59,19 +60,22 @@ it.each(SEEDS)('gives exact results while brokers and workers fail (seed %i)', a
   ]
 
   for (const name of WORKERS) void supervise(name)
-  for (let step = 0; step < FAULT_COUNT; step++) {
-    // Slow links make a fault likely to hit a commit in progress.
-    world.delay(WORKERS, brokerNames, [1, 30])
-    await world.run(job.feed(90))
-    await world.clock.advance(driver.random() * 1000)
-    const repair = faults[step % faults.length](world.machine(pick(WORKERS)), pick(world.brokers))
-    await wait()
-    await repair()
+  // A round whose faults all miss the open transactions proves little, so another follows.
+  let abortedCount = 0
+  for (let round = 1; round <= ROUNDS_MAX && abortedCount === 0; round++) {
+    for (let step = 0; step < FAULT_COUNT; step++) {
+      // Slow links make a fault likely to hit a commit in progress.
+      world.delay(WORKERS, brokerNames, [1, 30])
+      await world.run(job.feed(90))
+      await world.clock.advance(driver.random() * 1000)
+      const repair = faults[step % faults.length](world.machine(pick(WORKERS)), pick(world.brokers))
+      await wait()
+      await repair()
+    }
+    await world.untilWhole()
+    await job.expectExactOutput()
+    expect(unexpected).toEqual([])
+    abortedCount = (await job.output('read_uncommitted')).length - 90 * FAULT_COUNT * round
   }
-  await world.untilWhole()
-  await job.expectExactOutput()
-  expect(unexpected).toEqual([])
-  expect((await job.output('read_uncommitted')).length, 'some output was aborted').toBeGreaterThan(
-    90 * FAULT_COUNT,
-  )
+  expect(abortedCount, 'some output was aborted').toBeGreaterThan(0)
 })
