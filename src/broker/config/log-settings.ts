@@ -22,10 +22,14 @@ type Upkeep =
   | 'cleanerMapBytes'
   | 'cleanerBytesPerSecond'
 
-export function toLogConfig(topic: TopicConfig, broker: Pick<BrokerConfig, 'producerIdExpirationMs'>): LogConfig {
+export function toLogConfig(
+  topic: TopicConfig,
+  broker: Pick<BrokerConfig, 'producerIdExpirationMs'>,
+): LogConfig {
   const isTiered = topic.remoteStorageEnable === 'true'
   const localLimit = (local: number, total: number): number => {
-    if (isTiered && local !== -2) return local
+    // Without uploads the disk has the only copy. A cluster default can set a local limit after the topic was validated.
+    if (isTiered && !topic.remoteLogCopyDisable && local !== -2) return local
     return isTiered && !topic.cleanupPolicy.includes('delete') ? -1 : total
   }
   return {

@@ -110,8 +110,8 @@ export class PartitionUploader {
     }
     if (kind === null) return () => this.#commit(RemoteLogStep.REMOVE, remote)
     if (kind === 'compacted') return marked && (() => this.#copyCompacted(remote, marked, config))
-    const isOvertaken = log.logStartOffset > remote.endOffset
-    if (isOvertaken && (!isCopying || remote.startOffset === remote.endOffset))
+    // Only an empty copy follows the local start offset. Records leave the bucket by its own retention.
+    if (remote.startOffset === remote.endOffset && log.logStartOffset > remote.endOffset)
       return () => this.#commit(RemoteLogStep.TRIM, { ...remote, startOffset: log.logStartOffset })
     const endOffset = isCopying ? this.#findDueEnd(remote, marked) : 0
     if (endOffset > Math.max(remote.endOffset, log.logStartOffset))

@@ -203,6 +203,30 @@ describe('deletion', () => {
     await world.run(() => world.bucket.keys(BUCKET, 'logs/t-').length === 0)
   })
 
+  it('by a local limit of the cluster spares a topic whose uploads are disabled', async () => {
+    const world = await tieredWorld('default limit')
+    await alter(world, { 'remote.log.copy.disable': 'true', 'local.retention.bytes': null })
+    await world.produce('t', 40, 60)
+    const set = { 'log.local.retention.bytes': '1' }
+    await world.run(world.admin.alterConfigs([{ type: 'broker', name: '', set }]))
+    await world.cluster.pass(3 * DELAY_MS)
+    expect(await world.offsetsIn('t'), 'O1').toEqual(range(0, 60))
+  })
+
+  it('of local records that were never uploaded leaves the history in the bucket', async () => {
+    const configs = { 'min.insync.replicas': '1' }
+    const world = await tieredWorld('lost tail', { assignments: [[1]], configs })
+    await world.run(() => world.remoteLog('t').endOffset === 40)
+    await alter(world, { 'remote.log.copy.disable': 'true', 'local.retention.bytes': null })
+    await world.produce('t', 40, 60)
+    // As after an election that accepts the loss of the oldest segments.
+    await world.run(world.replica(world.cluster.host(1), 't').log.deleteRecordsBefore(50))
+    await world.cluster.pass(5 * DELAY_MS)
+    expect(await world.offsetsIn('t'), 'O5').toEqual([...range(0, 40), ...range(50, 60)])
+    await alter(world, { 'retention.ms': '1' })
+    await world.run(() => segmentsOf(world).length === 0)
+  })
+
   it('O5: removes the orphans of failed uploads, and nothing else', async () => {
     const world = await tieredWorld('orphans', { count: 0 })
     world.bucket.write(BUCKET, 'logs/notes.txt', new Uint8Array(1))
