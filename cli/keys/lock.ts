@@ -58,7 +58,7 @@ export function lockCommand(context: Context): Command {
       try {
         const work = (lock: HeldLock): Promise<number> =>
           runChild(context, words, name, lock, ttlMs * GRACE_SHARE, relay)
-        // The command's own code is passed on, whatever it is.
+        // The command's exit code is passed on unchanged.
         context.exitCode = (await client.lock(name, work, {
           ttlMs,
           waitMs,

@@ -186,7 +186,7 @@ function* savedRetention(saved: ClusterImage, current: ClusterImage): Iterable<[
   }
 }
 
-/** Users and quotas that the new cluster already has stay as they are, so that a restore does not lock out whoever runs it. */
+/** Users and quotas that the new cluster already has stay as they are, so that a restore does not lock out its own user. */
 function* clusterRecords(
   { saved, isWholeCluster }: BucketRestore,
   image: ClusterImage,

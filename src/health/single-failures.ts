@@ -22,7 +22,7 @@ export function findSingleFailures(
   quorum: QuorumDescription | null | undefined,
 ): Note[] {
   const voterIds = quorum?.voters.map(({ nodeId }) => nodeId) ?? []
-  // Nobody expects a lone node to survive itself.
+  // A single node is not expected to survive its own failure.
   if (new Set([...brokers.map(({ id }) => id), ...voterIds]).size < 2) return []
   const grow =
     brokers.length < 3

@@ -36,3 +36,14 @@ export const KEY_RESOURCE_PREFIX = '@keys/'
 export function lockNameOf(claimKey: string): string {
   return claimKey.slice(0, claimKey.lastIndexOf('/'))
 }
+
+/** The APIs that clients send to the key store. */
+export type KeyApi =
+  | 'GetKey'
+  | 'ListKeys'
+  | 'ChangeKeys'
+  | 'WatchKeys'
+  | 'RenewLeases'
+  | 'RevokeLease'
+  | 'ListLeases'
+  | 'RaiseRevision'

@@ -7,6 +7,7 @@ import { backoffMs } from '../../base/backoff.ts'
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
+import type { KeyApi } from '../../protocol/key-limits.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import { abortable, pause } from '../backoff.ts'
 import { brokerError, ClientError, throwIfAborted } from '../client-error.ts'
@@ -16,16 +17,6 @@ import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { CoordinationError } from './coordination-error.ts'
 import type { CoordinationErrorCode } from './coordination-error.ts'
 import type { KeyCallOptions } from './key-types.ts'
-
-export type KeyApi =
-  | 'GetKey'
-  | 'ListKeys'
-  | 'ChangeKeys'
-  | 'WatchKeys'
-  | 'RenewLeases'
-  | 'RevokeLease'
-  | 'ListLeases'
-  | 'RaiseRevision'
 
 export interface KeyCall extends KeyCallOptions {
   /** Starts an error message, such as `Cannot put "a"`. */

@@ -106,7 +106,7 @@ class KeptRegistration implements Registration {
     else onAbort(signal, again)
   }
 
-  /** Never rejects. It also retries a refusal, such as a full store, because nobody else would. */
+  /** Never rejects. It also retries a refusal, such as a full store, because the caller cannot. */
   async #registerAgain(): Promise<void> {
     if (this.#isOver()) return
     const { logger } = this.#session.link.cluster.ports

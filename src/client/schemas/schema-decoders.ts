@@ -68,7 +68,7 @@ export class SchemaDecoders {
         id,
         error: toError(error),
       })
-      // Once the client is closed, the next attempt fails for good.
+      // Once the client is closed, the next attempt fails permanently.
       await pause(ports.clock, RETRY_MS, ATTEMPTED, closeSignal).catch(() => undefined)
     }
   }

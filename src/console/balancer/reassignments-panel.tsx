@@ -1,4 +1,4 @@
-/** The partitions that are moving, whoever started them. */
+/** The partitions that are moving, by the balancer or by a reassignment. */
 import { useQuery } from '@tanstack/react-query'
 import { Undo2 } from 'lucide-react'
 import type { ReactNode } from 'react'

@@ -79,7 +79,7 @@ export class SchemaShard implements Shard<SchemaRecord> {
   }
 
   close(): void {
-    // Whoever waits fails at its next read or write.
+    // A waiting request fails at its next read or write.
   }
 
   #checkRoom(owner: string | undefined, records: readonly SchemaRecord[]): void {

@@ -69,7 +69,7 @@ export class SimBucket {
     else this.#machineFaults.set(machine, { ...this.#machineFaults.get(machine), ...faults })
   }
 
-  /** Clears the faults of one machine, or all faults. Requests under way keep theirs. */
+  /** Clears the faults of one machine, or all faults. Requests in flight keep theirs. */
   heal(machine?: string): void {
     if (machine !== undefined) {
       this.#machineFaults.delete(machine)

@@ -26,7 +26,7 @@ export interface JsonSchema {
 
 const BASE = 'https://schemas.invalid/'
 const PATTERN_LENGTH_MAX = 2000
-/** Of one search during a comparison; about a third of a second. */
+/** Of one search during a comparison. */
 const PATTERN_STEPS_MAX = 1e8
 
 export const SINGLE = [

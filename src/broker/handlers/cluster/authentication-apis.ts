@@ -47,7 +47,7 @@ export const authenticationApis = {
     })),
     describeUserScramCredentials,
   ),
-  // Whoever may replace every password may also copy the stored keys.
+  // A user who may replace every password may also copy the stored keys.
   ExportCredentials: anyBroker<'ExportCredentials'>(
     onCluster('ALTER', () => ({ ...CLUSTER_DENIED, credentials: [] })),
     ({ image }, { users }) => ({

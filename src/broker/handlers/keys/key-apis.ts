@@ -8,7 +8,7 @@ import type { BrokerServices, RequestContext } from '../../services.ts'
 import type { ApiDeclaration, ApiDeclarations } from '../api-declaration.ts'
 import { toBroker } from '../routes.ts'
 import { keyFailure, keyRules } from './key-rules.ts'
-import type { KeyApi } from './key-rules.ts'
+import type { KeyApi } from '../../../protocol/key-limits.ts'
 
 /** A client ID is only shown, and every lease stores one. */
 const CLIENT_ID_LENGTH_MAX = 128

@@ -7,18 +7,9 @@ import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorResponse } from '../../../protocol/error-response.ts'
 import type { RequestFailure } from '../../../protocol/error-response.ts'
 import { KEY_RESOURCE_PREFIX, REQUEST_ITEMS_MAX } from '../../../protocol/key-limits.ts'
+import type { KeyApi } from '../../../protocol/key-limits.ts'
 import type { Access } from '../../authorization/authorizer.ts'
 import type { Call, Rule, Rules } from '../rule.ts'
-
-export type KeyApi =
-  | 'GetKey'
-  | 'ListKeys'
-  | 'ChangeKeys'
-  | 'WatchKeys'
-  | 'RenewLeases'
-  | 'RevokeLease'
-  | 'ListLeases'
-  | 'RaiseRevision'
 
 const KEY_DENIED: RequestFailure = {
   error: 'TOPIC_AUTHORIZATION_FAILED',

@@ -45,7 +45,12 @@ export class DirectoryObjectStore implements ObjectStore {
     try {
       this.#root = fileURLToPath(url)
     } catch (error) {
-      throw storeError('STORE_INVALID_URL', `open ${url}`, 'it is not a valid path. Write "%" as "%25"', error)
+      throw storeError(
+        'STORE_INVALID_URL',
+        `open ${url}`,
+        'it is not a valid path. Write "%" as "%25"',
+        error,
+      )
     }
   }
 
@@ -69,7 +74,7 @@ export class DirectoryObjectStore implements ObjectStore {
         // It is gone after a rename. If it cannot be removed, it is collected later.
         await onMountThread(this.#root, null, () => fs.unlink(temporary)).catch(() => undefined)
       }
-      // Also those that exist already: whoever created them may not have synced them yet.
+      // Also those that exist already: the put that created them may not have synced them yet.
       for (const directory of [...this.#directoriesOf(key).reverse(), this.#root])
         await this.#sync(call, directory)
       if (!isWritten) throw storeError('OBJECT_EXISTS', action, 'the object exists')
@@ -215,7 +220,7 @@ export class DirectoryObjectStore implements ObjectStore {
     if (!stats.isFile()) return null
     const start = range?.position ?? 0
     const bytes = allocate(Math.max(0, Math.min(stats.size - start, range?.length ?? Infinity)))
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const length = Math.min(TRANSFER_BYTES, bytes.length - done)
       const { bytesRead } = await this.#do(call, () => file.read(bytes, done, length, start + done))
       if (bytesRead === 0) throw new Error('the file was truncated while it was read')
