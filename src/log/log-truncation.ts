@@ -273,6 +273,8 @@ export class LogTruncation {
     const { segments, snapshots } = this.#pendingRemoval
     snapshots.push(...this.#core.snapshots.take(() => true))
     await removeLogFiles(this.#core.ports, [], snapshots)
+    // Also before it: the log must never start at `offset` without the producers of the records below.
+    if (snapshot !== undefined) await this.#core.snapshots.writeRequired(offset, snapshot)
     this.#core.offsets.restartAt(offset)
     this.#core.notifyTruncated()
     this.#core.cache.clear(offset)
@@ -284,7 +286,6 @@ export class LogTruncation {
     segments.push(...this.#core.segments.reset(segment))
     this.#core.writer.truncate(offset, () => false)
     await removeLogFiles(ports, segments, [])
-    if (snapshot !== undefined) await this.#core.snapshots.write(offset, snapshot)
     await createSegmentFile(ports, segment)
     this.#pendingRemoval = { segments: [], snapshots: [] }
     this.#core.replaceProducers(await this.#core.replayProducers(offset))

@@ -150,7 +150,8 @@ async function recover(
   // A snapshot is trusted if the batches that it covers were synced, or were committed and then deleted.
   const keptOffset = segments[countBelow(segments, logStartOffset)]?.baseOffset ?? 0
   const trustedOffset = Math.max(recoveryPoint, keptOffset)
-  const untrusted = isClean ? [] : found.snapshots.filter((offset) => offset > trustedOffset)
+  const isUntrusted = (offset: number): boolean => offset > trustedOffset && offset !== logStartOffset
+  const untrusted = isClean ? [] : found.snapshots.filter(isUntrusted)
   await removeLogFiles(ports, [], untrusted, found.leftovers)
   const cut = end === null ? null : await truncateAt(ports, segments, end)
   const snapshots = found.snapshots.filter((offset) => !untrusted.includes(offset))

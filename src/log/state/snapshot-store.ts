@@ -40,20 +40,24 @@ export class SnapshotStore {
    * @throws {FileError} For any other failure: a failed directory sync may also lose the names of new segments (D4).
    */
   async write(offset: number, bytes: Uint8Array): Promise<boolean> {
-    const name = offsetFileName(offset, SNAPSHOT_SUFFIX)
     try {
-      await writeAtomically(this.#files, this.#directory, name, bytes)
+      await this.writeRequired(offset, bytes)
     } catch (error) {
       if (!isResourceExhausted(error)) throw error
       this.#logger.warn('Cannot write a producer snapshot; recovery will start from an older one', {
         event: 'log.snapshot_write_failed',
-        path: `${this.#directory}/${name}`,
+        path: `${this.#directory}/${offsetFileName(offset, SNAPSHOT_SUFFIX)}`,
         error,
       })
       return false
     }
-    this.#offsets.add(offset)
     return true
+  }
+
+  /** For state that cannot be rebuilt from the log. @throws {FileError} Also if the disk is full. */
+  async writeRequired(offset: number, bytes: Uint8Array): Promise<void> {
+    await writeAtomically(this.#files, this.#directory, offsetFileName(offset, SNAPSHOT_SUFFIX), bytes)
+    this.#offsets.add(offset)
   }
 
   /** Stops tracking the matching offsets and returns them. The caller removes the files. */
