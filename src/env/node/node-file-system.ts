@@ -88,6 +88,7 @@ export class NodeFileSystem implements FileSystem {
         throw error
       }
     } catch (error) {
+      this.#held.check(path)
       throw mode === 'read'
         ? toReadError(error, 'Cannot open', path)
         : toFileError(error, 'Cannot open', path)
@@ -125,6 +126,7 @@ export class NodeFileSystem implements FileSystem {
         )
       ).sort()
     } catch (error) {
+      this.#held.check(directory)
       throw toReadError(error, 'Cannot list', directory)
     }
   }
@@ -203,6 +205,7 @@ export class NodeFileSystem implements FileSystem {
     try {
       return await body()
     } catch (error) {
+      this.#held.check(path) // A directory that was removed during the operation is the cause to report.
       throw toFileError(error, prefix, path)
     }
   }

@@ -266,6 +266,18 @@ describe('a directory that is locked, and then removed, renamed or replaced', ()
     expect(await files.stat(directory)).toBeNull()
   })
 
+  test('removed during an operation: the error names that cause', async () => {
+    const directory = freshDirectory()
+    const files = new NodeFileSystem()
+    const lock = await files.lock(directory)
+    const path = `${directory}/missing`
+    const operations = [files.syncDirectory(path), files.open(path, 'read'), files.list(path)]
+    REMOVALS.renamed(directory)
+    const lost = { reason: { code: 'FILE_LOCK_LOST' } }
+    expect(await Promise.allSettled(operations)).toMatchObject([lost, lost, lost])
+    await lock.release()
+  })
+
   test.each(Object.entries(REMOVALS))(
     '%s and made anew: what is there now stays as it is',
     async (_how, takeAway) => {
