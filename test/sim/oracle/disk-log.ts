@@ -219,6 +219,9 @@ export class DiskLog {
         if (crc32c(piece, at + CRC_RANGE_START, at + size) !== crcAt(piece, at)) return
         const header = readBatchHeader(piece, at)
         const base = header.baseOffset
+        // The checksum does not cover the base offset, which a lost sector can zero by itself.
+        const expected = (segment.batches.at(-1)?.last ?? segment.baseOffset - 1) + 1
+        if (this.#layer === 'durable' && base < expected) return
         const last = base + header.lastOffsetDelta
         const { leaderEpoch: epoch, crc } = header
         segment.batches.push({ base, last, epoch, crc, header, position: segment.position, size })

@@ -215,6 +215,16 @@ describe('DiskLog', () => {
     expect(disk.look().endOffset).toBe(1)
   })
 
+  it('ends on the platter where a lost sector has zeroed only a base offset', async () => {
+    const { node } = await aDisk([{ base: 0 }, { base: 1 }, { base: 2 }])
+    const name = '/data/t-0/00000000000000000000.log'
+    const { simulation, env } = node
+    await simulation.runUntil((await simulation.runUntil(env.files.open(name, 'append'))).sync())
+    await simulation.runUntil(env.files.syncDirectory('/data/t-0'))
+    node.disk.zero(name, 2 * encode({ base: 0 }).length, 8)
+    expect(new DiskLog(node, '/data/t-0', 'durable').look().endOffset).toBe(2)
+  })
+
   it('tells what is on the platter from what is not', async () => {
     const { node } = await aDisk([{ base: 0 }])
     expect(new DiskLog(node, '/data/t-0', 'durable').look().endOffset).toBe(0)

@@ -115,6 +115,26 @@ describe('QuorumRules', () => {
     expect(() => new QuorumRules().look(FIRST, commits(5), members)).toThrow(/^M5: /)
   })
 
+  it.each([
+    [1, true, true],
+    [1, false, false],
+    [3, true, false],
+  ])(
+    'M5: a starting leader last seen among %i voters, follower bootstrapping: %s, legal: %s',
+    (count, isFounding, isLegal) => {
+      const among = (length: number, shown: Partial<QuorumLike>): QuorumLike => {
+        const voters = Array.from({ length }, (_, index) => ({ id: index + 1 }))
+        return shows({ ...shown, describe: () => ({ voters, committedVoters: voters, isFounding }) })
+      }
+      const rules = new QuorumRules()
+      rules.look(FIRST, among(count, { leaderEpoch: 1 }), members)
+      rules.voted(1, { ...none, leaderId: 1 }, null)
+      const commit = expect(() => rules.look(SECOND, among(5, { highWatermark: 3 }), members))
+      if (isLegal) commit.not.toThrow()
+      else commit.toThrow(/^M5: /)
+    },
+  )
+
   it('M5: a commit by counting of what an earlier leader wrote (Raft figure 8)', () => {
     const rules = new QuorumRules()
     elected(rules, [1, 2])()

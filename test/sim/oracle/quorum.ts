@@ -29,7 +29,10 @@ export interface QuorumLike {
   readonly leaderEpoch: number
   readonly highWatermark: number
   readonly logEndOffset: number
-  describe(): Record<'voters' | 'committedVoters', readonly { readonly id: number }[]>
+  describe(): Record<'voters' | 'committedVoters', readonly { readonly id: number }[]> & {
+    /** The voters come from its settings, because its log names none. */
+    readonly isFounding?: boolean
+  }
 }
 
 export interface QuorumMember {
@@ -57,6 +60,8 @@ export class QuorumRules {
   /** How few could vote as anybody had it in an epoch: a leader may be seen late, and have given votes to more by then. */
   readonly #voterCounts = new Map<number, number>()
   readonly #leaders = new Map<number, number>()
+  /** Nodes that were the only voter when they were last seen. */
+  readonly #soleVoters = new Set<number>()
   /** Who has voted for whom, by epoch and voter, as it was on a platter at some time. */
   readonly #votes = new Map<number, Map<number, number>>()
   /** Votes of this epoch and older ones were given before anybody watched. */
@@ -116,7 +121,10 @@ export class QuorumRules {
       return
     if (seen !== undefined && highWatermark < seen.highWatermark)
       fail('M5', `the high watermark of ${self.life} falls from ${seen.highWatermark} to ${highWatermark}`)
-    const voterCount = quorum.describe().voters.length
+    const { voters } = quorum.describe()
+    const voterCount = voters.length
+    if (voterCount === 1 && voters[0]!.id === self.id) this.#soleVoters.add(self.id)
+    else this.#soleVoters.delete(self.id)
     this.#voterCounts.set(leaderEpoch, Math.min(this.#voterCounts.get(leaderEpoch) ?? Infinity, voterCount))
     const isNewLeader = role === 'leader' && (seen?.role !== 'leader' || seen.leaderEpoch !== leaderEpoch)
     if (isNewLeader) this.#checkLeader(self, quorum)
@@ -195,12 +203,16 @@ export class QuorumRules {
       .map(({ id }) => id)
     const isByMajority = (voters: readonly { readonly id: number }[]): boolean =>
       voters.filter(({ id }) => holders.includes(id)).length >= majorityOf(voters.length)
-    const { voters, committedVoters } = quorum.describe()
+    const { voters, committedVoters, isFounding } = quorum.describe()
     // Those before a change that is not committed itself could decide until its record came, in this very turn maybe.
     // And who leads goes by a change as soon as it is in its own log, before others have heard of it.
     const sets = [voters, committedVoters]
     if (leader === null) sets.push(...changesOfOne(voters, members))
     else sets.push(leader.describe().voters)
+    // A sole voter writes no voters record, so its followers may go by settings that already name more.
+    const leaderId = this.#leaders.get(leaderEpoch) ?? -1
+    if (leader === null && isFounding === true && this.#soleVoters.has(leaderId))
+      sets.push([{ id: leaderId }])
     if (!sets.some(isByMajority))
       fail(
         'M5',
