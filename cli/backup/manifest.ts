@@ -73,8 +73,6 @@ const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
   '__consumer_offsets',
   '__transaction_state',
   '__share_group_state',
-  '__millrace_schemas',
-  '__millrace_keys',
 ])
 
 export function isInternalTopic(name: string): boolean {

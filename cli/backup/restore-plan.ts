@@ -98,7 +98,8 @@ export async function planRestore(
     }))
     .filter(({ offsets }) => offsets.length > 0)
   if (groups.length > 0) await checkGroups(client, groups, signal)
-  const unstarted = options.groups && prefix === '' ? backup.groups.filter(({ offsets }) => offsets.length === 0) : []
+  const unstarted =
+    options.groups && prefix === '' ? backup.groups.filter(({ offsets }) => offsets.length === 0) : []
   return { topics, groups: [...groups, ...(await planUnstartedGroups(err, client, unstarted, signal))] }
 }
 
@@ -129,12 +130,15 @@ async function planUnstartedGroups(
   return planned.flat()
 }
 
+/** A backup from below level 3 can hold user topics with these names. */
+const LEVEL_3_TOPICS: readonly string[] = ['__millrace_keys', '__millrace_schemas']
+
 export function newTopic({ name, saved, replicationFactor }: TopicPlan, configs: Configs): NewTopic {
   return { name, partitions: saved.partitions.length, replicationFactor, configs }
 }
 
 function checkTarget(name: string, replicationFactor: number, brokerCount: number): void {
-  if (isInternalTopic(name))
+  if (isInternalTopic(name) || LEVEL_3_TOPICS.includes(name))
     throw new CommandError(EXIT.usage, `Cannot restore ${name}: it is an internal topic`)
   if (replicationFactor <= brokerCount) return
   throw new CommandError(
@@ -199,9 +203,14 @@ async function findRestoredEnds(
   await inParallel(ranges, signal, async (range, aborted) => {
     const { partition, startOffset, endOffset } = range
     const original = saved.partitions[partition]!
-    const [finalStart, finalEnd] = keepsOffsets ? [original.startOffset, original.endOffset] : [0, original.recordCount]
-    const hasValidRange = isLoading ? startOffset <= finalStart && endOffset <= finalEnd : endOffset === finalEnd
-    const isPrefix = hasValidRange && (await endsLikeBackup(client, range, reader, saved, keepsOffsets, aborted))
+    const [finalStart, finalEnd] = keepsOffsets
+      ? [original.startOffset, original.endOffset]
+      : [0, original.recordCount]
+    const hasValidRange = isLoading
+      ? startOffset <= finalStart && endOffset <= finalEnd
+      : endOffset === finalEnd
+    const isPrefix =
+      hasValidRange && (await endsLikeBackup(client, range, reader, saved, keepsOffsets, aborted))
     if (!isPrefix) throw mismatch(`partition ${partition} is not a partial restore of this backup`)
   })
   return isLoading ? ranges.map(({ endOffset }) => endOffset) : null
@@ -230,7 +239,15 @@ async function endsLikeBackup(
   const options = { signal, timeoutMs: READ_TIMEOUT_MS }
   const [end] = await client.admin().listOffsets([{ topic, partition, at: 'latest' }], options)
   // Every record counts, committed or not.
-  const tail = { ...range, topicId: '', leaderEpoch: end!.leaderEpoch ?? 0, startOffset, stableOffset: startOffset, dropped: [], isPinned: false }
+  const tail = {
+    ...range,
+    topicId: '',
+    leaderEpoch: end!.leaderEpoch ?? 0,
+    startOffset,
+    stableOffset: startOffset,
+    dropped: [],
+    isPinned: false,
+  }
   const found: SavedRecord[] = []
   for await (const { batches } of new BackupClient(client).readBatches(tail, options)) {
     for (const batch of batches) for (const record of await readBatchRecords(batch)) found.push(record)

@@ -6,7 +6,7 @@
 import type { BrokerImage, ClusterImage, PartitionImage } from '../metadata/cluster-image.ts'
 import { liveBrokers } from '../metadata/cluster-image.ts'
 import { isExcluded } from '../metadata/config-runtime.ts'
-import { isInternalTopic } from '../metadata/topic-name.ts'
+import { isInternalIn } from '../metadata/topic-name.ts'
 import { PARTITIONS_PER_MOVE_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -58,7 +58,8 @@ export const drainBroker: Operation<DrainBroker, BrokerDrained> = {
         const substitute = findSubstitute(partition, brokerId, image, loads)
         const kept = partition.replicas.filter((id) => !partition.removingReplicas.includes(id))
         const isStuck =
-          substitute === null && !(isInternalTopic(topic.name) && shrinksWithCluster(kept, brokerId, image))
+          substitute === null &&
+          !(isInternalIn(image, topic.name) && shrinksWithCluster(kept, brokerId, image))
         if (isStuck) stuckCount++
         if (isStuck || records.length >= PARTITIONS_PER_MOVE_MAX) continue
         const replicas = kept.flatMap((id) => (id === brokerId ? (substitute ?? []) : id))

@@ -25,6 +25,7 @@ import {
 import type { FeatureRange, NodeFeatures, SupportedFeature } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
+import { LEVEL_3_TOPICS } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { layersBelowTopic, outcomeOf, SUCCESS } from './operation.ts'
 import type { Operation, DecisionContext } from './operation.ts'
@@ -130,6 +131,14 @@ function findProblem(update: FeatureUpdate, context: DecisionContext): string | 
   if (allowDowngrade || upgradeType !== UPGRADE)
     return `the request is a downgrade, but the cluster is at level ${current}`
   if (!includes(supported, level)) return `the controller supports ${describeRange(supported)}`
+  const taken = LEVEL_3_TOPICS.find((topic) => context.image.topicsByName.has(topic))
+  if (
+    name === MILLRACE_VERSION &&
+    current < VersionLevel.KEYS &&
+    level >= VersionLevel.KEYS &&
+    taken !== undefined
+  )
+    return `topic ${quote(taken)} has the name of an internal topic of that level. Copy it to another name, then delete it`
   const blockers = findBlockers(name, level, context)
   if (blockers.length === 0) return null
   return `${blockers.join('; ')}. Start every node on the new release, or remove it from the cluster`

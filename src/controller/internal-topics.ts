@@ -7,7 +7,7 @@ import type { BrokerImage, ClusterImage, PartitionImage, TopicImage } from '../m
 import { balancerConfigOf, isExcluded } from '../metadata/config-runtime.ts'
 import { PARTITIONS_PER_MOVE_MAX, REPLICAS_PER_PARTITION_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
-import { INTERNAL_TOPICS } from '../metadata/topic-name.ts'
+import { INTERNAL_TOPICS, isInternalIn } from '../metadata/topic-name.ts'
 import { planReplicas } from '../placement/plan-replicas.ts'
 import { electionRules } from './elections.ts'
 import { machineOf } from './failure-domains.ts'
@@ -31,13 +31,21 @@ export const growInternalTopics: Operation<null, readonly string[]> = {
   decide(_request, context) {
     const growths = findGrowths(context.image, context.settings)
     const records = growths.flatMap((growth) => recordsOf(growth, context))
-    return { records, response: growths.flatMap(({ topic, partitionIds }) => (partitionIds.length > 0 ? topic.name : [])) }
+    return {
+      records,
+      response: growths.flatMap(({ topic, partitionIds }) => (partitionIds.length > 0 ? topic.name : [])),
+    }
   },
   reject: () => [],
 }
 
-export function findGrowths(image: ClusterImage, { internalTopicGoal, staticEntries }: ControllerSettings): Growth[] {
-  const topics = [...INTERNAL_TOPICS].flatMap((name) => image.topicsByName.get(name) ?? [])
+export function findGrowths(
+  image: ClusterImage,
+  { internalTopicGoal, staticEntries }: ControllerSettings,
+): Growth[] {
+  const topics = [...INTERNAL_TOPICS]
+    .filter((name) => isInternalIn(image, name))
+    .flatMap((name) => image.topicsByName.get(name) ?? [])
   if (internalTopicGoal === undefined || topics.length === 0) return []
   if (!balancerConfigOf(image, staticEntries).growsInternalTopics) return []
   const brokers = liveBrokers(image).filter(({ id }) => !isExcluded(image, id))
@@ -46,14 +54,23 @@ export function findGrowths(image: ClusterImage, { internalTopicGoal, staticEntr
     const { replicationFactor: wanted, minInsyncReplicas: minIsr = 1 } = internalTopicGoal(topic.name)
     const replicationFactor = Math.min(wanted, brokers.length, REPLICAS_PER_PARTITION_MAX)
     const isShort = (partition: PartitionImage): boolean =>
-      partition.replicas.length < replicationFactor && partition.leader !== null && isSettled(partition) && partition.replicas.every(isUsable)
+      partition.replicas.length < replicationFactor &&
+      partition.leader !== null &&
+      isSettled(partition) &&
+      partition.replicas.every(isUsable)
     const partitionIds = [...topic.partitions.keys()].filter((index) => isShort(topic.partitions[index]!))
     // With one replica to spare, so that the higher minimum does not make a single failure an outage.
     const raisesMinIsr =
-      Number(configsOf(image, { type: TOPIC_RESOURCE, name: topic.name }).get(MIN_INSYNC_REPLICAS)) < minIsr &&
-      topic.partitions.every((partition) => isSettled(partition) && partition.isr.length > minIsr)
+      Number(configsOf(image, { type: TOPIC_RESOURCE, name: topic.name }).get(MIN_INSYNC_REPLICAS)) <
+        minIsr && topic.partitions.every((partition) => isSettled(partition) && partition.isr.length > minIsr)
     if (partitionIds.length === 0 && !raisesMinIsr) return []
-    return { topic, brokers, replicationFactor, partitionIds: partitionIds.slice(0, PARTITIONS_PER_MOVE_MAX), minInsyncReplicas: raisesMinIsr && partitionIds.length === 0 ? minIsr : null }
+    return {
+      topic,
+      brokers,
+      replicationFactor,
+      partitionIds: partitionIds.slice(0, PARTITIONS_PER_MOVE_MAX),
+      minInsyncReplicas: raisesMinIsr && partitionIds.length === 0 ? minIsr : null,
+    }
   })
 }
 
@@ -64,10 +81,23 @@ function isSettled({ addingReplicas, removingReplicas }: PartitionImage): boolea
 function recordsOf(growth: Growth, context: DecisionContext): MetadataRecordInput[] {
   const { topic, brokers, replicationFactor, partitionIds, minInsyncReplicas } = growth
   if (minInsyncReplicas !== null)
-    return [{ kind: 'config', resourceType: TOPIC_RESOURCE, resourceName: topic.name, name: MIN_INSYNC_REPLICAS, value: String(minInsyncReplicas) }]
+    return [
+      {
+        kind: 'config',
+        resourceType: TOPIC_RESOURCE,
+        resourceName: topic.name,
+        name: MIN_INSYNC_REPLICAS,
+        value: String(minInsyncReplicas),
+      },
+    ]
   const planned = planReplicas(
     brokers.map((broker) => ({ id: broker.id, rack: broker.rack, host: machineOf(broker) })),
-    partitionIds.map((index) => ({ topic: topic.name, replicas: topic.partitions[index]!.replicas, replicationFactor, sizeBytes: 0 })),
+    partitionIds.map((index) => ({
+      topic: topic.name,
+      replicas: topic.partitions[index]!.replicas,
+      replicationFactor,
+      sizeBytes: 0,
+    })),
     'repair',
   )
   const rules = electionRules(context)(topic)

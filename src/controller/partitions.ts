@@ -8,7 +8,7 @@ import type { TopicImage } from '../metadata/cluster-image.ts'
 import { quote } from '../metadata/config-table.ts'
 import { ITEMS_PER_REQUEST_MAX, PARTITIONS_PER_TOPIC_MAX } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
-import { isInternalTopic } from '../metadata/topic-name.ts'
+import { isInternalIn } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
 import type { Operation, DecisionContext } from './operation.ts'
@@ -63,7 +63,7 @@ function grow(request: TopicRequest, context: DecisionContext, addedCount: numbe
   const topic = image.topicsByName.get(request.name)
   if (topic === undefined)
     throw new Rejection('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${quote(request.name)}`)
-  if (isInternalTopic(topic.name)) {
+  if (isInternalIn(image, topic.name)) {
     const reason = 'it is an internal topic, and its stored state is located by the partition count'
     throw new Rejection(
       'INVALID_TOPIC_EXCEPTION',

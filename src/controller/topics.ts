@@ -20,7 +20,7 @@ import {
 } from '../metadata/limits.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
-import { CONSUMER_OFFSETS_TOPIC, isInternalTopic } from '../metadata/topic-name.ts'
+import { CONSUMER_OFFSETS_TOPIC, isInternalIn, isInternalTopic } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { layersBelowTopic, outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
 import type { Operation, DecisionContext, Outcome } from './operation.ts'
@@ -291,7 +291,7 @@ export const deleteTopics: Operation<DeleteTopicsRequest, DeleteTopicsResponse> 
         if (duplicateIds.has(topicId))
           throw new Rejection('INVALID_REQUEST', 'Duplicate topic ID in the request')
         const topic = findDeletable(name, topicId, targets.length, context)
-        if (isInternalTopic(topic.name)) {
+        if (isInternalIn(context.image, topic.name)) {
           const reason = `Cannot delete topic ${quote(topic.name)}: it is an internal topic that stores group or transaction state`
           throw new Rejection('INVALID_TOPIC_EXCEPTION', reason)
         }

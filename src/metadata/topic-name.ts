@@ -5,6 +5,8 @@
  * Names like `__proto__` are legal in Kafka and are ordinary here: names are only ever keys of a Map, never of an
  * object (X22).
  */
+import { isVersionFinalized, VersionLevel } from './features.ts'
+import type { FinalizedFeatures } from './features.ts'
 
 /**
  * Longest name in characters. A partition's directory is `<topic>-<partition>`; file systems allow 255 bytes, which
@@ -30,6 +32,16 @@ export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
 /** Topics that the broker keeps its own state in; clients see them marked. */
 export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name)
+}
+
+/** Earlier releases let users create topics with these names. */
+export const LEVEL_3_TOPICS: readonly string[] = [KEYS_TOPIC, SCHEMAS_TOPIC]
+
+/** Whether an existing topic is internal. Below level 3, one of `LEVEL_3_TOPICS` can only be a user's. */
+export function isInternalIn(image: FinalizedFeatures, name: string): boolean {
+  return (
+    isInternalTopic(name) && (isVersionFinalized(image, VersionLevel.KEYS) || !LEVEL_3_TOPICS.includes(name))
+  )
 }
 
 /**

@@ -4,7 +4,7 @@ import { errorOf } from '../../coordinator/shard-context.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
-import { CONSUMER_OFFSETS_TOPIC, isInternalTopic } from '../../metadata/topic-name.ts'
+import { CONSUMER_OFFSETS_TOPIC, isInternalIn } from '../../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
@@ -61,7 +61,7 @@ async function writeMarker(
       ? 'NOT_LEADER_OR_FOLLOWER'
       : error
   }
-  if (isInternalTopic(topic)) return 'INVALID_TOPIC_EXCEPTION'
+  if (isInternalIn(image(), topic)) return 'INVALID_TOPIC_EXCEPTION'
   const result = partition.appendMarker(marker)
   if (result.kind === 'rejected') return result.error
   const deadlineMs = clock.monotonicMs() + WRITE_TIMEOUT_MS

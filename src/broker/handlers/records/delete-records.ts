@@ -4,7 +4,7 @@
  * shows the records again. The space comes back as whole segments fall behind the new start. The broker's own topics are not
  * for clients to delete from, nor are those that are only compacted: they are to keep the newest record of each key.
  */
-import { isInternalTopic } from '../../../metadata/topic-name.ts'
+import { isInternalIn } from '../../../metadata/topic-name.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
@@ -87,7 +87,7 @@ async function deleteBefore(
   wanted: PartitionRequest,
   deadlineMs: number,
 ): Promise<PartitionResponse> {
-  if (isInternalTopic(topic)) return reply(wanted.partitionIndex, 'INVALID_TOPIC_EXCEPTION')
+  if (isInternalIn(services.image(), topic)) return reply(wanted.partitionIndex, 'INVALID_TOPIC_EXCEPTION')
   const partition = services.partitions.lookup(topic, wanted.partitionIndex)
   if (typeof partition === 'string') return reply(wanted.partitionIndex, partition)
   if (!services.partitions.topicConfig(topic).cleanupPolicy.includes('delete'))

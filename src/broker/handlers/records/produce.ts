@@ -18,7 +18,7 @@ import { errorByCode, errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import { isTransactional, readBatchHeader } from '../../../records/batch-header.ts'
 import { upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
-import { isInternalTopic } from '../../../metadata/topic-name.ts'
+import { isInternalIn } from '../../../metadata/topic-name.ts'
 import { RECORD_ERRORS_MAX } from '../../../records/produce-rejection.ts'
 import type { Rejection } from '../../../records/produce-rejection.ts'
 import { checkFraming, checkHeader, finishBatch } from '../../../records/produced-header.ts'
@@ -241,7 +241,7 @@ function findLeader(
       ? services.partitions.findTopicName(topic.topicId)
       : topic.name
   if (topicName === undefined) return failed(data.index, 'UNKNOWN_TOPIC_ID')
-  if (isInternalTopic(topicName)) return failed(data.index, 'INVALID_TOPIC_EXCEPTION')
+  if (isInternalIn(services.image(), topicName)) return failed(data.index, 'INVALID_TOPIC_EXCEPTION')
   const partition = services.partitions.lookup(topicName, data.index)
   if (typeof partition === 'string') return failed(data.index, partition)
   // Before the append: what is rejected here is not in the log (KIP-966, docs/development/faults.md R13).

@@ -8,7 +8,7 @@ import type {
 } from '../../../protocol/messages/describe-topic-partitions.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../../metadata/cluster-image.ts'
-import { findTopicNameProblem, isInternalTopic } from '../../../metadata/topic-name.ts'
+import { findTopicNameProblem, isInternalIn } from '../../../metadata/topic-name.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { TOPIC_OPERATIONS } from '../authorized-operations.ts'
@@ -85,7 +85,7 @@ function describe(
     errorCode: 0,
     name: topic.name,
     topicId: topic.id,
-    isInternal: isInternalTopic(topic.name),
+    isInternal: isInternalIn(image, topic.name),
     topicAuthorizedOperations: TOPIC_OPERATIONS,
     partitions: topic.partitions.slice(startIndex, endIndex).map((partition, position) => ({
       partitionIndex: startIndex + position,

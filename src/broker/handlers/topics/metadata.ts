@@ -13,7 +13,7 @@
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../../metadata/cluster-image.ts'
 import { liveBrokers } from '../../../metadata/cluster-image.ts'
-import { findTopicNameProblem, isInternalTopic } from '../../../metadata/topic-name.ts'
+import { findTopicNameProblem, isInternalIn, isInternalTopic } from '../../../metadata/topic-name.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import { findClientAddress } from '../../config/client-addresses.ts'
@@ -154,7 +154,7 @@ function describe(services: BrokerServices, image: ClusterImage, topic: TopicIma
     errorCode: 0,
     name: topic.name,
     topicId: topic.id,
-    isInternal: isInternalTopic(topic.name),
+    isInternal: isInternalIn(image, topic.name),
     partitions: topic.partitions.map((partition, index) => ({
       partitionIndex: index,
       replicaNodes: [...partition.replicas],

@@ -9,7 +9,7 @@
  * Soft state: what a group goes by is what it wrote down of this (ConsumerGroupRegularExpression records).
  */
 import type { Cancel } from '../../../env/index.ts'
-import { isInternalTopic } from '../../../metadata/topic-name.ts'
+import { isInternalIn } from '../../../metadata/topic-name.ts'
 import type { GroupContext } from '../group-context.ts'
 import { SubscriptionPattern } from '../subscription-pattern.ts'
 
@@ -52,7 +52,9 @@ export class PatternResolver {
   find(groupId: string, text: string): readonly string[] | null {
     let entry = this.#entries.get(text)
     if (entry === undefined) {
-      const pending = [...this.#context.image().topicsByName.keys()].filter((name) => !isInternalTopic(name))
+      const pending = [...this.#context.image().topicsByName.keys()].filter(
+        (name) => !isInternalIn(this.#context.image(), name),
+      )
       entry = { text, groupIds: new Set(), matched: new Set(), pending, names: null }
       this.#entries.set(text, entry)
       this.#queue.add(entry)
@@ -92,7 +94,7 @@ export class PatternResolver {
   /** Topics of these names were created or deleted; to be called with each new image, before the groups are told. */
   topicsChanged(names: Iterable<string>): void {
     const { topicsByName } = this.#context.image()
-    const changed = [...names].filter((name) => !isInternalTopic(name))
+    const changed = [...names].filter((name) => !isInternalIn(this.#context.image(), name))
     for (const entry of this.#entries.values()) {
       for (const name of changed) {
         if (topicsByName.has(name)) {
