@@ -70,7 +70,8 @@ export class BackupReader {
     let recordCount = 0
     let nextOffset = saved.startOffset
     try {
-      const chunks = this.manifest.version === 1 ? decodeFormat1(gunzip) : decodeBatches(gunzip, saved.endOffset)
+      const chunks =
+        this.manifest.version === 1 ? decodeFormat1(gunzip) : decodeBatches(gunzip, saved.endOffset)
       for await (const chunk of chunks) {
         const { records } = chunk
         for (const { offset } of records) {

@@ -77,20 +77,36 @@ interface Outcome extends Pick<Manifest, 'topics' | 'groups'> {
   readonly sections: readonly SavedSection[]
 }
 
-async function backUp(context: Context, client: Client, directory: string, options: BackupOptions, signal: AbortSignal): Promise<Outcome> {
+async function backUp(
+  context: Context,
+  client: Client,
+  directory: string,
+  options: BackupOptions,
+  signal: AbortSignal,
+): Promise<Outcome> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await backUpOnce(context, client, directory, options, signal)
     } catch (error) {
       if (!(error instanceof CutLost)) throw error
       if (attempt === ATTEMPTS_MAX)
-        throw new CommandError(EXIT.failed, `Cannot keep the backup consistent: ${error.message}`, 'Run the backup again')
+        throw new CommandError(
+          EXIT.failed,
+          `Cannot keep the backup consistent: ${error.message}`,
+          'Run the backup again',
+        )
       await context.err.note(`Starting over: ${error.message}`)
     }
   }
 }
 
-async function backUpOnce(context: Context, client: Client, directory: string, options: BackupOptions, signal: AbortSignal): Promise<Outcome> {
+async function backUpOnce(
+  context: Context,
+  client: Client,
+  directory: string,
+  options: BackupOptions,
+  signal: AbortSignal,
+): Promise<Outcome> {
   const call = { timeoutMs: options.timeout ?? TIMEOUT_MS, signal }
   const selection = { ...options, ...call }
   const writer = await BackupWriter.create(directory).catch((error: unknown) => {
@@ -135,7 +151,11 @@ function withDirectory(error: unknown, directory: string): unknown {
 async function saveTopics(
   context: Context,
   { topics }: ClusterSnapshot,
-  { backups, writer, lease }: { readonly backups: BackupClient; readonly writer: BackupWriter; readonly lease: CutLease },
+  {
+    backups,
+    writer,
+    lease,
+  }: { readonly backups: BackupClient; readonly writer: BackupWriter; readonly lease: CutLease },
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
 ): Promise<SavedTopic[]> {
   const files = topics.flatMap(({ ranges }, index) =>
@@ -157,22 +177,29 @@ async function saveTopics(
         yield encoded
       }
     }
-    const file = startOffset === endOffset ? { fileBytes: 0, sha256: null } : await writer.writeRecords(name, encode())
+    const file =
+      startOffset === endOffset ? { fileBytes: 0, sha256: null } : await writer.writeRecords(name, encode())
     saved.set(range, { startOffset, endOffset, ...counts, ...file })
   }
 
   const saveAll = (isPinned: boolean): Promise<unknown> =>
-    inParallel(files.filter(({ range }) => range.isPinned === isPinned), signal, (file, aborted) =>
-      save(file, aborted).catch((error: unknown) => {
-        throw withAdvice(error, file.range)
-      }),
+    inParallel(
+      files.filter(({ range }) => range.isPinned === isPinned),
+      signal,
+      (file, aborted) =>
+        save(file, aborted).catch((error: unknown) => {
+          throw withAdvice(error, file.range)
+        }),
     )
   // Compacted partitions first, so that their cleaners wait only briefly.
   await saveAll(true)
   await lease.confirm(signal)
   await lease.release()
   await saveAll(false)
-  return topics.map(({ ranges, ...topic }) => ({ ...topic, partitions: ranges.map((range) => saved.get(range)!) }))
+  return topics.map(({ ranges, ...topic }) => ({
+    ...topic,
+    partitions: ranges.map((range) => saved.get(range)!),
+  }))
 }
 
 function withAdvice(error: unknown, { topic, partition }: CutRange): unknown {
@@ -181,5 +208,8 @@ function withAdvice(error: unknown, { topic, partition }: CutRange): unknown {
   if (['CLIENT_LOG_TRUNCATED', 'UNKNOWN_TOPIC_OR_PARTITION'].includes(codeOf(error)))
     return failure('the log was truncated or deleted during the backup', 'Run the backup again')
   if (!(error instanceof Error && 'retriable' in error && error.retriable === true)) return error
-  return failure(`no progress within the timeout (${error.message})`, 'Check `millrace cluster health`, or raise --timeout')
+  return failure(
+    `no progress within the timeout (${error.message})`,
+    'Check `millrace cluster health`, or raise --timeout',
+  )
 }

@@ -32,7 +32,10 @@ export function endOffsetOf(batch: Buffer): number {
 }
 
 /** Decodes a stream in chunks of any size. @throws {MalformedRecords} */
-export async function* decodeBatches(stream: AsyncIterable<Buffer>, endOffset: number): AsyncGenerator<SavedChunk> {
+export async function* decodeBatches(
+  stream: AsyncIterable<Buffer>,
+  endOffset: number,
+): AsyncGenerator<SavedChunk> {
   let nextOffset = 0
   let chunk = { records: [] as SavedRecord[], batches: [] as Buffer[] }
   let bytes = 0
@@ -57,13 +60,18 @@ export async function* decodeBatches(stream: AsyncIterable<Buffer>, endOffset: n
 }
 
 async function decodeBatch(batch: Buffer): Promise<SavedRecord[]> {
-  const malformed = (cause: string): Error => new MalformedRecords(`the batch at offset ${baseOffsetOf(batch)} ${cause}`)
+  const malformed = (cause: string): Error =>
+    new MalformedRecords(`the batch at offset ${baseOffsetOf(batch)} ${cause}`)
   const { isControl, isTransactional } = describeAttributes(batch.readInt16BE(ATTRIBUTES_POSITION))
   if (isControl || isTransactional || batch.readBigInt64BE(PRODUCER_ID_POSITION) !== -1n)
     throw malformed('belongs to a producer or a transaction')
   try {
     const records = [...(await readBatchRecords(batch))]
-    if (records.length === 0 || records[0]!.offset < baseOffsetOf(batch) || records.at(-1)!.offset >= endOffsetOf(batch))
+    if (
+      records.length === 0 ||
+      records[0]!.offset < baseOffsetOf(batch) ||
+      records.at(-1)!.offset >= endOffsetOf(batch)
+    )
       throw malformed('does not hold its records')
     return records
   } catch (error) {

@@ -1,6 +1,13 @@
 /** Fixes the offset range of each partition and the position of each group, and reads the configs that go with them. */
 import { BackupClient } from '../../src/index.ts'
-import type { AdminOptions, Client, ConfigDescription, Cut, CutRange, TopicDescription } from '../../src/index.ts'
+import type {
+  AdminOptions,
+  Client,
+  ConfigDescription,
+  Cut,
+  CutRange,
+  TopicDescription,
+} from '../../src/index.ts'
 import { groupBy } from '../../src/base/group-by.ts'
 import { withTopic } from '../connect.ts'
 import { codeOf, CommandError, describeError } from '../errors.ts'
@@ -36,10 +43,15 @@ export interface SnapshotPoint {
   readonly positions: readonly GroupPositions[]
 }
 
-export async function choosePoint(err: Terminal, client: Client, options: SnapshotOptions): Promise<SnapshotPoint> {
+export async function choosePoint(
+  err: Terminal,
+  client: Client,
+  options: SnapshotOptions,
+): Promise<SnapshotPoint> {
   const call = { timeoutMs: options.timeoutMs, signal: options.signal }
   const sources = {
-    topics: async (limits: AdminOptions) => (await selectTopics(client, options.topic, limits)).map(({ name }) => name),
+    topics: async (limits: AdminOptions) =>
+      (await selectTopics(client, options.topic, limits)).map(({ name }) => name),
     positions: async (limits: AdminOptions) => (options.groups ? readConsumerPositions(client, limits) : []),
   }
   // Queues take no part in transactions, so their positions need not be read while commits are held.
@@ -51,7 +63,9 @@ export async function choosePoint(err: Terminal, client: Client, options: Snapsh
   })
   if (cut !== null) {
     if (cut.arePositionsEarly)
-      await err.note('Group positions took too long to read, so they are older than the records. A restored job may repeat input')
+      await err.note(
+        'Group positions took too long to read, so they are older than the records. A restored job may repeat input',
+      )
     return { ...cut, cut, positions: [...cut.positions, ...queues] }
   }
   await err.note(
@@ -99,7 +113,11 @@ export async function snapshotCluster(
 }
 
 /** A topic that was recreated during the backup may have supplied records of its successor. */
-export async function checkSameTopics(client: Client, { topics }: ClusterSnapshot, options: AdminOptions): Promise<void> {
+export async function checkSameTopics(
+  client: Client,
+  { topics }: ClusterSnapshot,
+  options: AdminOptions,
+): Promise<void> {
   const listed = await client.admin().listTopics(options)
   const topicIds = new Map(listed.map(({ name, topicId }) => [name, topicId ?? '']))
   const changed = topics.find(({ name, ranges }) => topicIds.get(name) !== ranges[0]!.topicId)
@@ -117,15 +135,24 @@ export async function findNewlyCompacted(
   { topics }: ClusterSnapshot,
   options: AdminOptions,
 ): Promise<string | null> {
-  const names = topics.filter(({ ranges }) => ranges.some(({ isPinned }) => !isPinned)).map(({ name }) => name)
+  const names = topics
+    .filter(({ ranges }) => ranges.some(({ isPinned }) => !isPinned))
+    .map(({ name }) => name)
   const described = await describeTopicConfigs(client, names, options)
   const isCompacted = ({ configs }: ConfigDescription): boolean =>
     configs.some(({ name, value }) => name === 'cleanup.policy' && value?.includes('compact') === true)
   return names[described.findIndex(isCompacted)] ?? null
 }
 
-async function describeTopicConfigs(client: Client, names: readonly string[], options: AdminOptions): Promise<ConfigDescription[]> {
-  return client.admin().describeConfigs(names.map((name) => ({ type: 'topic', name })), options)
+async function describeTopicConfigs(
+  client: Client,
+  names: readonly string[],
+  options: AdminOptions,
+): Promise<ConfigDescription[]> {
+  return client.admin().describeConfigs(
+    names.map((name) => ({ type: 'topic', name })),
+    options,
+  )
 }
 
 async function selectTopics(
@@ -133,8 +160,10 @@ async function selectTopics(
   selected: readonly string[] | undefined,
   options: AdminOptions,
 ): Promise<TopicDescription[]> {
-  const describe = (names: string[] | null): Promise<TopicDescription[]> => client.admin().describeTopics(names, options)
-  const isUserTopic = ({ name, isInternal }: TopicDescription): boolean => !isInternal && !isInternalTopic(name)
+  const describe = (names: string[] | null): Promise<TopicDescription[]> =>
+    client.admin().describeTopics(names, options)
+  const isUserTopic = ({ name, isInternal }: TopicDescription): boolean =>
+    !isInternal && !isInternalTopic(name)
   if (selected === undefined) return (await describe(null)).filter(isUserTopic)
   const names = [...new Set(selected)]
   const topics = await describe(names).catch(async (error: unknown) => {

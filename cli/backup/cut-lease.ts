@@ -30,10 +30,14 @@ export class CutLease {
     const cut = this.#cut
     if (cut === null) return
     for (let count = 1; ; count++) {
-      const [lost] = await this.#backups.renewCut(cut, { signal }).catch(() => cut.ranges.filter(({ isPinned }) => isPinned))
+      const [lost] = await this.#backups
+        .renewCut(cut, { signal })
+        .catch(() => cut.ranges.filter(({ isPinned }) => isPinned))
       if (lost === undefined) return
       if (count === CHECKS_MAX)
-        throw new CutLost(`the leader of the compacted partition ${lost.topic}-${lost.partition} changed or does not respond`)
+        throw new CutLost(
+          `the leader of the compacted partition ${lost.topic}-${lost.partition} changed or does not respond`,
+        )
       await sleep(CHECK_PAUSE_MS, undefined, { signal })
     }
   }

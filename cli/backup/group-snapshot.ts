@@ -11,7 +11,10 @@ import { inParallel } from './transfer.ts'
 /** In all topics. */
 export type GroupPositions = Omit<SavedGroup, 'configs'>
 
-export async function readConsumerPositions(client: Client, options: AdminOptions): Promise<GroupPositions[]> {
+export async function readConsumerPositions(
+  client: Client,
+  options: AdminOptions,
+): Promise<GroupPositions[]> {
   const listed = await client.admin().listGroups(options)
   const groupIds = listed.filter(({ kind }) => kind !== 'share').map(({ groupId }) => groupId)
   return (await new BackupClient(client).listPositions(groupIds, options)).map(({ groupId, offsets }) => ({
@@ -48,13 +51,19 @@ export async function withConfigs(
     .filter((groupId) => !known.has(groupId))
     .map((groupId): GroupPositions => ({ groupId, type: 'consumer', offsets: [] }))
   const groups = [...positions, ...unstarted].flatMap((group) => {
-    const offsets = group.offsets.filter(({ topic, partition }) => partition < (partitionCounts.get(topic) ?? 0))
+    const offsets = group.offsets.filter(
+      ({ topic, partition }) => partition < (partitionCounts.get(topic) ?? 0),
+    )
     return offsets.length === 0 && group.offsets.length > 0 ? [] : { ...group, offsets }
   })
-  const configs = await inParallel(groups, options.signal, ({ groupId }) => readGroupConfigs(client, groupId, options))
+  const configs = await inParallel(groups, options.signal, ({ groupId }) =>
+    readGroupConfigs(client, groupId, options),
+  )
   const deniedCount = configs.filter((found) => found === null).length
   if (deniedCount > 0)
-    await err.note(`Cannot save the configs of ${counted(deniedCount, 'group')}: this user lacks DESCRIBE_CONFIGS`)
+    await err.note(
+      `Cannot save the configs of ${counted(deniedCount, 'group')}: this user lacks DESCRIBE_CONFIGS`,
+    )
   return groups
     .map((group, index) => ({ ...group, configs: configs[index] ?? {} }))
     .filter((group) => group.offsets.length > 0 || Object.keys(group.configs).length > 0)
@@ -67,13 +76,19 @@ async function listConfiguredGroups(err: Terminal, client: Client, options: Admi
     // Older brokers have no group configs.
     if (['UNSUPPORTED_VERSION', 'CLIENT_UNSUPPORTED_BY_BROKER'].includes(codeOf(error))) return []
     if (codeOf(error) !== 'CLUSTER_AUTHORIZATION_FAILED') throw error
-    await err.note('Cannot save the configs of groups that never had a member: this user lacks DESCRIBE_CONFIGS on the cluster')
+    await err.note(
+      'Cannot save the configs of groups that never had a member: this user lacks DESCRIBE_CONFIGS on the cluster',
+    )
     return []
   }
 }
 
 /** @returns Null if the user may not read them. */
-export async function readGroupConfigs(client: Client, name: string, options: AdminOptions): Promise<Configs | null> {
+export async function readGroupConfigs(
+  client: Client,
+  name: string,
+  options: AdminOptions,
+): Promise<Configs | null> {
   try {
     const [described] = await client.admin().describeConfigs([{ type: 'group', name }], options)
     return configsFrom(described!, 'group')

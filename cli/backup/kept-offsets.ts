@@ -33,14 +33,24 @@ export async function checkKeptOffsets(
   signal: AbortSignal,
 ): Promise<void> {
   if (version > 1 && compression !== 'none')
-    throw new CommandError(EXIT.usage, 'Cannot use --compression with --keep-offsets: the batches keep their own codec')
+    throw new CommandError(
+      EXIT.usage,
+      'Cannot use --compression with --keep-offsets: the batches keep their own codec',
+    )
   const failure = (cause: string): CommandError =>
-    new CommandError(EXIT.failed, `Cannot keep the offsets: ${cause}`, 'Nothing was written. Restore without --keep-offsets')
-  const large = topics.find(({ partitions }) => partitions.some(({ endOffset }) => endOffset > BackupClient.offsetMax))
+    new CommandError(
+      EXIT.failed,
+      `Cannot keep the offsets: ${cause}`,
+      'Nothing was written. Restore without --keep-offsets',
+    )
+  const large = topics.find(({ partitions }) =>
+    partitions.some(({ endOffset }) => endOffset > BackupClient.offsetMax),
+  )
   if (large !== undefined) throw failure(`${large.name} has offsets above ${BackupClient.offsetMax}`)
   const features = await client.admin().describeFeatures({ signal })
   const level = features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0
-  if (level < FEATURE_LEVEL) throw failure(`that needs feature level ${FEATURE_LEVEL}, and the cluster is at level ${level}`)
+  if (level < FEATURE_LEVEL)
+    throw failure(`that needs feature level ${FEATURE_LEVEL}, and the cluster is at level ${level}`)
 }
 
 export async function writeAtOffsets(
@@ -76,7 +86,11 @@ export async function writeAtOffsets(
         .map((record) => (isSendableTimestamp(record.timestamp) ? record : { ...record, timestamp: -1 }))
       await write(await backups.buildBatches(some, compression), some.at(-1)!.offset + 1)
     }
-    progress.advance(chunk.records.length, records.length, records.reduce((sum, record) => sum + encodedSize(record), 0))
+    progress.advance(
+      chunk.records.length,
+      records.length,
+      records.reduce((sum, record) => sum + encodedSize(record), 0),
+    )
   }
   if (original.endOffset > 0) await write([], original.endOffset, original.startOffset)
 }

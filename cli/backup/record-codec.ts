@@ -81,7 +81,8 @@ export async function* splitFrames(
       neededBytes = prefixBytes
       if (buffer.length - position < neededBytes) break
       const size = buffer.readInt32BE(position + prefixBytes - LENGTH_BYTES)
-      if (size < sizeMin || size > RECORD_BYTES_MAX) throw new MalformedRecords(`a ${noun} claims ${size} bytes`)
+      if (size < sizeMin || size > RECORD_BYTES_MAX)
+        throw new MalformedRecords(`a ${noun} claims ${size} bytes`)
       neededBytes += size
       if (buffer.length - position < neededBytes) break
       frames.push(buffer.subarray(position, position + neededBytes))

@@ -51,8 +51,12 @@ export async function runRestore(
   try {
     await inParallel(partitions, signal, ({ topic, partition }, aborted) =>
       options.keepOffsets === true
-? writeAtOffsets(backups, reader, topic, partition, { progress, compression: options.compression, signal: aborted })
-: writePartition(producer, reader, topic, partition, progress, aborted),
+        ? writeAtOffsets(backups, reader, topic, partition, {
+            progress,
+            compression: options.compression,
+            signal: aborted,
+          })
+        : writePartition(producer, reader, topic, partition, progress, aborted),
     )
   } finally {
     // After a failure, closing would wait for records that no longer matter.
@@ -60,10 +64,13 @@ export async function runRestore(
   }
   const groupConfigs = groupConfigChanges(groups)
   if (groupConfigs.length > 0) await admin.alterConfigs(groupConfigs, { signal })
-  await inParallel(groups.filter(({ offsets }) => offsets.length > 0), signal, ({ groupId, type, offsets }) =>
-    type === 'share'
-      ? admin.alterQueueOffsets(groupId, offsets, { signal })
-      : admin.alterGroupOffsets(groupId, offsets, { signal }),
+  await inParallel(
+    groups.filter(({ offsets }) => offsets.length > 0),
+    signal,
+    ({ groupId, type, offsets }) =>
+      type === 'share'
+        ? admin.alterQueueOffsets(groupId, offsets, { signal })
+        : admin.alterGroupOffsets(groupId, offsets, { signal }),
   )
   if (topics.length > 0) await applyConfigs(context, client, topics, options, signal)
 }

@@ -1,6 +1,14 @@
 /** The sections for users, quotas and ACLs. A restore only adds what the cluster lacks; it replaces and deletes nothing. */
 import { BackupClient } from '../../src/index.ts'
-import type { AclBinding, AdminOptions, Client, QuotaDescription, QuotaEntity, ScramMechanism, StoredCredential } from '../../src/index.ts'
+import type {
+  AclBinding,
+  AdminOptions,
+  Client,
+  QuotaDescription,
+  QuotaEntity,
+  ScramMechanism,
+  StoredCredential,
+} from '../../src/index.ts'
 import { groupBy } from '../../src/base/group-by.ts'
 import { codeOf } from '../errors.ts'
 import { counted } from '../terminal/format.ts'
@@ -12,7 +20,17 @@ const NAMES_SHOWN = 5
 const KEY_BYTES: Readonly<Record<ScramMechanism, number>> = { 'SCRAM-SHA-256': 32, 'SCRAM-SHA-512': 64 }
 const RESOURCE_TYPES = ['TOPIC', 'GROUP', 'CLUSTER', 'TRANSACTIONAL_ID', 'DELEGATION_TOKEN', 'USER'] as const
 const OPERATIONS = [
-  ...(['ALL', 'READ', 'WRITE', 'CREATE', 'DELETE', 'ALTER', 'DESCRIBE', 'CLUSTER_ACTION', 'DESCRIBE_CONFIGS'] as const),
+  ...([
+    'ALL',
+    'READ',
+    'WRITE',
+    'CREATE',
+    'DELETE',
+    'ALTER',
+    'DESCRIBE',
+    'CLUSTER_ACTION',
+    'DESCRIBE_CONFIGS',
+  ] as const),
   ...(['ALTER_CONFIGS', 'IDEMPOTENT_WRITE', 'CREATE_TOKENS', 'DESCRIBE_TOKENS', 'TWO_PHASE_COMMIT'] as const),
 ]
 
@@ -44,8 +62,8 @@ export const usersSection: BackupSection<SavedCredential[]> = {
     }),
   describe: (saved) => counted(new Set(saved.map(({ name }) => name)).size, 'user'),
   async check(client, _saved, options) {
-await exportCredentials(client, options)
-},
+    await exportCredentials(client, options)
+  },
   findConflicts: async (client, saved, options) =>
     keptNote('password', (await compareUsers(client, saved, options)).differing),
   async restore(client, saved, options) {
@@ -68,7 +86,9 @@ export const quotasSection: BackupSection<QuotaDescription[]> = {
     list(value, at, (item, path) => {
       const fields = object(item, path)
       const name = (key: string): string | null | undefined =>
-        fields[key] === undefined || fields[key] === null ? fields[key] : string(fields[key], `${path}.${key}`)
+        fields[key] === undefined || fields[key] === null
+          ? fields[key]
+          : string(fields[key], `${path}.${key}`)
       const limit = (key: string): number | null => {
         const found = fields[key]
         if (found === null || (typeof found === 'number' && found > 0)) return found
@@ -108,8 +128,8 @@ export const aclsSection: BackupSection<Required<AclBinding>[]> = {
     }),
   describe: (saved) => counted(saved.length, 'ACL'),
   async check(client, _saved, options) {
-await client.admin().describeAcls({}, options)
-},
+    await client.admin().describeAcls({}, options)
+  },
   async restore(client, saved, options) {
     // An ACL on the cluster can end this user's right to add more. No grant may apply before the denials that limit it.
     const [onCluster, others] = [true, false].map((isOnCluster) =>
@@ -171,7 +191,9 @@ async function compareQuotas(
   const existing = new Map(described.map((quota) => [entityOf(quota), limitsOf(quota)]))
   return {
     missing: saved.filter((quota) => !existing.has(entityOf(quota))),
-    differing: saved.filter((quota) => (existing.get(entityOf(quota)) ?? limitsOf(quota)) !== limitsOf(quota)).map(entityOf),
+    differing: saved
+      .filter((quota) => (existing.get(entityOf(quota)) ?? limitsOf(quota)) !== limitsOf(quota))
+      .map(entityOf),
   }
 }
 

@@ -26,18 +26,33 @@ export async function listStableRanges(
     all.map(({ partition }) => ({ topic, partition, topicId: topicId ?? '' })),
   )
   const listEnds = (some: readonly TopicPartition[], isolation: 'read_committed' | 'read_uncommitted') =>
-    admin.listOffsets(some.map(({ topic, partition }) => ({ topic, partition, at: 'latest' })), { ...options, isolation })
-  const found = await listRanges(client, partitions.map(({ topic, partition }) => ({ topic, partition })), options)
+    admin.listOffsets(
+      some.map(({ topic, partition }) => ({ topic, partition, at: 'latest' })),
+      { ...options, isolation },
+    )
+  const found = await listRanges(
+    client,
+    partitions.map(({ topic, partition }) => ({ topic, partition })),
+    options,
+  )
   // Later than the end offsets, so no record below them has a later epoch.
   const epochs = await listEnds(partitions, 'read_uncommitted')
   const ranges = found.map((range, index) => {
     // Retention can pass the end offset between the two lookups.
     const endOffset = Math.max(range.startOffset, range.endOffset)
     const leaderEpoch = epochs[index]!.leaderEpoch ?? 0
-    return { ...partitions[index]!, ...range, leaderEpoch, stableOffset: endOffset, endOffset, dropped: [], isPinned: false }
+    return {
+      ...partitions[index]!,
+      ...range,
+      leaderEpoch,
+      stableOffset: endOffset,
+      endOffset,
+      dropped: [],
+      isPinned: false,
+    }
   })
   const deadlineMs = performance.now() + options.timeoutMs
-  for (let waiting = ranges; ; ) {
+  for (let waiting = ranges; ;) {
     const stable = await listEnds(waiting, 'read_committed')
     waiting = waiting.filter(({ endOffset }, index) => (stable[index]!.offset ?? 0) < endOffset)
     if (waiting.length === 0) return ranges
@@ -46,11 +61,17 @@ export async function listStableRanges(
   }
 }
 
-async function stillOpen(client: Client, { topic, partition, endOffset }: CutRange, options: Limits): Promise<CommandError> {
+async function stillOpen(
+  client: Client,
+  { topic, partition, endOffset }: CutRange,
+  options: Limits,
+): Promise<CommandError> {
   const admin = client.admin()
   // The lookups only improve the message, and a limited user may be denied them.
   const producers = await admin.describeProducers([{ topic, partition }], options).catch(() => [])
-  const open = producers.find(({ transactionStartOffset }) => (transactionStartOffset ?? Infinity) < endOffset)
+  const open = producers.find(
+    ({ transactionStartOffset }) => (transactionStartOffset ?? Infinity) < endOffset,
+  )
   const listed = await admin.listTransactions(options).catch(() => [])
   const id = listed.find(({ producerId }) => producerId === open?.producerId)?.transactionalId
   const owner = id === undefined ? `producer ${open?.producerId ?? 'unknown'}` : JSON.stringify(id)

@@ -76,7 +76,8 @@ export async function verifyBackup(
       aborted.throwIfAborted()
       const bytesBefore = bytes
       const keptBatches = keepsOffsets ? batches : null
-      for (const { length } of keptBatches ?? []) topic.recordBytesMax = Math.max(topic.recordBytesMax, length)
+      for (const { length } of keptBatches ?? [])
+        topic.recordBytesMax = Math.max(topic.recordBytesMax, length)
       if (keepsOffsets) bytes += (batches ?? records).length * BATCH_OVERHEAD_BYTES
       for (const record of records) {
         while (pending.length > 0 && pending.at(-1)!.offset <= record.offset)

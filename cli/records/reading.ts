@@ -81,7 +81,10 @@ export function addDecodingOptions(command: Command): Command {
 /** Runs `read`, then completes the output. Ctrl-C is a normal exit. */
 export async function withReading(
   context: Context,
-  options: ConnectOptions & PrinterOptions & IsolationOptions & DecodingOptions & { readonly filter?: RecordFilter },
+  options: ConnectOptions &
+    PrinterOptions &
+    IsolationOptions &
+    DecodingOptions & { readonly filter?: RecordFilter },
   read: (reading: Reading) => Promise<void>,
 ): Promise<void> {
   const printer = createPrinter(context, options)
@@ -104,7 +107,15 @@ export async function withReading(
             signal,
           })
         : printer
-      return read({ context, client, printer: shown, matches: options.filter ?? (() => true), notices, signal, isolation: options.isolation })
+      return read({
+        context,
+        client,
+        printer: shown,
+        matches: options.filter ?? (() => true),
+        notices,
+        signal,
+        isolation: options.isolation,
+      })
     })
   } catch (error) {
     if (!signal.aborted || codeOf(error) !== 'CLIENT_ABORTED') throw error

@@ -1,5 +1,16 @@
 /** The metadata of the balancer and of dedicated controllers. Both records need feature level 3. */
-import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../protocol/schema/fields.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  int8,
+  message,
+  string,
+  struct,
+  uuid,
+} from '../protocol/schema/fields.ts'
 import type { Infer } from '../protocol/schema/fields.ts'
 
 /** Replaces the state of the balancer's latest run. The rest of the plan is not stored: a new controller plans again. */

@@ -29,7 +29,10 @@ export function targetsOf({ from, to }: Pick<SizedMove, 'from' | 'to'>): number[
 }
 
 /** @returns The cause for an error message, or null if everything fits. */
-export function findFullTarget(moves: Iterable<SizedMove>, roomBytes: (brokerId: number) => number): string | null {
+export function findFullTarget(
+  moves: Iterable<SizedMove>,
+  roomBytes: (brokerId: number) => number,
+): string | null {
   const incoming = new Map<number, number>()
   for (const move of moves)
     for (const id of targetsOf(move)) incoming.set(id, (incoming.get(id) ?? 0) + move.sizeBytes)

@@ -56,7 +56,7 @@ function exchange(heavy: Node, light: Node, isDue: (heavy: Node, light: Node) =>
 
 function firstAtLeast(ascending: readonly Slot[], sizeBytes: number): number {
   let low = 0
-  for (let high = ascending.length; low < high; ) {
+  for (let high = ascending.length; low < high;) {
     const middle = (low + high) >> 1
     if (ascending[middle]!.sizeBytes < sizeBytes) low = middle + 1
     else high = middle

@@ -17,7 +17,7 @@ export function evenLeaders({ nodes, slots }: Layout): void {
       if (count(from) > mean && count(to) < mean && count(from) - count(to) > 1) handOver(slot, to, led)
     }
   }
-  for (let hasChanged = true; hasChanged; ) {
+  for (let hasChanged = true; hasChanged;) {
     hasChanged = false
     const least = Math.min(...nodes.map(count))
     for (const from of nodes.toSorted((a, b) => count(b) - count(a)))
@@ -34,7 +34,7 @@ function shiftOne(from: Node, led: Leaderships): boolean {
         if (reachedBy.has(next)) continue
         reachedBy.set(next, slot)
         if (led.get(from)!.size - led.get(next)!.size <= 1) continue
-        for (let to = next; to !== from; ) to = handOver(reachedBy.get(to)!, to, led)
+        for (let to = next; to !== from;) to = handOver(reachedBy.get(to)!, to, led)
         return true
       }
       if (reachedBy.size === led.size) return false

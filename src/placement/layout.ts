@@ -45,7 +45,14 @@ export class Layout {
 
   constructor(brokers: readonly PlanBroker[], partitions: readonly PlanPartition[]) {
     this.nodes = brokers.map(({ id, rack, host, roomBytes = Infinity, otherReplicas = 0 }) => ({
-      id, rack: rack ?? host, host, otherReplicas, held: [], countByTopic: new Map(), bytes: 0, roomBytes,
+      id,
+      rack: rack ?? host,
+      host,
+      otherReplicas,
+      held: [],
+      countByTopic: new Map(),
+      bytes: 0,
+      roomBytes,
     }))
     const byId = new Map(this.nodes.map((node) => [node.id, node]))
     this.slots = partitions.map(({ topic, replicas, replicationFactor, sizeBytes }) => {
@@ -114,5 +121,7 @@ export function mayMove(slot: Slot, from: Node, to: Node): boolean {
 
 /** Orders brokers from the fewest replicas to the most. */
 export function byCount(a: Node, b: Node): number {
-  return a.held.length - b.held.length || a.otherReplicas - b.otherReplicas || a.bytes - b.bytes || a.id - b.id
+  return (
+    a.held.length - b.held.length || a.otherReplicas - b.otherReplicas || a.bytes - b.bytes || a.id - b.id
+  )
 }

@@ -11,7 +11,17 @@
  */
 import { evenDisks } from './even-disks.ts'
 import { evenLeaders } from './even-leaders.ts'
-import { addReplica, byCount, hasRoom, isCopy, Layout, mayMove, moveReplica, overlap, removeReplica } from './layout.ts'
+import {
+  addReplica,
+  byCount,
+  hasRoom,
+  isCopy,
+  Layout,
+  mayMove,
+  moveReplica,
+  overlap,
+  removeReplica,
+} from './layout.ts'
 import type { Node, PlanBroker, PlanPartition, Slot } from './layout.ts'
 
 /** `repair` is step 1 alone, and `counts` omits step 4. */

@@ -43,12 +43,18 @@ export function detachBatch(batch: Uint8Array): void {
  *
  * @returns Views of the batches, with fillers, that cover `[startOffset, endOffset)` exactly; or what is wrong.
  */
-export function withFillers(bytes: Uint8Array, startOffset: number, endOffset: number): Uint8Array[] | string {
+export function withFillers(
+  bytes: Uint8Array,
+  startOffset: number,
+  endOffset: number,
+): Uint8Array[] | string {
   const batches: Uint8Array[] = []
   let nextOffset = startOffset
   const fillTo = (offset: number): void => {
     for (; nextOffset < offset; nextOffset = Math.min(offset, nextOffset + FILLER_OFFSETS_MAX))
-      batches.push(fillerBatch(nextOffset, Math.min(offset, nextOffset + FILLER_OFFSETS_MAX), NO_LEADER_EPOCH))
+      batches.push(
+        fillerBatch(nextOffset, Math.min(offset, nextOffset + FILLER_OFFSETS_MAX), NO_LEADER_EPOCH),
+      )
   }
   for (let position = 0, count = 1; position < bytes.length; count++) {
     if (count > BATCHES_MAX) return `the request has more than ${BATCHES_MAX} batches`

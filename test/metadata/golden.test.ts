@@ -119,7 +119,9 @@ describe('format 1', () => {
 
   it('snapshot file has its bytes, and reads back from them', () => {
     const later = ['bucketClaim', 'remoteLog', 'balanceRun', 'dedicatedController']
-    const encoded = Object.values(records).filter(({ kind }) => !later.includes(kind)).map(encodeMetadataRecord)
+    const encoded = Object.values(records)
+      .filter(({ kind }) => !later.includes(kind))
+      .map(encodeMetadataRecord)
     const batches = [...snapshotBatches({ endOffset: 42, epoch: 3, records: encoded }, 1_700_000_000_000)]
     const bytes = Buffer.from(golden('snapshot', Buffer.concat(batches)).replaceAll('\n', ''), 'hex')
     const parsed = [...parseSnapshot(bytes, 3, 'golden').records]

@@ -6,22 +6,66 @@ import type { BalanceOptions, BalancePlan, BalanceStatus } from './admin-balance
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 
-export async function plan(requests: AdminRequests, action: 'PLAN' | 'START', options: BalanceOptions): Promise<BalancePlan> {
-  const { totalCount, replicaMoveCount, totalBytes, throttleBytesPerSecond, moves, brokers } = await call(requests, action, options)
+export async function plan(
+  requests: AdminRequests,
+  action: 'PLAN' | 'START',
+  options: BalanceOptions,
+): Promise<BalancePlan> {
+  const { totalCount, replicaMoveCount, totalBytes, throttleBytesPerSecond, moves, brokers } = await call(
+    requests,
+    action,
+    options,
+  )
   return { totalCount, replicaMoveCount, totalBytes, throttleBytesPerSecond, moves, brokers }
 }
 
-export async function status(requests: AdminRequests, action: 'DESCRIBE' | 'CANCEL', options: AdminOptions): Promise<BalanceStatus> {
-  const { state, isContinuous, reason, throttleBytesPerSecond, totalCount, totalBytes, doneCount, doneBytes, moves } = await call(requests, action, options)
-  return { state: BALANCE_STATES[state] ?? 'idle', isContinuous, reason, throttleBytesPerSecond, totalCount, totalBytes, doneCount, doneBytes, moves }
+export async function status(
+  requests: AdminRequests,
+  action: 'DESCRIBE' | 'CANCEL',
+  options: AdminOptions,
+): Promise<BalanceStatus> {
+  const {
+    state,
+    isContinuous,
+    reason,
+    throttleBytesPerSecond,
+    totalCount,
+    totalBytes,
+    doneCount,
+    doneBytes,
+    moves,
+  } = await call(requests, action, options)
+  return {
+    state: BALANCE_STATES[state] ?? 'idle',
+    isContinuous,
+    reason,
+    throttleBytesPerSecond,
+    totalCount,
+    totalBytes,
+    doneCount,
+    doneBytes,
+    moves,
+  }
 }
 
-async function call(requests: AdminRequests, action: keyof typeof BalanceAction, options: BalanceOptions): Promise<ResponseOf<'BalanceCluster'>> {
-  const attempted = action === 'DESCRIBE' ? 'Cannot describe the balancer' : action === 'CANCEL' ? 'Cannot cancel the balancer run' : 'Cannot balance the cluster'
+async function call(
+  requests: AdminRequests,
+  action: keyof typeof BalanceAction,
+  options: BalanceOptions,
+): Promise<ResponseOf<'BalanceCluster'>> {
+  const attempted =
+    action === 'DESCRIBE'
+      ? 'Cannot describe the balancer'
+      : action === 'CANCEL'
+        ? 'Cannot cancel the balancer run'
+        : 'Cannot balance the cluster'
   const { exclude = [], minReplicationFactor, allowSharedRacks = false, throttleBytesPerSecond } = options
   const check = (name: string, value: number | undefined, min: number, max: number): void => {
     if (value === undefined || (Number.isInteger(value) && value >= min && value <= max)) return
-    throw new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: ${name} must be a whole number from ${min} to ${max}`)
+    throw new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      `${attempted}: ${name} must be a whole number from ${min} to ${max}`,
+    )
   }
   for (const id of exclude) check('a broker ID', id, 0, 2 ** 31 - 1)
   check('minReplicationFactor', minReplicationFactor, 1, 2 ** 15 - 1)

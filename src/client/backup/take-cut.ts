@@ -77,8 +77,13 @@ export async function takeCut<Positions>(
       }
       const [current, positions] = held
       // A transaction may have written to a new topic as well as to a held one.
-      if (new Set([...topics, ...current]).size > new Set(topics).size) throw retriable('a topic was created meanwhile')
-      const { timestampMs, partitions } = await step(requests, { ...hold, step: CutStep.FINISH, topics }, signal)
+      if (new Set([...topics, ...current]).size > new Set(topics).size)
+        throw retriable('a topic was created meanwhile')
+      const { timestampMs, partitions } = await step(
+        requests,
+        { ...hold, step: CutStep.FINISH, topics },
+        signal,
+      )
       return { id: cutId, timestampMs, ranges: partitions, positions, arePositionsEarly }
     } catch (error) {
       if (cutId !== null) await releaseCut(requests, cutId)
@@ -98,7 +103,8 @@ export async function renewCut(
   { id, ranges }: Cut<unknown>,
   signal: AbortSignal | undefined,
 ): Promise<CutRange[]> {
-  const keyOf = ({ topicId, partition }: Pick<CutRange, 'topicId' | 'partition'>): string => `${topicId} ${partition}`
+  const keyOf = ({ topicId, partition }: Pick<CutRange, 'topicId' | 'partition'>): string =>
+    `${topicId} ${partition}`
   const { pinned } = await step(requests, { step: CutStep.RENEW, cutId: id }, signal)
   const confirmed = new Set(pinned.map(keyOf))
   return ranges.filter((range) => range.isPinned && !confirmed.has(keyOf(range)))
@@ -124,7 +130,12 @@ async function step(
   signal: AbortSignal | undefined,
 ): Promise<ResponseOf<'TakeCut'>> {
   const request = { step: kind, cutId, metadataOffset, topics }
-  const response = await requests.change('TakeCut', ATTEMPTED, { signal, timeoutMs: STEP_TIMEOUT_MS }, () => request)
+  const response = await requests.change(
+    'TakeCut',
+    ATTEMPTED,
+    { signal, timeoutMs: STEP_TIMEOUT_MS },
+    () => request,
+  )
   if (response.errorCode !== 0) throw brokerError(ATTEMPTED, response.errorCode, response.errorMessage)
   return response
 }
@@ -137,7 +148,9 @@ async function withinHold<T>(
 ): Promise<T | null> {
   const { clock } = requests.cluster.ports
   const timeout = new AbortController()
-  const reading = read({ signal: AbortSignal.any(signal === undefined ? [timeout.signal] : [signal, timeout.signal]) })
+  const reading = read({
+    signal: AbortSignal.any(signal === undefined ? [timeout.signal] : [signal, timeout.signal]),
+  })
   let cancel = (): void => undefined
   const expiry = new Promise<null>((resolve) => (cancel = clock.after(HELD_READ_MS, () => resolve(null))))
   try {

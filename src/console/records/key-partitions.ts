@@ -48,13 +48,11 @@ export async function findKeyPartitions(
   const oldest = filled
     .slice(0, SAMPLED_PARTITIONS_MAX)
     .map(({ partition, startOffset }) => ({ topic, partition, from: startOffset }))
-  const newest = filled
-    .slice(-SAMPLED_PARTITIONS_MAX)
-    .map(({ partition, startOffset, endOffset }) => ({
-      topic,
-      partition,
-      from: Math.max(startOffset, endOffset - SAMPLED_RECORDS_MAX),
-    }))
+  const newest = filled.slice(-SAMPLED_PARTITIONS_MAX).map(({ partition, startOffset, endOffset }) => ({
+    topic,
+    partition,
+    from: Math.max(startOffset, endOffset - SAMPLED_RECORDS_MAX),
+  }))
   let fitting = Object.entries(PARTITIONERS)
   const distinct = new Set<string>()
   const sample = (positions: readonly Assignment[]): Promise<void> =>

@@ -44,10 +44,16 @@ export function targetBrokers(image: ClusterImage, goal: BalanceGoal): BrokerIma
   if (targets.length === 0) throw refusal('INVALID_REPLICATION_FACTOR', 'no broker would be left')
   const factorMax = Math.min(targets.length, REPLICAS_PER_PARTITION_MAX)
   if (factor < 0 || factor > factorMax)
-    throw refusal('INVALID_REPLICATION_FACTOR', `the replication factor is ${factor}, and must be from 1 to ${factorMax} with these brokers`)
+    throw refusal(
+      'INVALID_REPLICATION_FACTOR',
+      `the replication factor is ${factor}, and must be from 1 to ${factorMax} with these brokers`,
+    )
   const down = targets.find(({ id }) => !isAvailable(image, id))
   if (down !== undefined)
-    throw refusal('BROKER_NOT_AVAILABLE', `broker ${down.id} is down. Start it, or exclude it to move its replicas away`)
+    throw refusal(
+      'BROKER_NOT_AVAILABLE',
+      `broker ${down.id} is down. Start it, or exclude it to move its replicas away`,
+    )
   return targets
 }
 
@@ -66,7 +72,10 @@ export function planCluster(
   const targets = targetBrokers(image, goal)
   const silent = targets.find(({ id }) => !usage.has(id))
   if (silent !== undefined)
-    throw refusal('BROKER_NOT_AVAILABLE', `broker ${silent.id} does not report its disk usage to the controller`)
+    throw refusal(
+      'BROKER_NOT_AVAILABLE',
+      `broker ${silent.id} does not report its disk usage to the controller`,
+    )
   const topics = [...image.topicsByName.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
   const partitions = topics.flatMap(({ name: topic, id: topicId, partitions: all }) =>
     all.map((state, partitionId) => {
@@ -75,23 +84,49 @@ export function planCluster(
       const wanted = Math.max(replicas.length, goal.minReplicationFactor)
       const replicationFactor = isInternalTopic(topic) ? Math.min(wanted, targets.length) : wanted
       if (replicationFactor > targets.length)
-        throw refusal('INVALID_REPLICATION_FACTOR', `${topic}-${partitionId} has ${wanted} replicas, and ${targets.length} of the brokers would be left. Lower its replication factor first`)
-      return { topic, topicId, partitionId, state, replicas, replicationFactor, sizeBytes: Math.max(...state.replicas.map(sizeOn)) }
+        throw refusal(
+          'INVALID_REPLICATION_FACTOR',
+          `${topic}-${partitionId} has ${wanted} replicas, and ${targets.length} of the brokers would be left. Lower its replication factor first`,
+        )
+      return {
+        topic,
+        topicId,
+        partitionId,
+        state,
+        replicas,
+        replicationFactor,
+        sizeBytes: Math.max(...state.replicas.map(sizeOn)),
+      }
     }),
   )
   const roomBytes = (id: number): number => usage.get(id)!.roomBytes
-  const brokers = targets.map((broker) => ({ id: broker.id, rack: broker.rack, host: machineOf(broker), roomBytes: roomBytes(broker.id) }))
+  const brokers = targets.map((broker) => ({
+    id: broker.id,
+    rack: broker.rack,
+    host: machineOf(broker),
+    roomBytes: roomBytes(broker.id),
+  }))
   const planned = planReplicas(brokers, partitions, depth)
   const rows = new Map([...image.brokers.values()].map((broker) => [broker.id, emptyRow(broker, targets)]))
   const moves: Move[] = []
-  for (const [index, { topic, topicId, partitionId, state, replicas: from, sizeBytes }] of partitions.entries()) {
+  for (const [
+    index,
+    { topic, topicId, partitionId, state, replicas: from, sizeBytes },
+  ] of partitions.entries()) {
     const to = planned[index]!
     for (const id of from) addLoad(rows.get(id)?.before, id === state.leader, sizeBytes)
     for (const id of to) addLoad(rows.get(id)?.after, id === to[0], sizeBytes)
     const isElectionDue = state.leader !== to[0] && mayElect(image, state, to[0]!) && !isMoving(state)
     if (isSameList(from, to) && !isElectionDue) continue
-    if (!goal.allowSharedRacks && !isInternalTopic(topic)) checkRacks(image, `${topic}-${partitionId}`, from, to)
-    moves.push({ topicId, partitionId, from, to, sizeBytes: targetsOf({ from, to }).length === 0 ? 0 : sizeBytes })
+    if (!goal.allowSharedRacks && !isInternalTopic(topic))
+      checkRacks(image, `${topic}-${partitionId}`, from, to)
+    moves.push({
+      topicId,
+      partitionId,
+      from,
+      to,
+      sizeBytes: targetsOf({ from, to }).length === 0 ? 0 : sizeBytes,
+    })
   }
   const full = findFullTarget(moves, roomBytes)
   if (full !== null) throw refusal('KAFKA_STORAGE_ERROR', `${full}. Free space there, or exclude the broker`)
@@ -112,8 +147,10 @@ function mayElect(image: ClusterImage, { isr }: PartitionImage, id: number): boo
 
 /** A partition must not lose a rack, nor gain a replica in a named rack that has one. */
 function checkRacks(image: ClusterImage, name: string, from: readonly number[], to: readonly number[]): void {
-  const brokersOf = (ids: readonly number[]): BrokerImage[] => ids.flatMap((id) => image.brokers.get(id) ?? [])
-  const countRacks = (ids: readonly number[]): number => new Set(brokersOf(ids).map((broker) => broker.rack ?? machineOf(broker))).size
+  const brokersOf = (ids: readonly number[]): BrokerImage[] =>
+    ids.flatMap((id) => image.brokers.get(id) ?? [])
+  const countRacks = (ids: readonly number[]): number =>
+    new Set(brokersOf(ids).map((broker) => broker.rack ?? machineOf(broker))).size
   const hasRacks = brokersOf(to).some(({ rack }) => rack !== null)
   const needed = hasRacks && to.length > from.length ? to.length : countRacks(from)
   if (countRacks(to) >= needed) return
@@ -125,7 +162,13 @@ function checkRacks(image: ClusterImage, name: string, from: readonly number[], 
 
 function emptyRow(broker: BrokerImage, targets: readonly BrokerImage[]): BrokerRow {
   const none = (): BrokerRow['before'] => ({ replicas: 0, leaders: 0, bytes: 0 })
-  return { brokerId: broker.id, rack: broker.rack, isExcluded: !targets.includes(broker), before: none(), after: none() }
+  return {
+    brokerId: broker.id,
+    rack: broker.rack,
+    isExcluded: !targets.includes(broker),
+    before: none(),
+    after: none(),
+  }
 }
 
 function addLoad(load: BrokerRow['before'] | undefined, isLeader: boolean, sizeBytes: number): void {

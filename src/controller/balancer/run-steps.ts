@@ -8,7 +8,12 @@
  */
 import { ALL_BROKERS, BROKER_RESOURCE } from '../../metadata/cluster-image.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
-import { balancerConfigOf, balancerConfigShape, excludedConfig, isExcluded } from '../../metadata/config-runtime.ts'
+import {
+  balancerConfigOf,
+  balancerConfigShape,
+  excludedConfig,
+  isExcluded,
+} from '../../metadata/config-runtime.ts'
 import { PARTITIONS_PER_MOVE_MAX } from '../../metadata/limits.ts'
 import type { BalanceRun } from '../../metadata/management-records.ts'
 import type { MetadataRecordInput } from '../../metadata/records.ts'
@@ -54,7 +59,10 @@ export function beginRun(
     allowSharedRacks: goal.allowSharedRacks,
     throttleBytesPerSecond: throttleBytesPerSecond || (before?.throttleBytesPerSecond ?? 0),
   }
-  return [...excluded.map((id) => brokerConfig(String(id), excludedConfig.name, 'true')), runRecord(run, planned)]
+  return [
+    ...excluded.map((id) => brokerConfig(String(id), excludedConfig.name, 'true')),
+    runRecord(run, planned),
+  ]
 }
 
 /** Completes the moves that have ended and starts the next. @returns The records, and the moves that still wait. */
@@ -75,7 +83,10 @@ export function advanceRun(
       done.push(move)
     } else if (!targetsOf(move).some((id) => isExcluded(image, id)) || !changes.revert(move)) moves.push(move)
   }
-  const slots = new MoveSlots(image, balancerConfigOf(image, context.settings.staticEntries).movesPerBrokerMax)
+  const slots = new MoveSlots(
+    image,
+    balancerConfigOf(image, context.settings.staticEntries).movesPerBrokerMax,
+  )
   for (const move of moves) slots.take(move)
   const waiting = planned.filter((move) => {
     if (changes.records.length + moves.length >= PARTITIONS_PER_MOVE_MAX || !slots.hasRoom(move)) return true
@@ -88,7 +99,12 @@ export function advanceRun(
     moves.push(move)
     return false
   })
-  const next = { ...run, moves, doneCount: run.doneCount + done.length, doneBytes: run.doneBytes + bytesOf(done) }
+  const next = {
+    ...run,
+    moves,
+    doneCount: run.doneCount + done.length,
+    doneBytes: run.doneBytes + bytesOf(done),
+  }
   const isSame = moves.length === run.moves.length && moves.every((move, index) => move === run.moves[index])
   return { records: isSame ? [] : [...changes.records, runRecord(next, waiting)], waiting }
 }
@@ -137,7 +153,12 @@ function isReady(image: ClusterImage, partition: PartitionImage, { from, to }: M
 
 function runRecord(run: BalanceRun, waiting: readonly Move[]): MetadataRecordInput {
   const totalCount = run.doneCount + run.moves.length + waiting.length
-  return { kind: 'balanceRun', ...run, totalCount, totalBytes: run.doneBytes + bytesOf(run.moves) + bytesOf(waiting) }
+  return {
+    kind: 'balanceRun',
+    ...run,
+    totalCount,
+    totalBytes: run.doneBytes + bytesOf(run.moves) + bytesOf(waiting),
+  }
 }
 
 function brokerConfig(resourceName: string, name: string, value: string | null): MetadataRecordInput {
@@ -175,7 +196,8 @@ class Changes {
   /** @returns False if the move must go on, because the original replicas alone would be too few in sync. */
   revert(move: Move): boolean {
     const partition = partitionOf(this.#image, move)
-    if (partition === undefined || !isMoving(partition) || !isSameList(finalReplicas(partition), move.to)) return true
+    if (partition === undefined || !isMoving(partition) || !isSameList(finalReplicas(partition), move.to))
+      return true
     const { minInsyncReplicas } = this.#rulesOf(this.#image.topicsById.get(move.topicId)!)
     const keptCount = partition.isr.filter((id) => move.from.includes(id)).length
     if (keptCount < Math.min(minInsyncReplicas, move.from.length, partition.isr.length)) return false

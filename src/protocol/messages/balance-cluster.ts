@@ -38,10 +38,22 @@ export const BalanceClusterResponse = message(
     doneBytes: int64(),
     replicaMoveCount: int32(),
     moves: array(
-      struct({ topic: string(), partition: int32(), from: array(int32()), to: array(int32()), sizeBytes: int64() }),
+      struct({
+        topic: string(),
+        partition: int32(),
+        from: array(int32()),
+        to: array(int32()),
+        sizeBytes: int64(),
+      }),
     ),
     brokers: array(
-      struct({ brokerId: int32(), rack: string({ nullable: '0+' }), isExcluded: bool(), before: load, after: load }),
+      struct({
+        brokerId: int32(),
+        rack: string({ nullable: '0+' }),
+        isExcluded: bool(),
+        before: load,
+        after: load,
+      }),
     ),
   },
 )

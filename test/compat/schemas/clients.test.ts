@@ -147,15 +147,13 @@ describe.skipIf(!isInstalled)('registry clients', () => {
     const schema =
       proto3(`package shop; import "google/protobuf/timestamp.proto"; import "tag.proto"; option java_package = "shop";
       message First {} message Order { int32 id = 1; optional string writer = 2; google.protobuf.Timestamp at = 3; map<string, Tag> tags = 4; oneof o { bool a = 5; } }`)
-    const serde = await client
-      .schemas()
-      .serde({
-        subject: 'rich-value',
-        type: 'PROTOBUF',
-        schema,
-        message: 'Order',
-        references: [{ name: 'tag.proto', subject: 'tag', version: 1 }],
-      })
+    const serde = await client.schemas().serde({
+      subject: 'rich-value',
+      type: 'PROTOBUF',
+      schema,
+      message: 'Order',
+      references: [{ name: 'tag.proto', subject: 'tag', version: 1 }],
+    })
     const value = serde.serialize({
       id: 7,
       writer: 'millrace',

@@ -60,7 +60,11 @@ export const restoreBatchesApi: ApiDeclaration<'RestoreBatches'> = {
   },
 }
 
-async function restoreBatches(services: BrokerServices, request: Request, context: RequestContext): Promise<Outcome> {
+async function restoreBatches(
+  services: BrokerServices,
+  request: Request,
+  context: RequestContext,
+): Promise<Outcome> {
   const { topic, startOffset, endOffset, logStartOffset } = request
   const deadlineMs = services.clock.monotonicMs() + timeoutOf(request)
   const rejection = findRejection(services, request)
@@ -74,10 +78,13 @@ async function restoreBatches(services: BrokerServices, request: Request, contex
   const invalid = await validate(services, topic, batches)
   if (invalid !== null) return invalid
   const isContinuation =
-    logEndOffset >= startOffset && logEndOffset <= endOffset && (await holdsPrefix(partition, batches, logEndOffset))
+    logEndOffset >= startOffset &&
+    logEndOffset <= endOffset &&
+    (await holdsPrefix(partition, batches, logEndOffset))
 
   // From here to the last append there is no await.
-  if (!partition.isLeader || partition.leaderEpoch !== leaderEpoch || log.logEndOffset !== logEndOffset) return CHANGED
+  if (!partition.isLeader || partition.leaderEpoch !== leaderEpoch || log.logEndOffset !== logEndOffset)
+    return CHANGED
   if (!isContinuation) {
     const cause = `the log ends at offset ${logEndOffset} and does not continue the restore from offset ${startOffset}`
     return outcomeOf('OFFSET_OUT_OF_RANGE', cause)
@@ -107,7 +114,11 @@ function findRejection({ image }: BrokerServices, request: Request): Outcome | n
   if (!isVersionFinalized(image(), VersionLevel.TIERED_STORAGE))
     return outcomeOf('UNSUPPORTED_VERSION', upgradeRequired(image(), VersionLevel.TIERED_STORAGE))
   if (isInternalTopic(topic)) return outcomeOf('INVALID_TOPIC_EXCEPTION', 'it is an internal topic')
-  if (startOffset >= 0 && Math.max(startOffset, logStartOffset) <= endOffset && endOffset <= RESTORED_OFFSET_MAX)
+  if (
+    startOffset >= 0 &&
+    Math.max(startOffset, logStartOffset) <= endOffset &&
+    endOffset <= RESTORED_OFFSET_MAX
+  )
     return null
   return outcomeOf('INVALID_REQUEST', `expected ascending offsets from 0 to ${RESTORED_OFFSET_MAX}`)
 }
@@ -123,14 +134,23 @@ async function validate(
     const header = readBatchHeader(batch)
     if (header.recordCount === 0) continue
     if (batch.length > maxMessageBytes)
-      return outcomeOf('MESSAGE_TOO_LARGE', `a batch has ${batch.length} bytes, and max.message.bytes is ${maxMessageBytes}`)
+      return outcomeOf(
+        'MESSAGE_TOO_LARGE',
+        `a batch has ${batch.length} bytes, and max.message.bytes is ${maxMessageBytes}`,
+      )
     const usesAppendTime = isLogAppendTime(header.attributes)
     const requiresKeys = cleanupPolicy.includes('compact')
     const result = await validation.validate({
       batch,
       // The flag is an error only in a batch from a producer.
       header: { ...header, attributes: header.attributes & ~LOG_APPEND_TIME },
-      rules: { usesAppendTime, timestampMsMin: -Infinity, timestampMsMax: Infinity, requiresKeys, allowsGaps: true },
+      rules: {
+        usesAppendTime,
+        timestampMsMin: -Infinity,
+        timestampMsMax: Infinity,
+        requiresKeys,
+        allowsGaps: true,
+      },
       recompression: null,
     })
     if (result.kind === 'invalid') return outcomeOf(result.error, result.message)
@@ -140,10 +160,14 @@ async function validate(
 }
 
 /** Whether the log, from the first of the batches to `endOffset`, consists of them. */
-async function holdsPrefix({ log }: Partition, batches: readonly Uint8Array[], endOffset: number): Promise<boolean> {
+async function holdsPrefix(
+  { log }: Partition,
+  batches: readonly Uint8Array[],
+  endOffset: number,
+): Promise<boolean> {
   let index = batches.findIndex((batch) => lastOffsetAt(batch, 0) >= log.logStartOffset)
   if (index < 0) return true
-  for (let offset = Math.max(baseOffsetAt(batches[index]!, 0), log.logStartOffset); offset < endOffset; ) {
+  for (let offset = Math.max(baseOffsetAt(batches[index]!, 0), log.logStartOffset); offset < endOffset;) {
     const slice = await log.read(offset, endOffset, READ_BYTES, true)
     if (slice.bytes === 0) return false
     for (const stored of slice.chunks.flatMap((chunk) => [...splitBatches(chunk)])) {

@@ -12,7 +12,14 @@ import { anyBroker } from '../api-declaration.ts'
 type Request = RequestOf<'TakeCut'>
 type Response = ResponseInputOf<'TakeCut'>
 
-const EMPTY: Response = { ...SUCCESS, cutId: ZERO_UUID, metadataOffset: -1, timestampMs: -1, partitions: [], pinned: [] }
+const EMPTY: Response = {
+  ...SUCCESS,
+  cutId: ZERO_UUID,
+  metadataOffset: -1,
+  timestampMs: -1,
+  partitions: [],
+  pinned: [],
+}
 
 export const takeCutApi = anyBroker<'TakeCut'>(({ access }, request, next) => {
   const denied = request.topics.find((topic) => !access.check('READ', 'TOPIC', topic))
@@ -20,10 +27,17 @@ export const takeCutApi = anyBroker<'TakeCut'>(({ access }, request, next) => {
   return { ...EMPTY, ...outcomeOf('TOPIC_AUTHORIZATION_FAILED', `this user lacks READ on ${nameOf(denied)}`) }
 }, handleTakeCut)
 
-async function handleTakeCut(services: BrokerServices, request: Request, context: RequestContext): Promise<Response> {
+async function handleTakeCut(
+  services: BrokerServices,
+  request: Request,
+  context: RequestContext,
+): Promise<Response> {
   const image = services.image()
   if (!isVersionFinalized(image, VersionLevel.TIERED_STORAGE))
-    return { ...EMPTY, ...outcomeOf('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.TIERED_STORAGE)) }
+    return {
+      ...EMPTY,
+      ...outcomeOf('UNSUPPORTED_VERSION', upgradeRequired(image, VersionLevel.TIERED_STORAGE)),
+    }
   // This also bounds what a hold keeps in memory.
   const missing = request.topics.find((topic) => !image.topicsByName.has(topic))
   if (missing !== undefined)
@@ -36,7 +50,11 @@ async function handleTakeCut(services: BrokerServices, request: Request, context
   }
 }
 
-async function runStep({ cuts }: BrokerServices, request: Request, owner: string): Promise<Partial<Response>> {
+async function runStep(
+  { cuts }: BrokerServices,
+  request: Request,
+  owner: string,
+): Promise<Partial<Response>> {
   const { cutId, metadataOffset, step } = request
   const topics = [...new Set(request.topics)]
   switch (step) {
@@ -46,7 +64,11 @@ async function runStep({ cuts }: BrokerServices, request: Request, owner: string
     }
     case CutStep.FINISH: {
       const options = { isRequired: () => true, uploads: false, owner }
-      const { image, timestampMs, partitions } = await cuts.finish({ id: cutId, metadataOffset }, () => [topics], options)
+      const { image, timestampMs, partitions } = await cuts.finish(
+        { id: cutId, metadataOffset },
+        () => [topics],
+        options,
+      )
       const named = partitions.map((one) => ({ ...one, topic: image.topicsById.get(one.topicId)!.name }))
       return { cutId, timestampMs, partitions: named }
     }

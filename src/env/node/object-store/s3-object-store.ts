@@ -147,7 +147,8 @@ export class S3ObjectStore implements ObjectStore {
   /** Loading the SDK takes a quarter of a second, which no process without a bucket should pay. */
   async #load(action: string): Promise<S3Requests> {
     const { S3Requests } = await import('./s3-requests.ts').catch((error: unknown) => {
-      const reason = 'the package @aws-sdk/client-s3 cannot be loaded. Install it, and exclude it from bundles'
+      const reason =
+        'the package @aws-sdk/client-s3 cannot be loaded. Install it, and exclude it from bundles'
       throw storeError('STORE_UNAVAILABLE', action, reason, error)
     })
     return (this.#requests ??= new S3Requests(this.#options, this.#calls.timeoutMs))

@@ -22,7 +22,13 @@ import { S3Session } from './s3-session.ts'
 import { allocate, SLICE_BYTES, slices } from './slices.ts'
 
 /** With which stores that lack DeleteObjects answer it. */
-const UNSUPPORTED = ['NotImplemented', 'MethodNotAllowed', 'InvalidArgument', 'InvalidRequest', 'MalformedXML']
+const UNSUPPORTED = [
+  'NotImplemented',
+  'MethodNotAllowed',
+  'InvalidArgument',
+  'InvalidRequest',
+  'MalformedXML',
+]
 
 export interface S3Attempt {
   readonly client: S3Client
