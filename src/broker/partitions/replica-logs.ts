@@ -54,11 +54,19 @@ export class ReplicaLogs {
     }
   }
 
-  /** Removes the log of a replica that a committed record has reassigned. */
+  /** Removes the log of a replica that a committed record has reassigned. No failure makes that partition offline. */
   async removeMoved(topic: TopicImage, index: number, served: LogFaults): Promise<void> {
     const { logs } = this.#options
+    served.faults.delete(index)
     if (logs.get(topic.name, index)?.topicId !== topic.id) return
-    await this.contained(topic.name, index, served, () => logs.remove(topic.name, index))
+    await logs.remove(topic.name, index).catch((error: unknown) => {
+      this.#logger.error('Cannot remove the log of a reassigned replica; the next startup sets it aside', {
+        event: 'partition.removal_failed',
+        topic: topic.name,
+        partition: index,
+        error: error as Error,
+      })
+    })
   }
 
   /** After an unclean election, replaces a quarantined log with its valid prefix, or else with an empty log. The rest is set aside. */

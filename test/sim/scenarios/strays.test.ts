@@ -68,3 +68,23 @@ it('R2: a replica that comes back while strays are set aside has a log of its ow
   expect(typeof found === 'string' ? found : found.log.logEndOffset).toBe(1)
   await cluster.run(client.close())
 })
+
+it('stays ready when the log of a replica that was moved away cannot be removed', async () => {
+  const cluster = await SimCluster.start({ seed: 'a failed removal' })
+  const client = cluster.client('operator')
+  const host = cluster.host(3)
+  await cluster.createTopic('moved', { assignments: [[1, 3]] })
+  await cluster.pass(200)
+  host.node.disk.fail({ kind: 'stat', path: (path) => path === `${DIRECTORY}/moved-0` })
+  await cluster.run(
+    client.admin().alterPartitionReassignments([{ topic: 'moved', partition: 0, replicas: [1, 2] }]),
+  )
+  await cluster.run(() => !host.node.disk.isFailing)
+  await cluster.pass(200)
+  expect([...host.broker!.view.partitions.offline()]).toEqual([])
+
+  await cluster.restart(host, 'close')
+  await cluster.pass(1000)
+  expect(host.node.disk.find(`${DIRECTORY}/moved-0`)).toBeNull()
+  await cluster.run(client.close())
+})
