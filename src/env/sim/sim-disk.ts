@@ -124,8 +124,6 @@ export class SimDisk {
   openFilesMax = Infinity
   /** Operations that change the disk, called so far: the crash points of a run are 1 to this. */
   operationCount = 0
-  /** The paths on which an injected read error has occurred. */
-  readonly unreadablePaths = new Set<string>()
   /**
    * Called before each operation that changes the disk, with its number from 1. If it crashes the node, the
    * operation does not happen.
@@ -280,7 +278,6 @@ export class SimDisk {
         // A failed write may have written a part; a failed sync has an effect too.
         if (kind === 'append') effect(this.#random.between(0, 1), call)
         if (kind === 'sync') effect(-1, call)
-        if (LOOKS.has(kind)) this.unreadablePaths.add(path)
         const code = LOOKS.has(kind) ? 'FILE_UNREADABLE' : 'FILE_IO'
         throw new FileError(code, `Cannot perform ${kind} on ${path}: the device failed`, path)
       }

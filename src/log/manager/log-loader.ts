@@ -27,6 +27,8 @@ import { writeIncompleteMarker } from '../state/incomplete-marker.ts'
 /** Backoff for a log that could not be read. It grows long, because each attempt delays metadata changes on this broker. */
 const RETRY_MS = 4000
 const RETRY_MS_MAX = 600_000
+const JOURNAL_READ_ATTEMPTS = 3
+const JOURNAL_RETRY_MS = 500
 
 /** The parts of `LogManager` that loading uses. */
 export interface LoaderHost {
@@ -122,7 +124,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
     }
   }
   await host.setAside.adopt(files, path, names)
-  const journal = await readJournal(files, path, names)
+  const journal = await readJournalWithRetries(ports, path, names)
   for (const damage of journal.damage)
     logger.error(
       'Cannot read all of a journal file; keeping it, and treating the logs that it may cover as incomplete',
@@ -183,4 +185,18 @@ async function emptyJournal(
       })
   }
   await removeJournalFiles(ports, setAside, dataDirectory.path, journal, damagedPaths)
+}
+
+/** A read error may be transient, and giving up on the journal cannot be undone. */
+async function readJournalWithRetries(
+  { clock, files }: LogManagerPorts,
+  path: string,
+  names: readonly string[],
+): Promise<JournalContents> {
+  for (let attempt = 1; ; attempt++) {
+    const journal = await readJournal(files, path, names)
+    if (attempt === JOURNAL_READ_ATTEMPTS || journal.damage.every(({ position }) => position !== null))
+      return journal
+    await new Promise<void>((resolve) => clock.after(JOURNAL_RETRY_MS, resolve))
+  }
 }

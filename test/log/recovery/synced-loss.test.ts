@@ -295,6 +295,18 @@ describe('A damaged journal', () => {
     }
   })
 
+  it.each(['open', 'read'] as const)(
+    'ST-10: is read again after two errors of %s, and loses nothing',
+    async (kind) => {
+      const fixture = await crashed(3, PROOF)
+      for (let count = 0; count < 2; count++) fixture.node.disk.fail({ kind, path: isJournal })
+      await reopen(fixture)
+      expect(fixture.node.disk.isFailing).toBe(false)
+      expect(await setAside(fixture)).toEqual([])
+      expect(incompleteOf(fixture)).toEqual([false, false, false])
+    },
+  )
+
   it('D1: makes a log incomplete that opens only later', async () => {
     const fixture = await crashed(8, PROOF)
     fixture.node.disk.flipBit(journalOf(fixture), 700, 0)

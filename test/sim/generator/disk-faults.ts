@@ -4,8 +4,12 @@
  */
 import type { DiskOperationKind } from '../../../src/env/sim/sim-disk.ts'
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
+import { JOURNAL_SUFFIX } from '../../../src/log/fs/file-names.ts'
 import { DIRECTORY } from '../support/sim-cluster.ts'
+import type { Host } from '../support/sim-cluster.ts'
 import { METADATA_LOG } from './atlas.ts'
+import { WHOLE_MS_MAX } from './damage.ts'
+import type { Scene } from './scene.ts'
 import { anyOf } from './weather.ts'
 import { aLeader, anyHost, VOLUME_BYTES } from './world.ts'
 import type { Fault } from './world.ts'
@@ -51,8 +55,12 @@ function fails(kinds: readonly DiskOperationKind[]): Fault {
     const kind = anyOf(random, kinds)
     const isSticky = random.chance(0.4)
     if (scene.atlas.isNeeded(host) || (kinds.includes('read') && scene.atlas.isSecondDisk(host))) return
+    const isInPlace = anyOf(random, PLACES)
+    const losesJournal = isSticky && (kind === 'read' || kind === 'open')
     const heal = host.node.disk.fail({
-      ...{ kind, isSticky, path: anyOf(random, PLACES) },
+      ...{ kind, isSticky },
+      path: (path) =>
+        isInPlace(path) && (!losesJournal || !path.endsWith(JOURNAL_SUFFIX) || claimsDamage(scene, host)),
       after: anyOf(random, [0, 0, 1 + random.below(20)]),
     })
     // What a failed sync leaves in the cache looks as if it were on the disk: it is emptied before the next start.
@@ -61,4 +69,22 @@ function fails(kinds: readonly DiskOperationKind[]): Fault {
     cluster.simulation.schedule(random.between(100, isSticky ? 3000 : 10_000), 'disk is well', heal)
     scene.atEnd(heal)
   }
+}
+
+/** A journal that stays unreadable is given up, which is damage like any other. @returns Whether the atlas allows it now. */
+function claimsDamage(scene: Scene, host: Host): boolean {
+  const { atlas, cluster } = scene
+  const name = 'unreadable journal'
+  if (cluster.damaged === host) return true
+  if (!atlas.isPromised(host) || !atlas.claim(name)) return false
+  atlas.damages(host, true)
+  scene.mark(`${name}: made`)
+  scene.work(name, async () => {
+    try {
+      await scene.until(() => atlas.isWhole(host), WHOLE_MS_MAX)
+    } finally {
+      atlas.giveBack()
+    }
+  })
+  return true
 }

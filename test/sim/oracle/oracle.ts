@@ -10,7 +10,6 @@
  *
  * It reads only, draws nothing, and is the only one that knows what is true (truth.ts).
  */
-import { INCOMPLETE_MARKER, JOURNAL_SUFFIX } from '../../../src/log/fs/file-names.ts'
 import { configsOf, TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.ts'
 import type { Partition } from '../../../src/replication/partition.ts'
 import { isNothingLeft, leavingsOf } from '../../../src/sim/leavings.ts'
@@ -31,7 +30,7 @@ import { ReplicaRules } from './replicas.ts'
 import type { Life } from './replicas.ts'
 import { checkNobodyWaits, checkNothingLeft, checkStill, STILL_MS } from './rest.ts'
 import type { Stillness } from './rest.ts'
-import { checkCheckpoints, checkTailCache, inodeAt, inodeOf, LeftoverRule, partsOf } from './storage.ts'
+import { checkCheckpoints, checkTailCache, inodeOf, LeftoverRule, partsOf } from './storage.ts'
 import { TransactionRules } from './transactions.ts'
 import { Truths } from './truth.ts'
 import type { PartitionTruth } from './truth.ts'
@@ -353,18 +352,7 @@ export class Oracle {
 
   /** A damaged disk is presumed to have stored what its broker acknowledged. R1 checks that the others make up for it. */
   #hasStored(id: number, name: string, offset: number): boolean {
-    return (
-      this.#cluster.damaged?.id === id || this.#survives(id, name, offset) || this.#hasLostJournal(id, name)
-    )
-  }
-
-  /** Whether a read error has cost a broker its journal, and it has durably marked the log as incomplete. */
-  #hasLostJournal(id: number, name: string): boolean {
-    const { node } = this.#cluster.host(id)
-    return (
-      [...node.disk.unreadablePaths].some((path) => path.endsWith(JOURNAL_SUFFIX)) &&
-      inodeAt(node, `${DIRECTORY}/${name}/${INCOMPLETE_MARKER}`, 'durable')?.kind === 'file'
-    )
+    return this.#cluster.damaged?.id === id || this.#survives(id, name, offset)
   }
 
   /** Whether a broker's log would reach an offset after a power cut, by its segments or by a replay of the journal. */
