@@ -238,3 +238,37 @@ it('the previous release rejects a directory whose journal needs replay, and thi
   await broker.stop()
   expect(journals()).toEqual([])
 })
+
+it('keeps a user topic that has the name of a level 3 topic, and finalizes once it is deleted', async () => {
+  const name = '__millrace_keys'
+  const broker = await BrokerProcess.forTest({
+    directory: temporaryDirectory('taken-name'),
+    main: releases[2],
+  })
+  const millrace = (...args) => runCommand([...args, '-b', String(broker.bootstrap)])
+  await using client = new Client({ bootstrap: broker.bootstrap, ...CLIENT })
+  await client.admin().createTopics([{ name, partitions: 1 }])
+  const producer = client.producer()
+  await producer.send({ topic: name, value: 'before' })
+  await broker.stop()
+  await broker.restart(MAIN)
+
+  expect(await producer.send({ topic: name, value: 'after' })).toMatchObject({ offset: 1 })
+  expect(await millrace('cluster', 'upgrade', '--yes')).toMatchObject({
+    code: 1,
+    err: expect.stringContaining(name),
+  })
+  const backup = join(temporaryDirectory('taken-name'), 'backup')
+  expect(await millrace('backup', backup)).toMatchObject({ code: 0 })
+  expect(await millrace('restore', backup, '--prefix', 'copy')).toMatchObject({ code: 0 })
+  await client.admin().deleteTopics([name])
+  expect(await millrace('cluster', 'upgrade', '--yes')).toMatchObject({ code: 0 })
+  const values = []
+  for await (const { value } of client.consumer({
+    topics: [`copy${name}`],
+    from: 'beginning',
+    untilEnd: true,
+  }))
+    values.push(Buffer.from(value).toString())
+  expect(values).toEqual(['before', 'after'])
+})
