@@ -118,7 +118,6 @@ export const TOPIC_ACTS: Readonly<Record<string, Fault>> = {
     const durability = anyOf(world.random, ['disk', 'os'])
     const configs = { 'unclean.leader.election.enable': 'true', 'min.insync.replicas': '1', durability }
     live(world, 'risky', configs, async (lot) => {
-      lot.watch()
       for (let round = 0; round < 15 && !world.scene.isOver; round++) {
         await lot.send(4)
         await world.scene.sleep(world.random.between(50, 1000))
@@ -137,6 +136,8 @@ function live(
   if (scene.isOver || (LOTS.get(scene) ?? 0) >= LOTS_MAX) return
   LOTS.set(scene, (LOTS.get(scene) ?? 0) + 1)
   const lot = new Lot(scene, `${kind}-${scene.nextNumber()}`, configs)
+  // Before the creation, whose response can arrive after an election.
+  if (configs['unclean.leader.election.enable'] === 'true') lot.watch()
   scene.work(
     lot.name,
     async () => {
