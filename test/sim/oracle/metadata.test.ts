@@ -151,5 +151,8 @@ describe('MetadataRules', () => {
     expect(seeing(before, imageAt(11, { partition: stranger }))).toThrow(/^R15: /)
     const unclean = { ...stranger, isRecovering: true }
     expect(seeing(before, imageAt(11, { partition: unclean }))).toThrow(/^R15: unclean/)
+    const adding = imageAt(10, { partition: { eligibleLeaderReplicas: [], addingReplicas: [3] } })
+    expect(seeing(adding, imageAt(11, { partition: stranger }))).not.toThrow()
+    expect(seeing(adding, imageAt(11, { partition: unclean }))).toThrow(/^R15: unclean/)
   })
 })

@@ -180,23 +180,13 @@ export class MetadataRules {
     const { name, topic } = truth
     const { leader, isRecovering } = after
     if (leader === null || old.isr.includes(leader) || old.eligibleLeaderReplicas.includes(leader)) return
-    // The change that lets the last replicas of a move join completes it, and with it the old leader may go.
-    if (old.leader !== null && old.addingReplicas.includes(leader)) return
-    if (
-      old.leader !== null &&
-      old.removingReplicas.includes(old.leader) &&
-      !after.replicas.includes(old.leader)
-    )
-      return
-    // A leader that is about to stop takes others in to get rid of its leadership: the change that it asks for elects one.
-    const asker = old.leader === null ? undefined : image.brokers.get(old.leader)
-    if (asker?.isInControlledShutdown === true && after.isr.includes(asker.id) && after.isr.includes(leader))
-      return
-    if (!isRecovering)
+    if (!isRecovering) {
+      if (joinsAndLeads(image, old, after, leader)) return
       fail(
         'R15',
         `${leader} is elected in ${name} as if it were clean: neither in ${old.isr.join()} nor in ${old.eligibleLeaderReplicas.join() || 'none'}`,
       )
+    }
     if (truth.comparesLogs) {
       // R1 then checks that the winner has everything.
       const isCandidate = old.lastKnownEligibleLeaders.includes(leader)
@@ -277,4 +267,20 @@ export function isPromisedOnDisk(image: ClusterImage, topic: string): boolean {
 function allowsUnclean(image: ClusterImage, topic: string): boolean {
   const settings = configsOf(image, { type: TOPIC_RESOURCE, name: topic })
   return settings.get('unclean.leader.election.enable') === 'true'
+}
+
+/** Whether the previous leader's own change of the ISR can have elected a replica that it added. */
+function joinsAndLeads(
+  image: ClusterImage,
+  old: PartitionImage,
+  after: PartitionImage,
+  leader: number,
+): boolean {
+  if (old.leader === null) return false
+  // The last replicas of a reassignment join and complete it, which can remove the previous leader.
+  if (old.addingReplicas.includes(leader)) return true
+  if (old.removingReplicas.includes(old.leader) && !after.replicas.includes(old.leader)) return true
+  // A leader in controlled shutdown adds replicas to hand over its leadership.
+  const isStopping = image.brokers.get(old.leader)?.isInControlledShutdown === true
+  return isStopping && after.isr.includes(old.leader) && after.isr.includes(leader)
 }
