@@ -91,11 +91,12 @@ export class Atlas {
   }
 
   /**
-   * Whether, outside the promise, a machine is the last that has what another has corrupt.
+   * Whether, outside the promise, a machine is the last that has what another has corrupt, or has the corruption in a log that no
+   * other in-sync replica could replace.
    */
   isNeeded(host: Host): boolean {
     const rotten = this.#rotten
-    if (rotten === null || host === rotten || this.#isPromised) return false
+    if (rotten === null || this.#isPromised) return false
     if (!this.#cluster.hasImage) return true
     for (const { partitions } of this.#cluster.image.topicsByName.values())
       for (const { replicas, isr } of partitions)

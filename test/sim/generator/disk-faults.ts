@@ -60,7 +60,9 @@ function fails(kinds: readonly DiskOperationKind[]): Fault {
     const heal = host.node.disk.fail({
       ...{ kind, isSticky },
       path: (path) =>
-        isInPlace(path) && (!losesJournal || !path.endsWith(JOURNAL_SUFFIX) || claimsDamage(scene, host)),
+        isInPlace(path) &&
+        !scene.atlas.isNeeded(host) &&
+        (!losesJournal || !path.endsWith(JOURNAL_SUFFIX) || claimsDamage(scene, host)),
       after: anyOf(random, [0, 0, 1 + random.below(20)]),
     })
     // What a failed sync leaves in the cache looks as if it were on the disk: it is emptied before the next start.
