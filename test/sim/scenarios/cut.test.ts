@@ -64,7 +64,7 @@ describe('A cut', () => {
     const raw = await cluster.rawClient(cluster.leader(STATE_TOPIC, 0))
     const ending = raw.call('EndTxn', 5, { ...producer.identity, committed: true })
     await cluster.pass(1000)
-    expect(await producer.state()).toBe('Ongoing')
+    expect(await producer.state(), 'T7').toBe('Ongoing')
     await cluster.run(cuts.finish(hold, onlyT, REQUIRED))
     const releasedMs = cluster.simulation.nowMs
     expect(await cluster.run(ending)).toMatchObject({ errorCode: 0 })

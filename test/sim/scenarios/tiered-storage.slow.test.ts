@@ -271,6 +271,8 @@ describe('faults', () => {
       assignments: [[4]],
       configs: { 'min.insync.replicas': '1' },
     })
+    // So that the next upload reaches the end of a local segment.
+    await world.run(() => world.remoteLog('t').endOffset === 40)
     world.bucket.setFaults({ state: 'outage' })
     await world.produce('t', 40, 52)
     const count = segmentsOf(world).length

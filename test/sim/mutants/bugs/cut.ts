@@ -13,7 +13,7 @@ const BUGS: readonly Omit<PlantedBug, 'scenarios'>[] = [
     replace: 'const delay = null',
     what: 'a commit is decided during a hold',
     breaks: ['T7'],
-    catcher: randomRuns,
+    catcher: scenario('delays a commit until its release'),
   },
   {
     id: 'cut-ignores-prepared-commit',
