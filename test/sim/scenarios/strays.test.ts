@@ -88,3 +88,29 @@ it('stays ready when the log of a replica that was moved away cannot be removed'
   expect(host.node.disk.find(`${DIRECTORY}/moved-0`)).toBeNull()
   await cluster.run(client.close())
 })
+
+it('catches up when a replica is moved back after the removal of its log failed', async () => {
+  const cluster = await SimCluster.start({ seed: 'a failed removal, then a return' })
+  const client = cluster.client('operator')
+  const producer = client.producer()
+  const host = cluster.host(3)
+  const move = async (replicas: readonly number[]) => {
+    await cluster.run(
+      client.admin().alterPartitionReassignments([{ topic: 'moved', partition: 0, replicas }]),
+    )
+    await cluster.run(() => cluster.partition('moved').replicas.join() === replicas.join())
+  }
+  await cluster.createTopic('moved', { assignments: [[1, 3]] })
+  await cluster.run(producer.send({ topic: 'moved', value: 'before', partition: 0 }))
+  host.node.disk.fail({ kind: 'stat', path: (path) => path === `${DIRECTORY}/moved-0` })
+  await move([1, 2])
+  await cluster.run(() => !host.node.disk.isFailing)
+  await cluster.run(producer.send({ topic: 'moved', value: 'after', partition: 0 }))
+
+  await move([1, 3])
+
+  expect([...host.broker!.view.partitions.offline()]).toEqual([])
+  const found = host.broker!.view.partitions.lookupReplica('moved', 0)
+  expect(typeof found === 'string' ? found : found.log.logEndOffset).toBe(2)
+  await cluster.run(client.close())
+})
