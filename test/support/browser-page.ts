@@ -6,12 +6,15 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
 import { LineProcess } from './child-process.ts'
 import { temporaryDirectory } from './temp-directory.ts'
 
 const BUNDLE = join(import.meta.dirname, '../../dist/browser')
 const JAVASCRIPT = 'text/javascript; charset=utf-8'
+/** Below the timeout of a slow test, so that a page that hangs is reported with what it had requested. */
+const REPORT_TIMEOUT_MS = 150_000
 
 export interface PageOptions {
   /** The Chromium to run. */
@@ -54,8 +57,10 @@ export async function openPage({
 }: PageOptions): Promise<{ readonly report: Promise<Report> }> {
   let resolveReport: (report: Report) => void
   const reported = new Promise<Report>((resolve) => (resolveReport = resolve))
+  const requested: string[] = []
   const server = createServer((request, response) => {
     const { pathname, search } = new URL(request.url!, 'http://page')
+    requested.push(pathname)
     const answer = (type: string, body: string | Buffer): void => {
       response.writeHead(200, { 'content-type': type, 'content-security-policy': policy }).end(body)
     }
@@ -78,6 +83,11 @@ export async function openPage({
     '--disable-gpu',
     '--disable-dev-shm-usage',
     '--no-first-run',
+    // Startup must not wait for a proxy lookup, a keyring or an update server.
+    '--no-proxy-server',
+    '--password-store=basic',
+    '--disable-background-networking',
+    '--disable-component-update',
     ...(trustedKeyHash === undefined ? [] : [`--ignore-certificate-errors-spki-list=${trustedKeyHash}`]),
     '--host-resolver-rules=MAP *.example 127.0.0.1',
     `--user-data-dir=${temporaryDirectory('chromium')}`,
@@ -88,12 +98,14 @@ export async function openPage({
     server.closeAllConnections()
     await new Promise((resolve) => server.close(resolve))
   })
-  const ended = browser.exited.then(({ code, signal }) => {
+  const fail = (cause: string): never => {
     throw new Error(
-      `Chromium ended with ${code ?? signal} before its page reported:\n${browser.errLines.join('\n')}`,
+      `Cannot get the page's report: ${cause}. Requested: ${requested.join(' ')}\n${browser.errLines.join('\n')}`,
     )
-  })
-  const report = Promise.race([reported, ended])
+  }
+  const ended = browser.exited.then(({ code, signal }) => fail(`Chromium exited with ${code ?? signal}`))
+  const late = sleep(REPORT_TIMEOUT_MS, null, { ref: false }).then(() => fail('it timed out'))
+  const report = Promise.race([reported, ended, late])
   report.catch(() => undefined) // Whoever waits for it is told.
   return { report }
 }
