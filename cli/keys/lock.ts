@@ -58,7 +58,7 @@ export function lockCommand(context: Context): Command {
       try {
         const work = (lock: HeldLock): Promise<number> =>
           runChild(context, words, name, lock, ttlMs * GRACE_SHARE, relay)
-        // The command's exit code is passed on unchanged.
+        // The command's exit code is forwarded unchanged.
         context.exitCode = (await client.lock(name, work, {
           ttlMs,
           waitMs,

@@ -215,7 +215,7 @@ describe('DiskLog', () => {
     expect(disk.look().endOffset).toBe(1)
   })
 
-  it('ends on the platter where a lost sector has zeroed only a base offset', async () => {
+  it('ends the durable log where a lost sector has zeroed only a base offset', async () => {
     const { node } = await aDisk([{ base: 0 }, { base: 1 }, { base: 2 }])
     const name = '/data/t-0/00000000000000000000.log'
     const { simulation, env } = node
@@ -225,7 +225,7 @@ describe('DiskLog', () => {
     expect(new DiskLog(node, '/data/t-0', 'durable').look().endOffset).toBe(2)
   })
 
-  it('tells what is on the platter from what is not', async () => {
+  it('tells durable records from unsynced ones', async () => {
     const { node } = await aDisk([{ base: 0 }])
     expect(new DiskLog(node, '/data/t-0', 'durable').look().endOffset).toBe(0)
   })
