@@ -4,6 +4,7 @@ import { CLIENTS } from '../load/generator.ts'
 import { measureSharedDisk, measureSyncs } from '../limits/disk.ts'
 import { startLoad } from '../load/start-load.ts'
 import { REPLICAS } from '../peers/system.ts'
+import { warmMemory } from '../warm-memory.ts'
 import { NO_CONDITIONS, type Case, type Measurement, type Workload } from '../workload.ts'
 import { failOverConditions, KILLINGS, measureFailOver } from '../workloads/fail-over.ts'
 import { once, suiteOf, type Arena, type CompareOptions } from './arena.ts'
@@ -67,7 +68,10 @@ function diskCase(arena: Arena, plan: Plan, run: () => Promise<Measurement>): Ca
     what: nameOf(arena, plan),
     conditions,
     open: async () => null,
-    run,
+    run: async () => {
+      if (!arena.context.isToy) await warmMemory(arena.context.directory, plan.write!)
+      return run()
+    },
   })
 }
 

@@ -2,6 +2,7 @@
 import type { ClientName, Generator } from '../load/generator.ts'
 import type { TopicSpec } from '../load/topics.ts'
 import { REPLICAS } from '../peers/system.ts'
+import { warmMemory } from '../warm-memory.ts'
 import { NO_CONDITIONS, type Case, type Conditions, type Measurement } from '../workload.ts'
 import type { Arena } from './arena.ts'
 import { BULK, type Entrant } from './entrants.ts'
@@ -85,10 +86,14 @@ export class TopicCases {
     plan: Plan,
   ): Promise<Measurement> {
     const { durationMs } = this.#arena.options
-    const leadInMs = this.#arena.context.isToy ? TOY.leadInMs : LEAD_IN_MS
+    const { isToy, directory } = this.#arena.context
+    const leadInMs = isToy ? TOY.leadInMs : LEAD_IN_MS
     const write = (load: Write): Promise<Measurement> =>
       cluster.write(generator, spec, load, { leadInMs, durationMs })
-    if (plan.reads !== true) return write(plan.write!)
+    if (plan.reads !== true) {
+      if (!isToy) await warmMemory(directory, plan.write!)
+      return write(plan.write!)
+    }
     const read = await cluster.prepareRead(
       generator,
       spec,
