@@ -45,6 +45,12 @@ export const VersionLevel = {
   TIERED_STORAGE: 3,
   /** The balancer's runs, dedicated controllers, and the settings of config-runtime.ts at run time. */
   BALANCER: 3,
+  /** The record of each accepted loss, and followers that keep committed records without one. */
+  ACCEPTED_LOSS: 4,
+  /** The random identity of a quorum's founding. */
+  FOUNDING_IDENTITY: 4,
+  /** Bucket generations, kept and pinned restore points, and points that name the partitions that are behind. */
+  BUCKET_HISTORY: 4,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 
