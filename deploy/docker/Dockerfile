@@ -1,4 +1,4 @@
-# From the repository root: docker build -f deploy/docker/Dockerfile -t millrace:0.2.0 .
+# From the repository root: docker build -f deploy/docker/Dockerfile -t millrace:0.3.0 .
 ARG NODE_IMAGE=node:22-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build

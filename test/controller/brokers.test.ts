@@ -377,7 +377,7 @@ describe('brokers', () => {
     expect(await register([])).toMatchObject({ error: 'UNSUPPORTED_VERSION' })
     expect((await register(range(3, 4))).errorMessage).toMatch(/at level 2, the broker supports 3 to 4/)
     expect((await register(range(1, 3))).error).toBe('NONE')
-    expect(controller.image.brokers.get(1)!.features).toEqual([{ name: 'millrace.version', min: 1, max: 4 }])
+    expect(controller.image.brokers.get(1)!.features).toEqual([{ name: 'millrace.version', min: 1, max: 3 }])
   })
 
   it('a broker that holds replicas cannot be removed', async () => {

@@ -1,5 +1,6 @@
 /** The driver: what is answered when, and what is left after an append that was undone. */
 import { describe, expect, it } from 'vitest'
+import { LATEST_VERSION_LEVEL } from '../../src/metadata/features.ts'
 import { imageHash } from '../support/image-hash.ts'
 import { create, nameOf, settle, startController, topicRequest } from './support.ts'
 
@@ -140,7 +141,7 @@ describe('Controller', () => {
 
   it('raises features only to levels that are known, and never lowers one', async () => {
     const { controller } = await startController()
-    expect(controller.image.features.get('millrace.version')).toBe(3)
+    expect(controller.image.features.get('millrace.version')).toBe(LATEST_VERSION_LEVEL)
     const update = async (feature, maxVersionLevel) => {
       const featureUpdates = [{ feature, maxVersionLevel, upgradeType: 1, allowDowngrade: false }]
       const response = await controller.updateFeatures({
@@ -151,8 +152,8 @@ describe('Controller', () => {
       return response.errorCode
     }
     const INVALID_UPDATE_VERSION = 95
-    expect(await update('millrace.version', 3)).toBe(0)
-    for (const level of [4, 2, 1, 0, -1])
+    expect(await update('millrace.version', LATEST_VERSION_LEVEL)).toBe(0)
+    for (const level of [LATEST_VERSION_LEVEL + 1, 3, 2, 1, 0, -1])
       expect(await update('millrace.version', level)).toBe(INVALID_UPDATE_VERSION)
     expect(await update('__proto__', 1)).toBe(INVALID_UPDATE_VERSION)
   })

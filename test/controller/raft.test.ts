@@ -6,6 +6,7 @@ import { Simulation } from '../../src/env/sim/simulation.ts'
 import { clusterConfigShape } from '../../src/metadata/broker-config.ts'
 import type { ClusterImage } from '../../src/metadata/cluster-image.ts'
 import { resolveConfigs } from '../../src/metadata/config-resolution.ts'
+import { LATEST_VERSION_LEVEL } from '../../src/metadata/features.ts'
 import { imageHash } from '../support/image-hash.ts'
 import { RaftQuorum } from '../../src/raft/raft-quorum.ts'
 import { directoryId, SIM_SETTINGS } from '../raft/support/raft-cluster.ts'
@@ -200,7 +201,7 @@ describe('Controller over Raft', () => {
         expect(last.image.topicsByName.has(name), `M11: ${name} of run ${run}`).toBe(true)
       expect(acked.length).toBeGreaterThan(8)
       expect(cluster.activeIn.size).toBeGreaterThan(3)
-      expect(last.image.features.get('millrace.version')).toBe(3)
+      expect(last.image.features.get('millrace.version')).toBe(LATEST_VERSION_LEVEL)
     }
   })
 })

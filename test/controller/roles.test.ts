@@ -1,5 +1,6 @@
 /** When a controller decides, and what it forgets when it does no more. */
 import { describe, expect, it } from 'vitest'
+import { LATEST_VERSION_LEVEL } from '../../src/metadata/features.ts'
 import {
   create,
   FakeQuorum,
@@ -106,7 +107,7 @@ describe('Controller roles', () => {
     const { controller, quorum } = await startController({ brokerCount: 0 })
     const { endOffset } = controller.image
     expect(endOffset).toBe(2)
-    expect(controller.image.features.get('millrace.version')).toBe(3)
+    expect(controller.image.features.get('millrace.version')).toBe(LATEST_VERSION_LEVEL)
     quorum.loseLeadership()
     await quorum.win()
     await settle()
@@ -124,7 +125,7 @@ describe('Controller roles', () => {
     expect(controller.image.features.size).toBe(0)
     quorum.commitsAtOnce = true
     await clock.pass(1000)
-    expect(controller.image.features.get('millrace.version')).toBe(3)
+    expect(controller.image.features.get('millrace.version')).toBe(LATEST_VERSION_LEVEL)
   })
 
   it('stops its chores with its role', async () => {

@@ -34,10 +34,10 @@ const SETTINGS = {
 
 const releases = {}
 beforeAll(async () => {
-  for (const level of [1, 2]) releases[level] = await buildPreviousRelease(level)
+  for (const level of [1, 2, 3]) releases[level] = await buildPreviousRelease(level)
 }, 600_000)
 
-it.each([1, 2])(
+it.each([1, 2, 3])(
   'F-UPG: a rolling upgrade from level %i, rollback and finalization under load lose nothing',
   async (level) => {
     const previous = releases[level]
@@ -124,7 +124,7 @@ it.each([1, 2])(
     await cluster.broker(3).stop()
     await load.everywhere()
     expect((await millrace('upgrade')).err).toContain(
-      `node 3 supports ${level === 1 ? 'only level 1' : 'levels 1 to 2'}`,
+      `node 3 supports ${level === 1 ? 'only level 1' : `levels 1 to ${level}`}`,
     )
     await roll([3], MAIN, 'kill')
     expect((await millrace('upgrade', '--dry-run')).out).toContain(

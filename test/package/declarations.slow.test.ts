@@ -3,12 +3,11 @@ import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
-import { extractRelease } from '../support/previous-release.ts'
+import { extractRelease, RELEASES } from '../support/previous-release.ts'
 import { REPOSITORY } from '../support/repository.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 import { findBreaks } from './declaration-diff.ts'
 
-const RELEASE = '1c2432e'
 const ENTRY_POINTS = ['index', 'client', 'browser', 'testing', 'kafkajs', 'protocol']
 
 /** Reported changes that are not breaks, each with its reason. */
@@ -23,14 +22,17 @@ function compile(files: readonly string[], overrides: ts.CompilerOptions = {}): 
   return ts.createProgram(files, { ...options, ...overrides })
 }
 
-it(`the public declarations are compatible with those of ${RELEASE}`, async () => {
-  const release = await extractRelease(RELEASE)
-  const entries = ENTRY_POINTS.map(
-    (name) => [join(release, 'src', `${name}.ts`), join(REPOSITORY, 'src', `${name}.ts`)] as const,
-  )
-  const breaks = findBreaks(compile(entries.flat()), entries)
-  expect(breaks.filter((line) => !ACCEPTED.some((pattern) => pattern.test(line)))).toEqual([])
-})
+it.each([RELEASES[2], RELEASES[3]])(
+  'the public declarations are compatible with those of %s',
+  async (commit) => {
+    const release = await extractRelease(commit)
+    const entries = ENTRY_POINTS.map(
+      (name) => [join(release, 'src', `${name}.ts`), join(REPOSITORY, 'src', `${name}.ts`)] as const,
+    )
+    const breaks = findBreaks(compile(entries.flat()), entries)
+    expect(breaks.filter((line) => !ACCEPTED.some((pattern) => pattern.test(line)))).toEqual([])
+  },
+)
 
 describe('the comparison', () => {
   const returning = (type: string): string =>

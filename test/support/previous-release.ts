@@ -7,7 +7,7 @@ import { REPOSITORY } from './repository.ts'
 import { temporaryDirectory } from './temp-directory.ts'
 
 /** The commit of each release, by the highest feature level that it supports. */
-const RELEASES = { 1: '82460a9', 2: '1c2432e' }
+export const RELEASES = { 1: '82460a9', 2: '1c2432e', 3: '30c6139c' }
 
 const run = promisify(execFile)
 
