@@ -1,0 +1,169 @@
+/**
+ * Damages one file of a stopped cluster and starts the brokers: every kind of file, damage, stop, damaged broker and start order.
+ * The promise of docs/operations/recovery.md must hold while the last broker is missing, which stands for one that never starts,
+ * and after it has started.
+ */
+import assert from 'node:assert/strict'
+import { newDirectory } from '../../../src/env/sim/disk-image.ts'
+import type { DirectoryInode, Inode } from '../../../src/env/sim/disk-image.ts'
+import type { Prng } from '../../../src/env/sim/prng.ts'
+import { sendEach } from './records.ts'
+import { SESSION_MS, SimCluster } from './sim-cluster.ts'
+import { copyOf, fileOf, findEntry, findKinds, setEntry, stopAfterUse } from './stopped-cluster.ts'
+import { STOPPED_SETTINGS, TRIMMED_COUNT } from './stopped-cluster.ts'
+import type { StoppedCluster } from './stopped-cluster.ts'
+
+const DAMAGES = ['flip', 'halve', 'empty', 'delete', 'old copy'] as const
+const ORDERS = ['together', '1 2 3', '1 3 2', '2 1 3', '2 3 1', '3 1 2', '3 2 1']
+const TOPICS = ['orders', 'table']
+/** A broker that refuses to start says so with one of these. The operator then gives it an empty disk. */
+const REFUSALS = /^(LOG_(CORRUPT|WRONG_TOPIC|DIRECTORY_MISMATCH)|QUORUM_\w+|BROKER_\w+)$/
+
+export interface SweepCase {
+  readonly name: string
+  readonly stopped: StoppedCluster
+  readonly path: string
+  readonly damage: (typeof DAMAGES)[number]
+  readonly damagedId: number
+  readonly order: string
+}
+
+/** Without the damage that would change nothing. */
+export async function listSweepCases(): Promise<SweepCase[]> {
+  const cases: SweepCase[] = []
+  for (const stop of ['close', 'crash'] as const) {
+    const stopped = await stopAfterUse(stop)
+    for (const [index, disk] of stopped.disks.entries())
+      for (const [kind, path] of findKinds(disk))
+        for (const damage of DAMAGES) {
+          if (!changes(damage, findEntry(disk, path)!, findEntry(stopped.oldDisks[index]!, path))) continue
+          for (const order of ORDERS) {
+            const name = `${stop}, ${damage} of ${kind} on broker ${index + 1}, start ${order}`
+            cases.push({ name, stopped, path, damage, damagedId: index + 1, order })
+          }
+        }
+  }
+  return cases
+}
+
+export async function runSweepCase(sweepCase: SweepCase, seed: number): Promise<void> {
+  const { name, stopped, order } = sweepCase
+  const startWallMs = Date.UTC(2026, 0, 1, 0, 10)
+  const cluster = new SimCluster({ seed: `${seed} ${name}`, settings: STOPPED_SETTINGS, startWallMs })
+  for (const host of cluster.hosts) {
+    cluster.kill(host, 'crash')
+    host.node.disk.restore(stopped.disks[host.id - 1]!)
+  }
+  applyDamage(cluster, sweepCase)
+  try {
+    await startAndCheck(cluster, sweepCase, order === 'together' ? null : order.split(' ').map(Number))
+  } catch (error) {
+    const message = `${(error as Error).message}\n${cluster.describe()}\n${cluster.tail(60)}`
+    throw new Error(message, { cause: error })
+  }
+}
+
+async function startAndCheck(
+  cluster: SimCluster,
+  { stopped, damagedId }: SweepCase,
+  order: readonly number[] | null,
+): Promise<void> {
+  const damaged = cluster.host(damagedId)
+  const orders = [...stopped.orders]
+  const check = async (newId: string): Promise<void> => {
+    await sendEach(cluster, 'orders', [newId])
+    orders.push(newId)
+    await checkRecords(cluster, orders, stopped.table)
+  }
+  const isServed = (): boolean =>
+    cluster.hasImage && TOPICS.every((topic) => cluster.partition(topic).isr.length >= 2)
+  if (order !== null) {
+    for (const id of order.slice(0, 2)) {
+      void cluster.revive(cluster.host(id))
+      await cluster.pass(id === order[0] ? SESSION_MS / 2 : 3 * SESSION_MS)
+    }
+    // With one broker damaged and another missing, a partition may wait. Its only readable copy may be the missing one's.
+    if (order[2] === damagedId) await check('before the last start')
+    else if (isServed()) await check('before the last start')
+  }
+  for (const host of cluster.hosts) if (!host.node.isUp) void cluster.revive(host)
+  await cluster.run(() => cluster.isWhole || damaged.failure !== null)
+  await check('after the last start')
+  if (damaged.failure !== null) {
+    assert.match(String((damaged.failure as { code?: string }).code), REFUSALS)
+    cluster.kill(damaged, 'crash')
+    cluster.wipe(damaged)
+    void cluster.revive(damaged)
+  }
+  await lead(cluster, damagedId)
+  await check('with the damaged broker leading')
+}
+
+/** Damage that startup does not read shows only when the broker serves its own copy. */
+async function lead(cluster: SimCluster, id: number): Promise<void> {
+  const admin = cluster.client('operator').admin()
+  const replicas = [id, ...[1, 2, 3].filter((other) => other !== id)]
+  const partitions = TOPICS.map((topic) => ({ topic, partition: 0 }))
+  await cluster.untilWhole()
+  await cluster.run(admin.alterPartitionReassignments(partitions.map((each) => ({ ...each, replicas }))))
+  await cluster.run(admin.electLeaders(partitions))
+}
+
+async function checkRecords(
+  cluster: SimCluster,
+  orders: readonly string[],
+  table: StoppedCluster['table'],
+): Promise<void> {
+  const client = cluster.client('reader')
+  const found = { orders: [] as string[], table: {} as Record<string, string> }
+  const read = async (): Promise<void> => {
+    const options = { from: 'beginning', untilEnd: true, isolation: 'read_committed' } as const
+    for await (const { topic, offset, key, value } of client.consumer({ topics: TOPICS, ...options })) {
+      const id = Buffer.from(value!).toString().split('|')[0]!
+      if (topic === 'table') found.table[Buffer.from(key!).toString()] = id
+      // A replica that loses its log start offset serves deleted records again until their segment is removed.
+      else if (offset >= TRIMMED_COUNT) found.orders.push(id)
+    }
+  }
+  await cluster.run(read())
+  await cluster.run(client.close())
+  assert.deepEqual(found, { orders, table })
+}
+
+function changes(damage: SweepCase['damage'], inode: Inode, old: Inode | undefined): boolean {
+  if (damage === 'delete') return true
+  if (inode.kind === 'directory') return damage === 'empty' || (damage === 'old copy' && old !== undefined)
+  if (damage !== 'old copy') return inode.live.size > 0
+  return old?.kind === 'file' && !Buffer.from(bytesOf(old)).equals(bytesOf(inode))
+}
+
+function applyDamage(cluster: SimCluster, { stopped, path, damage, damagedId }: SweepCase): void {
+  const { root } = cluster.host(damagedId).node.disk.image
+  const inode = findEntry(root, path)!
+  const damaged = {
+    flip: () => fileOf(flipped(bytesOf(inode), cluster.simulation.stream('flip'))),
+    halve: () => fileOf(bytesOf(inode).subarray(0, usedSize(bytesOf(inode)) >> 1)),
+    empty: () => (inode.kind === 'file' ? fileOf(new Uint8Array(0)) : newDirectory(0)),
+    delete: () => undefined,
+    'old copy': () => copyOf(findEntry(stopped.oldDisks[damagedId - 1]!, path)!),
+  }[damage]()
+  const at = path.lastIndexOf('/') + 1
+  setEntry(findEntry(root, path.slice(0, at)) as DirectoryInode, path.slice(at), damaged)
+}
+
+/** One of the low bits, so that text often stays well-formed. */
+function flipped(bytes: Uint8Array, random: Prng): Uint8Array {
+  const copy = bytes.slice()
+  copy[random.below(usedSize(bytes))]! ^= 1 << random.below(3)
+  return copy
+}
+
+/** Without the padding of a journal. */
+function usedSize(bytes: Uint8Array): number {
+  return bytes.findLastIndex((byte) => byte !== 0) + 1 || bytes.length
+}
+
+function bytesOf(inode: Inode): Uint8Array {
+  assert(inode.kind === 'file')
+  return inode.live.read(0, inode.live.size)
+}
