@@ -3,7 +3,7 @@
  * (docs/development/faults.md NW-3), contiguous offsets (RP-19; compacted logs have filler batches in place of removed
  * ones) and non-decreasing leader epochs (R5). Data plane: one pass.
  */
-import { fillerBatch, isFiller, replacesMarker } from '../records/batch-filter.ts'
+import { fillerBatch, hadTombstone, isFiller, replacesMarker } from '../records/batch-filter.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -53,7 +53,13 @@ export function continuedFrom(batches: Uint8Array, logEndOffset: number): Uint8A
   if (endOffset <= logEndOffset || findBatchFault(batches, 0, batches.length) !== null) return batches
   const header = readBatchHeader(batches, 0)
   if (!isFiller(header)) return batches
-  const rest = fillerBatch(logEndOffset, endOffset, header.leaderEpoch, replacesMarker(header))
+  const rest = fillerBatch(
+    logEndOffset,
+    endOffset,
+    header.leaderEpoch,
+    replacesMarker(header),
+    hadTombstone(batches, 0),
+  )
   const continued = new Uint8Array(rest.length + batches.length - batchSizeAt(batches, 0))
   continued.set(rest)
   continued.set(batches.subarray(batchSizeAt(batches, 0)), rest.length)

@@ -11,11 +11,15 @@
  *   filler    of nobody: it says that the offsets from base to last hold no record any more, so that the offsets of a log join
  *             up, and a hole can be told from a loss, after compaction as before
  *
+ * A batch of any kind from which an expired tombstone was removed has a delete horizon of 0: see `hadTombstone`.
+ *
  * Kafka's readers know empty batches: its own compaction leaves the first kind.
  */
 import { varintSize, varlongSize, writeVarint, writeVarlong } from '../bytes/varint.ts'
 import { sealCrc } from './batch-builder.ts'
 import {
+  attributesAt,
+  baseTimestampAt,
   BATCH_HEADER_BYTES,
   type BatchHeader,
   codecId,
@@ -45,6 +49,9 @@ export type FilteredBatch =
 /** The producer epoch of a filler that replaces a transaction marker. Readers ignore the epoch of a batch without a producer. */
 const REPLACED_MARKER_EPOCH = 0
 
+/** A horizon that has passed on every clock, so that readers which do not know its meaning treat the batch as before. */
+const REMOVED_TOMBSTONE_HORIZON_MS = 0
+
 const WHOLE: FilteredBatch = { kind: 'whole' }
 const EMPTY: FilteredBatch = { kind: 'empty' }
 
@@ -53,6 +60,7 @@ const EMPTY: FilteredBatch = { kind: 'empty' }
  *
  * @param batch - A whole batch, header and CRC checked; not changed.
  * @param horizonMs - Set if a tombstone or a marker stays and the batch has no horizon; null: set none.
+ * @param removedTombstone - Asked after the last `keeps`: whether to mark the batch for `hadTombstone`.
  * @throws {RecordError} If the records cannot be read: then nothing is known of them.
  */
 export function filterBatch(
@@ -60,6 +68,7 @@ export function filterBatch(
   codecs: CodecSet,
   keeps: (record: RecordSpans) => boolean,
   horizonMs: number | null,
+  removedTombstone: () => boolean = () => false,
 ): FilteredBatch {
   const stored = readBatchHeader(batch)
   const spans = new RecordSpans(batch, codecs)
@@ -72,6 +81,11 @@ export function filterBatch(
     if (spans.isTombstone) hasTombstone = true
   }
   if (kept.length === 0) return EMPTY
+  if (removedTombstone())
+    return {
+      kind: 'rewritten',
+      batch: rebuild(stored, spans.bytes, kept, codecs, REMOVED_TOMBSTONE_HORIZON_MS),
+    }
   // The first release wrote such horizons for delete.retention.ms=2^63-1, and its clients cannot read the deltas to them.
   const dropsHorizon = hasDeleteHorizon(stored.attributes) && !Number.isSafeInteger(stored.baseTimestamp)
   const header = dropsHorizon
@@ -141,13 +155,14 @@ function withRecords(records: Uint8Array): Uint8Array {
 }
 
 /** The header of a batch that has lost all its records. Its producer, sequences and transaction stay known. */
-export function emptiedBatch(header: BatchHeader): Uint8Array {
+export function emptiedBatch(header: BatchHeader, removedTombstone = false): Uint8Array {
   return sealed({
     ...header,
     attributes: header.attributes & ~codecId(header.attributes),
     baseTimestamp: hasDeleteHorizon(header.attributes) ? header.baseTimestamp : NO_TIMESTAMP,
     maxTimestamp: NO_TIMESTAMP,
     recordCount: 0,
+    ...(removedTombstone ? { baseTimestamp: REMOVED_TOMBSTONE_HORIZON_MS } : {}),
   })
 }
 
@@ -157,6 +172,7 @@ export function fillerBatch(
   endOffset: number,
   leaderEpoch: number,
   hadMarker = false,
+  removedTombstone = false,
 ): Uint8Array {
   return sealed({
     baseOffset,
@@ -164,9 +180,9 @@ export function fillerBatch(
     leaderEpoch,
     magic: MAGIC,
     crc: 0,
-    attributes: 0,
+    attributes: removedTombstone ? withDeleteHorizon(0) : 0,
     lastOffsetDelta: endOffset - baseOffset - 1,
-    baseTimestamp: NO_TIMESTAMP,
+    baseTimestamp: removedTombstone ? REMOVED_TOMBSTONE_HORIZON_MS : NO_TIMESTAMP,
     maxTimestamp: NO_TIMESTAMP,
     producerId: NO_PRODUCER_ID,
     producerEpoch: hadMarker ? REPLACED_MARKER_EPOCH : NO_PRODUCER_EPOCH,
@@ -183,6 +199,13 @@ export function isFiller({ attributes, producerId, recordCount }: BatchHeader): 
 /** A filler whose offsets held a transaction marker. No transaction of the compacted log is open across it. */
 export function replacesMarker(header: BatchHeader): boolean {
   return isFiller(header) && header.producerEpoch === REPLACED_MARKER_EPOCH
+}
+
+/** Whether compaction has removed a tombstone from the batch's offsets. The same log holds no older record of its key. */
+export function hadTombstone(bytes: Uint8Array, at: number): boolean {
+  return (
+    hasDeleteHorizon(attributesAt(bytes, at)) && baseTimestampAt(bytes, at) === REMOVED_TOMBSTONE_HORIZON_MS
+  )
 }
 
 function sealed(header: BatchHeader): Uint8Array {

@@ -12,6 +12,7 @@ import type { Logger } from '../env/index.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { baseOffsetAt, lastOffsetAt, BATCH_HEADER_BYTES } from '../records/batch-header.ts'
 import type { FetchPosition } from './leader-state.ts'
+import { MissedTombstones } from './missed-tombstones.ts'
 import type { FollowerWatcher } from './partition-events.ts'
 
 /** The end offset of the requested epoch in the leader's log, or of the largest earlier epoch there. */
@@ -69,6 +70,7 @@ export function endsInsideFirstBatch(log: EpochHistory, batches: Uint8Array): bo
 
 export class FollowerState {
   readonly leaderEpoch: number
+  readonly missedTombstones: MissedTombstones
   readonly #log: PartitionLog
   readonly #logger: Logger
   /** The highest value that the leader has sent, or -1. */
@@ -82,6 +84,7 @@ export class FollowerState {
     this.#logger = ports.logger
     this.#log = log
     this.leaderEpoch = leaderEpoch
+    this.missedTombstones = new MissedTombstones(log)
     log.isFollowing = true
   }
 
@@ -126,6 +129,7 @@ export class FollowerState {
 
   /** Records the offsets in a fetch response. @returns Whether either advanced. */
   updateLeaderOffsets(highWatermark: number, logStartOffset: number): boolean {
+    this.missedTombstones.fetched(highWatermark)
     const hasAdvanced =
       highWatermark > this.#leaderHighWatermark || logStartOffset > this.#leaderLogStartOffset
     this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, highWatermark)
@@ -206,18 +210,21 @@ export class FollowerState {
     this.#log.appendAsFollower(batches)
   }
 
-  /** See `missed-markers.ts`. @throws {LogError} As `truncate`. */
-  async refetchForMissedMarker(): Promise<void> {
+  /** See `missed-markers.ts` and `missed-tombstones.ts`. The old records are set aside. @throws {LogError} As `truncate`. */
+  async refetch(missed: 'marker' | 'tombstone'): Promise<void> {
     const { directory, logStartOffset, logEndOffset } = this.#log
-    this.#logger.warn(
-      'Refetching a compacted log: the leader has removed a transaction marker that this replica may need',
-      {
-        event: 'replication.marker_missed',
-        directory,
-        logEndOffset,
-      },
-    )
-    await this.#log.truncateFullyAndStartAt(logStartOffset)
+    if (missed === 'marker')
+      this.#logger.warn(
+        'Refetching a compacted log: the leader has removed a transaction marker that this replica may need',
+        { event: 'replication.marker_missed', directory, logEndOffset },
+      )
+    else
+      this.#logger.warn(
+        'Refetching a compacted log: the leader has removed a tombstone that this replica never fetched',
+        { event: 'replication.tombstone_missed', directory, logEndOffset },
+      )
+    await this.#log.truncateFullyAndStartAt(logStartOffset, { preserve: true })
+    this.missedTombstones.restarted()
   }
 
   /**

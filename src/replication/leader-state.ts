@@ -24,6 +24,7 @@ import type { PartitionLog } from '../log/partition-log.ts'
 import { IsrState } from './isr-state.ts'
 import type { AlterOutcome, IsrMember, Proposal } from './isr-state.ts'
 import { LeadershipCheck } from './leadership-check.ts'
+import { CopyingFollowers } from './missed-tombstones.ts'
 import { effectiveMinIsr } from './partition-state.ts'
 import type { IsrChange, LeaderOptions, PartitionState } from './partition-state.ts'
 import { commonDurableEnd, NO_POSITION, ReplicaPosition } from './replica-position.ts'
@@ -90,6 +91,8 @@ export class LeaderState {
   /** The log end offset when the epoch began. */
   readonly epochStartOffset: number
   readonly check = new LeadershipCheck()
+  /** @internal */
+  readonly copying = new CopyingFollowers()
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #log: PartitionLog
@@ -236,6 +239,7 @@ export class LeaderState {
       logEndOffset,
       nowMs,
     )
+    this.copying.fetched(from.nodeId, position, this.#host.highWatermark())
     replica.toldRoom(position.isFull, nowMs)
     if (position.isFull || !this.#isr.committed.includes(from.nodeId)) this.review()
     return ACCEPTED

@@ -115,6 +115,7 @@ export class Partition {
     log.onCut = () => this.#clampHighWatermark()
     log.onRolledBack = (fromOffset) => this.#rolledBack(fromOffset)
     log.onFailed = () => this.stop('KAFKA_STORAGE_ERROR')
+    log.compaction.copiedEndOffset = () => this.leaderState?.copying.endOffset ?? Infinity
     log.onDamaged = () => this.#options.onDamaged?.()
   }
 
@@ -454,7 +455,8 @@ export class Partition {
   ): Promise<void> | undefined {
     const { state } = this.#getFollowerRole()
     if (hasMissedMarker(this.log.producers(), batches))
-      return this.#runTruncation(() => state.refetchForMissedMarker())
+      return this.#runTruncation(() => state.refetch('marker'))
+    if (state.missedTombstones.isIn(batches)) return this.#runTruncation(() => state.refetch('tombstone'))
     const needsRestart = endsInsideFirstBatch(this.log, batches)
     if (batches.length > 0 && !needsRestart) state.append(batches)
     if (state.updateLeaderOffsets(leaderHighWatermark, leaderLogStartOffset))

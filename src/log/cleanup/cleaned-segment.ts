@@ -6,11 +6,13 @@
  * - Offsets are contiguous over the range of the replaced segments, so recovery, followers and `verify` can distinguish
  *   compacted offsets from lost ones.
  * - A filler spans one leader epoch, so the log still shows where each epoch starts.
+ * - A filler that is marked for a removed tombstone ends with that tombstone's batch. A follower whose log ends after it has no
+ *   reason to refetch (`missed-tombstones.ts`).
  * - This class renames nothing. Startup deletes any `.cleaned` file (docs/development/faults.md ST-12).
  */
 import type { File, FileSystem } from '../../env/index.ts'
 import { lastOffsetAt, leaderEpochAt, maxTimestampAt, baseOffsetAt } from '../../records/batch-header.ts'
-import { fillerBatch } from '../../records/batch-filter.ts'
+import { fillerBatch, hadTombstone } from '../../records/batch-filter.ts'
 import { CLEANED_SUFFIX, LOG_SUFFIX, offsetFileName } from '../fs/file-names.ts'
 import { type LogConfig, SEGMENT_BYTES_MAX } from '../log-config.ts'
 import { LogError } from '../log-error.ts'
@@ -22,6 +24,8 @@ interface Gap {
   endOffset: number
   readonly leaderEpoch: number
   hadMarker: boolean
+  /** The end of the last batch that lost a tombstone, or `baseOffset`. */
+  tombstoneEndOffset: number
 }
 
 export class CleanedSegmentWriter {
@@ -66,7 +70,7 @@ export class CleanedSegmentWriter {
   }
 
   /** Replaces the batch with a filler. */
-  drop(batch: Uint8Array, hadMarker = false): void {
+  drop(batch: Uint8Array, hadMarker = false, removedTombstone = false): void {
     const baseOffset = baseOffsetAt(batch, 0)
     const endOffset = lastOffsetAt(batch, 0) + 1
     const leaderEpoch = leaderEpochAt(batch, 0)
@@ -75,8 +79,9 @@ export class CleanedSegmentWriter {
       this.#gap.hadMarker ||= hadMarker
     } else {
       this.#closeGap()
-      this.#gap = { baseOffset, endOffset, leaderEpoch, hadMarker }
+      this.#gap = { baseOffset, endOffset, leaderEpoch, hadMarker, tombstoneEndOffset: baseOffset }
     }
+    if (removedTombstone || hadTombstone(batch, 0)) this.#gap.tombstoneEndOffset = endOffset
   }
 
   /** @throws {FileError} */
@@ -107,9 +112,12 @@ export class CleanedSegmentWriter {
 
   #closeGap(): void {
     if (this.#gap === null) return
-    const { baseOffset, endOffset, leaderEpoch, hadMarker } = this.#gap
+    const { baseOffset, endOffset, leaderEpoch, hadMarker, tombstoneEndOffset } = this.#gap
     this.#gap = null
-    this.#add(fillerBatch(baseOffset, endOffset, leaderEpoch, hadMarker))
+    if (tombstoneEndOffset > baseOffset)
+      this.#add(fillerBatch(baseOffset, tombstoneEndOffset, leaderEpoch, hadMarker, true))
+    if (tombstoneEndOffset < endOffset)
+      this.#add(fillerBatch(tombstoneEndOffset, endOffset, leaderEpoch, hadMarker))
   }
 
   #add(batch: Uint8Array): void {

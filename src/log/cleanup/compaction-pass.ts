@@ -14,7 +14,8 @@
  *   transaction, from an unreadable batch, or at or above the plan's end offset.
  * - A tombstone past its delete horizon, if it is the latest record of its key in the map of this pass. Every older
  *   record of the key is then removed in the same group or in an earlier one, whose swap is durable. No earlier pass is
- *   trusted, so a wrong cleaner checkpoint costs disk space but never resurrects a deleted key.
+ *   trusted, so a wrong cleaner checkpoint costs disk space but never resurrects a deleted key. Its batch is marked, for
+ *   followers that never fetched it (`missed-tombstones.ts`).
  * - The records of aborted transactions.
  * - A transaction marker, `delete.retention.ms` after the last batch of its transaction is removed: see `#cleanMarker`.
  *
@@ -122,6 +123,8 @@ export class CompactionPass {
   #spillFile: File | null = null
   #producers: ProducerState | null = null
   #unreadableCount = 0
+  /** The batch that is being cleaned has lost an expired tombstone. */
+  #hasRemovedTombstone = false
 
   /** @param nowMs - From the `RetentionClock`. @param isAborted - Polled after each step. */
   constructor(
@@ -390,6 +393,7 @@ export class CompactionPass {
 
   #cleanBatch(batch: Uint8Array, writer: CleanedSegmentWriter): void {
     const header = readBatchHeader(batch)
+    this.#hasRemovedTombstone = false
     if (isMarker(header.attributes)) this.#cleanMarker(batch, writer)
     else if (isControl(header.attributes)) writer.add(batch)
     else if (isFiller(header)) writer.drop(batch, replacesMarker(header))
@@ -433,7 +437,8 @@ export class CompactionPass {
   #filter(batch: Uint8Array): ReturnType<typeof filterBatch> {
     const isCommitted = this.#isCommittedData(batch)
     const isExpired = this.#isExpired(batch, 0) && this.#plan.keepsTombstones !== true
-    const mayDropTombstones = isCommitted && this.#unreadableCount === 0 && isExpired
+    const isAwaited = lastOffsetAt(batch, 0) >= (this.#plan.tombstoneEndOffset ?? Infinity)
+    const mayDropTombstones = isCommitted && this.#unreadableCount === 0 && isExpired && !isAwaited
     const isMapped = lastOffsetAt(batch, 0) < this.#mapEndOffset
     if (!isCommitted) return { kind: isMapped ? 'empty' : 'whole' }
     const horizonMs = isMapped ? this.#horizonMs() : null
@@ -444,9 +449,12 @@ export class CompactionPass {
         ({ key, offset, isTombstone }) => {
           if (key === null || offset >= this.#mapEndOffset) return true
           const verdict = this.#spilled?.verdict(offset) ?? this.#map.verdict(key, offset)
-          return verdict !== 'superseded' && !(isTombstone && mayDropTombstones && verdict === 'latest')
+          const isRemovedTombstone = isTombstone && mayDropTombstones && verdict === 'latest'
+          this.#hasRemovedTombstone ||= isRemovedTombstone
+          return verdict !== 'superseded' && !isRemovedTombstone
         },
         horizonMs,
+        () => this.#hasRemovedTombstone,
       )
     } catch (error) {
       if (!(error instanceof RecordError)) throw error
@@ -463,11 +471,11 @@ export class CompactionPass {
     const isAlive = this.#core.producers.find(header.producerId) !== undefined
     if (entry === undefined || !isAlive || !entry.remembers(lastOffset)) {
       writer.hasChanged = true
-      writer.drop(batch)
+      writer.drop(batch, false, this.#hasRemovedTombstone)
     } else {
       this.#transactions.keep(batch)
       if (header.recordCount > 0) writer.hasChanged = true
-      writer.add(header.recordCount > 0 ? emptiedBatch(header) : batch)
+      writer.add(header.recordCount > 0 ? emptiedBatch(header, this.#hasRemovedTombstone) : batch)
     }
   }
 

@@ -28,6 +28,8 @@ export interface CompactionPlan {
   readonly cutCount: number
   /** A reader has pinned the cleaner: see cleaner-pin.ts. */
   readonly keepsTombstones?: boolean
+  /** @internal Tombstones from this offset on stay for followers: see missed-tombstones.ts. */
+  readonly tombstoneEndOffset?: number
 }
 
 /** @param nowMs - From the `RetentionClock`. @returns Null if nothing is cleanable. */

@@ -23,6 +23,8 @@ import { rollSegment } from './segment-deletion.ts'
 import { segmentMsMax } from '../segment/segment.ts'
 
 export class LogCompaction {
+  /** @internal For a replica: the lowest fetch offset of the followers that copy it from its start, or Infinity. */
+  copiedEndOffset: (() => number) | null = null
   readonly #core: LogCore
   readonly #onDamage: (error: LogError) => void
   #running: Promise<unknown> | null = null
@@ -74,7 +76,10 @@ export class LogCompaction {
       await this.#core.maintain('Cannot roll a segment of', () => rollSegment(this.#core, highWatermark))
     }
     const pinnedOffset = Math.min(...this.#pins.filter(({ isValid }) => isValid).map(({ offset }) => offset))
-    return planCompaction(this.#core, nowMs, highWatermark, pinnedOffset)
+    const plan = await planCompaction(this.#core, nowMs, highWatermark, pinnedOffset)
+    if (plan === null || this.copiedEndOffset === null) return plan
+    // A follower that starts during the pass can still read the records that a tombstone of the dirty range supersedes.
+    return { ...plan, tombstoneEndOffset: Math.min(this.copiedEndOffset(), plan.firstDirtyOffset) }
   }
 
   /** @returns Null if the log was truncated or closed, or `abort` was called. @throws As `CompactionPass.run`. */

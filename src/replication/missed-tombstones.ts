@@ -1,0 +1,76 @@
+/**
+ * Keeps deleted keys deleted on a replica that was away while compaction removed their tombstones (docs/development/faults.md ST-17).
+ *
+ * Compaction marks a batch from which it removes a tombstone. A follower that fetches such a batch may hold an older record of
+ * that key, so it fetches the log again from its start. That copy meets the same batches, and needs a promise to get past them:
+ *
+ * - A follower *copies* from a moment at which its log is empty until it reaches the high watermark, within one leader epoch.
+ * - The leader removes no tombstone that a copying follower has yet to fetch. A marked batch that the follower meets was
+ *   therefore free of older records when the copy began.
+ * - The follower stops counting on that no later than the leader stops keeping it: high watermarks only rise within an epoch.
+ *
+ * Data plane: one header field per fetched batch.
+ */
+import type { PartitionLog } from '../log/partition-log.ts'
+import { hadTombstone } from '../records/batch-filter.ts'
+import { BATCH_HEADER_BYTES, batchSizeAt } from '../records/batch-header.ts'
+import { findBatchFault } from '../records/batch-validator.ts'
+
+type LogRange = Pick<PartitionLog, 'logStartOffset' | 'logEndOffset'>
+
+/** The follower's side, for one leader epoch. */
+export class MissedTombstones {
+  readonly #log: LogRange
+  #isCopying: boolean
+
+  constructor(log: LogRange) {
+    this.#log = log
+    this.#isCopying = isEmpty(log)
+  }
+
+  /** @param fetched - Not validated yet. Invalid batches give false, and the append rejects them. */
+  isIn(fetched: Uint8Array): boolean {
+    if (this.#isCopying || isEmpty(this.#log)) return false
+    for (let at = 0; at + BATCH_HEADER_BYTES <= fetched.length;) {
+      if (hadTombstone(fetched, at)) return findBatchFault(fetched, at, fetched.length - at) === null
+      at += Math.max(BATCH_HEADER_BYTES, batchSizeAt(fetched, at))
+    }
+    return false
+  }
+
+  /** Call after a full truncation. */
+  restarted(): void {
+    this.#isCopying = isEmpty(this.#log)
+  }
+
+  /** Call after the batches of each response are appended. */
+  fetched(leaderHighWatermark: number): void {
+    if (this.#log.logEndOffset >= leaderHighWatermark && !isEmpty(this.#log)) this.#isCopying = false
+  }
+}
+
+/** The leader's side, for one leader epoch. */
+export class CopyingFollowers {
+  /** By broker ID. */
+  readonly #fetchOffsets = new Map<number, number>()
+
+  fetched(
+    brokerId: number,
+    { fetchOffset, logStartOffset }: { readonly fetchOffset: number; readonly logStartOffset: number },
+    highWatermark: number,
+  ): void {
+    const isCopying =
+      fetchOffset <= logStartOffset || (fetchOffset < highWatermark && this.#fetchOffsets.has(brokerId))
+    if (isCopying) this.#fetchOffsets.set(brokerId, fetchOffset)
+    else this.#fetchOffsets.delete(brokerId)
+  }
+
+  /** Tombstones from this offset on must stay; Infinity if no follower copies. */
+  get endOffset(): number {
+    return Math.min(...this.#fetchOffsets.values())
+  }
+}
+
+function isEmpty({ logStartOffset, logEndOffset }: LogRange): boolean {
+  return logStartOffset === logEndOffset
+}
