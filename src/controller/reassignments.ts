@@ -14,8 +14,8 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
 import type { Operation } from './operation.ts'
 import { electionRules } from './elections.ts'
-import { changeOf } from './partition-change.ts'
-import type { PartitionTarget } from './partition-change.ts'
+import { candidatesOf, changeOf } from './partition-change.ts'
+import type { ElectionRules, PartitionTarget } from './partition-change.ts'
 
 type AlterRequest = RequestOf<'AlterPartitionReassignments'>
 type AlterResponse = ResponseOf<'AlterPartitionReassignments'>
@@ -54,7 +54,7 @@ export const alterPartitionReassignments: Operation<AlterRequest, AlterResponse>
           const rules = rulesOf(topic)
           const target =
             replicas === null
-              ? cancelReassignment(partition)
+              ? cancelReassignment(partition, rules)
               : startReassignment(partition, replicas, image, allowReplicationFactorChange)
           const change = changeOf(partition, target, rules)
           if (change !== null)
@@ -120,19 +120,27 @@ export function startReassignment(
 }
 
 /**
- * Cancels a reassignment and restores the original replicas.
- * @throws {Rejection} `NO_REASSIGNMENT_IN_PROGRESS`; `INVALID_REPLICA_ASSIGNMENT` if none of them is in the ISR or ELR.
+ * Cancels a reassignment and restores the original replicas. That deletes the new replicas, so the original ones must hold
+ * `min.insync.replicas` copies of every committed record, or as many as exist.
+ * @throws {Rejection} `NO_REASSIGNMENT_IN_PROGRESS`; `INVALID_REPLICA_ASSIGNMENT` if they hold too few.
  */
-export function cancelReassignment(partition: PartitionImage): PartitionTarget {
+export function cancelReassignment(partition: PartitionImage, rules: ElectionRules): PartitionTarget {
   const { addingReplicas, removingReplicas } = partition
   if (addingReplicas.length === 0 && removingReplicas.length === 0)
     throw new Rejection('NO_REASSIGNMENT_IN_PROGRESS', 'Cannot cancel the reassignment: none is in progress')
   const isOld = (id: number): boolean => !addingReplicas.includes(id)
   const replicas = partition.replicas.filter(isOld)
   const isr = partition.isr.filter(isOld)
-  if (isr.length === 0 && !partition.eligibleLeaderReplicas.some(isOld)) {
-    const problem = 'none of the original replicas is in sync'
-    throw new Rejection('INVALID_REPLICA_ASSIGNMENT', `Cannot cancel the reassignment: ${problem}`)
+  const eligible = [...partition.isr, ...partition.eligibleLeaderReplicas]
+  const holders = rules.comparison === undefined ? eligible : candidatesOf(partition)
+  const losesCopies = (ids: readonly number[]): boolean =>
+    ids.filter(isOld).length < Math.min(rules.minInsyncReplicas, replicas.length, ids.length)
+  if (!eligible.some(isOld) || losesCopies(partition.isr) || losesCopies(holders)) {
+    const behind = replicas.filter((id) => !isr.includes(id)).join(', ')
+    throw new Rejection(
+      'INVALID_REPLICA_ASSIGNMENT',
+      `Cannot cancel the reassignment: too few of the original replicas are in sync, so that would delete needed copies of acknowledged records. Wait until the replicas on brokers ${behind} have caught up, or reassign the partition to ${replicas.join(',')}`,
+    )
   }
   return { replicas, isr, addingReplicas: [], removingReplicas: [] }
 }

@@ -198,11 +198,9 @@ class Changes {
     const partition = partitionOf(this.#image, move)
     if (partition === undefined || !isMoving(partition) || !isSameList(finalReplicas(partition), move.to))
       return true
-    const { minInsyncReplicas } = this.#rulesOf(this.#image.topicsById.get(move.topicId)!)
-    const keptCount = partition.isr.filter((id) => move.from.includes(id)).length
-    if (keptCount < Math.min(minInsyncReplicas, move.from.length, partition.isr.length)) return false
+    const rules = this.#rulesOf(this.#image.topicsById.get(move.topicId)!)
     try {
-      this.add(move, { ...cancelReassignment(partition), replicas: move.from })
+      this.add(move, { ...cancelReassignment(partition, rules), replicas: move.from })
       return true
     } catch (error) {
       if (error instanceof Rejection) return false
