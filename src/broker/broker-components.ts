@@ -269,10 +269,7 @@ export class BrokerComponents {
       follower: this.follower,
       renewLeaderEpochs: (partitions) =>
         this.#callController('RenewLeaderEpochs', { partitions: [...partitions] }),
-      resignReplicas: (partitions) =>
-        this.#callController('ResignReplicas', { partitions: [...partitions], logEnds: [] }),
-      reportLogs: (logEnds) =>
-        this.#callController('ResignReplicas', { partitions: [], logEnds: [...logEnds] }),
+      report: (report) => this.#callController('ResignReplicas', report),
       onDefect: fail,
     })
     this.scrapeSampler = new ScrapeSampler(env, {

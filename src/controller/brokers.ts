@@ -10,8 +10,8 @@
  * removes all leaderships of the previous incarnation, and the heartbeat that unfences the broker elects it again where
  * it is eligible. No incarnation therefore continues another's leader epoch, whatever data was lost in between.
  *
- * A broker that cannot prove a clean shutdown may have lost unsynced data, so it is removed from the ELR too (KIP-966,
- * docs/development/faults.md RP-11, RP-12). For topics in memory it is always removed.
+ * A restarted broker may have lost data, so it is removed from the ELR too (KIP-966, docs/development/faults.md RP-11,
+ * RP-12). A clean shutdown keeps it there only where no other log can be compared with its own.
  */
 import { ZERO_UUID, isUuidText } from '../bytes/uuid.ts'
 import { BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
@@ -197,7 +197,7 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
   const lossOf = ({ name }: TopicImage): Loss => {
     if (isInMemory(configsOf(context.image, { type: TOPIC_RESOURCE, name }))) return 'memory'
     if (!isSame) return 'log'
-    return isClean ? 'nothing' : 'memory'
+    return isClean ? 'unverified' : 'memory'
   }
   const records = [registration, ...removeFromPartitions(brokerId, lossOf, context)]
   return { records, response: { error: 'NONE', errorMessage: null, brokerEpoch } }

@@ -17,7 +17,7 @@ import type { ErrorName } from '../protocol/errors.ts'
 import { layersBelowTopic } from './operation.ts'
 import type { Operation, DecisionContext } from './operation.ts'
 import { machineOf } from './failure-domains.ts'
-import { changeOf } from './partition-change.ts'
+import { candidatesOf, changeOf } from './partition-change.ts'
 import type { ComparisonRules, ElectionRules, PartitionTarget } from './partition-change.ts'
 
 /** Whether the broker may be given new leaderships and replicas. */
@@ -55,6 +55,7 @@ export function electionRules(
     : undefined
   const rulesOf = (layers: readonly ConfigLayer[]): ElectionRules => ({
     mayLead,
+    recordsLoss: isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS),
     isBalancing: (partition) => isBalancing(image, partition),
     comparison:
       parseConfig(durability, explainConfig(durability, layers).value) === 'memory' ? undefined : comparison,
@@ -75,12 +76,16 @@ export function electionRules(
   }
 }
 
-/** Which acknowledged data of a topic a broker may have lost: none, what was only in memory, or its whole log. */
-export type Loss = 'nothing' | 'memory' | 'log'
+/**
+ * Which acknowledged data of a topic a broker may have lost: none, what was only in memory, or its whole log. `unverified`
+ * follows a clean shutdown, which proves nothing about what happened to the files afterwards.
+ */
+export type Loss = 'nothing' | 'unverified' | 'memory' | 'log'
 
 /**
  * Removes a fenced or newly registered broker from all leaderships and ISRs.
- * @param lossOf - Where the broker may have lost data, it is removed from the ELR too.
+ * @param lossOf - Where the broker may have lost data, it is removed from the ELR too. An unverified log is, if another
+ *   candidate's log can be compared with it.
  */
 export function removeFromPartitions(
   brokerId: number,
@@ -88,13 +93,16 @@ export function removeFromPartitions(
   context: DecisionContext,
 ): MetadataRecordInput[] {
   const mayLead = (id: number): boolean => id !== brokerId && isAvailable(context.image, id)
-  return changesIn(context, mayLead, ({ isr: before, eligibleLeaderReplicas: elr, ...partition }, topic) => {
-    const isInSync = before.includes(brokerId) || partition.leader === brokerId
-    if (!isInSync && !elr.includes(brokerId) && !partition.lastKnownEligibleLeaders.includes(brokerId))
-      return null
+  const comparesLogs = isVersionFinalized(context.image, VersionLevel.LOG_COMPARISON)
+  return changesIn(context, mayLead, (partition, topic) => {
+    const { isr: before, eligibleLeaderReplicas: elr, lastKnownEligibleLeaders: lastKnown } = partition
+    const isInSync = before.includes(brokerId)
+    if (!isInSync && !elr.includes(brokerId) && !lastKnown.includes(brokerId)) return null
     const loss = lossOf(topic)
     const isr = before.filter((id) => id !== brokerId)
-    if (loss !== 'nothing') return { isr, uncleanId: brokerId, hasLostLog: loss === 'log' }
+    const isTrusted =
+      loss === 'nothing' || (loss === 'unverified' && (!comparesLogs || candidatesOf(partition).length === 1))
+    if (!isTrusted) return { isr, uncleanId: brokerId, hasLostLog: loss === 'log' }
     return isInSync ? { isr } : null
   })
 }

@@ -88,6 +88,8 @@ export const updateFeatures: Operation<RequestOf<'UpdateFeatures'>, ResponseOf<'
         records.push({ kind: 'featureLevel', name, featureLevel: level })
       if (name === MILLRACE_VERSION && level >= VersionLevel.LOG_COMPARISON)
         for (const record of dropStaleCandidates(context.image)) records.push(record)
+      if (name === MILLRACE_VERSION && level >= VersionLevel.ACCEPTED_LOSS)
+        for (const record of acceptEarlierLosses(context.image)) records.push(record)
     }
     const results = request.featureUpdates.map(({ feature }) => ({ feature, ...SUCCESS }))
     return {
@@ -111,6 +113,17 @@ function* dropStaleCandidates(image: ClusterImage): IterableIterator<MetadataRec
       const lastKnownElr = known.slice(0, isr.length + elr.length === 0 ? 1 : 0)
       if (lastKnownElr.length < known.length)
         yield { kind: 'partitionChange', topicId, partitionId, lastKnownElr }
+    }
+  }
+}
+
+/** Losses before level 4 have no record, and a replica outside the ISR may not have truncated to match one yet. */
+function* acceptEarlierLosses(image: ClusterImage): IterableIterator<MetadataRecordInput> {
+  if (isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)) return
+  for (const { id: topicId, partitions } of image.topicsById.values()) {
+    for (const [partitionId, { isr, replicas, leaderEpoch: lossEpoch }] of partitions.entries()) {
+      if (isr.length < replicas.length && lossEpoch > 0)
+        yield { kind: 'partitionChange', topicId, partitionId, lossEpoch }
     }
   }
 }

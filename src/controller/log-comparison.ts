@@ -6,8 +6,12 @@
  * - Every candidate has acknowledged every committed record. Only a fault of its own machine can have removed one.
  * - With `durability=disk`, one of two candidates on different machines is therefore complete, and so is any log that
  *   ends later. With `os`, a power cut can shorten every log, so all candidates must report.
+ * - No winner lacks a record that a candidate knows to be committed, unless two other candidates lack it (R22).
  * - Time never replaces a report.
  */
+
+/** The leader epochs in one report. A log is presumed to match another before the oldest of them. */
+export const REPORTED_EPOCHS_MAX = 16
 
 /** The end of one replica's log while the partition has no leader. */
 export interface LogReport {
@@ -19,6 +23,22 @@ export interface LogReport {
   readonly isIncomplete: boolean
   /** The log is synced before an acknowledgement. */
   readonly isSynced: boolean
+  /** The replica claims that its records below this offset are committed; 0 or absent if it claims none. */
+  readonly committedEndOffset?: number
+  /** Leader epoch of the last of those records. */
+  readonly committedEpoch?: number
+  /** Where the newest leader epochs of the log start, in ascending order. */
+  readonly epochs?: readonly { readonly epoch: number; readonly startOffset: number }[]
+  /** The broker started without a clean shutdown, and the replica has not followed a leader since. */
+  readonly isAfterCrash?: boolean
+}
+
+export interface Verdict {
+  readonly leader: number
+  /** Candidates that two others contradict. They are no candidates any more. */
+  readonly overruled: readonly number[]
+  /** Every log may have lost records that were not synced. */
+  readonly mayLoseRecords: boolean
 }
 
 export interface Electorate {
@@ -29,7 +49,7 @@ export interface Electorate {
 }
 
 /** @returns A candidate that has every committed record, or null while the reports cannot show one. */
-export function findCompleteReplica(electorate: Electorate, reports: readonly LogReport[]): number | null {
+export function findCompleteReplica(electorate: Electorate, reports: readonly LogReport[]): Verdict | null {
   const ofCandidates = inOrderOf(electorate.candidates, reports)
   // The longest log may be on a fenced broker. The others can still suffice without it.
   for (const evidence of [
@@ -37,10 +57,30 @@ export function findCompleteReplica(electorate: Electorate, reports: readonly Lo
     ofCandidates.filter(({ brokerId }) => electorate.mayLead(brokerId)),
   ]) {
     if (!isSufficient(electorate, evidence)) continue
-    const winner = longest(evidence).find(({ brokerId }) => electorate.mayLead(brokerId))
-    if (winner !== undefined) return winner.brokerId
+    const verdict = judge(electorate, evidence, [])
+    if (verdict !== null) return verdict
   }
   return null
+}
+
+/**
+ * Decides after a follower has contradicted the only candidate. Other replicas may lack any record, so all must report, and
+ * none can overrule another.
+ *
+ * @returns A replica that has the candidate's whole log and every record that is known to be committed; null if there is none.
+ */
+export function findSuccessorOfLoneCandidate(
+  { candidates, mayLead }: Electorate,
+  replicas: readonly number[],
+  reports: readonly LogReport[],
+): Verdict | null {
+  const all = inOrderOf([...new Set([...candidates, ...replicas])], reports)
+  if (all.length < replicas.length) return null
+  const { lastEpoch, endOffset, isIncomplete } = all[0]!
+  const winner = longest(all).find(({ brokerId }) => mayLead(brokerId))
+  if (isIncomplete || winner === undefined || !contains(winner, lastEpoch, endOffset)) return null
+  if (all.some((report) => lacksCommitted(winner, report))) return null
+  return { leader: winner.brokerId, overruled: [], mayLoseRecords: false }
 }
 
 /** The available replica that an unclean election should prefer; null if none has reported. */
@@ -48,14 +88,60 @@ export function findBestReplica(electorate: Electorate, reports: readonly LogRep
   const available = reports.filter(({ brokerId }) => electorate.mayLead(brokerId))
   const ofCandidates = inOrderOf(electorate.candidates, available)
   // A replica that left the ISR earlier can have a later epoch and still lack committed records.
-  const hasIntactCandidate = ofCandidates.some(({ isIncomplete }) => !isIncomplete)
+  const hasIntactCandidate = ofCandidates.some(
+    (candidate) => !candidate.isIncomplete && !reports.some((other) => lacksCommitted(candidate, other)),
+  )
   return longest(hasIntactCandidate ? ofCandidates : available)[0]?.brokerId ?? null
 }
 
-function isSufficient({ candidates, machineOf }: Electorate, reports: readonly LogReport[]): boolean {
+/**
+ * Chooses the longest log. If that lacks records which another claims to be committed, one of the two is damaged, and a third
+ * shows which: it has acknowledged whatever is committed.
+ */
+function judge(
+  electorate: Electorate,
+  reports: readonly LogReport[],
+  overruled: readonly number[],
+): Verdict | null {
+  const winner = longest(reports).find(({ brokerId }) => electorate.mayLead(brokerId))
+  if (winner === undefined) return null
+  const claimant = reports.find((report) => lacksCommitted(winner, report))
+  if (claimant === undefined) {
+    const mayLoseRecords = reports.every(({ isSynced, isAfterCrash }) => !isSynced && isAfterCrash === true)
+    return { leader: winner.brokerId, overruled, mayLoseRecords }
+  }
+  const intact = reports.filter((report) => report !== claimant && !report.isIncomplete)
+  const lacking = intact.filter((report) => lacksCommitted(report, claimant))
+  const isSupported = intact.length > lacking.length
+  const loser = areIndependent(electorate, lacking) ? claimant : isSupported ? winner : null
+  if (loser === null) return null
+  const rest = reports.filter((report) => report !== loser)
+  return judge(electorate, rest, [...overruled, loser.brokerId])
+}
+
+/** Whether `claimant` would have to drop records that it knows to be committed in order to follow `report`. */
+function lacksCommitted(report: LogReport, claimant: LogReport): boolean {
+  const { lastEpoch, endOffset, committedEpoch = -1, committedEndOffset = 0 } = claimant
+  if (committedEndOffset === 0 || contains(report, lastEpoch, endOffset)) return false
+  return !contains(report, committedEpoch, committedEndOffset)
+}
+
+/** Whether the record before `endOffset` has this leader epoch in the log, which then has all earlier ones too (R4). */
+function contains(report: LogReport, epoch: number, endOffset: number): boolean {
+  if (report.endOffset < endOffset) return false
+  const entry = report.epochs?.findLast(({ startOffset }) => startOffset < endOffset)
+  return entry === undefined || epoch < 0 || entry.epoch === epoch
+}
+
+function isSufficient(electorate: Electorate, reports: readonly LogReport[]): boolean {
   if (reports.every(({ isIncomplete }) => isIncomplete)) return false
-  if (reports.length === candidates.length) return true
-  if (reports.length < 2 || reports.some(({ isSynced }) => !isSynced)) return false
+  if (reports.length === electorate.candidates.length) return true
+  return reports.every(({ isSynced }) => isSynced) && areIndependent(electorate, reports)
+}
+
+/** Whether there are two that one damaged machine cannot both affect. If all candidates share a machine, any two count. */
+function areIndependent({ candidates, machineOf }: Electorate, reports: readonly LogReport[]): boolean {
+  if (reports.length < 2) return false
   const reportingCount = new Set(reports.map(({ brokerId }) => machineOf(brokerId))).size
   return reportingCount >= Math.min(2, new Set(candidates.map(machineOf)).size)
 }

@@ -7,6 +7,7 @@
  */
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import type { RequestOf } from '../protocol/apis.ts'
+import { REPORTED_EPOCHS_MAX } from './log-comparison.ts'
 import type { LogReport } from './log-comparison.ts'
 
 interface StoredReport extends LogReport {
@@ -26,7 +27,8 @@ export class LogReports {
       if (!partition.replicas.includes(brokerId)) continue
       const topic = this.#topics.get(topicId) ?? new Map<number, Map<number, StoredReport>>()
       const reports = topic.get(partitionId) ?? new Map<number, StoredReport>()
-      reports.set(brokerId, { ...report, brokerId, brokerEpoch })
+      const epochs = report.epochs.slice(-REPORTED_EPOCHS_MAX)
+      reports.set(brokerId, { ...report, epochs, brokerId, brokerEpoch })
       this.#topics.set(topicId, topic.set(partitionId, reports))
     }
   }

@@ -9,7 +9,8 @@
  * Invariants (KIP-966; docs/development/faults.md R2, R15, RP-11, RP-12):
  * - The high watermark advances only while the ISR has `min.insync.replicas` members. A replica whose removal leaves
  *   the ISR below that therefore has every committed record, and stays eligible until the ISR is large enough again.
- * - A replica that had an unclean shutdown is in neither the ISR nor the ELR.
+ * - A replica that may have lost data in a restart is in neither the ISR nor the ELR.
+ * - From feature level 4, an election that may lose committed records says so in its record (R22).
  * - A leader from outside both sets is flagged as recovering. After an unclean election no other replica stays a
  *   candidate, because its log may have nothing in common with the leader's.
  * - Where logs are compared, the high watermark does not move while the last known ELR has members, so each of them has
@@ -21,8 +22,8 @@ import { minIsrWhileBalancing } from '../metadata/balanced-partitions.ts'
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import { NO_LEADER } from '../metadata/partition-fold.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
-import { findBestReplica, findCompleteReplica } from './log-comparison.ts'
-import type { LogReport } from './log-comparison.ts'
+import { findBestReplica, findCompleteReplica, findSuccessorOfLoneCandidate } from './log-comparison.ts'
+import type { LogReport, Verdict } from './log-comparison.ts'
 
 /** The size limit of the last known ELR. One change may touch every partition, and must fit in one batch (MQ-11). */
 export const LAST_KNOWN_MAX = 5
@@ -41,6 +42,8 @@ export interface ElectionRules {
   readonly isBalancing?: (partition: PartitionImage) => boolean
   /** `unclean.leader.election.enable` of the topic. */
   readonly allowsUnclean: boolean
+  /** Whether the feature level has `lossEpoch`. */
+  readonly recordsLoss?: boolean
   /** Absent where logs are not compared. */
   readonly comparison?: ComparisonRules | undefined
 }
@@ -59,7 +62,7 @@ export interface PartitionTarget {
   readonly removingReplicas?: readonly number[]
   /** The leader has recovered from an unclean election (KIP-704). */
   readonly hasRecovered?: boolean
-  /** A broker that had an unclean shutdown, and so is no longer eligible. */
+  /** A broker that may have lost data, and so is no longer eligible. */
   readonly uncleanId?: number
   /** That broker also lost its log, so any replica with a log is preferred to it. */
   readonly hasLostLog?: boolean
@@ -102,7 +105,9 @@ export function changeOf(
   const isRecovering = isUnclean || (before.isRecovering && target.hasRecovered !== true)
   const hasLostReplica = before.replicas.some((id) => !replicas.includes(id))
   const raisesEpoch = leader !== before.leader || isUnclean || (hasLostReplica && leader !== null)
+  const acceptsLoss = isUnclean && (elected.verdict?.mayLoseRecords ?? true) && rules.recordsLoss === true
   const change: PartitionChange = {
+    ...(acceptsLoss ? { lossEpoch: before.leaderEpoch + 1 } : {}),
     ...(raisesEpoch ? { leader: leader ?? NO_LEADER } : {}),
     ...(isSame(isr, before.isr) ? {} : { isr }),
     ...(isSame(replicas, before.replicas) ? {} : { replicas }),
@@ -152,8 +157,8 @@ interface Elected {
   readonly isr: readonly number[]
   /** The leader is from outside the ISR and the ELR. */
   readonly isUnclean: boolean
-  /** Comparing logs has shown that it has every committed record. */
-  readonly isProven?: boolean
+  /** Set if a comparison of logs has chosen it. */
+  readonly verdict?: Verdict
 }
 
 function elect(
@@ -182,8 +187,11 @@ function elect(
   else {
     const { reports = [] } = target
     const electorate = { ...comparison, mayLead, candidates: candidatesAfter(before, replicas, target) }
-    const complete = findCompleteReplica(electorate, reports)
-    if (complete !== null) return { leader: complete, isr: [complete], isUnclean: true, isProven: true }
+    const verdict =
+      before.isDisputed === true && electorate.candidates.length === 1
+        ? findSuccessorOfLoneCandidate(electorate, replicas, reports)
+        : findCompleteReplica(electorate, reports)
+    if (verdict !== null) return { leader: verdict.leader, isr: [verdict.leader], isUnclean: true, verdict }
     const best = findBestReplica(electorate, reports)
     known = best === null ? electorate.candidates : [best]
   }
@@ -223,7 +231,7 @@ function candidatesAfter(
 function lastKnownOf(
   before: PartitionImage,
   assignment: Assignment,
-  { leader, isUnclean, isProven, elr }: Elected & { readonly elr: readonly number[] },
+  { leader, isUnclean, verdict, elr }: Elected & { readonly elr: readonly number[] },
   target: PartitionTarget,
   rules: ElectionRules,
 ): readonly number[] {
@@ -233,13 +241,13 @@ function lastKnownOf(
     const known = lastKnownAfter(before, assignment, target, rules)
     return leader === null ? known : known.filter((id) => !elr.includes(id))
   }
-  if (isUnclean && isProven !== true) return []
+  if (isUnclean && verdict === undefined) return []
   // After an outage, the ISR can look large enough while its members are dead. A replica that is removed then stays a
   // candidate until the leader asks to commit without it. Dropping it is always safe, and saves a failover that request.
   const isLargeEnough = isr.length >= Math.min(minInsyncReplicas, replicas.length)
   if (isLargeEnough && (target.isFromLeader === true || isr.every(comparison.isResponsive))) return []
   return candidatesAfter(before, replicas, target)
-    .filter((id) => !isr.includes(id) && !elr.includes(id))
+    .filter((id) => !isr.includes(id) && !elr.includes(id) && verdict?.overruled.includes(id) !== true)
     .slice(0, LAST_KNOWN_MAX)
 }
 

@@ -52,6 +52,9 @@ export function* recoveredRecords(
         leaderEpoch: partition.leaderEpoch + PARTITION_EPOCH_STEP,
         partitionEpoch: partition.partitionEpoch + PARTITION_EPOCH_STEP,
         lastKnownElr: recoveredCandidates(image, partition, survivor),
+        ...(isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)
+          ? { lossEpoch: partition.leaderEpoch + PARTITION_EPOCH_STEP, isDisputed: false }
+          : {}),
       }
     } else yield record
   }

@@ -100,6 +100,10 @@ export interface PartitionImage {
   readonly lastKnownEligibleLeaders: readonly number[]
   /** From feature level 3, the last leader epoch that began with a leader from outside the ISR and the ELR. */
   readonly recoveryEpoch?: number
+  /** From feature level 4, the leader epoch of the last accepted loss: committed records of earlier epochs may be gone. */
+  readonly lossEpoch?: number
+  /** The last leader lacked records that a follower knows to be committed, and no other has been elected. */
+  readonly isDisputed?: true
 }
 
 /** Kinds of resource that have settings, with Kafka's numbers. */

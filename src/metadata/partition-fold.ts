@@ -34,6 +34,8 @@ export function newPartition(topicName: string, record: RecordOfKind<'partition'
     eligibleLeaderReplicas: record.eligibleLeaderReplicas ?? [],
     lastKnownEligibleLeaders: record.lastKnownElr ?? [],
     ...(record.recoveryEpoch < 0 ? {} : { recoveryEpoch: record.recoveryEpoch }),
+    ...(record.lossEpoch < 0 ? {} : { lossEpoch: record.lossEpoch }),
+    ...(record.isDisputed ? { isDisputed: true } : {}),
   })
 }
 
@@ -55,6 +57,8 @@ export function changePartition(
     change.leaderRecoveryState === -1 ? before.isRecovering : change.leaderRecoveryState === 1
   const beginsRecovery = tracksRecovery && isRecovering && change.leader >= 0
   const recoveryEpoch = beginsRecovery ? before.leaderEpoch + 1 : before.recoveryEpoch
+  const lossEpoch = change.lossEpoch < 0 ? before.lossEpoch : change.lossEpoch
+  const isDisputed = change.leader < 0 && (change.isDisputed || before.isDisputed === true)
   return checked(topicName, change.partitionId, {
     leader: changesLeader ? (change.leader === NO_LEADER ? null : change.leader) : before.leader,
     leaderEpoch: before.leaderEpoch + (changesLeader ? 1 : 0),
@@ -68,6 +72,8 @@ export function changePartition(
     eligibleLeaderReplicas: change.eligibleLeaderReplicas ?? before.eligibleLeaderReplicas,
     lastKnownEligibleLeaders: change.lastKnownElr ?? before.lastKnownEligibleLeaders,
     ...(recoveryEpoch === undefined ? {} : { recoveryEpoch }),
+    ...(lossEpoch === undefined ? {} : { lossEpoch }),
+    ...(isDisputed ? { isDisputed } : {}),
   })
 }
 

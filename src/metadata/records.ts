@@ -100,6 +100,8 @@ export const PartitionRecord = message(
     eligibleLeaderReplicas: array(int32(), { versions: '2+', nullable: '2+', tag: 1, fallback: null }),
     lastKnownElr: array(int32(), { versions: '2+', nullable: '2+', tag: 2, fallback: null }),
     recoveryEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // ours, in snapshots from level 3
+    lossEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST + 1, fallback: -1 }), // ours, from level 4
+    isDisputed: bool({ versions: '2+', tag: OWN_TAG_FIRST + 2, fallback: false }), // ours, from level 4
   },
 )
 
@@ -129,6 +131,9 @@ export const PartitionChangeRecord = message(
     eligibleLeaderReplicas: array(int32(), { versions: '2+', nullable: '2+', tag: 6, fallback: null }),
     lastKnownElr: array(int32(), { versions: '2+', nullable: '2+', tag: 7, fallback: null }),
     directories: array(uuid(), { versions: '1+', nullable: '1+', tag: 8, fallback: null }),
+    // Ours, from level 4. The next election ends a dispute.
+    lossEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // -1 as before
+    isDisputed: bool({ versions: '2+', tag: OWN_TAG_FIRST + 1, fallback: false }), // false as before
   },
 )
 

@@ -145,5 +145,7 @@ function partitionRecord(
     eligibleLeaderReplicas: orNull(partition.eligibleLeaderReplicas),
     lastKnownElr: orNull(partition.lastKnownEligibleLeaders),
     recoveryEpoch: partition.recoveryEpoch ?? -1,
+    lossEpoch: partition.lossEpoch ?? -1,
+    isDisputed: partition.isDisputed === true,
   }
 }

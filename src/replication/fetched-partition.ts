@@ -3,7 +3,7 @@
  * paused.
  *
  *   fetching ── error, invalid batch ───► exponential backoff ─────────────────► fetching
- *      ├─────── logs diverged ──────────► truncate by leader epoch ────────────► fetching
+ *      ├─────── logs diverged ──────────► truncate by leader epoch, or refuse ─► fetching
  *      └─────── below the log start ────► restart at the leader's log start ───► fetching
  *
  * Each return to fetching removes the partition from the fetch session and adds it again. Responses to earlier requests
@@ -137,7 +137,9 @@ export class FetchedPartition implements FollowerWatcher {
       return 0
     }
     if (response.divergingEpoch.epoch >= 0) {
-      this.#pauseDuring(this.partition.truncateByEpoch(response.divergingEpoch))
+      if (this.partition.mayTruncate(response.divergingEpoch))
+        this.#pauseDuring(this.partition.truncateByEpoch(response.divergingEpoch))
+      else this.#backOff('the leader lacks records that this replica knows to be committed')
       return 0
     }
     const batches = response.records instanceof Uint8Array ? response.records : NO_BYTES

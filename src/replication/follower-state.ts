@@ -5,6 +5,7 @@
  * - The log is truncated by leader epoch, never to a high watermark.
  * - No record is appended before the leader has validated the follower's last epoch against its own log. Every fetch
  *   carries that epoch, and the leader returns records only if the logs match.
+ * - Committed records are not dropped on the leader's word alone (R22).
  *
  * @see KIP-101, KIP-279 (truncation), KIP-595 (diverging epochs in Fetch).
  */
@@ -62,6 +63,16 @@ export function findTruncationOffset(log: EpochHistory, leaderEnd: EpochEnd): nu
   return Math.max(0, Math.min(ownEndOffset, leaderEnd.endOffset, log.logEndOffset))
 }
 
+/**
+ * The end of the records that a replica knows to be committed. Null if it holds none, or if a loss was accepted after the last of
+ * them was written.
+ */
+export function findCommittedEnd(log: EpochHistory, highWatermark: number, lossEpoch = 0): EpochEnd | null {
+  if (highWatermark <= log.logStartOffset) return null
+  const epoch = log.epochEntries().findLast(({ startOffset }) => startOffset < highWatermark)?.epoch ?? -1
+  return epoch >= lossEpoch ? { epoch, endOffset: highWatermark } : null
+}
+
 /** Whether the log is empty and its end offset falls inside the first of `batches`. */
 export function endsInsideFirstBatch(log: EpochHistory, batches: Uint8Array): boolean {
   if (log.logStartOffset !== log.logEndOffset || batches.length < BATCH_HEADER_BYTES) return false
@@ -71,6 +82,8 @@ export function endsInsideFirstBatch(log: EpochHistory, batches: Uint8Array): bo
 export class FollowerState {
   readonly leaderEpoch: number
   readonly missedTombstones: MissedTombstones
+  /** Whether this replica is refusing to drop committed records that the leader lacks. @internal */
+  isDisputing = false
   readonly #log: PartitionLog
   readonly #logger: Logger
   /** The highest value that the leader has sent, or -1. */
@@ -161,9 +174,35 @@ export class FollowerState {
   }
 
   /**
+   * Decides whether the log may be truncated to match the leader's, and updates `isDisputing`.
+   * @param committed - What this replica must keep, unless two others agree without it.
+   * @param isOverruled - Two other replicas are in the ISR, and this one is not.
+   * @internal
+   */
+  mayTruncate(leaderEnd: EpochEnd, committed: EpochEnd | null, isOverruled: boolean): boolean {
+    const offset = findTruncationOffset(this.#log, leaderEnd)
+    const dropsCommitted = committed !== null && offset < committed.endOffset
+    const wasDisputing = this.isDisputing
+    this.isDisputing = dropsCommitted && !isOverruled
+    if (!dropsCommitted) return true
+    const fields = { directory: this.#log.directory, highWatermark: committed.endOffset, to: offset }
+    if (isOverruled)
+      this.#logger.warn('Setting aside records below the high watermark: two in-sync replicas lack them', {
+        event: 'replication.claim_overruled',
+        ...fields,
+      })
+    else if (!wasDisputing)
+      this.#logger.error(
+        'Cannot follow the leader: it lacks committed records. Keeping them until the controller has compared the logs',
+        { event: 'replication.truncation_refused', ...fields },
+      )
+    return isOverruled
+  }
+
+  /**
    * Truncates the log to where it diverged from the leader's.
    *
-   * That is below the high watermark only after an unclean election. A compacted log is then refetched in full:
+   * That is below the high watermark only after an accepted loss or damage. A compacted log is then refetched in full:
    * compaction may have removed records in favour of newer ones that the truncation now drops.
    *
    * Records from before the last unclean election or log comparison may have been acknowledged, whatever the local high

@@ -18,6 +18,8 @@ export interface PartitionState {
   readonly lastKnownEligibleLeaders?: readonly number[]
   /** The last leader epoch that began with a leader from outside the ISR and the ELR. */
   readonly recoveryEpoch?: number
+  /** The leader epoch of the last accepted loss. */
+  readonly lossEpoch?: number
 }
 
 /** A broker in the current image. */
@@ -77,6 +79,10 @@ export interface PartitionOptions<Partition> extends LeaderOptions {
   readonly onFailed?: () => void
   /** Called when a read found corruption. Leadership should move, and the log should be refetched. */
   readonly onDamaged?: () => void
+  /** Whether the controller records accepted losses, so that committed records are kept without one. Default: no. */
+  readonly guardsCommitted?: () => boolean
+  /** Called when this follower has refused to drop committed records. The controller must decide. */
+  readonly onDispute?: (() => void) | undefined
   readonly remote?: RemotePort | undefined
 }
 

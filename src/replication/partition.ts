@@ -18,7 +18,7 @@
  *
  * Invariants (docs/development/faults.md R7, R8, R12, R13):
  * - `log.logStartOffset <= highWatermark <= log.logEndOffset`. The high watermark never decreases, unless a follower
- *   truncates below it after an unclean election.
+ *   truncates below it after an accepted loss or damage.
  * - Only offsets below the durable end offset (acks=1) or the high watermark (acks=all) are acknowledged.
  * - An incomplete log does not lead (log-completeness.ts).
  * - Consumers read nothing at or above the high watermark.
@@ -38,7 +38,7 @@ import { hasMissedMarker } from '../log/state/missed-markers.ts'
 import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 import { type BatchHeader, readBatchHeader } from '../records/batch-header.ts'
 import { buildEndTransactionMarker } from '../records/control-batch.ts'
-import { FollowerState, endsInsideFirstBatch } from './follower-state.ts'
+import { FollowerState, endsInsideFirstBatch, findCommittedEnd } from './follower-state.ts'
 import type { EpochEnd } from './follower-state.ts'
 import { LeaderState } from './leader-state.ts'
 import type { FetchPosition, FetchVerdict, ReplicaIdentity } from './leader-state.ts'
@@ -462,6 +462,25 @@ export class Partition {
     if (state.updateLeaderOffsets(leaderHighWatermark, leaderLogStartOffset))
       this.#advanceFollowerHighWatermark(state)
     return needsRestart ? this.#runTruncation(() => state.restartWith(batches)) : undefined
+  }
+
+  /** The end of the committed records that no leader may lack; null if there are none to guard. @internal */
+  get committedEnd(): EpochEnd | null {
+    if (this.log.config.durability === 'memory' || this.#options.guardsCommitted?.() !== true) return null
+    return findCommittedEnd(this.log, this.#highWatermark, this.#state?.lossEpoch)
+  }
+
+  /** Whether this follower is refusing to drop committed records that its leader lacks. @internal */
+  get isDisputing(): boolean {
+    return this.#role.kind === 'follower' && this.#role.state.isDisputing
+  }
+
+  /** Whether `truncateByEpoch` is allowed. If not, the refusal is reported to the controller. @internal */
+  mayTruncate(leaderEnd: EpochEnd): boolean {
+    const isOverruled = this.#isr.length >= 2 && !this.#isr.includes(this.#options.nodeId)
+    const isAllowed = this.#getFollowerRole().state.mayTruncate(leaderEnd, this.committedEnd, isOverruled)
+    if (!isAllowed) this.#options.onDispute?.()
+    return isAllowed
   }
 
   /** Truncates the log to where it diverged from the leader's. Resolves when fetching can resume; logs failures. */

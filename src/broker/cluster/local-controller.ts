@@ -11,6 +11,7 @@ import { alterClientQuotas } from '../../controller/client-quotas.ts'
 import { alterPartition } from '../../controller/alter-partition.ts'
 import { alterConfigs, incrementalAlterConfigs } from '../../controller/configs.ts'
 import type { Controller } from '../../controller/controller.ts'
+import { disputeLeaders } from '../../controller/disputes.ts'
 import { electLeaders } from '../../controller/elect-leaders.ts'
 import { updateFeatures } from '../../controller/features.ts'
 import { createPartitions } from '../../controller/partitions.ts'
@@ -242,7 +243,9 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       const { error, errorMessage } =
         request.logEnds.length > 0
           ? { error: await controller.reportLogs(request), errorMessage: null }
-          : await controller.resignReplicas(request)
+          : request.disputes.length > 0
+            ? { error: await controller.decide(disputeLeaders, request), errorMessage: null }
+            : await controller.resignReplicas(request)
       return { throttleTimeMs: 0, errorCode: errorCode(error), errorMessage }
     },
     reject: (_request, error, errorMessage) => ({

@@ -64,7 +64,7 @@ export interface PartitionRegistryOptions {
   readonly toLogConfig: (config: TopicConfig) => LogConfig
   /** Called when a partition needs a new leader epoch: see `withSpentEpochs`. */
   readonly onEpochSpent: () => void
-  /** Called when the log of a replica has failed or could not be opened: see `replica-reports.ts`. */
+  /** Called when the log of a replica has failed, could not be opened or contradicts its leader's: see `replica-reports.ts`. */
   readonly onReplicaFailed?: () => void
   /** Called when a replica without a leader has a log end to report. */
   readonly onLeaderless?: () => void
@@ -466,6 +466,8 @@ export class PartitionRegistry {
       findBroker: (brokerId) => this.#image.brokers.get(brokerId),
       replicaLagMsMax: this.#cluster.replicaLagMsMax,
       comparesLogs: () => isVersionFinalized(this.#image, VersionLevel.LOG_COMPARISON),
+      guardsCommitted: () => isVersionFinalized(this.#image, VersionLevel.ACCEPTED_LOSS),
+      onDispute: onReplicaFailed,
       onEpochSpent,
       onHighWatermark,
       remote: this.#options.remote?.(),

@@ -10,8 +10,9 @@ import type { Cancel, Env } from '../../env/index.ts'
 import { InsistentCall } from '../insistent-call.ts'
 import type { MetadataFollower } from '../cluster/metadata-follower.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
-import { failedReplicas, findLogEnds } from './replica-reports.ts'
-import type { FailedReplica, LogEnd, ReplicaSource } from './replica-reports.ts'
+import type { RequestOf } from '../../protocol/apis.ts'
+import { failedReplicas, findDisputes, findLogEnds } from './replica-reports.ts'
+import type { ReplicaSource } from './replica-reports.ts'
 
 /** Between two looks, in ms: an operator who made room sees the broker whole again within seconds. */
 const LOOK_MS = 5000
@@ -22,6 +23,8 @@ const PAUSE = { initialMs: 100, maxMs: LOOK_MS }
 /** Partitions in one request to the controller: its batch is bounded. The rest comes with the next look. */
 const ASKED_COUNT_MAX = 1000
 
+const NOTHING = { partitions: [], logEnds: [], disputes: [] }
+
 export interface PartitionUpkeepPorts extends Pick<Env, 'clock' | 'random' | 'logger'> {
   readonly nodeId: number
   readonly logs: ReplicaSource['logs']
@@ -29,10 +32,8 @@ export interface PartitionUpkeepPorts extends Pick<Env, 'clock' | 'random' | 'lo
   readonly follower: MetadataFollower
   /** Asks the controller for new leader epochs; resolves with its error, `NONE` if they are committed. */
   readonly renewLeaderEpochs: (partitions: RenewLeaderEpochs['partitions']) => Promise<string>
-  /** Tells the controller to count on others in the place of these; resolves with its error. */
-  readonly resignReplicas: (partitions: readonly FailedReplica[]) => Promise<string>
-  /** Reports log ends to the controller; resolves with its error. */
-  readonly reportLogs: (partitions: readonly LogEnd[]) => Promise<string>
+  /** Reports failed replicas, log ends or disputes to the controller; resolves with its error. */
+  readonly report: (report: Omit<RequestOf<'ResignReplicas'>, 'brokerId' | 'brokerEpoch'>) => Promise<string>
   readonly onDefect: (error: Error) => void
 }
 
@@ -133,13 +134,17 @@ export class PartitionUpkeep {
     return error === 'NONE' ? null : error
   }
 
-  #resign(): Promise<string | null> {
-    return sendAll([...failedReplicas(this.#source())], this.#ports.resignReplicas)
+  async #resign(): Promise<string | null> {
+    const { report } = this.#ports
+    const failed = [...failedReplicas(this.#source())]
+    const error = await sendAll(failed, (partitions) => report({ ...NOTHING, partitions }))
+    return error ?? sendAll([...findDisputes(this.#source())], (disputes) => report({ ...NOTHING, disputes }))
   }
 
   async #reportLogs(): Promise<string | null> {
     const { ends, isPartial } = findLogEnds(this.#source())
-    return (await sendAll(ends, this.#ports.reportLogs)) ?? (isPartial ? 'LOG_BUSY' : null)
+    const error = await sendAll(ends, (logEnds) => this.#ports.report({ ...NOTHING, logEnds }))
+    return error ?? (isPartial ? 'LOG_BUSY' : null)
   }
 
   #source(): ReplicaSource {
@@ -149,10 +154,7 @@ export class PartitionUpkeep {
 }
 
 /** @returns The first error, or null. */
-async function sendAll<T>(
-  items: readonly T[],
-  send: (some: readonly T[]) => Promise<string>,
-): Promise<string | null> {
+async function sendAll<T>(items: readonly T[], send: (some: T[]) => Promise<string>): Promise<string | null> {
   for (let start = 0; start < items.length; start += ASKED_COUNT_MAX) {
     const error = await send(items.slice(start, start + ASKED_COUNT_MAX))
     if (error !== 'NONE') return error

@@ -1,4 +1,5 @@
-/** What a broker must tell the controller about its replicas: which have failed, and where logs without a leader end. Control plane. */
+/** What a broker must tell the controller about its replicas: which have failed or contradict their leader, and where logs without a leader end. Control plane. */
+import { REPORTED_EPOCHS_MAX } from '../../controller/log-comparison.ts'
 import { logDirectoryName } from '../../log/fs/file-names.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -17,11 +18,13 @@ import {
 export type FailedReplica = RequestOf<'ResignReplicas'>['partitions'][number]
 export type LogEnd = RequestOf<'ResignReplicas'>['logEnds'][number]
 
+export type Dispute = RequestOf<'ResignReplicas'>['disputes'][number]
+
 export interface ReplicaSource {
   readonly nodeId: number
   readonly image: ClusterImage
   readonly partitions: Pick<PartitionRegistry, 'partitions' | 'offline' | 'topicConfig'>
-  readonly logs: Pick<LogManager, 'quarantined'>
+  readonly logs: Pick<LogManager, 'quarantined' | 'cleanBrokerEpoch'>
 }
 
 /** Replicas that cannot be used while the image counts on them. */
@@ -58,8 +61,14 @@ export function* failedReplicas({
   }
 }
 
+/** Followers that refuse to drop committed records. */
+export function* findDisputes({ partitions }: ReplicaSource): IterableIterator<Dispute> {
+  for (const { topicId, index, leaderEpoch, isDisputing } of partitions.partitions())
+    if (isDisputing) yield { topicId, partitionId: index, leaderEpoch }
+}
+
 /** The ends of the logs whose partitions have no leader. `isPartial`: some logs are still changing, and are left out. */
-export function findLogEnds({ image, partitions }: ReplicaSource): {
+export function findLogEnds({ image, partitions, logs }: ReplicaSource): {
   readonly ends: LogEnd[]
   readonly isPartial: boolean
 } {
@@ -69,18 +78,24 @@ export function findLogEnds({ image, partitions }: ReplicaSource): {
   for (const partition of partitions.partitions()) {
     const { topicId, index: partitionId, leaderEpoch, leaderId, stopped, log } = partition
     if (leaderId !== null || stopped !== null || log.config.durability === 'memory') continue
-    if (!partition.isQuiescent) isPartial = true
-    else
-      ends.push({
-        ...{
-          topicId,
-          partitionId,
-          leaderEpoch,
-          lastEpoch: lastRecordEpoch(log),
-          endOffset: log.logEndOffset,
-        },
-        ...{ isIncomplete: partition.isIncomplete, isSynced: log.config.durability === 'disk' },
-      })
+    if (!partition.isQuiescent) {
+      isPartial = true
+      continue
+    }
+    const { committedEnd } = partition
+    ends.push({
+      topicId,
+      partitionId,
+      leaderEpoch,
+      lastEpoch: lastRecordEpoch(log),
+      endOffset: log.logEndOffset,
+      isIncomplete: partition.isIncomplete,
+      isSynced: log.config.durability === 'disk',
+      committedEndOffset: committedEnd?.endOffset ?? 0,
+      committedEpoch: committedEnd?.epoch ?? -1,
+      epochs: log.epochEntries().slice(-REPORTED_EPOCHS_MAX),
+      isAfterCrash: logs.cleanBrokerEpoch < 0 && partition.followedEpoch < 0,
+    })
   }
   return { ends, isPartial }
 }

@@ -33,9 +33,19 @@ export const ResignReplicasRequest = message(
         endOffset: int64(),
         isIncomplete: bool(),
         isSynced: bool(),
+        // From `millrace.version` 4. The records below this offset are committed, and no accepted loss covers them; 0: none.
+        committedEndOffset: int64({ tag: OWN_TAG_FIRST, fallback: 0 }),
+        committedEpoch: int32({ tag: OWN_TAG_FIRST + 1, fallback: -1 }), // of the last of them
+        epochs: array(struct({ epoch: int32(), startOffset: int64() }), { tag: OWN_TAG_FIRST + 2 }), // the newest of the log
+        isAfterCrash: bool({ tag: OWN_TAG_FIRST + 3, fallback: false }), // unsynced records may be lost
       }),
       { tag: OWN_TAG_FIRST },
     ),
+    // From `millrace.version` 4: partitions whose leader lacks records that this follower knows to be committed. A request
+    // with these has nothing else.
+    disputes: array(struct({ topicId: uuid(), partitionId: int32(), leaderEpoch: int32() }), {
+      tag: OWN_TAG_FIRST + 1,
+    }),
   },
 )
 export type ResignReplicasRequest = Infer<typeof ResignReplicasRequest>
