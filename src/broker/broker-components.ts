@@ -4,6 +4,8 @@
 import { BufferPool } from '../base/buffer-pool.ts'
 import { cryptographyOf } from '../env/crypto.ts'
 import { Controller } from '../controller/controller.ts'
+import { NOT_PROBED } from '../controller/unreachable-leaders.ts'
+import type { Reach } from '../controller/unreachable-leaders.ts'
 import type { Env } from '../env/index.ts'
 import type { LogManager } from '../log/manager/log-manager.ts'
 import { isDeviceFailure } from '../log/fs/atomic-file.ts'
@@ -152,6 +154,7 @@ export class BrokerComponents {
       metadataEndOffset: () => this.follower.image.endOffset,
       openedEndOffset: () => this.follower.endOffset,
       disk: () => disk.condition,
+      reach: () => this.#reach,
       hasHeirs: () => liveBrokers(this.follower.image).some(({ id }) => id !== config.nodeId),
       onReplaced: fail,
       onFenced: () => this.#disconnectIfWithdrawn(),
@@ -164,6 +167,7 @@ export class BrokerComponents {
       brokerEpoch: () => this.membership.brokerEpoch,
       controller: this.gateway,
       peers,
+      membership: this.membership,
     })
     this.partitions = new PartitionRegistry(env, {
       nodeId: config.nodeId,
@@ -310,6 +314,10 @@ export class BrokerComponents {
     return !this.membership.isLive || (disk.isOverdue && !this.membership.isHeard)
   }
 
+  get #reach(): Reach {
+    return this.replication.probes?.reach ?? NOT_PROBED
+  }
+
   #disconnectIfWithdrawn(): void {
     if (this.isWithdrawn) this.#resources.listeners.cut('The disk has stalled')
   }
@@ -351,6 +359,7 @@ export class BrokerComponents {
       image: () => this.follower.image,
       partitions: this.partitions,
       isHeard: () => this.membership.hasLease,
+      unreachableIds: () => this.#reach.unreachableIds,
       isDiskStalled: () => this.#resources.disk.isStalled,
       controller: this.gateway,
       producerIds: this.#producerIds,

@@ -409,6 +409,7 @@ export class Broker {
       this.#env.logger.warn(problem, { event: 'broker.cluster_problem', nodeId: this.nodeId })
     logs.maintenance.start()
     upkeep.start()
+    this.#components.replication.probes?.start()
     this.#components.scrubber.start()
     this.#serve(dispatcher)
   }

@@ -46,6 +46,8 @@ export interface BrokerServices {
   readonly isHeard: () => boolean
   /** Whether an operation on the data directory has exceeded its deadline. */
   readonly isDiskStalled: () => boolean
+  /** The live brokers that this one cannot reach. */
+  readonly unreachableIds: () => readonly number[]
   /** The active controller, wherever it is. */
   readonly controller: ControllerGateway
   readonly producerIds: ProducerIdSource

@@ -13,6 +13,8 @@
  */
 import type { Clock } from '../env/index.ts'
 import type { DiskCondition } from './disk-conditions.ts'
+import { NOT_PROBED } from './unreachable-leaders.ts'
+import type { Reach } from './unreachable-leaders.ts'
 
 interface Session {
   lastContactMs: number
@@ -21,7 +23,7 @@ interface Session {
   /** The offset below which it has also created and removed the logs that the metadata requires. */
   openedEndOffset: number
   /** The last heartbeat that this controller received itself. */
-  heartbeat: { readonly atMs: number; readonly disk: DiskCondition } | null
+  heartbeat: { readonly atMs: number; readonly disk: DiskCondition; readonly reach: Reach } | null
   /** The committed metadata end offset at its last heartbeat. */
   committedEndOffset: number
   /** When it counts as stalled unless it applies more metadata; null while it makes progress or lacks nothing. */
@@ -51,9 +53,9 @@ export class BrokerSessions {
   }
 
   /** Records what a heartbeat reports beside the applied metadata. */
-  recordHeartbeat(brokerId: number, openedEndOffset: number, disk: DiskCondition): void {
+  recordHeartbeat(brokerId: number, openedEndOffset: number, disk: DiskCondition, reach = NOT_PROBED): void {
     const session = this.#get(brokerId)
-    session.heartbeat = { atMs: this.#nowMs, disk }
+    session.heartbeat = { atMs: this.#nowMs, disk, reach }
     session.openedEndOffset = Math.max(session.openedEndOffset, openedEndOffset)
   }
 
@@ -61,6 +63,11 @@ export class BrokerSessions {
   isResponsive(brokerId: number): boolean {
     const atMs = this.#sessions.get(brokerId)?.heartbeat?.atMs ?? -Infinity
     return this.#nowMs - atMs < this.#sessionMs / 2
+  }
+
+  /** What the broker last reported of its probes, if that is recent. */
+  reachOf(brokerId: number): Reach {
+    return this.isResponsive(brokerId) ? this.#sessions.get(brokerId)!.heartbeat!.reach : NOT_PROBED
   }
 
   diskConditions(): Map<number, DiskCondition> {

@@ -29,6 +29,7 @@ import { isFarSlower, isStalledAlone } from './disk-conditions.ts'
 import type { DiskCondition } from './disk-conditions.ts'
 import { electForShutdown, electForUnfenced, removeFromPartitions } from './elections.ts'
 import type { Loss } from './elections.ts'
+import type { Reach } from './unreachable-leaders.ts'
 
 export interface RegisterBroker {
   readonly brokerId: number
@@ -69,6 +70,7 @@ export interface BrokerHeartbeat {
   /** The offset below which it has also created and removed the required logs. Default: `metadataEndOffset`. */
   readonly openedEndOffset?: number
   readonly disk?: DiskCondition
+  readonly reach?: Reach
   readonly wantsFence: boolean
   readonly wantsShutdown: boolean
 }

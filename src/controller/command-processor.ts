@@ -55,6 +55,7 @@ interface PendingChange {
 export type BrokerStatus = Pick<
   DecisionContext,
   | 'mayBeAlive'
+  | 'reachOf'
   | 'isShutdownPropagated'
   | 'isMetadataStalled'
   | 'isResponsive'

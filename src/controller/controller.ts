@@ -58,6 +58,7 @@ import { allocateProducerIds } from './producer-ids.ts'
 import type { AllocateProducerIds, ProducerIdBlock } from './producer-ids.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from './reassignments.ts'
 import { createTopics, deleteTopics } from './topics.ts'
+import { replaceUnreachableLeaders } from './unreachable-leaders.ts'
 
 interface Fenced {
   /** Monotonic time. */
@@ -115,6 +116,7 @@ export class Controller {
       isMetadataStalled: (brokerId: number): boolean => this.#sessions.isMetadataStalled(brokerId),
       isResponsive: (brokerId) => this.#sessions.isResponsive(brokerId) && !this.hasExited(brokerId),
       diskConditions: () => this.#sessions.diskConditions(),
+      reachOf: (brokerId) => this.#sessions.reachOf(brokerId),
       reportsOf: (image, topicId, partitionId) => this.#reports.of(image, topicId, partitionId),
     }
     this.#processor = new CommandProcessor(ports, quorum, settings, brokerStatus, {
@@ -148,6 +150,11 @@ export class Controller {
 
   get isActive(): boolean {
     return this.#processor.activeEpoch !== null
+  }
+
+  /** Whether a broker reports that it cannot reach another. @internal */
+  get hasUnreachableBroker(): boolean {
+    return [...this.image.brokers.keys()].some((id) => this.#sessions.reachOf(id).unreachableIds.length > 0)
   }
 
   /** The active controller known to this node, or null. */
@@ -226,7 +233,7 @@ export class Controller {
     if (isRegistered) {
       const { openedEndOffset = metadataEndOffset, disk = { isStalled: false, syncMs: 0 } } = request
       this.#sessions.touch(brokerId)
-      this.#sessions.recordHeartbeat(brokerId, openedEndOffset, disk)
+      this.#sessions.recordHeartbeat(brokerId, openedEndOffset, disk, request.reach)
       this.#sessions.recordProgress(brokerId, metadataEndOffset, this.image.endOffset)
       this.#processor.wake()
     }
@@ -389,6 +396,7 @@ export class Controller {
           await this.fenceExitedBrokers()
           await this.#fenceExpiredBrokers()
           await this.#relieveBrokers()
+          if (this.hasUnreachableBroker) await this.#replaceUnreachableLeaders()
           this.#reports.prune(this.#processor.tip)
           await this.#replaceLostBrokers()
           if (this.#hasInternalTopicToGrow()) await this.#growInternalTopics()
@@ -435,6 +443,17 @@ export class Controller {
           movedCount,
         })
     }
+  }
+
+  async #replaceUnreachableLeaders(): Promise<void> {
+    for (const brokerId of await this.#processor.run(replaceUnreachableLeaders, null))
+      this.#ports.logger.warn(
+        'Followers cannot reach a broker; moved the leaderships that could not commit',
+        {
+          event: 'controller.broker_unreachable',
+          brokerId,
+        },
+      )
   }
 
   /** Reassigns the replicas of brokers that have been fenced for longer than the replacement delay. */

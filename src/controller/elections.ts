@@ -154,7 +154,7 @@ export const electByReports: Operation<RequestOf<'ResignReplicas'>, ErrorName> =
 }
 
 /**
- * Moves a limited number of partitions to their preferred leader, where that is healthy and in sync
+ * Moves a limited number of partitions to their preferred leader, where that is healthy, in sync and reachable
  * (`auto.leader.rebalance.enable`).
  */
 export const balanceLeaders: Operation<null, null> = {
@@ -165,6 +165,7 @@ export const balanceLeaders: Operation<null, null> = {
       const preferred = replicas[0]!
       const isDue = leader !== preferred && isr.includes(preferred) && mayLead(preferred)
       if (!isDue || count >= PARTITIONS_PER_MOVE_MAX) return null
+      if (isr.some((id) => context.reachOf(id).unreachableIds.includes(preferred))) return null
       count++
       return { election: 'preferred' }
     })

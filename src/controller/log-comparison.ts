@@ -29,7 +29,7 @@ export interface LogReport {
   readonly committedEpoch?: number
   /** Where the newest leader epochs of the log start, in ascending order. */
   readonly epochs?: readonly { readonly epoch: number; readonly startOffset: number }[]
-  /** The broker started without a clean shutdown, and the replica has not followed a leader since. */
+  /** The broker started without a clean shutdown, and the replica has not been in the ISR since. */
   readonly isAfterCrash?: boolean
 }
 

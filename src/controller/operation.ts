@@ -15,6 +15,7 @@ import { errorCode } from '../protocol/errors.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import type { DiskCondition } from './disk-conditions.ts'
 import type { LogReport } from './log-comparison.ts'
+import type { Reach } from './unreachable-leaders.ts'
 
 export interface Operation<Request, Response> {
   decide(request: Request, context: DecisionContext): Decision<Response>
@@ -46,6 +47,8 @@ export interface DecisionContext {
   readonly isResponsive: (brokerId: number) => boolean
   /** What the responsive brokers report of their disks, by broker id. */
   readonly diskConditions: () => ReadonlyMap<number, DiskCondition>
+  /** Which brokers this one reports that it can and cannot reach. */
+  readonly reachOf: (brokerId: number) => Reach
   /** The log ends that replicas of a partition without a leader have reported. */
   readonly reportsOf: (image: ClusterImage, topicId: string, partitionId: number) => readonly LogReport[]
 }

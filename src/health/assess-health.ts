@@ -23,6 +23,7 @@ import type { StuckTransaction } from './stuck-transactions.ts'
 import type { Finding, HealthStatus } from './finding.ts'
 import { humanCount } from '../base/human-count.ts'
 import { findSingleFailures } from './single-failures.ts'
+import { findUnreachableBrokers } from './unreachable-brokers.ts'
 import { statusOf } from './finding.ts'
 
 export interface HealthFacts {
@@ -37,9 +38,13 @@ export interface HealthFacts {
   readonly balancerMoves?: readonly TopicPartition[] | undefined
   /** Of the brokers that responded. */
   readonly logDirs: readonly (Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'> &
-    Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside' | 'bucket'>>)[]
+    Partial<
+      Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside' | 'unreachableBrokers' | 'bucket'>
+    >)[]
   /** Brokers that report a stalled or failed disk. */
   readonly stalledIds?: readonly number[]
+  /** Brokers that did not respond to the caller. */
+  readonly unresponsiveIds?: readonly number[]
   /** Absent if the brokers could not report them. */
   readonly stuckTransactions?: readonly StuckTransaction[] | undefined
   /** Absent if the brokers could not report them. */
@@ -103,6 +108,7 @@ export function assessHealth(facts: HealthFacts): Health {
     ...fullDisks(facts, partitions),
     ...underReplicated(partitions),
     ...down.map((broker) => brokerDown(broker, partitions)),
+    ...findUnreachableBrokers(cluster.brokers, topics, facts.logDirs, facts.unresponsiveIds ?? []),
     ...(quorum ? unresponsiveVoters(quorum) : []),
     ...stuckTransactions(facts, partitions),
     ...findDeadLetterFailures(facts.queues ?? []),

@@ -7,10 +7,19 @@ type LogDir = Pick<LogDirDescription, 'brokerId' | 'path'> &
   Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside'>>
 type SetAsideFile = NonNullable<LogDir['setAside']>[number]
 
+const NO_RESPONSE: ReadonlySet<string> = new Set([
+  'CLIENT_TIMED_OUT',
+  'CLIENT_DISCONNECTED',
+  'CLIENT_CANNOT_CONNECT',
+  'REQUEST_TIMED_OUT',
+])
+
 export interface DiskFacts {
   readonly logDirs: readonly LogDirDescription[]
   /** Brokers that report a stalled or failed disk, in ascending order. */
   readonly stalledIds: readonly number[]
+  /** Brokers that could not be reached, or did not respond in time. */
+  readonly unresponsiveIds: readonly number[]
 }
 
 /** Queries each broker separately, so that one that fails hides no other. */
@@ -20,15 +29,17 @@ export async function describeDisks(
   options: AdminOptions,
 ): Promise<DiskFacts> {
   const stalledIds: number[] = []
+  const unresponsiveIds: number[] = []
   const logDirs = await Promise.all(
     brokerIds.map((id) =>
       admin.describeLogDirs([id], options).catch((error: unknown): LogDirDescription[] => {
         if (error instanceof ClientError && error.code === 'KAFKA_STORAGE_ERROR') stalledIds.push(id)
+        if (error instanceof ClientError && NO_RESPONSE.has(error.code)) unresponsiveIds.push(id)
         return []
       }),
     ),
   )
-  return { logDirs: logDirs.flat(), stalledIds: stalledIds.sort((a, b) => a - b) }
+  return { logDirs: logDirs.flat(), stalledIds: stalledIds.sort((a, b) => a - b), unresponsiveIds }
 }
 
 export function findDiskProblems(logDirs: readonly LogDir[], topics: readonly TopicDescription[]): Finding[] {

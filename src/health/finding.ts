@@ -10,6 +10,7 @@ export type FindingName =
   | 'disk-full'
   | 'under-replicated'
   | 'broker-down'
+  | 'broker-unreachable'
   | 'voter-silent'
   | 'stuck-transaction'
   | 'corrupt-segment'

@@ -93,6 +93,8 @@ export class Partition {
   readonly #waiters: PartitionWaiters
   #remoteLog: RemoteLogImage | null = null
   #followedEpoch = NO_EPOCH
+  /** Whether this replica has been in the ISR since the broker started. @internal */
+  hasBeenInSync = false
   /** The log start offset last announced to followers. */
   #announcedLogStart = 0
   #followerWatcher: FollowerWatcher | null = null
@@ -238,6 +240,7 @@ export class Partition {
     this.#minInsyncReplicas = minInsyncReplicas
     this.#isr = state.isr
     this.#state = state
+    this.hasBeenInSync ||= state.isr.includes(this.#options.nodeId)
     this.#completeness.update(state)
     if (state.leaderEpoch === this.#leaderEpoch && this.#role.kind !== 'idle') {
       if (this.#role.kind === 'leader') this.#role.state.update(state)

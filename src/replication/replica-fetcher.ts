@@ -87,6 +87,7 @@ export class ReplicaFetcher {
   #reportedBytesMax = 0
   #failureCount = 0
   #failure: string | null = 'the leader has not responded yet'
+  #hasResponded = true
   #isBackingOff = false
   #isScheduled = false
   #isClosed = false
@@ -147,6 +148,13 @@ export class ReplicaFetcher {
   /** Why the partition is not being replicated, or null. */
   failureOf({ topicId, index }: Partition): string | null {
     return this.#failure ?? this.#find(topicId, index)?.failure ?? null
+  }
+
+  /** Whether the leader has sent no response since the last call, although there are partitions to fetch. */
+  takeUnresponsive(): boolean {
+    const isUnresponsive = !this.#hasResponded && this.#size > 0
+    this.#hasResponded = false
+    return isUnresponsive
   }
 
   close(): void {
@@ -278,6 +286,7 @@ export class ReplicaFetcher {
 
   #onResponse(generation: number, requestNumber: number, response: ResponseOf<'Fetch'>): void {
     this.#inFlight--
+    this.#hasResponded = true
     if (this.#isClosed) return
     if (generation !== this.#generation) {
       this.#schedule()

@@ -58,6 +58,11 @@ export class ReplicaFetchers {
     }
   }
 
+  /** Whether any leader has sent no response since the last call. */
+  takeUnresponsive(): boolean {
+    return [...this.#fetchers.values()].filter((fetcher) => fetcher.takeUnresponsive()).length > 0
+  }
+
   close(): void {
     this.#isClosed = true
     for (const fetcher of this.#fetchers.values()) fetcher.close()

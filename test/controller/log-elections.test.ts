@@ -28,7 +28,9 @@ async function start(options: { level?: number; configs?: Record<string, string>
     controller.reportLogs({
       ...{ brokerId, brokerEpoch: epochOf(brokerId) },
       partitions: [],
-      logEnds: [{ ...place(), lastEpoch: 0, endOffset, isIncomplete: false, isSynced: true, ...rest }],
+      logEnds: [
+        { ...place(), lastEpoch: 0, endOffset, isIncomplete: false, isSynced: true, epochs: [], ...rest },
+      ],
     })
   /** All three restart uncleanly, after a silence. */
   const outage = async (disks: Record<number, string> = {}) => {

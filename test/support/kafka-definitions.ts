@@ -59,6 +59,11 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'BrokerHeartbeatRequest.openedMetadataOffset': 'Logs are created after their metadata is applied',
   'BrokerHeartbeatRequest.isDiskStalled': 'The controller fences a broker whose disk hangs',
   'BrokerHeartbeatRequest.diskSyncMs': 'The controller relieves a broker whose disk is slow',
+  'BrokerHeartbeatRequest.reachableBrokers':
+    'The controller hands a leadership to a broker that followers reach',
+  'BrokerHeartbeatRequest.unreachableBrokers': 'The controller replaces a leader that followers cannot reach',
+  'BrokerHeartbeatResponse.shouldProbe': 'Brokers probe each other only while one is unreachable',
+  'DescribeLogDirsResponse.unreachableBrokers': 'Health reports the brokers that others cannot reach',
   'FetchRequest.topics.partitions.durableOffset':
     'What a follower has made durable; between our brokers only',
   'FetchRequest.topics.partitions.isFull': 'Whether a follower finds no room; between our brokers only',

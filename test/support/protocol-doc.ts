@@ -14,7 +14,7 @@ const DEVIATIONS = [
   'UpdateFeatures sets one feature, `millrace.version`, which cannot be downgraded. `transaction.version` and `share.version` follow it. See [Upgrading](../operations/upgrade.md).',
   'InitProducerId ends at version 5. Version 6 (KIP-939) is unstable in Kafka 4.3, which does not advertise it either.',
   'AlterPartition, BrokerRegistration and BrokerHeartbeat are served only in the versions that Millrace releases send. Nodes [negotiate versions](peers.md#version-negotiation).',
-  'BrokerHeartbeat version 1 has Millrace-specific tagged fields: `openedMetadataOffset`, `isDiskStalled` and `diskSyncMs` (tags 30 to 32).',
+  'BrokerHeartbeat version 1 has Millrace-specific tagged fields: `openedMetadataOffset`, `isDiskStalled`, `diskSyncMs`, `reachableBrokers` and `unreachableBrokers` (tags 30 to 34), and in the response `shouldProbe` (tag 30).',
   'Fetch version 18 has Millrace-specific tagged fields for replication: `inFlightCount` (tag 30) and, per partition, `durableOffset` (tag 30) and `isFull` (tag 31).',
   'Produce requests have a Millrace-specific tagged field for each partition, `requiredChecks` (tag 30): bit 0 requires `conditional.append.enable`, and bit 1 `fencing.lock`.',
   'FindCoordinator key type 100 names the coordinator of the key store, which serves the APIs from 1010 to 1018.',

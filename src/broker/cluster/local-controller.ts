@@ -139,16 +139,25 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
         metadataEndOffset: applied + 1,
         openedEndOffset: (opened < -1 ? applied : opened) + 1,
         disk: { isStalled: request.isDiskStalled, syncMs: request.diskSyncMs },
+        reach: { reachableIds: request.reachableBrokers, unreachableIds: request.unreachableBrokers },
         wantsFence: request.wantFence,
         wantsShutdown: request.wantShutDown,
       })
       const { isCaughtUp, isFenced, mayShutDown: shouldShutDown } = answer
-      return { throttleTimeMs: 0, errorCode: errorCode(answer.error), isCaughtUp, isFenced, shouldShutDown }
+      const shouldProbe = controller.hasUnreachableBroker
+      return {
+        throttleTimeMs: 0,
+        errorCode: errorCode(answer.error),
+        isCaughtUp,
+        isFenced,
+        shouldShutDown,
+        shouldProbe,
+      }
     },
     reject: (_request, error) => ({
       throttleTimeMs: 0,
       errorCode: errorCode(error),
-      ...{ isCaughtUp: false, isFenced: true, shouldShutDown: false },
+      ...{ isCaughtUp: false, isFenced: true, shouldShutDown: false, shouldProbe: false },
     }),
   },
   BrokerRegistration: {

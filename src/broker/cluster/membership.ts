@@ -10,6 +10,8 @@
  * - A broker whose epoch the controller does not know any more has been replaced by another process: it stops at once.
  */
 import type { DiskCondition } from '../../controller/disk-conditions.ts'
+import { NOT_PROBED } from '../../controller/unreachable-leaders.ts'
+import type { Reach } from '../../controller/unreachable-leaders.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
@@ -39,6 +41,7 @@ export interface MembershipOptions {
   /** Offset below which the logs that the metadata asks for are created and removed too. Default: the same. */
   readonly openedEndOffset?: () => number
   readonly disk?: () => DiskCondition
+  readonly reach?: () => Reach
   /** Whether some other broker could take over what this one leads, as far as it is known here. */
   readonly hasHeirs: () => boolean
   /** The controller knows this process no more. */
@@ -93,6 +96,7 @@ export class Membership {
   #isStopped = false
   #isLive = false
   #isCaughtUp = true
+  #shouldProbe = false
   /** When the last request was sent that the controller has answered: the session lasts from then on at least. */
   #heardAtMs = 0
   /** Counts calls of `revokeLease`. */
@@ -132,6 +136,11 @@ export class Membership {
   /** Whether the controller's last response said that the broker is not fenced. */
   get isLive(): boolean {
     return this.#isLive
+  }
+
+  /** Whether the controller's last response asked this broker to probe the others. */
+  get shouldProbe(): boolean {
+    return this.#shouldProbe
   }
 
   /** Whether the controller cannot have fenced this broker unnoticed, by a timeout or because it seemed to have exited. */
@@ -291,6 +300,7 @@ export class Membership {
     this.#heardAtMs = sentMs
     this.#confirmedRevocationCount = revocationCount
     this.#isCaughtUp = found.isCaughtUp
+    this.#shouldProbe = found.shouldProbe
     this.#setLive(!found.isFenced)
   }
 
@@ -311,6 +321,7 @@ export class Membership {
   #heartbeat(wantShutDown: boolean, timeoutMs: number): Promise<ResponseOf<'BrokerHeartbeat'> | string> {
     const { metadataEndOffset, openedEndOffset = metadataEndOffset, disk } = this.#options
     const { isStalled = false, syncMs = 0 } = disk?.() ?? {}
+    const { reachableIds, unreachableIds } = this.#options.reach?.() ?? NOT_PROBED
     const request = {
       brokerId: this.#options.registration.brokerId,
       brokerEpoch: this.#brokerEpoch,
@@ -318,6 +329,8 @@ export class Membership {
       openedMetadataOffset: openedEndOffset() - 1,
       isDiskStalled: isStalled,
       diskSyncMs: syncMs,
+      reachableBrokers: [...reachableIds],
+      unreachableBrokers: [...unreachableIds],
       wantFence: false,
       wantShutDown,
       offlineLogDirs: [],

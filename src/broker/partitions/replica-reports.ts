@@ -94,7 +94,7 @@ export function findLogEnds({ image, partitions, logs }: ReplicaSource): {
       committedEndOffset: committedEnd?.endOffset ?? 0,
       committedEpoch: committedEnd?.epoch ?? -1,
       epochs: log.epochEntries().slice(-REPORTED_EPOCHS_MAX),
-      isAfterCrash: logs.cleanBrokerEpoch < 0 && partition.followedEpoch < 0,
+      isAfterCrash: logs.cleanBrokerEpoch < 0 && !partition.hasBeenInSync,
     })
   }
   return { ends, isPartial }

@@ -12,8 +12,10 @@ import { ReplicaSessions } from '../../replication/replica-sessions.ts'
 import type { Peers } from '../../rpc/peers.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { ControllerGateway } from '../cluster/controller-gateway.ts'
+import type { Membership } from '../cluster/membership.ts'
 import { IsrChanges } from './isr-changes.ts'
 import type { ClusterLinks, PartitionRegistry } from './partition-registry.ts'
+import { ReachabilityProbes } from './reachability-probes.ts'
 
 /** Partitions in all fetch sessions of consumers: some 200 bytes each. */
 const SESSION_PARTITIONS_MAX = 100_000
@@ -26,6 +28,7 @@ export interface ReplicationLinksOptions {
   readonly controller: ControllerGateway
   /** Null for a broker that is alone. */
   readonly peers: Peers | null
+  readonly membership: Pick<Membership, 'shouldProbe' | 'beatNow'>
 }
 
 export class ReplicationLinks implements ClusterLinks {
@@ -33,6 +36,8 @@ export class ReplicationLinks implements ClusterLinks {
   readonly replicaLagMsMax: number
   readonly fetchSessions: FetchSessions<FetchSession>
   readonly replicaSessions: ReplicaSessions
+  /** Null for a standalone broker. */
+  readonly probes: ReachabilityProbes | null
   readonly #nodeId: number
   readonly #fetchers: ReplicaFetchers
 
@@ -53,6 +58,17 @@ export class ReplicationLinks implements ClusterLinks {
           peers!.channel(leaderId, 'replica').call('Fetch', request, { timeoutMs }),
       }),
     })
+    this.probes =
+      peers &&
+      new ReachabilityProbes(env, {
+        nodeId,
+        peers,
+        sessionMs: config.brokerSessionTimeoutMs,
+        image: options.image,
+        hasUnresponsiveLeader: () => this.#fetchers.takeUnresponsive(),
+        isRequested: () => options.membership.shouldProbe,
+        onChanged: () => options.membership.beatNow(),
+      })
     this.fetchSessions = new FetchSessions(env, {
       sessionsMax: config.fetchSessionsMax,
       partitionsMax: SESSION_PARTITIONS_MAX,
@@ -96,6 +112,7 @@ export class ReplicationLinks implements ClusterLinks {
   }
 
   close(): void {
+    this.probes?.stop()
     this.#fetchers.close()
     this.replicaSessions.close()
   }

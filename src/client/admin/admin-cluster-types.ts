@@ -41,6 +41,8 @@ export interface LogDirDescription {
       readonly uploadLagMs: number
     }
   })[]
+  /** The brokers that are not fenced, and that this one cannot reach. Absent if it knows of none. */
+  readonly unreachableBrokers?: readonly number[]
   /** Tiered storage on this broker. Absent if it is off. */
   readonly bucket?: {
     readonly url: string

@@ -105,6 +105,7 @@ export async function logDirsOf(
           : { build: { version: answer.brokerVersion, commit: answer.brokerCommit } }),
         ...(spaceState === 'low' || spaceState === 'full' ? { spaceState } : {}),
         ...(files.length === 0 ? {} : { setAside: files }),
+        ...(answer.unreachableBrokers.length === 0 ? {} : { unreachableBrokers: answer.unreachableBrokers }),
         ...(answer.bucket === null
           ? {}
           : { bucket: { ...answer.bucket, restorePointMs: countOrNull(answer.bucket.restorePointMs) } }),

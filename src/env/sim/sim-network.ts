@@ -57,6 +57,7 @@ export class SimNetwork {
   readonly #connections = new Set<SimConnection>()
   readonly #cut = new Set<string>()
   readonly #refusing = new Set<string>()
+  readonly #dropping = new Set<string>()
   readonly #latencyByLink = new Map<string, readonly [number, number]>()
   /** When a clogged link lets through what was sent meanwhile, in virtual ms. */
   readonly #cloggedUntilMs = new Map<string, number>()
@@ -88,6 +89,19 @@ export class SimNetwork {
     this.#refusing.add(linkName(from, to))
   }
 
+  /**
+   * Drops the packets of every connection that `from` has opened or opens to `to`, like a firewall in front of its port. Connections
+   * that `to` opens still work.
+   * @internal
+   */
+  dropInbound(from: string, to: string): void {
+    this.#dropping.add(linkName(from, to))
+    for (const { process, open } of this.#listening.values())
+      for (const connection of open)
+        if (process.node.name === to && connection.peer.process.node.name === from)
+          connection.isSevered = connection.peer.isSevered = true
+  }
+
   /** Sets the bounds of the delay one way, in ms, in place of `latencyMs`. */
   delay(from: string, to: string, latencyMs: readonly [number, number]): void {
     this.#latencyByLink.set(linkName(from, to), latencyMs)
@@ -98,10 +112,16 @@ export class SimNetwork {
     this.#cloggedUntilMs.set(linkName(from, to), this.#simulation.nowMs + durationMs)
   }
 
-  /** Heals one link one way, or all of them: cuts, refusals, delays and clogs end. */
+  /** Heals one link one way, or all of them: cuts, refusals, drops, delays and clogs end. */
   heal(from?: string, to?: string): void {
     const isHealed = (name: string) => from === undefined || to === undefined || name === linkName(from, to)
-    for (const faults of [this.#cut, this.#refusing, this.#latencyByLink, this.#cloggedUntilMs])
+    for (const faults of [
+      this.#cut,
+      this.#refusing,
+      this.#dropping,
+      this.#latencyByLink,
+      this.#cloggedUntilMs,
+    ])
       for (const name of [...faults.keys()]) if (isHealed(name)) faults.delete(name)
     for (const connection of this.#connections) {
       if (!this.isCut(connection.process.node.name, connection.peer.process.node.name))
@@ -292,7 +312,7 @@ export class SimNetwork {
           if (isOver || !process.isAlive) return
           const isDeaf =
             target === null || !target.hasPower || this.isCut(node.name, name) || this.isCut(name, node.name)
-          if (isDeaf) {
+          if (isDeaf || this.#dropping.has(linkName(node.name, name))) {
             const againMs = DIAL_AGAIN_MS[attempt]
             if (againMs === undefined) return // Then only time tells.
             this.#simulation.schedule(againMs, what, () => {

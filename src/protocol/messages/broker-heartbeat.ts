@@ -23,6 +23,9 @@ export const BrokerHeartbeatRequest = message(
     openedMetadataOffset: int64({ versions: '1+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -2 }),
     isDiskStalled: bool({ versions: '1+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: false }),
     diskSyncMs: int32({ versions: '1+', tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: 0 }),
+    // Ours: what its probes of the other live brokers have found, if it is probing.
+    reachableBrokers: array(int32(), { versions: '1+', tag: OWN_TAG_FIRST + 3, ignorable: true }),
+    unreachableBrokers: array(int32(), { versions: '1+', tag: OWN_TAG_FIRST + 4, ignorable: true }),
   },
 )
 export type BrokerHeartbeatRequest = Infer<typeof BrokerHeartbeatRequest>
@@ -36,6 +39,8 @@ export const BrokerHeartbeatResponse = message(
     isCaughtUp: bool({ fallback: false }),
     isFenced: bool({ fallback: true }),
     shouldShutDown: bool(),
+    // Ours: some broker cannot reach another, so all should probe.
+    shouldProbe: bool({ versions: '1+', tag: OWN_TAG_FIRST, ignorable: true, fallback: false }),
   },
 )
 export type BrokerHeartbeatResponse = Infer<typeof BrokerHeartbeatResponse>

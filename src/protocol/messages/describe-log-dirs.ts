@@ -87,6 +87,8 @@ export const DescribeLogDirsResponse = message(
         ),
       }),
     ),
+    // Ours: the live brokers that this one cannot reach.
+    unreachableBrokers: array(int32(), { versions: '2+', tag: OWN_TAG_FIRST + 3, ignorable: true }),
     // Ours: the state of tiered storage on this broker; null without a bucket.
     bucket: struct(
       {

@@ -291,7 +291,7 @@ function metadataFilesOf(host: Host): readonly string[] {
 }
 
 /** Everything that a broker can make again from its logs, or do without (D5). */
-function cachesOf(host: Host): readonly string[] {
+export function cachesOf(host: Host): readonly string[] {
   return filesOf(host).filter(
     (name) => !name.startsWith(METADATA_LOG) && !name.endsWith('.log') && name !== 'meta.properties',
   )

@@ -1,4 +1,5 @@
 /** The kinds of faults of a storm, by name: what happens to processes and clocks is here, the rest by where it happens. */
+import { CANCELLED_MOVES } from './cancelled-moves.ts'
 import { DAMAGES } from './damage.ts'
 import { DISK_FAULTS } from './disk-faults.ts'
 import { HOSTILE_ACTS } from './hostile.ts'
@@ -48,6 +49,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   ...DAMAGES,
   ...OUTAGES,
   ...OPERATOR_ACTS,
+  ...CANCELLED_MOVES,
   ...TOPIC_ACTS,
   ...HOSTILE_ACTS,
 }

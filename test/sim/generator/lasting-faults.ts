@@ -38,6 +38,11 @@ const LASTING_FAULTS: Readonly<Record<string, (world: World, host: Host) => () =
     )
     return () => network.heal()
   },
+  unreachable: ({ cluster }, host) => {
+    const { network } = cluster.simulation
+    for (const { name } of cluster.hosts) if (name !== host.name) network.dropInbound(name, host.name)
+    return () => network.heal()
+  },
   'missing after an outage': ({ cluster }, host) => {
     for (const each of cluster.hosts) cluster.kill(each, 'power cut')
     for (const each of cluster.hosts) if (each !== host) void cluster.revive(each)

@@ -13,6 +13,14 @@ export const NETWORK_FAULTS: Readonly<Record<string, Fault>> = {
     cluster.simulation.network.cut(anyHost(world).name, anyHost(world).name)
     healLater(world, random.between(50, 3 * SESSION_MS))
   },
+  dropInbound: (world) => {
+    const { cluster, random } = world
+    const host = aLeader(world)
+    const share = anyOf(random, [0.5, 1, 1])
+    for (const { name } of cluster.hosts)
+      if (name !== host.name && random.chance(share)) cluster.simulation.network.dropInbound(name, host.name)
+    healLater(world, random.between(SESSION_MS, 6 * SESSION_MS))
+  },
   majorityRing: (world) => {
     const { cluster, random } = world
     const { network } = cluster.simulation

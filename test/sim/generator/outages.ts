@@ -1,5 +1,5 @@
 /**
- * Outages of the whole cluster: all machines lose their power at about the same time and come back in any order, some much later
+ * Outages of the whole cluster: all machines lose their power or are stopped cleanly at about the same time, and come back in any order, some much later
  * than others; and what one of them had on its disk is gone or damaged (docs/development/faults.md F-PWR, F-DISK, F-ROT).
  *
  * Whatever is committed was on two disks at least (atlas.ts), and no more than one is harmed, anywhere: so nothing may be lost that
@@ -9,6 +9,7 @@ import type { DirectoryInode } from '../../../src/env/sim/disk-image.ts'
 import { SESSION_MS } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
 import {
+  cachesOf,
   comeBack,
   journalsOf,
   newestFilesOf,
@@ -45,6 +46,7 @@ const HARMS: Readonly<Record<string, Harm>> = {
   },
   'rot in a segment': ({ random }, host) => rot(host, random, segmentsOf(host)),
   'rot in the newest writes': ({ random }, host) => rot(host, random, newestFilesOf(host)),
+  'rot beside the segments': ({ random }, host) => rot(host, random, cachesOf(host)),
   'the journal removed': (_world, host) => {
     for (const path of journalsOf(host)) remove(host, path)
     return []
@@ -56,33 +58,48 @@ const HARMS: Readonly<Record<string, Harm>> = {
 }
 
 export const OUTAGES: Readonly<Record<string, Fault>> = {
-  outage: (world) => {
-    const { random, scene } = world
-    const host = random.chance(0.5) ? aLeader(world) : anyHost(world)
-    const name = 'outage'
-    if (!scene.atlas.isPromised(host) || !scene.atlas.claim(name)) return
-    scene.work(name, async () => {
-      try {
-        const kind = anyOf(random, Object.keys(HARMS))
-        const backup = host.node.disk.backUp()
-        if (kind === 'an old copy') await scene.sleep(random.between(50, 1500))
-        if (scene.isOver || !scene.atlas.isPromised(host)) return
-        await loseAll(world)
-        scene.atlas.damages(host, true)
-        // Another volume, as the oracle sees it: what is missing there concerns nobody before the broker has registered with it.
-        host.node.disk.restore(host.node.disk.backUp())
-        const damages = HARMS[kind]!(world, host, backup)
-        if (damages.length > 0) scene.atlas.rots(host)
-        scene.mark(`outage: ${kind}`)
-        comeBackInTime(world)
-        await comeBack(scene, host)
-        await repair(world, host, damages)
-        await scene.until(() => scene.atlas.isWhole(host), WHOLE_MS_MAX)
-      } finally {
-        scene.atlas.giveBack()
-      }
-    })
-  },
+  outage: (world) => outage(world, 'outage', loseAll),
+  plannedStop: (world) => outage(world, 'planned stop', stopAll),
+}
+
+function outage(world: World, name: string, endAll: (world: World, last: Host) => Promise<void>): void {
+  const { random, scene } = world
+  const host = random.chance(0.5) ? aLeader(world) : anyHost(world)
+  if (!scene.atlas.isPromised(host) || !scene.atlas.claim(name)) return
+  scene.work(name, async () => {
+    try {
+      const kind = anyOf(random, Object.keys(HARMS))
+      const backup = host.node.disk.backUp()
+      if (kind === 'an old copy') await scene.sleep(random.between(50, 1500))
+      if (scene.isOver || !scene.atlas.isPromised(host)) return
+      await endAll(world, host)
+      scene.atlas.damages(host, true)
+      // Another volume, as the oracle sees it: what is missing there concerns nobody before the broker has registered with it.
+      host.node.disk.restore(host.node.disk.backUp())
+      const damages = HARMS[kind]!(world, host, backup)
+      if (damages.length > 0) scene.atlas.rots(host)
+      scene.mark(`outage: ${kind}`)
+      comeBackInTime(world)
+      await comeBack(scene, host)
+      await repair(world, host, damages)
+      await scene.until(() => scene.atlas.isWhole(host), WHOLE_MS_MAX)
+    } finally {
+      scene.atlas.giveBack()
+    }
+  })
+}
+
+/** Clean shutdowns, all at once or in turn. The machine that will be damaged is usually the last, and so the last leader. */
+async function stopAll(world: World, last: Host): Promise<void> {
+  const { cluster, random, scene } = world
+  const order = shuffled(world)
+  if (random.chance(0.7)) order.push(...order.splice(order.indexOf(last), 1))
+  const stop = async (host: Host): Promise<void> => {
+    if (host.broker !== null && !host.isClosing) await scene.endLife(host, 'close')
+  }
+  if (random.chance(0.3)) await Promise.all(order.map(stop))
+  else for (const host of order) await stop(host)
+  for (const host of cluster.hosts) if (host.node.isUp) cluster.kill(host, 'crash')
 }
 
 /** One after the other or all at once; in the end nobody is left. */

@@ -5,9 +5,12 @@
  *   M9    broker, leader and partition epochs rise, a broker's image never goes back, topic ids are never used again
  *   R14   who joins an in-sync set is neither fenced nor about to stop, by the very state that it joins in
  *   R15   one leader a leader epoch; who is elected comes from ISR or ELR, or is flagged as recovering and was a candidate
+ *   R22   a leader is disputed only while a disk is damaged, and a loss is recorded only where the topic allows one
+ *   R24   a removal of replicas keeps `min.insync.replicas` copies of what is committed, or all that exist
  *
  * And counts the rare paths that are seen in metadata (life/marks.ts).
  */
+import { candidatesOf } from '../../../src/controller/partition-change.ts'
 import { configsOf, TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.ts'
 import type {
   BrokerImage,
@@ -25,6 +28,8 @@ export interface MetadataEvents {
   registered(id: number): void
   /** Whether a fault has damaged the broker's disk, and it has not caught up since. */
   isDamaged(id: number): boolean
+  /** The least `min.insync.replicas` that may be in force. */
+  minIsr(truth: PartitionTruth): number
   /**
    * A partition has a newer state.
    *
@@ -152,6 +157,7 @@ export class MetadataRules {
         `one batch takes ${name} from partition epoch ${old.partitionEpoch} to ${after.partitionEpoch}`,
       )
     const { leader } = after
+    this.#checkCopies(truth, image, old, after)
     if (leader !== null && leader !== old.leader) this.#checkElected(truth, image, old, after)
     if (after.isRecovering && !old.isRecovering) this.#mark('elected by comparing logs')
     if (
@@ -165,6 +171,25 @@ export class MetadataRules {
       this.#mark('led by an eligible replica')
     if (after.isr.length < old.isr.length) this.#mark('in-sync set shrank')
     if (after.isr.length > old.isr.length) this.#mark('in-sync set grew')
+  }
+
+  #checkCopies(truth: PartitionTruth, image: ClusterImage, old: PartitionImage, after: PartitionImage): void {
+    const { name, topic } = truth
+    if (!truth.comparesLogs || truth.isUnclean || allowsUnclean(image, topic)) return
+    if (after.isDisputed === true && old.isDisputed !== true) {
+      this.#mark('leader disputed')
+      if (!old.replicas.some((id) => this.#events.isDamaged(id)))
+        fail('R22', `the leader ${old.leader} of ${name} is disputed, and no replica is damaged`)
+    }
+    if (after.lossEpoch !== old.lossEpoch && after.leaderEpoch > old.leaderEpoch)
+      fail('R22', `a loss is accepted in ${name}, in leader epoch ${after.leaderEpoch}`)
+    if (old.addingReplicas.every((id) => after.replicas.includes(id))) return
+    const [before, kept] = [candidatesOf(old), candidatesOf(after)]
+    if (kept.length < Math.min(this.#events.minIsr(truth), after.replicas.length, before.length))
+      fail(
+        'R24',
+        `${name} had its committed records on ${before.join()}, and keeps them only on ${kept.join()}`,
+      )
   }
 
   /**
@@ -189,7 +214,7 @@ export class MetadataRules {
     }
     if (truth.comparesLogs) {
       // R1 then checks that the winner has everything.
-      const isCandidate = old.lastKnownEligibleLeaders.includes(leader)
+      const isCandidate = old.lastKnownEligibleLeaders.includes(leader) || old.isDisputed === true
       if (allowsUnclean(image, topic) && (!isCandidate || this.#events.isDamaged(leader))) truth.forget()
       else if (!isCandidate)
         fail(

@@ -88,6 +88,7 @@ export class Oracle {
     this.#metadata = new MetadataRules(this.truths, {
       registered: (id) => this.#volumes.set(id, cluster.host(id).node.disk.image.root),
       isDamaged: (id) => cluster.damaged?.id === id,
+      minIsr: (truth) => this.#minIsr(truth),
       changed: (truth, joined, leaderEpoch) => this.#changed(truth, joined, leaderEpoch),
     })
     this.#replicas = new ReplicaRules(this.truths, {

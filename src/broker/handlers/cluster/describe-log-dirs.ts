@@ -74,6 +74,7 @@ export async function handleDescribeLogDirs(
     .map((file) => ({ ...file, partitionIndex: file.partition ?? -1 }))
   return {
     bucket: services.remote.describeBucket(),
+    unreachableBrokers: services.unreachableIds(),
     brokerVersion: PACKAGE_VERSION,
     brokerCommit: COMMIT,
     results: [

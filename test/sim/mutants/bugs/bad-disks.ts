@@ -5,7 +5,7 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
   {
     id: 'one-report-suffices',
     file: 'src/controller/log-comparison.ts',
-    find: 'if (reports.length === candidates.length) return true',
+    find: 'if (reports.length === electorate.candidates.length) return true',
     replace: 'if (reports.length > 0) return true',
     what: 'The first candidate that reports is elected.',
     breaks: ['R20'],

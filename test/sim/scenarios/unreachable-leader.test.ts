@@ -1,0 +1,80 @@
+/** A leader sends heartbeats, but packets to its port are dropped (docs/development/faults.md R23). */
+import { expect, it } from 'vitest'
+import { assessHealth } from '../../../src/health/assess-health.ts'
+import { describeDisks } from '../../../src/health/disk-findings.ts'
+import { readIds, sendEach } from '../support/records.ts'
+import { SimCluster } from '../support/sim-cluster.ts'
+
+const TAKEOVER_MS = 8000
+
+/** The controller holds no replica. The lag time is too long to help, and preferred leaders are restored every second. */
+async function start(seed, { replicaCount = 3, minIsr = 2, lagMs = 600_000 } = {}) {
+  const settings = {
+    'replica.lag.time.max.ms': String(lagMs),
+    'leader.imbalance.check.interval.seconds': '1',
+  }
+  const cluster = await SimCluster.start({ seed, brokers: 5, settings })
+  const ids = [1, 2, 3, 4, 5].filter((id) => id !== cluster.controller.id).slice(0, replicaCount)
+  await cluster.createTopic('t', { assignments: [ids], configs: { 'min.insync.replicas': String(minIsr) } })
+  await sendEach(cluster, 't', ['a'])
+  const drop = (fromIds, toIds) => {
+    for (const from of fromIds)
+      for (const to of toIds) cluster.simulation.network.dropInbound(`b${from}`, `b${to}`)
+  }
+  return { cluster, ids, drop }
+}
+
+it.each([2, 3])(
+  'R23: one of %i replicas takes over, and the old leader returns only when it is reachable',
+  async (replicaCount) => {
+    const { cluster, ids, drop } = await start(`dropped ${replicaCount}`, { replicaCount })
+    const [leader, ...followers] = ids
+    drop(followers, [leader])
+    await cluster.run(() => cluster.partition('t').leader !== leader, TAKEOVER_MS)
+    await sendEach(cluster, 't', ['b'])
+    const { leaderEpoch } = cluster.partition('t')
+    await cluster.pass(30_000)
+    expect(cluster.partition('t').leaderEpoch).toBe(leaderEpoch)
+    cluster.simulation.network.heal()
+    await cluster.run(() => cluster.partition('t').leader === leader, 30_000)
+    await sendEach(cluster, 't', ['c'])
+    expect(await readIds(cluster, 't')).toEqual(['a', 'b', 'c'])
+  },
+)
+
+it('R23: an eligible replica takes over after the leader has shrunk the ISR', async () => {
+  const { cluster, ids, drop } = await start('shrunk', { lagMs: 300 })
+  drop(ids.slice(1), [ids[0]])
+  const sending = sendEach(cluster, 't', ['b'])
+  await sending
+  expect(cluster.partition('t').leader).not.toBe(ids[0])
+  expect(await readIds(cluster, 't')).toEqual(['a', 'b'])
+})
+
+it.each([
+  ['one follower cannot reach it', ({ ids, drop }) => drop([ids[1]], [ids[0]]), {}],
+  ['one follower reaches no replica', ({ ids, drop }) => drop([ids[1]], [ids[0], ids[2]]), {}],
+  ['no replica reaches another', ({ ids, drop }) => drop(ids, ids), {}],
+  ['it can commit alone', ({ ids, drop }) => drop(ids.slice(1), [ids[0]]), { minIsr: 1 }],
+])('R23: the leader stays if %s, and health reports it', async (seed, cut, options) => {
+  const test = await start(seed, options)
+  const { cluster, ids } = test
+  const { leaderEpoch } = cluster.partition('t')
+  cut(test)
+  await cluster.pass(3 * TAKEOVER_MS)
+  expect(cluster.partition('t').leaderEpoch).toBe(leaderEpoch)
+  const admin = cluster.client('operator').admin()
+  const { findings } = assessHealth({
+    cluster: await cluster.run(admin.describeCluster()),
+    topics: await cluster.run(admin.describeTopics(null)),
+    ...(await cluster.run(describeDisks(admin, ids, {}))),
+    ...{ minInsyncReplicas: new Map(), quorum: undefined, reassignments: [] },
+  })
+  expect(findings).toContainEqual(
+    expect.objectContaining({
+      name: 'broker-unreachable',
+      message: expect.stringMatching(`^Cannot reach broker ${ids[0]} .* from broker ${ids[1]}`),
+      partitions: ['t-0'],
+    }),
+  )
+})
