@@ -45,7 +45,7 @@ import { receivesValidatedBatches, toJournalOptions, toUpkeep } from './config/l
 import { BrokerCounters, renderMetrics } from './http/metrics.ts'
 import type { ScrapeSample } from './http/scrape-sampler.ts'
 import { describeReplicasBehind } from './partitions/replicas-behind.ts'
-import { quorumOptions } from './cluster/quorum-options.ts'
+import { clusterFacts, quorumOptions } from './cluster/quorum-options.ts'
 import { awaitObserver } from './cluster/sole-voter.ts'
 import { removeDeletedLogs, setStraysAside } from './partitions/stray-logs.ts'
 import { renderRemoteMetrics } from './tiered/remote-metrics.ts'
@@ -201,6 +201,7 @@ export class Broker {
           snapshotBytes: config.metadataSnapshotBytes,
           expectsMetadata: voterIds.length > 1 && logs.logs().length + logs.quarantined.size > 0,
           allowsKafkaVoters: (isNewLog) => features.allowsKafkaVoters(isNewLog),
+          cluster: clusterFacts(config, newest),
           onDeviceFailed: (cause) => void logs.fail(cause),
           ...(peers === null ? {} : quorumOptions(config, logs, listeners.bound, peers)),
         },

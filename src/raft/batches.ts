@@ -6,16 +6,22 @@
  *   control record value := the message for the type, declared below
  *
  * The types are Kafka's (KIP-595, KIP-630, KIP-853): 2 leader change, 3 snapshot header, 4 snapshot footer, 6 voters.
+ * Kafka's tools reject other types, so the founding's identity is a tagged field: of a repeated leader change record in the
+ * log, and of the header in a snapshot.
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
+import { ZERO_UUID } from '../bytes/uuid.ts'
+import { OWN_TAG_FIRST } from '../protocol/schema/check.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
 import { array, int16, int32, int64, message, struct, uuid } from '../protocol/schema/fields.ts'
-import { attributesAt, isControl } from '../records/batch-header.ts'
+import type { Infer } from '../protocol/schema/fields.ts'
+import { attributesAt, baseOffsetAt, isControl } from '../records/batch-header.ts'
 import { BatchBuilder } from '../records/batch-builder.ts'
 import { CodecSet } from '../records/compression/codec-set.ts'
 import { buildControlBatch, CONTROL_TYPES, readControlRecord } from '../records/control-batch.ts'
 import { decodeRecords } from '../records/record-reader.ts'
+import type { Founding } from './founding.ts'
 import type { Voter, VoterSet, VotersLayout } from './voter-set.ts'
 import { decodeVotersRecord, encodeVotersRecord } from './voters-record.ts'
 
@@ -28,13 +34,24 @@ const voter = struct({ voterId: int32(), voterDirectoryId: uuid({ versions: '1+'
 const LeaderChangeMessage = message(
   'LeaderChangeMessage',
   { versions: '0-1', flexible: '0+' },
-  { version: int16(), leaderId: int32(), voters: array(voter), grantingVoters: array(voter) },
+  {
+    version: int16(),
+    leaderId: int32(),
+    voters: array(voter),
+    grantingVoters: array(voter),
+    foundingId: uuid({ tag: OWN_TAG_FIRST }),
+  },
 )
 
 const SnapshotHeaderRecord = message(
   'SnapshotHeaderRecord',
   { versions: '0', flexible: '0+' },
-  { version: int16(), lastContainedLogTimestamp: int64() },
+  {
+    version: int16(),
+    lastContainedLogTimestamp: int64(),
+    foundingId: uuid({ tag: OWN_TAG_FIRST }),
+    foundingOffset: int64({ tag: OWN_TAG_FIRST + 1 }),
+  },
 )
 
 const SnapshotFooterRecord = message(
@@ -55,11 +72,18 @@ export function leaderChangeBatch(
   voters: readonly Voter[],
   granting: readonly Voter[],
   timestampMs: number,
+  foundingId: string = ZERO_UUID,
 ): Uint8Array {
   const writer = new ByteWriter()
   // Kafka's tools decode version 0 only. Version 1, which the first release wrote, adds directory ids that nothing reads.
   const version = 0
-  const value = { version, leaderId, voters: voters.map(toWire), grantingVoters: granting.map(toWire) }
+  const value = {
+    version,
+    leaderId,
+    voters: voters.map(toWire),
+    grantingVoters: granting.map(toWire),
+    foundingId,
+  }
   encodeMessage(LeaderChangeMessage, version, value, writer)
   return controlBatch(CONTROL_TYPES.LEADER_CHANGE, writer, timestampMs)
 }
@@ -84,22 +108,45 @@ export function findVoters(batch: Uint8Array): VoterSet | null {
 
 /** The voter IDs in a leader change batch, or null for any other batch. @throws {RecordError | DecodeError} */
 export function findLeaderChangeVoters(batch: Uint8Array): readonly number[] | null {
+  return findLeaderChange(batch)?.voters.map(({ voterId }) => voterId) ?? null
+}
+
+/** The identity that a batch of the log introduces, or null. @throws {RecordError | DecodeError} */
+export function findFounding(batch: Uint8Array): Founding | null {
+  const id = findLeaderChange(batch)?.foundingId ?? ZERO_UUID
+  return id === ZERO_UUID ? null : { id, offset: baseOffsetAt(batch, 0) }
+}
+
+/** The identity in a snapshot's header batch, or null. @throws {RecordError | DecodeError} */
+export function findSnapshotFounding(header: Uint8Array): Founding | null {
+  const value = readControlRecord(header)?.value ?? null
+  if (value === null) return null
+  const { foundingId: id, foundingOffset: offset } = decodeMessage(
+    SnapshotHeaderRecord,
+    0,
+    new ByteReader(value),
+  )
+  return id === ZERO_UUID ? null : { id, offset }
+}
+
+function findLeaderChange(batch: Uint8Array): Infer<typeof LeaderChangeMessage> | null {
   if (!isControl(attributesAt(batch, 0))) return null
   const record = readControlRecord(batch)
   if (record?.type !== CONTROL_TYPES.LEADER_CHANGE || record.value === null) return null
   // Both versions start with their version number.
   const version = new ByteReader(record.value).int16()
-  const { voters } = decodeMessage(LeaderChangeMessage, version, new ByteReader(record.value))
-  return voters.map(({ voterId }) => voterId)
+  return decodeMessage(LeaderChangeMessage, version, new ByteReader(record.value))
 }
 
 function toWire({ id, directoryId }: Voter): { voterId: number; voterDirectoryId: string } {
   return { voterId: id, voterDirectoryId: directoryId }
 }
 
-export function snapshotHeaderBatch(timestampMs: number): Uint8Array {
+export function snapshotHeaderBatch(timestampMs: number, founding: Founding | null): Uint8Array {
   const writer = new ByteWriter()
-  encodeMessage(SnapshotHeaderRecord, 0, { version: 0, lastContainedLogTimestamp: timestampMs }, writer)
+  const { id: foundingId = ZERO_UUID, offset: foundingOffset = 0 } = founding ?? {}
+  const value = { version: 0, lastContainedLogTimestamp: timestampMs, foundingId, foundingOffset }
+  encodeMessage(SnapshotHeaderRecord, 0, value, writer)
   return controlBatch(CONTROL_TYPES.SNAPSHOT_HEADER, writer, timestampMs)
 }
 

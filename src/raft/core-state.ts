@@ -5,12 +5,13 @@
  * Invariants:
  * - `epoch` never decreases, and `voted` is set at most once per epoch (M2).
  * - At most one leader is known per epoch (M1). A second one means that the quorum is broken, and the node stops.
- * - `highWatermark` never decreases (M5), and the log is never truncated below it.
+ * - `highWatermark` never decreases (M5), and the log is never truncated below `committedOffset`.
  * - Effects run in order, and only after the `persist` state that came with them is durable (MQ-1).
  */
 import { assert, broken } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { Random } from '../env/index.ts'
+import type { Founding, HistoryClaim, RefusalReason } from './founding.ts'
 import type { QuorumState } from './quorum-state.ts'
 import type { LeaderContact } from './metadata-quorum.ts'
 import type { Envelope, FetchResponse, FetchSnapshotResponse, RaftMessage } from './raft-messages.ts'
@@ -48,16 +49,35 @@ export interface RaftSettings {
   readonly retryMs: number
   /** The size limit for the records or snapshot chunk in one response. At least one batch is returned. */
   readonly fetchBytesMax: number
+  /** How long an empty voter listens for nodes that hold metadata before it founds a quorum. Default: 0. */
+  readonly foundingDelayMs?: number
+  /** Found a quorum even though other nodes hold metadata. */
+  readonly forcesFounding?: boolean
 }
 
-/** The last batch of a log whose last leader was the only voter. A leader that lacks it belongs to another quorum. */
-export interface SoleVoterEnd {
-  readonly voterId: number
+/** What the core asks of the layers above it. */
+export interface ClusterFacts {
+  /** Whether every node can store a founding's identity. */
+  allowsFoundingId(): boolean
+  /** The nodes that have no reason to look for a leader on this node. */
+  unawareNodeIds(): readonly number[]
+}
+
+/** A committed batch. A leader that lacks it belongs to another quorum, or has lost records. */
+export interface Anchor {
   readonly offset: number
   /** The epoch of the record before `offset`. */
   readonly epochBefore: number
   readonly batch: Uint8Array
 }
+
+/** The last batch of a log whose last leader was the only voter. */
+export interface SoleVoterEnd extends Anchor {
+  readonly voterId: number
+}
+
+/** Bounds the node IDs that are remembered only for messages to the operator. */
+const NOTED_NODES_MAX = 100
 
 export type RoleKind = 'unattached' | 'follower' | 'prospective' | 'candidate' | 'leader'
 
@@ -88,6 +108,22 @@ export type RaftEffect =
     }
   /** Appends a new voter set as the leader. Result: `appended`. */
   | { readonly kind: 'appendVoters'; readonly epoch: number; readonly voters: readonly Voter[] }
+  /** Appends the founding's identity as the leader. Result: `appended` or `appendRejected`. */
+  | {
+      readonly kind: 'appendFounding'
+      readonly epoch: number
+      readonly voters: readonly Voter[]
+      readonly foundingId: string
+    }
+  /** Reads the batch that ends at `endOffset`. Result: `anchorRead`. */
+  | { readonly kind: 'readAnchor'; readonly endOffset: number }
+  /** Reports that this node does not follow another. */
+  | {
+      readonly kind: 'refused'
+      readonly nodeId: number
+      readonly reason: RefusalReason
+      readonly isLeader: boolean
+    }
   /** Appends as a follower. Result: `appended` or `appendRejected`. */
   | { readonly kind: 'appendRecords'; readonly epoch: number; readonly records: Uint8Array }
   /** Result: `truncated`. */
@@ -100,7 +136,12 @@ export type RaftEffect =
       readonly chunk: Uint8Array
     }
   /** Replaces the log with a fully received snapshot. Result: `snapshotInstalled` or `snapshotRejected`. */
-  | { readonly kind: 'installSnapshot'; readonly id: SnapshotId }
+  | {
+      readonly kind: 'installSnapshot'
+      readonly id: SnapshotId
+      /** If given, the snapshot must list one of them. */
+      readonly requiredVoters: readonly Voter[] | null
+    }
   /** Reports that the only voter lacks records that it has committed. */
   | { readonly kind: 'leaderStale'; readonly leaderId: number }
   /** An incomplete log has caught up with the leader. */
@@ -153,6 +194,19 @@ export class CoreState {
   isIncomplete: boolean
   /** How long the last durable write took. The other voters probably need as long, and respond only afterwards. */
   diskDelayMs = 0
+  /** The identity in this log, committed or not. */
+  founding: Founding | null
+  readonly cluster: ClusterFacts
+  /** The nodes that this one does not follow. */
+  readonly refusals = new Map<number, RefusalReason>()
+  /** False while the leader's log is not known to continue this one. Such a leader is not reported as the controller. */
+  isLeaderTrusted = true
+  /** The only voter, if it has turned out to belong to another founding. Fetches tell it so. */
+  staleVoterId: number | null = null
+  /** While this log is empty: the nodes whose fetches have shown that they hold metadata. */
+  readonly #historyHolders = new Set<number>()
+  readonly #foundingMs: number
+  readonly #storedCommittedOffset: number
   #highWatermark: number
   #persist = false
   #effects: RaftEffect[] = []
@@ -171,6 +225,10 @@ export class CoreState {
     readonly nowMs: number
     readonly soleVoterEnd?: SoleVoterEnd | null
     readonly isIncomplete?: boolean
+    readonly founding?: Founding | null
+    /** What earlier processes knew to be committed. */
+    readonly committedOffset?: number
+    readonly cluster?: ClusterFacts | undefined
   }) {
     const { state } = options
     this.self = options.self
@@ -181,6 +239,10 @@ export class CoreState {
     this.nowMs = options.nowMs
     this.soleVoterEnd = options.soleVoterEnd ?? null
     this.isIncomplete = options.isIncomplete ?? false
+    this.founding = options.founding ?? null
+    this.cluster = options.cluster ?? { allowsFoundingId: () => false, unawareNodeIds: () => [] }
+    this.#foundingMs = options.nowMs + (options.settings.foundingDelayMs ?? 0)
+    this.#storedCommittedOffset = options.committedOffset ?? 0
     this.#highWatermark = options.highWatermark
     this.epoch = state.leaderEpoch
     this.voted = state.votedId < 0 ? null : { id: state.votedId, directoryId: state.votedDirectoryId }
@@ -201,6 +263,49 @@ export class CoreState {
 
   get highWatermark(): number {
     return this.#highWatermark
+  }
+
+  /** The records below it are committed. Unlike the high watermark, it survives a restart. */
+  get committedOffset(): number {
+    return Math.max(this.#highWatermark, this.#storedCommittedOffset)
+  }
+
+  get claim(): HistoryClaim {
+    const { id: foundingId = ZERO_UUID, offset: foundingOffset = 0 } = this.founding ?? {}
+    return { foundingId, foundingOffset, committedOffset: this.committedOffset }
+  }
+
+  get isFoundingCommitted(): boolean {
+    return this.founding !== null && this.founding.offset < this.committedOffset
+  }
+
+  /** The nodes for whose sake this empty node neither founds a quorum nor lets another empty node do so. */
+  get historyHolderIds(): number[] {
+    const waits = this.log.endOffset === 0 && this.settings.forcesFounding !== true
+    return waits ? [...this.#historyHolders] : []
+  }
+
+  /** Whether this node may start an election, as far as the metadata on other nodes is concerned. */
+  get mayStand(): boolean {
+    return this.log.endOffset > 0 || (this.nowMs >= this.#foundingMs && this.historyHolderIds.length === 0)
+  }
+
+  noteFetcher(nodeId: number, hasHistory: boolean): void {
+    if (!hasHistory) this.#historyHolders.delete(nodeId)
+    else if (this.log.endOffset === 0 && this.#historyHolders.size < NOTED_NODES_MAX)
+      this.#historyHolders.add(nodeId)
+  }
+
+  /** Reports each refusal once. */
+  refuse(nodeId: number, reason: RefusalReason): void {
+    if (this.refusals.get(nodeId) === reason || this.refusals.size >= NOTED_NODES_MAX) return
+    this.refusals.set(nodeId, reason)
+    this.effect({ kind: 'refused', nodeId, reason, isLeader: this.leaderId === this.self.id })
+  }
+
+  /** Discards the identity if its record was truncated. */
+  truncateFounding(endOffset: number): void {
+    if (this.founding !== null && this.founding.offset >= endOffset) this.founding = null
   }
 
   /**
@@ -315,6 +420,7 @@ export class CoreState {
       epoch: this.epoch,
       leaderId: this.leaderId ?? -1,
       correlationId,
+      ...this.claim,
     }
     return message as unknown as Extract<RaftMessage, { kind: B['kind'] }>
   }

@@ -11,7 +11,8 @@
  * not intersect. A bootstrapping node therefore needs the pre-vote of every voter in its list, and each must be
  * bootstrapping with the same list. Of lists that share a node, at most one can then form a quorum, and voters that
  * lost their disks cannot form a second quorum without one that kept its disk. The cost is that a new quorum needs all
- * its voters once. After the first `Leader` has written the voter set, a majority suffices.
+ * its voters once. After the first `Leader` has written the voter set, a majority suffices. Empty voters also wait while
+ * any node that fetches from them holds metadata.
  */
 import type { CoreState } from './core-state.ts'
 import { LeaderSearch } from './leader-search.ts'
@@ -56,6 +57,7 @@ class VoteRound {
 
   get isWon(): boolean {
     const { latest } = this.#state.voters
+    if (this.#isPreVote && !this.#state.mayStand) return false
     if (this.#isPreVote && this.#state.isBootstrapping) return this.#granted.size === latest.voters.length
     return latest.isMajority(new Set(this.#granted.keys()))
   }

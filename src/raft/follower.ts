@@ -16,16 +16,26 @@
  * A sole voter commits whatever it sends, so its observers never truncate for it. They report the loss instead
  * (stale-voter.ts).
  *
+ * No leader makes this node drop a record that it knows to be committed, except with the snapshot of a recovery. Without a
+ * founding's identity, a leader that is not a voter known here must first show the last committed batch, or a snapshot that
+ * lists a known voter.
+ *
  * One request is in flight at a time. Responses to other requests or from other epochs are dropped.
  */
 import { assert } from '../base/assert.ts'
-import type { CoreState, SoleVoterEnd } from './core-state.ts'
-import { QuorumError } from './metadata-quorum.ts'
+import { isBeforeRecovery } from './core-state.ts'
+import type { Anchor, CoreState, SoleVoterEnd } from './core-state.ts'
+import type { RefusalReason } from './founding.ts'
 import { RAFT_ERRORS } from './raft-messages.ts'
 import type { FetchResponse, FetchSnapshotResponse } from './raft-messages.ts'
 import { BaseRole } from './role.ts'
 import type { DiskEvent, Transitions } from './role.ts'
 import { SnapshotFetch } from './snapshot-fetch.ts'
+import { foreignLeaderError } from './stale-voter.ts'
+
+type Proof =
+  | { readonly kind: 'reading' | 'byVoters' | 'given' | 'refused' }
+  | { readonly kind: 'byAnchor'; readonly anchor: Anchor }
 
 export class Follower extends BaseRole {
   readonly kind = 'follower'
@@ -41,12 +51,18 @@ export class Follower extends BaseRole {
   #leaderHighWatermark = 0
   #hasLeaderLostRecords = false
   #snapshot: SnapshotFetch | null = null
+  /** What remains before the leader's log is known to continue this one. After a refusal, nothing more is requested. */
+  #proof: Proof
 
-  constructor(state: CoreState, to: Transitions, leaderId: number) {
+  /** @param isKnown - Whether the leader is known to belong to this node's founding. */
+  constructor(state: CoreState, to: Transitions, leaderId: number, isKnown: boolean) {
     super()
     this.#state = state
     this.#to = to
     this.leaderId = leaderId
+    this.#proof = { kind: isKnown ? 'given' : 'reading' }
+    state.isLeaderTrusted = isKnown && !state.refusals.has(leaderId)
+    if (!isKnown) state.effect({ kind: 'readAnchor', endOffset: state.committedOffset })
     this.#fetchDeadlineMs = this.#nextFetchDeadline()
     this.#sendNext()
   }
@@ -88,18 +104,25 @@ export class Follower extends BaseRole {
     this.#state.matchBootstrapVoters(this.leaderId, response.voterIds)
     const { soleVoterEnd } = this.#state
     if (soleVoterEnd !== null) this.#checkSoleVoterEnd(soleVoterEnd, response)
+    else if (this.#proof.kind === 'byAnchor') this.#checkAnchor(this.#proof.anchor, response)
     else if (response.snapshotEpoch >= 0) {
       const id = { endOffset: response.snapshotEndOffset, epoch: response.snapshotEpoch }
       // A leader has every committed record, so its snapshot must end beyond the local high watermark.
-      if (id.endOffset <= this.#state.highWatermark) {
+      const isShort = id.endOffset < this.#state.committedOffset
+      if (isShort || id.endOffset <= this.#state.highWatermark) {
         if (this.#isOfSoleVoter(this.#state.log.endOffset)) this.#reportLoss()
+        else if (isShort) this.#refuse('lost')
         else this.#backOff()
         return
       }
-      this.#snapshot = new SnapshotFetch(id)
+      const { log, voters } = this.#state
+      // A recovery replaces the voters, possibly by a node that was none.
+      const needsVoter = this.#proof.kind === 'byVoters' && !isBeforeRecovery(log.lastEpoch, id.epoch)
+      this.#snapshot = new SnapshotFetch(id, needsVoter ? voters.latest.voters : null)
     } else if (response.divergingEpoch >= 0) {
       this.#truncate(response.divergingEpoch, response.divergingEndOffset)
     } else {
+      this.#trust()
       this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, response.highWatermark)
       if (response.records.length > 0) {
         this.#isAppending = true
@@ -138,10 +161,17 @@ export class Follower extends BaseRole {
           this.#backOff()
           return
         }
+      case 'anchorRead':
+        if (this.#proof.kind === 'reading')
+          this.#proof =
+            event.anchor === null ? { kind: 'byVoters' } : { kind: 'byAnchor', anchor: event.anchor }
+        break
       case 'snapshotInstalled':
+        if (this.#snapshot !== null) this.#trust()
         this.#snapshot = null
         break
       case 'snapshotRejected':
+        if (this.#snapshot !== null && event.isUnrelated === true) this.#refuse('unproven')
         this.#snapshot = null
         {
           this.#backOff()
@@ -181,6 +211,26 @@ export class Follower extends BaseRole {
     this.#state.effect({ kind: 'leaderStale', leaderId: this.leaderId })
   }
 
+  #trust(): void {
+    this.#proof = { kind: 'given' }
+    this.#state.isLeaderTrusted = true
+    this.#state.refusals.delete(this.leaderId)
+  }
+
+  /** The fetch timeout then ends this role, and the next one asks again. */
+  #refuse(reason: RefusalReason): void {
+    this.#proof = { kind: 'refused' }
+    this.#state.isLeaderTrusted = false
+    this.#state.refuse(this.leaderId, reason)
+  }
+
+  #checkAnchor({ batch }: Anchor, { divergingEpoch, snapshotEpoch, records }: FetchResponse): void {
+    if (snapshotEpoch >= 0) this.#proof = { kind: 'byVoters' }
+    else if (startsWith(records, batch)) this.#trust()
+    else if (divergingEpoch < 0 && records.length === 0) this.#backOff()
+    else this.#refuse('lost')
+  }
+
   #recordContact(): void {
     this.#fetchDeadlineMs = this.#nextFetchDeadline()
     this.#state.lastLeader = { id: this.leaderId, lastContactMs: this.#state.nowMs }
@@ -196,6 +246,7 @@ export class Follower extends BaseRole {
   #sendNext(): void {
     const state = this.#state
     const { log, settings } = state
+    if (this.#proof.kind === 'reading' || this.#proof.kind === 'refused') return
     if (this.#request !== null || this.#isAppending || state.isTruncating) return
     if (log.durableEndOffset < log.endOffset || state.nowMs < this.#backoffEndMs) return
     const correlationId =
@@ -207,10 +258,11 @@ export class Follower extends BaseRole {
 
   #fetch(): number {
     const { log, settings, highWatermark, soleVoterEnd } = this.#state
+    const anchor = this.#proof.kind === 'byAnchor' ? this.#proof.anchor : soleVoterEnd
     return this.#state.send(this.leaderId, {
       kind: 'FetchRequest',
-      fetchOffset: soleVoterEnd?.offset ?? log.endOffset,
-      lastFetchedEpoch: soleVoterEnd?.epochBefore ?? log.lastEpoch,
+      fetchOffset: anchor?.offset ?? log.endOffset,
+      lastFetchedEpoch: anchor?.epochBefore ?? log.lastEpoch,
       highWatermark,
       maxWaitMs: settings.fetchWaitMs,
       maxBytes: settings.fetchBytesMax,
@@ -232,15 +284,13 @@ export class Follower extends BaseRole {
     // An observer may simply have been offline for long, so it accepts a snapshot. Any leader of the same quorum has
     // all of the sole voter's records.
     const isBehind = snapshotEpoch >= 0 && !isOwn
-    const hasEnd =
-      records.length >= batch.length && batch.every((byte, position) => byte === records[position])
+    const hasEnd = startsWith(records, batch)
     if (!isBehind && !hasEnd) {
       if (voterId === this.leaderId) {
         this.#reportLoss()
         return
       }
-      const message = `Cannot follow node ${this.leaderId}: the local metadata belongs to a cluster whose only voter was node ${voterId}, and the leader's log does not contain it`
-      throw new QuorumError(isOwn ? 'QUORUM_FOREIGN_LOG' : 'QUORUM_LEADER_LOST_LOG', message)
+      throw foreignLeaderError(this.leaderId, voterId, isOwn)
     }
     this.#state.soleVoterEnd = null
   }
@@ -261,10 +311,10 @@ export class Follower extends BaseRole {
       offset < state.log.endOffset,
       `Cannot truncate a diverging log to offset ${offset}: it ends at ${state.log.endOffset}`,
     )
-    assert(
-      offset >= state.highWatermark,
-      `Cannot truncate committed records at offset ${offset}: the high watermark is ${state.highWatermark}`,
-    )
+    if (offset < state.committedOffset) {
+      this.#refuse('lost')
+      return
+    }
     state.isTruncating = true
     state.effect({ kind: 'truncate', offset })
   }
@@ -280,4 +330,8 @@ export class Follower extends BaseRole {
   #nextFetchDeadline(): number {
     return this.#state.nowMs + this.#state.settings.fetchTimeoutMs
   }
+}
+
+function startsWith(records: Uint8Array, batch: Uint8Array): boolean {
+  return records.length >= batch.length && batch.every((byte, position) => byte === records[position])
 }

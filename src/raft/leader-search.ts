@@ -41,7 +41,7 @@ export class LeaderSearch {
       maxWaitMs: 0,
       maxBytes: 0,
       endpoints: state.ownEndpoints,
-      hasLostRecords: false,
+      hasLostRecords: id === state.staleVoterId,
     })
     this.#request = { id, correlationId }
   }

@@ -35,6 +35,7 @@ export class Leader extends BaseRole {
   #epochStartOffset: number | null = null
   #isChangingVoters = false
   #announceMs: number
+  #hasUnawareNodes = true
 
   constructor(state: CoreState, to: Transitions, granting: readonly Voter[]) {
     super()
@@ -53,7 +54,8 @@ export class Leader extends BaseRole {
 
   get deadlineMs(): number {
     const isAlone = this.#state.peers.length === 0
-    let deadlineMs = isAlone ? Infinity : Math.min(this.#announceMs, this.#resignMs())
+    let deadlineMs = isAlone ? Infinity : this.#resignMs()
+    if (!isAlone || this.#hasUnawareNodes) deadlineMs = Math.min(deadlineMs, this.#announceMs)
     for (const { waiting } of this.tracker.replicas())
       deadlineMs = Math.min(deadlineMs, waiting?.untilMs ?? Infinity)
     return deadlineMs
@@ -65,7 +67,7 @@ export class Leader extends BaseRole {
       this.resign()
       return
     }
-    if (state.nowMs >= this.#announceMs && state.peers.length > 0) this.#announce()
+    if (state.nowMs >= this.#announceMs) this.#announce()
     this.#completeDelayed()
   }
 
@@ -79,6 +81,10 @@ export class Leader extends BaseRole {
         this.resign()
         return
       }
+    }
+    if (event.kind === 'appendRejected') {
+      this.#isChangingVoters = false
+      return
     }
     if (event.kind === 'rolledBack' || event.kind === 'appended') this.#isChangingVoters = false
     if (event.kind === 'appended') this.#epochStartOffset ??= state.log.endOffset - 1
@@ -167,6 +173,18 @@ export class Leader extends BaseRole {
       return
     }
     this.#refreshVoters()
+    this.#identifyFounding()
+  }
+
+  /** Appends the founding's identity if the log has none. It shares the turn of voter changes, which also end in `appended`. */
+  #identifyFounding(): void {
+    const state = this.#state
+    if (state.founding !== null || this.#isChangingVoters) return
+    if (state.highWatermark <= (this.#epochStartOffset ?? Infinity) || !state.cluster.allowsFoundingId())
+      return
+    this.#isChangingVoters = true
+    const { voters } = state.voters.latest
+    state.effect({ kind: 'appendFounding', epoch: state.epoch, voters, foundingId: state.random.uuid() })
   }
 
   #raiseHighWatermark(): void {
@@ -293,7 +311,7 @@ export class Leader extends BaseRole {
     )
   }
 
-  /** Sends BeginQuorumEpoch to the voters that are not fetching. */
+  /** Sends BeginQuorumEpoch to the voters that are not fetching, and likewise to nodes that would not look here. */
   #announce(): void {
     const state = this.#state
     const { fetchTimeoutMs } = state.settings
@@ -302,8 +320,15 @@ export class Leader extends BaseRole {
       if (voter.id === state.self.id) continue
       const lastFetchMs = this.tracker.find(voter)?.lastFetchMs ?? -Infinity
       if (state.nowMs - lastFetchMs >= fetchTimeoutMs / 2)
-        state.send(voter.id, { kind: 'BeginQuorumEpochRequest' })
+        state.send(voter.id, { kind: 'BeginQuorumEpochRequest', leaderEndpoints: [] })
     }
+    const unawareIds = new Set(state.cluster.unawareNodeIds())
+    this.#hasUnawareNodes = unawareIds.size > 0
+    for (const id of [state.self.id, ...state.peers]) unawareIds.delete(id)
+    for (const { id, lastFetchMs } of this.tracker.replicas())
+      if (state.nowMs - lastFetchMs < fetchTimeoutMs / 2) unawareIds.delete(id)
+    for (const id of unawareIds)
+      state.send(id, { kind: 'BeginQuorumEpochRequest', leaderEndpoints: state.ownEndpoints })
   }
 
   #resignMs(): number {

@@ -11,8 +11,9 @@ import {
   maxTimestampAt,
 } from '../records/batch-header.ts'
 import { findBatchFault } from '../records/batch-validator.ts'
-import { findLeaderChangeVoters, findVoters, joinBytes, readBatch } from './batches.ts'
-import type { SoleVoterEnd } from './core-state.ts'
+import { findFounding, findLeaderChangeVoters, findVoters, joinBytes, readBatch } from './batches.ts'
+import type { Anchor, SoleVoterEnd } from './core-state.ts'
+import type { Founding } from './founding.ts'
 import { QuorumError } from './metadata-quorum.ts'
 import type { CommittedBatch } from './metadata-quorum.ts'
 import type { VotersRecord } from './voter-set.ts'
@@ -68,36 +69,63 @@ function corrupt(offset: number, problem: string, cause?: unknown): QuorumError 
 /** The log bytes scanned at a time for voter set changes. */
 const SCAN_BYTES = 1024 * 1024
 
+/** What the control records of a range of the log change. */
+export interface QuorumRecords {
+  /** In offset order. */
+  readonly voters: readonly VotersRecord[]
+  readonly founding: Founding | null
+}
+
 /**
- * The voter sets in the batches, in offset order.
  * @param chunks - Whole batches with well-formed headers, split anywhere.
- * @throws {RecordError | DecodeError} If a voters record is malformed.
+ * @throws {RecordError | DecodeError} If a control record is malformed.
  */
-export function readVotersRecords(chunks: readonly Uint8Array[]): VotersRecord[] {
+export function readQuorumRecords(chunks: readonly Uint8Array[]): QuorumRecords {
   const bytes = joinBytes(chunks)
-  const found: VotersRecord[] = []
+  const voters: VotersRecord[] = []
+  let founding: Founding | null = null
   for (let position = 0; position + BATCH_HEADER_BYTES <= bytes.length;) {
     const size = batchSizeAt(bytes, position)
     if (size < BATCH_HEADER_BYTES || position + size > bytes.length) break // The append rejects it.
     if (isControl(attributesAt(bytes, position))) {
-      const set = findVoters(bytes.subarray(position, position + size))
-      if (set !== null) found.push({ offset: baseOffsetAt(bytes, position), set })
+      const batch = bytes.subarray(position, position + size)
+      const set = findVoters(batch)
+      if (set !== null) voters.push({ offset: baseOffsetAt(bytes, position), set })
+      founding ??= findFounding(batch)
     }
     position += size
   }
-  return found
+  return { voters, founding }
 }
 
-/** All voter set changes from `startOffset` to the log end, committed or not. */
-export async function scanVotersRecords(log: PartitionLog, startOffset: number): Promise<VotersRecord[]> {
-  const found: VotersRecord[] = []
+/** The changes from `startOffset` to the log end, committed or not. */
+export async function scanQuorumRecords(log: PartitionLog, startOffset: number): Promise<QuorumRecords> {
+  const voters: VotersRecord[] = []
+  let founding: Founding | null = null
   for (let offset = startOffset; offset < log.logEndOffset;) {
     const slice = await log.read(offset, log.logEndOffset, SCAN_BYTES, true)
     if (slice.endOffset === offset) break
-    for (const record of readVotersRecords(slice.chunks)) found.push(record)
+    const found = readQuorumRecords(slice.chunks)
+    for (const record of found.voters) voters.push(record)
+    founding ??= found.founding
     offset = slice.endOffset
   }
-  return found
+  return { voters, founding }
+}
+
+/** The batch that ends at `endOffset`; null unless the log holds it and the epoch of the record before it. */
+export async function findAnchor(log: PartitionLog, endOffset: number): Promise<Anchor | null> {
+  if (endOffset <= log.logStartOffset) return null
+  const anchor = await anchorAt(log, endOffset - 1)
+  return anchor.offset === 0 || anchor.offset > log.logStartOffset ? anchor : null
+}
+
+async function anchorAt(log: PartitionLog, lastOffset: number): Promise<Anchor> {
+  const bytes = joinBytes((await log.read(lastOffset, log.logEndOffset, 1, true)).chunks)
+  const batch = bytes.slice(0, batchSizeAt(bytes, 0))
+  const offset = baseOffsetAt(batch, 0)
+  const epochBefore = log.epochEntries().findLast((entry) => entry.startOffset < offset)?.epoch ?? 0
+  return { offset, epochBefore, batch }
 }
 
 /**
@@ -112,17 +140,11 @@ export async function findSoleVoterEnd(
 ): Promise<SoleVoterEnd | null> {
   const { logStartOffset, logEndOffset } = log
   if (logStartOffset === logEndOffset) return null
-  const batchAt = async (offset: number): Promise<Uint8Array> => {
-    const bytes = joinBytes((await log.read(offset, logEndOffset, 1, true)).chunks)
-    return bytes.slice(0, batchSizeAt(bytes, 0))
-  }
   const entries = log.epochEntries().filter(({ startOffset }) => startOffset < logEndOffset)
   const startOffset = entries.at(-1)?.startOffset ?? 0
-  const voterIds = startOffset < logStartOffset ? null : findLeaderChangeVoters(await batchAt(startOffset))
+  const voterIds =
+    startOffset < logStartOffset ? null : findLeaderChangeVoters((await anchorAt(log, startOffset)).batch)
   const [voterId, ...others] = voterIds ?? (wasLeader ? [nodeId] : [])
   if (voterId === undefined || others.length > 0) return null
-  const batch = await batchAt(logEndOffset - 1)
-  const offset = baseOffsetAt(batch, 0)
-  const epochBefore = entries.findLast((entry) => entry.startOffset < offset)?.epoch ?? 0
-  return { voterId, offset, epochBefore, batch }
+  return { voterId, ...(await anchorAt(log, logEndOffset - 1)) }
 }

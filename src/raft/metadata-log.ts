@@ -32,6 +32,8 @@ export interface OpenedMetadataLog {
   readonly snapshot: ReadSnapshot | null
   /** Newest first. */
   readonly snapshots: readonly SnapshotId[]
+  /** The records below it are known to be committed. */
+  readonly committedOffset: number
 }
 
 export interface MetadataLogOptions {
@@ -124,12 +126,23 @@ export async function openMetadataLog(
       directory,
       snapshot,
       snapshots,
+      committedOffset: Math.min(Math.max(flushedOffset, provenOffset(log)), log.logEndOffset),
       state: isKnown ? state : { ...NO_STATE, leaderEpoch: epoch },
     }
   } catch (error) {
     await log.close()
     throw error
   }
+}
+
+/** A leader appends a second record only after its first is committed. This holds even without a recovery point. */
+function provenOffset(log: PartitionLog): number {
+  const { logEndOffset } = log
+  const starts = log.epochEntries().map(({ startOffset }) => startOffset)
+  const start = starts.findLast(
+    (offset, index) => Math.min(starts[index + 1] ?? Infinity, logEndOffset) - offset > 1,
+  )
+  return start === undefined ? 0 : start + 1
 }
 
 /**

@@ -8,7 +8,8 @@
  * KRaft (KIP-595), followers fetch from the leader.
  *
  * Invariants (docs/development/raft.md): an epoch and a vote are durable before any message reveals them; a message
- * from a later epoch ends the current role; a message from an earlier epoch changes nothing.
+ * from a later epoch ends the current role; a message from an earlier epoch changes nothing, and neither does one from
+ * another founding.
  */
 import { assert, broken } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -16,6 +17,7 @@ import { isBeforeRecovery } from './core-state.ts'
 import type { CoreState, Ready } from './core-state.ts'
 import { Candidate, Prospective } from './election.ts'
 import { Follower } from './follower.ts'
+import { areForeign } from './founding.ts'
 import { Leader } from './leader.ts'
 import type { VoterChangeError } from './leader.ts'
 import { QuorumError } from './metadata-quorum.ts'
@@ -29,6 +31,7 @@ import type {
   VoteRequest,
 } from './raft-messages.ts'
 import type { DiskEvent, Role, Transitions } from './role.ts'
+import { foreignLeaderError, staleVoterError } from './stale-voter.ts'
 import { Unattached } from './unattached.ts'
 import type { Voter } from './voter-set.ts'
 
@@ -48,6 +51,8 @@ export class RaftCore {
   readonly state: CoreState
   readonly #to: Transitions
   #role: Role
+  /** The sender of the message being handled. Only a leader's own message makes this node its follower. */
+  #senderDirectoryId = ZERO_UUID
 
   constructor(state: CoreState) {
     this.state = state
@@ -109,17 +114,21 @@ export class RaftCore {
     switch (event.kind) {
       case 'appended':
         for (const { offset, set } of event.voters) state.voters.add(offset, set)
+        state.founding ??= event.founding ?? null
         break
       case 'truncated':
         state.isTruncating = false
         state.voters.truncateTo(state.log.endOffset)
+        state.truncateFounding(state.log.endOffset)
         break
       case 'rolledBack':
         state.voters.truncateTo(event.fromOffset)
+        state.truncateFounding(event.fromOffset)
         break
       case 'snapshotInstalled':
         state.isTruncating = false
         state.voters.restart(event.id.endOffset, event.voters)
+        state.founding = event.founding ?? null
         state.raiseHighWatermark(event.id.endOffset)
         break
       case 'snapshotRejected':
@@ -128,6 +137,7 @@ export class RaftCore {
       case 'persisted':
       case 'durable':
       case 'appendRejected':
+      case 'anchorRead':
       case 'chunkWritten':
         break
     }
@@ -136,9 +146,17 @@ export class RaftCore {
 
   #onMessage(message: RaftMessage): void {
     const { state } = this
-    if (message.fromId === state.self.id || this.#isFromAnotherQuorum(message)) return
+    if (message.fromId === state.self.id) return
     if (message.kind === 'BeginQuorumEpochRequest') this.#checkNotForeign(message)
-    if (!this.#isForThisDirectory(message)) return
+    if (this.#isOfAnotherFounding(message)) {
+      this.#onForeignMessage(message)
+      return
+    }
+    if (this.#isFromAnotherQuorum(message) || !this.#isForThisDirectory(message)) return
+    if (state.refusals.get(message.fromId) === 'foreign') state.refusals.delete(message.fromId)
+    if (state.staleVoterId === message.fromId) state.staleVoterId = null
+    if (message.kind === 'FetchRequest') state.noteFetcher(message.fromId, message.fetchOffset > 0)
+    this.#senderDirectoryId = message.fromDirectoryId
     if (message.epoch > state.epoch) {
       state.enterEpoch(message.epoch)
       this.#toUnattached(message.leaderId >= 0 ? message.leaderId : null)
@@ -162,6 +180,7 @@ export class RaftCore {
         if (!isCurrent || !this.#role.onFetchSnapshot(message)) this.#rejectSnapshot(message)
         return
       case 'BeginQuorumEpochRequest':
+        if (isCurrent) state.recordLeaderEndpoints(message.fromId, message.leaderEndpoints)
         if (isCurrent && this.#role.kind !== 'follower') this.#toFollower(message.fromId)
         // A leader of an earlier epoch resigns when its followers leave. Former voters can still form a majority of their
         // own after a recovery, so they are sent the epoch.
@@ -185,6 +204,38 @@ export class RaftCore {
       case 'FetchSnapshotResponse':
         if (isCurrent) this.#role.onFetchSnapshotResponse(message)
     }
+  }
+
+  /** A current leader of an epoch after this log's last one has every committed record, and so the identity. */
+  #isOfAnotherFounding(message: RaftMessage): boolean {
+    const { state } = this
+    if (areForeign(state.claim, message)) return true
+    const isNewLeader =
+      message.leaderId === message.fromId &&
+      message.epoch >= state.epoch &&
+      message.epoch > state.log.lastEpoch
+    return isNewLeader && state.isFoundingCommitted && message.foundingId !== state.claim.foundingId
+  }
+
+  /**
+   * Changes nothing that is stored. A fetch is answered, so that its sender finds out too.
+   * @throws {QuorumError} `QUORUM_FOREIGN_LOG`, `QUORUM_LEADER_LOST_LOG` if one of the logs is a sole voter's (stale-voter.ts).
+   */
+  #onForeignMessage(message: RaftMessage): void {
+    const { state } = this
+    const { fromId } = message
+    if (message.kind === 'FetchRequest') {
+      if (message.hasLostRecords && this.leader !== null && state.peers.length === 0)
+        throw staleVoterError(fromId)
+      this.#rejectFetch(message)
+    } else if (message.leaderId === fromId) {
+      const { voters } = state.voters.latest
+      const voterId = state.soleVoterEnd?.voterId ?? (voters.length === 1 ? voters[0]!.id : null)
+      if (voterId === fromId) state.staleVoterId = fromId
+      else if (state.soleVoterEnd !== null)
+        throw foreignLeaderError(fromId, state.soleVoterEnd.voterId, voterId === state.self.id)
+    }
+    state.refuse(fromId, 'foreign')
   }
 
   /**
@@ -221,6 +272,7 @@ export class RaftCore {
       this.#sharesVoters(request) &&
       isCurrent &&
       !state.isIncomplete &&
+      (request.logEndOffset > 0 || state.historyHolderIds.length === 0) &&
       this.#isLogUpToDate(request) &&
       (request.isPreVote ? this.#grantsPreVote(request) : this.#tryVote(request))
     const { isPreVote } = request
@@ -307,7 +359,8 @@ export class RaftCore {
       snapshotEpoch: -1,
     }
     const errorCode = this.#errorCodeFor(request)
-    const leaderEndpoints = state.loggedEndpoints(state.leaderId ?? -1)
+    const logged = state.loggedEndpoints(state.leaderId ?? -1)
+    const leaderEndpoints = logged.length > 0 ? logged : state.endpointsOf(state.leaderId ?? -1)
     const { bootstrapVoterIds: voterIds } = state
     const fields = { errorCode, highWatermark: -1, records: NO_RECORDS, voterIds, leaderEndpoints }
     const body = { ...noDivergence, ...fields }
@@ -339,7 +392,14 @@ export class RaftCore {
       `A leader cannot become a follower in its own epoch: ${leaderId} in ${state.epoch}`,
     )
     state.leaderId = leaderId
-    this.#become(new Follower(state, this.#to, leaderId))
+    const { latest, latestOffset } = state.voters
+    // Without a voters record there is nothing committed, or a sole voter's log, which the follower checks anyway.
+    const isKnown =
+      state.isFoundingCommitted ||
+      state.committedOffset === 0 ||
+      latestOffset < 0 ||
+      latest.has({ id: leaderId, directoryId: this.#senderDirectoryId })
+    this.#become(new Follower(state, this.#to, leaderId, isKnown))
   }
 
   #toCandidate(): void {

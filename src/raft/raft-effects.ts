@@ -11,14 +11,16 @@ import type { PartitionLog } from '../log/partition-log.ts'
 import { readBatchHeader } from '../records/batch-header.ts'
 import { leaderChangeBatch, votersBatch } from './batches.ts'
 import type { RaftEffect } from './core-state.ts'
+import { describeRefusal } from './founding.ts'
 import type { ListenerFeed } from './listener-feed.ts'
-import { readVotersRecords } from './log-reader.ts'
+import { findAnchor, readQuorumRecords } from './log-reader.ts'
 import type { RaftEvent } from './raft-core.ts'
 import { encodeRaftMessage, RAFT_ERRORS } from './raft-messages.ts'
 import type { RaftMessage } from './raft-messages.ts'
 import type { RaftTransport } from './raft-transport.ts'
 import type { RecoveryPoint } from './recovery-point.ts'
 import { readSnapshotChunk, SnapshotReceiver } from './snapshot-install.ts'
+import type { ReadSnapshot } from './snapshot-file.ts'
 import type { SnapshotTaker } from './snapshot-taker.ts'
 import type { VotersLayout } from './voter-set.ts'
 
@@ -119,6 +121,26 @@ export class RaftEffects {
         )
         return
       }
+      case 'appendFounding': {
+        const { epoch, voters, foundingId } = effect
+        const batch = leaderChangeBatch(this.#nodeId, voters, [], this.#ports.clock.wallTimeMs(), foundingId)
+        this.#appendControl(epoch, batch, { kind: 'appendRejected' })
+        return
+      }
+      case 'readAnchor': {
+        this.#enqueueRead('its last committed batch could not be read', () =>
+          this.#readAnchor(effect.endOffset),
+        )
+        return
+      }
+      case 'refused': {
+        const { nodeId, reason, isLeader } = effect
+        const message = isLeader
+          ? `Cannot admit node ${nodeId}: its metadata belongs to another cluster that was founded with the same cluster.id. See its log for the remedy`
+          : describeRefusal(nodeId, reason)
+        this.#ports.logger.error(message, { event: 'raft.node_refused', nodeId, reason })
+        return
+      }
       case 'appendRecords': {
         this.#appendRecords(effect.records)
         return
@@ -203,21 +225,29 @@ export class RaftEffects {
     )
   }
 
-  /** Appends a leader's control record. If the log rejects it, another node must lead. */
-  #appendControl(epoch: number, batch: Uint8Array): void {
+  /** Appends a leader's control record. If the log rejects it, by default another node must lead. */
+  #appendControl(epoch: number, batch: Uint8Array, rejection: RaftEvent = { kind: 'resign' }): void {
     const result = this.#log.appendAsLeader(batch, readBatchHeader(batch), epoch)
     if (result.kind !== 'appended') {
-      this.#host.step({ kind: 'resign' })
+      this.#host.step(rejection)
       return
     }
-    const voters = readVotersRecords([batch])
-    this.#host.step({ kind: 'appended', voters })
+    this.#host.step({ kind: 'appended', ...readQuorumRecords([batch]) })
+  }
+
+  async #readAnchor(endOffset: number): Promise<void> {
+    const anchor = await findAnchor(this.#log, endOffset).catch((error: unknown) => {
+      // A snapshot moved the log start during the read.
+      if (error instanceof LogError && error.code === 'LOG_OFFSET_OUT_OF_RANGE') return null
+      throw error
+    })
+    this.#host.step({ kind: 'anchorRead', anchor })
   }
 
   #appendRecords(records: Uint8Array): void {
-    let voters
+    let changes
     try {
-      voters = readVotersRecords([records])
+      changes = readQuorumRecords([records])
       this.#log.appendAsFollower(records)
     } catch (error) {
       const isRejected =
@@ -233,7 +263,7 @@ export class RaftEffects {
       this.#host.step({ kind: 'appendRejected' })
       return
     }
-    this.#host.step({ kind: 'appended', voters })
+    this.#host.step({ kind: 'appended', ...changes })
   }
 
   async #writeChunk(effect: Extract<RaftEffect, { kind: 'writeSnapshotChunk' }>): Promise<void> {
@@ -248,20 +278,30 @@ export class RaftEffects {
     this.#host.step({ kind: 'chunkWritten' })
   }
 
-  async #install({ id }: Extract<RaftEffect, { kind: 'installSnapshot' }>): Promise<void> {
+  async #install({ id, requiredVoters }: Extract<RaftEffect, { kind: 'installSnapshot' }>): Promise<void> {
+    let isUnrelated = false
+    const accepts = ({ voters }: ReadSnapshot): boolean => {
+      isUnrelated = requiredVoters?.every((voter) => voters?.has(voter) !== true) ?? false
+      return !isUnrelated
+    }
     await this.#snapshots.idle()
     await this.#feed.replaceLog(async () => {
-      const snapshot = await this.#receiver.install(id, this.#log)
+      const snapshot = await this.#receiver.install(id, this.#log, accepts)
       await this.#snapshots.refresh()
       this.#snapshots.restartCount()
-      if (snapshot === null) this.#host.step({ kind: 'snapshotRejected' })
+      if (snapshot === null) this.#host.step({ kind: 'snapshotRejected', isUnrelated })
       else {
         const fields = { nodeId: this.#nodeId, endOffset: id.endOffset, epoch: id.epoch }
         this.#ports.logger.info('Replaced the metadata log with a snapshot from the leader', {
           event: 'raft.snapshot_installed',
           ...fields,
         })
-        this.#host.step({ kind: 'snapshotInstalled', id, voters: snapshot.voters })
+        this.#host.step({
+          kind: 'snapshotInstalled',
+          id,
+          voters: snapshot.voters,
+          founding: snapshot.founding,
+        })
       }
       return snapshot
     })

@@ -14,6 +14,7 @@ import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
 import { DecodeError } from '../bytes/decode-error.ts'
 import { errorCode } from '../protocol/errors.ts'
+import { OWN_TAG_FIRST } from '../protocol/schema/check.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
 import {
   array,
@@ -42,6 +43,10 @@ const envelope = {
   leaderId: int32(),
   /** A response repeats its request's. */
   correlationId: int32(),
+  /** The sender's `HistoryClaim`. Earlier releases send none, and skip it. */
+  foundingId: uuid({ tag: OWN_TAG_FIRST }),
+  foundingOffset: int64({ tag: OWN_TAG_FIRST + 1 }),
+  committedOffset: int64({ tag: OWN_TAG_FIRST + 2 }),
 }
 const FIRST = { versions: '0', flexible: '0+' } as const
 /** The voter IDs of a bootstrapping sender, ascending (election.ts); empty once its log lists the voters. */
@@ -65,7 +70,11 @@ const VoteResponse = message('VoteResponse', FIRST, {
   voterIds,
 })
 /** Announces a new leader. Repeated to voters that are not fetching. */
-const BeginQuorumEpochRequest = message('BeginQuorumEpochRequest', FIRST, envelope)
+const BeginQuorumEpochRequest = message('BeginQuorumEpochRequest', FIRST, {
+  ...envelope,
+  /** Set for nodes outside the voter set, which may have no other way to find this leader. */
+  leaderEndpoints: endpoints(0),
+})
 /** Announces that the leader resigns. It has no response; a node that misses it waits for its fetch timeout. */
 const EndQuorumEpochRequest = message('EndQuorumEpochRequest', FIRST, {
   ...envelope,
@@ -193,7 +202,7 @@ export function decodeRaftMessage(frame: Uint8Array): RaftMessage {
   const version = reader.int8()
   for (const entry of MESSAGES.values()) {
     if (entry.key !== key) continue
-    const body = decodeMessage(entry.declared, version, reader)
+    const body = decodeMessage<Shape>(entry.declared, version, reader)
     if (reader.remaining > 0) break
     return { kind: entry.declared.name, ...body } as RaftMessage
   }

@@ -1,7 +1,8 @@
 /** The options of the metadata quorum, and its description of itself. */
 import type { FileError, Random } from '../env/index.ts'
 import type { LogPorts } from '../log/log-config.ts'
-import type { RaftSettings } from './core-state.ts'
+import type { ClusterFacts, RaftSettings } from './core-state.ts'
+import type { RefusalReason } from './founding.ts'
 import type { RaftTransport } from './raft-transport.ts'
 import type { SnapshotLimits } from './snapshot-taker.ts'
 import type { Endpoint, Voter } from './voter-set.ts'
@@ -32,6 +33,8 @@ export interface RaftQuorumOptions extends SnapshotLimits {
   /** The data directory was part of a quorum with other nodes, so an empty metadata log has lost its records. */
   readonly expectsMetadata?: boolean
   readonly segmentBytes?: number
+  /** Default: the founding gets no identity, and a leader announces itself only to voters. */
+  readonly cluster?: ClusterFacts
 }
 
 /** For brokers on one site. An unresponsive leader is replaced in 2 to 3 s; one that resigns or exits, at once. */
@@ -60,6 +63,12 @@ export interface QuorumDescription {
   readonly namedLeaderId: number | null
   /** While bootstrapping: the nodes that report a different voter list, with that list. */
   readonly strangers: ReadonlyMap<number, readonly number[]>
+  /** Null until the log has a committed identity. */
+  readonly foundingId: string | null
+  /** The nodes that this one does not follow, and why. */
+  readonly refusals: ReadonlyMap<number, RefusalReason>
+  /** The nodes whose metadata keeps this empty voter from founding a quorum. */
+  readonly historyHolderIds: readonly number[]
   /** The voters and observers that fetch from this node; empty unless it leads. */
   readonly replicas: readonly {
     readonly id: number

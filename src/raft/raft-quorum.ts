@@ -21,9 +21,10 @@ import { readBatchHeader } from '../records/batch-header.ts'
 import { dataBatch } from './batches.ts'
 import { CoreState } from './core-state.ts'
 import type { SoleVoterEnd, RaftEffect, RoleKind } from './core-state.ts'
+import type { Founding } from './founding.ts'
 import type { VoterChangeError } from './leader.ts'
 import { ListenerFeed } from './listener-feed.ts'
-import { findSoleVoterEnd, scanVotersRecords } from './log-reader.ts'
+import { findSoleVoterEnd, scanQuorumRecords } from './log-reader.ts'
 import { METADATA_BATCH_BYTES_MAX, PENDING_APPENDS_MAX, QuorumError } from './metadata-quorum.ts'
 import type { LeaderContact, MetadataQuorum, QuorumListener } from './metadata-quorum.ts'
 import { MetadataLogView } from './metadata-log-view.ts'
@@ -87,6 +88,7 @@ export class RaftQuorum implements MetadataQuorum {
     opened: OpenedMetadataLog,
     voters: VoterHistory,
     soleVoterEnd: SoleVoterEnd | null,
+    founding: Founding | null,
   ) {
     const { log, directory, snapshot } = opened
     this.nodeId = options.nodeId
@@ -108,6 +110,7 @@ export class RaftQuorum implements MetadataQuorum {
       directory,
       voters,
       votersLayout,
+      founding: () => this.#core.state.founding,
       failed,
       snapshots: opened.snapshots,
       limits: options,
@@ -133,6 +136,9 @@ export class RaftQuorum implements MetadataQuorum {
         nowMs: ports.clock.monotonicMs(),
         soleVoterEnd,
         isIncomplete: log.isIncomplete,
+        founding,
+        committedOffset: opened.committedOffset,
+        cluster: options.cluster,
       }),
     )
     this.#effects = new RaftEffects(
@@ -184,8 +190,8 @@ export class RaftQuorum implements MetadataQuorum {
       const voters = new VoterHistory(new VoterSet(options.voters ?? alone))
       const { log, snapshot } = opened
       if (snapshot !== null) voters.restart(snapshot.endOffset, snapshot.voters)
-      const records = await scanVotersRecords(log, snapshot?.endOffset ?? log.logStartOffset)
-      for (const { offset, set } of records) voters.add(offset, set)
+      const records = await scanQuorumRecords(log, snapshot?.endOffset ?? log.logStartOffset)
+      for (const { offset, set } of records.voters) voters.add(offset, set)
       const { nodeId } = options
       if (log.isIncomplete && voters.latest.voters.every(({ id }) => id === nodeId)) {
         const message = `Cannot start from ${opened.directory}: corruption has removed synced metadata, and no other voter has a copy. To continue without it, run "millrace cluster quorum recover"`
@@ -195,7 +201,14 @@ export class RaftQuorum implements MetadataQuorum {
       const soleVoterEnd = hasVotersRecord
         ? null
         : await findSoleVoterEnd(log, nodeId, opened.state.leaderId === nodeId)
-      quorum = new RaftQuorum(ports, options, opened, voters, soleVoterEnd)
+      quorum = new RaftQuorum(
+        ports,
+        options,
+        opened,
+        voters,
+        soleVoterEnd,
+        snapshot?.founding ?? records.founding,
+      )
       await quorum.#start()
       return quorum
     } catch (error) {
@@ -211,8 +224,8 @@ export class RaftQuorum implements MetadataQuorum {
    */
   get leaderId(): number | null {
     if (this.#failure !== null || this.#isClosing) return null
-    const { leaderId, soleVoterEnd } = this.#core.state
-    if (leaderId !== this.nodeId) return soleVoterEnd === null ? leaderId : null
+    const { leaderId, soleVoterEnd, isLeaderTrusted } = this.#core.state
+    if (leaderId !== this.nodeId) return soleVoterEnd === null && isLeaderTrusted ? leaderId : null
     const startOffset = this.#core.leader?.epochStartOffset ?? null
     return startOffset !== null && this.#feed.deliveredOffset > startOffset ? leaderId : null
   }
@@ -245,6 +258,7 @@ export class RaftQuorum implements MetadataQuorum {
   describe(): QuorumDescription {
     const { leaderId, reportedLeaderId, epoch, highWatermark, voters, isBootstrapping, voterMismatches } =
       this.#core.state
+    const { founding, isFoundingCommitted, refusals, historyHolderIds } = this.#core.state
     const replicas = [...(this.#core.leader?.tracker.replicas() ?? [])].map((replica) => ({
       id: replica.id,
       directoryId: replica.directoryId,
@@ -262,6 +276,9 @@ export class RaftQuorum implements MetadataQuorum {
       isFounding: isBootstrapping,
       namedLeaderId: reportedLeaderId,
       strangers: voterMismatches,
+      foundingId: isFoundingCommitted ? founding!.id : null,
+      refusals,
+      historyHolderIds,
       replicas,
     }
   }

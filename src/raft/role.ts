@@ -13,7 +13,8 @@ import type {
   FetchSnapshotResponse,
 } from './raft-messages.ts'
 import type { VoteResponse } from './raft-messages.ts'
-import type { RoleKind } from './core-state.ts'
+import type { Anchor, RoleKind } from './core-state.ts'
+import type { Founding } from './founding.ts'
 import type { SnapshotId } from './snapshot-file.ts'
 import type { QuorumState } from './quorum-state.ts'
 import type { Voter, VoterSet, VotersRecord } from './voter-set.ts'
@@ -23,14 +24,25 @@ export type DiskEvent =
   | { readonly kind: 'persisted'; readonly state: QuorumState }
   /** The durable end offset has advanced. */
   | { readonly kind: 'durable' }
-  | { readonly kind: 'appended'; readonly voters: readonly VotersRecord[] }
+  | {
+      readonly kind: 'appended'
+      readonly voters: readonly VotersRecord[]
+      readonly founding?: Founding | null
+    }
+  | { readonly kind: 'anchorRead'; readonly anchor: Anchor | null }
   /** Nothing was appended: the leader's records do not continue the log, or the disk is full. */
   | { readonly kind: 'appendRejected' }
   | { readonly kind: 'truncated' }
   | { readonly kind: 'chunkWritten' }
   /** `voters` is the snapshot's voter set; null if it predates the first voters record. */
-  | { readonly kind: 'snapshotInstalled'; readonly id: SnapshotId; readonly voters: VoterSet | null }
-  | { readonly kind: 'snapshotRejected' }
+  | {
+      readonly kind: 'snapshotInstalled'
+      readonly id: SnapshotId
+      readonly voters: VoterSet | null
+      readonly founding?: Founding | null
+    }
+  /** `isUnrelated`: the snapshot is valid, but lists none of the required voters. */
+  | { readonly kind: 'snapshotRejected'; readonly isUnrelated?: boolean }
   /** The unsynced records from `fromOffset` on were rolled back, because the disk was full. */
   | { readonly kind: 'rolledBack'; readonly fromOffset: number }
 

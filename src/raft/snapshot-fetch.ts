@@ -7,15 +7,19 @@ import type { CoreState } from './core-state.ts'
 import { RAFT_ERRORS } from './raft-messages.ts'
 import type { FetchSnapshotResponse } from './raft-messages.ts'
 import type { SnapshotId } from './snapshot-file.ts'
+import type { Voter } from './voter-set.ts'
 
 export class SnapshotFetch {
   readonly #id: SnapshotId
+  readonly #requiredVoters: readonly Voter[] | null
   /** The bytes written, or being written, to the temporary file. */
   #position = 0
   #size: number | null = null
   #isWriting = false
 
-  constructor(id: SnapshotId) {
+  /** @param requiredVoters - If given, the snapshot is installed only if it lists one of them. */
+  constructor(id: SnapshotId, requiredVoters: readonly Voter[] | null) {
+    this.#requiredVoters = requiredVoters
     this.#id = id
   }
 
@@ -61,6 +65,6 @@ export class SnapshotFetch {
     }
     // `#isWriting` stays set, so no request is sent while the log is replaced.
     state.isTruncating = true
-    state.effect({ kind: 'installSnapshot', id: this.#id })
+    state.effect({ kind: 'installSnapshot', id: this.#id, requiredVoters: this.#requiredVoters })
   }
 }

@@ -25,12 +25,14 @@ import { findBatchFault } from '../records/batch-validator.ts'
 import { CONTROL_TYPES } from '../records/control-batch.ts'
 import {
   dataBatch,
+  findSnapshotFounding,
   findVoters,
   readBatch,
   snapshotFooterBatch,
   snapshotHeaderBatch,
   votersBatch,
 } from './batches.ts'
+import type { Founding } from './founding.ts'
 import { QuorumError } from './metadata-quorum.ts'
 import type { QuorumSnapshot } from './metadata-quorum.ts'
 import type { VoterSet, VotersLayout } from './voter-set.ts'
@@ -38,6 +40,11 @@ import type { VoterSet, VotersLayout } from './voter-set.ts'
 export interface SnapshotId {
   readonly endOffset: number
   readonly epoch: number
+}
+
+export interface SnapshotContent extends QuorumSnapshot {
+  /** Null or absent if the covered log has no identity. */
+  readonly founding?: Founding | null
 }
 
 /** The record bytes in one snapshot batch, which is encoded without yielding to the event loop. */
@@ -68,7 +75,7 @@ export async function listSnapshots(files: FileSystem, directory: string): Promi
 export async function writeSnapshot(
   files: FileSystem,
   directory: string,
-  snapshot: QuorumSnapshot,
+  snapshot: SnapshotContent,
   timestampMs: number,
   voters: VoterSet | null,
   layout?: VotersLayout,
@@ -79,7 +86,7 @@ export async function writeSnapshot(
 
 /** Generates the batches of a snapshot file lazily. */
 export function* snapshotBatches(
-  snapshot: QuorumSnapshot,
+  snapshot: SnapshotContent,
   timestampMs: number,
   voters: VoterSet | null = null,
   layout?: VotersLayout,
@@ -90,7 +97,7 @@ export function* snapshotBatches(
     offset += recordCountAt(batch, 0)
     return batch
   }
-  yield placed(snapshotHeaderBatch(timestampMs))
+  yield placed(snapshotHeaderBatch(timestampMs, snapshot.founding ?? null))
   if (voters !== null) yield placed(votersBatch(voters.voters, timestampMs, layout))
   let waiting: Uint8Array[] = []
   let waitingBytes = 0
@@ -125,6 +132,7 @@ export async function readSnapshot(
 export interface ReadSnapshot extends QuorumSnapshot {
   /** Null if the snapshot has no voters record. */
   readonly voters: VoterSet | null
+  readonly founding: Founding | null
 }
 
 /** The records of a snapshot file, as views of `bytes`. @throws {QuorumError} `QUORUM_SNAPSHOT_CORRUPT`. */
@@ -132,7 +140,7 @@ export function parseSnapshot(
   bytes: Uint8Array,
   epoch: number,
   path: string,
-): Pick<ReadSnapshot, 'records' | 'voters'> {
+): Pick<ReadSnapshot, 'records' | 'voters' | 'founding'> {
   const records: Uint8Array[] = []
   let voters: VoterSet | null = null
   let position = 0
@@ -164,7 +172,7 @@ export function parseSnapshot(
     position += size
   }
   if (!hasFooter) throw corrupt(path, position, 'the file ends without a footer')
-  return { records, voters }
+  return { records, voters, founding: findSnapshotFounding(bytes.subarray(0, batchSizeAt(bytes, 0))) }
 }
 
 function contentAt(

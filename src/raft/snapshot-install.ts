@@ -51,10 +51,15 @@ export class SnapshotReceiver {
 
   /**
    * Runs steps 1 to 5.
+   * @param accepts - Whether the valid snapshot may replace the log.
    * @returns The snapshot, from which the log now continues; null if nothing has changed and it must be refetched.
    * @throws {FileError | LogError} The node must stop. The next start completes or discards the installation.
    */
-  async install(id: SnapshotId, log: PartitionLog): Promise<ReadSnapshot | null> {
+  async install(
+    id: SnapshotId,
+    log: PartitionLog,
+    accepts: (snapshot: ReadSnapshot) => boolean = () => true,
+  ): Promise<ReadSnapshot | null> {
     const part = this.#part
     if (part?.name !== snapshotFileName(id)) return null
     await part.file.sync()
@@ -64,6 +69,7 @@ export class SnapshotReceiver {
     let marker
     try {
       snapshot = await readSnapshot(this.#files, this.#directory, id, part.name + PART_SUFFIX)
+      if (!accepts(snapshot)) return null
       marker = await this.#files.open(path + MARKER_SUFFIX, 'append')
     } catch (error) {
       // The leader's file is corrupt or changed during the transfer, or this process has run out of file handles.

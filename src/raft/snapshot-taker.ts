@@ -8,6 +8,7 @@
 import type { LogPorts } from '../log/log-config.ts'
 import { isResourceExhausted } from '../log/fs/atomic-file.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
+import type { Founding } from './founding.ts'
 import type { QuorumListener, QuorumSnapshot } from './metadata-quorum.ts'
 import { listSnapshots, snapshotFileName, writeSnapshot } from './snapshot-file.ts'
 import type { SnapshotId } from './snapshot-file.ts'
@@ -30,6 +31,7 @@ export class SnapshotTaker {
   readonly #directory: string
   readonly #voters: VoterHistory
   readonly #votersLayout: () => VotersLayout
+  readonly #founding: () => Founding | null
   readonly #recordCountMax: number
   readonly #bytesMax: number
   readonly #failed: (problem: string, cause: unknown) => void
@@ -45,6 +47,7 @@ export class SnapshotTaker {
       readonly directory: string
       readonly voters: VoterHistory
       readonly votersLayout: () => VotersLayout
+      readonly founding: () => Founding | null
       readonly snapshots: readonly SnapshotId[]
       readonly limits: SnapshotLimits
       readonly failed: (problem: string, cause: unknown) => void
@@ -55,6 +58,7 @@ export class SnapshotTaker {
     this.#directory = options.directory
     this.#voters = options.voters
     this.#votersLayout = options.votersLayout
+    this.#founding = options.founding
     this.#ids = options.snapshots
     this.#recordCountMax = options.limits.snapshotRecordCount ?? SNAPSHOT_RECORD_COUNT
     this.#bytesMax = options.limits.snapshotBytes ?? SNAPSHOT_BYTES
@@ -101,8 +105,10 @@ export class SnapshotTaker {
     const { files, logger } = this.#ports
     const { endOffset } = snapshot
     const voters = this.#voters.isFromLog(endOffset) ? this.#voters.at(endOffset) : null
+    const latest = this.#founding()
+    const content = { ...snapshot, founding: latest !== null && latest.offset < endOffset ? latest : null }
     try {
-      await writeSnapshot(files, this.#directory, snapshot, timestampMs, voters, this.#votersLayout())
+      await writeSnapshot(files, this.#directory, content, timestampMs, voters, this.#votersLayout())
       await this.#deleteObsolete()
       logger.debug('Wrote a metadata snapshot', {
         event: 'raft.snapshot_written',

@@ -17,6 +17,12 @@ export function staleVoterError(observerId: number): QuorumError {
   )
 }
 
+/** @param isOwn - Whether this node was that only voter. */
+export function foreignLeaderError(leaderId: number, voterId: number, isOwn: boolean): QuorumError {
+  const message = `Cannot follow node ${leaderId}: the local metadata belongs to a cluster whose only voter was node ${voterId}, and the leader's log does not contain it`
+  return new QuorumError(isOwn ? 'QUORUM_FOREIGN_LOG' : 'QUORUM_LEADER_LOST_LOG', message)
+}
+
 export function writeStaleMarker(files: FileSystem, directory: string, error: QuorumError): Promise<void> {
   return writeAtomically(files, directory, STALE_MARKER, new TextEncoder().encode(error.message))
 }

@@ -67,7 +67,9 @@ describe('RaftCore', () => {
     stand(world, 1)
     const [request] = world.take('1', '2')
     // The epoch comes first, by another message; then the request.
-    const news = world.node(1).core.state.addressed(2, { kind: 'BeginQuorumEpochRequest' }, 1)
+    const news = world
+      .node(1)
+      .core.state.addressed(2, { kind: 'BeginQuorumEpochRequest', leaderEndpoints: [] }, 1)
     world
       .node(2)
       .step({ kind: 'message', message: { ...news, kind: 'EndQuorumEpochRequest', preferredSuccessors: [] } })
@@ -140,7 +142,9 @@ describe('RaftCore', () => {
     world.node(1).crash()
     world.node(1).step({
       kind: 'message',
-      message: world.node(3).core.state.addressed(1, { kind: 'BeginQuorumEpochRequest' }, 1),
+      message: world
+        .node(3)
+        .core.state.addressed(1, { kind: 'BeginQuorumEpochRequest', leaderEndpoints: [] }, 1),
     })
     world.node(1).persist()
     world.take('*', '*')
@@ -571,7 +575,9 @@ describe('RaftCore', () => {
     const world = new World(3)
     world.elect(1)
     world.settle()
-    const claim = world.node(3).core.state.addressed(2, { kind: 'BeginQuorumEpochRequest' }, 1)
+    const claim = world
+      .node(3)
+      .core.state.addressed(2, { kind: 'BeginQuorumEpochRequest', leaderEndpoints: [] }, 1)
     const event = { kind: 'message', message: { ...claim, leaderId: 3 } } as const
     expect(() => world.node(2).core.step(event, world.nowMs)).toThrow(/Two leaders in one epoch/)
   })

@@ -18,6 +18,8 @@
  */
 import { onAbort } from '../../base/on-abort.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
+import { describeRefusal, LOST_VOTERS_REMEDY } from '../../raft/founding.ts'
+import type { RefusalReason } from '../../raft/founding.ts'
 import type { QuorumDescription } from '../../raft/raft-options.ts'
 import type { PeerError, PeerErrorCode } from '../../rpc/peer-error.ts'
 import { BrokerError } from '../broker-error.ts'
@@ -34,7 +36,8 @@ export interface AdmissionView {
   readonly quorum: () => Pick<
     QuorumDescription,
     'isFounding' | 'leaderId' | 'namedLeaderId' | 'strangers' | 'voters'
-  >
+  > &
+    Partial<Pick<QuorumDescription, 'refusals' | 'historyHolderIds'>>
   /** Why the controller, once found, does not register the broker yet. */
   readonly obstacle: () => string | null
   readonly isRegistered: () => boolean
@@ -139,6 +142,13 @@ export class Admission {
     if (view.isRegistered())
       return ['Waiting to be unfenced: the broker is registered and is catching up with the metadata log']
     const { isFounding, leaderId, namedLeaderId, strangers, voters } = view.quorum()
+    const { refusals = new Map<number, RefusalReason>(), historyHolderIds = [] } = view.quorum()
+    const refused = [...refusals].find(([id]) => leaderId === null || id === leaderId)
+    if (refused !== undefined) return [describeRefusal(...refused)]
+    if (leaderId === null && namedLeaderId === null && historyHolderIds.length > 0)
+      return [
+        `Cannot found a new cluster: this node has no metadata, but ${historyHolderIds.length === 1 ? 'node' : 'nodes'} ${list(historyHolderIds)} of the same cluster.id ${historyHolderIds.length === 1 ? 'has' : 'have'}. ${LOST_VOTERS_REMEDY}. To found an empty cluster anyway, set controller.quorum.bootstrap.force=true on every voter`,
+      ]
     const own = list(voters.map(({ id }) => id))
     const found: string[] = []
     for (const id of voterIds) {

@@ -1,11 +1,17 @@
 /** What one of several nodes brings into the metadata quorum: its disk, where it listens, its way to the others. */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import type { ClusterFacts } from '../../raft/core-state.ts'
 import type { RaftQuorumOptions } from '../../raft/raft-options.ts'
 import type { Peers } from '../../rpc/peers.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { BoundListener } from '../config/listener-spec.ts'
 import { endpointsOf } from './registration.ts'
+
+/** Above the longest reconnect backoff of a peer link, so that every running broker has reached a voter by then. */
+const FOUNDING_DELAY_MS = 2000
 
 export function quorumOptions(
   config: BrokerConfig,
@@ -19,6 +25,23 @@ export function quorumOptions(
     settings: {
       electionTimeoutMs: config.quorumElectionTimeoutMs,
       fetchTimeoutMs: config.quorumFetchTimeoutMs,
+      // The brokers of dedicated controllers are always other nodes.
+      foundingDelayMs: config.isDedicatedController === true ? FOUNDING_DELAY_MS : 0,
+      forcesFounding: config.forcesQuorumBootstrap === true,
     },
+  }
+}
+
+/** @param image - The newest committed image. */
+export function clusterFacts(
+  { nodeId, quorumVoters }: BrokerConfig,
+  image: () => ClusterImage,
+): ClusterFacts {
+  const listedIds = quorumVoters.map((voter) => voter.nodeId)
+  // After a recovery on such a node, neither the settings nor the logs of the others name it as a voter.
+  const isUnlisted = listedIds.length > 0 && !listedIds.includes(nodeId)
+  return {
+    allowsFoundingId: () => isVersionFinalized(image(), VersionLevel.FOUNDING_IDENTITY),
+    unawareNodeIds: () => (isUnlisted ? [...listedIds, ...image().brokers.keys()] : []),
   }
 }

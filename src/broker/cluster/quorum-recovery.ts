@@ -21,7 +21,8 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { encodeMetadataRecord } from '../../metadata/records.ts'
 import { RECOVERY_EPOCH_STEP } from '../../raft/core-state.ts'
-import { committedBatches, scanVotersRecords } from '../../raft/log-reader.ts'
+import type { Founding } from '../../raft/founding.ts'
+import { committedBatches, scanQuorumRecords } from '../../raft/log-reader.ts'
 import { hasNeverJoined, openMetadataLog } from '../../raft/metadata-log.ts'
 import type { OpenedMetadataLog } from '../../raft/metadata-log.ts'
 import { QuorumError } from '../../raft/metadata-quorum.ts'
@@ -115,13 +116,13 @@ async function recoverFrom(
   const opened = await openMetadataLog(ports, { directory, isSalvaged })
   try {
     const isMetadataDamaged = isSalvaged || opened.log.isIncomplete
-    const { image, timestampMs, voters } = await replay(opened)
+    const { image, timestampMs, voters, founding } = await replay(opened)
     if (image.brokers.size === 0) throw cannotRecover(directory, 'its metadata names no broker')
     if (opened.state.leaderEpoch > EPOCH_MAX - 2 * RECOVERY_EPOCH_STEP)
       throw cannotRecover(directory, 'the quorum epoch is exhausted')
     const lostIds = voters.map(({ id }) => id).filter((id) => id !== nodeId)
     const self = { ...voters.find(({ id }) => id === nodeId), id: nodeId, directoryId }
-    if (!isDryRun) await rewrite(ports, opened, image, self, { nodeId, lostIds })
+    if (!isDryRun) await rewrite(ports, opened, { image, founding }, self, { nodeId, lostIds })
     return {
       ...{ nodeId, formerVoterIds: lostIds, partitionCount: image.partitionCount },
       metadataEpoch: image.epoch,
@@ -140,10 +141,11 @@ async function replay({ log, snapshot }: OpenedMetadataLog): Promise<{
   readonly image: ClusterImage
   readonly timestampMs: number | null
   readonly voters: readonly Voter[]
+  readonly founding: Founding | null
 }> {
   const loader = new MetadataLoader()
   if (snapshot !== null) loader.onSnapshot(snapshot)
-  const changes = await scanVotersRecords(log, loader.image.endOffset)
+  const changes = await scanQuorumRecords(log, loader.image.endOffset)
   let timestampMs: number | null = null
   while (loader.image.endOffset < log.logEndOffset) {
     const offset = loader.image.endOffset
@@ -155,13 +157,14 @@ async function replay({ log, snapshot }: OpenedMetadataLog): Promise<{
       timestampMs = batch.timestampMs
     }
   }
-  return { image: loader.image, timestampMs, voters: (changes.at(-1)?.set ?? snapshot?.voters)?.voters ?? [] }
+  const voters = (changes.voters.at(-1)?.set ?? snapshot?.voters)?.voters ?? []
+  return { image: loader.image, timestampMs, voters, founding: snapshot?.founding ?? changes.founding }
 }
 
 async function rewrite(
   { files, clock }: LogPorts,
   { log, directory, state }: OpenedMetadataLog,
-  image: ClusterImage,
+  { image, founding }: { readonly image: ClusterImage; readonly founding: Founding | null },
   self: Voter,
   survivor: QuorumSurvivor,
 ): Promise<void> {
@@ -176,7 +179,7 @@ async function rewrite(
   try {
     let position = 0
     for (const batch of snapshotBatches(
-      { ...id, records },
+      { ...id, records, founding },
       clock.wallTimeMs(),
       new VoterSet([self]),
       layout,

@@ -6,7 +6,7 @@
  * Names are Kafka's where Kafka has one.
  */
 import { connectionLimitShape } from '../../metadata/config-limits.ts'
-import { intConfig, longConfig } from '../../metadata/config-table.ts'
+import { booleanConfig, intConfig, longConfig } from '../../metadata/config-table.ts'
 import type { ConfigDefinition } from '../../metadata/config-table.ts'
 import { runtimeConfigShape } from '../../metadata/config-runtime.ts'
 import { REGISTRATION_TEXT_LENGTH_MAX } from '../../metadata/limits.ts'
@@ -329,6 +329,13 @@ export const staticConfigShape = {
     update: 'read-only',
     documentation:
       'Time without a response from the active controller after which a voter starts an election.',
+  }),
+  forcesQuorumBootstrap: booleanConfig({
+    name: 'controller.quorum.bootstrap.force',
+    fallback: 'false',
+    update: 'read-only',
+    documentation:
+      'Whether voters without metadata found a new, empty cluster although another node holds metadata. That node keeps it and does not join.',
   }),
   metadataSnapshotBytes: longConfig({
     name: 'metadata.log.max.record.bytes.between.snapshots',

@@ -182,6 +182,9 @@ export class WorldNode {
         this.#appendAll([{ epoch: effect.epoch, value: `leader${this.id}` }])
         return
       }
+      case 'readAnchor':
+        this.step({ kind: 'anchorRead', anchor: null })
+        return
       case 'appendVoters': {
         const value = `voters${effect.voters.map(({ id }) => id).join('')}`
         this.#appendAll([{ epoch: effect.epoch, value, voters: effect.voters }])

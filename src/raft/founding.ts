@@ -1,0 +1,51 @@
+/**
+ * The identity of a founding, which tells two quorums with the same cluster ID apart. Pure.
+ *
+ * A leader appends a random identity once (batches.ts). Like any record it can be truncated until it is committed; snapshots
+ * and quorum recoveries carry it on. docs/development/decisions/0004-founding-needs-all-voters.md has the safety argument.
+ */
+import { ZERO_UUID } from '../bytes/uuid.ts'
+
+export interface Founding {
+  readonly id: string
+  /** The offset of the record that introduced it. */
+  readonly offset: number
+}
+
+/** What every message says about its sender's log. */
+export interface HistoryClaim {
+  /** All zeros if the log has no identity. */
+  readonly foundingId: string
+  readonly foundingOffset: number
+  /** The sender knows that its records below this offset are committed. */
+  readonly committedOffset: number
+}
+
+/**
+ * Why a node does not follow another. `foreign`: it belongs to another founding. `lost`: it leads, but lacks committed records.
+ * `unproven`: it leads, and nothing shows that its log continues this one.
+ */
+export type RefusalReason = 'foreign' | 'lost' | 'unproven'
+
+/** Whether both logs are committed past an offset at which only one of them has its identity. */
+export function areForeign(a: HistoryClaim, b: HistoryClaim): boolean {
+  if (a.foundingId === b.foundingId) return false
+  const sharedOffset = Math.min(a.committedOffset, b.committedOffset)
+  return [a, b].some(
+    ({ foundingId, foundingOffset }) => foundingId !== ZERO_UUID && foundingOffset < sharedOffset,
+  )
+}
+
+const CAUSES: Readonly<Record<RefusalReason, string>> = {
+  foreign: 'it belongs to another cluster that was founded with the same cluster.id',
+  lost: 'it lacks committed metadata that this node has',
+  unproven: 'nothing shows that its metadata continues the metadata of this node',
+}
+
+/** The two remedies when the voters lack metadata that another node holds. */
+export const LOST_VOTERS_REMEDY =
+  'Start the voters with their original data directories. If those are lost, stop all nodes, empty the directories of the voters, and run "millrace cluster quorum recover" on the node with the newest metadata'
+
+export function describeRefusal(nodeId: number, reason: RefusalReason): string {
+  return `Cannot follow node ${nodeId}: ${CAUSES[reason]}. This node keeps its metadata. ${LOST_VOTERS_REMEDY}. To discard this node's metadata instead, move __cluster_metadata-0 out of its data directory`
+}
