@@ -36,10 +36,12 @@ import { shareConfigShape } from '../metadata/config-share.ts'
 import { ConfigError, quote, splitList } from '../metadata/config-table.ts'
 import type { ConfigEntries, ConfigTable } from '../metadata/config-table.ts'
 import { ImageBuilder } from '../metadata/image-builder.ts'
+import { checkInternalEntries, protectedEntries } from '../metadata/internal-configs.ts'
 import { ITEMS_PER_REQUEST_MAX } from '../metadata/limits.ts'
 import { decodeMetadataRecord, encodeMetadataRecord } from '../metadata/records.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
+import { isInternalIn } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { layersBelowTopic, outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
 import type { Operation, DecisionContext, Outcome } from './operation.ts'
@@ -263,7 +265,7 @@ function replaceAll(
 /** Validates only the entries that change, so that one that this version cannot read does not block the others. */
 function check(target: Target, before: ConfigEntries, after: ConfigEntries, context: DecisionContext): void {
   const { resource, table } = target
-  const changed = new Map([...after].filter(([name, value]) => before.get(name) !== value))
+  const changed = changedEntries(before, after)
   for (const [name, value] of changed) {
     if (resource.type === BROKER_RESOURCE && table.find(name) === undefined) {
       // The controller's table lacks the static keys, so it cannot tell them from unknown ones.
@@ -286,14 +288,20 @@ function check(target: Target, before: ConfigEntries, after: ConfigEntries, cont
   else checkGroup(before, after, context)
 }
 
+function changedEntries(before: ConfigEntries, after: ConfigEntries): ConfigEntries {
+  return new Map([...after].filter(([name, value]) => before.get(name) !== value))
+}
+
 function checkTopic(
   topic: string,
   before: ConfigEntries,
   after: ConfigEntries,
   context: DecisionContext,
 ): void {
+  const isInternal = isInternalIn(context.image, topic)
+  if (isInternal) checkInternalEntries(topic, changedEntries(before, after))
   const config = resolveTopicConfig([
-    { source: 'dynamic topic', entries: after },
+    { source: 'dynamic topic', entries: isInternal ? protectedEntries(topic, after) : after },
     ...layersBelowTopic(context),
   ])
   checkTopicConstraints(config)
@@ -387,7 +395,7 @@ function changesBetween(
     value,
   })
   const removed = [...before.keys()].filter((name) => !after.has(name)).map((name) => record(name, null))
-  const set = [...after].filter(([name, value]) => before.get(name) !== value)
+  const set = [...changedEntries(before, after)]
   return [...removed, ...set.map(([name, value]) => record(name, value))]
 }
 

@@ -4,8 +4,7 @@
  */
 import { isBalancing } from '../metadata/balanced-partitions.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../metadata/cluster-image.ts'
-import { configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
-import { explainConfig } from '../metadata/config-resolution.ts'
+import { explainConfig, topicEntries } from '../metadata/config-resolution.ts'
 import type { ConfigLayer } from '../metadata/config-resolution.ts'
 import { parseConfig } from '../metadata/config-table.ts'
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
@@ -69,7 +68,7 @@ export function electionRules(
   let last: { readonly name: string; readonly rules: ElectionRules } | null = null
   return ({ name }) => {
     if (last?.name === name) return last.rules
-    const entries = configsOf(context.image, { type: TOPIC_RESOURCE, name })
+    const entries = topicEntries(context.image, name)
     const rules = entries.size === 0 ? withoutOwn : rulesOf([{ source: 'dynamic topic', entries }, ...below])
     last = { name, rules }
     return rules

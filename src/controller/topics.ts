@@ -18,6 +18,7 @@ import {
   PARTITIONS_PER_TOPIC_MAX,
   REPLICAS_PER_PARTITION_MAX,
 } from '../metadata/limits.ts'
+import { checkInternalEntries } from '../metadata/internal-configs.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
 import { CONSUMER_OFFSETS_TOPIC, isInternalIn, isInternalTopic } from '../metadata/topic-name.ts'
@@ -133,7 +134,10 @@ function create(
 
 /** Without compaction alone, retention would delete the coordinator's state. */
 function checkInternalTopic(name: string, config: ConfigEntries): void {
-  if (config.get('cleanup.policy')?.trim() === 'compact') return
+  if (config.get('cleanup.policy')?.trim() === 'compact') {
+    checkInternalEntries(name, config)
+    return
+  }
   throw new Rejection(
     'INVALID_TOPIC_EXCEPTION',
     `Cannot create topic ${quote(name)}: the name is reserved for ${name === CONSUMER_OFFSETS_TOPIC ? 'group offsets' : name.startsWith('__millrace_') ? name.slice('__millrace_'.length) : 'transactions'}, which require cleanup.policy=compact`,

@@ -13,8 +13,10 @@ import { ALL_BROKERS, BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from './clust
 import type { ClusterImage } from './cluster-image.ts'
 import { ConfigError, INT64_MAX, isValidConfig, parseConfig } from './config-table.ts'
 import type { ConfigDefinition, ConfigEntries, ConfigOf, ConfigShape, ConfigSource } from './config-table.ts'
+import { protectedEntries } from './internal-configs.ts'
 import { topicConfigs } from './topic-config.ts'
 import type { TopicConfig } from './topic-config.ts'
+import { isInternalIn } from './topic-name.ts'
 
 /** Settings from one source. Layers are given strongest first; `default` is implied and never given. */
 export interface ConfigLayer {
@@ -126,6 +128,12 @@ export function checkTopicConstraints(config: TopicConfig): TopicConfig {
   return config
 }
 
+/** A topic's own settings as they take effect. */
+export function topicEntries(image: ClusterImage, topic: string): ConfigEntries {
+  const stored = configsOf(image, { type: TOPIC_RESOURCE, name: topic })
+  return isInternalIn(image, topic) ? protectedEntries(topic, stored) : stored
+}
+
 /** Where a topic's settings come from, strongest first. */
 export function topicLayers(
   topic: string,
@@ -134,7 +142,7 @@ export function topicLayers(
   staticEntries: ConfigEntries,
 ): readonly ConfigLayer[] {
   return [
-    { source: 'dynamic topic', entries: configsOf(image, { type: TOPIC_RESOURCE, name: topic }) },
+    { source: 'dynamic topic', entries: topicEntries(image, topic) },
     ...brokerLayers(image, nodeId, staticEntries),
   ]
 }

@@ -1,0 +1,80 @@
+/**
+ * The settings that an internal topic needs. A request for another value is refused. Whatever else would change one has no effect:
+ * its removal, a default of the brokers, or a value that an earlier release stored.
+ */
+import { ConfigError, quote } from './config-table.ts'
+import type { ConfigEntries } from './config-table.ts'
+import { enablesTiering, REMOTE_STORAGE_ENABLE } from './remote-logs.ts'
+import { topicConfigs } from './topic-config.ts'
+import { KEYS_TOPIC, SCHEMAS_TOPIC, TRANSACTION_STATE_TOPIC } from './topic-name.ts'
+
+type Values = Readonly<Record<string, string>>
+
+const COMPACTED: Values = { 'cleanup.policy': 'compact' }
+const CLEAN_ELECTIONS: Values = { ...COMPACTED, 'unclean.leader.election.enable': 'false' }
+/** A lost write would let a token or an ID repeat, and a refused batch would keep a lease from ending. */
+const ISSUING: Values = {
+  ...CLEAN_ELECTIONS,
+  durability: 'disk',
+  'max.message.bytes': String(8 * 1024 * 1024),
+}
+
+const REQUIRED: ReadonlyMap<string, Values> = new Map([
+  [TRANSACTION_STATE_TOPIC, CLEAN_ELECTIONS],
+  [KEYS_TOPIC, ISSUING],
+  [SCHEMAS_TOPIC, ISSUING],
+])
+
+/** These have no default on the brokers, so only the topic's own value can turn them on. */
+const NOT_REMOTE: Values = { [REMOTE_STORAGE_ENABLE]: 'false', 'remote.log.copy.disable': 'false' }
+
+/** A tiered log cannot be compacted. If an earlier release let the topic be tiered, it keeps everything until that is turned off. */
+const KEEPING_ALL: Values = {
+  'cleanup.policy': 'delete',
+  [REMOTE_STORAGE_ENABLE]: 'true',
+  'retention.ms': '-1',
+  'retention.bytes': '-1',
+  'local.retention.ms': '-2',
+  'local.retention.bytes': '-2',
+}
+
+/** The internal topic's own settings as they take effect. */
+export function protectedEntries(topic: string, stored: ConfigEntries): ConfigEntries {
+  const entries = new Map([...stored].filter(([name]) => !Object.hasOwn(NOT_REMOTE, name)))
+  const isTiered = enablesTiering(stored.get(REMOTE_STORAGE_ENABLE))
+  for (const [name, value] of Object.entries({ ...requiredOf(topic), ...(isTiered ? KEEPING_ALL : {}) }))
+    entries.set(name, value)
+  // A log cannot move between memory and disk.
+  if (isMemory(stored)) entries.set('durability', 'memory')
+  return entries
+}
+
+/**
+ * @param changed - Valid values that a request sets on the internal topic.
+ * @throws {ConfigError} `CONFIG_INVALID`
+ */
+export function checkInternalEntries(topic: string, changed: ConfigEntries): void {
+  const required = {
+    ...requiredOf(topic),
+    ...NOT_REMOTE,
+    ...(isMemory(changed) ? { durability: 'disk' } : {}),
+  }
+  for (const [name, value] of Object.entries(required)) {
+    const text = changed.get(name)
+    const definition = topicConfigs.get(name)
+    if (text === undefined || String(definition.parse(text.trim())) === value) continue
+    throw new ConfigError(
+      'CONFIG_INVALID',
+      name,
+      `Cannot set ${name} to ${quote(text)}: the internal topic ${topic} requires ${name}=${value}`,
+    )
+  }
+}
+
+function requiredOf(topic: string): Values {
+  return REQUIRED.get(topic) ?? COMPACTED
+}
+
+function isMemory(entries: ConfigEntries): boolean {
+  return topicConfigs.shape.durability.parse(entries.get('durability')?.trim() ?? '') === 'memory'
+}
