@@ -13,11 +13,13 @@ import {
   PARTITIONS_TOTAL_MAX,
   REPLICAS_PER_PARTITION_MAX,
 } from '../metadata/limits.ts'
+import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { Rejection } from './operation.ts'
 import type { Overlap } from './failure-domains.ts'
 import { isAvailable } from './elections.ts'
 import { FailureDomains, FULL_OVERLAP, OVERLAPS } from './failure-domains.ts'
+import { firstLeaderEpoch } from './recovered-image.ts'
 
 /** Counts each broker's preferred leaderships, including those that the current request adds. */
 export class LeaderTally {
@@ -170,7 +172,7 @@ export function newPartitionRecord(
   topicId: string,
   partitionId: number,
   replicas: readonly number[],
-  leaderEpoch = 0,
+  leaderEpoch = firstLeaderEpoch(image),
 ): MetadataRecordInput {
   const isr = replicas.filter((id) => isAvailable(image, id))
   assert(isr.length > 0, 'A new partition must have a live replica')
@@ -182,6 +184,10 @@ export function newPartitionRecord(
     isr,
     removingReplicas: [],
     addingReplicas: [],
+    // A replica that holds an earlier log of this partition then sets its records aside.
+    ...(leaderEpoch > 0 && isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
+      ? { recoveryEpoch: leaderEpoch }
+      : {}),
     leader: isr[0]!,
     leaderEpoch,
     partitionEpoch: 0,

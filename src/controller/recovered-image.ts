@@ -15,13 +15,28 @@ import { candidatesOf } from './partition-change.ts'
 export const RECOVERY_OFFSET_STEP = 1_000_000_000
 export const PRODUCER_ID_STEP = 1_000_000_000
 export const PARTITION_EPOCH_STEP = 1_000_000
+/** Leaves half of the 31 bits of a leader epoch to the partition. */
+const FIRST_EPOCH_STEPS_MAX = 1000
 
 /**
- * Grows with each quorum recovery and each restore from a bucket, and also with each billion producer IDs. Unlike a leader epoch,
- * it serves a topic that was created after the recovered state.
+ * How often the cluster has continued from a state that may lack acknowledged writes. Every service that issues numbers skips a
+ * range when this grows.
+ *
+ * A quorum recovery and a restore from a bucket each advance the producer IDs by a step, which works at every feature level and
+ * whether or not the service's topic existed. The bucket's generation also covers a second restore of the same point.
  */
-export function countRecoveries({ nextProducerId }: ClusterImage): number {
-  return Math.floor(nextProducerId / PRODUCER_ID_STEP)
+export function countRecoveries({ nextProducerId, bucketClaim }: ClusterImage): number {
+  return Math.floor(nextProducerId / PRODUCER_ID_STEP) + Math.max(0, (bucketClaim?.generation ?? 0) - 1)
+}
+
+/** The producer IDs below it were issued before the last recovery, so their later epochs may have been lost. */
+export function firstRecoveredProducerId({ nextProducerId }: ClusterImage): number {
+  return nextProducerId - (nextProducerId % PRODUCER_ID_STEP)
+}
+
+/** The lost metadata may have had the same partition, and a broker that returns late still has its log. */
+export function firstLeaderEpoch(image: ClusterImage): number {
+  return Math.min(countRecoveries(image), FIRST_EPOCH_STEPS_MAX) * PARTITION_EPOCH_STEP
 }
 
 export interface QuorumSurvivor {

@@ -1,5 +1,5 @@
 /** The key store on this broker: its topic, its shard while this broker leads that, and the way to it from other brokers. */
-import { PARTITION_EPOCH_STEP } from '../../controller/recovered-image.ts'
+import { countRecoveries } from '../../controller/recovered-image.ts'
 import { KEY_CODEC } from '../../coordinator/keys/key-record.ts'
 import type { KeyRecord } from '../../coordinator/keys/key-record.ts'
 import { KeyShard } from '../../coordinator/keys/key-shard.ts'
@@ -54,13 +54,13 @@ export class KeyCoordination {
       writeTimeoutMs: WRITE_TIMEOUT_MS,
       // A client waits for each of these writes.
       roundMs: 0,
-      createShard: (_index, write, leaderEpoch, read) =>
+      createShard: (_index, write, _leaderEpoch, read) =>
         new KeyShard({
           clock,
           config,
           write,
           read,
-          recoveryCount: () => countRecoveries(image(), leaderEpoch),
+          recoveryCount: () => countRecoveries(image()),
         }),
     })
   }
@@ -116,14 +116,6 @@ export class KeyCoordination {
   close(): void {
     this.#coordinators.close()
   }
-}
-
-/**
- * A quorum recovery and a restore each advance the leader epoch by a step. The bucket's generation counts the clusters that have
- * owned it, so it also covers a restore without the store's topic, and a second restore of the same point.
- */
-function countRecoveries({ bucketClaim }: ClusterImage, leaderEpoch: number): number {
-  return Math.floor(leaderEpoch / PARTITION_EPOCH_STEP) + Math.max(0, (bucketClaim?.generation ?? 0) - 1)
 }
 
 function lockFailure(error: ErrorName): ResponseOf<'DescribeLock'> {

@@ -2,6 +2,7 @@
  * Transactions on this broker: the shards of `__transaction_state` that it leads, and the requests that coordinators and
  * partition leaders send each other. Nothing runs until that topic exists.
  */
+import { firstRecoveredProducerId } from '../../controller/recovered-image.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
 import { CoordinatorFailure, errorOf } from '../../coordinator/shard-context.ts'
 import { TRANSACTION_CODEC } from '../../coordinator/transactions/transaction-record.ts'
@@ -88,6 +89,7 @@ export class TransactionCoordination {
           read,
           batchBytesMax: () => partitions.topicConfig(TRANSACTION_STATE_TOPIC).maxMessageBytes,
           nextProducerId: () => producerIds.next(),
+          firstProducerId: () => firstRecoveredProducerId(image()),
           deliverMarkers: (prepared, onDelivered) =>
             new MarkerDelivery(delivery, prepared).start(onDelivered),
         })

@@ -60,6 +60,8 @@ export interface TransactionContext extends ShardContext<TransactionRecord, Tran
   readonly counters: TransactionCounters
   /** Null while the controller is unavailable. */
   readonly nextProducerId: () => Promise<number | null>
+  /** See `DecisionInputs`. */
+  readonly firstProducerId?: () => number
   /** Calls `onDelivered` in a later turn, once every partition has committed its marker. */
   readonly deliverMarkers: (prepared: Transaction, onDelivered: () => void) => Cancel
   readonly onDefect: (error: Error) => void
@@ -271,7 +273,8 @@ export class TransactionShard {
     let freshProducerId: number | null = null
     for (;;) {
       const current = this.#table.find(id)
-      const decision = decide(current, { nowMs: this.#time.stampMs(), freshProducerId })
+      const firstProducerId = this.#context.firstProducerId?.() ?? 0
+      const decision = decide(current, { nowMs: this.#time.stampMs(), freshProducerId, firstProducerId })
       if (decision !== NEEDS_PRODUCER_ID) {
         const isChange = typeof decision !== 'string' && decision !== current
         const delay = isChange ? this.#findDelay(decision) : null

@@ -25,6 +25,8 @@ export type Decision = Transaction | ErrorName | typeof NEEDS_PRODUCER_ID
 export interface DecisionInputs {
   readonly nowMs: number
   readonly freshProducerId: number | null
+  /** A lower producer ID is from before a recovery, which may have lost its later epochs. It gets no further one. */
+  readonly firstProducerId?: number
 }
 
 const AFTER_IDLE: readonly TransactionState[] = ['Empty', 'Ongoing', 'PrepareAbort']
@@ -75,7 +77,7 @@ export function initialize(
     transactionVersion: 0,
   }
   if (isRetry) return empty
-  if (current.producerEpoch >= EPOCH_MAX)
+  if (isSpent(current, inputs))
     return withFreshId(current.producerId, claimed.producerEpoch, timeoutMs, inputs)
   return { ...empty, producerEpoch: current.producerEpoch + 1, lastProducerEpoch: claimed.producerEpoch }
 }
@@ -164,15 +166,16 @@ export function nextIdentity({ producerId, producerEpoch, nextProducerId }: Tran
 function prepare(
   current: Transaction,
   { isCommit, bumpsEpoch }: Pick<EndRequest, 'isCommit' | 'bumpsEpoch'>,
-  { nowMs, freshProducerId }: DecisionInputs,
+  inputs: DecisionInputs,
 ): Decision {
+  const { nowMs, freshProducerId } = inputs
   const prepared: Transaction = {
     ...current,
     state: isCommit ? 'PrepareCommit' : 'PrepareAbort',
     updateMs: nowMs,
   }
   if (!bumpsEpoch) return prepared
-  const nextProducerId = current.producerEpoch >= EPOCH_MAX ? freshProducerId : NONE
+  const nextProducerId = isSpent(current, inputs) ? freshProducerId : NONE
   if (nextProducerId === null) return NEEDS_PRODUCER_ID
   return {
     ...prepared,
@@ -181,6 +184,13 @@ function prepare(
     nextProducerId,
     transactionVersion: EPOCH_BUMP_VERSION,
   }
+}
+
+function isSpent(
+  { producerId, producerEpoch }: Transaction,
+  { firstProducerId = 0 }: DecisionInputs,
+): boolean {
+  return producerEpoch >= EPOCH_MAX || producerId < firstProducerId
 }
 
 function repeatEnd(current: Transaction, isCommit: boolean): Decision {

@@ -99,23 +99,35 @@ it('K3, K5: a restored holder cannot write or renew, and keeps others out until 
   expect([heir.wasFree, await world.run(liveResult)], 'K3').toEqual([true, 'LOCK_LOST'])
 })
 
-it('K2: no token repeats after a quorum recovery from a replica that was behind', async () => {
-  const cluster = await SimCluster.start({ seed: 'quorum' })
-  const lock = (name) => cluster.run(cluster.client(name).lock('writer', ({ token }) => token))
-  await lock('a')
-  const survivor = cluster.hosts.find((host) => host !== cluster.leader(KEYS_TOPIC))
-  cluster.kill(survivor, 'power cut')
-  const lost = await lock('b')
-  for (const host of cluster.hosts.filter((each) => each !== survivor)) {
-    cluster.kill(host, 'power cut')
-    cluster.wipe(host)
-  }
-  survivor.node.restart()
-  await cluster.run(recoverQuorum(survivor.node.env, DIRECTORY, false))
-  survivor.node.powerCut()
-  await cluster.run(Promise.all(cluster.hosts.map((host) => cluster.revive(host))))
-  expect(await lock('c'), 'K2').toBeGreaterThan(lost)
-})
+it.each(['was behind', 'missed the first use'])(
+  'K2: nothing that was issued repeats after a quorum recovery from a node that %s',
+  async (how) => {
+    const settings = { 'keys.topic.replication.factor': '2', 'schema.registry.replication.factor': '2' }
+    const cluster = await SimCluster.start({ seed: 'quorum', settings: how === 'was behind' ? {} : settings })
+    const issue = async (type) => {
+      const client = cluster.client(type)
+      const token = await cluster.run(client.lock('writer', (lock) => lock.token))
+      const revision = await cluster.run(client.keys().put('key', type))
+      const schemaId = await cluster.run(client.schemas().register(type, { schema: `"${type}"` }))
+      await cluster.run(client.close())
+      return [token, revision, schemaId]
+    }
+    if (how === 'was behind') await issue('int')
+    const survivor = cluster.host(3)
+    await cluster.run(cluster.end(survivor, how === 'was behind' ? 'power cut' : 'close'))
+    const lost = await issue('long')
+    for (const host of cluster.hosts.filter((each) => each !== survivor)) {
+      cluster.kill(host, 'power cut')
+      cluster.wipe(host)
+    }
+    survivor.node.restart()
+    await cluster.run(recoverQuorum(survivor.node.env, DIRECTORY, false))
+    survivor.node.powerCut()
+    await cluster.run(Promise.all(cluster.hosts.map((host) => cluster.revive(host))))
+    for (const [index, number] of (await issue('string')).entries())
+      expect(number, 'K2').toBeGreaterThan(lost[index])
+  },
+)
 
 it('K5: refuses an old token when the change of holders is only in the bucket, also after a restore', async () => {
   const world = await fencedWorld('tiered')

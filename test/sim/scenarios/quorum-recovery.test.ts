@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { recoverQuorum } from '../../../src/broker/cluster/quorum-recovery.ts'
 import { numbered, readIds, sendEach } from '../support/records.ts'
-import { DIRECTORY, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
+import { DIRECTORY, PORT, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
 
 const SENT = numbered('a', 10)
@@ -76,6 +76,88 @@ it.each(['before', 'with', 'after'])(
     )
   },
 )
+
+it.each([
+  ['one voter kept its disk', [2, 3], [1, 2, 3, 5]],
+  ['no voter did', [1, 2, 3], [1, 2, 3, 5]],
+  ['no voter returns', [1, 2, 3], [5]],
+])('M13: the others join a survivor that was no voter, if %s', async (seed, wipedIds, returningIds) => {
+  const voters = [1, 2, 3].map((id) => `${id}@b${id}:${PORT}`).join(',')
+  const cluster = await SimCluster.start({
+    seed,
+    brokers: 5,
+    settings: { 'controller.quorum.voters': voters },
+  })
+  await cluster.createTopic('orders', { assignments: [[4, 5, 1]] })
+  await sendEach(cluster, 'orders', SENT)
+  killAll(cluster)
+  for (const id of wipedIds) cluster.wipe(cluster.host(id))
+  await recover(cluster, cluster.host(4))
+  await cluster.run(cluster.revive(cluster.host(4)))
+  await cluster.run(Promise.all(returningIds.map((id) => cluster.revive(cluster.host(id)))))
+  await sendEach(cluster, 'orders', ['b'])
+  expect(await readIds(cluster, 'orders')).toEqual([...SENT, 'b'])
+  await cluster.run(cluster.client('operator').admin().addVoter(5))
+  expect(voterIdsOf(cluster.host(4))).toEqual([4, 5])
+})
+
+it('M13: a partition that is created again reuses no leader epoch of the lost metadata', async () => {
+  const cluster = await start('epochs')
+  const [survivor, second, late] = cluster.hosts
+  const grow = () =>
+    cluster.run(
+      cluster
+        .client('operator')
+        .admin()
+        .createPartitions([{ name: 'orders', count: 2, assignments: [[2, 1, 3]] }]),
+    )
+  const send = (value) =>
+    cluster.run(cluster.client('writer').producer().send({ topic: 'orders', partition: 1, value }))
+  await cluster.run(cluster.end(survivor, 'close'))
+  await grow()
+  await send('lost')
+  killAll(cluster)
+  await recover(cluster, survivor)
+  await cluster.run(Promise.all([survivor, second].map((host) => cluster.revive(host))))
+  await grow()
+  await send('kept')
+  await cluster.run(cluster.revive(late))
+  await cluster.untilWhole()
+  const logOf = ({ node }) => Buffer.from(node.disk.contents(`${DIRECTORY}/orders-1/${'0'.repeat(20)}.log`))
+  expect([logOf(late).includes('kept'), logOf(late).includes('lost')], 'M13').toEqual([true, false])
+  const names = [...late.node.disk.find(`${DIRECTORY}/orders-1`).live.keys()]
+  expect(names).toContainEqual(expect.stringContaining('.set-aside'))
+})
+
+it('M13: a transactional ID gets no producer epoch again that was issued in the lost part', async () => {
+  const cluster = await start('producer epochs')
+  const initialize = async () => {
+    const request = { transactionalId: 'job', transactionTimeoutMs: 5000, producerId: -1, producerEpoch: -1 }
+    for (;;) {
+      for (const host of cluster.hosts.filter(({ broker }) => broker !== null)) {
+        await cluster.call(host, 'FindCoordinator', 3, { key: 'job', keyType: 1 })
+        const { errorCode, producerId, producerEpoch } = await cluster.call(
+          host,
+          'InitProducerId',
+          4,
+          request,
+        )
+        if (errorCode === 0) return `${producerId}:${producerEpoch}`
+      }
+      await cluster.pass(200)
+    }
+  }
+  const [survivor, ...lost] = cluster.hosts
+  const issued = [await initialize()]
+  await cluster.untilWhole()
+  cluster.kill(survivor, 'power cut')
+  issued.push(await initialize(), await initialize())
+  killAll(cluster)
+  for (const host of lost) cluster.wipe(host)
+  await recover(cluster, survivor)
+  await cluster.run(Promise.all(cluster.hosts.map((host) => cluster.revive(host))))
+  expect(issued, 'M13').not.toContain(await initialize())
+})
 
 it('can be repeated after a power cut at any point', async () => {
   for (let cutAtMs = 0, isDone = false; !isDone; cutAtMs += 2) {
