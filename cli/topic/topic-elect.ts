@@ -2,6 +2,7 @@
  * `millrace topic elect`: gives partitions back to their preferred leaders; or, as the last resort, any leader to those that
  * have none, after saying what that loses.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Command, Option } from 'commander'
 import type { Client, ElectionResult, TopicDescription, TopicPartition } from '../../src/index.ts'
 import { parsePartitions } from '../arguments.ts'
@@ -27,6 +28,9 @@ interface ElectedRow extends ElectionResult {
 }
 
 const PARTITIONS_PER_REQUEST = 1000
+/** How long an elected replica may take to open its log. A broker retries a corrupt one every 5 s. */
+const LEADER_WAIT_MS = 15_000
+const POLL_MS = 250
 
 const COLUMNS: readonly Column<ElectedRow>[] = [
   { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
@@ -97,12 +101,27 @@ async function elect(
     const some = targets.slice(start, start + PARTITIONS_PER_REQUEST).map(place)
     results.push(...(await client.admin().electLeaders(some, { election })))
   }
-  const after = await describeAll(client, names)
+  let after = await describeAll(client, names)
   const leaderOf = ({ topic, partition }: TopicPartition): number | null =>
     after.find(({ name }) => name === topic)?.partitions[partition]?.leader ?? null
+  const deadlineMs = performance.now() + LEADER_WAIT_MS
+  while (results.some((one) => one.isElected && leaderOf(one) === null) && performance.now() < deadlineMs) {
+    await sleep(POLL_MS)
+    after = await describeAll(client, names)
+  }
   const rows = results.map((one) => ({ ...one, leader: leaderOf(one) }))
   const whenEmpty = 'Every partition has a leader; no election is needed'
-  await printRows(context.out, outputFormat(options.output, context.out), COLUMNS, rows, whenEmpty)
+  const offline = chosen.filter((one) => leaderOf(one) === null)
+  const format = outputFormat(options.output, context.out)
+  await printRows(context.out, format, COLUMNS, rows, offline.length === 0 ? whenEmpty : undefined)
+  const [first] = offline
+  if (first === undefined) return
+  const more = offline.length > 1 ? ` and ${offline.length - 1} more` : ''
+  throw new CommandError(
+    EXIT.failed,
+    `Cannot elect a leader for ${first.topic}-${first.partition}${more}: no replica is available with a log that it can open`,
+    'Start the other replicas, or see `millrace cluster health`. Below feature level 3, a corrupt log leads only after `millrace cluster upgrade`',
+  )
 }
 
 function place({ topic, partition }: TopicPartition): TopicPartition {
