@@ -271,6 +271,7 @@ export class BrokerComponents {
       logs,
       partitions: this.partitions,
       follower: this.follower,
+      deletedTopicIds: () => this.controller.deletedTopicIds,
       renewLeaderEpochs: (partitions) =>
         this.#callController('RenewLeaderEpochs', { partitions: [...partitions] }),
       report: (report) => this.#callController('ResignReplicas', report),

@@ -18,7 +18,7 @@ import type {
 } from '../client.ts'
 import { findDeadLetterFailures } from './queue-findings.ts'
 import { findBucketProblems } from './bucket-findings.ts'
-import { findDiskProblems } from './disk-findings.ts'
+import { findDiskProblems, findKeptData } from './disk-findings.ts'
 import type { StuckTransaction } from './stuck-transactions.ts'
 import type { Finding, HealthStatus } from './finding.ts'
 import { humanCount } from '../base/human-count.ts'
@@ -39,7 +39,10 @@ export interface HealthFacts {
   /** Of the brokers that responded. */
   readonly logDirs: readonly (Pick<LogDirDescription, 'brokerId' | 'path' | 'usableBytes'> &
     Partial<
-      Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside' | 'unreachableBrokers' | 'bucket'>
+      Pick<
+        LogDirDescription,
+        'partitions' | 'spaceState' | 'setAside' | 'keptLogs' | 'unreachableBrokers' | 'bucket'
+      >
     >)[]
   /** Brokers that report a stalled or failed disk. */
   readonly stalledIds?: readonly number[]
@@ -123,7 +126,11 @@ export function assessHealth(facts: HealthFacts): Health {
     partitionCount: partitions.length,
     movingCount: reassignments.length,
     findings,
-    notes: [...lowMinIsr(partitions), ...findSingleFailures(cluster.brokers, exposed, quorum)],
+    notes: [
+      ...lowMinIsr(partitions),
+      ...findSingleFailures(cluster.brokers, exposed, quorum),
+      ...findKeptData(facts.logDirs),
+    ],
   }
 }
 

@@ -1,10 +1,11 @@
 /** Health findings about low disk space and set-aside records. */
+import { humanCount } from '../base/human-count.ts'
 import { ClientError } from '../client.ts'
 import type { Admin, AdminOptions, LogDirDescription, TopicDescription } from '../client.ts'
 import type { Finding } from './finding.ts'
 
 type LogDir = Pick<LogDirDescription, 'brokerId' | 'path'> &
-  Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside'>>
+  Partial<Pick<LogDirDescription, 'partitions' | 'spaceState' | 'setAside' | 'keptLogs'>>
 type SetAsideFile = NonNullable<LogDir['setAside']>[number]
 
 const NO_RESPONSE: ReadonlySet<string> = new Set([
@@ -46,6 +47,24 @@ export function findDiskProblems(logDirs: readonly LogDir[], topics: readonly To
   return [...findLowDisks(logDirs), ...logDirs.flatMap((logDir) => findLostRecords(logDir, topics))]
 }
 
+/** A note for each broker that keeps data outside its replicas. Torn tails are usual after a crash, and are left out. */
+export function findKeptData(logDirs: readonly LogDir[]): Omit<Finding, 'status' | 'name'>[] {
+  return logDirs.flatMap(({ brokerId, keptLogs = [], setAside = [] }) => {
+    const kept = [...keptLogs, ...setAside.filter(({ cause }) => cause !== 'torn')]
+    const [largest] = kept.toSorted((a, b) => b.bytes - a.bytes)
+    if (largest === undefined) return []
+    const bytes = kept.reduce((sum, each) => sum + each.bytes, 0)
+    const more = kept.length > 1 ? ` and ${kept.length - 1} more` : ''
+    return {
+      message: `Broker ${brokerId} keeps ${humanCount(bytes)} bytes of stray, quarantined or set-aside data: ${largest.path}${more}`,
+      advice: '`millrace salvage` lists it and copies its records to a topic; delete what you do not need',
+      partitions: [
+        ...new Set(kept.flatMap(({ topic, partition }) => (topic === null ? [] : `${topic}-${partition!}`))),
+      ],
+    }
+  })
+}
+
 function findLowDisks(logDirs: readonly LogDir[]): Finding[] {
   const low = logDirs.filter(({ spaceState }) => spaceState === 'low')
   if (low.length === 0) return []
@@ -72,7 +91,10 @@ function findLostRecords(logDir: LogDir, topics: readonly TopicDescription[]): F
       ? 'a corrupt journal file, which may hold records that no replica has'
       : `records of ${first.topic}-${first.partition!} from offset ${first.startOffset} that no replica has`
   const more = lost.length > 1 ? `, and ${lost.length - 1} more (*.set-aside in ${logDir.path})` : ''
-  const read = first.topic === null ? 'Check the disk' : 'Read them with `millrace dump --records FILE`'
+  const read =
+    first.topic === null
+      ? 'Check the disk'
+      : 'Read them with `millrace dump --records FILE` or copy them to a topic with `millrace salvage`'
   return [
     {
       status: 'degraded',

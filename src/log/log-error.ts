@@ -42,6 +42,17 @@ export class LogError extends Error {
   }
 }
 
+/** The oldest segments of a log are missing, and nothing shows that retention removed them. The rest may be valid. */
+export class MissingStartError extends LogError {
+  /** An index was left behind. Otherwise the cause may be retention on a full disk. */
+  readonly isCertain: boolean
+
+  constructor(message: string, isCertain: boolean) {
+    super('LOG_CORRUPT', message)
+    this.isCertain = isCertain
+  }
+}
+
 /** Whether synced bytes differ from what was written. */
 export function isDamage(error: unknown): error is LogError {
   return error instanceof LogError && error.code === 'LOG_CORRUPT'

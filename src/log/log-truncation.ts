@@ -12,10 +12,10 @@
 import type { FileError } from '../env/index.ts'
 import { isResourceExhausted } from './fs/atomic-file.ts'
 import type { LogCore } from './log-core.ts'
-import { isCorruptOrUnreadable, LogError } from './log-error.ts'
+import { LogError } from './log-error.ts'
 import { createSegmentFile, removeLogFiles } from './segment/log-files.ts'
-import { findBoundary, segmentIndexOf } from './recovery/log-replay.ts'
-import { rangesFrom } from './set-aside/segment-ranges.ts'
+import { findBoundary } from './recovery/log-replay.ts'
+import { TruncatedBytes } from './truncated-bytes.ts'
 import { Segment } from './segment/segment.ts'
 
 /** How long appends are rejected after the disk was full: each failed attempt costs a truncation and a sync. */
@@ -26,8 +26,8 @@ const NO_SPACE_LOG_INTERVAL_MS = 60_000
 
 export interface TruncationOptions {
   /**
-   * Sets the removed bytes aside first. There is one attempt: what exceeds the bound or the free space, or cannot be read, is
-   * logged as `log.set_aside_failed` and removed all the same.
+   * Sets the removed bytes aside. Without space for that, the truncation fails with `LOG_NO_SPACE` and the log is unchanged. What
+   * cannot be read is logged as `log.set_aside_failed` and removed all the same.
    */
   readonly preserve?: boolean
   /** For a full truncation: the producer snapshot at the new start offset. */
@@ -36,6 +36,7 @@ export interface TruncationOptions {
 
 export class LogTruncation {
   readonly #core: LogCore
+  readonly #truncated: TruncatedBytes
   /** A rollback that is done in memory and not yet on disk. */
   #rollback: { readonly fromOffset: number; readonly error: LogError } | null = null
   /** On the monotonic clock. */
@@ -55,6 +56,7 @@ export class LogTruncation {
 
   constructor(core: LogCore) {
     this.#core = core
+    this.#truncated = new TruncatedBytes(core)
   }
 
   /**
@@ -175,6 +177,7 @@ export class LogTruncation {
     const last = this.#core.segments.active
     this.#core.writer.truncate(boundary.offset, (segment) => !segments.includes(segment))
     snapshots.push(...this.#core.snapshots.take((candidate) => candidate > boundary.offset))
+    await this.#truncated.rename(segments)
     await removeLogFiles(this.#core.ports, segments, snapshots)
     this.#pendingRemoval = { segments: [], snapshots: [] }
     await last.truncateIndexes(boundary.offset)
@@ -209,40 +212,24 @@ export class LogTruncation {
     // No readable record remains. Truncate fully, so that the log does not end below its start offset.
     if (this.#isRestarting || offset < logStartOffset)
       return this.restart(Math.min(offset, logStartOffset), isLast, preserve && isFirst)
-    return this.#attempt(isLast, async () => {
+    const refusals: LogError[] = []
+    const isDone = await this.#attempt(isLast, async () => {
       if (isFirst) await this.#core.writer.drain()
-      if (isFirst && preserve) await this.#preserve(offset)
-      await this.#truncateAt(offset, false)
+      const refusal = isFirst && preserve ? await this.#truncated.preserve(offset, false) : null
+      if (refusal === null) await this.#truncateAt(offset, false)
+      else refusals.push(refusal)
     })
+    if (refusals.length > 0) throw refusals[0]!
+    return isDone
   }
 
   /** One attempt at a full truncation: removes all segments and starts an empty one at `offset`. Otherwise like `truncate`. */
   restart(offset: number, isLast: boolean, preserve: boolean, snapshot?: Uint8Array): Promise<boolean> {
     this.#core.assertUsable()
     return this.#attempt(isLast, async () => {
-      if (preserve) await this.#preserve(this.#core.offsets.start)
+      if (preserve) await this.#truncated.preserve(this.#core.offsets.start, true)
       await this.#restartAt(offset, snapshot)
     })
-  }
-
-  /** Sets aside the batches from the one that contains `offset` on. Appends are rejected meanwhile. */
-  async #preserve(offset: number): Promise<void> {
-    const { config, epochs, ports, writer } = this.#core
-    if (config.durability === 'memory') return
-    await writer.drain()
-    const segments = this.#core.segments.all
-    const endOffset = this.#core.writtenEndOffset
-    if (offset >= endOffset) return
-    const start = await findBoundary(segments, offset, endOffset).catch((error: unknown) => {
-      if (!isCorruptOrUnreadable(error) && !isResourceExhausted(error)) throw error
-      // The copy starts with the whole segment instead.
-      const index = segmentIndexOf(segments, offset)
-      return { index, position: 0, offset: segments[index]!.baseOffset }
-    })
-    const leaderEpoch = epochs.cache.epochAt(endOffset - 1)
-    const request = { startOffset: start.offset, endOffset, leaderEpoch, cause: 'truncated' } as const
-    const ranges = rangesFrom(segments, start.index, start.position)
-    await ports.setAside.save(ports, ports.directory, request, ranges, true)
   }
 
   /** @returns False if disk space or file descriptors were lacking and the caller must retry. */
@@ -285,6 +272,7 @@ export class LogTruncation {
     const segment = Segment.fresh(ports, offset, config, ports.clock.monotonicMs())
     segments.push(...this.#core.segments.reset(segment))
     this.#core.writer.truncate(offset, () => false)
+    await this.#truncated.rename(segments)
     await removeLogFiles(ports, segments, [])
     await createSegmentFile(ports, segment)
     this.#pendingRemoval = { segments: [], snapshots: [] }

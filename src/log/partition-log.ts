@@ -69,6 +69,9 @@ const OWN_CACHE_BYTES_MAX = 2 ** 26
 /** Attempts at a follower's truncation without disk space or file descriptors: half a minute. */
 const TRUNCATION_ATTEMPTS_MAX = 120
 
+/** The pause before a truncation fails for lack of space to set its records aside. The follower asks for it again at once. */
+const REFUSAL_PAUSE_MS = 2000
+
 /** Batches up to this size are copied into a shared buffer when they are written: see `gather-write.ts`. */
 const COPIED_BYTES_MAX = 4096
 
@@ -448,7 +451,7 @@ export class PartitionLog implements LogEvents {
    * Truncates the log, its producer state and its epochs to `offset`, or to the start of the batch that contains it. The
    * truncation is durable when this resolves. On a full disk it retries for half a minute.
    *
-   * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`.
+   * @throws {LogError} `LOG_FAILED`, `LOG_CLOSED`; with `preserve`, `LOG_NO_SPACE`.
    */
   truncateTo(offset: number, { preserve = false }: TruncationOptions = {}): Promise<void> {
     return this.#truncateWithRetries((attempt, isLast) =>
@@ -472,10 +475,17 @@ export class PartitionLog implements LogEvents {
   async #truncateWithRetries(
     truncate: (attempt: number, isLast: boolean) => Promise<boolean>,
   ): Promise<void> {
+    const pause = (ms: number): Promise<void> =>
+      new Promise((resolve) => this.#core.ports.clock.after(ms, resolve))
     for (let attempt = 1; ; attempt++) {
       const isLast = attempt === TRUNCATION_ATTEMPTS_MAX
-      if (await this.#core.maintenance.run(() => truncate(attempt, isLast))) return
-      await new Promise<void>((resolve) => this.#core.ports.clock.after(NO_SPACE_PAUSE_MS, resolve))
+      try {
+        if (await this.#core.maintenance.run(() => truncate(attempt, isLast))) return
+      } catch (error) {
+        if (error instanceof LogError && error.code === 'LOG_NO_SPACE') await pause(REFUSAL_PAUSE_MS)
+        throw error
+      }
+      await pause(NO_SPACE_PAUSE_MS)
     }
   }
 

@@ -84,6 +84,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'The free space, measured against the reserve; Kafka has none',
   'DescribeLogDirsResponse.results.setAside':
     'Bytes that recovery or a truncation removed; Kafka deletes them',
+  'DescribeLogDirsResponse.results.keptLogs': 'Stray and quarantined logs; Kafka does not report them',
   'DescribeLogDirsResponse.results.topics.partitions.remoteBytes':
     'The size of a tiered partition in the bucket',
   'DescribeLogDirsResponse.results.topics.partitions.uploadLagBytes': 'What is not in the bucket yet',

@@ -125,7 +125,7 @@ export class PartitionRegistry {
     this.#ports = ports
     this.#options = options
     this.#cluster = options.cluster ?? ALONE
-    this.#logs = new ReplicaLogs(ports.logger, options)
+    this.#logs = new ReplicaLogs(ports.logger, options, () => this.#image)
     this.#throttles = new ReplicationThrottles(ports.clock, options.nodeId)
     if (Number.isFinite(this.#cluster.replicaLagMsMax)) this.#scheduleReview()
   }
@@ -330,7 +330,7 @@ export class PartitionRegistry {
       }
     }
     const remove = async (index: number): Promise<void> => {
-      await this.#logs.removeMoved(topic, index, served)
+      await this.#logs.removeMoved(topic, index, served, before!.partitions[index]!)
       const count = served.removals.get(index)! - 1
       if (count === 0) served.removals.delete(index)
       else served.removals.set(index, count)

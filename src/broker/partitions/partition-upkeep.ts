@@ -1,14 +1,19 @@
 /**
  * What partitions need and could not have at once, tried again until they have it: logs that the disk had no room to open
  * (docs/development/faults.md ST-8, ST-9), new leader epochs for those that undid what a follower may have read, and others in the place of
- * replicas whose logs cannot be used. It also reports the log ends of partitions without a leader until one is elected.
+ * replicas whose logs cannot be used. It also reports the log ends of partitions without a leader until one is elected, and
+ * bounds the data that is set aside.
  *
  * Control plane. A try that fails is tried again; what cannot fail unless by a defect goes to `onDefect`.
  */
 import type { RenewLeaderEpochs } from '../../controller/leader-epochs.ts'
+import { FileError } from '../../env/index.ts'
 import type { Cancel, Env } from '../../env/index.ts'
+import { LogError } from '../../log/log-error.ts'
 import { InsistentCall } from '../insistent-call.ts'
 import type { MetadataFollower } from '../cluster/metadata-follower.ts'
+import { boundKeptData } from './kept-data.ts'
+import type { KeptDataSource } from './kept-data.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { failedReplicas, findDisputes, findLogEnds } from './replica-reports.ts'
@@ -27,7 +32,8 @@ const NOTHING = { partitions: [], logEnds: [], disputes: [] }
 
 export interface PartitionUpkeepPorts extends Pick<Env, 'clock' | 'random' | 'logger'> {
   readonly nodeId: number
-  readonly logs: ReplicaSource['logs']
+  readonly logs: KeptDataSource['logs']
+  readonly deletedTopicIds: KeptDataSource['deletedTopicIds']
   readonly partitions: PartitionRegistry
   readonly follower: MetadataFollower
   /** Asks the controller for new leader epochs; resolves with its error, `NONE` if they are committed. */
@@ -123,6 +129,14 @@ export class PartitionUpkeep {
     this.#renewal.now()
     this.#resignation.now()
     this.#report.now()
+    if (this.#isStopped) return
+    await boundKeptData({ ...this.#ports, image: () => follower.image }).catch((error: unknown) => {
+      if (!(error instanceof FileError) && !(error instanceof LogError)) throw error
+      this.#ports.logger.warn('Cannot bound the data that is set aside; retrying', {
+        event: 'log.set_aside_bound_failed',
+        error,
+      })
+    })
   }
 
   async #renewEpochs(): Promise<string | null> {

@@ -5,10 +5,13 @@
 import type { Logger } from '../../env/index.ts'
 import { logDirectoryName } from '../../log/fs/file-names.ts'
 import type { LogConfig } from '../../log/log-config.ts'
+import { LogError, MissingStartError } from '../../log/log-error.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
-import { isLedWithout } from './replica-status.ts'
+import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
+import { finalizedVersion } from '../../metadata/features.ts'
+import { mayHaveLostSince } from './kept-data.ts'
+import { comparesLogs, isCandidate, isLedWithout } from './replica-status.ts'
 import { createLog } from './stray-logs.ts'
 
 export interface LogFaults {
@@ -24,8 +27,11 @@ interface ReplicaLogsOptions {
 export class ReplicaLogs {
   readonly #logger: Logger
   readonly #options: ReplicaLogsOptions
+  readonly #image: () => ClusterImage
 
-  constructor(logger: Logger, options: ReplicaLogsOptions) {
+  /** @param image - The newest one. */
+  constructor(logger: Logger, options: ReplicaLogsOptions, image: () => ClusterImage) {
+    this.#image = image
     this.#logger = logger
     this.#options = options
   }
@@ -36,11 +42,52 @@ export class ReplicaLogs {
     const isGone = logs.quarantined.get(logDirectoryName(topic.name, index))?.code === 'LOG_GONE'
     // There is no other replica to copy from, so the log starts empty.
     if (isGone && topic.partitions[index]!.replicas.length === 1) await logs.setAside(topic.name, index)
+    if (this.#acceptsMissingStart(topic.name, index)) {
+      this.#logger.warn(
+        'The oldest segments of a log are missing, and no other replica can take over; serving the rest',
+        {
+          event: 'partition.start_missing',
+          topic: topic.name,
+          partition: index,
+        },
+      )
+      await logs.salvage(topic.name, index, true)
+    }
+    await this.#quarantineOtherTopic(topic, index)
     const log = await createLog(logs, topic, index, config)
     // A log that failed stays so until the next start recovers it (docs/development/faults.md D4).
     if (log.failure !== null) throw log.failure
     log.updateConfig(config)
     return log
+  }
+
+  /**
+   * A log with another topic ID may be this topic's, with a damaged `partition.metadata`. While an election may rely on the replica,
+   * an empty log must not take its place.
+   */
+  async #quarantineOtherTopic(topic: TopicImage, index: number): Promise<void> {
+    const { logs, nodeId } = this.#options
+    const image = this.#image()
+    const log = logs.get(topic.name, index)
+    if (log === undefined || log.topicId === topic.id || log.logEndOffset === 0) return
+    if (!comparesLogs(image) || !isCandidate(image, topic.partitions[index]!, nodeId)) return
+    const message = `Cannot open the log ${log.directory}: it has topic ID ${log.topicId}, expected ${topic.id}`
+    await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
+  }
+
+  /**
+   * Whether a log that lacks its oldest segments is served without an operator. Where logs are not compared, no election can accept
+   * that loss, so the last replica that could lead does. A sole replica also does when retention may be the cause.
+   */
+  #acceptsMissingStart(topic: string, index: number): boolean {
+    const { logs, nodeId } = this.#options
+    const image = this.#image()
+    const error = logs.quarantined.get(logDirectoryName(topic, index))
+    const state = image.topicsByName.get(topic)?.partitions[index]
+    if (!(error instanceof MissingStartError) || state === undefined) return false
+    if (comparesLogs(image)) return state.replicas.length === 1 && !error.isCertain
+    const electable = [...state.isr, ...state.eligibleLeaderReplicas]
+    return state.leader === nodeId && electable.every((id) => id === nodeId)
   }
 
   /** Removes the log of a partition whose topic a committed record has deleted. */
@@ -54,12 +101,28 @@ export class ReplicaLogs {
     }
   }
 
-  /** Removes the log of a replica that a committed record has reassigned. No failure makes that partition offline. */
-  async removeMoved(topic: TopicImage, index: number, served: LogFaults): Promise<void> {
+  /**
+   * Removes the log of a replica that a committed record has reassigned, or sets it aside if it may hold records that the partition
+   * has lost. No failure makes that partition offline.
+   *
+   * @param before - The partition's last state with this replica.
+   */
+  async removeMoved(
+    topic: TopicImage,
+    index: number,
+    served: LogFaults,
+    before: PartitionImage,
+  ): Promise<void> {
     const { logs } = this.#options
     served.faults.delete(index)
-    if (logs.get(topic.name, index)?.topicId !== topic.id) return
-    await logs.remove(topic.name, index).catch((error: unknown) => {
+    const log = logs.get(topic.name, index)
+    if (log?.topicId !== topic.id && !logs.quarantined.has(logDirectoryName(topic.name, index))) return
+    const remove = async (): Promise<void> => {
+      if (log === undefined || (await this.#mayHoldLostRecords(log, before)))
+        await logs.setAside(topic.name, index, finalizedVersion(this.#image()))
+      else await logs.remove(topic.name, index)
+    }
+    await remove().catch((error: unknown) => {
       this.#logger.error('Cannot remove the log of a reassigned replica; the next startup sets it aside', {
         event: 'partition.removal_failed',
         topic: topic.name,
@@ -67,6 +130,19 @@ export class ReplicaLogs {
         error: error as Error,
       })
     })
+  }
+
+  async #mayHoldLostRecords(log: PartitionLog, state: PartitionImage): Promise<boolean> {
+    const { logs, nodeId } = this.#options
+    const image = this.#image()
+    if (log.config.durability === 'memory') return false
+    const isBehind = log.sizeBytes > 0 && !state.isr.includes(nodeId)
+    if (isBehind && comparesLogs(image) && mayHaveLostSince(state, log.latestEpoch, finalizedVersion(image)))
+      return true
+    return (await logs.listSetAside()).some(
+      ({ path, cause, isRestored }) =>
+        path.startsWith(`${log.directory}/`) && cause !== 'torn' && !isRestored,
+    )
   }
 
   /** After an unclean election, replaces a quarantined log with its valid prefix, or else with an empty log. The rest is set aside. */
@@ -105,10 +181,11 @@ export class ReplicaLogs {
     return this.setDamagedAside(topic, index, served, served.faults.get(index)!)
   }
 
-  /** Retries a log that could not be read at startup. @returns Whether it is open now. */
+  /** Retries a log that could not be read at startup. @returns Whether `open` can succeed now. */
   async retryUnreadable(topic: string, partition: number, served: LogFaults): Promise<boolean> {
     const { logs } = this.#options
     if (!logs.quarantined.has(logDirectoryName(topic, partition))) return false
+    if (this.#acceptsMissingStart(topic, partition)) return true
     try {
       return await logs.retryOpen(topic, partition)
     } catch (error) {
@@ -126,7 +203,7 @@ export class ReplicaLogs {
       error,
     })
     const isFree = await this.contained(topic.name, index, served, async () => {
-      await this.#options.logs.setAside(topic.name, index)
+      await this.#options.logs.setAside(topic.name, index, finalizedVersion(this.#image()))
       return true
     })
     return isFree === true

@@ -11,6 +11,7 @@ import { LogError } from '../../log/log-error.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
+import { finalizedVersion } from '../../metadata/features.ts'
 
 /** Concurrent removals share their checkpoint writes. Well below the bound of the log manager's queue. */
 const REMOVALS_MAX = 1000
@@ -56,18 +57,18 @@ export async function setStraysAside(
       partition,
       topicId,
     })
-    await logs.setAside(name, partition)
+    await logs.setAside(name, partition, finalizedVersion(image))
   }
   for (const directory of [...logs.quarantined.keys()]) {
     const { topic, partition } = parseLogDirectoryName(directory) ?? {}
     if (topic === undefined || partition === undefined) continue
-    if (partition < (image.topicsByName.get(topic)?.partitions.length ?? 0)) continue
+    if (image.topicsByName.get(topic)?.partitions[partition]?.replicas.includes(nodeId) === true) continue
     logger.warn('Quarantining a corrupt log that belongs to no topic of the cluster', {
       event: 'partition.corrupt_stray_quarantined',
       topic,
       partition,
     })
-    await logs.setAside(topic, partition)
+    await logs.setAside(topic, partition, finalizedVersion(image))
   }
 }
 

@@ -72,6 +72,18 @@ export interface LogDirDescription {
     /** This broker's replica holds the records again, or its log start offset has passed them. */
     readonly isRestored: boolean
   }[]
+  /** Directories of logs that the broker keeps and does not serve, oldest first. Absent if there are none. */
+  readonly keptLogs?: readonly (TopicPartition & {
+    /** `stray` (renamed, and no replica any more) or `quarantined` (a replica that cannot be opened). */
+    readonly kind: string
+    readonly startOffset: number
+    /** Exclusive. Invalid bytes at the end may hold later offsets. */
+    readonly endOffset: number
+    readonly bytes: number
+    readonly path: string
+    /** The time of its last write. */
+    readonly timeMs: number
+  })[]
 }
 
 /** One replica, as reported by its broker. */

@@ -64,7 +64,7 @@ export async function logDirsOf(
   )
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode)
   return answer.results.map(
-    ({ errorCode, logDir, topics, totalBytes, usableBytes, spaceState, setAside }) => {
+    ({ errorCode, logDir, topics, totalBytes, usableBytes, spaceState, setAside, keptLogs }) => {
       if (errorCode !== 0) throw brokerError(`${attempted}, ${logDir}`, errorCode)
       const partitions = topics.flatMap(({ name, partitions: parts }) =>
         parts.map(
@@ -106,6 +106,7 @@ export async function logDirsOf(
         ...(spaceState === 'low' || spaceState === 'full' ? { spaceState } : {}),
         ...(files.length === 0 ? {} : { setAside: files }),
         ...(answer.unreachableBrokers.length === 0 ? {} : { unreachableBrokers: answer.unreachableBrokers }),
+        ...(keptLogs.length === 0 ? {} : { keptLogs }),
         ...(answer.bucket === null
           ? {}
           : { bucket: { ...answer.bucket, restorePointMs: countOrNull(answer.bucket.restorePointMs) } }),

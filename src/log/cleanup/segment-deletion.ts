@@ -32,15 +32,23 @@ async function deleteExpiredSegments(core: LogCore, nowMs: number, highWatermark
   const count = await countExpiredSegments(core, nowMs, highWatermark)
   const endOffset = Math.min(highWatermark, deletableEndOffset(core))
   if (count === segments.length && !(await rollSegment(core, endOffset))) return 0
+  let isStartSaved = true
   if (count > 0 && advanceLogStart(core, segments[count]!.baseOffset)) {
     try {
       await checkpoints.saveLogStart()
     } catch (error) {
       // On a full disk, delete anyway to free space. Recovery raises the log start offset to the first segment.
       if (!isResourceExhausted(error)) throw error
+      isStartSaved = false
     }
   }
-  return deleteSegmentsBelowStart(core) // Includes deletions that a full disk postponed.
+  const deletedCount = await deleteSegmentsBelowStart(core) // Includes deletions that a full disk postponed.
+  // Until it is saved, a startup cannot tell this deletion from a loss, and fetches the log again from another replica.
+  if (!isStartSaved)
+    await checkpoints.saveLogStart().catch((error: unknown) => {
+      if (!isResourceExhausted(error)) throw error
+    })
+  return deletedCount
 }
 
 /** Rolls a new active segment. @returns False if the log is not open or has uncommitted records. */

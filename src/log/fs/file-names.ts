@@ -13,6 +13,7 @@
  *     <20 digits>.log.swap                    a segment that takes the place of others: `segment-swap.ts`
  *     *.set-aside                             bytes that recovery or a truncation removed: `set-aside-name.ts`
  *     .millrace_incomplete                    the log may have lost synced records
+ *     .millrace_level_<n>                   in a stray: the feature level at which it was set aside
  *     *.tmp                                   an unfinished atomic write; `.deleted`: Kafka's leftovers
  *
  * A topic's name never becomes a path unless `isSafeTopicName` holds, even if a higher layer has validated it (docs/development/faults.md X21).
@@ -45,6 +46,7 @@ export const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 export const NO_FAILURE = '.millrace_no_failure'
 export const RESERVE_FILE = '.millrace_reserve'
 export const INCOMPLETE_MARKER = '.millrace_incomplete'
+export const STRAY_LEVEL_PREFIX = '.millrace_level_'
 
 /** Kafka's name of the metadata log's topic. Its directory is in the data directory, but the quorum opens it. */
 export const METADATA_TOPIC = '__cluster_metadata'
@@ -63,6 +65,7 @@ const TOPIC_NAME = /^[a-zA-Z0-9._-]{1,249}$/
 const LOG_DIRECTORY_NAME = /^(.+)-(0|[1-9]\d{0,9})$/
 const DELETED_DIRECTORY_NAME = /^[\w.-]+-\d+\.[0-9a-f]{32}-delete$/
 const MOVED_DIRECTORY_NAME = /\.([0-9a-f]{32})-(?:delete|stray)$/
+const STRAY_DIRECTORY_NAME = /^(.+)\.[0-9a-f]{32}-stray$/
 const OFFSET_FILE_NAME = /^(\d{20})(\.log|\.index|\.timeindex|\.txnindex|\.snapshot)$/
 const JOURNAL_NAME = /^(\d{20})\.journal$/
 
@@ -147,6 +150,11 @@ export function deletedDirectoryName(topic: string, partition: number, unique: s
 export function strayDirectoryName(topic: string, partition: number, unique: string): string {
   const tail = `-${partition}.${unique}${STRAY_DIRECTORY_SUFFIX}`
   return topic.slice(0, NAME_LENGTH_MAX - tail.length) + tail
+}
+
+/** The topic and partition of a stray's directory, or null for any other name. A very long topic name is cut short. */
+export function parseStrayDirectoryName(name: string): ReturnType<typeof parseLogDirectoryName> {
+  return parseLogDirectoryName(STRAY_DIRECTORY_NAME.exec(name)?.[1] ?? '')
 }
 
 /** Whether `name` is the renamed directory of this partition, after a deletion or as a stray. */

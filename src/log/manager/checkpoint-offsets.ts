@@ -24,6 +24,8 @@ export interface LogStartupState {
   readonly journaled?: JournaledWrites | undefined
   readonly isJournalDamaged?: boolean
   readonly isSalvaged?: boolean
+  /** The log starts at its first segment, even if older ones are missing. */
+  readonly acceptsMissingStart?: boolean
 }
 
 /** The current entries of one checkpoint file. */

@@ -21,6 +21,7 @@ import { classifyEntry } from '../fs/directory-entries.ts'
 import { isUnreadable } from '../fs/atomic-file.ts'
 import { type JournalContents, type JournaledWrites, readJournal } from '../journal/journal-reader.ts'
 import { removeJournalFiles, saveWrites } from '../journal/journal-replay.ts'
+import type { KeptLogs } from './kept-logs.ts'
 import type { SetAsideStore } from '../set-aside/set-aside-store.ts'
 import { writeIncompleteMarker } from '../state/incomplete-marker.ts'
 
@@ -35,8 +36,9 @@ export interface LoaderHost {
   readonly dataDirectory: LogDirectory
   readonly quarantine: Quarantine
   readonly setAside: SetAsideStore
+  readonly keptLogs: KeptLogs
   /** Filled by `open`. */
-  readonly logs: ReadonlyMap<string, unknown>
+  readonly logs: ReadonlyMap<string, { readonly topicId: string }>
   readonly highWatermarks: OffsetCheckpoint
   open(topic: string, partition: number, topicId: string, startup: LogStartupState): Promise<unknown>
   removeTree(directory: string): Promise<void>
@@ -115,7 +117,9 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
       })
       if (topicId !== null) host.quarantine.topicIds.set(key, topicId)
       const salvage = { recoveryPoint: 0, isSalvaged: true }
-      host.quarantine.salvages.set(key, () => load(topic, partition, retries + 1, salvage))
+      host.quarantine.salvages.set(key, (isStartOnly) =>
+        load(topic, partition, retries + 1, isStartOnly ? { acceptsMissingStart: true } : salvage),
+      )
       if (!isUnreadable(error)) return
       host.quarantine.retries.set(key, {
         dueMs: clock.monotonicMs() + Math.min(RETRY_MS * 2 ** retries, RETRY_MS_MAX),
@@ -124,6 +128,7 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
     }
   }
   await host.setAside.adopt(files, path, names)
+  host.keptLogs.adopt(names)
   const journal = await readJournalWithRetries(ports, path, names)
   for (const damage of journal.damage)
     logger.error(
@@ -183,6 +188,9 @@ async function emptyJournal(
         event: 'log.journal_orphaned',
         log,
       })
+    // A deletion revokes the entries of its log, so one of the two topic IDs is damaged.
+    else if (logs.get(log)!.topicId !== writes.topicId)
+      for (const { path } of writes.entries) damagedPaths.add(path)
   }
   await removeJournalFiles(ports, setAside, dataDirectory.path, journal, damagedPaths)
 }

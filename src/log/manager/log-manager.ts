@@ -20,6 +20,7 @@ import { type OffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
 import { CheckpointSaver } from './checkpoint-saver.ts'
 import {
   CLEANER_CHECKPOINT,
+  DELETED_DIRECTORY_SUFFIX,
   deletedDirectoryName,
   HIGH_WATERMARK_CHECKPOINT,
   LOG_START_CHECKPOINT,
@@ -51,6 +52,7 @@ import { DiskReserve, type DiskSpace } from '../space/disk-reserve.ts'
 import { LogSpace } from '../space/log-space.ts'
 import { withReserve } from '../space/reserved-files.ts'
 import { ProducerBudget } from '../state/producer-budget.ts'
+import { KeptLogs } from './kept-logs.ts'
 import type { SetAsideFile } from '../set-aside/set-aside-store.ts'
 
 /** The limit on open handles of inactive segments and indexes. */
@@ -69,6 +71,8 @@ export interface SetAsideRecords extends SetAsideFile {
 export class LogManager {
   readonly dataDirectory: LogDirectory
   readonly maintenance: LogMaintenance
+  /** @internal */
+  readonly keptLogs: KeptLogs
   readonly #ports: LogManagerPorts
   readonly #options: LogManagerOptions
   readonly #reserve: DiskReserve
@@ -110,6 +114,7 @@ export class LogManager {
     this.#ports = { ...ports, files: new BoundedFileSystem(ports.files, (cause) => void this.fail(cause)) }
     this.#options = options
     this.dataDirectory = dataDirectory
+    this.keptLogs = new KeptLogs(this.#ports.files, dataDirectory.path)
     this.#reserve = reserve
     reserve.onFull = () => {
       this.#journal.releaseSpace()
@@ -234,6 +239,15 @@ export class LogManager {
     })
   }
 
+  /** @internal Removes a set-aside file or a stray. A stray is renamed first, so that a crash leaves no part of it. */
+  async removeKept(path: string): Promise<void> {
+    const { files } = this.#ports
+    const deleted = path.replace(/-stray$/, DELETED_DIRECTORY_SUFFIX)
+    await this.#guarded(() => (deleted === path ? files.remove(path) : files.rename(path, deleted)))
+    if (deleted !== path) await this.#removeTree(files, deleted)
+    this.#reserve.measureSoon()
+  }
+
   /** The log's high watermark as checkpointed at startup, or 0. It is a lower bound (D6). */
   checkpointedHighWatermark(topic: string, partition: number): number {
     return this.#highWatermarks.get(partitionKey(topic, partition)) ?? 0
@@ -304,17 +318,18 @@ export class LogManager {
   }
 
   /**
-   * Opens the valid prefix of a quarantined log as an incomplete log, and sets the rest aside as far as the bound allows.
+   * Opens the valid prefix of a quarantined log as an incomplete log, and sets the rest aside as far as the free space allows.
    *
+   * @param isStartOnly - Accept only the loss of the oldest segments. The log does not become incomplete.
    * @returns Whether this call opened it. A log that is missing or unreadable, or has lost its topic id, stays quarantined.
    * @throws {LogError} `LOG_DIRECTORY_FAILED`. @throws {FileError} If the disk is full or no descriptor is available.
    */
-  salvage(topic: string, partition: number): Promise<boolean> {
+  salvage(topic: string, partition: number, isStartOnly = false): Promise<boolean> {
     return this.#change(async () => {
       const key = partitionKey(topic, partition)
       const salvage = this.#quarantine.salvages.get(key)
       if (this.#isClosed || salvage === undefined) return false
-      await salvage()
+      await salvage(isStartOnly)
       if (!this.#logs.has(key)) return false
       // Until the old recovery point is gone, a restart quarantines the log again.
       await this.#rewriteCheckpoints()
@@ -361,14 +376,28 @@ export class LogManager {
     ]
   }
 
-  /** Closes a log and renames its directory as a stray, for an operator to inspect. */
-  setAside(topic: string, partition: number): Promise<void> {
+  /** @internal Closes a log and leaves its files as they are. Creating it fails with `error` until it is removed or set aside. */
+  quarantine(log: PartitionLog, error: LogError): Promise<void> {
     return this.#change(async () => {
-      await this.#renameLog(
-        topic,
-        partition,
-        strayDirectoryName(topic, partition, uniqueDigits(this.#ports.random)),
-      )
+      this.#logs.delete(partitionKey(log.topic, log.partition))
+      this.#quarantine.addOpen(log, error)
+      await log.abandon()
+    })
+  }
+
+  /**
+   * Closes a log and renames its directory as a stray, for an operator to inspect.
+   *
+   * @param featureLevel - The cluster's. A stray without one is removed only with its topic.
+   */
+  setAside(topic: string, partition: number, featureLevel = 0): Promise<void> {
+    return this.#change(async () => {
+      const name = strayDirectoryName(topic, partition, uniqueDigits(this.#ports.random))
+      const isOnDisk = this.get(topic, partition)?.config.durability !== 'memory'
+      if ((await this.#renameLog(topic, partition, name)) !== null && isOnDisk) {
+        this.keptLogs.adopt([name])
+        if (featureLevel > 0) await this.keptLogs.recordLevel(name, featureLevel)
+      }
       await this.#rewriteCheckpoints()
     })
   }
@@ -441,6 +470,7 @@ export class LogManager {
       dataDirectory: this.dataDirectory,
       quarantine: this.#quarantine,
       setAside: this.#shared.setAside,
+      keptLogs: this.keptLogs,
       logs: this.#logs,
       highWatermarks: this.#highWatermarks,
       open: (topic, partition, topicId, startup) =>
@@ -473,7 +503,7 @@ export class LogManager {
       config,
       recoveryPoint: startup.recoveryPoint,
       logStartOffset: startup.logStartOffset,
-      isLogStartSaved: true,
+      isLogStartSaved: startup.acceptsMissingStart !== true,
       isTopicIdChecked: startup.isTopicIdChecked,
       cleanedEndOffset: startup.cleanedEndOffset,
       trustedFromOffset: startup.trustedFromOffset,

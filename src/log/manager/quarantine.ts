@@ -10,8 +10,14 @@
 import { isUnreadable } from '../fs/atomic-file.ts'
 import { type OffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
 import type { CheckpointName, OffsetEntry } from './log-directory.ts'
-import { isMovedAway, parseLogDirectoryName, RECOVERY_POINT_CHECKPOINT } from '../fs/file-names.ts'
+import {
+  isMovedAway,
+  LOG_START_CHECKPOINT,
+  parseLogDirectoryName,
+  RECOVERY_POINT_CHECKPOINT,
+} from '../fs/file-names.ts'
 import { LogError } from '../log-error.ts'
+import type { PartitionLog } from '../partition-log.ts'
 
 interface OpenRetry {
   /** On the monotonic clock. */
@@ -24,8 +30,8 @@ export class Quarantine {
   readonly errors = new Map<string, LogError>()
   /** The next attempt for each log that failed with a read error, which may be transient. */
   readonly retries = new Map<string, OpenRetry>()
-  /** For each log that has a directory: opens its valid prefix. */
-  readonly salvages = new Map<string, () => Promise<void>>()
+  /** For each log that has a directory: opens its valid prefix, or with `isStartOnly` a log that lacks only its oldest segments. */
+  readonly salvages = new Map<string, (isStartOnly: boolean) => Promise<void>>()
   /** Of the logs whose `partition.metadata` could be read. */
   readonly topicIds = new Map<string, string>()
   readonly #entries = new Map<string, ReadonlyMap<CheckpointName, OffsetEntry>>()
@@ -81,6 +87,18 @@ export class Quarantine {
       errors.push(error)
     }
     return errors
+  }
+
+  /** Quarantines an open log that the caller closes. It cannot be salvaged. */
+  addOpen(log: PartitionLog, error: LogError): void {
+    const { topic, partition } = log
+    const key = partitionKey(topic, partition)
+    const found = new Map<CheckpointName, OffsetCheckpoint>([
+      [RECOVERY_POINT_CHECKPOINT, new Map([[key, log.recoveryPoint]])],
+      [LOG_START_CHECKPOINT, new Map([[key, log.logStartOffset]])],
+    ])
+    this.add(topic, partition, error, found)
+    this.topicIds.set(key, log.topicId)
   }
 
   /** The log was opened, or its directory is gone. */

@@ -29,7 +29,7 @@ import type { JournaledWrites } from '../journal/journal-reader.ts'
 import { entriesAfter, readSavedWrites, replayEntries, SAVED_JOURNAL } from '../journal/journal-replay.ts'
 import { type LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
 import type { LogConfig } from '../log-config.ts'
-import { isCorruptOrUnreadable, LogError } from '../log-error.ts'
+import { isCorruptOrUnreadable, LogError, MissingStartError } from '../log-error.ts'
 import {
   createSegmentFile,
   hasLostFirstSegment,
@@ -105,15 +105,27 @@ async function recover(
   }
   await ports.setAside.adopt(ports.files, ports.directory, found.names)
   const segments = await openSegments(ports, found.baseOffsets, config, ports.clock.monotonicMs())
-  const logStartOffset = Math.max(options.logStartOffset, segments[0]?.baseOffset ?? 0)
+  // A clean shutdown leaves no log that ends below its start. Such an entry is from another topic of this name, or corrupt.
+  const isStartWrong =
+    options.wasClosedCleanly &&
+    segments.length > 0 &&
+    (await isBelow(segments.at(-1)!, options.logStartOffset))
+  const savedStartOffset = isStartWrong ? 0 : options.logStartOffset
+  const logStartOffset = Math.max(savedStartOffset, segments[0]?.baseOffset ?? 0)
   if (segments.length === 0 && recoveryPoint > logStartOffset) {
     throw corrupt(ports, `it has no segment, and offsets ${logStartOffset} to ${recoveryPoint} were flushed`)
   }
-  if (options.isLogStartSaved === true && hasLostFirstSegment(found, options.logStartOffset, recoveryPoint)) {
-    const missing = `offsets ${options.logStartOffset} to ${logStartOffset}`
-    throw corrupt(ports, `the segment file for ${missing} is missing, and retention did not remove it`)
-  }
   const savedEpochs = await readEpochCheckpoint(ports)
+  if (options.isLogStartSaved === true) {
+    const isCertain = hasLostFirstSegment(found, savedStartOffset, recoveryPoint)
+    // The epoch checkpoint is a second witness, for when the log start offset checkpoint is the file that was lost.
+    const startOffset = Math.max(savedStartOffset, savedEpochs?.[0]?.startOffset ?? Infinity)
+    if (isCertain || startOffset < Math.min(logStartOffset, recoveryPoint)) {
+      const missing = `the segment file for offsets ${savedStartOffset} to ${logStartOffset} is missing`
+      const message = `Cannot open the log ${ports.directory}: ${missing}, and retention did not remove it`
+      throw new MissingStartError(message, isCertain)
+    }
+  }
   const saved = found.hasSavedJournal ? await readSavedWrites(ports) : null
   const journaled = options.journaled ?? saved?.writes
   const isClean =

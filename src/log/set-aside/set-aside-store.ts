@@ -3,8 +3,7 @@
  *
  * Invariants:
  * - A copy is durable, under its final name, before `save` resolves. The caller removes the original afterwards.
- * - All files together stay within the bound; a corrupt journal file is kept whole even if it exceeds it.
- * - Files are evicted for newer ones: torn tails first, then the oldest. A torn tail displaces only other torn tails.
+ * - Nothing is removed here. The broker bounds the files, because it knows which have another copy (`kept-data.ts`).
  * - A copy takes at most half of the free space, and never waits for space.
  *
  * Control plane.
@@ -16,11 +15,6 @@ import { isZero } from '../fs/torn-write.ts'
 import type { LogPorts } from '../log-config.ts'
 import { formatSetAsideName, NO_OFFSETS, parseSetAsideName, type SetAsideName } from './set-aside-name.ts'
 
-/** The bound is the smaller of these two. A truncation waits for its copy, which takes seconds at this size. */
-const BYTES_MAX = 2 ** 30
-const VOLUME_SHARE_MAX = 0.1
-/** Every file is listed in DescribeLogDirs. */
-const FILES_MAX = 4096
 const COPY_STEP_BYTES = 2 ** 20
 
 export interface SetAsideFile extends SetAsideName {
@@ -82,11 +76,11 @@ export class SetAsideStore {
     const size = ranges.reduce((sum, range) => sum + range.endPosition - range.startPosition, 0)
     return this.#queue.run(async () => {
       let bytes = 0
-      let reason = 'they exceed the bound for set-aside files, or half of the free space'
+      let reason = 'they exceed half of the free space'
       try {
         if (await holdsOnlyZeros(files, ranges)) return true
-        const { totalBytes, usableBytes } = await files.space(directory)
-        const fitting = Math.min(size, this.#capacity(request, totalBytes), Math.floor(usableBytes / 2))
+        const { usableBytes } = await files.space(directory)
+        const fitting = Math.min(size, Math.floor(usableBytes / 2))
         if (fitting === size || (isPartial && fitting > 0)) {
           const file = this.#describe(ports, directory, request, fitting)
           await writeAtomically(
@@ -96,7 +90,7 @@ export class SetAsideStore {
             readRanges(files, ranges, fitting),
           )
           bytes = fitting
-          await this.#added(ports, file, totalBytes)
+          this.#added(ports, file)
         }
       } catch (error) {
         if (!isResourceExhausted(error) && !isUnreadable(error)) throw error
@@ -118,14 +112,19 @@ export class SetAsideStore {
 
   /** Renames a corrupt journal file of `directory`, which needs no space. @throws {FileError} */
   keepJournal(ports: LogPorts, directory: string, path: string): Promise<void> {
+    return this.keepFile(ports, directory, { ...NO_OFFSETS, cause: 'corrupt' }, path)
+  }
+
+  /** @internal Renames a whole file of `directory`, if it exists. That needs no space. @throws {FileError} */
+  keepFile(ports: LogPorts, directory: string, request: SetAsideRequest, path: string): Promise<void> {
     const { files } = ports
     return this.#queue.run(async () => {
-      const bytes = (await files.stat(path))?.size ?? 0
-      const request = { ...NO_OFFSETS, cause: 'corrupt' } as const
+      const bytes = (await files.stat(path))?.size
+      if (bytes === undefined) return
       const file = this.#describe(ports, directory, request, bytes)
       await files.rename(path, file.path)
       await files.syncDirectory(directory)
-      await this.#added(ports, file, (await files.space(directory)).totalBytes)
+      this.#added(ports, file)
     })
   }
 
@@ -136,37 +135,16 @@ export class SetAsideStore {
     }
   }
 
-  /** Bytes that a new file may have, once those that it displaces are gone. */
-  #capacity({ cause }: SetAsideRequest, totalBytes: number): number {
-    const kept = [...this.#files.values()].filter((file) => cause === 'torn' && file.cause !== 'torn')
-    if (kept.length >= FILES_MAX) return 0
-    return kept.reduce((left, { bytes }) => left - bytes, boundOf(totalBytes))
-  }
-
-  async #added({ files, logger }: LogPorts, added: SetAsideFile, totalBytes: number): Promise<void> {
-    logger.warn('Set aside bytes that may hold acknowledged records; "millrace dump" reads those of a log', {
-      event: 'log.set_aside',
-      ...added,
-    })
-    const rank = ({ cause }: SetAsideFile): number => (cause === 'torn' ? 0 : 1)
-    const older = [...this.#files.values()].sort((a, b) => rank(a) - rank(b) || a.timeMs - b.timeMs)
+  #added({ logger }: LogPorts, added: SetAsideFile): void {
+    logger.warn(
+      'Set aside bytes that may hold acknowledged records; "millrace salvage" copies those of a log',
+      {
+        event: 'log.set_aside',
+        ...added,
+      },
+    )
     this.#files.set(added.path, added)
-    let bytes = older.reduce((sum, file) => sum + file.bytes, added.bytes)
-    for (const file of older) {
-      if (bytes <= boundOf(totalBytes) && this.#files.size <= FILES_MAX) break
-      logger.warn('Removing a set-aside file to stay within the bound', {
-        event: 'log.set_aside_removed',
-        ...file,
-      })
-      await files.remove(file.path)
-      this.#files.delete(file.path)
-      bytes -= file.bytes
-    }
   }
-}
-
-function boundOf(totalBytes: number): number {
-  return Math.min(BYTES_MAX, Math.floor(totalBytes * VOLUME_SHARE_MAX))
 }
 
 async function holdsOnlyZeros(files: FileSystem, ranges: readonly ByteRange[]): Promise<boolean> {

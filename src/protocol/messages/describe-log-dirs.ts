@@ -85,6 +85,20 @@ export const DescribeLogDirsResponse = message(
           }),
           { versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true },
         ),
+        // Ours: the directories of logs that the broker keeps and does not serve.
+        keptLogs: array(
+          struct({
+            kind: string(), // `stray` or `quarantined`
+            topic: string(),
+            partition: int32(),
+            startOffset: int64(),
+            endOffset: int64(),
+            bytes: int64(),
+            path: string(),
+            timeMs: int64(), // of the last write
+          }),
+          { versions: '2+', tag: OWN_TAG_FIRST + 2, ignorable: true },
+        ),
       }),
     ),
     // Ours: the live brokers that this one cannot reach.

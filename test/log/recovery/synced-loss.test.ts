@@ -362,12 +362,39 @@ describe('A truncation that preserves', () => {
     },
   )
 
-  it('keeps what fits on a nearly full disk, and truncates', async () => {
+  it.each([
+    ['truncateTo', 2],
+    ['truncateFullyAndStartAt', 0],
+  ] as const)(
+    'D1: %s renames whole segments when a copy does not fit, at any power cut',
+    async (method, offset) => {
+      await atEachOperation(
+        async () => {
+          const fixture = await prepare()
+          fixture.env.files.space = () =>
+            Promise.resolve({ totalBytes: 2 ** 30, usableBytes: 2 * BATCH_BYTES })
+          return fixture
+        },
+        (fixture) => logOf(fixture)[method](offset, { preserve: true }),
+        async (fixture) => {
+          const held = [await fixture.run(readAll(await reopen(fixture)))]
+          for (const { path } of await setAside(fixture)) held.push(contents(fixture, path))
+          for (const { bytes } of fixture.models[0].batches)
+            expect(Buffer.concat(held).includes(bytes)).toBe(true)
+        },
+      )
+    },
+  )
+
+  it('D1: is refused while the end of the segment that it cuts does not fit', async () => {
     const fixture = await prepare()
-    fixture.node.disk.freeBytes = 2 * BATCH_BYTES
-    await fixture.run(logOf(fixture).truncateTo(2, { preserve: true }))
-    expect(logOf(fixture).logEndOffset).toBe(2)
-    expect(await setAside(fixture)).toMatchObject([{ bytes: BATCH_BYTES }])
+    const truncate = () => fixture.run(logOf(fixture).truncateTo(2, { preserve: true }))
+    fixture.node.disk.freeBytes = BATCH_BYTES
+    await expect(truncate()).rejects.toMatchObject({ code: 'LOG_NO_SPACE' })
+    expect(logOf(fixture)).toMatchObject({ logEndOffset: 10, failure: null })
+    fixture.node.disk.freeBytes = 2 ** 20
+    await truncate()
+    expect(await setAside(fixture)).toMatchObject([{ startOffset: 2, endOffset: 10 }])
   })
 
   it('is off by default, and its files go with the log', async () => {
@@ -377,15 +404,5 @@ describe('A truncation that preserves', () => {
     await fixture.run(logOf(fixture).truncateTo(2, { preserve: true }))
     await fixture.run(fixture.manager.remove('orders', 0))
     expect(await setAside(fixture)).toEqual([])
-  })
-
-  it('S1: stays within a tenth of the volume by removing the oldest file', async () => {
-    const fixture = await prepare()
-    const { files } = fixture.env
-    files.space = () => Promise.resolve({ totalBytes: 25 * BATCH_BYTES, usableBytes: 2 ** 30 })
-    for (const offset of [8, 6, 4]) await fixture.run(logOf(fixture).truncateTo(offset, { preserve: true }))
-    expect(await setAside(fixture)).toMatchObject([{ startOffset: 6 }, { startOffset: 4 }])
-    const names = await fixture.run(files.list(`${HOME}/orders-0`))
-    expect(names.filter((name) => name.endsWith('.set-aside'))).toHaveLength(2)
   })
 })

@@ -1,10 +1,14 @@
 /** Files that vanish from one broker's disk, as after a file system check, and damage to the only copy of the metadata. */
 import { expect, it } from 'vitest'
 import { recoverQuorum } from '../../../src/broker/cluster/quorum-recovery.ts'
+import { formatOffsetCheckpoint } from '../../../src/log/fs/checkpoint-file.ts'
 import { verifyDirectory } from '../../../src/log/inspect/verify.ts'
+import { formatPartitionMetadata } from '../../../src/log/manager/meta-properties.ts'
+import { remove as removeByHand } from '../generator/damage.ts'
 import { numbered, readIds, sendEach } from '../support/records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
+import { fileOf, setEntry } from '../support/stopped-cluster.ts'
 
 const SENT = numbered('a', 10)
 const FIRST_SEGMENT = `${'0'.repeat(20)}.log`
@@ -79,6 +83,89 @@ it('a sole replica that lost its oldest segment file serves the rest once the lo
   await cluster.run(admin.electLeaders([{ topic: 'orders', partition: 0 }], { election: 'unclean' }))
   expect(await readIds(cluster, 'orders')).toEqual(SENT.slice(3))
 })
+
+/** Like `loseOldestSegment`, at a feature level, for several brokers, and without starting them. */
+async function stopWithout(level: number, replicas: number[], damagedIds: number[], suffixes: string[]) {
+  const cluster = new SimCluster({ seed: 'oldest segment by hand' })
+  for (const host of cluster.hosts) host.features = new Map([['millrace.version', { min: 1, max: level }]])
+  await cluster.begun()
+  await cluster.createTopic('orders', { assignments: [replicas], configs: { 'segment.ms': '1000' } })
+  for (const id of SENT) {
+    await sendEach(cluster, 'orders', [id])
+    await cluster.pass(400)
+  }
+  for (const host of cluster.hosts.toReversed()) await cluster.run(cluster.end(host, 'close'))
+  for (const id of damagedIds)
+    for (const suffix of suffixes) removeByHand(cluster.host(id), `orders-0/${'0'.repeat(20)}${suffix}`)
+  return cluster
+}
+
+const WITH_INDEXES = ['.log', '.index', '.timeindex']
+
+it.each([
+  [2, [1], ['.log']],
+  [2, [1, 2, 3], ['.log']],
+  [2, [1, 2, 3], WITH_INDEXES],
+  [3, [1], WITH_INDEXES],
+])(
+  'at level %i, serves the rest when replicas %j all lack their oldest %j',
+  async (level, replicas, suffixes) => {
+    const cluster = await stopWithout(level, replicas, replicas, suffixes)
+    for (const host of cluster.hosts) void cluster.revive(host)
+    await cluster.untilWhole()
+    expect(await readIds(cluster, 'orders')).toEqual(SENT.slice(3))
+  },
+)
+
+it.each([2, 3])(
+  'R12: at level %i, followers keep the segment that their leader lost with its indexes',
+  async (level) => {
+    const cluster = await stopWithout(level, [1, 2, 3], [1], WITH_INDEXES)
+    for (const id of [1, 3]) void cluster.revive(cluster.host(id))
+    await cluster.pass(5 * SESSION_MS)
+    void cluster.revive(cluster.host(2))
+    await cluster.untilWhole()
+    for (const { broker } of cluster.hosts) expect(broker.view.logs.get('orders', 0).logStartOffset).toBe(0)
+    expect(await readIds(cluster, 'orders')).toEqual(SENT)
+  },
+)
+
+it('D5: ignores a log start offset past the end of a log that was closed cleanly', async () => {
+  const cluster = await stopWithout(3, [1, 2, 3], [], [])
+  const checkpoint = formatOffsetCheckpoint([{ topic: 'orders', partition: 0, offset: 1000 }])
+  setEntry(cluster.host(1).node.disk.find(DIRECTORY), 'log-start-offset-checkpoint', fileOf(checkpoint))
+  for (const host of cluster.hosts) void cluster.revive(host)
+  await cluster.untilWhole()
+  expect(await readIds(cluster, 'orders')).toEqual(SENT)
+})
+
+it.each(['close', 'crash'] as const)(
+  'RP-21: a sole replica with a damaged topic ID stays offline after a %s until the loss is accepted',
+  async (how) => {
+    const cluster = await SimCluster.start({
+      seed: 'topic ID',
+      settings: { 'log.journal.min.partitions': '1' },
+    })
+    await cluster.createTopic('orders', { assignments: [[1]] })
+    await sendEach(cluster, 'orders', SENT)
+    await cluster.pass(1000)
+    await sendEach(cluster, 'orders', SENT)
+    const host = cluster.host(1)
+    await cluster.run(cluster.end(host, how))
+    const metadata = formatPartitionMetadata('A'.repeat(21) + 'Q')
+    setEntry(host.node.disk.find(`${DIRECTORY}/orders-0`), 'partition.metadata', fileOf(metadata))
+    await cluster.run(cluster.revive(host))
+    await cluster.restart(host, 'close')
+    await cluster.pass(10_000)
+    expect(host.broker.unreadiness()).toEqual([expect.stringContaining('topic ID')])
+    const { logs } = host.broker.view
+    expect((await cluster.run(logs.listSetAside())).length, 'journal files').toBe(how === 'crash' ? 1 : 0)
+    const admin = cluster.client('operator').admin()
+    await cluster.run(admin.electLeaders([{ topic: 'orders', partition: 0 }], { election: 'unclean' }))
+    await cluster.untilWhole()
+    expect(await cluster.run(logs.keptLogs.list())).toMatchObject([{ kind: 'stray', endOffset: 20 }])
+  },
+)
 
 it('M10: a voter that lost its metadata directory does not vote until it has caught up', async () => {
   const cluster = await SimCluster.start({ seed: 'metadata directory' })

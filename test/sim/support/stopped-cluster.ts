@@ -109,7 +109,7 @@ export function findKinds(disk: DirectoryInode): Map<string, string> {
     }
   }
   visit(findEntry(disk, '') as DirectoryInode, '')
-  const kinds = new Map<string, string>()
+  const kinds = new Map([['the data directory', '']])
   for (const [pattern, paths] of pathsByPattern) {
     kinds.set(paths.length === 1 ? pattern : `newest ${pattern}`, paths.at(-1)!)
     if (paths.length > 1) kinds.set(`oldest ${pattern}`, paths[0]!)

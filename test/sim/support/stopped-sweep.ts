@@ -8,7 +8,7 @@ import { newDirectory } from '../../../src/env/sim/disk-image.ts'
 import type { DirectoryInode, Inode } from '../../../src/env/sim/disk-image.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
 import { sendEach } from './records.ts'
-import { SESSION_MS, SimCluster } from './sim-cluster.ts'
+import { DIRECTORY, SESSION_MS, SimCluster } from './sim-cluster.ts'
 import { copyOf, fileOf, findEntry, findKinds, setEntry, stopAfterUse } from './stopped-cluster.ts'
 import { STOPPED_SETTINGS, TRIMMED_COUNT } from './stopped-cluster.ts'
 import type { StoppedCluster } from './stopped-cluster.ts'
@@ -148,7 +148,8 @@ function applyDamage(cluster: SimCluster, { stopped, path, damage, damagedId }: 
     'old copy': () => copyOf(findEntry(stopped.oldDisks[damagedId - 1]!, path)!),
   }[damage]()
   const at = path.lastIndexOf('/') + 1
-  setEntry(findEntry(root, path.slice(0, at)) as DirectoryInode, path.slice(at), damaged)
+  if (path === '') setEntry(root, DIRECTORY.slice(1), damaged)
+  else setEntry(findEntry(root, path.slice(0, at)) as DirectoryInode, path.slice(at), damaged)
 }
 
 /** One of the low bits, so that text often stays well-formed. */

@@ -8,6 +8,7 @@ import type {
   DescribeLogDirsResponseInput,
 } from '../../../protocol/messages/describe-log-dirs.ts'
 import { errorCode } from '../../../protocol/errors.ts'
+import { KEPT_COUNT_MAX } from '../../partitions/kept-data.ts'
 import type { BrokerServices } from '../../services.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toBroker, toReplica } from '../routes.ts'
@@ -67,11 +68,17 @@ export async function handleDescribeLogDirs(
     })
   }
   const { state: spaceState, ...space } = await services.logs.space()
-  const setAside = (await services.logs.listSetAside())
-    .filter(
-      ({ topic, partition }) => wanted === null || wanted.get(topic ?? '')?.has(partition ?? -1) === true,
-    )
-    .map((file) => ({ ...file, partitionIndex: file.partition ?? -1 }))
+  const listed = <T extends { topic: string | null; partition: number | null }>(all: readonly T[]): T[] =>
+    all
+      .filter(
+        ({ topic, partition }) => wanted === null || wanted.get(topic ?? '')?.has(partition ?? -1) === true,
+      )
+      .slice(0, KEPT_COUNT_MAX)
+  const setAside = listed(await services.logs.listSetAside()).map((file) => ({
+    ...file,
+    partitionIndex: file.partition ?? -1,
+  }))
+  const keptLogs = listed(await services.logs.keptLogs.list([...services.logs.quarantined.keys()]))
   return {
     bucket: services.remote.describeBucket(),
     unreachableBrokers: services.unreachableIds(),
@@ -85,6 +92,7 @@ export async function handleDescribeLogDirs(
         ...space,
         spaceState,
         setAside,
+        keptLogs,
       },
     ],
   }

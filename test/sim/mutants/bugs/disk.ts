@@ -126,8 +126,8 @@ export const DISK_BUGS: readonly PlantedBug[] = [
   {
     id: 'truncation-preserves-nothing',
     file: 'src/log/log-truncation.ts',
-    find: 'if (isFirst && preserve) await this.#preserve(offset)',
-    replace: '',
+    find: 'isFirst && preserve ? await',
+    replace: 'false ? await',
     what: 'a truncation deletes the records that it should set aside',
     breaks: ['D1'],
     scenarios: [],

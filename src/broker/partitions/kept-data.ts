@@ -1,0 +1,78 @@
+/**
+ * Bounds what a broker keeps for an operator: set-aside files and stray logs. Control plane.
+ *
+ * Invariant: nothing is removed that may be the only copy of a record, unless a committed record has deleted its topic. Such data
+ * can exceed the bound, and `millrace cluster health` names it.
+ */
+import { PARTITION_EPOCH_STEP } from '../../controller/recovered-image.ts'
+import type { Logger } from '../../env/index.ts'
+import type { LogManager, SetAsideRecords } from '../../log/manager/log-manager.ts'
+import type { KeptLog } from '../../log/manager/kept-logs.ts'
+import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
+import { VersionLevel } from '../../metadata/features.ts'
+
+/** The bound is the smaller of these two, and 0 while disk space is low. */
+const BYTES_MAX = 2 ** 30
+const VOLUME_SHARE_MAX = 0.1
+/** As many as DescribeLogDirs lists of each kind. */
+export const KEPT_COUNT_MAX = 4096
+/** In-sync replicas that make a stray redundant. One is not enough: its disk may be the damaged one. */
+const COPIES_MIN = 2
+
+export interface KeptDataSource {
+  readonly logger: Logger
+  readonly logs: LogManager
+  readonly image: () => ClusterImage
+  readonly deletedTopicIds: () => ReadonlySet<string>
+}
+
+/** Removes the strays of deleted topics, and then redundant data, oldest first, until the rest is within the bound. */
+export async function boundKeptData({ logger, logs, image, deletedTopicIds }: KeptDataSource): Promise<void> {
+  const kept = [...(await logs.listSetAside()), ...(await logs.keptLogs.list())]
+  if (kept.length === 0) return
+  const { state, totalBytes } = await logs.space()
+  const bytesMax = state === 'ok' ? Math.min(BYTES_MAX, totalBytes * VOLUME_SHARE_MAX) : 0
+  const isDeleted = (each: SetAsideRecords | KeptLog): boolean =>
+    'kind' in each && deletedTopicIds().has(each.topicId ?? '')
+  kept.sort((a, b) => Number(isDeleted(b)) - Number(isDeleted(a)) || a.timeMs - b.timeMs)
+  let bytes = kept.reduce((sum, each) => sum + each.bytes, 0)
+  let count = kept.length
+  for (const each of kept) {
+    if (!isDeleted(each)) {
+      if (bytes <= bytesMax && count <= KEPT_COUNT_MAX) return
+      if (!('kind' in each ? isRedundantLog(image(), each) : isRedundantFile(each))) continue
+    }
+    logger.warn('Removing set-aside data that replicas hold too, or whose topic is deleted', {
+      event: 'log.set_aside_removed',
+      ...each,
+    })
+    await logs.removeKept(each.path)
+    bytes -= each.bytes
+    count--
+  }
+}
+
+/**
+ * Whether the partition may have lost committed records of a log that ends in `leaderEpoch`. A log that has reached a later epoch
+ * was truncated to match by then, and has set aside what it lost.
+ *
+ * @param featureLevel - The level at which the log last was a replica. Level 3 records losses and comparisons alike, and lower levels
+ *   record neither.
+ */
+export function mayHaveLostSince(state: PartitionImage, leaderEpoch: number, featureLevel: number): boolean {
+  if (featureLevel < VersionLevel.LOG_COMPARISON) return true
+  const isSameQuorum =
+    leaderEpoch <= state.leaderEpoch && state.leaderEpoch - leaderEpoch < PARTITION_EPOCH_STEP / 2
+  const lossEpoch = featureLevel < VersionLevel.ACCEPTED_LOSS ? state.recoveryEpoch : state.lossEpoch
+  return !isSameQuorum || (lossEpoch ?? -1) > leaderEpoch
+}
+
+function isRedundantFile({ cause, startOffset, endOffset, isRestored }: SetAsideRecords): boolean {
+  return isRestored || (cause === 'torn' && startOffset === endOffset)
+}
+
+function isRedundantLog(image: ClusterImage, log: KeptLog): boolean {
+  const state = image.topicsById.get(log.topicId ?? '')?.partitions[log.partition]
+  if (state === undefined || state.leader === null || state.isr.length < COPIES_MIN) return false
+  return !log.hasSetAsideFiles && !mayHaveLostSince(state, log.leaderEpoch ?? -1, log.featureLevel)
+}
