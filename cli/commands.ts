@@ -113,6 +113,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./backup/restore.ts')).restoreCommand(context),
   },
   {
+    name: 'salvage',
+    summary: 'list set-aside data and copy its records to a new topic',
+    load: async (context) => (await import('./salvage/salvage.ts')).salvageCommand(context),
+  },
+  {
     name: 'dump',
     summary: 'print the batches of a segment file',
     load: async (context) => (await import('./records/dump.ts')).dumpCommand(context),

@@ -27,8 +27,15 @@ export { FileError, NetworkError } from './env/index.ts'
 export { silentLogger } from './env/index.ts'
 export { LogError } from './log/log-error.ts'
 export type { DumpedBatch } from './log/inspect/dump.ts'
+export type { SalvagedItem, SalvageRange } from './log/inspect/salvage.ts'
 export type { VerifiedDirectory, VerifiedLog, VerifyFault } from './log/inspect/verify.ts'
-export { describeAttributes, dumpSegmentFile, readBatchRecords, verifyDataDirectory } from './node/inspect.ts'
+export {
+  describeAttributes,
+  dumpSegmentFile,
+  readBatchRecords,
+  salvageBatches,
+  verifyDataDirectory,
+} from './node/inspect.ts'
 export type { BatchAttributes } from './node/inspect.ts'
 export { verifyBucket } from './node/verify-bucket.ts'
 export type { BucketReport, VerifiedCopy, VerifyBucketOptions } from './node/verify-bucket.ts'

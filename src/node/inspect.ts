@@ -1,11 +1,12 @@
 /**
- * Looks into the files of a stopped broker, on the real disk: for `millrace dump` and `millrace verify`, and for scripts of
+ * Looks into the files of a stopped broker, on the real disk: for `millrace dump`, `salvage` and `verify`, and for scripts of
  * operators. Nothing here changes a log.
  */
 import './native.ts'
 import { absolutePath } from '../env/node/absolute-path.ts'
 import type { FileSystem } from '../env/index.ts'
 import type { DumpedBatch } from '../log/inspect/dump.ts'
+import type { SalvagedItem, SalvageRange } from '../log/inspect/salvage.ts'
 import type { VerifiedDirectory, VerifiedLog } from '../log/inspect/verify.ts'
 import {
   attributesAt,
@@ -37,6 +38,22 @@ export async function* dumpSegmentFile(path: string): AsyncGenerator<DumpedBatch
 export async function* verifyDataDirectory(path: string): AsyncGenerator<VerifiedDirectory | VerifiedLog> {
   const { verifyDirectory } = await import('../log/inspect/verify.ts')
   yield* verifyDirectory(await loadFiles(), absolutePath(path))
+}
+
+/**
+ * Yields the committed batches of segments or set-aside files at their original offsets, what it leaves out, and the faults that it
+ * skips.
+ *
+ * @param paths - Files of one partition, in the order of their offsets.
+ * @throws {FileError} `FILE_NOT_FOUND` and others. @throws {RecordError} If a batch at an end of the range cannot be decoded.
+ */
+export async function* salvageBatches(
+  paths: readonly string[],
+  range: SalvageRange = {},
+): AsyncGenerator<SalvagedItem> {
+  const salvage = await import('../log/inspect/salvage.ts')
+  const absolute = paths.map((path) => absolutePath(path))
+  yield* salvage.salvageBatches(await loadFiles(), new CodecSet(), absolute, range)
 }
 
 /** On first use, so that a program that only needs the client does not load it. */

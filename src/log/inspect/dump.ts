@@ -22,12 +22,16 @@ export type DumpedBatch =
 const STEP_BATCHES = 64
 
 /**
- * Yields each batch of `path` in order, CRC checked, and then the fault that ended the walk, if any. In a set-aside file the
- * walk continues at the next valid batch after each fault.
+ * Yields each batch of `path` in order, CRC checked, and then the fault that ended the walk, if any.
  *
+ * @param skipsFaults - Continue at the next valid batch after each fault. Default: only in a set-aside file.
  * @throws {FileError} As the port does.
  */
-export async function* dumpSegment(files: FileSystem, path: string): AsyncGenerator<DumpedBatch> {
+export async function* dumpSegment(
+  files: FileSystem,
+  path: string,
+  skipsFaults = path.endsWith(SET_ASIDE_SUFFIX),
+): AsyncGenerator<DumpedBatch> {
   const file = await files.open(path, 'read')
   try {
     const endPosition = await file.size()
@@ -55,7 +59,7 @@ export async function* dumpSegment(files: FileSystem, path: string): AsyncGenera
       startPosition = position
       if (fault === null) continue
       yield { kind: 'fault', position, fault }
-      if (!path.endsWith(SET_ASIDE_SUFFIX)) return
+      if (!skipsFaults) return
       startPosition = (await findNextBatch(file, position + 1, endPosition, 0)) ?? endPosition
     }
   } finally {

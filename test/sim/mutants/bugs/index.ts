@@ -16,6 +16,7 @@ import { LOG_TRANSACTION_BUGS } from './log-transactions.ts'
 import { RAFT_BUGS } from './raft.ts'
 import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
+import { KEPT_DATA_BUGS } from './kept-data.ts'
 import { SCHEMA_BUGS } from './schemas.ts'
 import { SCRUB_BUGS } from './scrub.ts'
 import { SHARE_GROUP_BUGS } from './share-groups.ts'
@@ -40,6 +41,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...FAILOVER_BUGS,
   ...BALANCER_BUGS,
   ...BAD_DISK_BUGS,
+  ...KEPT_DATA_BUGS,
   ...GROUP_BUGS,
   ...SHARE_GROUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
