@@ -7,6 +7,7 @@ import { BALANCER_BUGS } from './balancer.ts'
 import { CLIENT_BUGS } from './clients.ts'
 import { CONTROLLER_BUGS } from './controller.ts'
 import { CUT_BUGS } from './cut.ts'
+import { COMMITTED_RECORD_BUGS } from './committed-records.ts'
 import { FAILOVER_BUGS } from './failover.ts'
 import { GROUP_BUGS } from './groups.ts'
 import { KEY_BUGS } from './keys.ts'
@@ -42,6 +43,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...BALANCER_BUGS,
   ...BAD_DISK_BUGS,
   ...KEPT_DATA_BUGS,
+  ...COMMITTED_RECORD_BUGS,
   ...GROUP_BUGS,
   ...SHARE_GROUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
