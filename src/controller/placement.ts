@@ -188,6 +188,9 @@ export function newPartitionRecord(
     ...(leaderEpoch > 0 && isVersionFinalized(image, VersionLevel.LOG_COMPARISON)
       ? { recoveryEpoch: leaderEpoch }
       : {}),
+    ...(leaderEpoch > 0 && isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)
+      ? { lossEpoch: leaderEpoch }
+      : {}),
     leader: isr[0]!,
     leaderEpoch,
     partitionEpoch: 0,

@@ -187,7 +187,7 @@ function noLeader(partitions: readonly Placed[]): readonly Finding[] {
       ? `Start ${brokers(complete, 'or')} to restore all committed records; as the last resort, ${elect}`
       : absent.length > 0
         ? `Start ${brokers(absent, 'or')} (last known eligible leader); then, as the last resort, ${elect}`
-        : `No replica is known to have every committed record. As the last resort, ${elect} loses what the new leader lacks`
+        : `No replica is known to have every committed record. Start all replicas; if they run, their logs are damaged or have diverged (see /readyz and the broker logs). As the last resort, ${elect} continues with the newest log, and the others set aside what it lacks`
   return [
     {
       status: 'unavailable',

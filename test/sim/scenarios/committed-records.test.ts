@@ -66,7 +66,7 @@ async function stopAndRollBack(cluster) {
 
 describe('After a clean stop', () => {
   it.each(['disk', 'os'])(
-    'R20: a %s log leads only when a second candidate confirms it',
+    'R20: with durability=%s, a log leads only when a second candidate confirms it',
     async (durability) => {
       const cluster = await start(`clean ${durability}`, { durability })
       await stopAndRollBack(cluster)

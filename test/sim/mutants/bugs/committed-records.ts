@@ -13,7 +13,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/committed-records.test.ts',
-        name: 'R20: a disk log leads only when a second candidate confirms it',
+        name: 'log leads only when a second candidate confirms it',
       },
     },
   },
@@ -148,7 +148,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/unreachable-leader.test.ts',
-        name: 'R23: one of 3 replicas takes over',
+        name: 'replicas takes over, and the old leader returns',
       },
     },
   },
@@ -163,7 +163,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/unreachable-leader.test.ts',
-        name: 'R23: the leader stays if one follower cannot reach it',
+        name: 'one follower cannot reach it',
       },
     },
   },
@@ -178,7 +178,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/unreachable-leader.test.ts',
-        name: 'R23: the leader stays if no replica reaches another',
+        name: 'no replica reaches another',
       },
     },
   },
@@ -193,7 +193,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/unreachable-leader.test.ts',
-        name: 'R23: one of 3 replicas takes over',
+        name: 'replicas takes over, and the old leader returns',
       },
     },
   },
@@ -208,7 +208,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/committed-records.test.ts',
-        name: 'R24: a reassignment cannot be cancelled while a new replica in the ISR',
+        name: 'in the ISR',
       },
     },
   },
@@ -223,7 +223,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/committed-records.test.ts',
-        name: 'R24: a reassignment cannot be cancelled while a new replica in the ELR',
+        name: 'in the ELR',
       },
     },
   },
