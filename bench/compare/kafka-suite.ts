@@ -1,4 +1,5 @@
 /** The headline figures: Millrace with fsync beside Apache Kafka without it, three replicas, driven by a foreign client. */
+import { CLUSTER_SIZE } from '../cluster-process.ts'
 import { join } from 'node:path'
 import { CLIENTS } from '../load/generator.ts'
 import { measureSharedDisk, measureSyncs } from '../limits/disk.ts'
@@ -7,6 +8,7 @@ import { REPLICAS } from '../peers/system.ts'
 import { warmMemory } from '../warm-memory.ts'
 import { NO_CONDITIONS, type Case, type Measurement, type Workload } from '../workload.ts'
 import { failOverConditions, KILLINGS, measureFailOver } from '../workloads/fail-over.ts'
+import { measureRollingRestart } from '../workloads/rolling-restart.ts'
 import { once, suiteOf, type Arena, type CompareOptions } from './arena.ts'
 import { BULK, findEntrants, type MillraceEntrant } from './entrants.ts'
 import { SYSTEM } from './names.ts'
@@ -55,7 +57,7 @@ export function kafkaSuite(options: CompareOptions): Workload {
       ...cases.of(write('produce 1 KiB', 1280)),
       ...builds
         .filter(({ settings }) => settings.durability === 'disk')
-        .flatMap((build) => failOverCases(arena, build)),
+        .flatMap((build) => [...failOverCases(arena, build), rollingRestartCase(arena, build)]),
     ]
   })
 }
@@ -72,6 +74,22 @@ function diskCase(arena: Arena, plan: Plan, run: () => Promise<Measurement>): Ca
       if (!arena.context.isToy) await warmMemory(arena.context.directory, plan.write!)
       return run()
     },
+  })
+}
+
+function rollingRestartCase(arena: Arena, { name, open }: MillraceEntrant): Case {
+  return arena.caseOf({
+    system: name,
+    what: 'rolling restart, own client',
+    conditions: {
+      ...NO_CONDITIONS,
+      durability: 'disk',
+      acks: 'all',
+      replicas: CLUSTER_SIZE,
+      transport: 'TCP',
+    },
+    open,
+    run: ({ servers }) => measureRollingRestart(arena.context, servers),
   })
 }
 
