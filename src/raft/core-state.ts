@@ -60,7 +60,7 @@ export interface ClusterFacts {
   /** Whether every node can store a founding's identity. */
   allowsFoundingId(): boolean
   /** The nodes that have no reason to look for a leader on this node. */
-  unawareNodeIds(): readonly number[]
+  unawareNodeIds(isRecovered: boolean): readonly number[]
 }
 
 /** A committed batch. A leader that lacks it belongs to another quorum, or has lost records. */

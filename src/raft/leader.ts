@@ -10,6 +10,7 @@
  * - It never truncates its log or installs another node's snapshot (M7).
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
+import { isBeforeRecovery } from './core-state.ts'
 import type { CoreState } from './core-state.ts'
 import { staleVoterError } from './stale-voter.ts'
 import type { FetchRequest, FetchSnapshotRequest } from './raft-messages.ts'
@@ -322,7 +323,7 @@ export class Leader extends BaseRole {
       if (state.nowMs - lastFetchMs >= fetchTimeoutMs / 2)
         state.send(voter.id, { kind: 'BeginQuorumEpochRequest', leaderEndpoints: [] })
     }
-    const unawareIds = new Set(state.cluster.unawareNodeIds())
+    const unawareIds = new Set(state.cluster.unawareNodeIds(isBeforeRecovery(0, state.epoch)))
     this.#hasUnawareNodes = unawareIds.size > 0
     for (const id of [state.self.id, ...state.peers]) unawareIds.delete(id)
     for (const { id, lastFetchMs } of this.tracker.replicas())

@@ -38,10 +38,11 @@ export function clusterFacts(
   image: () => ClusterImage,
 ): ClusterFacts {
   const listedIds = quorumVoters.map((voter) => voter.nodeId)
-  // After a recovery on such a node, neither the settings nor the logs of the others name it as a voter.
   const isUnlisted = listedIds.length > 0 && !listedIds.includes(nodeId)
   return {
     allowsFoundingId: () => isVersionFinalized(image(), VersionLevel.FOUNDING_IDENTITY),
-    unawareNodeIds: () => (isUnlisted ? [...listedIds, ...image().brokers.keys()] : []),
+    // A node looks for the leader among the voters of its log or its settings, and a recovery may have chosen neither.
+    unawareNodeIds: (isRecovered) =>
+      isRecovered || isUnlisted ? [...listedIds, ...image().brokers.keys()] : [],
   }
 }
