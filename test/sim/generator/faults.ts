@@ -1,7 +1,9 @@
 /** The kinds of faults of a storm, by name: what happens to processes and clocks is here, the rest by where it happens. */
 import { CANCELLED_MOVES } from './cancelled-moves.ts'
+import { CONFIG_CHANGES } from './config-changes.ts'
 import { DAMAGES } from './damage.ts'
 import { DISK_FAULTS } from './disk-faults.ts'
+import { EMPTY_BOOTS } from './empty-boots.ts'
 import { HOSTILE_ACTS } from './hostile.ts'
 import { NETWORK_FAULTS } from './network-faults.ts'
 import { OPERATOR_ACTS } from './operator-acts.ts'
@@ -11,7 +13,7 @@ import { aLeader, anyHost, die, pause, reviveLater } from './world.ts'
 import type { Fault } from './world.ts'
 
 /** F-KILL, F-PWR, F-PAUSE, F-CLK. */
-const PROCESS_FAULTS: Readonly<Record<string, Fault>> = {
+export const PROCESS_FAULTS: Readonly<Record<string, Fault>> = {
   crash: (world) => die(world, anyHost(world), 'crash'),
   powerCut: (world) => die(world, anyHost(world), 'power cut'),
   blackout: (world) => {
@@ -52,6 +54,8 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   ...CANCELLED_MOVES,
   ...TOPIC_ACTS,
   ...HOSTILE_ACTS,
+  ...EMPTY_BOOTS,
+  ...CONFIG_CHANGES,
 }
 
 /** What seeds draw from. */

@@ -22,7 +22,9 @@ import { DRAWN_KINDS, FAULTS } from './faults.ts'
 import { grow, votersSetting } from './growth.ts'
 import { proveLiveness } from './lasting-faults.ts'
 import { marksOf } from './marks.ts'
+import { RecoveryLife } from './recovery-life.ts'
 import { Scene } from './scene.ts'
+import { createTieredTopic, SERVICE_SETTINGS, ServiceLoad } from './service-load.ts'
 import { createTransactionTopics, SimTransactions, TRANSACTION_SETTINGS } from './transactions.ts'
 import { createJobTopics, TransformLoad } from './transform-load.ts'
 import { drawWeather, STORM_MS } from './weather.ts'
@@ -109,12 +111,14 @@ export async function runLife(seed: number, options: LifeOptions = {}): Promise<
   })
   const { brokers, founders, settings, minIsr } = weather
   const voters = votersSetting(Array.from({ length: founders }, (_, index) => index + 1))
+  const recovers = seed % 10 === 7 && options.kinds === undefined
   const cluster = new SimCluster({
     seed: `swarm ${seed}`,
     brokers,
     settings: {
       ...GROUP_SETTINGS,
       ...(hasTransactions(seed) || hasJob(seed) ? TRANSACTION_SETTINGS : {}),
+      ...(recovers || hasServices(seed) ? SERVICE_SETTINGS : {}),
       ...settings,
       ...{ 'min.insync.replicas': String(minIsr), 'controller.quorum.voters': voters },
     },
@@ -128,7 +132,7 @@ export async function runLife(seed: number, options: LifeOptions = {}): Promise<
   }
   const lived = cut(weather, options)
   options.watcher?.begun(cluster, lived)
-  const life = new Life(cluster, lived, seed, options)
+  const life = new (recovers ? RecoveryLife : Life)(cluster, lived, seed, options)
   const failure = await life.live().then(
     () => null,
     (error: unknown) => (error instanceof Error ? error.message : String(error)),
@@ -170,6 +174,10 @@ function hasTransactions(seed: number): boolean {
 
 function hasJob(seed: number): boolean {
   return seed % 6 === 4
+}
+
+function hasServices(seed: number): boolean {
+  return seed % 6 === 5
 }
 
 /** The weather without what is left out. */
@@ -232,7 +240,9 @@ class Life {
     if (weather.hasGroup) group.start()
     if (hasTransactions(this.#seed)) this.#transactions = new SimTransactions(cluster)
     const job = hasJob(this.#seed) ? new TransformLoad(cluster) : null
+    const services = hasServices(this.#seed) ? new ServiceLoad(cluster) : null
     const check = (): void => {
+      services?.check()
       job?.check()
       this.#transactions?.load.check()
       load.check()
@@ -260,6 +270,7 @@ class Life {
       this.#enter('verdict')
       await this.#transactions?.finish()
       await job?.finish()
+      await services?.finish(true)
       await load.finish()
       if (weather.hasGroup) await group.finish(HEALING_MS)
       if (operator !== null) {
@@ -277,6 +288,7 @@ class Life {
       this.#mark('', load.invariants.marks)
       this.#mark('group: ', group.history.counts)
       if (this.#transactions !== null) this.#mark('transaction: ', this.#transactions.load.counts)
+      if (services !== null) this.#mark('service: ', services.counts)
       if (job !== null) this.#mark('job: ', job.counts)
       if (operator !== null) this.#mark('operator: ', new Map(Object.entries(operator.counts)))
     }
@@ -297,6 +309,7 @@ class Life {
     }
     if (hasTransactions(this.#seed)) await createTransactionTopics(this.#cluster, replicationFactor)
     if (hasJob(this.#seed)) await createJobTopics(this.#cluster, replicationFactor)
+    if (hasServices(this.#seed)) await createTieredTopic(this.#cluster, replicationFactor)
     return places
   }
 
