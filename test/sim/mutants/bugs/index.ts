@@ -9,6 +9,7 @@ import { CONTROLLER_BUGS } from './controller.ts'
 import { CUT_BUGS } from './cut.ts'
 import { COMMITTED_RECORD_BUGS } from './committed-records.ts'
 import { FAILOVER_BUGS } from './failover.ts'
+import { FOUNDING_BUGS } from './founding.ts'
 import { GROUP_BUGS } from './groups.ts'
 import { KEY_BUGS } from './keys.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
@@ -38,6 +39,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...TIERED_BUGS,
   ...RAFT_BUGS,
   ...UPGRADE_BUGS,
+  ...FOUNDING_BUGS,
   ...CONTROLLER_BUGS,
   ...FAILOVER_BUGS,
   ...BALANCER_BUGS,
