@@ -97,7 +97,7 @@ export class FollowerState {
     this.#logger = ports.logger
     this.#log = log
     this.leaderEpoch = leaderEpoch
-    this.missedTombstones = new MissedTombstones(log)
+    this.missedTombstones = new MissedTombstones(log, leaderEpoch)
     log.isFollowing = true
   }
 

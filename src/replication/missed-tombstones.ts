@@ -13,7 +13,7 @@
  */
 import type { PartitionLog } from '../log/partition-log.ts'
 import { hadTombstone } from '../records/batch-filter.ts'
-import { BATCH_HEADER_BYTES, batchSizeAt } from '../records/batch-header.ts'
+import { baseOffsetAt, BATCH_HEADER_BYTES, batchSizeAt, leaderEpochAt } from '../records/batch-header.ts'
 import { findBatchFault } from '../records/batch-validator.ts'
 
 type LogRange = Pick<PartitionLog, 'logStartOffset' | 'logEndOffset'>
@@ -21,18 +21,25 @@ type LogRange = Pick<PartitionLog, 'logStartOffset' | 'logEndOffset'>
 /** The follower's side, for one leader epoch. */
 export class MissedTombstones {
   readonly #log: LogRange
+  readonly #leaderEpoch: number
   #isCopying: boolean
 
-  constructor(log: LogRange) {
+  constructor(log: LogRange, leaderEpoch: number) {
+    this.#leaderEpoch = leaderEpoch
     this.#log = log
     this.#isCopying = isEmpty(log)
   }
 
   /** @param fetched - Not validated yet. Invalid batches give false, and the append rejects them. */
-  isIn(fetched: Uint8Array): boolean {
+  isIn(fetched: Uint8Array, leaderHighWatermark: number): boolean {
     if (this.#isCopying || isEmpty(this.#log)) return false
     for (let at = 0; at + BATCH_HEADER_BYTES <= fetched.length;) {
-      if (hadTombstone(fetched, at)) return findBatchFault(fetched, at, fetched.length - at) === null
+      if (hadTombstone(fetched, at)) {
+        // A restore appends batches that were marked elsewhere. No cleaner has seen what this leader has yet to commit.
+        const isNew =
+          leaderEpochAt(fetched, at) === this.#leaderEpoch && baseOffsetAt(fetched, at) >= leaderHighWatermark
+        return !isNew && findBatchFault(fetched, at, fetched.length - at) === null
+      }
       at += Math.max(BATCH_HEADER_BYTES, batchSizeAt(fetched, at))
     }
     return false

@@ -1,5 +1,8 @@
 /** A replica that is away while the others remove a tombstone (docs/development/faults.md ST-17). */
 import { expect, it } from 'vitest'
+import { BackupClient } from '../../../src/client/backup/backup-client.ts'
+import { filterBatch } from '../../../src/records/batch-filter.ts'
+import { CodecSet } from '../../../src/records/compression/codec-set.ts'
 import { namesIn } from '../generator/atlas.ts'
 import { DIRECTORY, SimCluster } from '../support/sim-cluster.ts'
 
@@ -107,4 +110,22 @@ it('ST-17: a leader keeps a tombstone for a follower that is copying its log', a
   expect(await keys()).toEqual(['a', 'b', 'c', 'churn'])
   await churn()
   expect([1, 2, 3].filter((id) => holds(id, 'revoked'))).toEqual([])
+})
+
+it('ST-17: a follower that is in sync does not refetch for a restored batch that lost a tombstone elsewhere', async () => {
+  const { cluster, client, keys, refetchCount } = await start('restored')
+  const backups = new BackupClient(client)
+  const record = { offset: 4, timestamp: 1, key: Buffer.from('d'), value: Buffer.from('x'), headers: [] }
+  const [batch] = await cluster.run(backups.buildBatches([record], 'none'))
+  const marked = filterBatch(
+    batch,
+    new CodecSet(),
+    () => true,
+    null,
+    () => true,
+  ).batch
+  const range = { topic: 'table', partition: 0, startOffset: 4, endOffset: 5, logStartOffset: 0 }
+  await cluster.run(backups.restoreBatches({ ...range, batches: [marked] }))
+  expect(await keys()).toContain('d')
+  expect(refetchCount()).toBe(0)
 })

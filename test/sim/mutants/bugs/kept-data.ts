@@ -41,6 +41,16 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     catcher: { test: { file: 'test/sim/scenarios/missed-tombstones.test.ts', name: 'does not refetch' } },
   },
   {
+    id: 'restored-mark-refetches',
+    file: 'src/replication/missed-tombstones.ts',
+    find: '!isNew &&',
+    replace: '',
+    what: 'in-sync followers empty their logs during a restore',
+    breaks: ['R2'],
+    scenarios: ['ST-17'],
+    catcher: { test: { file: 'test/sim/scenarios/missed-tombstones.test.ts', name: 'for a restored batch' } },
+  },
+  {
     id: 'lost-stray-removed',
     file: 'src/broker/partitions/kept-data.ts',
     find: '&& !mayHaveLostSince(state, log.leaderEpoch ?? -1, log.featureLevel)',
