@@ -146,6 +146,8 @@ it('K5: refuses an old token when the change of holders is only in the bucket, a
   }
   await world.run(world.admin.createRestorePoint({ timeoutMs: 20_000 }))
   await loseAndRestore(world)
+  // A write that has to be retried while the partitions load ends with an unknown outcome instead.
+  await cluster.pass(1000)
   expect(await refusalOf(world, old), 'K5').toBeInstanceOf(FencedError)
   await world.run(write(world))
   expect(await world.offsetsIn('t')).toEqual(range(0, 22))
