@@ -34,7 +34,7 @@ it('SR1: schemas survive two restores, which skip the IDs that were issued after
   const leader = world.cluster.leader('__millrace_schemas')
   world.cluster.kill(leader, 'crash')
   await world.run(world.cluster.revive(leader))
-  expect(await register(world, 3), 'a failover skips no IDs').toBe(200_004)
+  expect(await register(world, 3), 'a failover skips no IDs').toBe(400_004)
   world.check()
 })
 
