@@ -117,13 +117,13 @@ function* dropStaleCandidates(image: ClusterImage): IterableIterator<MetadataRec
   }
 }
 
-/** Losses before level 4 have no record, and a replica outside the ISR may not have truncated to match one yet. */
+/** Losses before level 4 have no record, and a replica outside the ISR, or one that was moved away, may predate them. */
 function* acceptEarlierLosses(image: ClusterImage): IterableIterator<MetadataRecordInput> {
   if (isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)) return
   for (const { id: topicId, partitions } of image.topicsById.values()) {
-    for (const [partitionId, { isr, replicas, leaderEpoch: lossEpoch }] of partitions.entries()) {
-      if (isr.length < replicas.length && lossEpoch > 0)
-        yield { kind: 'partitionChange', topicId, partitionId, lossEpoch }
+    for (const [partitionId, { isr, replicas, leaderEpoch, recoveryEpoch = 0 }] of partitions.entries()) {
+      const lossEpoch = isr.length < replicas.length ? leaderEpoch : recoveryEpoch
+      if (lossEpoch > 0) yield { kind: 'partitionChange', topicId, partitionId, lossEpoch }
     }
   }
 }

@@ -8,9 +8,9 @@ import { DIRECTORY, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 const SENT = numbered('a', 20)
 const ALONE = { 'min.insync.replicas': '1' }
 
-/** Brokers 4 to 7 hold no replica, and keep the quorum. */
-async function start(seed, configs = {}, settings = {}) {
-  const cluster = await SimCluster.start({ seed, brokers: 7, settings })
+/** The other brokers hold no replica, and keep the quorum. */
+async function start(seed, configs = {}, settings = {}, brokers = 7) {
+  const cluster = await SimCluster.start({ seed, brokers, settings })
   await cluster.createTopic('orders', { assignments: [[1, 2, 3]], configs })
   return cluster
 }
@@ -182,7 +182,7 @@ it.each([
   ['in the ISR', []],
   ['in the ELR', [4]],
 ])('R24: a reassignment cannot be cancelled while a new replica %s has the second copy', async (_, later) => {
-  const cluster = await start(`cancel ${later.length}`)
+  const cluster = await start(`cancel ${later.length}`, {}, {}, 9)
   const move = (replicas) =>
     operate(cluster, (admin) =>
       admin.alterPartitionReassignments([{ topic: 'orders', partition: 0, replicas }]),
