@@ -58,23 +58,23 @@ export class MissedTombstones {
 
 /** The leader's side, for one leader epoch. */
 export class CopyingFollowers {
-  /** By broker ID. */
-  readonly #fetchOffsets = new Map<number, number>()
+  /** By broker ID. Not the fetch offsets, which count batches that a follower may yet lose or roll back. */
+  readonly #durableOffsets = new Map<number, number>()
 
   fetched(
     brokerId: number,
-    { fetchOffset, logStartOffset }: { readonly fetchOffset: number; readonly logStartOffset: number },
+    { durableOffset, logStartOffset }: { readonly durableOffset: number; readonly logStartOffset: number },
     highWatermark: number,
   ): void {
     const isCopying =
-      fetchOffset <= logStartOffset || (fetchOffset < highWatermark && this.#fetchOffsets.has(brokerId))
-    if (isCopying) this.#fetchOffsets.set(brokerId, fetchOffset)
-    else this.#fetchOffsets.delete(brokerId)
+      durableOffset <= logStartOffset || (durableOffset < highWatermark && this.#durableOffsets.has(brokerId))
+    if (isCopying) this.#durableOffsets.set(brokerId, durableOffset)
+    else this.#durableOffsets.delete(brokerId)
   }
 
   /** Tombstones from this offset on must stay; Infinity if no follower copies. */
   get endOffset(): number {
-    return Math.min(...this.#fetchOffsets.values())
+    return Math.min(...this.#durableOffsets.values())
   }
 }
 

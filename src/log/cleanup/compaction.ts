@@ -23,7 +23,7 @@ import { rollSegment } from './segment-deletion.ts'
 import { segmentMsMax } from '../segment/segment.ts'
 
 export class LogCompaction {
-  /** @internal For a replica: the lowest fetch offset of the followers that copy it from its start, or Infinity. */
+  /** @internal For a replica: the lowest durable end offset of the followers that copy it from its start, or Infinity. */
   copiedEndOffset: (() => number) | null = null
   readonly #core: LogCore
   readonly #onDamage: (error: LogError) => void

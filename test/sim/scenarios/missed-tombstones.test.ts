@@ -4,6 +4,7 @@ import { BackupClient } from '../../../src/client/backup/backup-client.ts'
 import { filterBatch } from '../../../src/records/batch-filter.ts'
 import { CodecSet } from '../../../src/records/compression/codec-set.ts'
 import { namesIn } from '../generator/atlas.ts'
+import { numbered } from '../support/records.ts'
 import { DIRECTORY, SimCluster } from '../support/sim-cluster.ts'
 
 const CONFIGS = {
@@ -87,27 +88,32 @@ it('ST-17: a replica that has fetched every removed tombstone does not refetch',
   const { cluster, write, churn, lead, holds, refetchCount } = await start('nothing missed')
   await write({ revoked: null })
   await churn()
-  await cluster.run(cluster.end(cluster.host(1), 'close'))
+  // A follower, so that the leader epoch stays and one run of removed batches spans its log end offset.
+  await cluster.run(cluster.end(cluster.host(3), 'close'))
   await churn()
-  expect(holds(2, 'revoked')).toBe(false)
-  await cluster.run(cluster.revive(cluster.host(1)))
+  expect(holds(1, 'revoked')).toBe(false)
+  await cluster.run(cluster.revive(cluster.host(3)))
   await lead()
   expect(refetchCount()).toBe(0)
 })
 
 it('ST-17: a leader keeps a tombstone for a follower that is copying its log', async () => {
-  const { cluster, write, churn, lead, keys, holds } = await start('interrupted copy')
+  const { cluster, write, churn, lead, keys, holds, refetchCount } = await start('interrupted copy')
+  const more = numbered('more', 10)
+  for (const key of more) await write({ [key]: 'x'.repeat(300) })
   const host = cluster.host(1)
   await cluster.run(cluster.end(host, 'close'))
   cluster.wipe(host)
   void cluster.revive(host)
-  await cluster.run(() => host.node.disk.find(`${DIRECTORY}/table-0`) !== null && holds(1, 'granted'))
+  const { leaderState } = cluster.leader('table').broker.view.partitions.lookup('table', 0)
+  await cluster.run(() => leaderState.position(1).endOffset > 0)
   host.node.pause()
   await write({ revoked: null })
   await churn()
   host.node.resume()
   await lead()
-  expect(await keys()).toEqual(['a', 'b', 'c', 'churn'])
+  expect(await keys()).toEqual(['a', 'b', 'c', 'churn', ...more])
+  expect(refetchCount()).toBe(0)
   await churn()
   expect([1, 2, 3].filter((id) => holds(id, 'revoked'))).toEqual([])
 })
