@@ -27,7 +27,7 @@ export function quorumOptions(
       fetchTimeoutMs: config.quorumFetchTimeoutMs,
       // The brokers of dedicated controllers are always other nodes.
       foundingDelayMs: config.isDedicatedController === true ? FOUNDING_DELAY_MS : 0,
-      forcesFounding: config.forcesQuorumBootstrap === true,
+      forcesFounding: config.forcesQuorumBootstrap,
     },
   }
 }
