@@ -26,7 +26,7 @@ export function humanBytes(bytes: number): string {
     value /= 1024
     unit++
   }
-  return `${unit === 0 ? value : Number(value.toPrecision(value < 100 ? 2 : 4).slice(0, 5))} ${units[unit]!}`
+  return `${unit === 0 ? value : Number(value.toPrecision(Math.abs(value) < 100 ? 2 : 4))} ${units[unit]!}`
 }
 
 /** `0.84 s`, `12 s`, `3 min 20 s`, `2 h 5 min`, `7 d`. */

@@ -1,8 +1,11 @@
 /** The same rows as a table, as plain lines and as JSON; numbers for people and for machines. */
 import { Writable } from 'node:stream'
+import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { counted, humanBytes, humanDuration, isoTime } from '../../../cli/terminal/format.ts'
 import { humanCount } from '../../../src/base/human-count.ts'
+import * as page from '../../../src/console/ui/format.ts'
+import { seedFromEnv } from '../../support/seed.ts'
 import { printFields, printRows } from '../../../cli/terminal/output.ts'
 import type { Column, OutputFormat } from '../../../cli/terminal/output.ts'
 import { Terminal } from '../../../cli/terminal/terminal.ts'
@@ -100,6 +103,51 @@ describe('numbers for people', () => {
     expect([0, 12, 840, 1500, 12_000, 200_000, 7_500_000, 604_800_000].map(humanDuration)).toEqual([
       ...['0 s', '0.01 s', '0.84 s', '1.5 s', '12 s', '3 min 20 s', '2 h 5 min', '7 d'],
     ])
+  })
+
+  const UNITS = {
+    ...{ '': 1, k: 1e3, M: 1e6, G: 1e9, T: 1e12 },
+    ...{ B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40, PiB: 2 ** 50 },
+    ...{ ms: 1, s: 1e3, min: 6e4, h: 3.6e6, d: 8.64e7, days: 8.64e7 },
+  }
+  const timeOf = (text: string) => (/^\d+$/.test(text) ? Number(text) : Date.parse(text))
+  const amountOf = (text: string) => {
+    expect(text).toMatch(/^([\d,]+(\.\d+)? ?[a-zA-Z]* ?)+$/)
+    const parts = [...text.replaceAll(',', '').matchAll(/([\d.]+) ?([a-zA-Z]*)/g)]
+    return parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNITS[unit], 0)
+  }
+  /** Rounding changes the number of digits just below a power of ten of a unit. */
+  const amounts = fc.oneof(
+    fc.maxSafeNat(),
+    fc.nat(2 ** 20),
+    fc
+      .tuple(
+        fc.constantFrom(...Object.values(UNITS)),
+        fc.constantFrom(1, 10, 100, 1000),
+        fc.integer({ min: 990, max: 1030 }),
+      )
+      .map(([unit, power, share]) =>
+        Math.min(Number.MAX_SAFE_INTEGER, Math.round((unit * power * share) / 1000)),
+      ),
+  )
+
+  it.each([
+    ['humanBytes', humanBytes, amountOf, 0.05, 0],
+    ['humanCount', humanCount, amountOf, 0, 0],
+    ['humanDuration', humanDuration, amountOf, 0.05, 5],
+    ['isoTime', isoTime, timeOf, 0, 0],
+    ['formatBytes', page.formatBytes, amountOf, 0.05, 0],
+    ['formatCompact', page.formatCompact, amountOf, 0.05, 0],
+    ['formatCount', page.formatCount, amountOf, 0, 0],
+    ['formatDuration', page.formatDuration, amountOf, 0.34, 0],
+    ['formatTime', page.formatTime, timeOf, 0, 86_400_000],
+  ])('read back as the value, within the rounding of %s', (name, format, parse, share, slack) => {
+    fc.assert(
+      fc.property(amounts, (value) => {
+        expect(Math.abs(parse(format(value)) - value)).toBeLessThanOrEqual(value * share + slack)
+      }),
+      { seed: seedFromEnv(name), numRuns: 1000 },
+    )
   })
 
   it('never fail on a time that no calendar has', () => {
