@@ -85,3 +85,10 @@ test('the deadline counts from the last progress', async () => {
   expect(await simulation.runUntil(outcome(call))).toMatch(/no progress for 100 ms/)
   expect(simulation.nowMs).toBeCloseTo(370)
 })
+
+test.skipIf(process.platform === 'win32')('only the owner can read what it creates', async () => {
+  const root = join(temporaryDirectory('store'), 'root')
+  await open(root).put('a/b', utf8('x'), { ifAbsent: true })
+  const modes = ['', '~tmp', 'a', 'a/b'].map((path) => fs.statSync(join(root, path)).mode & 0o777)
+  expect(modes).toEqual([0o700, 0o700, 0o700, 0o600])
+})

@@ -27,6 +27,8 @@ const PUBLISH_ATTEMPTS_MAX = 10
 /** Of one read or write. Each takes a turn of the event loop, so small ones would be slow on a busy broker. */
 const TRANSFER_BYTES = 4 * SLICE_BYTES
 const PAGE_NAMES_MAX = 256
+/** Restore points hold credentials. A root that exists keeps its own mode. */
+const MODE = { file: 0o600, directory: 0o700 }
 const MISSING = ['ENOENT', 'ENOTDIR']
 const DENIED = ['EACCES', 'EPERM', 'EROFS']
 
@@ -64,7 +66,7 @@ export class DirectoryObjectStore implements ObjectStore {
     await this.#run(action, async (call) => {
       if (!(await this.#checkRoot(call, action))) await this.#createRoot(call)
       const temporary = join(this.#root, TEMPORARY_DIRECTORY, this.#ports.random.uuid())
-      await this.#attempt(call, ['EEXIST'], () => fs.mkdir(dirname(temporary)))
+      await this.#attempt(call, ['EEXIST'], () => fs.mkdir(dirname(temporary), MODE.directory))
       let isWritten: boolean
       try {
         await this.#write(call, temporary, chunks)
@@ -156,7 +158,7 @@ export class DirectoryObjectStore implements ObjectStore {
   }
 
   async #createRoot(call: StoreCall): Promise<void> {
-    await this.#attempt(call, ['EEXIST'], () => fs.mkdir(this.#root))
+    await this.#attempt(call, ['EEXIST'], () => fs.mkdir(this.#root, MODE.directory))
     await this.#sync(call, dirname(this.#root))
     this.#hasSeenRoot = true
   }
@@ -196,7 +198,7 @@ export class DirectoryObjectStore implements ObjectStore {
         if ((errno !== 'ENOENT' && errno !== 'ESTALE') || attempt === PUBLISH_ATTEMPTS_MAX) throw error
       }
       for (const directory of this.#directoriesOf(key))
-        await this.#attempt(call, ['EEXIST', 'ENOENT', 'ESTALE'], () => fs.mkdir(directory))
+        await this.#attempt(call, ['EEXIST', 'ENOENT', 'ESTALE'], () => fs.mkdir(directory, MODE.directory))
     }
   }
 
@@ -277,7 +279,7 @@ export class DirectoryObjectStore implements ObjectStore {
     flags: string,
     use: (file: FileHandle) => Promise<T>,
   ): Promise<T> {
-    const file = await this.#do(call, () => fs.open(path, flags))
+    const file = await this.#do(call, () => fs.open(path, flags, MODE.file))
     try {
       return await use(file)
     } finally {
