@@ -56,7 +56,7 @@ skipUnless(minio())('the S3 adapter', () => {
     const store = open()
     const requests = record()
     const before = proxy.counters.connections
-    await store.put('a', [randomBytes(3_000_000)])
+    await store.put('a', [randomBytes(1_000_000)])
     await store.get('a')
     await outcome(store.get('missing'))
     await store.remove(['a'])
@@ -68,9 +68,39 @@ skipUnless(minio())('the S3 adapter', () => {
     }
   })
 
+  const crcOf = ({ headers }: ProxiedRequest) => headers['x-amz-checksum-crc32c']
+
+  test('uploads large objects with a signed CRC-32C, and repeats one that the store received damaged', async () => {
+    const store = open()
+    await store.put('a', [randomBytes(2 ** 20)])
+    const requests = record()
+    const chunks = [randomBytes(3_000_000), randomBytes(7)]
+    await store.put('b', chunks)
+    expect(requests.map(({ headers }) => headers['content-md5'])).toEqual([undefined])
+    expect(requests[0].headers.authorization).toContain('x-amz-checksum-crc32c')
+    proxy.heal()
+    proxy.failNext('corrupt')
+    await store.put('c', chunks)
+    expect(Buffer.concat(chunks).equals(await store.get('c'))).toBe(true)
+    expect(await listNames(store)).toEqual(['a', 'b', 'c'])
+  })
+
+  test.each([
+    ['refuses', { status: 400, code: 'InvalidArgument' }],
+    ['ignores', { status: 200, headers: { etag: '"1"' } }],
+  ])('falls back to MD5 where the store %s CRC-32C', async (_how, reply) => {
+    const store = open()
+    const bytes = randomBytes(2 ** 20)
+    let crcCount = 0
+    proxy.intercept = (request) => (crcOf(request) !== undefined && ++crcCount > 0 ? reply : undefined)
+    for (const key of ['a', 'b', 'c']) await store.put(key, [bytes])
+    expect(bytes.equals(await store.get('a'))).toBe(true)
+    expect(crcCount).toBeLessThanOrEqual(2)
+  })
+
   test('retries throttling, conflicts, cut connections and damaged uploads', async () => {
     const store = open()
-    const bytes = randomBytes(2_000_000)
+    const bytes = randomBytes(1_000_000)
     proxy.failNext('error', { status: 409, code: 'ConditionalRequestConflict' }, 'corrupt')
     await store.put('a', [bytes], { ifAbsent: true })
     proxy.failNext('cut', 'reset', 'cut')

@@ -12,7 +12,14 @@ const CHECK_ENDPOINT = 'Check that the endpoint is that of an S3 API'
 const BAD_CREDENTIALS = ['InvalidAccessKeyId', 'SignatureDoesNotMatch', 'InvalidToken', 'InvalidSecurity']
 const EXPIRED_CREDENTIALS = ['ExpiredToken', 'TokenRefreshRequired']
 const WRONG_REGION = ['PermanentRedirect', 'AuthorizationHeaderMalformed', 'InvalidRegion']
-const TRANSIENT = ['SlowDown', 'InternalError', 'ServiceUnavailable', 'RequestTimeout', 'BadDigest']
+const TRANSIENT = [
+  'SlowDown',
+  'InternalError',
+  'ServiceUnavailable',
+  'RequestTimeout',
+  'BadDigest',
+  'XAmzContentChecksumMismatch',
+]
 const TRANSIENT_STATUSES = [408, 409, 429, 500, 502, 503, 504]
 /** A reused connection may have been closed by the store. */
 const CUT = ['ECONNRESET', 'EPIPE', 'ERR_STREAM_PREMATURE_CLOSE']

@@ -5,7 +5,7 @@ import type { StoreLocation } from '../../object-names.ts'
 import type { ByteRange, ListedObject, ObjectStore, ObjectStoreOptions } from '../../object-store.ts'
 import { toS3Failure } from './s3-errors.ts'
 import type { S3Target } from './s3-errors.ts'
-import type { S3Attempt, S3Requests } from './s3-requests.ts'
+import type { S3Attempt, S3Checksum, S3Requests } from './s3-requests.ts'
 import type { StoreCall, StoreCalls, StorePorts } from './store-calls.ts'
 
 /** Enough for throttling and closed idle connections. Callers retry longer failures, and report them. */
@@ -15,6 +15,10 @@ const BACKOFF = { initialMs: 50, maxMs: 1000 }
 const REMOVED_KEYS_MAX = 1000
 /** Concurrent requests to a store without DeleteObjects. */
 const SINGLE_REMOVALS_MAX = 8
+/** From this size on the time for MD5 matters, so CRC-32C is used if the store verifies it. */
+const CRC_BYTES_MIN = 2 ** 20
+/** Not a valid key, so it is no object of the port. */
+const PROBE_NAME = '~checksum'
 
 type S3Location = Extract<StoreLocation, { kind: 's3' }>
 
@@ -27,6 +31,7 @@ export class S3ObjectStore implements ObjectStore {
   readonly #endpoint: string
   #requests: S3Requests | null = null
   #canRemoveMany = true
+  #verifiesCrc: Promise<boolean> | null = null
 
   constructor(ports: StorePorts, calls: StoreCalls, location: S3Location, options: ObjectStoreOptions) {
     this.url = location.url
@@ -44,10 +49,12 @@ export class S3ObjectStore implements ObjectStore {
   ): Promise<void> {
     checkKey(this.url, key)
     const ifAbsent = options.ifAbsent === true
-    let md5: string | undefined
+    const isLarge = chunks.reduce((sum, chunk) => sum + chunk.length, 0) >= CRC_BYTES_MIN
+    let checksum: S3Checksum | undefined
     await this.#send(`write ${this.url}/${key}`, async (requests, attempt) => {
-      md5 ??= await requests.hash(chunks, attempt.abortSignal, attempt.progress)
-      await requests.put(attempt, this.#location.prefix + key, { chunks, md5, ifAbsent })
+      const kind = isLarge && (await this.#probeCrc(requests, attempt)) ? 'crc32c' : 'md5'
+      checksum ??= await requests.hash(attempt, chunks, kind)
+      await requests.put(attempt, this.#location.prefix + key, { chunks, checksum, ifAbsent })
     })
   }
 
@@ -95,6 +102,17 @@ export class S3ObjectStore implements ObjectStore {
   close(): void {
     this.#calls.close()
     this.#requests?.session.close()
+  }
+
+  /** Concurrent uploads share one probe. If it fails, its own upload meets the failure, and the others use MD5. */
+  #probeCrc(requests: S3Requests, attempt: S3Attempt): Promise<boolean> {
+    if (this.#verifiesCrc !== null) return this.#verifiesCrc
+    const probe = requests.verifiesCrc(attempt, this.#location.prefix + PROBE_NAME)
+    this.#verifiesCrc = probe.catch(() => {
+      this.#verifiesCrc = null
+      return false
+    })
+    return probe
   }
 
   async #send<T>(action: string, send: (requests: S3Requests, attempt: S3Attempt) => Promise<T>): Promise<T> {

@@ -15,6 +15,7 @@ import {
   PutObjectCommand,
 } from '@aws-sdk/client-s3'
 import type { S3Client } from '@aws-sdk/client-s3'
+import { crc32c } from '../../../bytes/crc32c.ts'
 import type { ByteRange, ListedObject, ObjectStoreOptions } from '../../object-store.ts'
 import { explainRefusal, findRefusal, invalidResponse } from './s3-errors.ts'
 import type { S3Target } from './s3-errors.ts'
@@ -37,9 +38,15 @@ export interface S3Attempt {
   readonly progress: () => void
 }
 
+export interface S3Checksum {
+  readonly kind: 'md5' | 'crc32c'
+  /** Base64. */
+  readonly value: string
+}
+
 export interface S3Upload {
   readonly chunks: readonly Uint8Array[]
-  readonly md5: string
+  readonly checksum: S3Checksum
   readonly ifAbsent: boolean
 }
 
@@ -59,9 +66,13 @@ export class S3Requests {
     this.#options = options
   }
 
-  /** @returns The value of Content-MD5. */
-  async hash(chunks: readonly Uint8Array[], signal: AbortSignal, progress: () => void): Promise<string> {
-    const hash = createHash('md5')
+  async hash(
+    { abortSignal: signal, progress }: S3Attempt,
+    chunks: readonly Uint8Array[],
+    kind: S3Checksum['kind'],
+  ): Promise<S3Checksum> {
+    const md5 = kind === 'md5' ? createHash('md5') : null
+    let crc = 0
     let turnBytes = 0
     for (const slice of slices(chunks)) {
       if (turnBytes >= SLICE_BYTES) {
@@ -70,14 +81,35 @@ export class S3Requests {
         signal.throwIfAborted()
         turnBytes = 0
       }
-      hash.update(slice)
+      if (md5 === null) crc = crc32c(slice, 0, slice.length, crc)
+      else md5.update(slice)
       turnBytes += slice.length
     }
-    return hash.digest('base64')
+    const bytes = Buffer.alloc(4)
+    bytes.writeUInt32BE(crc >>> 0)
+    return { kind, value: (md5?.digest() ?? bytes).toString('base64') }
   }
 
-  /** The SDK neither copies nor hashes a stream. The signature covers Content-MD5, and through it the payload. */
-  async put(attempt: S3Attempt, key: string, { chunks, md5, ifAbsent }: S3Upload): Promise<void> {
+  /** Whether the store accepts a right CRC-32C and refuses a wrong one. Some do neither, and some accept both. */
+  async verifiesCrc(attempt: S3Attempt, key: string): Promise<boolean> {
+    const checksum = await this.hash(attempt, [Uint8Array.of(0)], 'crc32c')
+    const isAccepted = (byte: number): Promise<boolean> =>
+      this.put(attempt, key, { chunks: [Uint8Array.of(byte)], checksum, ifAbsent: false }).then(
+        () => true,
+        (error: unknown) => {
+          if ([400, 403, 501].includes(findRefusal(error)?.status ?? 0)) return false
+          throw error
+        },
+      )
+    if (!(await isAccepted(0))) return false
+    const isVerified = !(await isAccepted(1))
+    // Listings omit the object, so it does no harm if it stays.
+    await this.removeOne(attempt, key).catch(() => undefined)
+    return isVerified
+  }
+
+  /** The SDK neither copies nor hashes a stream. The signature covers the checksum, and through it the payload. */
+  async put(attempt: S3Attempt, key: string, { chunks, checksum, ifAbsent }: S3Upload): Promise<void> {
     const { client, target, abortSignal, progress } = attempt
     const { serverSideEncryption, kmsKeyId } = this.#options
     const remaining = slices(chunks)
@@ -93,7 +125,7 @@ export class S3Requests {
       Key: key,
       Body: body,
       ContentLength: chunks.reduce((sum, chunk) => sum + chunk.length, 0),
-      ContentMD5: md5,
+      ...(checksum.kind === 'md5' ? { ContentMD5: checksum.value } : { ChecksumCRC32C: checksum.value }),
       IfNoneMatch: ifAbsent ? '*' : undefined,
       ServerSideEncryption: serverSideEncryption ?? (kmsKeyId === undefined ? undefined : 'aws:kms'),
       SSEKMSKeyId: kmsKeyId,

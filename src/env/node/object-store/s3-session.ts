@@ -76,7 +76,7 @@ export class S3Session {
         ...(endpoint === undefined ? {} : { endpoint }),
         ...(accessKeyId && secretAccessKey ? { credentials: { accessKeyId, secretAccessKey } } : {}),
         forcePathStyle: usesPathStyle ?? endpoint !== undefined,
-        // The default checksums are trailers, which several stores reject. Content-MD5 replaces them.
+        // The default checksums are trailers, which several stores reject. A header replaces them.
         requestChecksumCalculation: 'WHEN_REQUIRED',
         responseChecksumValidation: 'WHEN_REQUIRED',
         // The SDK can retry neither a streamed request nor a cut response body.
