@@ -96,7 +96,11 @@ export type { TlsOptions, TlsVersion } from './env/tls.ts'
 export type { AclBinding, AclFilter, AclOperation, AclResourceType } from './client/admin/admin-acls.ts'
 export type { QuotaDescription, QuotaEntity, QuotaLimits } from './client/admin/admin-quotas.ts'
 export type { FeatureDescription, UpdateFeaturesOptions } from './client/admin/admin-features.ts'
-export type { BucketRestoreOptions, BucketRestoreResult } from './client/admin/admin-bucket.ts'
+export type {
+  BucketRestoreOptions,
+  BucketRestoreResult,
+  RestorePointDescription,
+} from './client/admin/admin-bucket.ts'
 export type { VoterOptions } from './client/admin/admin-quorum.ts'
 export type { Origin } from './client/consumer/assigned-partition.ts'
 export type { Topics } from './client/consumer/topic-selection.ts'

@@ -13,6 +13,10 @@ import { printable } from '../terminal/terminal.ts'
 export interface BucketRestoreOptions extends OutputOptions {
   readonly fromBucket?: string | boolean
   readonly force?: boolean
+  readonly point?: string
+  readonly at?: number
+  readonly rehearse?: boolean
+  readonly allowPartial?: boolean
   readonly topic?: readonly string[]
   readonly prefix?: string
   readonly replicationFactor?: number
@@ -24,7 +28,6 @@ type Topic = BucketRestoreResult['topics'][number]
 type Row = Topic['partitions'][number] & {
   readonly topic: string
   readonly partition: number
-  readonly completeToMs: number | null
 }
 
 const timeOf = (ms: number | null): string | null => (ms === null || ms > 8.64e15 ? null : isoTime(ms))
@@ -40,7 +43,7 @@ const COLUMNS: readonly Column<Row>[] = [
     title: 'NEWEST RECORD',
     value: ({ newestTimestampMs }) => timeOf(newestTimestampMs),
   },
-  { name: 'completeTo', title: 'COMPLETE TO', value: ({ completeToMs }) => timeOf(completeToMs) },
+  { name: 'completeTo', title: 'COMPLETE TO', value: ({ completeToMs }) => timeOf(completeToMs ?? null) },
 ]
 
 export function restoreFromBucket(context: Context, options: BucketRestoreOptions): Promise<void> {
@@ -54,16 +57,32 @@ export function restoreFromBucket(context: Context, options: BucketRestoreOption
       replicationFactor,
       groups,
       force,
+      point,
+      at: atMs,
+      rehearse,
+      allowPartial,
     } = options
     const url = typeof fromBucket === 'string' ? fromBucket : undefined
     await client.connect()
-    if (validateOnly !== true)
+    if (validateOnly !== true && rehearse !== true)
       await err.line(
         'Restoring. If the previous cluster ran recently, this first checks for up to 15 s that it has stopped',
       )
     const result = await client
       .admin()
-      .restoreFromBucket({ url, topics, prefix, replicationFactor, groups, force, validateOnly })
+      .restoreFromBucket({
+        url,
+        topics,
+        prefix,
+        replicationFactor,
+        groups,
+        force,
+        validateOnly,
+        point,
+        atMs,
+        rehearse,
+        allowPartial,
+      })
       .catch((error: unknown) => {
         // The usual advice for this code names a flag of `topic create`.
         const { code, message } = error as ClientError
@@ -71,12 +90,11 @@ export function restoreFromBucket(context: Context, options: BucketRestoreOption
       })
     const format = outputFormat(options.output, out)
     const own = result.topics.filter(({ isInternal }) => !isInternal)
-    const rows = own.flatMap(({ name: topic, isCopied, partitions }) =>
+    const rows = own.flatMap(({ name: topic, partitions }) =>
       partitions.map((each, partition) => ({
         ...each,
         topic,
         partition,
-        completeToMs: isCopied ? result.timestampMs : null,
       })),
     )
     if (format === 'json') await out.line(formatJson(result))
@@ -84,7 +102,7 @@ export function restoreFromBucket(context: Context, options: BucketRestoreOption
     for (const note of result.notes) await err.note(note)
     for (const { name } of own.filter(({ isCopied }) => !isCopied))
       await err.note(
-        `${name} has no records: it was neither tiered nor compacted, or its uploads were disabled. Its offsets continue`,
+        `${name} has no records: it was neither tiered nor compacted, or none were uploaded. Its offsets continue`,
       )
     const size = humanBytes(rows.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
     const internal = result.topics.filter(({ isInternal }) => isInternal).map(({ name }) => name)
@@ -98,5 +116,9 @@ export function restoreFromBucket(context: Context, options: BucketRestoreOption
         `${verb} ${counted(own.length, 'topic')} (${size}), ${rest.join(', ')} as of ${isoTime(result.timestampMs)} from ${result.url}`,
       ),
     )
+    if (rehearse === true && validateOnly !== true)
+      await err.note(
+        `This cluster only reads the bucket. Keep restore point ${result.pointId} pinned while it runs`,
+      )
   })
 }

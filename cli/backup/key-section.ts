@@ -61,6 +61,15 @@ export const keySection: BackupSection<SavedKeys> = {
     )
   },
 
+  async isUsed(client, saved, isResumed, options) {
+    if (!(await isInUse(client, options))) return false
+    const { revision, entries } = await client.keys().list('', callOptions(options))
+    // A restore raises the revision, and then each of its keys adds one.
+    const writeCount = revision - saved.revision - REVISION_MARGIN
+    const isOwn = isResumed && writeCount >= 0 && writeCount <= entries.length
+    return revision > 0 && !isOwn
+  },
+
   async findConflicts(client, { keys }, options) {
     if (!(await isInUse(client, options))) return []
     const { entries } = await client.keys().list('', callOptions(options))

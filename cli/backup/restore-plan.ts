@@ -16,16 +16,18 @@ import { isInternalTopic } from './manifest.ts'
 import type { Configs, SavedGroup, SavedTopic } from './manifest.ts'
 import { encodeRecords } from './record-codec.ts'
 import type { SavedRecord } from './record-codec.ts'
-import { loadingConfigs, savedConfigs } from './restored-configs.ts'
+import { loadingConfigs, savedConfigs, withoutTiering } from './restored-configs.ts'
 import { inParallel } from './transfer.ts'
 import { isSendableTimestamp } from './verification.ts'
 import type { VerifiedBackup, VerifiedTopic } from './verification.ts'
 
 const READ_TIMEOUT_MS = 120_000
+const TIERED = 'remote.storage.enable'
 
 export interface PlanOptions {
   readonly prefix?: string
   readonly replicationFactor?: number
+  readonly config?: ReadonlyMap<string, string>
   readonly groups: boolean
   readonly resume?: boolean
   readonly keepOffsets?: boolean
@@ -62,6 +64,7 @@ export async function planRestore(
     ({ isFenced }) => !isFenced,
   ).length
   const topics: TopicPlan[] = []
+  const untiered: string[] = []
   for (const topic of backup.topics) {
     const name = prefix + topic.saved.name
     const found = existing.get(name)
@@ -75,16 +78,33 @@ export async function planRestore(
         'Nothing was written. Use --prefix, select other topics with --topic, or continue an interrupted restore with --resume',
       )
     }
+    const wanted = savedConfigs(topic, replicationFactor, options.config ?? new Map())
+    const probe = { name, partitions: 1, replicationFactor, configs: wanted }
+    const isUntiered =
+      options.config?.has(TIERED) !== true && (await lacksBucket(client, probe, found !== undefined, signal))
+    if (isUntiered) untiered.push(name)
+    const configs = isUntiered ? withoutTiering(wanted) : wanted
     const restoredEnds =
       found === undefined
         ? topic.saved.partitions.map(() => 0)
-        : await findRestoredEnds(client, reader, topic, found, options.keepOffsets ?? false, signal)
+        : await findRestoredEnds(
+            client,
+            reader,
+            { ...topic, configs },
+            found,
+            options.keepOffsets ?? false,
+            signal,
+          )
     if (restoredEnds === null) continue
-    const configs = savedConfigs(topic, replicationFactor)
     topics.push({ ...topic, name, replicationFactor, configs, exists: found !== undefined, restoredEnds })
   }
-  const missing = topics.filter(({ exists }) => !exists).map((topic) => newTopic(topic, topic.configs))
-  if (missing.length > 0) await admin.createTopics(missing, { validateOnly: true, signal })
+  const missing = topics.filter(({ exists }) => !exists)
+  for (const configsOf of missing.length === 0 ? [] : [() => ({}), loadingConfigs]) {
+    const created = missing.map((topic) => newTopic(topic, { ...topic.configs, ...configsOf(topic) }))
+    await admin.createTopics(created, { validateOnly: true, signal })
+  }
+  for (const name of untiered)
+    await err.note(`${name} was tiered, but this cluster has no bucket. All its records stay on the disks`)
 
   const names = new Set(topics.map(({ name }) => name))
   const groups = (options.groups ? backup.groups : [])
@@ -101,6 +121,29 @@ export async function planRestore(
   const unstarted =
     options.groups && prefix === '' ? backup.groups.filter(({ offsets }) => offsets.length === 0) : []
   return { topics, groups: [...groups, ...(await planUnstartedGroups(err, client, unstarted, signal))] }
+}
+
+/** Whether the topic is tiered, and the cluster refuses tiering. */
+async function lacksBucket(
+  client: Client,
+  topic: NewTopic & { readonly configs: Configs },
+  exists: boolean,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (topic.configs[TIERED]?.trim().toLowerCase() !== 'true') return false
+  const admin = client.admin()
+  const options = { validateOnly: true, signal }
+  const set = { [TIERED]: 'true', 'cleanup.policy': 'delete' }
+  const check = exists
+    ? admin.alterConfigs([{ type: 'topic', name: topic.name, set }], options)
+    : admin.createTopics([{ ...topic, configs: set }], options)
+  return check.then(
+    () => false,
+    (error: unknown) => {
+      if (codeOf(error) === 'INVALID_CONFIG') return true
+      throw error
+    },
+  )
 }
 
 /** Nothing ties a group without positions to the restored topics, so it must neither block the restore nor replace configs. */
@@ -179,7 +222,7 @@ async function checkGroups(
 async function findRestoredEnds(
   client: Client,
   reader: BackupReader,
-  topic: VerifiedTopic,
+  topic: VerifiedTopic & Pick<TopicPlan, 'configs'>,
   { name, partitions: partitionCount }: TopicListing,
   keepsOffsets: boolean,
   signal: AbortSignal,

@@ -5,7 +5,7 @@
 import { BackupClient } from '../../src/index.ts'
 import type { Client, CodecName, ConfigChange, Producer } from '../../src/index.ts'
 import type { Context } from '../context.ts'
-import { CommandError } from '../errors.ts'
+import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 import type { BackupReader } from './backup-reader.ts'
@@ -13,7 +13,7 @@ import { writeAtOffsets } from './kept-offsets.ts'
 import { encodedSize } from './record-codec.ts'
 import { groupConfigChanges, newTopic } from './restore-plan.ts'
 import type { RestorePlan, TopicPlan } from './restore-plan.ts'
-import { exceededLimits, loadingConfigs } from './restored-configs.ts'
+import { exceededLimits, liftedLocalLimit, loadingConfigs } from './restored-configs.ts'
 import { total } from './summary.ts'
 import { inParallel, TransferProgress } from './transfer.ts'
 import { isSendableTimestamp } from './verification.ts'
@@ -73,6 +73,36 @@ export async function runRestore(
         : admin.alterGroupOffsets(groupId, offsets, { signal }),
   )
   if (topics.length > 0) await applyConfigs(context, client, topics, options, signal)
+}
+
+/** For a dry run. Any topic shows the cluster's defaults; without one, only the saved limits count. */
+export async function noteRetention(
+  { err }: Context,
+  client: Client,
+  { topics }: RestorePlan,
+  { applyRetention = false }: StepOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  if (applyRetention) return
+  const admin = client.admin()
+  const samples = (await admin.listTopics({ signal }))
+    .slice(0, 1)
+    .map(({ name }) => ({ type: 'topic' as const, name }))
+  const [described] = await admin
+    .describeConfigs(samples, { includeSynonyms: true, signal })
+    .catch((error: unknown) => {
+      if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return []
+      throw error
+    })
+  for (const topic of topics) {
+    const configs = described === undefined ? { 'cleanup.policy': 'delete', ...topic.configs } : topic.configs
+    for (const { key, limit } of exceededLimits({ ...topic, configs }, described?.configs ?? [], Date.now()))
+      await err.note(describeLifted(topic.name, 'would have', key, limit))
+  }
+}
+
+function describeLifted(name: string, verb: string, key: string, limit: string): string {
+  return `${name} ${verb} ${key}=-1, because its limit would delete restored records. To apply the limit: millrace topic alter ${name} --config ${key}=${limit}`
 }
 
 async function writePartition(
@@ -137,9 +167,8 @@ async function applyConfigs(
       ? []
       : exceededLimits(topic, described[index]!.configs, Date.now())) {
       set.set(key, '-1')
-      notes.push(
-        `${name} has ${key}=-1, because its limit would delete restored records. To apply the limit: millrace topic alter ${name} --config ${key}=${limit}`,
-      )
+      for (const [local, value] of Object.entries(liftedLocalLimit(configs, key))) set.set(local, value)
+      notes.push(describeLifted(name, 'has', key, limit))
     }
     if (invalidTimestampCount > 0)
       notes.push(

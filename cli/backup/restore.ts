@@ -1,7 +1,7 @@
 /** `millrace restore`: verifies a backup, checks it against the target cluster, and only then writes to it. */
 import { Command, Option } from 'commander'
 import type { Client } from '../../src/index.ts'
-import { parseReplicationFactor } from '../arguments.ts'
+import { parseReplicationFactor, parseSetting, parseTime } from '../arguments.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
@@ -19,18 +19,28 @@ import { checkKeptOffsets } from './kept-offsets.ts'
 import type { Manifest, SavedTopic } from './manifest.ts'
 import { planRestore } from './restore-plan.ts'
 import type { PlanOptions } from './restore-plan.ts'
-import { runRestore } from './restore-steps.ts'
+import { noteRetention, runRestore } from './restore-steps.ts'
 import type { StepOptions } from './restore-steps.ts'
-import { describeSections, planSections, readSections, restoreSections, skipOption } from './section-steps.ts'
+import {
+  describeSections,
+  includeOption,
+  planSections,
+  readSections,
+  restoreSections,
+  skipOption,
+} from './section-steps.ts'
 import type { SavedSection, SectionOptions } from './section-steps.ts'
 import { TOPIC_COLUMNS, totalsText } from './summary.ts'
 import { interruptible } from './transfer.ts'
 import { verifyBackup } from './verification.ts'
 
+const BUCKET_ONLY = ['force', 'point', 'at', 'rehearse', 'allowPartial'] as const
 const BACKUP_ONLY = [
   'clusterConfigs',
   'security',
   'skip',
+  'include',
+  'config',
   'applyRetention',
   'compression',
   'resume',
@@ -40,7 +50,7 @@ const BACKUP_ONLY = [
 
 interface RestoreOptions
   extends
-    Pick<BucketRestoreOptions, 'fromBucket' | 'force'>,
+    Pick<BucketRestoreOptions, 'fromBucket' | (typeof BUCKET_ONLY)[number]>,
     ConnectOptions,
     PlanOptions,
     SectionOptions,
@@ -76,6 +86,19 @@ export function restoreCommand(context: Context): Command {
       '--force',
       'with --from-bucket: take the bucket from a running cluster, and replace internal topics',
     )
+    .addOption(new Option('--point <id>', 'with --from-bucket: use this restore point').conflicts('at'))
+    .option(
+      '--at <time>',
+      'with --from-bucket: use the newest point up to this time, such as 1h (ago)',
+      (text) => parseTime(text, Date.now()),
+    )
+    .addOption(
+      new Option(
+        '--rehearse',
+        'with --from-bucket: read a pinned point, and leave the bucket to its cluster',
+      ).conflicts('force'),
+    )
+    .option('--allow-partial', 'with --from-bucket: take the newest records, even of partial transactions')
     .option('-t, --topic <name...>', 'only these topics (default: all)')
     .option('--prefix <text>', 'put this before each topic name')
     .option(
@@ -88,6 +111,12 @@ export function restoreCommand(context: Context): Command {
     .option('--cluster-configs', 'also apply the saved cluster-wide configs')
     .option('--security', 'also add the saved users, ACLs and quotas that the cluster lacks')
     .addOption(skipOption())
+    .addOption(includeOption())
+    .option(
+      '--config <key=value>',
+      'set this topic config in place of the saved one; empty for the default',
+      parseSetting,
+    )
     .option('--apply-retention', 'apply retention limits even if they delete restored records')
     .addOption(
       new Option('--compression <codec>', 'codec of the restored batches')
@@ -100,10 +129,13 @@ export function restoreCommand(context: Context): Command {
   addOutputOption(command)
   return addConnectOptions(command).action(async (directory: string | undefined, options: RestoreOptions) => {
     const isFromBucket = options.fromBucket !== undefined
-    if (isFromBucket === (directory !== undefined) || (options.force === true && !isFromBucket))
+    if (
+      isFromBucket === (directory !== undefined) ||
+      (BUCKET_ONLY.some((key) => options[key] !== undefined) && !isFromBucket)
+    )
       throw new CommandError(
         EXIT.usage,
-        'Cannot restore: expected either a backup directory or --from-bucket, to which --force belongs',
+        'Cannot restore: expected either a backup directory or --from-bucket, to which --force, --point, --at, --rehearse and --allow-partial belong',
       )
     if (directory === undefined) return restoreFromBucket(context, options)
     const reader = await BackupReader.open(directory)
@@ -176,13 +208,15 @@ async function restore(
   const { dryRun = false } = options
   await restoreClusterConfigs(context, client, reader.manifest, options, signal)
   try {
-    if (!dryRun) {
+    if (dryRun) await noteRetention(context, client, plan, options, signal)
+    else {
       await restoreSections(client, sections, false, { signal })
       await runRestore(context, client, reader, plan, options, signal)
       await restoreSections(client, sections, true, { signal })
     }
   } catch (error) {
-    await context.err.note('The restore is incomplete. Continue it by repeating the command with --resume')
+    if (!dryRun)
+      await context.err.note('The restore is incomplete. Continue it by repeating the command with --resume')
     throw error
   }
   return {

@@ -22,13 +22,7 @@ export const schemaSection: BackupSection<SchemaExport> = {
   async save(client, options) {
     try {
       const saved = await client.schemas().export(options)
-      const { compatibility, mode, ...others } = saved.settings
-      const isUnused =
-        saved.highestId === 0 &&
-        compatibility === 'BACKWARD' &&
-        mode === 'READWRITE' &&
-        Object.keys(others).length === 0
-      return isUnused ? null : saved
+      return isUnused(saved) ? null : saved
     } catch (error) {
       if (
         codeOf(error) === 'CLIENT_UNSUPPORTED_BY_BROKER' ||
@@ -57,6 +51,17 @@ export const schemaSection: BackupSection<SchemaExport> = {
 
   describe: ({ versions }) => counted(versions.length, 'schema version'),
 
+  async isUsed(client, saved, isResumed, options) {
+    const current = await schemaSection.save(client, options)
+    if (current === null) return false
+    const known = new Set([...saved.versions, ...saved.subjects].map(identityOf))
+    const isSubset = [...current.versions, ...current.subjects].every((each) => known.has(identityOf(each)))
+    const hasSettings = !isUnused({ ...current, highestId: 0 })
+    return (
+      !isResumed || !isSubset || (hasSettings && identityOf(current.settings) !== identityOf(saved.settings))
+    )
+  },
+
   async check(client, saved, options) {
     await client.schemas().import(saved, { ...options, validateOnly: true })
   },
@@ -64,6 +69,21 @@ export const schemaSection: BackupSection<SchemaExport> = {
   async restore(client, saved, options) {
     await client.schemas().import(saved, options)
   },
+}
+
+function isUnused({ highestId, settings }: SchemaExport): boolean {
+  const { compatibility, mode, ...others } = settings
+  return (
+    highestId === 0 &&
+    compatibility === 'BACKWARD' &&
+    mode === 'READWRITE' &&
+    Object.keys(others).length === 0
+  )
+}
+
+/** Of a version, a subject's settings, or the registry's. */
+function identityOf(item: object): string {
+  return JSON.stringify(item, ['subject', 'version', 'id', 'isDeleted', 'settings', ...Object.keys(SETTINGS)])
 }
 
 function parseVersion(value: unknown, at: string): SchemaExport['versions'][number] {

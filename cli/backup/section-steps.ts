@@ -11,7 +11,9 @@ import type { BackupSection } from './sections.ts'
 
 export interface SectionOptions {
   readonly skip?: readonly string[]
+  readonly include?: readonly string[]
   readonly security?: boolean
+  readonly resume?: boolean
 }
 
 export interface SavedSection {
@@ -23,6 +25,13 @@ export function skipOption(): Option {
   return new Option('--skip <section...>', 'leave out these sections').choices(
     SECTIONS.map(({ name }) => name),
   )
+}
+
+export function includeOption(): Option {
+  return new Option(
+    '--include <section...>',
+    'restore these sections even if the cluster has its own',
+  ).choices(SECTIONS.filter((section) => 'isUsed' in section).map(({ name }) => name))
 }
 
 /** A section that the user may not read is left out, with a note. */
@@ -74,14 +83,22 @@ export async function planSections(
   err: Terminal,
   client: Client,
   sections: readonly SavedSection[],
-  { security = false }: SectionOptions,
+  { security = false, include = [], resume = false }: SectionOptions,
   options: AdminOptions,
 ): Promise<SavedSection[]> {
   const skipped = sections.filter(({ section }) => section.isSecurity === true && !security)
   if (skipped.length > 0) await err.note(`Skipping ${describeSections(skipped)}; --security restores them`)
-  const planned = sections.filter((one) => !skipped.includes(one))
-  for (const { section, saved } of planned) {
+  const planned: SavedSection[] = []
+  for (const { section, saved } of sections.filter((one) => !skipped.includes(one))) {
     try {
+      const { name } = section
+      if (!include.includes(name) && (await section.isUsed?.(client, saved, resume, options)) === true) {
+        await err.note(
+          `Skipping ${section.describe(saved)}, because the cluster has its own; --include ${name} restores them`,
+        )
+        continue
+      }
+      planned.push({ section, saved })
       await section.check(client, saved, options)
       for (const note of (await section.findConflicts?.(client, saved, options)) ?? []) await err.note(note)
     } catch (error) {

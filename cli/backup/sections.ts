@@ -21,6 +21,12 @@ export interface BackupSection<Saved = unknown> {
   describe(saved: Saved): string
   /** Writes nothing. @throws {CommandError} If the cluster cannot accept `saved`. */
   check(client: Client, saved: Saved, options: AdminOptions): Promise<void>
+  /**
+   * Whether the cluster has state of its own that `restore` could change. The section then needs `--include`.
+   *
+   * @param isResumed - What an interrupted restore of `saved` has written does not count.
+   */
+  isUsed?(client: Client, saved: Saved, isResumed: boolean, options: AdminOptions): Promise<boolean>
   /** Notes on what `restore` will leave as it is in the cluster. */
   findConflicts?(client: Client, saved: Saved, options: AdminOptions): Promise<string[]>
   /** Called before records are written. Repeating it is harmless. */

@@ -11,6 +11,7 @@ import { featuresCommand, upgradeCommand } from './features.ts'
 import { unresponsiveVoterIds } from '../../src/health/assess-health.ts'
 import { counted } from '../terminal/format.ts'
 import { recoverQuorumCommand } from './quorum-recover.ts'
+import { claimBucketCommand, restorePointsCommand } from './restore-points.ts'
 import { restorePointCommand, storageCommand } from './storage.ts'
 import { addVoterCommand, removeVoterCommand } from './quorum-voters.ts'
 import {
@@ -42,6 +43,8 @@ export function clusterCommand(context: Context): Command {
     .addCommand(quorumCommand(context))
     .addCommand(storageCommand(context))
     .addCommand(restorePointCommand(context))
+    .addCommand(restorePointsCommand(context))
+    .addCommand(claimBucketCommand(context))
     .addCommand(featuresCommand(context))
     .addCommand(upgradeCommand(context))
 }

@@ -12,6 +12,7 @@ import { printable } from '../terminal/terminal.ts'
 export interface BucketOptions {
   readonly endpoint?: string
   readonly region?: string
+  readonly point?: string
   readonly quick?: boolean
   readonly topic?: readonly string[]
 }
@@ -36,14 +37,15 @@ export function addBucketOptions(command: Command): Command {
     .option('--endpoint <url>', 'for a bucket: the endpoint of an S3-compatible store')
     .option('--region <name>', 'for a bucket: its region')
     .option('--quick', 'for a bucket: check that objects exist and have their sizes, without reading them')
+    .option('--point <id>', 'for a bucket: this restore point instead of the newest')
     .option('-t, --topic <name...>', 'for a bucket: only these topics')
 }
 
-export function rejectBucketOptions({ endpoint, region, quick, topic }: BucketOptions): void {
-  if ([endpoint, region, quick, topic].every((value) => value === undefined)) return
+export function rejectBucketOptions({ endpoint, region, quick, point, topic }: BucketOptions): void {
+  if ([endpoint, region, quick, point, topic].every((value) => value === undefined)) return
   throw new CommandError(
     EXIT.usage,
-    'Cannot verify a data directory with --endpoint, --region, --quick or --topic: they apply to a bucket',
+    'Cannot verify a data directory with --endpoint, --region, --quick, --point or --topic: they apply to a bucket',
     'Give the bucket as s3://bucket/prefix or file:///directory',
   )
 }

@@ -5,6 +5,7 @@
  * Counters advance far past anything that the lost cluster can have issued after the restore point, as in recovered-image.ts.
  * Clients remember leader epochs, and restored logs hold producer IDs.
  */
+import { ZERO_UUID } from '../bytes/uuid.ts'
 import {
   ALL_BROKERS,
   BROKER_RESOURCE,
@@ -16,9 +17,11 @@ import {
 import type { ClusterImage, TopicImage } from '../metadata/cluster-image.ts'
 import { explainConfig } from '../metadata/config-resolution.ts'
 import { quote } from '../metadata/config-table.ts'
+import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { PARTITIONS_TOTAL_MAX } from '../metadata/limits.ts'
 import { encodeMetadataRecord } from '../metadata/records.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
+import { ERA_VERSIONS, newClaim } from '../metadata/remote-logs.ts'
 import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
@@ -31,10 +34,9 @@ import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
 import type { DecisionContext, Operation, Outcome } from './operation.ts'
 import { LeaderTally, newPartitionRecord, offlineBrokers, placeReplicas } from './placement.ts'
 import { PARTITION_EPOCH_STEP, PRODUCER_ID_STEP } from './recovered-image.ts'
+import { Eras } from './remote-logs.ts'
 import { TopicNames } from './topic-names.ts'
 
-/** Objects that the previous owner still uploads get lower versions, so they are collected. */
-const VERSION_STEP = 1_000_000_000
 const MIN_INSYNC_REPLICAS = 'min.insync.replicas'
 /** Upper bounds of what a batch adds to its records. */
 const FRAMING_BYTES = { batch: 61, record: 16 }
@@ -79,6 +81,7 @@ export function rejectRestore(error: ErrorName, message: string): ResponseOf<'Re
     timestampMs: -1,
     userCount: 0,
     aclCount: 0,
+    pointId: '',
     notes: [],
     topics: [],
     positions: [],
@@ -110,6 +113,10 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
       'POLICY_VIOLATION',
       `Cannot restore: the cluster would have ${total} partitions, at most ${PARTITIONS_TOTAL_MAX} are allowed`,
     )
+  // Only a dry run can lack a claim.
+  const claim = image.bucketClaim ?? newClaim(ZERO_UUID)
+  const hasEras = isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
+  const eras = hasEras ? new Eras(claim, request.saved.bucketClaim?.era ?? 0) : null
   for (const topic of request.topics) {
     const { saved, name, logs } = topic
     const existing = image.topicsByName.get(name)
@@ -131,10 +138,11 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
       yield newPartitionRecord(image, topicId, partitionId, assignments[partitionId]!, leaderEpoch)
       if (log.directory === '' && log.endOffset === 0) continue
       const directory = log.directory || `empty-${partitionId}-0-0`
-      const version = log.version + VERSION_STEP
+      const version = eras?.firstVersionOf(log) ?? log.version + ERA_VERSIONS
       yield { kind: 'remoteLog', topicId, partitionId, ...log, directory, version, isLoading: !log.isTiered }
     }
   }
+  if (eras !== null) yield { kind: 'bucketClaim', ...eras.claim }
 }
 
 function existsAlready(name: string): Rejection {
@@ -191,8 +199,13 @@ function* clusterRecords(
   { saved, isWholeCluster }: BucketRestore,
   image: ClusterImage,
 ): Iterable<MetadataRecordInput> {
-  const nextProducerId = saved.nextProducerId + PRODUCER_ID_STEP
-  if (nextProducerId > image.nextProducerId) yield { kind: 'producerIds', brokerId: -1, nextProducerId }
+  // This cluster issued the producer IDs of its own restore points. A step would count as a recovery, which ends all leases.
+  const isOwn =
+    saved.bucketClaim?.ownerId === image.bucketClaim?.ownerId && saved.nextProducerId <= image.nextProducerId
+  const passed = isWholeCluster ? Math.max(saved.nextProducerId, image.nextProducerId) : saved.nextProducerId
+  const nextProducerId = passed + PRODUCER_ID_STEP
+  if (nextProducerId > image.nextProducerId && (isWholeCluster || !isOwn))
+    yield { kind: 'producerIds', brokerId: -1, nextProducerId }
   if (!isWholeCluster) return
   const acls = new Set(Array.from(image.acls.byId.values(), (acl) => JSON.stringify(acl)))
   const isWanted = (record: MetadataRecordInput): boolean => {

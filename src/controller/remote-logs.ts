@@ -11,6 +11,9 @@ import { isVersionFinalized, upgradeRequired, VersionLevel } from '../metadata/f
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import {
   enablesTiering,
+  ERA_VERSIONS,
+  eraOf,
+  GENERATION_ERAS,
   NO_REMOTE_LOG,
   partitionOfRemoteLog,
   REMOTE_STORAGE_ENABLE,
@@ -26,6 +29,8 @@ type Request = RequestOf<'CommitRemoteLog'>
 
 /** Leaves room for three numbers in a file name of 255 bytes. */
 const DIRECTORY_TOPIC_LENGTH_MAX = 200
+/** A cluster whose last heartbeat or restore point is from an earlier run than these takes itself to be behind the bucket. */
+const RUNS_MAX = 16
 
 export const commitRemoteLog: Operation<Request, ResponseOf<'CommitRemoteLog'>> = {
   decide(request, context) {
@@ -94,9 +99,7 @@ export interface ClaimChange {
 
 /**
  * Changes the claim if it still is `from`. A claim on another bucket, which has a new owner ID, forgets the copies in the previous one.
- *
- * The response is the offset of the record, or null if nothing changed. Even an equal claim is written: the offset orders the
- * restore points, and shows that this controller was still active.
+ * The response is the offset of the record, or null if nothing changed.
  */
 export const changeClaim: Operation<ClaimChange, number | null> = {
   decide({ from, to }, { image, nextOffset }) {
@@ -111,4 +114,65 @@ export const changeClaim: Operation<ClaimChange, number | null> = {
     return { records: [{ kind: 'bucketClaim', ...to }, ...removals], response: nextOffset }
   },
   reject: () => null,
+}
+
+export interface Tick {
+  readonly claim: BucketClaim
+  /** Of the record. It orders the restore points. */
+  readonly offset: number
+}
+
+/** Commits the next tick of a run, which proves that its controller is still active. Below level 4 the claim is written unchanged. */
+export const advanceClaim: Operation<{ readonly runId: string; readonly generation: number }, Tick | null> = {
+  decide({ runId, generation }, { image, nextOffset: offset }) {
+    let claim = image.bucketClaim
+    if (claim?.generation !== generation) return { records: [], response: null }
+    if (isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)) {
+      const tick = claim.tick + 1
+      const isNew = claim.runs.at(-1)?.id !== runId
+      const runs = isNew ? [...claim.runs, { id: runId, firstTick: tick }].slice(-RUNS_MAX) : claim.runs
+      claim = { ...claim, runs, tick }
+    }
+    return { records: [{ kind: 'bucketClaim', ...claim }], response: { claim, offset } }
+  },
+  reject: () => null,
+}
+
+/** Continues with the same copies in a later generation. Uploads in progress are refused, because every version changes. */
+export const branchClaim: Operation<
+  { readonly from: number; readonly generation: number; readonly isChosen: boolean },
+  boolean
+> = {
+  decide({ from, generation, isChosen }, { image }) {
+    if (image.bucketClaim?.generation !== from) return { records: [], response: false }
+    const chosenCount = image.bucketClaim.chosenCount + (isChosen ? generation - from : 0)
+    const eras = new Eras({ ...image.bucketClaim, generation, chosenCount }, 0)
+    const records = Array.from(image.remoteLogs, ([key, log]): MetadataRecordInput => {
+      const { topicId, partition: partitionId } = partitionOfRemoteLog(key)
+      return { kind: 'remoteLog', topicId, partitionId, ...log, version: eras.firstVersionOf(log) }
+    })
+    return { records: [...records, { kind: 'bucketClaim', ...eras.claim }], response: true }
+  },
+  reject: () => false,
+}
+
+/** Gives each copy an era that no other writer of its directory has had. */
+export class Eras {
+  /** Covers the eras that were given. */
+  claim: BucketClaim
+  readonly #first: number
+  readonly #lastByDirectory = new Map<string, number>()
+
+  /** @param earlier - The highest era of the cluster that the copies come from. */
+  constructor(claim: BucketClaim, earlier: number) {
+    this.claim = claim
+    this.#first = Math.max(claim.era + 1, earlier + 1, claim.generation * GENERATION_ERAS)
+  }
+
+  firstVersionOf({ directory, version }: RemoteLogImage): number {
+    const era = Math.max(this.#first, eraOf(version) + 1, (this.#lastByDirectory.get(directory) ?? 0) + 1)
+    this.#lastByDirectory.set(directory, era)
+    if (era > this.claim.era) this.claim = { ...this.claim, era }
+    return era * ERA_VERSIONS
+  }
 }

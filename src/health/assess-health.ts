@@ -17,7 +17,7 @@ import type {
   TopicPartition,
 } from '../client.ts'
 import { findDeadLetterFailures } from './queue-findings.ts'
-import { findBucketProblems } from './bucket-findings.ts'
+import { findBucketNotes, findBucketProblems } from './bucket-findings.ts'
 import { findDiskProblems, findKeptData } from './disk-findings.ts'
 import type { StuckTransaction } from './stuck-transactions.ts'
 import type { Finding, HealthStatus } from './finding.ts'
@@ -130,6 +130,7 @@ export function assessHealth(facts: HealthFacts): Health {
       ...lowMinIsr(partitions),
       ...findSingleFailures(cluster.brokers, exposed, quorum),
       ...findKeptData(facts.logDirs),
+      ...findBucketNotes(facts.logDirs),
     ],
   }
 }

@@ -16,7 +16,7 @@ const ADVICE: Readonly<Record<string, string>> = {
     'Consumers get an error at those offsets; `millrace topic trim` gives up the records before an offset',
   load: 'The partition has no leader until it is loaded',
   'restore-point':
-    'Until one is stored, a restore loses everything since the last one; see `millrace cluster storage`',
+    'Until a complete one is stored, a restore lacks recent records or positions; see `millrace cluster storage`',
   cleanup: 'Expired objects stay in the bucket until this is fixed',
 }
 
@@ -52,4 +52,24 @@ export function findBucketProblems(logDirs: readonly LogDir[]): Finding[] {
     partitions: names,
   }
   return [...findings, lag]
+}
+
+export function findBucketNotes(logDirs: readonly LogDir[]): Omit<Finding, 'status' | 'name'>[] {
+  const buckets = logDirs.flatMap(({ bucket }) => bucket ?? [])
+  const short = {
+    message:
+      'Only the newest two restore points are kept, so a mistaken deletion reaches the bucket within minutes',
+    advice: 'To keep a day of them, set remote.log.restore.point.retention.ms=86400000 on every node',
+    partitions: [],
+  }
+  const branches = {
+    message:
+      'The bucket keeps everything from before a recovery, a conflict or a restore, including expired and deleted records',
+    advice: 'When you need none of it, run `millrace cluster restore-points release`',
+    partitions: [],
+  }
+  return [
+    ...(buckets.some(({ restorePointRetentionMs }) => restorePointRetentionMs === 0) ? [short] : []),
+    ...(buckets.some(({ keepsBranches }) => keepsBranches === true) ? [branches] : []),
+  ]
 }

@@ -6,6 +6,8 @@ import type { Understated } from './segment/timestamp-audit.ts'
 
 export class LogExport {
   readonly #core: LogCore
+  #copiedEndOffset = 0
+  #isCopyConfirmed = false
 
   constructor(core: LogCore) {
     this.#core = core
@@ -13,7 +15,14 @@ export class LogExport {
 
   /** The committed end of the log's copy in the bucket. With `keepsUncopied`, retention stops there. */
   set copiedEndOffset(offset: number) {
-    this.#core.copiedEndOffset = offset
+    this.#copiedEndOffset = offset
+    this.#core.copiedEndOffset = this.#isCopyConfirmed ? offset : 0
+  }
+
+  /** The copy counts only once the bucket has shown that it is this cluster's. A copied or old disk may point to deleted objects. */
+  confirmCopy(isConfirmed: boolean): void {
+    this.#isCopyConfirmed = isConfirmed
+    this.copiedEndOffset = this.#copiedEndOffset
   }
 
   /** The end of the segment that holds `offset`; Infinity for the active one. */

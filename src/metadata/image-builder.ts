@@ -137,7 +137,7 @@ export class ImageBuilder {
         this.#setRemoteLog(record)
         break
       case 'bucketClaim':
-        this.#bucketClaim = { ownerId: record.ownerId, generation: record.generation }
+        this.#bucketClaim = fieldsOf(record)
         break
       case 'noOp':
         break

@@ -118,6 +118,8 @@ import {
   PollUploadsResponse,
   ReadProducerStateRequest,
   ReadProducerStateResponse,
+  ManageBucketRequest,
+  ManageBucketResponse,
   RestoreFromBucketRequest,
   RestoreFromBucketResponse,
 } from './messages/remote-logs.ts'
@@ -428,6 +430,7 @@ const extensionApis = {
     DescribePermissionsRequest,
     DescribePermissionsResponse,
   ),
+  ManageBucket: api('ManageBucket', 1049, ManageBucketRequest, ManageBucketResponse),
 } as const
 
 export const apis = { ...publicApis, ...extensionApis } as const

@@ -2,18 +2,26 @@
  * The names of objects. Numbers are padded, so that a listing is in numeric order.
  *
  *   owners/<generation>                                     created once; the highest names the cluster that may write
+ *   owners/<generation>.conflict                            two running clusters claim that generation
  *   heartbeat                                               rewritten while that cluster runs
  *   restore-points/<generation>-<sequence>-<timestamp>
+ *   restore-points/<generation>-<sequence>-<timestamp>.pin  keeps that point
+ *   restore-points/<generation>.branch                      keeps everything that was written up to that generation
  *   logs/<directory>/<base offset>-<version>-<suffix>.segment
  *   logs/<directory>/index/<version>-<suffix>.manifest      and .page
  *
  * `<directory>` is `<topic>-<partition>-<generation>-<metadata offset>`. `<version>` is that of the manifest for which the object
  * was written, and `<suffix>` is the leader epoch and a random number, so no object is ever overwritten.
  */
+import { eraOf } from '../metadata/remote-logs.ts'
+import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 
 export const OWNERS = 'owners/'
 export const HEARTBEAT = 'heartbeat'
 export const RESTORE_POINTS = 'restore-points/'
+export const CONFLICT = '.conflict'
+export const PIN = '.pin'
+export const BRANCH = '.branch'
 export const LOGS = 'logs/'
 export const INDEX = 'index/'
 
@@ -30,6 +38,8 @@ export function logKey(directory: string, name = ''): string {
 /** Names the new objects of one version of one copy. */
 export class ObjectNames {
   readonly directory: string
+  /** Those given out. */
+  readonly names: string[] = []
   readonly #version: number
   readonly #suffix: () => string
 
@@ -40,11 +50,16 @@ export class ObjectNames {
   }
 
   segment(baseOffset: number): string {
-    return `${padded(baseOffset)}-${this.#version}-${this.#suffix()}.segment`
+    return this.#note(`${padded(baseOffset)}-${this.#version}-${this.#suffix()}.segment`)
   }
 
   index(kind: 'manifest' | 'page'): string {
-    return `${INDEX}${this.#version}-${this.#suffix()}.${kind}`
+    return this.#note(`${INDEX}${this.#version}-${this.#suffix()}.${kind}`)
+  }
+
+  #note(name: string): string {
+    this.names.push(name)
+    return name
   }
 }
 
@@ -56,9 +71,15 @@ export function parseSegmentName(
   return match && { baseOffset: Number(match[1]), version: Number(match[2]) }
 }
 
-export function parseIndexVersion(name: string): number | null {
-  const match = /^(\d+)-[\w-]+\.(manifest|page)$/.exec(name)
-  return match && Number(match[1])
+/** @param name - Of a segment, manifest or page, relative to its log's directory. */
+export function parseVersion(name: string): number | null {
+  const match = /^index\/(\d+)-[\w-]+\.(manifest|page)$/.exec(name)
+  return match === null ? (parseSegmentName(name)?.version ?? null) : Number(match[1])
+}
+
+/** Whether a copy was restored or has entered a new generation, and no manifest was written for it since. */
+export function isInherited({ manifest, version }: RemoteLogImage): boolean {
+  return eraOf(parseVersion(manifest) ?? version) < eraOf(version)
 }
 
 /** @param name - As listed, with the slash. */
@@ -71,6 +92,8 @@ export function parseDirectory(
 
 export interface RestorePointName {
   readonly key: string
+  /** What operators type: `<generation>-<sequence>`. */
+  readonly id: string
   readonly generation: number
   readonly timestampMs: number
 }
@@ -80,6 +103,9 @@ export function restorePointKey(generation: number, sequence: number, timestampM
 }
 
 export function parseRestorePointName(name: string): RestorePointName | null {
-  const match = /^(\d{16})-\d{16}-(\d+)$/.exec(name)
-  return match && { key: RESTORE_POINTS + name, generation: Number(match[1]), timestampMs: Number(match[2]) }
+  const match = /^(\d{16})-(\d{16})-(\d+)$/.exec(name)
+  if (match === null) return null
+  const generation = Number(match[1])
+  const id = `${generation}-${Number(match[2])}`
+  return { key: RESTORE_POINTS + name, id, generation, timestampMs: Number(match[3]) }
 }

@@ -3,6 +3,7 @@
  * ones in pages, so that an upload rewrites little and a reader loads little. Both are immutable, and are cached within a budget.
  */
 import type { ObjectStore } from '../env/object-store.ts'
+import { OWN_TAG_FIRST } from '../protocol/schema/check.ts'
 import { array, bool, int32, int64, message, string, struct } from '../protocol/schema/fields.ts'
 import type { Infer, Message, Shape } from '../protocol/schema/fields.ts'
 import { logKey } from './layout.ts'
@@ -34,6 +35,7 @@ const ManifestObject = message('RemoteManifest', FORMAT, {
   isPartial: bool(), // the copy of a compacted log was written in several steps, and this was not the last
   pages: array(struct(partShape)),
   segments: array(struct(partShape)),
+  startedMs: int64({ tag: OWN_TAG_FIRST }), // when the copy of a compacted log last started over, or 0
 })
 
 export interface Manifest {
@@ -41,9 +43,16 @@ export interface Manifest {
   readonly isPartial: boolean
   readonly pages: readonly Part[]
   readonly segments: readonly Part[]
+  readonly startedMs: number
 }
 
-export const EMPTY_MANIFEST: Manifest = { timestampMs: 0, isPartial: false, pages: [], segments: [] }
+export const EMPTY_MANIFEST: Manifest = {
+  timestampMs: 0,
+  isPartial: false,
+  pages: [],
+  segments: [],
+  startedMs: 0,
+}
 
 /** All methods reject with `ObjectStoreError`. */
 export class Manifests {
@@ -58,6 +67,16 @@ export class Manifests {
 
   async read(directory: string, name: string): Promise<Manifest> {
     return name === '' ? EMPTY_MANIFEST : this.cached(logKey(directory, name), ManifestObject)
+  }
+
+  /** Reads a manifest and its pages from the store, whatever the cache holds. */
+  async readAfresh(directory: string, name: string): Promise<Part[]> {
+    this.forget(logKey(directory, name))
+    const manifest = await this.read(directory, name)
+    for (const page of manifest.pages) this.forget(logKey(directory, page.name))
+    const segments: Part[] = []
+    for await (const segment of this.segments(directory, manifest, () => true)) segments.push(segment)
+    return segments
   }
 
   /** The segments in order. @param isWanted - Also applied to pages, which are skipped unread if it is false. */

@@ -74,6 +74,20 @@ export function isObjectLost(
   return error instanceof ObjectStoreError && ['OBJECT_NOT_FOUND', 'OBJECT_CORRUPT'].includes(error.code)
 }
 
+/** Resolves with null in place of a missing or corrupt object. */
+export function unlessLost<T>(reading: Promise<T>): Promise<T | null> {
+  return reading.catch((error: unknown) => {
+    if (isObjectLost(error)) return null
+    throw error
+  })
+}
+
+/** The positions in `bytes` at which an object may begin, the last first. */
+export function* objectStartsIn(bytes: Uint8Array): Generator<number> {
+  for (let at = bytes.length - HEADER_BYTES - CRC_BYTES; at >= 0; at--)
+    if (uint32At(bytes, at) === MAGIC) yield at
+}
+
 export function totalBytes(chunks: readonly Uint8Array[]): number {
   return chunks.reduce((sum, chunk) => sum + chunk.length, 0)
 }

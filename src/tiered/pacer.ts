@@ -6,19 +6,24 @@ export class Pacer {
   readonly #bytesPerSecond: () => number
   #lastRate = 0
   #freeAtMs = 0
+  #urgentFreeAtMs = 0
 
   constructor(clock: Clock, bytesPerSecond: () => number) {
     this.#clock = clock
     this.#bytesPerSecond = bytesPerSecond
   }
 
-  async admit(bytes: number): Promise<void> {
+  /** @param isUrgent - It waits only for other urgent transfers, and the rest wait longer for it. */
+  async admit(bytes: number, isUrgent = false): Promise<void> {
     const nowMs = this.#clock.monotonicMs()
     const rate = this.#bytesPerSecond()
     // Time that was reserved at another rate no longer counts.
-    const startMs = rate === this.#lastRate ? Math.max(nowMs, this.#freeAtMs) : nowMs
+    if (rate !== this.#lastRate) this.#freeAtMs = this.#urgentFreeAtMs = nowMs
     this.#lastRate = rate
-    this.#freeAtMs = startMs + bytes / (rate / 1000)
+    const durationMs = bytes / (rate / 1000)
+    const startMs = Math.max(nowMs, isUrgent ? this.#urgentFreeAtMs : this.#freeAtMs)
+    this.#freeAtMs = Math.max(nowMs, this.#freeAtMs) + durationMs
+    if (isUrgent) this.#urgentFreeAtMs = startMs + durationMs
     if (startMs - nowMs >= 1) await pause(this.#clock, startMs - nowMs)
   }
 }

@@ -8,6 +8,7 @@
  * `read_committed` read needs no other object.
  */
 import { crc32c } from '../bytes/crc32c.ts'
+import type { ListedObject, ObjectStore } from '../env/object-store.ts'
 import type { AbortedTransaction } from '../log/transactions/aborted-transactions.ts'
 import { array, int32, int64, message, struct, uint32 } from '../protocol/schema/fields.ts'
 import type { Infer } from '../protocol/schema/fields.ts'
@@ -21,10 +22,19 @@ import {
 } from '../records/batch-header.ts'
 import { logKey } from './layout.ts'
 import type { Manifests, Part } from './manifests.ts'
-import { corruptObject, decodeObject, encodeObject, FORMAT } from './object-format.ts'
+import {
+  corruptObject,
+  decodeObject,
+  encodeObject,
+  FORMAT,
+  isObjectLost,
+  objectStartsIn,
+} from './object-format.ts'
 
 /** A block ends with the batch that reaches this size. */
 export const BLOCK_BYTES = 2 ** 22
+/** Holds the index of a segment, unless it lists hundreds of aborted transactions. */
+const TAIL_BYTES = 2 ** 14
 
 const blockShape = {
   baseOffset: int64(),
@@ -91,17 +101,7 @@ export class SegmentBuilder {
   ): { readonly chunks: readonly Uint8Array[]; readonly part: Omit<Part, 'name'> } {
     const blocks = this.#blocks
     const index = encodeObject(SegmentIndex, { blocks, aborted })
-    const maxTimestampMs = Math.max(...blocks.map((block) => block.maxTimestampMs))
-    const part = {
-      baseOffset: blocks[0]!.baseOffset,
-      endOffset: blocks.at(-1)!.endOffset,
-      sizeBytes: this.sizeBytes,
-      indexBytes: index.length,
-      maxTimestampMs,
-      retentionTimestampMs:
-        maxTimestampMs >= 0 && maxTimestampMs <= nowMs ? maxTimestampMs : Math.floor(nowMs),
-    }
-    return { chunks: [...this.#chunks, index], part }
+    return { chunks: [...this.#chunks, index], part: partOf(blocks, this.sizeBytes, index.length, nowMs) }
   }
 
   #openBlock(baseOffset: number): BlockEntry {
@@ -112,6 +112,47 @@ export class SegmentBuilder {
     this.#blocks.push(block)
     return block
   }
+}
+
+function partOf(
+  blocks: readonly BlockEntry[],
+  sizeBytes: number,
+  indexBytes: number,
+  nowMs: number,
+): Omit<Part, 'name'> {
+  const maxTimestampMs = Math.max(...blocks.map((block) => block.maxTimestampMs))
+  return {
+    baseOffset: blocks[0]!.baseOffset,
+    endOffset: blocks.at(-1)!.endOffset,
+    sizeBytes,
+    indexBytes,
+    maxTimestampMs,
+    retentionTimestampMs: maxTimestampMs >= 0 && maxTimestampMs <= nowMs ? maxTimestampMs : Math.floor(nowMs),
+  }
+}
+
+/** The manifest entry of a segment object, from its own index. @returns Null if that is damaged. @throws {ObjectStoreError} */
+export async function describeSegment(
+  store: ObjectStore,
+  directory: string,
+  { name, sizeBytes }: ListedObject,
+  nowMs: number,
+): Promise<Part | null> {
+  for (const position of new Set([Math.max(0, sizeBytes - TAIL_BYTES), 0])) {
+    const tail = await store.get(logKey(directory, name), { position, length: Math.max(1, sizeBytes) })
+    for (const at of objectStartsIn(tail)) {
+      try {
+        const { blocks } = decodeObject(SegmentIndex, tail.subarray(at), name)
+        const last = blocks.at(-1)
+        if (last !== undefined && last.position + last.sizeBytes === position + at)
+          return { ...partOf(blocks, position + at, tail.length - at, nowMs), name }
+      } catch (error) {
+        // Records and numbers can hold the same four bytes.
+        if (!isObjectLost(error)) throw error
+      }
+    }
+  }
+  return null
 }
 
 /** Producers can send any int64. */

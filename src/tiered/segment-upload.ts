@@ -7,7 +7,6 @@ import { LogError } from '../log/log-error.ts'
 import { logKey } from './layout.ts'
 import type { ObjectNames } from './layout.ts'
 import type { Part } from './manifests.ts'
-import type { Pacer } from './pacer.ts'
 import { batchesIn } from './remote-lookup.ts'
 import { SegmentBuilder } from './segment-object.ts'
 
@@ -25,6 +24,13 @@ export interface UploadRange {
   readonly isDropped?: ((batch: Uint8Array) => boolean) | undefined
 }
 
+export interface UploadPorts {
+  readonly store: ObjectStore
+  /** Resolves when the rate limit allows these bytes. */
+  readonly admit: (bytes: number) => Promise<void>
+  readonly nowMs: number
+}
+
 export interface UploadedSegment {
   readonly part: Part
   readonly lastEpoch: number
@@ -32,7 +38,7 @@ export interface UploadedSegment {
 
 /** @throws {LogError | FileError | ObjectStoreError} */
 export async function uploadSegment(
-  { store, pacer, nowMs }: { readonly store: ObjectStore; readonly pacer: Pacer; readonly nowMs: number },
+  { store, admit, nowMs }: UploadPorts,
   log: PartitionLog,
   names: ObjectNames,
   { startOffset, endOffset, bytesMax, isDropped }: UploadRange,
@@ -61,7 +67,7 @@ export async function uploadSegment(
   const aborted = abortedBefore.filter(({ firstOffset }) => firstOffset < offset)
   const { chunks, part } = builder.finish(aborted, nowMs)
   const name = names.segment(part.baseOffset)
-  await pacer.admit(part.sizeBytes)
+  await admit(part.sizeBytes)
   await store.put(logKey(names.directory, name), chunks)
   return { part: { ...part, name }, lastEpoch: builder.lastEpoch }
 }

@@ -97,11 +97,13 @@ describe('authorization (A4)', () => {
     const calls = async () => [
       ...errorsOf(await alice('CreateRestorePoint', { sinceMs: -1 })),
       ...errorsOf(await alice('RestoreFromBucket', { topics: null })),
+      ...errorsOf(await alice('ManageBucket', { action: 1 })),
     ]
     await grant('alice', 'CREATE CLUSTER', 'DESCRIBE CLUSTER')
-    expect(await calls()).toEqual(Array(2).fill('CLUSTER_AUTHORIZATION_FAILED'))
+    expect(await calls()).toEqual(Array(3).fill('CLUSTER_AUTHORIZATION_FAILED'))
+    expect(errorsOf(await alice('ManageBucket', { action: 0 }))).toEqual(['INVALID_CONFIG'])
     await grant('alice', 'ALTER CLUSTER')
-    expect(await calls()).toEqual(Array(2).fill('INVALID_CONFIG'))
+    expect(await calls()).toEqual(Array(3).fill('INVALID_CONFIG'))
   })
 
   it('tells a user its own permissions, whether or not the resources exist', async () => {

@@ -45,6 +45,7 @@ export type ControllerApi =
   | 'ElectLeaders'
   | 'IncrementalAlterConfigs'
   | 'ListPartitionReassignments'
+  | 'ManageBucket'
   | 'RemoveRaftVoter'
   | 'RenewLeaderEpochs'
   | 'ResignReplicas'

@@ -48,6 +48,7 @@ export interface LocalControllerParts {
 /** The requests that need the bucket as well as the controller. */
 export interface BucketService {
   createRestorePoint(request: RequestOf<'CreateRestorePoint'>): ResponseOf<'CreateRestorePoint'>
+  manage(request: RequestOf<'ManageBucket'>): Promise<ResponseOf<'ManageBucket'>>
   restore(request: RequestOf<'RestoreFromBucket'>): Promise<ResponseOf<'RestoreFromBucket'>>
 }
 
@@ -183,6 +184,7 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
     decide: ({ remote }, request) => remote().createRestorePoint(request),
     reject: ({ sinceMs }, error, errorMessage) => ({
       ...{ errorCode: errorCode(error), errorMessage, sinceMs, timestampMs: -1, problem: null },
+      keepsBranches: false,
     }),
   },
   CreateTopics: {
@@ -229,6 +231,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
     reject: (_request, error, errorMessage) => ({
       ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage, topics: [] },
     }),
+  },
+  ManageBucket: {
+    decide: ({ remote }, request) => remote().manage(request),
+    reject: (_request, error, errorMessage) => ({ errorCode: errorCode(error), errorMessage, points: [] }),
   },
   RemoveRaftVoter: {
     decide: (parts, request) => removeVoter(parts, request),

@@ -81,6 +81,12 @@ export const remoteSettingsShape = {
     '60000',
     'How long a committed record may wait for its upload, and the time between two restore points.',
   ),
+  restorePointRetentionMs: numberConfig(
+    'remote.log.restore.point.retention.ms',
+    0,
+    '0',
+    'How long restore points, and the deleted records that they hold, stay in the bucket. Older ones are thinned. 0: only the newest two.',
+  ),
   remoteTaskIntervalMs: numberConfig(
     'remote.log.manager.task.interval.ms',
     1,

@@ -59,7 +59,7 @@ const PEER_APIS: Readonly<Record<RequestPurpose, PeerHandlers>> = {
   offsets: { ListOffsets: handleListOffsets, DescribeLogDirs: handleDescribeLogDirs },
   cut: {
     HoldCommits: ({ cuts }, request) => cuts.participant.holdCommits(request),
-    PollUploads: ({ remote }, { cutId }) => remote.uploads.poll(cutId),
+    PollUploads: ({ remote }, request) => remote.uploads.poll(request),
     CreateRestorePoint: ({ remote }, request) => remote.createRestorePoint(request),
     MarkPartitions: ({ cuts }, request) => cuts.participant.markPartitions(request),
   },

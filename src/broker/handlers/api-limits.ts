@@ -215,6 +215,7 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   DrainBroker: FIXED,
   CreateRestorePoint: FIXED,
   RestoreFromBucket: BY_STATE,
+  ManageBucket: BY_STATE,
   BalanceCluster: BY_STATE,
 }
 

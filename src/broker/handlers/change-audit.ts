@@ -6,6 +6,7 @@ import type { LogFields } from '../../env/index.ts'
 import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { BalanceAction } from '../../protocol/messages/balance-cluster.ts'
+import { BucketAction } from '../../protocol/messages/remote-logs.ts'
 import { nameOfCode, Operation, PatternType, Permission, ResourceType } from '../../security/acl.ts'
 import type { Acl } from '../../security/acl.ts'
 import type { AuditLog } from '../../security/audit.ts'
@@ -63,6 +64,11 @@ const CHANGES: { readonly [K in ApiName]?: ListChanges<K> } = {
     errorCode === 0
       ? topics.map(({ name }) => ({ topic: name, isForced, errorCode }))
       : [{ isForced, errorCode }],
+  ManageBucket: ({ action, pointId }, { errorCode, points }) => {
+    const name = Object.entries(BucketAction).find(([, value]) => value === action)?.[0]
+    if (name === undefined || action === BucketAction.LIST) return []
+    return [{ action: name.toLowerCase(), pointId: points.at(-1)?.id ?? pointId, errorCode }]
+  },
   BalanceCluster: ({ action }, { errorCode }) =>
     action === BalanceAction.START || action === BalanceAction.CANCEL
       ? [{ action: action === BalanceAction.START ? 'start' : 'cancel', errorCode }]

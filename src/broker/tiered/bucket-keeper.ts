@@ -2,26 +2,29 @@
 import { backoffMs } from '../../base/backoff.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { Controller } from '../../controller/controller.ts'
-import { outcomeOf, SUCCESS } from '../../controller/operation.ts'
-import { changeClaim, dependsOnBucket } from '../../controller/remote-logs.ts'
+import { outcomeOf, Rejection, SUCCESS } from '../../controller/operation.ts'
 import type { Env } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
-import type { BucketClaim } from '../../metadata/remote-logs.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
-import { claimPrefix, writeHeartbeat } from '../../tiered/ownership.ts'
-import type { Owner } from '../../tiered/ownership.ts'
-import { listRestorePoints } from '../../tiered/restore-points.ts'
+import type { KeepRules } from '../../tiered/kept-points.ts'
+import type { BucketView } from '../../tiered/ownership.ts'
 import { Sweeper } from '../../tiered/sweeper.ts'
 import { CutError } from '../cut/cuts.ts'
 import { NOT_ENABLED } from './bucket.ts'
+import { Claimant } from './claimant.ts'
 import type { ProblemKind, RemoteProblems } from './problems.ts'
-import { storeRestorePoint } from './restore-point-writer.ts'
-import type { WriterParts } from './restore-point-writer.ts'
+import { completeToOf, describeLag, readNewestPoint, storeRestorePoint } from './restore-point-writer.ts'
+import type { StoredPoint, WriterParts } from './restore-point-writer.ts'
 
 const RETRY = { initialMs: 500, maxMs: 10_000 }
 const FULL_SWEEP_MS = 86_400_000
+/** A leader change makes a partition miss one cut, so a point in which some are behind is repeated early this often. */
+const EARLY_RETRIES_MAX = 2
+/** A client that waits for a restore point asks again well within this time. */
+const REQUEST_MS = 5000
+const OPERATIONS_MAX = 8
 
 export interface KeeperParts extends Pick<
   WriterParts,
@@ -29,21 +32,35 @@ export interface KeeperParts extends Pick<
 > {
   readonly controller: Controller
   readonly problems: RemoteProblems
+  /** The wall clock as retention trusts it. */
+  readonly nowMs: () => number
   readonly onDefect: (error: Error) => void
 }
 
+export const REHEARSAL = 'Cannot write to the bucket: this cluster is a rehearsal, which only reads it'
+
+/** A restore point was stored, but partitions are behind in it. */
+class Lag extends Error {}
+
 export class BucketKeeper {
-  /** Orders claims, restores and the deletion of directories. Each of the three has one task at a time. */
-  readonly queue = new SerialQueue(3)
+  readonly claimant: Claimant
   readonly sweeper: Sweeper
-  /** The time of the newest restore point; null if there is none or this node is not the active controller. */
+  /** The time of the newest restore point in which nothing is behind; null if there is none or this node is not the active controller. */
   restorePointMs: number | null = null
   readonly #env: Env
   readonly #parts: KeeperParts
+  /** Orders claims, sweeps and the operations of clients. */
+  readonly #queue = new SerialQueue(OPERATIONS_MAX + 2)
+  #operationCount = 0
   readonly #running = new Set<ProblemKind>()
   /** The controller epoch that the fields below belong to. */
   #epoch = -1
+  /** The newest point of the generation. Partitions that are behind keep their entries from it. */
+  #previous: StoredPoint | null = null
+  /** The last two points that this controller stored in one generation. */
+  #own: { readonly key: string; readonly generation: number }[] = []
   /** Monotonic. */
+  #requestEndMs = 0
   #nextPointMs = 0
   #nextFullSweepMs = 0
   #failureCount = 0
@@ -54,11 +71,33 @@ export class BucketKeeper {
   constructor(env: Env, parts: KeeperParts) {
     this.#env = env
     this.#parts = parts
-    this.sweeper = new Sweeper({
-      manifests: parts.bucket.manifests,
-      image: () => parts.controller.image,
-      queue: this.queue,
-    })
+    this.sweeper = new Sweeper(parts.bucket.manifests, () => parts.controller.image)
+    this.claimant = new Claimant(env, { ...parts, queue: this.#queue })
+  }
+
+  get keepsBranches(): boolean {
+    return this.#parts.controller.isActive && this.sweeper.keepsBranches
+  }
+
+  keepRules(generation: number): KeepRules {
+    const { config, nowMs } = this.#parts
+    const { restorePointRetentionMs: retentionMs, remoteUploadDelayMs: intervalMs } = config
+    return { generation, retentionMs, intervalMs, nowMs: nowMs() }
+  }
+
+  /** Runs an operation while nothing is deleted. A sweep in progress ends early. @throws {Rejection} */
+  async runExclusively<T>(operation: () => Promise<T>): Promise<T> {
+    if (this.#operationCount >= OPERATIONS_MAX)
+      throw new Rejection(
+        'INVALID_REQUEST',
+        'Cannot use the bucket: too many requests wait for it. Try again',
+      )
+    this.#operationCount++
+    try {
+      return await this.#queue.run(operation)
+    } finally {
+      this.#operationCount--
+    }
   }
 
   /** Why this node cannot serve a request for the bucket, or null. */
@@ -73,17 +112,8 @@ export class BucketKeeper {
   }
 
   /** Call after each read of the owner object. */
-  onOwner(owner: Owner | null): void {
-    if (this.findRefusal() !== null) return
-    const { bucket } = this.#parts
-    if (!bucket.isOwnedBy(owner)) {
-      this.#inBackground('bucket', () => this.queue.run(() => this.#claim()))
-      return
-    }
-    const heartbeat = { id: this.#env.random.uuid(), timestampMs: Math.floor(this.#env.clock.wallTimeMs()) }
-    this.#inBackground('bucket', () =>
-      writeHeartbeat(bucket.store, { ...heartbeat, periodMs: bucket.periodMs }),
-    )
+  onView(view: BucketView): void {
+    if (this.findRefusal() === null) this.#inBackground('bucket', () => this.claimant.review(view))
   }
 
   /** Starts a restore point if one is due. Call it periodically. */
@@ -92,12 +122,13 @@ export class BucketKeeper {
     const epoch = controller.isActive ? controller.epoch : -1
     if (epoch !== this.#epoch) {
       this.#epoch = epoch
-      this.restorePointMs = this.#failure = null
+      this.restorePointMs = this.#failure = this.#previous = null
+      this.#own = []
       this.#nextPointMs = this.#nextFullSweepMs = this.#failureCount = 0
     }
     const isRequested = this.#failureCount === 0 && this.#wantedMs > (this.restorePointMs ?? -1)
     const isDue = isRequested || this.#env.clock.monotonicMs() >= this.#nextPointMs
-    if (isDue && this.findRefusal() === null && bucket.isOwned)
+    if (isDue && this.findRefusal() === null && bucket.isOwned && this.claimant.isCurrent)
       this.#inBackground('restore-point', () => this.#storePoint(epoch))
   }
 
@@ -105,89 +136,88 @@ export class BucketKeeper {
     const nowMs = Math.ceil(this.#env.clock.wallTimeMs()) + 1
     const sinceMs = request.sinceMs < 0 ? nowMs : Math.min(request.sinceMs, nowMs)
     const refusal = this.findRefusal()
-    if (refusal !== null)
-      return { ...outcomeOf(refusal.error, refusal.message), sinceMs, timestampMs: -1, problem: null }
-    this.#wantedMs = Math.max(this.#wantedMs, sinceMs)
+    const status = { sinceMs, timestampMs: -1, problem: null, keepsBranches: this.keepsBranches }
+    if (refusal !== null) return { ...outcomeOf(refusal.error, refusal.message), ...status }
+    if (this.#parts.bucket.standing === 'rehearsal' && sinceMs > 0)
+      return { ...outcomeOf('INVALID_REQUEST', REHEARSAL), ...status }
+    if (sinceMs > 0) this.#noteRequest(sinceMs)
     this.review()
     const problem =
       this.#parts.problems.list().find(({ kind }) => kind === 'bucket')?.message ?? this.#failure
-    return { ...SUCCESS, sinceMs, timestampMs: this.restorePointMs ?? -1, problem }
+    return { ...SUCCESS, ...status, timestampMs: this.restorePointMs ?? -1, problem }
   }
 
-  /** Makes this cluster the owner of the next generation. Call it on `queue`. @returns Whether it is. @throws {ObjectStoreError} */
-  async takeOver(generation: number): Promise<boolean> {
-    const { controller, bucket, clusterId } = this.#parts
-    const from = controller.image.bucketClaim
-    const claim = from?.generation === 0 ? from : { ownerId: this.#env.random.uuid(), generation: 0 }
-    if (claim !== from && (await controller.decide(changeClaim, { from, to: claim })) === null) return false
-    return this.#confirm(claim, await claimPrefix(bucket.unguarded, { ...claim, generation, clusterId }))
-  }
-
-  /** The highest generation that has a restore point, or 0. */
-  async lastGeneration(): Promise<number> {
-    return (await listRestorePoints(this.#parts.bucket.store)).at(-1)?.generation ?? 0
-  }
-
-  async #claim(): Promise<void> {
-    const { controller, bucket } = this.#parts
-    const owner = await bucket.check()
-    const claim = controller.image.bucketClaim
-    if (owner !== null) {
-      if (claim?.generation === 0) await this.#confirm(claim, owner)
-    } else if ((await this.lastGeneration()) > 0) {
-      // Claiming it would delete everything in it as unused.
-      const message = `Cannot use ${bucket.store.url}: it has restore points but no owner object. Put the objects in owners/ back, or run "millrace restore --from-bucket" on a new cluster`
-      throw new ObjectStoreError('OBJECT_NOT_FOUND', message)
-    } else if (!dependsOnBucket(controller.image)) await this.takeOver(1)
-  }
-
-  async #confirm(claim: BucketClaim, owner: Owner | null): Promise<boolean> {
-    if (owner?.ownerId !== claim.ownerId) return false
-    const to = { ownerId: claim.ownerId, generation: owner.generation }
-    if ((await this.#parts.controller.decide(changeClaim, { from: claim, to })) === null) return false
-    await this.#parts.bucket.check()
-    return true
+  #noteRequest(sinceMs: number): void {
+    const nowMs = this.#env.clock.monotonicMs()
+    this.#wantedMs = Math.max(this.#wantedMs, sinceMs)
+    if (sinceMs <= (this.restorePointMs ?? -1)) return
+    if (nowMs >= this.#requestEndMs) this.#nextPointMs = Math.min(this.#nextPointMs, nowMs)
+    this.#requestEndMs = nowMs + REQUEST_MS
   }
 
   async #storePoint(epoch: number): Promise<void> {
     const { clock, random } = this.#env
     const { controller, config, bucket } = this.#parts
-    const claim = controller.image.bucketClaim!
+    const { generation } = controller.image.bucketClaim!
     const startMs = clock.monotonicMs()
     const isWanted = (): boolean => controller.isActive && controller.epoch === epoch
-    const nextSequence = (): Promise<number | null> =>
-      isWanted() ? controller.decide(changeClaim, { from: claim, to: claim }) : Promise.resolve(null)
+    const retryAtMs = (): number => clock.monotonicMs() + backoffMs(RETRY, ++this.#failureCount, random)
+    let stored: StoredPoint
     try {
-      if (this.restorePointMs === null) {
-        const own = (await listRestorePoints(bucket.store)).filter(
-          ({ generation }) => generation === claim.generation,
-        )
-        if (isWanted()) this.restorePointMs = own.at(-1)?.timestampMs ?? null
-      }
-      const timestampMs = await storeRestorePoint({ ...this.#parts, clock, nextSequence, isWanted })
-      if (!isWanted()) return
-      this.restorePointMs = timestampMs
-      // The wall clock may have stepped back since the request.
-      if (this.#wantedMs > clock.wallTimeMs() + 1) this.#wantedMs = -1
-      this.#nextPointMs = startMs + config.remoteUploadDelayMs
-      this.#failureCount = 0
-      this.#failure = null
+      const isKnown = this.#previous?.generation === generation
+      const previous = isKnown ? this.#previous : await readNewestPoint(bucket.store, generation)
+      if (isWanted() && previous !== null) this.restorePointMs ??= completeToOf(previous)
+      stored = await storeRestorePoint({
+        ...{ ...this.#parts, clock, generation, previous, isWanted },
+        nextTick: () => (isWanted() ? this.claimant.advance(generation) : Promise.resolve(null)),
+        onReplaced: (directory, name) => this.sweeper.consider(directory, name),
+      })
     } catch (error) {
       this.#failure = (error as Error).message
-      this.#nextPointMs = clock.monotonicMs() + backoffMs(RETRY, ++this.#failureCount, random)
+      this.#nextPointMs = retryAtMs()
       throw error
     }
-    this.#inBackground('cleanup', () => this.#sweep(claim.generation))
+    if (!isWanted()) return
+    this.#previous = stored
+    this.#own = [
+      ...this.#own.filter((own) => own.generation === generation),
+      { key: stored.key, generation },
+    ].slice(-2)
+    this.#nextPointMs = startMs + config.remoteUploadDelayMs
+    this.#inBackground('cleanup', () => this.#queue.run(() => this.#sweep(isWanted)))
+    this.#failure = describeLag(stored, controller.image)
+    if (this.#failure !== null) {
+      const earlyMs = retryAtMs()
+      if (this.#failureCount <= EARLY_RETRIES_MAX || clock.monotonicMs() < this.#requestEndMs)
+        this.#nextPointMs = Math.min(this.#nextPointMs, earlyMs)
+      throw new Lag(this.#failure)
+    }
+    this.restorePointMs = stored.timestampMs
+    // The wall clock may have stepped back since the request.
+    if (this.#wantedMs > clock.wallTimeMs() + 1) this.#wantedMs = -1
+    this.#failureCount = 0
   }
 
-  async #sweep(generation: number): Promise<void> {
+  async #sweep(isWanted: () => boolean): Promise<void> {
+    const { bucket, controller } = this.#parts
+    const [basis, newest] = this.#own
+    if (basis === undefined || newest === undefined || !this.claimant.mayDelete) return
     const nowMs = this.#env.clock.monotonicMs()
     if (nowMs >= this.#nextFullSweepMs) {
-      this.sweeper.forget()
+      this.sweeper.listAll()
       this.#nextFullSweepMs = nowMs + FULL_SWEEP_MS
     }
+    const { generation } = basis
+    const mayContinue = (): boolean =>
+      isWanted() &&
+      this.#operationCount === 0 &&
+      this.claimant.mayDelete &&
+      controller.image.bucketClaim?.generation === generation
     // After a takeover, the new owner may have read any restore point that was stored before this check.
-    if (this.#parts.bucket.isOwnedBy(await this.#parts.bucket.check())) await this.sweeper.sweep(generation)
+    await bucket.check()
+    if (bucket.standing !== 'owner') return
+    const keys = { basisKey: basis.key, newestKey: newest.key }
+    await this.sweeper.sweep({ ...this.keepRules(generation), ...keys, mayContinue })
   }
 
   /** Runs one task of each kind at a time. */
@@ -199,7 +229,8 @@ export class BucketKeeper {
       .then(
         () => problems.clear(kind, 'controller'),
         (error: unknown) => {
-          if (!(error instanceof ObjectStoreError || error instanceof CutError)) throw error
+          if (!(error instanceof ObjectStoreError || error instanceof CutError || error instanceof Lag))
+            throw error
           const message =
             error instanceof CutError ? `Cannot store a restore point: ${error.reason}` : error.message
           if (controller.isActive) problems.report(kind, 'controller', message, () => !controller.isActive)

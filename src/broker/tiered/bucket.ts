@@ -1,18 +1,19 @@
 /**
- * This broker's connection to the bucket. It reads the owner object periodically, and writes only while a recent read named this
- * cluster (docs/development/faults.md O6). That also stops a broker that was given another bucket than the rest.
+ * This broker's connection to the bucket. It reads the owner object and the heartbeat periodically, and writes only while a recent
+ * read named this cluster (docs/development/faults.md O6). That also stops a broker that was given another bucket than the rest.
  */
 import type { Env } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
 import type { ObjectStore } from '../../env/object-store.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { Manifests } from '../../tiered/manifests.ts'
-import { guardWrites, readOwner } from '../../tiered/ownership.ts'
-import type { Owner } from '../../tiered/ownership.ts'
+import { guardWrites, readHeartbeat, readOwner, standingOf } from '../../tiered/ownership.ts'
+import type { BucketView, Standing } from '../../tiered/ownership.ts'
 import type { RemoteSettings } from '../config/remote-settings.ts'
 import type { RemoteProblems } from './problems.ts'
 
-const PERIOD_MS = { min: 500, max: 5000 }
+export const PERIOD_MS = { min: 500, max: 5000 }
 /** A read of the owner object allows writes for this many periods from its start. */
 export const LEASE_PERIODS = 3
 export const DEFAULT_DIRECTORY = 'remote-storage'
@@ -26,7 +27,7 @@ export class Bucket {
   readonly #env: Env
   readonly #image: () => ClusterImage
   readonly #problems: RemoteProblems
-  #owner: Owner | null = null
+  #view: BucketView = { owner: null, heartbeat: null }
   #readAtMs = -Infinity
 
   /** @param directory - The data directory. */
@@ -54,44 +55,61 @@ export class Bucket {
 
   get isOwned(): boolean {
     const isRecent = this.#env.clock.monotonicMs() - this.#readAtMs < LEASE_PERIODS * this.periodMs
-    return isRecent && this.isOwnedBy(this.#owner)
+    return isRecent && this.standing === 'owner'
   }
 
-  isOwnedBy(owner: Owner | null): boolean {
-    const claim = this.#image().bucketClaim
-    return owner !== null && owner.ownerId === claim?.ownerId && owner.generation === claim.generation
+  /** As of the last read that succeeded. */
+  get standing(): Standing {
+    return standingOf(this.#view, this.#image().bucketClaim)
   }
 
-  /** Reads the owner object. @throws {ObjectStoreError} */
-  async check(): Promise<Owner | null> {
+  /** Reads the owner object and the heartbeat. @throws {ObjectStoreError} */
+  async check(): Promise<BucketView> {
     const startMs = this.#env.clock.monotonicMs()
     try {
-      const owner = await readOwner(this.unguarded)
-      if (startMs >= this.#readAtMs) [this.#owner, this.#readAtMs] = [owner, startMs]
-      const problem = this.#findProblem(owner)
+      const [owner, heartbeat] = await Promise.all([readOwner(this.unguarded), readHeartbeat(this.unguarded)])
+      if (startMs >= this.#readAtMs) [this.#view, this.#readAtMs] = [{ owner, heartbeat }, startMs]
+      const problem = this.findProblem()
       if (problem === null) this.#problems.clear('bucket', '')
-      else this.#problems.report('bucket', '', problem, () => this.isOwned)
-      return owner
+      else this.#problems.report('bucket', '', problem, () => this.isOwned || this.standing === 'rehearsal')
+      return { owner, heartbeat }
     } catch (error) {
       if (error instanceof ObjectStoreError) this.#problems.report('bucket', '', error.message)
       throw error
     }
   }
 
-  #findProblem(owner: Owner | null): string | null {
-    const { url } = this.store
-    const claim = this.#image().bucketClaim
-    const hasOwned = claim !== null && claim.generation > 0
-    if (owner === null)
-      return hasOwned
-        ? `Cannot use ${url}: it does not hold this cluster's data. Give every broker the remote.log.storage.url that the cluster used before`
-        : null
-    if (owner.ownerId === claim?.ownerId) return null
-    return hasOwned
-      ? `Cannot use ${url}: cluster ${owner.clusterId} owns it now. Stop this cluster, or check remote.log.storage.url`
-      : `Cannot use ${url}: it holds the data of an earlier or another cluster (${owner.clusterId}). Run "millrace restore --from-bucket", or set another prefix`
+  /** Why this cluster may not write, as of the last read. */
+  findProblem(): string | null {
+    const image = this.#image()
+    const { owner } = this.#view
+    const hasOwned = (image.bucketClaim?.generation ?? 0) > 0
+    const claim = 'run "millrace cluster claim-bucket"'
+    const causes: Record<Standing, string | null> = {
+      owner: null,
+      rehearsal: null,
+      unclaimed: hasOwned
+        ? "it does not hold this cluster's data. Give every broker the remote.log.storage.url that the cluster used before"
+        : null,
+      foreign: hasOwned
+        ? `cluster ${owner?.clusterId} owns it now. Stop this cluster, or check remote.log.storage.url`
+        : owner?.ownerId === image.bucketClaim?.ownerId
+          ? null
+          : `it holds the data of an earlier or another cluster (${owner?.clusterId}). Run "millrace restore --from-bucket", or set another prefix`,
+      behind: isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
+        ? BEHIND
+        : `a later state of this cluster has used it. To continue, ${upgradeRequired(image, VersionLevel.BUCKET_HISTORY)}`,
+      conflict: `two clusters with copies of the same disks are in conflict over it, so neither uploads or deletes anything. Stop the copy, and ${claim} on the cluster that keeps the bucket`,
+      displaced: `it was given to another cluster with a copy of the same disks. Stop this cluster; to take the bucket back, ${claim}`,
+      ahead: `it lacks this cluster's newest owner object. Check remote.log.storage.url and put the objects back, or ${claim}`,
+    }
+    const cause = causes[this.standing]
+    return cause === null ? null : `Cannot use ${this.store.url}: ${cause}`
   }
 }
+
+export const BEHIND =
+  'a copy or a later state of this cluster has used it. If that has stopped, this cluster continues by itself within 20 seconds'
 
 function openStore({ openObjectStore }: Env, settings: RemoteSettings, directory: string): ObjectStore {
   if (!settings.isRemoteStorageEnabled || openObjectStore === undefined) return NO_STORE

@@ -21,6 +21,7 @@ export interface ControllerStatusParts {
 export class ControllerStatus {
   /** Null unless the active controller is a dedicated one and has reported a restore point. */
   restorePointMs: number | null = null
+  keepsBranches = false
   readonly #parts: ControllerStatusParts
   #isPolling = false
 
@@ -34,6 +35,7 @@ export class ControllerStatus {
     if (leaderId === null || this.#isPolling) return
     if (leaderId === nodeId || !image().dedicatedControllers.includes(leaderId)) {
       this.restorePointMs = null
+      this.keepsBranches = false
       problems.clear('restore-point', SUBJECT)
       return
     }
@@ -42,6 +44,7 @@ export class ControllerStatus {
     const { name } = errorByCode(response.errorCode)
     if (name !== 'NONE' && name !== 'INVALID_CONFIG') return
     if (response.timestampMs >= 0) this.restorePointMs = response.timestampMs
+    this.keepsBranches = response.keepsBranches
     const problem = name === 'NONE' ? response.problem : response.errorMessage
     if (problem === null) problems.clear('restore-point', SUBJECT)
     else problems.report('restore-point', SUBJECT, `Controller ${leaderId}: ${problem}`)

@@ -4,21 +4,25 @@
  *
  * - A tiered log is copied up to its last stable offset, and its copy has its own retention.
  * - A compacted log is copied only for restore points, while a mark pins its cleaner. The copy grows by increments, and starts
- *   over when it has become wasteful or may have missed a tombstone.
+ *   over when it has become wasteful, may have missed a tombstone, or holds values that compaction has erased.
  * - For a mark, the records between the stable offset and the cut go to objects that only the restore point uses.
+ * - A lost manifest is rebuilt from the objects and the disk.
  */
 import type { Clock, Random } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
-import { NO_REMOTE_LOG } from '../../metadata/remote-logs.ts'
+import { eraOf, NO_REMOTE_LOG } from '../../metadata/remote-logs.ts'
 import type { RemoteLogImage } from '../../metadata/remote-logs.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import { RemoteLogStep } from '../../protocol/messages/remote-logs.ts'
 import { attributesAt, isControl } from '../../records/batch-header.ts'
 import { droppedBatchTest } from '../../records/dropped-transactions.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { logKey, ObjectNames } from '../../tiered/layout.ts'
+import { findSegments, isGap, withGaps } from '../../tiered/find-segments.ts'
+import type { Gap } from '../../tiered/find-segments.ts'
+import { isInherited, logKey, ObjectNames, parseVersion } from '../../tiered/layout.ts'
 import { EMPTY_MANIFEST, PAGE_SEGMENTS, partsOf, totalOf } from '../../tiered/manifests.ts'
-import type { Manifest, Manifests } from '../../tiered/manifests.ts'
+import type { Manifest, Manifests, Part } from '../../tiered/manifests.ts'
+import { isObjectLost, unlessLost } from '../../tiered/object-format.ts'
 import type { PartitionCopy } from '../../tiered/restore-points.ts'
 import { OBJECT_BYTES } from '../../tiered/segment-upload.ts'
 import type { UploadedSegment, UploadRange } from '../../tiered/segment-upload.ts'
@@ -32,6 +36,10 @@ const STEP_SEGMENTS_MAX = 32
 /** The copy of a compacted log may have this many objects, and one more for each MiB. */
 const INCREMENTS_MAX = 16
 const MIB = 2 ** 20
+/** Values that compaction has erased leave the copy after `max.compaction.lag.ms`, or after this long. */
+const ERASURE_MS_MAX = 7 * 86_400_000
+/** Manifests are cached, so the loss of one shows only if it is read again. That happens after this many intervals. */
+const CHECK_INTERVALS = 60
 
 export interface UploaderPorts {
   readonly clock: Clock
@@ -43,6 +51,10 @@ export interface UploaderPorts {
   readonly nowMs: () => number
   readonly configOf: (partition: Partition) => TopicConfig
   readonly upload: (partition: Partition, names: ObjectNames, range: UploadRange) => Promise<UploadedSegment>
+  /** @param gaps - What neither the bucket nor the disk had. */
+  readonly onRebuilt: (partition: Partition, gaps: readonly Gap[]) => void
+  /** Tells the sweeper of objects that may be unused now. */
+  readonly onReplaced: (directory: string, names: readonly string[]) => void
   /** Resolves when this broker has applied the change. @throws {CommitError} */
   readonly commit: (
     partition: Partition,
@@ -55,6 +67,8 @@ export interface UploaderPorts {
 /** What this partition owes to a cut. */
 export interface MarkedUpload {
   readonly mark: Mark
+  /** The stable offset of the previous cut. */
+  readonly previousOffset: number
   hasStarted: boolean
   copy: PartitionCopy | null
 }
@@ -73,6 +87,12 @@ export class PartitionUploader {
   #retentionCheckedMs = -Infinity
   /** The monotonic time at which the copy of a compacted log was last complete. */
   #syncedMs: number | null = null
+  #checked: { readonly era: number; readonly atMs: number } | null = null
+  #isManifestLost = false
+  /** The version that the last restore point saw. */
+  #markedVersion = -1
+  /** Those of the step in progress that no committed manifest lists. */
+  #names: ObjectNames | null = null
 
   constructor(ports: UploaderPorts, partition: Partition) {
     this.#ports = ports
@@ -88,6 +108,23 @@ export class PartitionUploader {
 
   /** Call while it leads. @returns The next step, or null if there is nothing to do. It rejects if it cannot be completed. */
   findStep(): (() => Promise<void>) | null {
+    const step = this.#chooseStep()
+    return step && (() => this.#run(step))
+  }
+
+  async #run(step: () => Promise<void>): Promise<void> {
+    try {
+      await step()
+    } catch (error) {
+      if (!isObjectLost(error) || this.#isManifestLost) throw error
+      this.#isManifestLost = true
+    } finally {
+      if (this.#names !== null) this.#ports.onReplaced(this.#names.directory, this.#names.names)
+      this.#names = null
+    }
+  }
+
+  #chooseStep(): (() => Promise<void>) | null {
     const { partition } = this
     const { remoteLog: remote, log } = partition
     const config = this.#ports.configOf(partition)
@@ -109,6 +146,11 @@ export class PartitionUploader {
       return () => this.#commit(step, { ...remote, version: remote.version + 1, isLoading: false })
     }
     if (kind === null) return () => this.#commit(RemoteLogStep.REMOVE, remote)
+    const isCheckDue =
+      this.#checked?.era !== eraOf(remote.version) ||
+      this.#ports.clock.monotonicMs() - this.#checked.atMs >= CHECK_INTERVALS * this.#ports.delayMs
+    if (kind === 'tiered' && this.#isManifestLost) return () => this.#rebuild(remote, null)
+    if (isCheckDue && !this.#isManifestLost) return () => this.#check(remote)
     if (kind === 'compacted') return marked && (() => this.#copyCompacted(remote, marked, config))
     // Only an empty copy follows the local start offset. Records leave the bucket by its own retention.
     if (remote.startOffset === remote.endOffset && log.logStartOffset > remote.endOffset)
@@ -120,6 +162,52 @@ export class PartitionUploader {
     const isRetentionDue =
       this.#ports.clock.monotonicMs() - this.#retentionCheckedMs >= this.#ports.retentionCheckMs
     return isRetentionDue ? () => this.#copyTiered(remote, remote.endOffset, config) : null
+  }
+
+  /** Also looks for objects that were put back into a gap, or that another history has deleted. */
+  async #check(remote: RemoteLogImage): Promise<void> {
+    const { manifests, clock } = this.#ports
+    const segments = await manifests.readAfresh(remote.directory, remote.manifest)
+    // The other history may have deleted some of its objects.
+    if (!remote.isTiered && isInherited(remote)) this.#isManifestLost = true
+    const hasGap = segments.some((part) => isGap(part) && part.endOffset > remote.startOffset)
+    if (remote.isTiered && (hasGap || isInherited(remote))) await this.#rebuild(remote, segments)
+    this.#checked = { era: eraOf(remote.version), atMs: clock.monotonicMs() }
+  }
+
+  /** @param known - The entries of the manifest, or null if it is lost. */
+  async #rebuild(remote: RemoteLogImage, known: readonly Part[] | null): Promise<void> {
+    const { manifests, nowMs } = this.#ports
+    const found = await findSegments(manifests.store, remote, { nowMs: nowMs(), ...(known && { known }) })
+    const names = this.#namesFor(remote)
+    const segments = [...found.segments]
+    const gaps: Gap[] = []
+    for (const { baseOffset, endOffset } of found.gaps) {
+      const localOffset = Math.min(endOffset, Math.max(baseOffset, this.partition.log.logStartOffset))
+      if (baseOffset < localOffset) gaps.push({ baseOffset, endOffset: localOffset })
+      let filled: Extended = { log: { ...remote, endOffset: localOffset }, manifest: EMPTY_MANIFEST }
+      while (Math.max(filled.log.endOffset, this.partition.log.logStartOffset) < endOffset)
+        filled = await this.#extend(filled, names, endOffset)
+      const [first] = filled.manifest.segments
+      // Local retention may have advanced meanwhile.
+      if ((first?.baseOffset ?? endOffset) > localOffset || filled.log.endOffset < endOffset)
+        throw new ObjectStoreError('STORE_UNAVAILABLE', 'the log changed while its manifest was rebuilt')
+      segments.push(...filled.manifest.segments)
+    }
+    const sizeOf = (some: readonly Gap[]): number =>
+      some.reduce(
+        (sum, gap) => sum + Math.max(0, gap.endOffset - Math.max(gap.baseOffset, remote.startOffset)),
+        0,
+      )
+    const isSame =
+      known !== null &&
+      sizeOf(found.gaps) === sizeOf(known.filter(isGap)) &&
+      sizeOf(gaps) === sizeOf(found.gaps)
+    if (isSame && !isInherited(remote)) return
+    const manifest = { ...EMPTY_MANIFEST, segments: withGaps(segments, gaps, nowMs()) }
+    await this.#publish(remote, EMPTY_MANIFEST, await this.#store({ log: remote, manifest }, names))
+    this.#checked = { era: eraOf(remote.version), atMs: this.#ports.clock.monotonicMs() }
+    if (!isSame) this.#ports.onRebuilt(this.partition, gaps)
   }
 
   /** The offset up to which a tiered log should be copied now. */
@@ -158,15 +246,23 @@ export class PartitionUploader {
     const startOffset = Math.max(log.startOffset, expiredEnd)
     const first = await manifests.find(log.directory, manifest, 0)
     if (log.endOffset > remote.endOffset || (first !== null && first.endOffset <= startOffset))
-      await this.#publish(remote, await this.#store({ log: { ...log, startOffset }, manifest }, names))
+      await this.#publish(
+        remote,
+        before,
+        await this.#store({ log: { ...log, startOffset }, manifest }, names),
+      )
     this.#retentionCheckedMs = checkedMs
   }
 
   async #copyCompacted(remote: RemoteLogImage, marked: MarkedUpload, config: TopicConfig): Promise<void> {
     const { manifests, clock } = this.#ports
     const { mark } = marked
-    const manifest = await manifests.read(remote.directory, remote.manifest)
-    const startsOver = !marked.hasStarted && this.#mustStartOver(remote, manifest, mark, config)
+    const read = this.#isManifestLost
+      ? null
+      : await unlessLost(manifests.read(remote.directory, remote.manifest))
+    const manifest = read ?? EMPTY_MANIFEST
+    const startsOver =
+      read === null || (!marked.hasStarted && this.#mustStartOver(remote, manifest, mark, config))
     const startOffset = Math.max(remote.startOffset, mark.startOffset)
     if (!startsOver && remote.endOffset >= mark.stableOffset && startOffset === remote.startOffset) {
       await this.#finishMark(remote, marked, true)
@@ -179,10 +275,15 @@ export class PartitionUploader {
     const names = this.#namesFor(remote)
     const next = await this.#extend(from, names, mark.stableOffset)
     const isPartial = next.log.endOffset < mark.stableOffset
-    const stored = await this.#store({ log: next.log, manifest: { ...next.manifest, isPartial } }, names)
+    const isFirst = startsOver || remote.manifest === ''
+    const startedMs = isFirst ? Math.floor(clock.wallTimeMs()) : manifest.startedMs
+    const stored = await this.#store(
+      { log: next.log, manifest: { ...next.manifest, isPartial, startedMs } },
+      names,
+    )
     // Without the pin, compaction may have removed values in favour of records after the cut.
     if (!mark.isValid) return
-    await this.#publish(remote, stored)
+    await this.#publish(remote, manifest, stored)
     marked.hasStarted = true
   }
 
@@ -194,6 +295,10 @@ export class PartitionUploader {
     // After an unclean election the copy may hold records that this log does not.
     const ownEpoch = log.epochEntries().findLast(({ startOffset }) => startOffset < endOffset)?.epoch
     if (manifest.isPartial || endOffset > mark.stableOffset || ownEpoch !== lastEpoch) return true
+    // Compaction only shrinks a log, so a copy of all of it that has its size holds no erased value.
+    const isIdentical = endOffset === log.logEndOffset && sizeBytes === log.sizeBytes
+    const erasureMs = Math.min(log.config.maxCompactionLagMs ?? Infinity, ERASURE_MS_MAX)
+    if (!isIdentical && Math.abs(clock.wallTimeMs() - manifest.startedMs) >= erasureMs) return true
     if (endOffset === mark.stableOffset) return false
     const ageMs =
       this.#syncedMs === null
@@ -230,6 +335,7 @@ export class PartitionUploader {
     const log = { ...cut.log, endOffset, lastEpoch: endOffset === cut.log.endOffset ? cut.log.lastEpoch : -1 }
     const newestTimestampMs = totalOf(partsOf(cut.manifest)).maxTimestampMs
     if (!mark.isValid) return
+    this.#markedVersion = remote.version
     marked.copy = { topicId, partition, log, liveManifest: remote.manifest, newestTimestampMs }
     mark.release()
   }
@@ -262,10 +368,10 @@ export class PartitionUploader {
       if (uploaded === null) break
       const { part, lastEpoch } = uploaded
       // Retention of a compacted log has passed the copy, which must have no gap.
-      const isGap = !log.isTiered && startOffset > log.endOffset
+      const hasGap = !log.isTiered && startOffset > log.endOffset
       log = {
         ...log,
-        startOffset: isGap ? startOffset : log.startOffset,
+        startOffset: hasGap ? startOffset : log.startOffset,
         endOffset: part.endOffset,
         lastEpoch,
       }
@@ -290,9 +396,18 @@ export class PartitionUploader {
     return { log: { ...log, manifest: written.name, sizeBytes }, manifest: written.manifest }
   }
 
-  async #publish(previous: RemoteLogImage, { log }: Extended): Promise<void> {
+  async #publish(previous: RemoteLogImage, before: Manifest, { log, manifest }: Extended): Promise<void> {
     await this.#commit(RemoteLogStep.UPDATE, { ...log, version: previous.version + 1 })
     this.#ports.manifests.forget(logKey(previous.directory, previous.manifest))
+    this.#isManifestLost = false
+    this.#names = null
+    // The sweeper finds those that a restore point has used when that point expires.
+    const kept = new Set(partsOf(manifest).map(({ name }) => name))
+    const isReplaced = ({ name, endOffset }: Part): boolean =>
+      !kept.has(name) &&
+      (!log.isTiered || (parseVersion(name)! > this.#markedVersion && endOffset <= log.startOffset))
+    const replaced = partsOf(before).filter(isReplaced)
+    this.#ports.onReplaced(previous.directory, [previous.manifest, ...replaced.map(({ name }) => name)])
   }
 
   #commit(step: number, log: RemoteLogImage): Promise<void> {
@@ -301,10 +416,10 @@ export class PartitionUploader {
 
   #namesFor({ directory, version }: RemoteLogImage): ObjectNames {
     const { random } = this.#ports
-    return new ObjectNames(
+    return (this.#names = new ObjectNames(
       directory,
       version + 1,
       () => `${this.leaderEpoch}-${random.below(2 ** 31).toString(36)}`,
-    )
+    ))
   }
 }

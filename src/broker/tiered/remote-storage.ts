@@ -10,11 +10,13 @@ import { RemoteLogStep } from '../../protocol/messages/remote-logs.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import type { Peers } from '../../rpc/peers.ts'
+import { isInherited } from '../../tiered/layout.ts'
 import type { ControllerGateway } from '../cluster/controller-gateway.ts'
 import type { MetadataFollower } from '../cluster/metadata-follower.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { Cuts } from '../cut/cuts.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
+import { manageBucket } from './bucket-actions.ts'
 import { BucketKeeper } from './bucket-keeper.ts'
 import { Bucket, NOT_ENABLED } from './bucket.ts'
 import { ControllerStatus } from './controller-status.ts'
@@ -63,6 +65,8 @@ export class RemoteStorage {
   readonly #trimming = new Map<Partition, boolean>()
   #cancelReview: Cancel = () => undefined
   #cancelCheck: Cancel = () => undefined
+  /** Whether the last read of the bucket showed that it is this cluster's. Local segments leave the disk only then. */
+  #isConfirmed = false
   #isStopped = false
 
   constructor(env: Env, parts: RemoteStorageParts) {
@@ -91,9 +95,17 @@ export class RemoteStorage {
     })
     this.keeper = new BucketKeeper(env, {
       ...{ config, clusterId: logs.clusterId, bucket, cuts, image, controller, problems, onDefect },
-      poll: (brokerId, cutId) => this.#poll(brokerId, cutId),
+      poll: (brokerId, request) => this.#poll(brokerId, request),
+      nowMs: () => logs.maintenance.nowMs(),
     })
-    this.#restorer = new Restorer({ clock, logger, controller, bucket, keeper: this.keeper })
+    this.#restorer = new Restorer({
+      clock,
+      logger,
+      random: env.random,
+      controller,
+      bucket,
+      keeper: this.keeper,
+    })
     this.#controllerStatus = new ControllerStatus({ nodeId: config.nodeId, gateway, peers, image, problems })
     if (config.isRemoteStorageEnabled)
       cuts.onMarked = (partition, mark) => this.uploads.onMarked(partition, mark)
@@ -105,7 +117,6 @@ export class RemoteStorage {
 
   start(): void {
     if (!this.isEnabled || this.#isStopped) return
-    this.#parts.partitions.forEach((partition) => this.onRemoteLogChanged(partition))
     this.#checkOwner()
     this.#review()
   }
@@ -126,6 +137,14 @@ export class RemoteStorage {
     return this.#restorer.restore(request)
   }
 
+  manage(request: RequestOf<'ManageBucket'>): Promise<ResponseOf<'ManageBucket'>> {
+    const { controller } = this.#parts
+    return manageBucket(
+      { clock: this.#env.clock, controller, bucket: this.bucket, keeper: this.keeper },
+      request,
+    )
+  }
+
   listProblems(): readonly RemoteProblem[] {
     if (this.isEnabled) return this.problems.list()
     return dependsOnBucket(this.#parts.follower.image) ? [{ kind: 'bucket', message: NOT_ENABLED }] : []
@@ -141,6 +160,8 @@ export class RemoteStorage {
       uploadDelayMs,
       restorePointMs: this.keeper.restorePointMs ?? this.#controllerStatus.restorePointMs ?? -1,
       problems,
+      restorePointRetentionMs: this.#parts.config.restorePointRetentionMs,
+      keepsBranches: this.keeper.keepsBranches || this.#controllerStatus.keepsBranches,
     }
   }
 
@@ -180,6 +201,7 @@ export class RemoteStorage {
   /** Frees the disk space that a newly committed copy allows, without waiting for the next retention check. */
   onRemoteLogChanged(partition: Partition): void {
     if (partition.remoteLog?.isTiered !== true || this.#isStopped) return
+    this.#confirmCopy(partition)
     const isRunning = this.#trimming.has(partition)
     this.#trimming.set(partition, true)
     if (!isRunning) this.#trim(partition).catch(this.#parts.onDefect)
@@ -200,7 +222,22 @@ export class RemoteStorage {
     this.#trimming.delete(partition)
   }
 
+  #confirmCopies(): void {
+    const wasConfirmed = this.#isConfirmed
+    this.#isConfirmed = this.bucket.standing === 'owner'
+    this.#parts.partitions.forEach((partition) => {
+      this.#confirmCopy(partition)
+      if (this.#isConfirmed && !wasConfirmed) this.onRemoteLogChanged(partition)
+    })
+  }
+
+  /** Another history may have deleted objects of an inherited copy. Its leader first replaces them from the disk. */
+  #confirmCopy({ log, remoteLog }: Partition): void {
+    if (remoteLog?.isTiered === true) log.export.confirmCopy(this.#isConfirmed && !isInherited(remoteLog))
+  }
+
   #review(): void {
+    this.#confirmCopies()
     this.uploads.review()
     this.keeper.review()
     this.#cancelReview = this.#env.clock.after(this.#parts.config.remoteTaskIntervalMs, () => this.#review())
@@ -211,24 +248,32 @@ export class RemoteStorage {
     const { bucket } = this
     bucket
       .check()
-      .then((owner) => {
-        if (!this.#isStopped) this.keeper.onOwner(owner)
+      .then((view) => {
+        if (this.#isStopped) return
+        this.#confirmCopies()
+        this.keeper.onView(view)
       })
       .catch((error: unknown) => {
         if (!(error instanceof ObjectStoreError)) this.#parts.onDefect(error as Error)
       })
     this.#controllerStatus.refresh().catch(this.#parts.onDefect)
-    const isSettled = bucket.isOwned || this.listProblems().some(({ kind }) => kind === 'bucket')
+    const isSettled =
+      bucket.isOwned ||
+      bucket.standing === 'rehearsal' ||
+      this.listProblems().some(({ kind }) => kind === 'bucket')
     this.#cancelCheck = this.#env.clock.after(isSettled ? bucket.periodMs : OWNER_RETRY_MS, () =>
       this.#checkOwner(),
     )
   }
 
-  async #poll(brokerId: number, cutId: string): Promise<ResponseOf<'PollUploads'> | null> {
+  async #poll(
+    brokerId: number,
+    request: RequestOf<'PollUploads'>,
+  ): Promise<ResponseOf<'PollUploads'> | null> {
     const { config, peers } = this.#parts
-    if (brokerId === config.nodeId || peers === null) return this.uploads.poll(cutId)
+    if (brokerId === config.nodeId || peers === null) return this.uploads.poll(request)
     try {
-      return await peers.channel(brokerId, 'cut').call('PollUploads', { cutId }, POLL_CALL)
+      return await peers.channel(brokerId, 'cut').call('PollUploads', request, POLL_CALL)
     } catch (error) {
       if (error instanceof ChannelError) return null
       throw error

@@ -1,27 +1,36 @@
 /** Takes a consistent cut, waits until the leaders have uploaded up to it, and stores it with the metadata. Runs on the active controller. */
 import { groupBy } from '../../base/group-by.ts'
 import type { Clock } from '../../env/index.ts'
+import type { Tick } from '../../controller/remote-logs.ts'
+import type { ObjectStore } from '../../env/object-store.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
-import { NO_REMOTE_LOG, remoteLogKey } from '../../metadata/remote-logs.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import { remoteLogKey } from '../../metadata/remote-logs.ts'
 import { encodeSnapshot } from '../../metadata/snapshot.ts'
 import {
   CONSUMER_OFFSETS_TOPIC,
   isInternalTopic,
   TRANSACTION_STATE_TOPIC,
 } from '../../metadata/topic-name.ts'
-import type { ResponseOf } from '../../protocol/apis.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { restorePointKey } from '../../tiered/layout.ts'
+import { unlessLost } from '../../tiered/object-format.ts'
+import { placeOf } from '../../tiered/ownership.ts'
 import { pause } from '../../tiered/pacer.ts'
-import { writeRestorePoint } from '../../tiered/restore-points.ts'
-import type { PartitionCopy } from '../../tiered/restore-points.ts'
+import { listRestorePoints, readRestorePoint, writeRestorePoint } from '../../tiered/restore-points.ts'
+import type { PartitionCopy, RestorePoint } from '../../tiered/restore-points.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { CutError } from '../cut/cuts.ts'
 import type { Cut, Cuts } from '../cut/cuts.ts'
 import type { Bucket } from './bucket.ts'
+import { emptyCopy, holdBack } from './consistent-copies.ts'
+import type { CutEntry } from './consistent-copies.ts'
 import { copyKindOf } from './copy-kind.ts'
 
 const POLL_MS = { first: 20, max: 1000 }
+/** Uploads get at least this long, however short the interval is. A backlog gets no longer. */
+const WAIT_MS = 5000
 
 export interface WriterParts {
   readonly clock: Clock
@@ -31,55 +40,104 @@ export interface WriterParts {
   readonly cuts: Cuts
   readonly image: () => ClusterImage
   /** Resolves with null if the broker does not respond. */
-  readonly poll: (brokerId: number, cutId: string) => Promise<ResponseOf<'PollUploads'> | null>
-  /** Commits a record, which proves that this controller is still active. @returns Its offset, or null. */
-  readonly nextSequence: () => Promise<number | null>
+  readonly poll: (brokerId: number, request: RequestOf<'PollUploads'>) => Promise<Poll | null>
+  readonly generation: number
+  readonly previous: StoredPoint | null
+  /** Commits a record, which proves that this controller is still active. */
+  readonly nextTick: () => Promise<Tick | null>
+  readonly onReplaced: (directory: string, name: string) => void
   readonly isWanted: () => boolean
 }
 
-/** @returns The time of the cut. @throws {CutError | ObjectStoreError} */
-export async function storeRestorePoint(parts: WriterParts): Promise<number> {
-  const { config, cuts, bucket, clusterId } = parts
+export interface StoredPoint extends Pick<RestorePoint, 'partitions' | 'behind' | 'place'> {
+  readonly key: string
+  readonly generation: number
+  readonly timestampMs: number
+}
+
+type Poll = ResponseOf<'PollUploads'>
+
+/** What the leaders have reported, by `remoteLogKey`. */
+interface Reports {
+  readonly copies: Map<string, PartitionCopy>
+  readonly details: Map<string, Pick<Poll['partitions'][number], 'cause' | 'producers'>>
+}
+
+/** @throws {CutError | ObjectStoreError} */
+export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint> {
+  const { config, cuts, bucket, clusterId, generation, previous } = parts
   const kindIn = (image: ClusterImage, topic: string): ReturnType<typeof copyKindOf> =>
     copyKindOf(topic, resolveTopicConfig(topicLayers(topic, image, config.nodeId, config.given)))
+  // A later generation begins with data, so its first point has nothing to fall back on.
+  const allowsLag =
+    isVersionFinalized(parts.image(), VersionLevel.BUCKET_HISTORY) && (previous !== null || generation === 1)
   const isRequired = (topic: string): boolean =>
-    parts.image().topicsByName.has(topic) && kindIn(parts.image(), topic) !== null
+    !allowsLag && parts.image().topicsByName.has(topic) && kindIn(parts.image(), topic) !== null
   const cut = await cuts.take(phasesOf, { isRequired, uploads: true })
   const { image, timestampMs } = cut
   const kinds = new Map(Array.from(image.topicsById.values(), ({ id, name }) => [id, kindIn(image, name)]))
-  const copies = await awaitCopies(parts, cut, (topicId) => kinds.get(topicId) !== null)
+  const topics = [...image.topicsById.values()].filter(({ name }) => name !== TRANSACTION_STATE_TOPIC)
+  const copiedCount = topics.reduce(
+    (sum, { id, partitions }) => sum + (kinds.get(id) === null ? 0 : partitions.length),
+    0,
+  )
+  const marked = cut.partitions.filter(({ topicId }) => kinds.get(topicId) !== null)
+  const { copies, details } = await awaitCopies(parts, { ...cut, partitions: marked }, copiedCount, allowsLag)
   const ends = new Map(
     cut.partitions.map((each) => [remoteLogKey(each.topicId, each.partition), each.endOffset]),
   )
-  const partitions: PartitionCopy[] = []
-  for (const { id: topicId, name, partitions: states } of image.topicsById.values()) {
-    if (name === TRANSACTION_STATE_TOPIC || !parts.image().topicsById.has(topicId)) continue
+  const entries: CutEntry[] = []
+  for (const { id: topicId, name: topic, partitions: states } of topics) {
+    if (!parts.image().topicsById.has(topicId)) continue
     const kind = kinds.get(topicId)
     for (const partition of states.keys()) {
       const key = remoteLogKey(topicId, partition)
-      const endOffset = ends.get(key) ?? 0
-      const log = { ...NO_REMOTE_LOG, startOffset: endOffset, endOffset }
-      const copy =
-        kind === null ? { topicId, partition, log, liveManifest: '', newestTimestampMs: -1 } : copies.get(key)
-      if (copy?.log.isTiered !== (kind === 'tiered'))
-        throw new CutError(`the configs of ${name} changed meanwhile`)
-      partitions.push(copy)
+      const empty = emptyCopy(topicId, partition, ends.get(key) ?? 0)
+      const copy = kind === null ? empty : (copies.get(key) ?? null)
+      if (copy === null ? !allowsLag : copy.log.isTiered !== (kind === 'tiered'))
+        throw new CutError(`the configs of ${topic} changed meanwhile`)
+      const { cause, producers } = details.get(key) ?? { cause: null, producers: null }
+      entries.push({ topic, empty, copy, cause: cause ?? 'it has no leader that responds', producers })
     }
   }
-  const sequence = await parts.nextSequence()
-  if (sequence === null) throw new CutError('the controller has changed')
-  const point = {
+  const tick = await parts.nextTick()
+  if (tick === null) throw new CutError('the controller has changed')
+  const content = { ...holdBack(entries, previous, image), place: placeOf(tick.claim) }
+  const key = restorePointKey(generation, tick.offset, timestampMs)
+  const metadata = [...encodeSnapshot(image)]
+  await writeRestorePoint(bucket.store, key, {
     clusterId,
     metadataOffset: image.endOffset,
-    metadata: [...encodeSnapshot(image)],
-    partitions,
+    metadata,
+    ...content,
+  })
+  return { ...content, key, generation, timestampMs }
+}
+
+/** The newest readable point of a generation. @throws {ObjectStoreError} */
+export async function readNewestPoint(store: ObjectStore, generation: number): Promise<StoredPoint | null> {
+  const { names } = await listRestorePoints(store)
+  for (const name of names.filter((each) => each.generation === generation).reverse()) {
+    const point = await unlessLost(readRestorePoint(store, name.key))
+    if (point !== null)
+      return { ...name, partitions: point.partitions, behind: point.behind, place: point.place }
   }
-  await writeRestorePoint(
-    bucket.store,
-    restorePointKey(image.bucketClaim!.generation, sequence, timestampMs),
-    point,
-  )
-  return timestampMs
+  return null
+}
+
+/** The time up to which every partition of a point is complete, or null. */
+export function completeToOf({ behind, timestampMs }: StoredPoint): number | null {
+  const timeMs = behind.reduce((min, { completeToMs }) => Math.min(min, completeToMs), timestampMs)
+  return timeMs < 0 ? null : timeMs
+}
+
+/** @returns Null if nothing is behind. */
+export function describeLag({ behind }: StoredPoint, { topicsById }: ClusterImage): string | null {
+  const [first, ...others] = behind.filter(({ cause }) => cause !== null)
+  if (first === undefined) return null
+  const name = `${topicsById.get(first.topicId)?.name ?? first.topicId}-${first.partition}`
+  const more = others.length > 0 ? `, as are ${others.length} more partitions` : ''
+  return `Cannot complete a restore point: ${name} is behind (${first.cause})${more}. Points are stored, but group positions and linked transactions in them are older`
 }
 
 /** Positions first, so that none is ahead of its output. Other internal topics last, so that they cover what records refer to. */
@@ -92,28 +150,46 @@ function phasesOf({ topicsByName }: ClusterImage): string[][] {
   ]
 }
 
+/** @param cut - With the copied partitions only. @param count - Of the copied partitions, marked or not. */
 async function awaitCopies(
-  { clock, poll, isWanted }: WriterParts,
+  parts: WriterParts,
   cut: Cut,
-  isCopied: (topicId: string) => boolean,
-): Promise<Map<string, PartitionCopy>> {
-  const copied = cut.partitions.filter(({ topicId }) => isCopied(topicId))
-  const pending = new Set(groupBy(copied, ({ leaderId }) => leaderId).keys())
-  const copies = new Map<string, PartitionCopy>()
-  // It ends because each leader reports a failure once an upload stops making progress.
-  for (let pauseMs = POLL_MS.first; pending.size > 0; pauseMs = Math.min(POLL_MS.max, 1.5 * pauseMs)) {
+  count: number,
+  allowsLag: boolean,
+): Promise<Reports> {
+  const { clock, config, isWanted } = parts
+  const byLeader = groupBy(cut.partitions, ({ leaderId }) => leaderId)
+  const reports: Reports = { copies: new Map(), details: new Map() }
+  const poll = async (brokerId: number, isFinal: boolean): Promise<Poll | null> => {
+    const response = await parts.poll(brokerId, { cutId: cut.id, allowsLag, isFinal })
+    for (const { directory, names } of response?.replaced ?? [])
+      for (const name of names) parts.onReplaced(directory, name)
+    const failure = response === null ? `broker ${brokerId} does not respond` : response.failure
+    if (failure !== null && !allowsLag) throw new CutError(failure)
+    const failed =
+      failure === null
+        ? []
+        : byLeader.get(brokerId)!.map((each) => ({ ...each, cause: failure, producers: null }))
+    for (const copy of response?.copies ?? [])
+      reports.copies.set(remoteLogKey(copy.topicId, copy.partition), copy)
+    for (const detail of [...(response?.partitions ?? []), ...failed])
+      reports.details.set(remoteLogKey(detail.topicId, detail.partition), detail)
+    return response
+  }
+  const startMs = clock.monotonicMs()
+  const intervalMs = config.remoteUploadDelayMs
+  let pending = [...byLeader.keys()]
+  // Without `allowsLag` it ends because each leader reports a failure once an upload stops making progress.
+  for (let pauseMs = POLL_MS.first; pending.length > 0; pauseMs = Math.min(POLL_MS.max, 1.5 * pauseMs)) {
     await pause(clock, pauseMs)
     if (!isWanted()) throw new CutError('the controller has changed')
-    const polls = Array.from(pending, async (brokerId) => ({
-      brokerId,
-      response: await poll(brokerId, cut.id),
-    }))
-    for (const { brokerId, response } of await Promise.all(polls)) {
-      if (response === null) throw new CutError(`broker ${brokerId} does not respond`)
-      if (response.failure !== null) throw new CutError(response.failure)
-      if (response.pendingCount === 0) pending.delete(brokerId)
-      for (const copy of response.copies) copies.set(remoteLogKey(copy.topicId, copy.partition), copy)
-    }
+    const responses = await Promise.all(pending.map((brokerId) => poll(brokerId, false)))
+    pending = pending.filter((_, index) => (responses[index]?.pendingCount ?? 0) > 0)
+    const isBacklog = responses.every((each) => each === null || each.pendingCount === each.backlogCount)
+    const limitMs = isBacklog ? Math.min(intervalMs, WAIT_MS) : Math.max(intervalMs, WAIT_MS)
+    if (allowsLag && clock.monotonicMs() - startMs >= limitMs) break
   }
-  return copies
+  if (allowsLag && reports.copies.size < count)
+    await Promise.all(Array.from(byLeader.keys(), (brokerId) => poll(brokerId, true)))
+  return reports
 }

@@ -1,16 +1,17 @@
 /**
  * Serves RestoreFromBucket on the active controller: checks the request, takes the bucket over unless this cluster owns it, and
- * commits the topics. A request that is refused leaves the bucket to its owner.
+ * commits the topics. A request that is refused leaves the bucket to its owner, and so does a rehearsal.
  */
 import { rejectRestore, restoreFromBucket } from '../../controller/bucket-restore.ts'
 import type { BucketRestore } from '../../controller/bucket-restore.ts'
 import type { Controller } from '../../controller/controller.ts'
 import { Rejection, SUCCESS } from '../../controller/operation.ts'
-import { dependsOnBucket } from '../../controller/remote-logs.ts'
-import type { Clock, Logger } from '../../env/index.ts'
+import { changeClaim, dependsOnBucket } from '../../controller/remote-logs.ts'
+import type { Clock, Logger, Random } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
-import { forEachInParallel } from '../../log/fs/parallel.ts'
 import { quote } from '../../metadata/config-table.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import { newClaim } from '../../metadata/remote-logs.ts'
 import { CONSUMER_OFFSETS_TOPIC, isInternalTopic } from '../../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
@@ -18,24 +19,21 @@ import { isObjectLost } from '../../tiered/object-format.ts'
 import { readHeartbeat } from '../../tiered/ownership.ts'
 import type { Owner } from '../../tiered/ownership.ts'
 import { pause } from '../../tiered/pacer.ts'
-import type { PartitionCopy } from '../../tiered/restore-points.ts'
+import { keepBranch } from '../../tiered/restore-points.ts'
 import type { BucketKeeper } from './bucket-keeper.ts'
-import { LEASE_PERIODS } from './bucket.ts'
 import type { Bucket } from './bucket.ts'
-import { findSource } from './restore-source.ts'
+import { chooseSource, storeManifests } from './restore-damage.ts'
+import { listRemaining } from './restore-source.ts'
 import type { RestoreSource, SavedTopic } from './restore-source.ts'
 import { readSavedPositions } from './saved-positions.ts'
 
 type Request = RequestOf<'RestoreFromBucket'>
 type Response = ResponseOf<'RestoreFromBucket'>
 
-/** An owner whose last heartbeat is older is not waited for. It exceeds any plausible difference between clocks. */
-const SILENCE_MS = 600_000
-const PERIOD_MS_MAX = 5000
-
 export interface RestorerParts {
   readonly clock: Clock
   readonly logger: Logger
+  readonly random: Random
   readonly controller: Controller
   readonly bucket: Bucket
   readonly keeper: BucketKeeper
@@ -59,7 +57,7 @@ export class Restorer {
       return rejectRestore('INVALID_REQUEST', 'Cannot restore: another restore is in progress')
     this.#isBusy = true
     try {
-      return await keeper.queue.run(() => this.#restore(request))
+      return await keeper.runExclusively(() => this.#restore(request))
     } catch (error) {
       if (error instanceof Rejection) return rejectRestore(error.error, error.message)
       if (error instanceof ObjectStoreError) return rejectRestore('INVALID_CONFIG', error.message)
@@ -70,7 +68,7 @@ export class Restorer {
   }
 
   async #restore(request: Request): Promise<Response> {
-    const { bucket, controller, logger } = this.#parts
+    const { bucket, controller, logger, clock, random } = this.#parts
     const { url } = bucket.store
     if (request.url !== '' && request.url.replace(/\/+$/, '') !== url)
       throw new Rejection(
@@ -82,69 +80,80 @@ export class Restorer {
         'INVALID_REQUEST',
         'Cannot restore: name the topics. A whole cluster is restored under its own names',
       )
-    const owner = await bucket.check()
-    const isOwner = bucket.isOwnedBy(owner)
-    if (!isOwner && dependsOnBucket(controller.image))
-      throw new Rejection(
-        'INVALID_REQUEST',
-        `Cannot restore from ${url}: this cluster has tiered topics in another bucket. Restore into a new cluster`,
-      )
-    const generation = isOwner ? owner!.generation : 0
-    let source = await this.#checked(
-      await findSource(bucket.store, request, controller.image, generation),
-      request,
-    )
+    const { owner } = await bucket.check()
+    const isOwner = bucket.standing === 'owner'
+    this.#checkStanding(request)
+    const choose = (): Promise<RestoreSource> =>
+      chooseSource(bucket.manifests, request, { image: controller.image, isOwner, nowMs: clock.wallTimeMs() })
+    let source = await choose()
     await this.#decide(source, { ...request, validateOnly: true })
     if (!request.validateOnly && !isOwner) {
-      await this.#takeOver(owner, request.isForced)
+      await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, request.isForced))
       // The previous owner may have stored a newer restore point, and deleted what the older one used.
-      source = await this.#checked(await findSource(bucket.store, request, controller.image, 0), request)
+      source = await choose()
     }
+    const notes = [...source.notes]
+    const keepsRest = source.leavesNewer && !source.isOwn && !request.isRehearsal
+    if (keepsRest)
+      notes.push(
+        'Everything that the earlier cluster stored stays in the bucket until "millrace cluster restore-points release"',
+      )
+    if (request.topics === null && !request.isRehearsal)
+      notes.push(...(await listRemaining(bucket.store, source, controller.image)))
     const positions = await this.#readPositions(source, request)
     if (!request.validateOnly) {
+      if (keepsRest) await keepBranch(bucket.store, source.generation, clock.wallTimeMs())
+      source = await storeManifests(bucket.manifests, source, { nowMs: clock.wallTimeMs(), random })
       await this.#decide(source, request)
       for (const { saved } of source.topics) this.#restoredIds.add(saved.id)
       const fields = { url, timestampMs: source.timestampMs, topics: source.topics.length }
       logger.info('Restored topics from the bucket', { event: 'remote.restored', ...fields })
     }
-    const { image, timestampMs, notes, topics } = source
+    const { image, timestampMs, id: pointId, topics } = source
     const [userCount, aclCount] =
       request.topics === null ? [image.scramCredentials.size, image.acls.byId.size] : [0, 0]
     const described = topics.map((topic) => describe(topic, request.prefix))
-    return { ...SUCCESS, url, timestampMs, notes, userCount, aclCount, positions, topics: described }
+    return { ...SUCCESS, url, timestampMs, pointId, notes, userCount, aclCount, positions, topics: described }
   }
 
-  /** Reads each manifest. With `isForced`, a partition whose manifest is lost continues empty. */
-  async #checked(source: RestoreSource, { isForced }: Request): Promise<RestoreSource> {
-    const lost = new Set<PartitionCopy>()
-    const all = source.topics.flatMap(({ saved, copies }) =>
-      copies.map((copy) => ({ name: `${saved.name}-${copy.partition}`, copy })),
+  #checkStanding({ isRehearsal, isForced, pointId, atMs }: Request): void {
+    const { bucket, controller } = this.#parts
+    const { image } = controller
+    const { standing } = bucket
+    const refuse = (cause: string): never => {
+      throw new Rejection('INVALID_REQUEST', `Cannot restore from ${bucket.store.url}: ${cause}`)
+    }
+    if (
+      (isRehearsal || pointId !== '' || atMs >= 0) &&
+      !isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
     )
-    await forEachInParallel(all, async ({ name, copy }) => {
-      try {
-        await this.#parts.bucket.manifests.read(copy.log.directory, copy.log.manifest)
-      } catch (error) {
-        if (!isObjectLost(error)) throw error
-        if (!isForced)
-          throw new Rejection(
-            'INVALID_REQUEST',
-            `Cannot restore ${name}: ${error.message}. Put the object back; --force restores the partition empty`,
-          )
-        source.notes.push(`${name} is empty: ${error.message}`)
-        lost.add(copy)
-      }
-    })
-    const emptied = (copy: PartitionCopy): PartitionCopy => {
-      const log = { ...copy.log, manifest: '', startOffset: copy.log.endOffset, lastEpoch: -1, sizeBytes: 0 }
-      return lost.has(copy) ? { ...copy, log, newestTimestampMs: -1 } : copy
-    }
-    return {
-      ...source,
-      topics: source.topics.map(({ saved, copies }) => ({ saved, copies: copies.map(emptied) })),
-    }
+      refuse(upgradeRequired(image, VersionLevel.BUCKET_HISTORY))
+    if (pointId !== '' && atMs >= 0) refuse('both a restore point and a time are given')
+    if (standing === 'rehearsal' && !isRehearsal)
+      refuse('this cluster is a rehearsal. Add --rehearse, or restore into a new cluster')
+    if (standing === 'owner' && isRehearsal)
+      refuse('this cluster owns it. Rehearse in another cluster that has the same remote.log.storage.url')
+    if (standing === 'owner' || standing === 'rehearsal') return
+    if (standing !== 'foreign' && standing !== 'unclaimed' && !(isForced && !dependsOnBucket(image)))
+      throw new Rejection('INVALID_REQUEST', bucket.findProblem()!)
+    if (dependsOnBucket(image))
+      refuse('this cluster has tiered topics in another bucket. Restore into a new cluster')
   }
 
-  async #decide({ image: saved, topics, isOwn }: RestoreSource, request: Request): Promise<void> {
+  /** From this record on, the cluster never writes to the bucket, whatever its credentials allow. */
+  async #beginRehearsal(): Promise<void> {
+    const { controller, random } = this.#parts
+    const from = controller.image.bucketClaim
+    if (from?.isRehearsal === true) return
+    const to = { ...newClaim(random.uuid()), isRehearsal: true }
+    if ((await controller.decide(changeClaim, { from, to })) === null)
+      throw new Rejection(
+        'INVALID_REQUEST',
+        'Cannot begin the rehearsal: the controller has changed. Try again',
+      )
+  }
+
+  async #decide({ image: saved, topics, mayHaveUsedIds }: RestoreSource, request: Request): Promise<void> {
     const restore: BucketRestore = {
       ...request,
       saved,
@@ -152,7 +161,7 @@ export class Restorer {
       topics: topics.map((topic) => ({
         saved: topic.saved,
         name: request.prefix + topic.saved.name,
-        keepsId: !isOwn && request.prefix === '' && !this.#restoredIds.has(topic.saved.id),
+        keepsId: !mayHaveUsedIds && request.prefix === '' && !this.#restoredIds.has(topic.saved.id),
         logs: topic.copies.map(({ log }) => log),
       })),
     }
@@ -164,19 +173,18 @@ export class Restorer {
     const { bucket, clock, keeper } = this.#parts
     const { url } = bucket.store
     const heartbeat = await readHeartbeat(bucket.store)
-    const mayRun = heartbeat !== null && Math.abs(clock.wallTimeMs() - heartbeat.timestampMs) < SILENCE_MS
-    const leaseMs = mayRun ? LEASE_PERIODS * Math.min(heartbeat.periodMs, PERIOD_MS_MAX) : 0
-    if (mayRun && !isForced) {
+    const leaseMs = keeper.claimant.silenceMsFor(heartbeat)
+    if (leaseMs > 0 && !isForced) {
       await pause(clock, leaseMs)
-      if ((await readHeartbeat(bucket.store))?.id !== heartbeat.id)
+      if ((await readHeartbeat(bucket.store))?.id !== heartbeat?.id)
         throw new Rejection(
           'INVALID_REQUEST',
-          `Cannot restore from ${url}: cluster ${owner?.clusterId ?? 'unknown'} is running and uses it. Stop that cluster; --force takes the bucket from it for good`,
+          `Cannot restore from ${url}: cluster ${owner?.clusterId ?? 'unknown'} is running and uses it. Stop that cluster, or read the bucket beside it with --rehearse; --force takes the bucket from it for good`,
         )
     }
     // Without an owner object, the restore points still show which generations were used.
-    const generation = Math.max(owner?.generation ?? 0, await keeper.lastGeneration()) + 1
-    if (!(await keeper.takeOver(generation)))
+    const generation = Math.max(owner?.generation ?? 0, await keeper.claimant.lastGeneration()) + 1
+    if (!(await keeper.claimant.takeOver(generation)))
       throw new Rejection(
         'INVALID_REQUEST',
         `Cannot restore from ${url}: another cluster has just taken it over, or the controller has changed`,
@@ -188,7 +196,13 @@ export class Restorer {
     const offsets = all.find(({ saved }) => saved.name === CONSUMER_OFFSETS_TOPIC)
     if (request.topics === null || !request.withGroups || offsets === undefined) return []
     const topicIds = new Map(topics.map(({ saved }) => [saved.name, saved.id]))
-    const positions = await readSavedPositions(this.#parts.bucket.manifests, offsets.copies, topicIds)
+    const positions = await readSavedPositions(this.#parts.bucket.manifests, offsets.copies, topicIds).catch(
+      (error: unknown) => {
+        if (!isObjectLost(error)) throw error
+        const remedy = 'Put the object back, choose another point, or add --no-groups'
+        throw new Rejection('INVALID_CONFIG', `Cannot restore group positions: ${error.message}. ${remedy}`)
+      },
+    )
     return positions.map((position) => ({ ...position, topic: request.prefix + position.topic }))
   }
 }
@@ -198,8 +212,10 @@ function describe({ saved, copies }: SavedTopic, prefix: string): Response['topi
     name: prefix + saved.name,
     isInternal: isInternalTopic(saved.name),
     isCopied: copies.some(({ log }) => log.directory !== ''),
-    partitions: copies.map(({ log: { startOffset, endOffset, sizeBytes }, newestTimestampMs }) => {
-      return { startOffset, endOffset, sizeBytes, newestTimestampMs }
-    }),
+    partitions: copies.map(
+      ({ log: { startOffset, endOffset, sizeBytes }, newestTimestampMs, completeToMs }) => {
+        return { startOffset, endOffset, sizeBytes, newestTimestampMs, completeToMs }
+      },
+    ),
   }
 }

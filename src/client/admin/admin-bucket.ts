@@ -2,6 +2,7 @@
 import { pause } from '../backoff.ts'
 import { brokerError } from '../client-error.ts'
 import { errorCode } from '../../protocol/errors.ts'
+import { BucketAction } from '../../protocol/messages/remote-logs.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
@@ -21,15 +22,25 @@ export interface BucketRestoreOptions extends AdminOptions {
   readonly replicationFactor?: number | undefined
   /** Whether group positions are restored. Default true. */
   readonly groups?: boolean | undefined
-  /** Takes the bucket from a running cluster, replaces existing internal topics, and accepts lost manifests. */
+  /** Takes the bucket from a running cluster, replaces existing internal topics, and accepts losses if no point is intact. */
   readonly force?: boolean | undefined
+  /** The `id` of a restore point. Default: the newest that is intact. */
+  readonly point?: string | undefined
+  /** Uses the newest restore point up to this time, in ms since 1970. */
+  readonly atMs?: number | undefined
+  /** Reads a pinned point of another cluster, which keeps the bucket. This cluster then never writes to it. */
+  readonly rehearse?: boolean | undefined
+  /** Takes the newest records of every partition, even if transactions are then partial or positions ahead of their output. */
+  readonly allowPartial?: boolean | undefined
   readonly validateOnly?: boolean | undefined
 }
 
 export interface BucketRestoreResult {
   readonly url: string
-  /** The time of the restore point. Everything that was committed before it is restored. */
+  /** The time of the restore point. Everything that was committed before it is restored, unless `completeToMs` says otherwise. */
   readonly timestampMs: number
+  /** Absent before Millrace 0.3.0. */
+  readonly pointId?: string
   readonly topics: readonly {
     readonly name: string
     readonly isInternal: boolean
@@ -41,6 +52,8 @@ export interface BucketRestoreResult {
       readonly sizeBytes: number
       /** The largest record timestamp, or null. */
       readonly newestTimestampMs: number | null
+      /** All records that were committed before this time are restored. Null: some are missing, of any age. */
+      readonly completeToMs?: number | null
     }[]
   }[]
   readonly userCount: number
@@ -53,6 +66,42 @@ export interface BucketRestoreResult {
   })[]
   /** What was not restored as expected. */
   readonly notes: readonly string[]
+}
+
+export interface RestorePointDescription {
+  readonly id: string
+  readonly timestampMs: number
+  /** `pin`, `newest`, `retention`, `deleted-topic`, `branch` or `unrestored`; null if it is about to be deleted. */
+  readonly keptFor: string | null
+  /** Of the topics whose records it holds; null if the point is damaged. */
+  readonly topicCount: number | null
+  /** The partitions whose records are older than the point. */
+  readonly behindCount: number
+}
+
+/** @param pointId - Empty for none, or the newest. */
+export async function manageBucket(
+  requests: AdminRequests,
+  action: keyof typeof BucketAction,
+  pointId: string,
+  options: AdminOptions,
+): Promise<RestorePointDescription[]> {
+  const attempted =
+    action === 'CLAIM' ? 'Cannot claim the bucket' : `Cannot ${action.toLowerCase()} restore points`
+  const call = { ...options, timeoutMs: options.timeoutMs ?? RESTORE_TIMEOUT_MS }
+  const response = await requests.change('ManageBucket', attempted, call, (timeoutMs) => ({
+    ...{ action: BucketAction[action], pointId, timeoutMs },
+  }))
+  checkOutcome(attempted, response.errorCode, response.errorMessage)
+  return response.points.map((point) => ({
+    ...point,
+    topicCount: point.topicCount < 0 ? null : point.topicCount,
+  }))
+}
+
+/** The broker's message says more exactly what it attempted. */
+function checkOutcome(attempted: string, code: number, message: string | null): void {
+  if (code !== 0) throw brokerError(/^Cannot .*?(?=: )/.exec(message ?? '')?.[0] ?? attempted, code, message)
 }
 
 export async function createRestorePoint(
@@ -86,9 +135,19 @@ export async function restoreFromBucket(
 ): Promise<BucketRestoreResult> {
   const attempted = 'Cannot restore from the bucket'
   const call = { ...options, timeoutMs: options.timeoutMs ?? RESTORE_TIMEOUT_MS }
+  const { point, atMs, rehearse = false, allowPartial = false } = options
+  if (point === '' || (atMs !== undefined && !(atMs >= 0 && atMs <= Number.MAX_SAFE_INTEGER)))
+    throw brokerError(
+      attempted,
+      errorCode('INVALID_REQUEST'),
+      'the restore point is empty, or the time is invalid',
+    )
+  // An earlier release would ignore these options, and take the bucket over.
+  if (point !== undefined || atMs !== undefined || rehearse) await manageBucket(requests, 'LIST', '', call)
   const {
     errorCode: code,
     errorMessage,
+    pointId,
     ...result
   } = await requests.change('RestoreFromBucket', attempted, call, (timeoutMs) => ({
     url: options.url ?? '',
@@ -99,16 +158,21 @@ export async function restoreFromBucket(
     isForced: options.force ?? false,
     validateOnly: options.validateOnly ?? false,
     timeoutMs,
+    ...{ pointId: point, atMs: Math.floor(atMs ?? -1), isRehearsal: rehearse, allowsPartial: allowPartial },
   }))
-  // The broker's message says more exactly what it attempted.
-  if (code !== 0)
-    throw brokerError(/^Cannot .*?(?=: )/.exec(errorMessage ?? '')?.[0] ?? attempted, code, errorMessage)
+  checkOutcome(attempted, code, errorMessage)
   const topics = result.topics.map((topic) => ({
     ...topic,
     partitions: topic.partitions.map((each) => ({
       ...each,
       newestTimestampMs: each.newestTimestampMs < 0 ? null : each.newestTimestampMs,
+      completeToMs:
+        !topic.isCopied || each.completeToMs === -1
+          ? null
+          : each.completeToMs < 0
+            ? result.timestampMs
+            : each.completeToMs,
     })),
   }))
-  return { ...result, topics }
+  return { ...result, topics, ...(pointId === '' ? {} : { pointId }) }
 }

@@ -48,8 +48,12 @@ export interface LogDirDescription {
     readonly url: string
     /** `remote.log.upload.max.delay.ms`. */
     readonly uploadDelayMs: number
-    /** The time of the newest restore point. Only the active controller reports it, or every broker if that is a dedicated one. */
+    /** The time of the newest complete restore point. Only the active controller reports it, or every broker if that is a dedicated one. */
     readonly restorePointMs: number | null
+    /** `remote.log.restore.point.retention.ms`; -1 before Millrace 0.3.0. */
+    readonly restorePointRetentionMs?: number
+    /** Whether objects of another history of this cluster are kept until `releaseBucketHistory`. Reported like `restorePointMs`. */
+    readonly keepsBranches?: boolean
     /** Lasting failures, with their causes. */
     readonly problems: readonly { readonly kind: string; readonly message: string }[]
   }

@@ -92,7 +92,7 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
 import * as bucket from './admin-bucket.ts'
-import type { BucketRestoreOptions, BucketRestoreResult } from './admin-bucket.ts'
+import type { BucketRestoreOptions, BucketRestoreResult, RestorePointDescription } from './admin-bucket.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { ClientError } from '../client-error.ts'
 
@@ -562,6 +562,31 @@ export class Admin {
    */
   createRestorePoint(options: AdminOptions = {}): Promise<{ readonly timestampMs: number }> {
     return bucket.createRestorePoint(this.#requests, options)
+  }
+
+  /** The restore points in the brokers' bucket, oldest first. It and the next four need feature level 4. */
+  listRestorePoints(options: AdminOptions = {}): Promise<RestorePointDescription[]> {
+    return bucket.manageBucket(this.#requests, 'LIST', '', options)
+  }
+
+  /** Keeps a restore point, by default the newest, until it is unpinned. @throws {ClientError} `RESOURCE_NOT_FOUND` */
+  async pinRestorePoint(id = '', options: AdminOptions = {}): Promise<RestorePointDescription> {
+    return (await bucket.manageBucket(this.#requests, 'PIN', id, options))[0]!
+  }
+
+  /** @throws {ClientError} `RESOURCE_NOT_FOUND` */
+  async unpinRestorePoint(id: string, options: AdminOptions = {}): Promise<RestorePointDescription> {
+    return (await bucket.manageBucket(this.#requests, 'UNPIN', id, options))[0]!
+  }
+
+  /** Ends a conflict between copies of one cluster in favour of this one. The others never write to the bucket again. */
+  async claimBucket(options: AdminOptions = {}): Promise<void> {
+    await bucket.manageBucket(this.#requests, 'CLAIM', '', options)
+  }
+
+  /** Deletes what earlier generations have left in the bucket: other histories, and topics that were not restored. @returns Their points. */
+  releaseBucketHistory(options: AdminOptions = {}): Promise<RestorePointDescription[]> {
+    return bucket.manageBucket(this.#requests, 'RELEASE', '', options)
   }
 
   /**

@@ -110,6 +110,8 @@ export const DescribeLogDirsResponse = message(
         uploadDelayMs: int64(),
         restorePointMs: int64(), // from the active controller or on behalf of a dedicated one, otherwise -1
         problems: array(struct({ kind: string(), message: string() })),
+        restorePointRetentionMs: int64({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
+        keepsBranches: bool({ versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true }),
       },
       { versions: '2+', nullable: '2+', tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: null },
     ),

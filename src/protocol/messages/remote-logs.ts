@@ -1,4 +1,5 @@
-/** The requests of tiered storage (API keys 1035 to 1039, Millrace's own). See docs/development/tiered-storage-design.md. */
+/** The requests of tiered storage (API keys 1035 to 1039 and 1049, Millrace's own). See docs/development/tiered-storage-design.md. */
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import {
   array,
   bool,
@@ -55,11 +56,28 @@ export const partitionCopyShape = {
 }
 
 /** The controller polls the leaders for the uploads of a cut, which also renews their marks. Between brokers only. */
-export const PollUploadsRequest = message('PollUploadsRequest', V0, { cutId: uuid() })
+export const PollUploadsRequest = message('PollUploadsRequest', V0, {
+  cutId: uuid(),
+  // From level 4 on: a partition that fails does not fail the others.
+  allowsLag: bool({ tag: OWN_TAG_FIRST }),
+  isFinal: bool({ tag: OWN_TAG_FIRST + 1 }), // the controller waits no longer, and wants `partitions`
+})
 export const PollUploadsResponse = message('PollUploadsResponse', V0, {
   pendingCount: int32(),
   failure: string({ nullable: '0+' }),
-  copies: array(struct(partitionCopyShape)), // once none is pending
+  copies: array(struct(partitionCopyShape)), // once none is pending, or if `isFinal`
+  backlogCount: int32({ tag: OWN_TAG_FIRST }), // those pending that have not reached the previous cut either
+  partitions: array(
+    struct({
+      topicId: uuid(),
+      partition: int32(),
+      cause: string({ nullable: '0+' }), // why it has no copy
+      producers: array(struct({ id: int64(), lastOffset: int64() }), { nullable: '0+' }), // transactional ones; null: unknown
+    }),
+    { tag: OWN_TAG_FIRST + 1 },
+  ),
+  // Objects that the leader has replaced or failed to commit since the last poll. They spare the controller a listing.
+  replaced: array(struct({ directory: string(), names: array(string()) }), { tag: OWN_TAG_FIRST + 2 }),
 })
 
 /** A follower that starts at its leader's first local offset gets the producer state there. Between brokers only. */
@@ -81,8 +99,9 @@ export const CreateRestorePointRequest = message('CreateRestorePointRequest', V0
 export const CreateRestorePointResponse = message('CreateRestorePointResponse', V0, {
   ...outcome,
   sinceMs: int64(),
-  timestampMs: int64(), // of the newest restore point, or -1
+  timestampMs: int64(), // of the newest restore point in which nothing is behind, or -1
   problem: string({ nullable: '0+' }), // why the last attempt failed
+  keepsBranches: bool({ tag: OWN_TAG_FIRST }),
 })
 
 export const RestoreFromBucketRequest = message('RestoreFromBucketRequest', V0, {
@@ -94,6 +113,11 @@ export const RestoreFromBucketRequest = message('RestoreFromBucketRequest', V0, 
   isForced: bool(),
   validateOnly: bool(),
   timeoutMs: int32(),
+  // An earlier release would ignore these, so a client first checks that ManageBucket succeeds.
+  pointId: string({ tag: OWN_TAG_FIRST }),
+  atMs: int64({ tag: OWN_TAG_FIRST + 1, fallback: -1 }), // the newest point up to this time
+  isRehearsal: bool({ tag: OWN_TAG_FIRST + 2 }),
+  allowsPartial: bool({ tag: OWN_TAG_FIRST + 3 }),
 })
 export const RestoreFromBucketResponse = message('RestoreFromBucketResponse', V0, {
   ...outcome,
@@ -108,12 +132,41 @@ export const RestoreFromBucketResponse = message('RestoreFromBucketResponse', V0
       isInternal: bool(),
       isCopied: bool(),
       partitions: array(
-        struct({ startOffset: int64(), endOffset: int64(), sizeBytes: int64(), newestTimestampMs: int64() }),
+        struct({
+          startOffset: int64(),
+          endOffset: int64(),
+          sizeBytes: int64(),
+          newestTimestampMs: int64(),
+          completeToMs: int64({ tag: OWN_TAG_FIRST, fallback: -2 }), // -1: unknown; -2: the time of the point
+        }),
       ),
     }),
   ),
   // Of single topics, for the client to commit. A whole cluster gets its positions with the offsets topic.
   positions: array(
     struct({ groupId: string(), topic: string(), partition: int32(), offset: int64(), metadata: string() }),
+  ),
+  pointId: string({ tag: OWN_TAG_FIRST }),
+})
+
+export const BucketAction = { LIST: 0, PIN: 1, UNPIN: 2, CLAIM: 3, RELEASE: 4 } as const
+
+/** Lists and pins restore points, and settles which cluster uses the bucket. From level 4 on. */
+export const ManageBucketRequest = message('ManageBucketRequest', V0, {
+  action: int8(), // a `BucketAction`
+  pointId: string(), // of PIN and UNPIN; empty: the newest
+  timeoutMs: int32(),
+})
+export const ManageBucketResponse = message('ManageBucketResponse', V0, {
+  ...outcome,
+  // Oldest first: all for LIST, the one concerned for PIN and UNPIN, the removed ones for RELEASE.
+  points: array(
+    struct({
+      id: string(),
+      timestampMs: int64(),
+      keptFor: string({ nullable: '0+' }),
+      topicCount: int32(), // of copied topics; -1: the point is damaged
+      behindCount: int32(),
+    }),
   ),
 })

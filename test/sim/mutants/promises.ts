@@ -11,7 +11,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('K', 1, 7),
   ...numbered('SR', 1, 4),
   ...numbered('T', 1, 8),
-  ...numbered('O', 1, 7),
+  ...numbered('O', 1, 8),
   ...numbered('A', 1, 6),
   ...numbered('B', 1, 8),
   ...numbered('Q', 1, 6), // docs/development/share-design.md

@@ -184,7 +184,10 @@ it('falls back from a corrupt restore point, and refuses to replace what clients
   await world.run(world.admin.listGroupOffsets(['early']))
   await expect(restore(world)).rejects.toThrow('--force replaces')
   const { notes } = await restore(world, { force: true })
-  expect(notes).toEqual([expect.stringContaining('Using an earlier restore point')])
+  expect(notes).toEqual([
+    expect.stringContaining('Using an earlier restore point'),
+    expect.stringContaining('restore-points release'),
+  ])
   expect(await positionsOf(world, 'g')).toEqual({ t: 12, other: 3 })
   await expect(restore(world)).rejects.toThrow('nothing that this cluster lacks')
 })

@@ -227,6 +227,19 @@ describe('deletion', () => {
     await world.run(() => segmentsOf(world).length === 0)
   })
 
+  it('O5: leaves an upload that is not committed yet, even in a full listing', async () => {
+    const world = await tieredWorld('in flight', { count: 10 })
+    await world.run(world.admin.createRestorePoint())
+    const { directory, version } = world.remoteLog('t')
+    const [orphan, pending] = [version, version + 1].map(
+      (each) => `logs/${directory}/0000000000000010-${each}-0-x.segment`,
+    )
+    for (const key of [orphan, pending]) world.bucket.write(BUCKET, key, new Uint8Array(1))
+    await world.cluster.restart(world.cluster.controller, 'close')
+    await world.run(() => !segmentsOf(world).includes(orphan))
+    expect(segmentsOf(world), 'O5').toContain(pending)
+  })
+
   it('O5: removes the orphans of failed uploads, and nothing else', async () => {
     const world = await tieredWorld('orphans', { count: 0 })
     world.bucket.write(BUCKET, 'logs/notes.txt', new Uint8Array(1))

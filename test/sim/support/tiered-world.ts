@@ -1,10 +1,12 @@
-/** A simulated cluster with a bucket, and the invariants O1, O2 and O5 of docs/development/faults.md, checked as things happen. */
+/** A simulated cluster with a bucket, and the invariants O1, O2, O5 and O8 of docs/development/faults.md, checked as things happen. */
 import { expect } from 'vitest'
 import { text } from '../../../src/client/serde.ts'
 import { ObjectStoreError } from '../../../src/env/object-store.ts'
 import { remoteLogKey } from '../../../src/metadata/remote-logs.ts'
+import { Manifests } from '../../../src/tiered/manifests.ts'
+import { listRestorePoints } from '../../../src/tiered/restore-points.ts'
 import { verifyStore } from '../../../src/tiered/verify-bucket.ts'
-import { SimCluster } from './sim-cluster.ts'
+import { DIRECTORY, SimCluster, startBroker } from './sim-cluster.ts'
 
 export const BUCKET = 's3://bucket/cluster'
 export const DELAY_MS = 1000
@@ -92,8 +94,8 @@ export class TieredWorld {
   }
 
   /** @returns `[offset, key, value]` of each record. */
-  async read(topic, { partition = 0, from = 'beginning', isolation = 'read_committed' } = {}) {
-    const client = this.newClient()
+  async read(topic, { partition = 0, from = 'beginning', isolation = 'read_committed', bootstrap } = {}) {
+    const client = this.newClient(bootstrap && { bootstrap })
     const consumer = client.consumer({ untilEnd: true, isolation, key: text, value: text })
     const records = []
     const reading = async () => {
@@ -109,15 +111,65 @@ export class TieredWorld {
     return (await this.read(topic, options)).map(([offset]) => offset)
   }
 
-  async problems() {
-    const logDirs = await this.run(this.admin.describeLogDirs())
+  async problems(admin = this.admin) {
+    const logDirs = await this.run(admin.describeLogDirs())
     return logDirs.flatMap(({ bucket }) => bucket.problems.map(({ kind, message }) => `${kind}: ${message}`))
   }
 
   /** Checks the bucket as it is in this instant. */
   verify(options = {}) {
-    const objects = new Map(this.bucket.keys(BUCKET).map((key) => [key, this.bucket.read(BUCKET, key)]))
-    return verifyStore(frozenStore(objects), options)
+    return verifyStore(this.#frozen(), options)
+  }
+
+  /** O5 and O8: the objects that a restore point in the bucket, or a cluster with one of these images, needs and lacks. */
+  async findMissing(images = [this.cluster.image]) {
+    const store = this.#frozen()
+    const missing = []
+    for (const { id: point } of (await listRestorePoints(store)).names)
+      missing.push(...damageIn(await verifyStore(store, { point, quick: true })))
+    const manifests = new Manifests(store)
+    for (const { directory, manifest, startOffset } of images.flatMap(({ remoteLogs }) => [
+      ...remoteLogs.values(),
+    ]))
+      try {
+        for (const { name, endOffset } of await manifests.readAfresh(directory, manifest))
+          if (endOffset > startOffset) await store.get(`logs/${directory}/${name}`)
+      } catch (error) {
+        missing.push(error.message)
+      }
+    return missing
+  }
+
+  /** Starts a cluster of one broker beside this one, with the same bucket. @param disk - A copy of broker 1's; default: empty. */
+  async startOther(name, disk = null) {
+    const { simulation, settings } = this.cluster
+    const node = simulation.node(name)
+    if (disk === null) node.disk.prepareDirectory(DIRECTORY)
+    else node.disk.restore(disk)
+    const own = {
+      listeners: `any://${name}:9092`,
+      'controller.quorum.voters': `1@${name}:9092`,
+      'default.replication.factor': 1,
+      'min.insync.replicas': 1,
+    }
+    const other = { node, image: null, client: this.newClient({ bootstrap: `${name}:9092` }) }
+    const observer = { onImage: (image) => (other.image = image) }
+    await this.run(startBroker(node.env, 1, { ...settings, ...own }, { observer }))
+    return Object.assign(other, { admin: other.client.admin() })
+  }
+
+  #frozen() {
+    return frozenStore(new Map(this.bucket.keys(BUCKET).map((key) => [key, this.bucket.read(BUCKET, key)])))
+  }
+
+  /** The newest image of any broker, also while none runs. */
+  get lastImage() {
+    return this.#image
+  }
+
+  /** Call it when the metadata goes back in time. */
+  forgetImage() {
+    this.#image = null
   }
 
   /** Destroys every broker with its disk, and starts an empty cluster with the same settings. */
@@ -178,7 +230,7 @@ export function damageIn({ problems, partitions }) {
   return [...problems, ...partitions.flatMap((copy) => copy.problems)]
 }
 
-function frozenStore(objects) {
+export function frozenStore(objects) {
   return {
     url: BUCKET,
     async get(key, { position, length } = { position: 0, length: Infinity }) {

@@ -1,6 +1,7 @@
 /** Declarations of the cluster APIs that the controller handles. */
 import type { ClientApiName } from '../../../protocol/apis.ts'
 import { BalanceAction } from '../../../protocol/messages/balance-cluster.ts'
+import { BucketAction } from '../../../protocol/messages/remote-logs.ts'
 import type { OperationName } from '../../../security/acl.ts'
 import type { ControllerApi } from '../../cluster/controller-gateway.ts'
 import { anyBroker } from '../api-declaration.ts'
@@ -34,6 +35,10 @@ export const controllerApis = {
   DrainBroker: controllerApi('DrainBroker', 'ALTER'),
   CreateRestorePoint: controllerApi('CreateRestorePoint', 'ALTER'),
   RestoreFromBucket: controllerApi('RestoreFromBucket', 'ALTER'),
+  ManageBucket: anyBroker<'ManageBucket'>((call, request, next) => {
+    const isRead = request.action === BucketAction.LIST
+    return onController('ManageBucket', isRead ? 'DESCRIBE' : 'ALTER')(call, request, next)
+  }, askController('ManageBucket')),
 }
 
 /** Declares an API that needs one operation on the cluster and is forwarded to the controller. */

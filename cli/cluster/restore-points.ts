@@ -1,0 +1,106 @@
+/** `millrace cluster restore-points` and `millrace cluster claim-bucket`: what the bucket keeps, and which cluster uses it. */
+import { Command } from 'commander'
+import type { RestorePointDescription } from '../../src/index.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { OutputOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { canAsk, confirm } from '../terminal/confirm.ts'
+import { counted, isoTime } from '../terminal/format.ts'
+import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
+import type { Column } from '../terminal/output.ts'
+
+type ConfirmedOptions = OutputOptions & { readonly yes?: boolean }
+
+const COLUMNS: readonly Column<RestorePointDescription>[] = [
+  { name: 'id', title: 'ID', value: ({ id }) => id },
+  { name: 'time', title: 'TIME', value: ({ timestampMs }) => isoTime(timestampMs) },
+  { name: 'topicCount', title: 'TOPICS', value: ({ topicCount }) => topicCount },
+  { name: 'behindCount', title: 'BEHIND', value: ({ behindCount }) => behindCount },
+  { name: 'keptFor', title: 'KEPT FOR', value: ({ keptFor }) => keptFor },
+]
+
+export function restorePointsCommand(context: Context): Command {
+  const { out, err } = context
+  const subcommand = (name: string, description: string): Command =>
+    addConnectOptions(addOutputOption(new Command(name).description(description)))
+  const print = (options: OutputOptions, points: readonly RestorePointDescription[]): Promise<void> =>
+    printRows(out, outputFormat(options.output, out), COLUMNS, points, 'There are no restore points')
+  const list = subcommand('list', 'List the restore points in the bucket, oldest first').action(
+    (options: OutputOptions) =>
+      withClient(context, options, async (client) =>
+        print(options, await client.admin().listRestorePoints()),
+      ),
+  )
+  const pin = subcommand('pin', 'Keep a restore point until it is unpinned')
+    .argument('[id]', 'default: the newest')
+    .action((id: string | undefined, options: OutputOptions) =>
+      withClient(context, options, async (client) =>
+        print(options, [await client.admin().pinRestorePoint(id)]),
+      ),
+    )
+  const unpin = subcommand('unpin', 'Let a pinned restore point expire')
+    .argument('<id>', 'as listed')
+    .action((id: string, options: OutputOptions) =>
+      withClient(context, options, async (client) =>
+        print(options, [await client.admin().unpinRestorePoint(id)]),
+      ),
+    )
+  const release = subcommand(
+    'release',
+    'Delete what was kept of other histories, and topics that were not restored',
+  )
+    .option('-y, --yes', 'do not ask')
+    .action((options: ConfirmedOptions) =>
+      withClient(context, options, async (client) => {
+        const effect =
+          'deletes the points that are kept for "branch" or "unrestored", and the records that only they hold'
+        await requireConsent(context, options, 'release earlier generations', effect)
+        const points = await client.admin().releaseBucketHistory()
+        await print(options, points)
+        await err.line(`Released ${counted(points.length, 'restore point')}`)
+      }),
+    )
+  return new Command('restore-points')
+    .description('List, pin and unpin the restore points in the bucket')
+    .addCommand(list, { isDefault: true })
+    .addCommand(pin)
+    .addCommand(unpin)
+    .addCommand(release)
+}
+
+export function claimBucketCommand(context: Context): Command {
+  const command = new Command('claim-bucket')
+    .summary('end a conflict over the bucket in favour of this cluster')
+    .description(
+      'Keep the bucket for this cluster. Clusters that run on copies of its disks never write to it again.',
+    )
+    .option('-y, --yes', 'do not ask')
+  return addConnectOptions(command).action((options: ConfirmedOptions) =>
+    withClient(context, options, async (client) => {
+      await requireConsent(
+        context,
+        options,
+        'claim the bucket',
+        'stops the uploads of every other cluster that uses it',
+      )
+      await client.admin().claimBucket()
+      await context.err.line('This cluster owns the bucket')
+    }),
+  )
+}
+
+async function requireConsent(
+  context: Context,
+  { yes }: ConfirmedOptions,
+  action: string,
+  effect: string,
+): Promise<void> {
+  if (yes === true || (canAsk(context) && (await confirm(context, `This ${effect}. Continue?`)))) return
+  throw new CommandError(
+    EXIT.failed,
+    `Cannot ${action} without confirmation: it ${effect}`,
+    'Enter y, or use --yes',
+  )
+}

@@ -1,0 +1,95 @@
+/** `restore` into a cluster that is in use, or that differs from the original. */
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { expect, it, onTestFinished } from 'vitest'
+import { startBroker } from '../../../src/testing.ts'
+import { runCommand } from '../../support/run-command.ts'
+import { temporaryDirectory } from '../../support/temp-directory.ts'
+import { committed, overridesOf } from './support.ts'
+
+async function start(settings = {}) {
+  const broker = await startBroker({ settings })
+  const client = broker.client()
+  onTestFinished(() => client.close().then(() => broker.close()))
+  return { client, run: (...words) => runCommand(words, '', { MILLRACE_BOOTSTRAP: broker.bootstrap }) }
+}
+
+const withBucket = () => ({
+  'remote.log.storage.system.enable': 'true',
+  'remote.log.storage.url': pathToFileURL(temporaryDirectory('bucket')).href,
+})
+
+async function backUp({ client, run }, configs = {}) {
+  const directory = join(temporaryDirectory('backup'), 'saved')
+  await client.admin().createTopics([{ name: 'orders', partitions: 1, configs }])
+  await client.producer().send({ topic: 'orders', value: 'one', timestamp: 1000 })
+  expect(await run('backup', directory)).toMatchObject({ code: 0 })
+  return directory
+}
+
+it('changes keys and schemas only on request, unless the cluster never had any', async () => {
+  const live = await start()
+  const stateOf = async ({ client }) => [
+    (await client.keys().get('flag')) !== null,
+    (await client.schemas().getSettings('payments-value')).compatibility,
+  ]
+  await live.client.keys().put('flag', 'on')
+  await live.client.schemas().register('payments-value', { schema: '"string"' })
+  await live.client.schemas().setSettings('payments-value', { compatibility: 'NONE' })
+  const directory = await backUp(live)
+  await live.client.keys().delete('flag')
+  await live.client.schemas().setSettings('payments-value', { compatibility: 'FULL' })
+
+  for (const flags of [
+    ['--prefix', 'a-'],
+    ['--prefix', 'b-', '--resume'],
+  ]) {
+    const { code, err } = await live.run('restore', directory, ...flags)
+    expect([code, err.match(/--include \w+/g)]).toEqual([0, ['--include keys', '--include schemas']])
+    expect(await stateOf(live)).toEqual([false, 'FULL'])
+  }
+  await live.run('restore', directory, '--prefix', 'c-', '--include', 'keys', 'schemas')
+  expect(await stateOf(live)).toEqual([true, 'NONE'])
+
+  const unused = await start()
+  await unused.client.keys().get('flag')
+  for (const flags of [[], ['--resume']])
+    expect((await unused.run('restore', directory, '--topic', 'orders', ...flags)).err).not.toContain(
+      '--include',
+    )
+  expect(await stateOf(unused)).toEqual([true, 'NONE'])
+})
+
+it('restores a tiered topic without a bucket, with other configs, and as its dry run says', async () => {
+  const configs = { 'remote.storage.enable': 'true', 'local.retention.bytes': '1', 'segment.ms': '600000' }
+  const directory = await backUp(await start(withBucket()), configs)
+  const { client, run } = await start()
+  const flags = ['--config', 'retention.ms=1h', '--config', 'segment.ms=']
+  const notesOf = ({ err }) => err.replace('would have', 'has').match(/^note: .*/gm)
+  expect(
+    await run('restore', directory, '--config', 'remote.storage.enable=true', '--dry-run'),
+  ).toMatchObject({ code: 2 })
+  const predicted = await run('restore', directory, ...flags, '--dry-run')
+  const restored = await run('restore', directory, ...flags)
+  expect(notesOf(restored)).toEqual([
+    expect.stringContaining('no bucket'),
+    expect.stringContaining('retention.ms=3600000'),
+  ])
+  expect([predicted.code, restored.code, notesOf(predicted)]).toEqual([0, 0, notesOf(restored)])
+  expect(await overridesOf(client, 'orders')).toEqual({ 'retention.ms': '-1' })
+  expect(await committed(client, 'orders')).toHaveLength(1)
+  expect(await run('restore', directory, ...flags, '--resume')).toMatchObject({ code: 0 })
+})
+
+it('restores a tiered topic whose uploads are disabled', async () => {
+  const cluster = await start(withBucket())
+  const limits = { 'retention.ms': '86400000', 'local.retention.ms': '86400000' }
+  const configs = { 'remote.storage.enable': 'true', 'remote.log.copy.disable': 'true', ...limits }
+  const directory = await backUp(cluster, configs)
+  expect(await cluster.run('restore', directory, '--prefix', 'copy-')).toMatchObject({ code: 0 })
+  expect(await overridesOf(cluster.client, 'copy-orders')).toEqual({
+    ...configs,
+    'retention.ms': '-1',
+    'local.retention.ms': '-2',
+  })
+})
