@@ -20,8 +20,6 @@ import type { StoredPoint, WriterParts } from './restore-point-writer.ts'
 
 const RETRY = { initialMs: 500, maxMs: 10_000 }
 const FULL_SWEEP_MS = 86_400_000
-/** A leader change makes a partition miss one cut, so a point in which some are behind is repeated early this often. */
-const EARLY_RETRIES_MAX = 2
 /** A client that waits for a restore point asks again well within this time. */
 const REQUEST_MS = 5000
 const OPERATIONS_MAX = 8
@@ -161,7 +159,8 @@ export class BucketKeeper {
     const { generation } = controller.image.bucketClaim!
     const startMs = clock.monotonicMs()
     const isWanted = (): boolean => controller.isActive && controller.epoch === epoch
-    const retryAtMs = (): number => clock.monotonicMs() + backoffMs(RETRY, ++this.#failureCount, random)
+    const retryAtMs = (maxMs = RETRY.maxMs): number =>
+      clock.monotonicMs() + backoffMs({ ...RETRY, maxMs }, ++this.#failureCount, random)
     let stored: StoredPoint
     try {
       const isKnown = this.#previous?.generation === generation
@@ -187,9 +186,10 @@ export class BucketKeeper {
     this.#inBackground('cleanup', () => this.#queue.run(() => this.#sweep(isWanted)))
     this.#failure = describeLag(stored, controller.image)
     if (this.#failure !== null) {
-      const earlyMs = retryAtMs()
-      if (this.#failureCount <= EARLY_RETRIES_MAX || clock.monotonicMs() < this.#requestEndMs)
-        this.#nextPointMs = Math.min(this.#nextPointMs, earlyMs)
+      // A leader change is soon over. A backlog is not, and each point costs uploads.
+      const isRequested = clock.monotonicMs() < this.#requestEndMs
+      const maxMs = isRequested ? RETRY.maxMs : 2 * config.remoteUploadDelayMs
+      this.#nextPointMs = Math.min(this.#nextPointMs, retryAtMs(maxMs))
       throw new Lag(this.#failure)
     }
     this.restorePointMs = stored.timestampMs

@@ -29,6 +29,8 @@ export class Bucket {
   readonly #problems: RemoteProblems
   #view: BucketView = { owner: null, heartbeat: null }
   #readAtMs = -Infinity
+  /** The newest run when a read last showed that the bucket is this cluster's. */
+  #confirmedRunId: string | undefined
 
   /** @param directory - The data directory. */
   constructor(
@@ -60,7 +62,10 @@ export class Bucket {
 
   /** As of the last read that succeeded. */
   get standing(): Standing {
-    return standingOf(this.#view, this.#image().bucketClaim)
+    const claim = this.#image().bucketClaim
+    // A heartbeat can arrive here before its tick does. In a copy of the cluster, a run of its own soon follows this one.
+    const isConfirmed = this.#confirmedRunId !== undefined && claim?.runs.at(-1)?.id === this.#confirmedRunId
+    return standingOf(this.#view, isConfirmed ? { ...claim!, tick: Infinity } : claim)
   }
 
   /** Reads the owner object and the heartbeat. @throws {ObjectStoreError} */
@@ -69,6 +74,7 @@ export class Bucket {
     try {
       const [owner, heartbeat] = await Promise.all([readOwner(this.unguarded), readHeartbeat(this.unguarded)])
       if (startMs >= this.#readAtMs) [this.#view, this.#readAtMs] = [{ owner, heartbeat }, startMs]
+      if (this.standing === 'owner') this.#confirmedRunId = this.#image().bucketClaim!.runs.at(-1)?.id
       const problem = this.findProblem()
       if (problem === null) this.#problems.clear('bucket', '')
       else this.#problems.report('bucket', '', problem, () => this.isOwned || this.standing === 'rehearsal')

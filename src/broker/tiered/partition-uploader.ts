@@ -40,6 +40,8 @@ const MIB = 2 ** 20
 const ERASURE_MS_MAX = 7 * 86_400_000
 /** Manifests are cached, so the loss of one shows only if it is read again. That happens after this many intervals. */
 const CHECK_INTERVALS = 60
+/** Sooner while objects are missing, because an operator may be putting them back. */
+const GAP_CHECK_INTERVALS = 5
 
 export interface UploaderPorts {
   readonly clock: Clock
@@ -89,6 +91,7 @@ export class PartitionUploader {
   #syncedMs: number | null = null
   #checked: { readonly era: number; readonly atMs: number } | null = null
   #isManifestLost = false
+  #hasGap = false
   /** The version that the last restore point saw. */
   #markedVersion = -1
   /** Those of the step in progress that no committed manifest lists. */
@@ -148,7 +151,8 @@ export class PartitionUploader {
     if (kind === null) return () => this.#commit(RemoteLogStep.REMOVE, remote)
     const isCheckDue =
       this.#checked?.era !== eraOf(remote.version) ||
-      this.#ports.clock.monotonicMs() - this.#checked.atMs >= CHECK_INTERVALS * this.#ports.delayMs
+      this.#ports.clock.monotonicMs() - this.#checked.atMs >=
+        (this.#hasGap ? GAP_CHECK_INTERVALS : CHECK_INTERVALS) * this.#ports.delayMs
     if (kind === 'tiered' && this.#isManifestLost) return () => this.#rebuild(remote, null)
     if (isCheckDue && !this.#isManifestLost) return () => this.#check(remote)
     if (kind === 'compacted') return marked && (() => this.#copyCompacted(remote, marked, config))
@@ -170,8 +174,8 @@ export class PartitionUploader {
     const segments = await manifests.readAfresh(remote.directory, remote.manifest)
     // The other history may have deleted some of its objects.
     if (!remote.isTiered && isInherited(remote)) this.#isManifestLost = true
-    const hasGap = segments.some((part) => isGap(part) && part.endOffset > remote.startOffset)
-    if (remote.isTiered && (hasGap || isInherited(remote))) await this.#rebuild(remote, segments)
+    this.#hasGap = segments.some((part) => isGap(part) && part.endOffset > remote.startOffset)
+    if (remote.isTiered && (this.#hasGap || isInherited(remote))) await this.#rebuild(remote, segments)
     this.#checked = { era: eraOf(remote.version), atMs: clock.monotonicMs() }
   }
 
@@ -204,7 +208,15 @@ export class PartitionUploader {
       sizeOf(found.gaps) === sizeOf(known.filter(isGap)) &&
       sizeOf(gaps) === sizeOf(found.gaps)
     if (isSame && !isInherited(remote)) return
-    const manifest = { ...EMPTY_MANIFEST, segments: withGaps(segments, gaps, nowMs()) }
+    // An entry that is known stays, so that its object can be read as soon as it is put back.
+    const overlaps = (a: Gap, b: Gap): boolean => a.baseOffset < b.endOffset && a.endOffset > b.baseOffset
+    const absent = known?.filter((part) => gaps.some((gap) => overlaps(gap, part))) ?? []
+    const keepsEntries = known?.some(isGap) === false
+    const entries = keepsEntries
+      ? withGaps([...segments, ...absent], [], nowMs())
+      : withGaps(segments, gaps, nowMs())
+    this.#hasGap = entries.some(isGap)
+    const manifest = { ...EMPTY_MANIFEST, segments: entries }
     await this.#publish(remote, EMPTY_MANIFEST, await this.#store({ log: remote, manifest }, names))
     this.#checked = { era: eraOf(remote.version), atMs: this.#ports.clock.monotonicMs() }
     if (!isSame) this.#ports.onRebuilt(this.partition, gaps)

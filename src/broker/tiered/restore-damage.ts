@@ -34,13 +34,15 @@ interface Inspected {
 
 type Findings = (Inspected & { readonly name: string; readonly original: SavedCopy })[]
 
-/** @throws {Rejection | ObjectStoreError} */
+/** @param checked - An earlier result, which stands if it still is the newest point. @throws {Rejection | ObjectStoreError} */
 export async function chooseSource(
   manifests: Manifests,
   request: Request,
   target: Target & { readonly nowMs: number },
+  checked?: RestoreSource,
 ): Promise<RestoreSource> {
   const newest = await findSource(manifests.store, request, target)
+  if (newest.key === checked?.key && newest.leavesNewer === checked.leavesNewer) return checked
   const findings = await inspectAll(manifests, newest, target.nowMs)
   const damaged = findings.find(({ damage }) => damage !== null)
   if (damaged !== undefined && request.isRehearsal)

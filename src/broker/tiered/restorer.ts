@@ -83,14 +83,19 @@ export class Restorer {
     const { owner } = await bucket.check()
     const isOwner = bucket.standing === 'owner'
     this.#checkStanding(request)
-    const choose = (): Promise<RestoreSource> =>
-      chooseSource(bucket.manifests, request, { image: controller.image, isOwner, nowMs: clock.wallTimeMs() })
+    const choose = (checked?: RestoreSource): Promise<RestoreSource> =>
+      chooseSource(
+        bucket.manifests,
+        request,
+        { image: controller.image, isOwner, nowMs: clock.wallTimeMs() },
+        checked,
+      )
     let source = await choose()
     await this.#decide(source, { ...request, validateOnly: true })
     if (!request.validateOnly && !isOwner) {
       await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, request.isForced))
       // The previous owner may have stored a newer restore point, and deleted what the older one used.
-      source = await choose()
+      source = await choose(source)
     }
     const notes = [...source.notes]
     const keepsRest = source.leavesNewer && !source.isOwn && !request.isRehearsal

@@ -1,4 +1,5 @@
 /** Restores from the bucket. The invariants are O1 to O7 of docs/development/faults.md. */
+import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { GROUP_RESOURCE } from '../../../src/metadata/cluster-image.ts'
 import { encodeMetadataRecord } from '../../../src/metadata/records.ts'
@@ -166,6 +167,34 @@ it('O5: restores topics one at a time, and keeps the others until then', async (
   expect(await world.offsetsIn('other')).toEqual(range(0, 10))
   expect(await positionsOf(world, 'g')).toEqual({ other: 3 })
 })
+
+it.each(['with', 'without'])(
+  'O7: restores a bucket of release 0.2.0 %s its manifests, and continues in it',
+  async (how) => {
+    const world = await TieredWorld.start('0.2.0', {
+      brokers: 1,
+      settings: { 'default.replication.factor': 1, 'min.insync.replicas': 1 },
+    })
+    world.cluster.kill(world.cluster.host(1), 'power cut')
+    for (const key of world.bucket.keys(BUCKET)) world.bucket.delete(BUCKET, key)
+    // Ten records, one of an open transaction, and one more.
+    for (const [key, bytes] of Object.entries(
+      JSON.parse(readFileSync('test/golden/bucket/0.2.0.json', 'utf8')),
+    ))
+      if (how === 'with' || !key.endsWith('.manifest'))
+        world.bucket.write(BUCKET, key, new Uint8Array(Buffer.from(bytes, 'base64')))
+    await world.loseAllDisks()
+    await restore(world)
+    await world.produce('t', 12, 15)
+    await world.cluster.pass(10 * DELAY_MS)
+    expect(await world.offsetsIn('t', { isolation: 'read_uncommitted' })).toEqual([
+      ...range(0, 10),
+      ...range(11, 15),
+    ])
+    expect([await world.read('table'), await positionsOf(world, 'g')]).toEqual([[[0, 'k', 'v']], { t: 4 }])
+    expect([await world.findMissing(), await world.problems()]).toEqual([[], []])
+  },
+)
 
 it('brings back a topic that was just deleted', async () => {
   const world = await filledWorld('undelete', { settings: { 'remote.log.upload.max.delay.ms': 30_000 } })
