@@ -26,10 +26,8 @@ const FIRST_EPOCH_STEPS_MAX = 1000
  * whether or not the service's topic existed. The bucket's generation also covers a second restore of the same point.
  */
 export function countRecoveries({ nextProducerId, bucketClaim }: ClusterImage): number {
-  return (
-    Math.floor(nextProducerId / PRODUCER_ID_STEP) +
-    Math.max(0, (bucketClaim?.generation ?? 0) - (bucketClaim?.chosenCount ?? 0) - 1)
-  )
+  const generation = (bucketClaim?.generation ?? 0) - (bucketClaim?.chosenCount ?? 0)
+  return Math.floor(nextProducerId / PRODUCER_ID_STEP) + Math.max(0, generation - 1)
 }
 
 /** The producer IDs below it were issued before the last recovery, so their later epochs may have been lost. */
