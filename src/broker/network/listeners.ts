@@ -70,6 +70,8 @@ export type RequestSink = (
   principal: Principal,
 ) => void
 
+const PROBE_PATHS: readonly string[] = ['/healthz', '/readyz', '/syncz']
+
 const MISDIRECTED: HttpResponse = {
   status: 421,
   headers: { 'content-type': 'text/plain; charset=utf-8' },
@@ -243,7 +245,9 @@ export class Listeners {
     const tlsUser = this.#tlsUserOf(spec, request)
     if (tlsUser === undefined) return { status: 403, headers: {}, body: '' }
     const authenticator = this.#authenticators.get(spec.name)
-    if (authenticator === undefined && request.isFromForeignPage === true) return MISDIRECTED
+    // Uptime monitors look like browsers. Without a principal, a probe returns its status and no reasons.
+    if (authenticator === undefined && request.isFromForeignPage === true)
+      return PROBE_PATHS.includes(request.path) ? http(request, null) : MISDIRECTED
     const page = await this.#respondWithConsole(spec, request)
     if (page !== null) return page
     if (spec.isController === true && isRegistryPath(request.path))
