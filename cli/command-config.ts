@@ -1,5 +1,6 @@
 /** `--command-config`: the connection settings in a properties file of Kafka's Java tools or of librdkafka. Other keys are ignored. */
 import { Properties } from 'properties-file/parser'
+import { parseJaasEntry } from '../src/base/jaas.ts'
 import type { TlsOptions } from '../src/index.ts'
 import { SASL_MECHANISMS } from './connect-options.ts'
 import { CommandError } from './errors.ts'
@@ -15,18 +16,36 @@ export interface CommandConfig extends ProfileSecurity {
 type Entries = ReadonlyMap<string, string>
 
 const PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
+/** librdkafka's other names. As there, the last line for a setting wins. */
+const ALIASES: ReadonlyMap<string, string> = new Map([
+  ['metadata.broker.list', 'bootstrap.servers'],
+  ['sasl.mechanisms', 'sasl.mechanism'],
+])
+const READ_KEY = /^(security\.protocol$|sasl\.|ssl\.)/
+/** Such as `kafka.bootstrap.servers` or `BOOTSTRAP_SERVERS`. */
+const ADDRESS_KEY = /bootstrap.?(servers|controllers)|broker.?list|brokers\W*$/i
+const LIBRDKAFKA_LINE =
+  /^\s*(metadata\.broker\.list|sasl\.(mechanisms|username|password)|ssl\.(ca|certificate|key)\.location)\s*=/m
+const JAVA_LINE = /^\s*(sasl\.jaas\.config|ssl\.truststore\.|ssl\.keystore\.(type|key|certificate))/m
 
-/** Its errors never quote a value, which may be a secret. */
-export async function readCommandConfig(path: string): Promise<CommandConfig> {
+/**
+ * Its errors never quote a value, which may be a secret.
+ *
+ * @param hasAddress - Whether a flag names the brokers.
+ */
+export async function readCommandConfig(path: string, hasAddress = false): Promise<CommandConfig> {
   const invalid = (cause: string): CommandError =>
     new CommandError(EXIT.usage, `Cannot use ${path}: ${cause}`)
-  const text = await readSecretFile('client properties', path)
-  const entries = new Map<string, string>()
-  try {
-    for (const node of new Properties(text).nodes)
-      if (node.type === 'property') entries.set(node.key, node.value.trim())
-  } catch {
-    throw invalid('it has a malformed escape. Write each backslash twice')
+  const entries = parseEntries(await readSecretFile('client properties', path))
+  if (entries === null) throw invalid('it has a malformed escape. Write each backslash twice')
+  const bootstrap = entries.get('bootstrap.servers')
+  if (bootstrap === undefined && !hasAddress) {
+    // The default address may be another cluster's.
+    const keys = [...entries.keys()]
+    if (!keys.some((key) => READ_KEY.test(key)) || keys.some((key) => ADDRESS_KEY.test(key)))
+      throw invalid(
+        'it names no broker in a form that can be read. Add a line bootstrap.servers=HOST:PORT, or pass --bootstrap',
+      )
   }
   const protocol = entries.get('security.protocol')?.toUpperCase() ?? 'PLAINTEXT'
   if (!PROTOCOLS.includes(protocol)) throw invalid(`security.protocol must be one of ${PROTOCOLS.join(', ')}`)
@@ -35,24 +54,49 @@ export async function readCommandConfig(path: string): Promise<CommandConfig> {
         throw invalid((error as Error).message)
       })
     : undefined
-  const common = { bootstrap: entries.get('bootstrap.servers'), tlsOptions }
+  const common = { bootstrap: bootstrap && addressesOf(bootstrap), tlsOptions }
   if (!protocol.startsWith('SASL')) return common
-  const named = (entries.get('sasl.mechanism') ?? entries.get('sasl.mechanisms'))?.toUpperCase()
+  const named = entries.get('sasl.mechanism')?.toUpperCase()
   const saslMechanism = SASL_MECHANISMS.find((name) => name === named)
   if (saslMechanism === undefined)
     throw invalid(`sasl.mechanism must be one of ${SASL_MECHANISMS.join(', ')}`)
-  const credential = (name: string): string | undefined =>
-    entries.get(`sasl.${name}`) ?? jaasOptions(entries).get(name)
+  const credential = (name: string): string | undefined => {
+    const jaas = entries.get('sasl.jaas.config') ?? ''
+    if (entries.has(`sasl.${name}`) || jaas === '') return entries.get(`sasl.${name}`)
+    // Java requires the final semicolon, which is easy to forget.
+    const entry = parseJaasEntry(jaas) ?? parseJaasEntry(`${jaas}\n;`)
+    if (entry === undefined)
+      throw invalid('sasl.jaas.config must have the form MODULE required username="…" password="…";')
+    return entry.options.get(name)
+  }
   return { ...common, saslMechanism, username: credential('username'), password: credential('password') }
 }
 
-function jaasOptions(entries: Entries): Entries {
-  const options = (entries.get('sasl.jaas.config') ?? '').matchAll(
-    /(\w+)\s*=\s*(?:(["'])((?:\\.|(?!\2)[^\\])*)\2|([^\s;]+))/g,
-  )
-  return new Map(
-    Array.from(options, ([, name, , quoted, bare]) => [name!, bare ?? quoted!.replace(/\\(.)/g, '$1')]),
-  )
+/** @returns Null if Java would reject an escape. */
+function parseEntries(text: string): Entries | null {
+  const entries = new Map<string, string>()
+  const set = (key: string, value: string): void => void entries.set(ALIASES.get(key) ?? key, value.trim())
+  if (LIBRDKAFKA_LINE.test(text) && !JAVA_LINE.test(text)) {
+    // librdkafka has no escapes. A value in which every backslash is doubled was written for Java's syntax.
+    for (const [, key, value] of text.matchAll(/^[ \t]*([^#!\s=:]+)[ \t]*[=: \t](.*)/gm))
+      set(key!, /^([^\\]|\\\\)*$/.test(value!) ? value!.replaceAll('\\\\', '\\') : value!)
+    return entries
+  }
+  try {
+    for (const node of new Properties(text).nodes) if (node.type === 'property') set(node.key, node.value)
+  } catch {
+    return null
+  }
+  return entries
+}
+
+/** Kafka's clients ignore a listener name or protocol before an address. Millrace's own schemes stay. */
+function addressesOf(servers: string): string {
+  return servers
+    .split(/[\s,]+/)
+    .filter((address) => address !== '')
+    .map((address) => address.replace(/^(?!wss?:|in-process:)[\w%.-]*:\/\//, ''))
+    .join(',')
 }
 
 async function tlsOf(entries: Entries): Promise<TlsOptions> {

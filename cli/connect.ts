@@ -14,6 +14,7 @@ import { EXIT } from './exit-codes.ts'
 import { nearestName } from './nearest.ts'
 import { ProfileStore } from './profile/profile-store.ts'
 import type { Profile } from './profile/profile-store.ts'
+import { withAcceptedPassword } from './security/latin1-password.ts'
 import { Notices } from './terminal/notices.ts'
 import type { OutputFormat } from './terminal/output.ts'
 
@@ -25,6 +26,8 @@ const CONNECT_TIMEOUT_MS = 1000
 
 /** Time for a broker to tell what only it knows, in ms: one that hangs must not hold back what the others tell. */
 export const TELL_TIMEOUT_MS = 2000
+
+type Connection = ClientOptions & { readonly connectTimeoutMs: number }
 
 export interface ConnectOptions extends SecurityFlags {
   readonly bootstrap?: string | undefined
@@ -58,10 +61,20 @@ export async function resolveConnection(
   context: Context,
   options: ConnectOptions,
   mayPrompt = false,
-): Promise<ClientOptions & { readonly connectTimeoutMs: number }> {
+): Promise<Connection> {
+  const connection = await readConnection(context, options, mayPrompt)
+  if (options.passwordFile === undefined) return connection
+  return withAcceptedPassword(context, connection, options.passwordFile)
+}
+
+async function readConnection(
+  context: Context,
+  options: ConnectOptions,
+  mayPrompt: boolean,
+): Promise<Connection> {
   if (options.commandConfig !== undefined) {
     const { readCommandConfig } = await import('./command-config.ts')
-    const file = await readCommandConfig(options.commandConfig)
+    const file = await readCommandConfig(options.commandConfig, options.bootstrap !== undefined)
     const { tls, sasl } = await securityOptions(context, await applySecurityFlags(file, options), mayPrompt)
     return {
       bootstrap:

@@ -6,7 +6,7 @@ import { CredentialStore } from '../../src/broker/authentication/credential-stor
 import { PasswordQueue } from '../../src/broker/authentication/password-queue.ts'
 import { TokenVerifier } from '../../src/broker/authentication/token-verifier.ts'
 import { flagsOf } from '../../src/broker/config/broker-config.ts'
-import { parseJaasUsers, parseUserList } from '../../src/broker/config/jaas.ts'
+import { parseJaasUsers, parseUserList } from '../../src/base/jaas.ts'
 import { cryptographyOf } from '../../src/env/crypto.ts'
 import { lineLogger } from '../../src/env/node/node-logger.ts'
 import { Simulation } from '../../src/env/sim/simulation.ts'
@@ -229,17 +229,24 @@ it.each([
   ['millrace.prod.svc', { 'user-agent': 'node', 'accept-language': '*', 'sec-fetch-mode': 'cors' }, 200],
   ['allowed.test', { 'user-agent': 'Mozilla/5.0' }, 200],
   ['localhost', { 'user-agent': 'Mozilla/5.0' }, 200],
-])('An unsecured broker responds to Host %s with %j: %i', async (host, headers, status) => {
-  const flags = flagsOf({ listeners: 'any://127.0.0.1:0', 'websocket.hosts': 'allowed.test' })
-  const broker = await startBroker({ flags, ephemeral: true, logLevel: 'silent' })
-  onTestFinished(() => broker.close())
-  for (const path of ['/metrics', '/readyz', '/healthz']) {
-    const response = await new Promise((resolve) =>
-      get(`http://127.0.0.1:${broker.listeners[0].port}${path}`, { headers: { host, ...headers } }, resolve),
-    )
-    expect(response.resume().statusCode, path).toBe(status)
-  }
-})
+])(
+  'An unsecured broker answers probes under Host %s with %j, and /metrics with %i',
+  async (host, headers, status) => {
+    const flags = flagsOf({ listeners: 'any://127.0.0.1:0', 'websocket.hosts': 'allowed.test' })
+    const broker = await startBroker({ flags, ephemeral: true, logLevel: 'silent' })
+    onTestFinished(() => broker.close())
+    for (const path of ['/metrics', '/readyz', '/healthz']) {
+      const response = await new Promise((resolve) =>
+        get(
+          `http://127.0.0.1:${broker.listeners[0].port}${path}`,
+          { headers: { host, ...headers } },
+          resolve,
+        ),
+      )
+      expect(response.resume().statusCode, path).toBe(path === '/metrics' ? status : 200)
+    }
+  },
+)
 
 it.each([
   ['user_a="a" /* user_c="c"; */;', { a: 'a' }],

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
 import { readCommandConfig } from '../../cli/command-config.ts'
+import { Client } from '../../src/index.ts'
 import { startBroker } from '../../src/testing.ts'
 import { runCommand } from '../support/run-command.ts'
 import { removeTemporaryDirectories, temporaryDirectory } from '../support/temp-directory.ts'
@@ -12,7 +13,7 @@ const fixture = useBroker()
 const { millrace } = fixture
 afterAll(removeTemporaryDirectories)
 
-function fileOf(text: string): string {
+function fileOf(text: string | Buffer): string {
   const path = join(temporaryDirectory('operate'), 'file')
   writeFileSync(path, text)
   return path
@@ -66,6 +67,74 @@ it('connects with the properties of Kafka’s tools', async () => {
     password: 'p "q',
   })
   await expect(readCommandConfig(fileOf(`${sasl}GSSAPI`))).rejects.toThrow('sasl.mechanism must be')
+})
+
+const SASL = 'security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n'
+
+it.each([
+  ['metadata.broker.list=a:1,b:2', { bootstrap: 'a:1,b:2' }],
+  ['bootstrap.servers=a:1\nmetadata.broker.list=b:2', { bootstrap: 'b:2' }],
+  ['bootstrap.servers=SASL_PLAINTEXT://a:1, ssl://b:2,wss://c/x', { bootstrap: 'a:1,b:2,wss://c/x' }],
+  [
+    `${SASL}sasl.jaas.config=a.B required username="u" password="new" /* password="old" */;`,
+    { password: 'new' },
+  ],
+  [
+    `${SASL}sasl.jaas.config=a.B required username="u" password="new"; // password="old"`,
+    { password: 'new' },
+  ],
+  [`${SASL}sasl.jaas.config=a.B required username="u" password="p"`, { password: 'p' }],
+  [SASL + String.raw`sasl.jaas.config=a.B required password="a\\\\b\\tc";`, { password: 'a\\b\tc' }],
+  [`${SASL}sasl.password=a\\users\\\r\nsasl.username=D\\tom`, { username: 'D\\tom', password: 'a\\users\\' }],
+  [SASL + String.raw`sasl.password=a\\b`, { password: 'a\\b' }],
+])('reads %j as its own tool does', async (text, expected) => {
+  expect(await readCommandConfig(fileOf(text))).toMatchObject(expected)
+})
+
+it.each([
+  '{"bootstrap.servers": "a:1"}',
+  '{\n  "brokers": ["a:1"]\n}',
+  'client.id=cleanup',
+  'security.protocol=PLAINTEXT\nkafka.bootstrap.servers=a:1',
+])('does not use the default cluster in place of %j', async (text) => {
+  const topic = await fixture.createTopic()
+  const flags = ['--command-config', fileOf(text), 'topic']
+  const environment = { MILLRACE_BOOTSTRAP: String(fixture.bootstrap) }
+  expect(await runCommand([...flags, 'delete', topic], '', environment)).toMatchObject({
+    code: 2,
+    err: expect.stringContaining('names no broker'),
+  })
+  expect((await runCommand([...flags, 'list', '-b', String(fixture.bootstrap)])).out).toContain(topic)
+})
+
+it('logs in with a Latin-1 password file, whichever release set the password from it', async () => {
+  await using broker = await startBroker({ secure: true })
+  const { ca, username, password } = broker.security
+  await using client = new Client({
+    bootstrap: broker.bootstrap,
+    tls: { ca },
+    sasl: { mechanism: 'PLAIN', username, password },
+  })
+  const passwords = { earlier: 'caf\uFFFD-secret', later: 'café-secret', other: 'cafe-secret' }
+  const flags = [
+    '-b',
+    String(broker.bootstrap),
+    '--tls-ca',
+    fileOf(ca),
+    '--password-file',
+    fileOf(Buffer.from('café-secret\n', 'latin1')),
+  ]
+  const results = []
+  for (const [user, secret] of Object.entries(passwords)) {
+    await client.admin().setUser(user, { password: secret })
+    const { code, err } = await runCommand(['topic', 'list', ...flags, '--username', user])
+    results.push([code === 0, err.includes('Set it again')])
+  }
+  expect(results).toEqual([
+    [true, true],
+    [true, false],
+    [false, false],
+  ])
 })
 
 it('trusts the stores that the properties name, and no others', async () => {

@@ -3,7 +3,7 @@ import { defineConfig, intConfig, listConfig, longConfig, splitList } from '../.
 import type { ConfigDefinition, ConfigOf } from '../../metadata/config-table.ts'
 import { SASL_MECHANISMS } from '../../security/sasl/mechanism.ts'
 import { TOKEN_SECRET_LENGTH_MIN } from '../../security/token-format.ts'
-import { parseJaasUsers, parseUserList } from './jaas.ts'
+import { parseJaasUsers, parseUserList } from '../../base/jaas.ts'
 
 const SECRET = { fallback: '', update: 'read-only', isSensitive: true, lengthMax: 65_536 } as const
 

@@ -40,16 +40,24 @@ export function parseUserList(text: string): ReadonlyMap<string, string> | undef
   return tokens && toOptions(tokens, USER_LIST)
 }
 
+/** Parses one login module with its options. Returns undefined if the entry is invalid. */
+export function parseJaasEntry(
+  text: string,
+): { readonly module: string; readonly options: ReadonlyMap<string, string> } | undefined {
+  const [module = '', flag = '', ...rest] = tokenize(text, JAAS) ?? []
+  if (!/^[\w.$]+$/.test(module) || !CONTROL_FLAG.test(flag) || rest.pop() !== ';') return undefined
+  const options = toOptions(rest, JAAS)
+  return options && { module, options }
+}
+
 /** Returns passwords by user name, or undefined if the entry is invalid. As in Kafka, only PlainLoginModule defines users. */
 export function parseJaasUsers(text: string): ReadonlyMap<string, string> | undefined {
   const users = new Map<string, string>()
   if (text === '') return users
-  const [module = '', flag = '', ...rest] = tokenize(text, JAAS) ?? []
-  if (!/^[\w.$]+$/.test(module) || !CONTROL_FLAG.test(flag) || rest.pop() !== ';') return undefined
-  const options = toOptions(rest, JAAS)
-  if (options === undefined) return undefined
-  if (!module.endsWith('PlainLoginModule')) return users
-  for (const [key, password] of options)
+  const entry = parseJaasEntry(text)
+  if (entry === undefined) return undefined
+  if (!entry.module.endsWith('PlainLoginModule')) return users
+  for (const [key, password] of entry.options)
     if (key.startsWith(USER_PREFIX)) users.set(key.slice(USER_PREFIX.length), password)
   return users
 }
