@@ -1,5 +1,6 @@
 /** `millrace acl`: add, list and remove ACLs. */
 import { Command } from 'commander'
+import { findSubjectLosses } from '../../src/health/subject-acl-losses.ts'
 import type { AclBinding, AclFilter, Client } from '../../src/index.ts'
 import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
@@ -38,8 +39,10 @@ export function aclCommand(context: Context): Command {
   const add = subcommand('add', 'allow or deny operations').action((options: Options) => {
     const acls = bindingsOf(options)
     return withClient(context, options, async (client) => {
+      const warning = await findSubjectLosses(client.admin(), acls)
       await client.admin().createAcls(acls)
       await print(options, acls)
+      if (warning !== null) await context.err.note(warning)
     })
   })
 

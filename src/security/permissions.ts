@@ -31,7 +31,7 @@ const IMPLY_DESCRIBE =
   operationBit('READ') | operationBit('WRITE') | operationBit('DELETE') | operationBit('ALTER')
 
 /** Completes a prefix to a name that no longer pattern matches. */
-const UNNAMED = '\0'
+export const UNNAMED = '\0'
 
 /**
  * The operations that ACLs allow on a resource. Takes two lookups, plus one for each prefix length in use.
@@ -46,22 +46,29 @@ export function aclOperations(
 ): number | null {
   const patterns = matchingPatterns(acls, ResourceType[type], name)
   if (patterns.length === 0) return null
-  let allowed = 0
-  let denied = 0
-  for (const pattern of patterns) {
-    for (const acl of aclsOf(pattern, subject)) {
-      if (acl.host !== WILDCARD && !subject.hosts.includes(acl.host)) continue
-      if (acl.permissionType === Permission.ALLOW) allowed |= maskOf(acl.operation)
-      else denied |= maskOf(acl.operation)
-    }
-  }
-  return withImplied(allowed) & ~denied
+  const { allowed, denied } = grantsOf(patterns, subject)
+  return allowed & ~denied
 }
 
-/** Whether an ACL other than one for all resources applies, for any principal. */
-export function isNamedByAcl(acls: AclIndex, type: ResourceTypeName, name: string): boolean {
-  const wildcard = acls.byPattern.get(patternKey(ResourceType[type], PatternType.LITERAL, WILDCARD))
-  return matchingPatterns(acls, ResourceType[type], name).some((pattern) => pattern !== wildcard)
+/** The operations that an ACL denies on a topic. */
+export function deniedOperations(acls: AclIndex, subject: Subject, name: string): number {
+  return grantsOf(matchingPatterns(acls, ResourceType.TOPIC, name), subject).denied
+}
+
+/** The operations that ACLs allow on a topic by its name or a prefix, not by `*`. Null if none names it, for any principal. */
+export function namedOperations(acls: AclIndex, subject: Subject, name: string): number | null {
+  const wildcard = acls.byPattern.get(patternKey(ResourceType.TOPIC, PatternType.LITERAL, WILDCARD))
+  const patterns = matchingPatterns(acls, ResourceType.TOPIC, name).filter((pattern) => pattern !== wildcard)
+  return patterns.length === 0 ? null : grantsOf(patterns, subject).allowed
+}
+
+/** One name for each topic pattern that has an ACL, for any principal. */
+export function* namedTopics(acls: AclIndex): IterableIterator<string> {
+  for (const pattern of acls.byPattern.values()) {
+    const [[acl] = []] = pattern.values()
+    if (acl?.resourceType !== ResourceType.TOPIC) continue
+    yield acl.patternType === PatternType.PREFIXED ? acl.resourceName + UNNAMED : acl.resourceName
+  }
 }
 
 /** One name for each topic pattern with an ACL for the subject, and one that only the wildcard matches. */
@@ -105,6 +112,19 @@ function matchingPatterns({ byPattern, prefixLengths }: AclIndex, type: number, 
       found.push(byPattern.get(patternKey(type, PatternType.PREFIXED, name.slice(0, length))))
   }
   return found.filter((pattern) => pattern !== undefined)
+}
+
+function grantsOf(patterns: readonly PatternAcls[], subject: Subject): { allowed: number; denied: number } {
+  let allowed = 0
+  let denied = 0
+  for (const pattern of patterns) {
+    for (const acl of aclsOf(pattern, subject)) {
+      if (acl.host !== WILDCARD && !subject.hosts.includes(acl.host)) continue
+      if (acl.permissionType === Permission.ALLOW) allowed |= maskOf(acl.operation)
+      else denied |= maskOf(acl.operation)
+    }
+  }
+  return { allowed: withImplied(allowed), denied }
 }
 
 function aclsOf(pattern: PatternAcls, { principal }: Subject): readonly Acl[] {

@@ -1,23 +1,31 @@
 /** Decides what a client may do, from the settings, the ACLs in this broker's metadata and the scope of the client's token. */
+import { findTopicOfSubject, SUBJECT_RESOURCE_PREFIX } from '../../base/subject-names.ts'
 import type { Clock, LogFields, Logger } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isInternalIn, KEYS_TOPIC, SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
 import { CLUSTER_NAME } from '../../security/acl.ts'
 import type { AclIndex, OperationName, ResourceTypeName } from '../../security/acl.ts'
 import { AuditLog } from '../../security/audit.ts'
 import {
   aclOperations,
+  deniedOperations,
   EVERY_OPERATION,
   hostSpellings,
-  isNamedByAcl,
+  namedOperations,
+  namedTopics,
   operationBit,
   representativeTopics,
   scopeOperations,
+  UNNAMED,
 } from '../../security/permissions.ts'
 import type { Subject } from '../../security/permissions.ts'
 import { principalText } from '../../security/principal.ts'
 import type { Principal, PrincipalScope } from '../../security/principal.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
+
+const READ = operationBit('READ')
+const DESCRIBE = operationBit('DESCRIBE')
 
 export interface Requester {
   readonly principal: Principal
@@ -58,8 +66,10 @@ export class Authorizer {
     const isExempt = !this.isEnabled || this.#config.superUsers.includes(name)
     if (isExempt && scope === undefined) return null
     const host = clientHost.slice(1)
+    const image = this.#image()
     return new Access({
-      acls: this.#image().acls,
+      acls: image.acls,
+      hasStores: isInternalIn(image, KEYS_TOPIC),
       isExempt,
       withoutAcl: this.#config.allowEveryoneIfNoAclFound ? EVERY_OPERATION : 0,
       subject: { principal: name, hosts: hostSpellings(host) },
@@ -71,6 +81,8 @@ export class Authorizer {
 
 interface AccessOptions {
   readonly acls: AclIndex
+  /** Whether the topics of the key store and the registry are the broker's own. */
+  readonly hasStores: boolean
   /** Only the scope applies. */
   readonly isExempt: boolean
   /** The operations allowed on a resource that has no ACL. */
@@ -85,6 +97,8 @@ export class Access {
   readonly #options: AccessOptions
   /** A fetch checks the same topic for each of its partitions. */
   #last: { readonly type: ResourceTypeName; readonly name: string; readonly mask: number } | null = null
+  /** By internal topic. */
+  #mayReadStore: Map<string, boolean> | null = null
 
   constructor(options: AccessOptions) {
     this.#options = options
@@ -106,19 +120,10 @@ export class Access {
     this.#options.onDenied({ operation, resourceType: type, resourceName: name })
   }
 
-  /** As `allows` for a topic resource, which has the ACLs of `parent` unless one names it. A token may list either. */
-  allowsInheriting(operation: OperationName, name: string, parent: string): boolean {
-    const { acls, scope } = this.#options
-    const inScope =
-      scope === undefined
-        ? EVERY_OPERATION
-        : scopeOperations(scope, 'TOPIC', name) | scopeOperations(scope, 'TOPIC', parent)
-    return (
-      (inScope &
-        this.#byAcls('TOPIC', isNamedByAcl(acls, 'TOPIC', name) ? name : parent) &
-        operationBit(operation)) !==
-      0
-    )
+  /** As `allows`, for a subject of the schema registry. */
+  allowsSubject(operation: OperationName, subject: string): boolean {
+    const name = SUBJECT_RESOURCE_PREFIX + subject
+    return (this.#inherited(name, findTopicOfSubject(subject) ?? name) & operationBit(operation)) !== 0
   }
 
   /** For filtering a list, or trying one of several sufficient permissions: nothing is logged. */
@@ -131,7 +136,8 @@ export class Access {
     if (this.#last?.type === type && this.#last.name === name) return this.#last.mask
     const { scope } = this.#options
     const inScope = scope === undefined ? EVERY_OPERATION : scopeOperations(scope, type, name)
-    const mask = inScope & this.#byAcls(type, name)
+    let mask = inScope & this.#byAcls(type, name)
+    if (type === 'TOPIC' && (mask & READ) !== 0 && this.#hidesStore(name)) mask &= ~READ
     this.#last = { type, name, mask }
     return mask
   }
@@ -162,6 +168,48 @@ export class Access {
     if (isAllowed(KEY_RESOURCE_PREFIX) || scope?.topics.some(isAllowed) === true) return true
     for (const name of representativeTopics(acls, subject)) if (isAllowed(name)) return true
     return this.check(operation, 'TOPIC', KEY_RESOURCE_PREFIX)
+  }
+
+  /** Whether `name` is a topic whose records include keys or schemas that the client may not read. Linear in the number of ACLs. */
+  #hidesStore(name: string): boolean {
+    if ((name !== KEYS_TOPIC && name !== SCHEMAS_TOPIC) || !this.#options.hasStores) return false
+    this.#mayReadStore ??= new Map()
+    if (!this.#mayReadStore.has(name))
+      this.#mayReadStore.set(name, name === KEYS_TOPIC ? this.#mayReadAllKeys() : this.#mayReadAllSubjects())
+    return this.#mayReadStore.get(name) !== true
+  }
+
+  #mayReadAllKeys(): boolean {
+    const names = [KEY_RESOURCE_PREFIX + UNNAMED, ...namedTopics(this.#options.acls)]
+    return names.every((name) => !name.startsWith(KEY_RESOURCE_PREFIX) || this.allows('READ', 'TOPIC', name))
+  }
+
+  #mayReadAllSubjects(): boolean {
+    const names = [SUBJECT_RESOURCE_PREFIX + UNNAMED, ...namedTopics(this.#options.acls)]
+    return names.every((name) => {
+      if (name.startsWith(SUBJECT_RESOURCE_PREFIX))
+        return this.allowsSubject('DESCRIBE', name.slice(SUBJECT_RESOURCE_PREFIX.length))
+      if (name.startsWith(KEY_RESOURCE_PREFIX)) return true
+      return ['key', 'value'].every(
+        (part) => (this.#inherited(`${SUBJECT_RESOURCE_PREFIX}${name}-${part}`, name) & DESCRIBE) !== 0,
+      )
+    })
+  }
+
+  /**
+   * The operations on a topic resource that has the ACLs of `parent` unless one names it. Even then the parent's denials hold,
+   * except where such an ACL allows this client. A token may list either name.
+   */
+  #inherited(name: string, parent: string): number {
+    const { acls, isExempt, scope, subject } = this.#options
+    const inScope =
+      scope === undefined
+        ? EVERY_OPERATION
+        : scopeOperations(scope, 'TOPIC', name) | scopeOperations(scope, 'TOPIC', parent)
+    if (isExempt) return inScope
+    const named = namedOperations(acls, subject, name)
+    if (named === null) return inScope & this.#byAcls('TOPIC', parent)
+    return inScope & this.#byAcls('TOPIC', name) & (named | ~deniedOperations(acls, subject, parent))
   }
 
   #byAcls(type: ResourceTypeName, name: string): number {

@@ -7,6 +7,7 @@ import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../p
 import { errorByCode } from '../../protocol/errors.ts'
 import { BalanceAction } from '../../protocol/messages/balance-cluster.ts'
 import { BucketAction } from '../../protocol/messages/remote-logs.ts'
+import { CutStep } from '../../protocol/messages/cut.ts'
 import { nameOfCode, Operation, PatternType, Permission, ResourceType } from '../../security/acl.ts'
 import type { Acl } from '../../security/acl.ts'
 import type { AuditLog } from '../../security/audit.ts'
@@ -23,7 +24,74 @@ interface TopicResult {
   readonly partitions: readonly { readonly partitionIndex: number; readonly errorCode: number }[]
 }
 
-const CHANGES: { readonly [K in ApiName]?: ListChanges<K> } = {
+/** Why an API has no line here: it changes nothing, it is an application's ordinary traffic, or its handler writes the lines. */
+type Exemption = 'read-only' | 'application traffic' | 'audited by its handler'
+
+/** An API without an entry does not compile. */
+const CHANGES: { readonly [K in ClientApiName]: ListChanges<K> | Exemption } = {
+  ApiVersions: 'read-only',
+  Fetch: 'read-only',
+  ListOffsets: 'read-only',
+  OffsetForLeaderEpoch: 'read-only',
+  DescribeTopicPartitions: 'read-only',
+  DescribeConfigs: 'read-only',
+  ListConfigResources: 'read-only',
+  OffsetFetch: 'read-only',
+  DescribeGroups: 'read-only',
+  ConsumerGroupDescribe: 'read-only',
+  ListGroups: 'read-only',
+  ShareGroupDescribe: 'read-only',
+  DescribeShareGroupOffsets: 'read-only',
+  DescribeProducers: 'read-only',
+  DescribeTransactions: 'read-only',
+  ListTransactions: 'read-only',
+  GetKey: 'read-only',
+  ListKeys: 'read-only',
+  WatchKeys: 'read-only',
+  ListLeases: 'read-only',
+  DescribePermissions: 'read-only',
+  DescribeAcls: 'read-only',
+  DescribeClientQuotas: 'read-only',
+  DescribeUserScramCredentials: 'read-only',
+  DescribeCluster: 'read-only',
+  DescribeLogDirs: 'read-only',
+  DescribeQuorum: 'read-only',
+  ListPartitionReassignments: 'read-only',
+  Produce: 'application traffic',
+  FindCoordinator: 'application traffic',
+  JoinGroup: 'application traffic',
+  SyncGroup: 'application traffic',
+  Heartbeat: 'application traffic',
+  ConsumerGroupHeartbeat: 'application traffic',
+  OffsetCommit: 'application traffic',
+  ShareGroupHeartbeat: 'application traffic',
+  ShareFetch: 'application traffic',
+  ShareAcknowledge: 'application traffic',
+  InitProducerId: 'application traffic',
+  AddPartitionsToTxn: 'application traffic',
+  AddOffsetsToTxn: 'application traffic',
+  TxnOffsetCommit: 'application traffic',
+  EndTxn: 'application traffic',
+  ChangeKeys: 'application traffic',
+  RenewLeases: 'application traffic',
+  SaslHandshake: 'audited by its handler',
+  SaslAuthenticate: 'audited by its handler',
+  Metadata: 'audited by its handler',
+  SchemaRegistry: 'audited by its handler',
+  // Only an administrator names a member by its instance ID alone.
+  LeaveGroup: ({ groupId, members }, { members: results, errorCode }) =>
+    members.flatMap(({ memberId, groupInstanceId }, index) =>
+      memberId === ''
+        ? [{ groupId, groupInstanceId, errorCode: errorCode === 0 ? results?.[index]?.errorCode : errorCode }]
+        : [],
+    ),
+  RevokeLease: ({ leaseId }, { errorCode }) => [{ leaseId, errorCode }],
+  TakeCut: ({ step, topics }, { errorCode }) =>
+    step === CutStep.HOLD ? [{ topicCount: topics.length, errorCode }] : [],
+  RestoreBatches: ({ topic, partition, startOffset, endOffset }, { errorCode }) => [
+    { topic, partition, startOffset, endOffset, errorCode },
+  ],
+  CreateRestorePoint: (_, { errorCode }) => [{ errorCode }],
   CreateTopics: (_, { topics }) => topics.map(topicChange),
   DeleteTopics: (_, { responses }) => responses.map(topicChange),
   CreatePartitions: (_, { results }) => results.map(topicChange),
@@ -127,8 +195,8 @@ export function auditChanges(
   served: Served<ClientApiName>,
 ): Served<ClientApiName> {
   // The compiler cannot pair a name with its messages through a union.
-  const listChanges = CHANGES[api] as ListChanges<ClientApiName> | undefined
-  if (listChanges === undefined || ('validateOnly' in request && request.validateOnly)) return served
+  const listChanges = CHANGES[api] as ListChanges<ClientApiName> | Exemption
+  if (typeof listChanges === 'string' || ('validateOnly' in request && request.validateOnly)) return served
   const requester = { principal: principalText(principal), host: clientHost.slice(1), clientId, api }
   return Promise.resolve(served).then((response) => {
     for (const { errorCode = 0, ...fields } of response === null ? [] : listChanges(request, response))

@@ -1,14 +1,9 @@
-/**
- * Permissions on subjects. ACLs and tokens name a subject as the topic `@subjects/NAME`: no real topic can have that name, and
- * Kafka's tools and released clients know the resource type. The subjects `TOPIC-key` and `TOPIC-value` follow the ACLs of their
- * topic until an ACL names them.
- */
+/** Permissions on subjects. The subjects `TOPIC-key` and `TOPIC-value` follow the ACLs of their topic until an ACL names them. */
+import { SUBJECT_RESOURCE_PREFIX } from '../../base/subject-names.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
 import type { OperationName } from '../../security/acl.ts'
 import type { Access } from '../authorization/authorizer.ts'
-
-const SUBJECT_PREFIX = '@subjects/'
 
 export class SubjectAccess {
   /** Null: nothing restricts the client. */
@@ -30,7 +25,7 @@ export class SubjectAccess {
         : this.#allows(operation, subject)
     )
       return
-    if (subject !== null) this.#access?.auditDenial(operation, 'TOPIC', SUBJECT_PREFIX + subject)
+    if (subject !== null) this.#access?.auditDenial(operation, 'TOPIC', SUBJECT_RESOURCE_PREFIX + subject)
     const resource = subject === null ? 'the cluster' : `subject ${quote(subject)}`
     throw new RegistryError(
       'FORBIDDEN',
@@ -49,8 +44,6 @@ export class SubjectAccess {
   }
 
   #allows(operation: OperationName, subject: string): boolean {
-    const name = SUBJECT_PREFIX + subject
-    const topic = /^([\w.-]+)-(?:key|value)$/.exec(subject)?.[1]
-    return this.#access?.allowsInheriting(operation, name, topic ?? name) ?? true
+    return this.#access?.allowsSubject(operation, subject) ?? true
   }
 }

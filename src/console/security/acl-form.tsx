@@ -1,12 +1,14 @@
 /** Creates one ACL for each chosen operation on a resource. */
-import { Checkbox, Group, NativeSelect, TextInput } from '@mantine/core'
+import { Alert, Checkbox, Group, NativeSelect, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { ReactNode } from 'react'
 import type { AclOperation } from '../../browser.ts'
+import { findSubjectLosses } from '../../health/subject-acl-losses.ts'
 import { useSession } from '../session/session.ts'
 import { ActionForm } from '../ui/action.tsx'
-import { counted } from '../ui/format.ts'
+import { counted, visible } from '../ui/format.ts'
 
 /** The operations that brokers check on each type of resource. */
 const OPERATIONS = {
@@ -51,21 +53,24 @@ export function AclForm(): ReactNode {
   const isCluster = resourceType === 'CLUSTER'
   const resourceName = isCluster ? CLUSTER_NAME : name
   const patternType = isCluster ? 'LITERAL' : pattern
+  const acls = operations.map((operation) => ({
+    principal,
+    permission,
+    operation,
+    resourceType,
+    resourceName,
+    patternType,
+    host,
+  }))
+  const { data: warning = null } = useQuery({
+    queryKey: ['subject-losses', acls],
+    queryFn: () => findSubjectLosses(admin, acls),
+  })
 
   const run = async (): Promise<string> => {
     if (!/^[^:]+:./.test(principal))
       throw new Error(`Cannot use "${principal}" as the principal: expected a name such as User:alice`)
-    await admin.createAcls(
-      operations.map((operation) => ({
-        principal,
-        permission,
-        operation,
-        resourceType,
-        resourceName,
-        patternType,
-        host,
-      })),
-    )
+    await admin.createAcls(acls)
     return `Created ${counted(operations.length, 'ACL')}`
   }
 
@@ -118,6 +123,7 @@ export function AclForm(): ReactNode {
         />
         <TextInput label="Host" required value={host} onChange={setHost} />
       </Group>
+      {warning !== null && <Alert color="yellow">{visible(warning)}</Alert>}
     </ActionForm>
   )
 }

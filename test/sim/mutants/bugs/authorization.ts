@@ -5,8 +5,8 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'acl-deny-ignored',
     file: 'src/security/permissions.ts',
-    find: 'withImplied(allowed) & ~denied',
-    replace: 'withImplied(allowed)',
+    find: 'return allowed & ~denied',
+    replace: 'return allowed',
     what: 'an ALLOW overrides a DENY',
     breaks: ['A5'],
     scenarios: [],

@@ -1,0 +1,59 @@
+/** A subject follows the ACLs of its topic only until an ACL names it, so the first such ACL can take access from other users. */
+import { findTopicOfSubject, SUBJECT_RESOURCE_PREFIX } from '../base/subject-names.ts'
+import { ClientError } from '../client.ts'
+import type { AclBinding, Admin } from '../client.ts'
+
+/** The operations that give some access to a subject. */
+const USEFUL: readonly string[] = ['ALL', 'READ', 'WRITE', 'DELETE', 'ALTER', 'DESCRIBE', 'ALTER_CONFIGS']
+const NAMED_MAX = 5
+
+/** Call it before the ACLs are created. @returns A warning, or null if no one loses access. */
+export async function findSubjectLosses(admin: Admin, added: readonly AclBinding[]): Promise<string | null> {
+  const naming = added.filter(namesSubjects)
+  if (naming.length === 0) return null
+  const existing = await admin.describeAcls({ resourceType: 'TOPIC' }).catch((error: unknown) => {
+    // The creation reports its own failure, and may be allowed where this is not.
+    if (error instanceof ClientError) return []
+    throw error
+  })
+  const formerNaming = existing.filter(namesSubjects)
+  const grants = [...existing, ...added].filter(
+    ({ resourceType, permission = 'ALLOW', operation }) =>
+      resourceType === 'TOPIC' && permission === 'ALLOW' && USEFUL.includes(operation),
+  )
+  const losers = new Set<string>()
+  for (const grant of grants) {
+    if (added.includes(grant) || grant.resourceName === '*' || losers.has(grant.principal)) continue
+    const losesAccess = (name: string): boolean =>
+      naming.some((acl) => matches(acl, name)) &&
+      !formerNaming.some((acl) => matches(acl, name)) &&
+      !grants.some((acl) => [grant.principal, 'User:*'].includes(acl.principal) && matches(acl, name))
+    if (inheritingSubjects(grant, naming).some(losesAccess)) losers.add(grant.principal)
+  }
+  if (losers.size === 0) return null
+  const more = losers.size > NAMED_MAX ? ` and ${losers.size - NAMED_MAX} more` : ''
+  return (
+    `A subject that an ACL names no longer follows the ACLs of its topic. This takes access from ${[...losers].slice(0, NAMED_MAX).join(', ')}${more}. ` +
+    'Allow them on the subject too, or remove the new ACL'
+  )
+}
+
+function namesSubjects({ resourceType, resourceName }: AclBinding): boolean {
+  return resourceType === 'TOPIC' && resourceName.startsWith(SUBJECT_RESOURCE_PREFIX)
+}
+
+function matches({ resourceName, patternType }: AclBinding, name: string): boolean {
+  return patternType === 'PREFIXED' ? name.startsWith(resourceName) : [name, '*'].includes(resourceName)
+}
+
+/** Resource names of subjects that follow `grant`, including one for each ACL of `naming` that overlaps it. */
+function inheritingSubjects(grant: AclBinding, naming: readonly AclBinding[]): string[] {
+  const named = naming.map(({ resourceName }) => resourceName.slice(SUBJECT_RESOURCE_PREFIX.length))
+  return [grant.resourceName, ...named]
+    .flatMap((name) => [name, `${name}-key`, `${name}-value`])
+    .filter((subject) => {
+      const topic = findTopicOfSubject(subject)
+      return topic !== null && matches(grant, topic)
+    })
+    .map((subject) => SUBJECT_RESOURCE_PREFIX + subject)
+}
