@@ -71,10 +71,11 @@ resources:
     cpu: 1
     memory: 1Gi
   limits:
+    # Left out if the request is larger.
     memory: 4Gi
 
 # The JavaScript heap of each process, from which the memory budgets derive. The memory limit must be 1.75 times this
-# plus 2.1 GiB, for each process.
+# plus 2.1 GiB, for each process. NODE_OPTIONS in extraEnv replaces it.
 heapMiB: 1024
 
 # Time for log recovery and catching up, after which the container restarts. A rollout waits meanwhile.

@@ -101,6 +101,20 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect(Number.parseInt(resources.limits.memory) * 1024).toBeGreaterThanOrEqual(1.75 * heapMiB + 2122)
   })
 
+  it('drops the default memory limit for a larger request, and leaves NODE_OPTIONS to extraEnv', async () => {
+    const containerOf = async (values) =>
+      (await render(values))('StatefulSet').spec.template.spec.containers[0]
+    for (const [memory, limit] of [['8Gi'], ['4.5Gi'], ['5G'], [5e9], ['4Gi', '4Gi'], ['4G', '4Gi']])
+      expect(
+        (await containerOf({ resources: { requests: { memory } } })).resources.limits.memory,
+        memory,
+      ).toBe(limit)
+    const extraEnv = [{ name: 'NODE_OPTIONS', value: '--max-old-space-size=6000' }]
+    expect((await containerOf({ extraEnv })).env.filter(({ name }) => name === 'NODE_OPTIONS')).toEqual(
+      extraEnv,
+    )
+  })
+
   it('gives the brokers their bucket, with its keys from a Secret', async () => {
     const remoteStorage = { url: 's3://b/p', endpoint: 'http://127.0.0.1:9', existingSecret: 'bucket' }
     const { spec } = (await render({ remoteStorage, serviceAccountName: 'log' }))('StatefulSet').spec.template

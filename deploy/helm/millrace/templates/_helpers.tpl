@@ -1,3 +1,5 @@
+{{/* `helm upgrade --reuse-values` leaves out every value that the installed chart lacked, so each newer one must be optional. */}}
+
 {{/* A StatefulSet's name may have 52 characters. */}}
 {{- define "millrace.name" -}}
 {{- contains "millrace" .Release.Name | ternary .Release.Name (printf "%s-millrace" .Release.Name) | replace "." "-" | trunc 52 | trimSuffix "-" -}}
@@ -35,7 +37,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{/* The name and number of each process's port, as a YAML map under `ports`. */}}
 {{- define "millrace.ports" -}}
 ports:
-{{- range until (int .Values.processes) }}
+{{- range until (int (.Values.processes | default 1)) }}
   - name: broker{{ if . }}-{{ add1 . }}{{ end }}
     port: {{ add $.Values.port . }}
 {{- end }}
@@ -88,11 +90,47 @@ remote.log.storage.s3.{{ $key }}: {{ quote $value }}
 {{- end }}
 {{- end -}}
 
+{{/* A Kubernetes quantity of memory, in whole MiB. */}}
+{{- define "millrace.mebibytes" -}}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) -}}
+{{- $factors := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- divf (mulf (trimSuffix $unit (toString .) | float64) (get $factors $unit | default 1)) 1048576 | ceil | int64 -}}
+{{- end -}}
+
+{{/* The container's resources, as YAML. The default memory limit gives way to a larger request, which Kubernetes would reject. */}}
+{{- define "millrace.resources" -}}
+{{- $resources := deepCopy (.Values.resources | default dict) -}}
+{{- $requestMiB := include "millrace.mebibytes" (($resources.requests).memory | default 0) | int -}}
+{{- if and (eq (toString ($resources.limits).memory) "4Gi") (gt $requestMiB 4096) -}}
+{{- $_ := unset $resources.limits "memory" -}}
+{{- end -}}
+{{- toYaml $resources -}}
+{{- end -}}
+
+{{/* Empty if the chart does not choose the heap. A container cannot have NODE_OPTIONS twice. */}}
+{{- define "millrace.heapMiB" -}}
+{{- $heap := .Values.heapMiB -}}
+{{- range .Values.extraEnv -}}
+{{- if eq .name "NODE_OPTIONS" }}{{ $heap = 0 }}{{ end -}}
+{{- end -}}
+{{- if $heap }}{{ int $heap }}{{ end -}}
+{{- end -}}
+
+{{/* The MiB that the processes can use, if that is more than the memory limit. */}}
+{{- define "millrace.missingMemory" -}}
+{{- $limit := ((include "millrace.resources" . | fromYaml).limits).memory -}}
+{{- $heapMiB := include "millrace.heapMiB" . -}}
+{{- if and $limit $heapMiB -}}
+{{- $neededMiB := mul (.Values.processes | default 1) (add (div (mul $heapMiB 7) 4) 2122) -}}
+{{- if lt (include "millrace.mebibytes" $limit | int64) $neededMiB }}{{ $neededMiB }}{{ end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The action of a probe. Takes the root context and a path. */}}
 {{- define "millrace.probe" -}}
 {{- $values := (index . 0).Values -}}
 {{- $path := index . 1 -}}
-{{- if or (eq $values.tls.clientAuth "required") (gt (int $values.processes) 1) -}}
+{{- if or (eq $values.tls.clientAuth "required") (gt (int ($values.processes | default 1)) 1) -}}
 {{- /* The kubelet probes one port, and cannot present a certificate. This probe uses the broker's own. */ -}}
 exec:
   command:
@@ -113,7 +151,7 @@ exec:
           .get({ ...options, port }, ({ statusCode }) => resolve(statusCode))
           .on('error', ({ code }) => resolve(code))
       })
-      Promise.all(Array.from({ length: {{ int $values.processes }} }, (_, index) => ask({{ int $values.port }} + index))).then((answers) => {
+      Promise.all(Array.from({ length: {{ int ($values.processes | default 1) }} }, (_, index) => ask({{ int $values.port }} + index))).then((answers) => {
         {{- if eq $path "/healthz" }}
         // A process that crashed is being restarted within the pod; one that hangs makes this probe time out.
         answers = answers.includes(200) ? answers.filter((answer) => answer !== 'ECONNREFUSED') : answers
@@ -129,6 +167,10 @@ httpGet:
 {{- end -}}
 
 {{- define "millrace.validate" -}}
+{{- $name := include "millrace.name" . -}}
+{{- if and (regexMatch "^[0-9]" $name) (not (lookup "v1" "Service" .Release.Namespace $name)) -}}
+{{- fail "Cannot name the Services: the release name begins with a digit. Choose one that begins with a letter" -}}
+{{- end -}}
 {{- if and (gt (int .Values.replicas) 0) (lt (int .Values.replicas) (int .Values.voters)) -}}
 {{- fail "Cannot run fewer replicas than voters: a new cluster waits for every voter. Lower voters or raise replicas" -}}
 {{- end -}}
@@ -138,15 +180,14 @@ httpGet:
 {{- if and .Values.auth.enabled .Values.auth.requireTls (not .Values.tls.secretName) -}}
 {{- fail "Cannot enable auth without TLS: auth.requireTls forbids it. Set tls.secretName" -}}
 {{- end -}}
-{{- if gt (int .Values.processes) 1 -}}
+{{- if gt (int (.Values.processes | default 1)) 1 -}}
 {{- if gt (add .Values.port .Values.processes) 65536 -}}
 {{- fail "Cannot give each process a port: the last would be above 65535. Lower port" -}}
 {{- end -}}
-{{- $limit := dig "limits" "memory" "" .Values.resources | toString -}}
-{{- $limitMiB := mul (regexFind "^[0-9]+" $limit) (hasSuffix "Gi" $limit | ternary 1024 1) -}}
-{{- $neededMiB := mul .Values.processes (add (div (mul .Values.heapMiB 7) 4) 2122) -}}
-{{- if and (regexMatch "^[0-9]+[MG]i$" $limit) (lt $limitMiB $neededMiB) -}}
-{{- fail (printf "Cannot run %d processes within a memory limit of %s: they can use %dMi. Raise resources.limits.memory or lower heapMiB" (int .Values.processes) $limit $neededMiB) -}}
+{{- $limit := ((.Values.resources).limits).memory | toString -}}
+{{- $neededMiB := include "millrace.missingMemory" . -}}
+{{- if and (regexMatch "^[0-9]+[MG]i$" $limit) $neededMiB -}}
+{{- fail (printf "Cannot run %d processes within a memory limit of %s: they can use %sMi. Raise resources.limits.memory or lower heapMiB" (int .Values.processes) $limit $neededMiB) -}}
 {{- end -}}
 {{- end -}}
 {{- $derived := include "millrace.settings" . | fromYaml -}}

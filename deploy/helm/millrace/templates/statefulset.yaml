@@ -52,8 +52,8 @@ spec:
           command: [millrace]
           args:
             - start
-            {{- if gt (int .Values.processes) 1 }}
-            - --processes={{ int .Values.processes }}
+            {{- if gt (int (.Values.processes | default 1)) 1 }}
+            - --processes={{ int (.Values.processes | default 1) }}
             {{- end }}
             - --log-level={{ .Values.logLevel }}
             - --log-format={{ .Values.logFormat }}
@@ -77,8 +77,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            {{- with include "millrace.heapMiB" . }}
             - name: NODE_OPTIONS
-              value: --max-old-space-size={{ int .Values.heapMiB }}
+              value: --max-old-space-size={{ . }}
+            {{- end }}
             - name: MILLRACE_CLUSTER_SECRET
               valueFrom:
                 secretKeyRef:
@@ -93,7 +95,7 @@ spec:
             - name: MILLRACE_SASL_BOOTSTRAP_USERS
               value: admin="$(ADMIN_PASSWORD)"
             {{- end }}
-            {{- with $secret := .Values.remoteStorage.existingSecret }}
+            {{- with $secret := (.Values.remoteStorage).existingSecret }}
             {{- range list "access-key-id" "secret-access-key" }}
             - name: MILLRACE_REMOTE_LOG_STORAGE_S3_{{ . | upper | replace "-" "_" }}
               valueFrom:
@@ -127,7 +129,7 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
+          resources: {{- include "millrace.resources" . | nindent 12 }}
           volumeMounts:
             - name: data
               mountPath: /var/lib/millrace
