@@ -94,6 +94,8 @@ export class BrokerComponents {
   readonly upkeep: PartitionUpkeep
   readonly scrapeSampler: ScrapeSampler
   readonly scrubber: Scrubber
+  /** Null until `createDispatcher`. */
+  limits: ClientLimits | null = null
   readonly #producerIds = new ProducerIdSource(() => this.#reserveProducerIds())
   /** The settings that can change at run time, as of the last applied metadata. */
   #runtime: RuntimeConfig
@@ -382,7 +384,8 @@ export class BrokerComponents {
       fetchSessions: this.replication.fetchSessions,
       replicaSessions: this.replication.replicaSessions,
     }
-    const services: BrokerServices = { ...sources, limits: new ClientLimits(this.#env, sources) }
+    this.limits = new ClientLimits(this.#env, sources)
+    const services: BrokerServices = { ...sources, limits: this.limits }
     this.controller.measureDisk = (brokerId) => measureDisk(services, peers, brokerId)
     this.shares.links.callLocally = (api, request) => handleAsBroker(services, api, request)
     return new RequestDispatcher({

@@ -316,6 +316,7 @@ export class Broker {
     const general = renderMetrics({
       sample,
       monitor: this.#env.monitor,
+      budgets: this.#components.limits?.measure() ?? [],
       isReady: this.unreadiness().length === 0,
       isActiveController: this.#components.controller.isActive,
       image: this.#components.follower.image,

@@ -4,6 +4,8 @@ import type { Cancel } from './clock.ts'
 
 export interface ProcessUsage {
   readonly residentBytes: number
+  /** Of the JavaScript heap, including garbage that has not been collected yet. */
+  readonly heapUsedBytes?: number
   /** User and system time of all threads. */
   readonly cpuMs: number
   /** Wall clock. */

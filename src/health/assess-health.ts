@@ -22,6 +22,7 @@ import { findDiskProblems, findKeptData } from './disk-findings.ts'
 import type { StuckTransaction } from './stuck-transactions.ts'
 import type { Finding, HealthStatus } from './finding.ts'
 import { humanCount } from '../base/human-count.ts'
+import { findFullBudgets } from './full-budgets.ts'
 import { findSingleFailures } from './single-failures.ts'
 import { findUnreachableBrokers } from './unreachable-brokers.ts'
 import { statusOf } from './finding.ts'
@@ -41,7 +42,13 @@ export interface HealthFacts {
     Partial<
       Pick<
         LogDirDescription,
-        'partitions' | 'spaceState' | 'setAside' | 'keptLogs' | 'unreachableBrokers' | 'bucket'
+        | 'partitions'
+        | 'spaceState'
+        | 'setAside'
+        | 'keptLogs'
+        | 'unreachableBrokers'
+        | 'bucket'
+        | 'fullBudgets'
       >
     >)[]
   /** Brokers that report a stalled or failed disk. */
@@ -131,6 +138,7 @@ export function assessHealth(facts: HealthFacts): Health {
       ...findSingleFailures(cluster.brokers, exposed, quorum),
       ...findKeptData(facts.logDirs),
       ...findBucketNotes(facts.logDirs),
+      ...findFullBudgets(facts.logDirs),
     ],
   }
 }

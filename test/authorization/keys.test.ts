@@ -96,8 +96,8 @@ it('stops a user at its share of memory.state.max.bytes, and leaves room for oth
     code: 'STORE_FULL',
     message: expect.stringContaining('share'),
   })
-  expect(count).toBe(8)
+  expect(count).toBe(9)
   await run(bob.keys().put('b/1', value))
   for (const key of ['a/0', 'a/1']) await run(alice.keys().delete(key))
-  expect(await run(alice.keys().put('a/0', value))).toBe(12)
+  expect(await run(alice.keys().put('a/0', value))).toBe(13)
 })

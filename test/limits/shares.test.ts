@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { namedOnce } from '../../src/broker/handlers/named-once.ts'
 import { SharedBudget } from '../../src/broker/limits/shared-budget.ts'
 import { TurnSlices } from '../../src/broker/limits/turn-slices.ts'
+import { findFullBudgets } from '../../src/health/full-budgets.ts'
 import { decodeResponse, encodeRequest } from '../../src/protocol/frame.ts'
 import {
   createTopics,
@@ -11,6 +12,7 @@ import {
   fetchFrom,
   produce,
   recordsOf,
+  saslOf,
   startSecured,
 } from '../authorization/support.ts'
 import { forVersion } from '../compat/differential/wire.ts'
@@ -73,7 +75,7 @@ describe('State', () => {
     const { cluster, connect, alice, bob, commit } = await start({ 'memory.state.max.bytes': '200000' })
     const fill = async (call, first) => {
       let index = first
-      while ((await commit(call, 'alice', `alice-${index}`)).length === 0) expect(++index).toBeLessThan(100)
+      while ((await commit(call, 'alice', `alice-${index}`)).length === 0) expect(++index).toBeLessThan(300)
       return index - first
     }
     const count = await fill(alice, 0)
@@ -89,7 +91,7 @@ describe('State', () => {
   })
 
   it('counts offsets that grow in place', async () => {
-    const { alice, commit } = await start({ 'memory.state.max.bytes': '200000' })
+    const { alice, commit } = await start({ 'memory.state.max.bytes': '100000' })
     for (let index = 0; index < 15; index++)
       expect(await commit(alice, 'alice', `alice-${index}`)).toEqual([])
     const errors = []
@@ -120,14 +122,54 @@ describe('State', () => {
     expect(errorsOf(await produce(alice, ['alice-s']))).toEqual([])
   })
 
-  it('includes idempotent producers, of which the known ones continue', async () => {
-    const { alice } = await start({ 'memory.state.max.bytes': '100000' })
-    const write = async (producerId, sequence) =>
-      errorsOf(await produce(alice, ['alice'], recordsOf(5, { producerId, producerEpoch: 0, sequence })))
+  it("keeps a user's groups working when others shrink its share, until they grow", async () => {
+    const { admin, alice, commit } = await start({ 'memory.state.max.bytes': '200000' })
+    const fill = async (call, prefix) => {
+      for (let index = 0; (await commit(call, 'alice', `${prefix}-${index}`)).length === 0;)
+        expect(++index).toBeLessThan(500)
+    }
+    await fill(alice, 'alice')
+    await fill(admin, 'admin')
+    for (let index = 0; index < 20; index++)
+      expect(await commit(alice, 'alice', `alice-${index}`)).toEqual([])
+    for (const id of ['alice-0', 'alice-1']) await commit(alice, 'alice', id, 'm'.repeat(4096))
+    expect(await commit(alice, 'alice', 'alice-2', 'm'.repeat(4096))).toEqual(['INVALID_COMMIT_OFFSET_SIZE'])
+  })
+
+  it('is charged to the user who made it, not to the last writer', async () => {
+    const { alice, bob, commit, grant } = await start({ 'memory.state.max.bytes': '200000' })
+    await grant('bob', 'READ GROUP alice*')
     let count = 0
-    while ((await write(count, 0)).length === 0) expect(++count).toBeLessThan(100)
-    expect(count).toBeGreaterThan(60)
-    expect(await write(0, 1)).toEqual([])
+    while ((await commit(alice, 'alice', `alice-${count}`, 'm'.repeat(4096))).length === 0)
+      expect(++count).toBeLessThan(100)
+    for (let index = 0; index < count; index++) expect(await commit(bob, 'bob', `alice-${index}`)).toEqual([])
+    expect(await commit(bob, 'bob', 'bob-1')).toEqual([])
+    expect(await commit(alice, 'alice', 'alice-new')).toEqual(['INVALID_COMMIT_OFFSET_SIZE'])
+  })
+
+  it("does not include an administrator's segments", async () => {
+    const { cluster, admin, alice, commit } = await start({ 'memory.state.max.bytes': '100000' })
+    const configs = [{ name: 'segment.bytes', value: '1024' }]
+    await admin('IncrementalAlterConfigs', { resources: [{ resourceType: 2, resourceName: 'bob', configs }] })
+    for (let index = 0; index < 100; index++) await produce(admin, ['bob'], recordsOf(800))
+    await cluster.pass(11_000)
+    expect(await commit(alice, 'alice', 'alice-1')).toEqual([])
+  })
+
+  it('shows in the metrics, and in a note of cluster health from 80 % of a share on', async () => {
+    const { cluster, alice, commit } = await start({ 'memory.state.max.bytes': '200000' })
+    const admin = cluster.client('admin', { sasl: saslOf('admin') }).admin()
+    const notes = async () =>
+      findFullBudgets(await cluster.run(admin.describeLogDirs([1]))).map(({ message }) => message)
+    await commit(alice, 'alice', 'alice-0')
+    expect(await notes()).toEqual([])
+    for (let index = 0; (await commit(alice, 'alice', `alice-${index}`)).length === 0;)
+      expect(++index).toBeLessThan(500)
+    expect(await notes()).toEqual([expect.stringMatching(/^User alice has used 8\d % .* state on broker 1$/)])
+    const metrics = cluster.host(1).broker.metrics()
+    expect(metrics).toMatch(/^millrace_memory_budget_used_bytes{budget="state"} 8\d{4}$/m)
+    expect(metrics).toMatch(/^millrace_memory_budget_limit_bytes{budget="state"} 200000$/m)
+    expect(metrics).toMatch(/^millrace_memory_budget_user_ratio{budget="state"} 0.8/m)
   })
 
   it('includes the partitions that a Produce adds to a transaction', async () => {
@@ -190,6 +232,72 @@ describe('State', () => {
     await cluster.pass(1000)
     expect(errorsOf(await write(alice, 'alice-m'))).toEqual([])
   })
+})
+
+describe('Idempotent producers', () => {
+  const write = async (call, topic, producerId, sequence = 0) =>
+    errorsOf(await produce(call, [topic], recordsOf(5, { producerId, producerEpoch: 0, sequence })))
+  const settings = { 'memory.producers.max.bytes': '56000', 'memory.state.max.bytes': '20000' }
+
+  it.each([
+    ['alice', 100, 'POLICY_VIOLATION'],
+    ['admin', 208, 'KAFKA_STORAGE_ERROR'],
+  ])('of %s are limited to %i, and idle ones make room after five minutes', async (user, countMax, error) => {
+    const world = await start(settings)
+    const { cluster, bob, commit } = world
+    const call = world[user]
+    for (let id = 0; id < countMax; id++) expect(await write(call, 'alice', id)).toEqual([])
+    await cluster.pass(290_000)
+    expect(await write(call, 'alice', 1000)).toEqual([error])
+    expect([
+      await write(call, 'alice', 0, 1),
+      await write(bob, 'bob', 2000),
+      await commit(bob, 'bob', 'bob-1'),
+    ]).toEqual([[], [], []])
+    await cluster.pass(20_000)
+    expect(await write(call, 'alice', 1000)).toEqual([])
+    expect(await write(call, 'alice', 0, 5), 'the active producer is remembered').toEqual([
+      'OUT_OF_ORDER_SEQUENCE_NUMBER',
+    ])
+  })
+
+  it('are charged to their own users in a partition that several write', async () => {
+    const { alice, bob, grant } = await start(settings)
+    await grant('bob', 'WRITE TOPIC alice')
+    for (let id = 0; (await write(alice, 'alice', id)).length === 0;) expect(++id).toBeLessThan(200)
+    for (let id = 1000; id < 1020; id++) expect(await write(bob, 'alice', id)).toEqual([])
+  })
+})
+
+it("limits a user's replicas on each broker, so that its quota grows with the cluster", async () => {
+  const { admin, alice } = await start({ 'memory.state.max.bytes': String(1024 * 1024) }, 3)
+  const create = async (call, name, fields) =>
+    errorsOf(
+      await call('CreateTopics', {
+        topics: [{ name, numPartitions: -1, replicationFactor: -1, ...fields }],
+        timeoutMs: 30_000,
+      }),
+    )
+  expect(await create(admin, 'events', { numPartitions: 66, replicationFactor: 1 })).toEqual([])
+  const assignments = times(36, (partitionIndex) => ({ partitionIndex, brokerIds: [2] }))
+  expect(await create(alice, 'alice-one-broker', { assignments })).toEqual(['POLICY_VIOLATION'])
+  expect(await create(alice, 'alice-replicated', { numPartitions: 36, replicationFactor: 3 })).toEqual([
+    'POLICY_VIOLATION',
+  ])
+  expect(await create(alice, 'alice-spread', { numPartitions: 36, replicationFactor: 1 })).toEqual([])
+})
+
+it('leaves holds for a backup, whatever cuts other users begin', async () => {
+  const { cluster, admin, alice, bob } = await start({})
+  await admin('FindCoordinator', { keyType: 1, coordinatorKeys: ['any'] })
+  await cluster.pass(1000)
+  const hold = async (call, topics) => errorsOf(await call('TakeCut', { step: 0, topics })).length === 0
+  let heldCount = 0
+  for (let index = 0; index < 70; index++) {
+    expect(await hold(bob, [])).toBe(true)
+    heldCount += await hold(alice, ['alice'])
+  }
+  expect([heldCount, await hold(admin, ['bob']), await hold(bob, ['bob'])]).toEqual([4, true, true])
 })
 
 it('applies max.partitions.per.user on every broker, to every way of adding partitions', async () => {
@@ -255,19 +363,24 @@ describe('Requests and responses', () => {
       3,
     )
     const calls = []
-    for (let index = 0; index < 4; index++) {
+    for (let index = 0; index < 7; index++) {
       calls.push(await connect('alice', brokerId, transport))
       calls[index].raw.send(frameOf('Fetch', 12, fetchOf(1000, { minBytes: 1, maxWaitMs: 5000 })))
       await cluster.pass(100)
     }
-    expect(calls.map(({ raw }) => raw.unreadCount)).toEqual([0, 0, 0, 1])
-    const rejection = decodeResponse('Fetch', 12, await calls[3].raw.receive()).body
-    expect(new Set(errorsOf(rejection))).toEqual(new Set(['NOT_LEADER_OR_FOLLOWER']))
-    expect(errorsOf(await calls[3]('Fetch', fetchOf(5000), 12))).toContain('POLICY_VIOLATION')
+    expect(
+      calls.map(({ raw }) => raw.unreadCount),
+      'polls beyond the share do not wait',
+    ).toEqual([0, 0, 0, 0, 0, 1, 1])
+    expect(errorsOf(decodeResponse('Fetch', 12, await calls[6].raw.receive()).body)).toEqual([])
+    expect(new Set(errorsOf(await calls[6]('Fetch', fetchOf(4000), 12)))).toEqual(
+      new Set(['NOT_LEADER_OR_FOLLOWER']),
+    )
+    expect(errorsOf(await calls[6]('Fetch', fetchOf(8000), 12))).toContain('POLICY_VIOLATION')
     expect(limits()).toContain('memory.in.flight.max.bytes')
     for (const call of [alice, bob]) expect(errorsOf(await call('Metadata', { topics: [] }))).toEqual([])
     await cluster.pass(6000)
-    expect(errorsOf(await alice('Fetch', fetchOf(1000), 12))).toEqual([])
+    expect(errorsOf(await alice('Fetch', fetchOf(4000), 12))).toEqual([])
   })
 
   it('delay only the user who does not read its responses', async () => {

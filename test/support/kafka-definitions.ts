@@ -90,6 +90,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'DescribeLogDirsResponse.results.topics.partitions.uploadLagBytes': 'What is not in the bucket yet',
   'DescribeLogDirsResponse.results.topics.partitions.uploadLagMs': 'How long that has waited',
   'DescribeLogDirsResponse.bucket': 'The state of tiered storage, for health checks',
+  'DescribeLogDirsResponse.fullBudgets': 'Health notes the memory budgets that are nearly full',
   'DescribeLogDirsResponse.brokerVersion': 'The release of the broker, for `broker list`',
   'DescribeLogDirsResponse.brokerCommit': 'The commit that it was built from',
   'ShareFetchRequest.workerState': 'Lets a worker wait for records without acquiring any',

@@ -13,8 +13,16 @@ function memoryConfig(name: string, subject: string): ConfigDefinition<number> {
 export const limitSettingsShape = {
   stateBytesMax: memoryConfig(
     'memory.state.max.bytes',
-    'Memory for groups, committed offsets, transactional IDs, keys, share sessions, producers and log segments.',
+    'Memory for groups, committed offsets, transactional IDs, keys and share sessions. Partitions, segments and configs have budgets in proportion to it.',
   ),
+  producerBytesMax: longConfig({
+    name: 'memory.producers.max.bytes',
+    min: DERIVED,
+    fallback: String(DERIVED),
+    update: 'read-only',
+    documentation:
+      'Memory for idempotent producers. -1: a quarter of the heap limit, or memory.state.max.bytes if that is more.',
+  }),
   inFlightBytesMax: memoryConfig(
     'memory.in.flight.max.bytes',
     'Memory for the requests in progress of restricted users, and as much again for their unsent responses.',
@@ -40,10 +48,11 @@ export const limitSettingsShape = {
   }),
   userGroupsMax: intConfig({
     name: 'max.groups.per.user',
-    min: 0,
-    fallback: '10000',
+    min: DERIVED,
+    fallback: String(DERIVED),
     update: 'read-only',
-    documentation: 'Maximum groups of a restricted user that one broker coordinates.',
+    documentation:
+      'Maximum groups of a restricted user that one broker coordinates. -1: as many as fit its share of memory.state.max.bytes.',
   }),
   userPartitionsMax: intConfig({
     name: 'max.partitions.per.user',
@@ -51,7 +60,7 @@ export const limitSettingsShape = {
     fallback: String(DERIVED),
     update: 'read-only',
     documentation:
-      'Maximum partitions of all topics that a restricted user may create or alter. -1: its share of memory.state.max.bytes, at 16 KiB each.',
+      'Maximum partitions of all topics that a restricted user may create or alter. -1: as many as fit its share of memory.state.max.bytes on each broker.',
   }),
   failedLoginsPerSecondMax: intConfig({
     name: 'sasl.failed.logins.per.second',

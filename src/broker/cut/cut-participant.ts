@@ -32,7 +32,7 @@ export class CutParticipant {
   }
 
   async holdCommits(request: RequestOf<'HoldCommits'>): Promise<ResponseOf<'HoldCommits'>> {
-    const { cutId, uploads, isRelease } = request
+    const { cutId, uploads, isRelease, tenant } = request
     const topics = request.topics === null ? null : new Set(request.topics)
     const outcomes = request.shards.map(async (index) => {
       const unavailable = (error: string): string =>
@@ -40,7 +40,9 @@ export class CutParticipant {
       const shard = this.#parts.transactions.shardAt(index)
       if (typeof shard === 'string') return unavailable(shard)
       try {
-        return await (isRelease ? shard.releaseCommits(cutId) : shard.holdCommits(cutId, topics, uploads))
+        return await (isRelease
+          ? shard.releaseCommits(cutId)
+          : shard.holdCommits(cutId, topics, uploads, tenant))
       } catch (error) {
         if (error instanceof CoordinatorFailure) return unavailable(error.error)
         throw error

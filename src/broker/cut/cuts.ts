@@ -111,11 +111,23 @@ export class Cuts {
     return this.finish(await this.hold(null, options.uploads), phases, options)
   }
 
-  /** The first step. Call `finish` or `abandon` next. @param topics - Null: all. @throws {CutError} */
-  async hold(topics: readonly string[] | null, uploads: boolean): Promise<Hold> {
+  /**
+   * The first step. Call `finish` or `abandon` next.
+   *
+   * @param topics - Null: all.
+   * @param tenant - The principal, unless it operates the cluster.
+   * @throws {CutError}
+   */
+  async hold(topics: readonly string[] | null, uploads: boolean, tenant = ''): Promise<Hold> {
     const image = this.#getImage()
     const id = this.#ports.random.uuid()
-    const fields = { cutId: id, isRelease: false, uploads, topics: topics === null ? null : [...topics] }
+    const fields = {
+      cutId: id,
+      isRelease: false,
+      uploads,
+      tenant,
+      topics: topics === null ? null : [...topics],
+    }
     try {
       return { id, metadataOffset: await this.#callShards(image, fields) }
     } catch (error) {
@@ -249,7 +261,7 @@ export class Cuts {
 }
 
 function releaseOf(cutId: string): Omit<RequestOf<'HoldCommits'>, 'shards'> {
-  return { cutId, isRelease: true, uploads: false, topics: null }
+  return { cutId, isRelease: true, uploads: false, tenant: '', topics: null }
 }
 
 function shardsByLeader(image: ClusterImage): Map<number | null, number[]> {

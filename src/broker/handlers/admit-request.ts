@@ -20,6 +20,12 @@ const BYTES_PER_FRAME_BYTE = 4
 const LIGHT_REQUEST_BYTES = 16 * 1024
 /** The pause of a connection whose user is close to a limit, or that would retry a rejected request at once. */
 const BACKOFF_MS = 20
+/** Long polls wait only within this part of a share, which leaves the rest to the user's other requests. */
+const WAITING_FRACTION = 0.9
+/** A poll that does not wait holds its memory only while it reads, and may exceed the share up to this factor. */
+const POLL_FACTOR = 1.25
+/** A poll that may not wait pauses its connection instead, for at most the default `fetch.max.wait.ms` of Kafka's clients. */
+const POLL_PAUSE_MS_MAX = 500
 
 /** Null if the connection is closed instead. */
 type Rejection = ResponseInputOf<ClientApiName> | null
@@ -41,7 +47,18 @@ export function admitRequest<Result>(
   const bytes = weigh(services, api, request, context)
   const usedBytes = limits.requests.usedBy(user) + bytes
   const shareBytes = limits.requests.shareOf(user)
-  if (usedBytes > shareBytes && bytes > LIGHT_REQUEST_BYTES) {
+  const isHeavy = bytes > LIGHT_REQUEST_BYTES
+  const isShortPoll =
+    (api === 'Fetch' || api === 'ShareFetch') &&
+    isHeavy &&
+    bytes <= limits.requests.largestShare &&
+    usedBytes > shareBytes * WAITING_FRACTION &&
+    usedBytes <= shareBytes * POLL_FACTOR
+  if (isShortPoll) {
+    const poll = request as { maxWaitMs: number }
+    context.connection.mute(clock, Math.min(Math.max(BACKOFF_MS, poll.maxWaitMs), POLL_PAUSE_MS_MAX))
+    poll.maxWaitMs = 0
+  } else if (usedBytes > shareBytes && isHeavy) {
     const limit = `the user's requests would take ${usedBytes} bytes, and its share of memory.in.flight.max.bytes is ${shareBytes}`
     context.connection.mute(clock, BACKOFF_MS)
     const failure = bytes > limits.requests.largestShare ? requestTooLarge(api, limit) : busy(api, limit)
@@ -51,7 +68,11 @@ export function admitRequest<Result>(
   const isPipelined = declarationOf(api).pipelining !== 'none'
   if (isPipelined && usedBytes > shareBytes / 2) context.connection.mute(clock, BACKOFF_MS)
   else if (isPipelined && !limits.turns.take(user)) context.connection.mute(clock, 0)
-  const result = isPipelined ? serve() : whenDue(services, api, request, user, context, serve)
+  // A short poll that waited for its turn would hold its memory after all.
+  const result =
+    isPipelined || (isShortPoll && !limits.unsent.isFull(user))
+      ? serve()
+      : whenDue(services, api, request, user, context, serve)
   if (result instanceof Promise) {
     const release = (): void => limits.requests.add(user, -bytes)
     limits.requests.add(user, bytes)
@@ -111,9 +132,13 @@ function weigh(
 ): number {
   // Records count against queued.max.request.bytes.
   const frameBytes = api === 'Produce' ? 0 : requestBytes * BYTES_PER_FRAME_BYTE
-  const { requestShape, workBytes } = limitsOf(api)
-  const itemBytes = countItems(requestShape, request) * ITEM_BYTES
-  return REQUEST_BYTES + frameBytes + itemBytes + (workBytes?.(request, services) ?? 0)
+  const { requestShape, workBytes, itemBytes = ITEM_BYTES } = limitsOf(api)
+  return (
+    REQUEST_BYTES +
+    frameBytes +
+    countItems(requestShape, request) * itemBytes +
+    (workBytes?.(request, services) ?? 0)
+  )
 }
 
 function whenDue<Result>(

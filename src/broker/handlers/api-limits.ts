@@ -22,6 +22,8 @@ import type { StateKindName } from '../limits/state-kinds.ts'
 export interface ApiLimits<K extends ClientApiName> {
   /** What the size of the response depends on: nothing, the request's items, the broker's state, or also fetched records. */
   readonly response: 'fixed' | 'request' | 'state' | 'records'
+  /** The memory of an array item, where it is known to differ from that of other APIs. */
+  readonly itemBytes?: number
   /** The memory that handling takes beyond that of any request of this size. */
   readonly workBytes?: (request: RequestOf<K>, services: BrokerServices) => number
   /** The state that a request leaves behind. Produce, Fetch and the controller's APIs charge theirs in the handler. */
@@ -50,6 +52,9 @@ const CALL_BYTES = 1536
 /** A partition that a fetch reads because its session has it. */
 const TARGET_BYTES = 256
 
+/** A partition of a waiting fetch, apart from its bytes in the frame. */
+const FETCH_ITEM_BYTES = 200
+
 const FIXED = { response: 'fixed' } as const
 const BY_REQUEST = { response: 'request' } as const
 const BY_STATE = { response: 'state' } as const
@@ -63,6 +68,7 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   Produce: BY_STATE,
   Fetch: {
     response: 'records',
+    itemBytes: FETCH_ITEM_BYTES,
     workBytes: ({ sessionId }, { fetchSessions }) =>
       (fetchSessions.peek(sessionId)?.size ?? 0) * TARGET_BYTES,
   },
@@ -221,6 +227,7 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
 
 /** An entry of the table with all of its fields, and the shape of the API's request. */
 interface UniformLimits extends Pick<ApiLimits<ClientApiName>, 'response'> {
+  readonly itemBytes: number | undefined
   readonly workBytes: ApiLimits<ClientApiName>['workBytes']
   readonly retains: ApiLimits<ClientApiName>['retains']
   readonly requestShape: Shape
@@ -229,8 +236,8 @@ interface UniformLimits extends Pick<ApiLimits<ClientApiName>, 'response'> {
 // Every request reads these several times, which is faster if all have one layout.
 const uniform = new Map<ClientApiName, UniformLimits>(
   clientApiList.map(({ name, request }) => {
-    const { response, workBytes, retains }: ApiLimits<ClientApiName> = limits[name]
-    return [name, { response, workBytes, retains, requestShape: request.shape }]
+    const { response, itemBytes, workBytes, retains }: ApiLimits<ClientApiName> = limits[name]
+    return [name, { response, itemBytes, workBytes, retains, requestShape: request.shape }]
   }),
 )
 

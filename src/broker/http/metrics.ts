@@ -18,6 +18,8 @@ import { BUILD_FAMILY, diskFamilies, processFamilies } from './process-metrics.t
 import { RequestDurations } from './request-metrics.ts'
 import type { ScrapeSample } from './scrape-sampler.ts'
 import { transactionFamilies } from './transaction-metrics.ts'
+import { budgetFamilies } from '../limits/budget-use.ts'
+import type { BudgetUse } from '../limits/budget-use.ts'
 import type { TransactionSources } from './transaction-metrics.ts'
 import type { KeyCoordination } from '../keys/key-coordination.ts'
 import { keyFamilies } from '../keys/key-metrics.ts'
@@ -53,6 +55,7 @@ export interface MetricsSources {
   /** Null omits the metrics that need I/O. */
   readonly sample: ScrapeSample | null
   readonly monitor: ProcessMonitor | undefined
+  readonly budgets: readonly BudgetUse[]
   readonly isReady: boolean
   readonly isActiveController: boolean
 }
@@ -74,6 +77,7 @@ export function renderMetrics(sources: MetricsSources): string {
     ...leaderFamilies(sources),
     ...(disk === null ? [] : diskFamilies(disk)),
     ...(monitor === undefined ? [] : processFamilies(monitor)),
+    ...budgetFamilies(sources.budgets),
     ...groupFamilies(sources.groups, findEnd),
     ...transactionFamilies(sources.transactions),
     ...keyFamilies(sources.keys),

@@ -13,7 +13,7 @@ export const BUILD_FAMILY: MetricFamily = {
 }
 
 export function processFamilies(monitor: ProcessMonitor): MetricFamily[] {
-  const { residentBytes, cpuMs, startedAtMs } = monitor.usage()
+  const { residentBytes, heapUsedBytes = 0, cpuMs, startedAtMs } = monitor.usage()
   return [
     {
       name: 'millrace_fsync_duration_seconds',
@@ -29,6 +29,18 @@ export function processFamilies(monitor: ProcessMonitor): MetricFamily[] {
     },
     singleFamily('process_cpu_seconds_total', 'counter', 'User and system CPU time.', cpuMs / 1000),
     singleFamily('process_resident_memory_bytes', 'gauge', 'Resident memory.', residentBytes),
+    singleFamily(
+      'millrace_heap_used_bytes',
+      'gauge',
+      'JavaScript heap in use, including garbage.',
+      heapUsedBytes,
+    ),
+    singleFamily(
+      'millrace_heap_limit_bytes',
+      'gauge',
+      'The heap size at which the process dies.',
+      monitor.heapLimitBytes ?? 0,
+    ),
     singleFamily(
       'process_start_time_seconds',
       'gauge',

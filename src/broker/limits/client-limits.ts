@@ -1,9 +1,10 @@
 /**
  * The budgets for what clients make a broker hold, with a share for each restricted user (docs/reference/limits.md).
  *
- * Data plane: a Produce or Fetch of an unrestricted client is not accounted at all, and any other once per request.
+ * Data plane: a broker without restricted users accounts for no Produce or Fetch, and for any other request once.
  */
 import type { Env } from '../../env/index.ts'
+import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { FetchSession, FetchSessions } from '../../replication/fetch-sessions.ts'
@@ -12,12 +13,15 @@ import type { Principal } from '../../security/principal.ts'
 import type { Authorizer, Requester } from '../authorization/authorizer.ts'
 import type { ControllerGateway } from '../cluster/controller-gateway.ts'
 import { DERIVED } from '../config/limit-settings.ts'
+import { useOf } from './budget-use.ts'
+import type { BudgetUse } from './budget-use.ts'
 import { FetchSessionShares } from './fetch-session-shares.ts'
 import { Ledger } from './ledger.ts'
 import type { StateKind } from './ledger.ts'
 import { metadataGrowth } from './metadata-growth.ts'
 import type { GrowingApi } from './metadata-growth.ts'
 import { MetadataQuota } from './metadata-quota.ts'
+import { ProducerShares } from './producer-shares.ts'
 import { restrictedUser, slotsPerUser } from '../authorization/restricted-user.ts'
 import { SharedBudget } from './shared-budget.ts'
 import { excessBytes, largePartitions, memoryPartitions, stateKinds } from './state-kinds.ts'
@@ -31,6 +35,8 @@ const DEFAULT_HEAP_BYTES = 4 * 1024 ** 3
 const SESSION_PARTITIONS_PER_USER_MAX = 50_000
 /** On a small heap, a user's sessions get one partition for this many bytes of `memory.state.max.bytes`. */
 const STATE_BYTES_PER_SESSION_PARTITION = 4096
+/** Segments get this part of `memory.state.max.bytes`, in addition, so that a large log rejects no group. */
+const SEGMENTS_FRACTION = 0.5
 const LOG_INTERVAL_MS = 1000
 
 export interface LimitSources extends StateSources {
@@ -38,6 +44,7 @@ export interface LimitSources extends StateSources {
   readonly controller: ControllerGateway
   readonly fetchSessions: FetchSessions<FetchSession>
   readonly image: () => ClusterImage
+  readonly logs: LogManager
 }
 
 export class ClientLimits {
@@ -52,10 +59,15 @@ export class ClientLimits {
   readonly #sources: LimitSources
   readonly #memoryTopics: Ledger
   readonly #memoryPartitions: StateKind<Partition>
+  readonly #segments: Ledger
   readonly #largePartitions: StateKind<Partition>
+  readonly #producers: ProducerShares
+  readonly #responses: SharedBudget
   readonly #metadata: MetadataQuota
   /** One request needs its user several times, and a Produce for each batch. */
   #last: { readonly principal: Principal; readonly user: string | null } | null = null
+  /** Until then, no append needs to be told from a restricted user's. */
+  #hasRestrictedWriter = false
   #loggedAtMs = -Infinity
   #unloggedCount = 0
 
@@ -69,14 +81,26 @@ export class ClientLimits {
     this.#ports = ports
     this.#sources = sources
     this.requests = budget(config.inFlightBytesMax)
-    this.unsent = new UnsentResponses(clock, budget(config.inFlightBytesMax))
+    this.#responses = budget(config.inFlightBytesMax)
+    this.unsent = new UnsentResponses(clock, this.#responses)
     this.turns = new TurnSlices(clock)
     this.kinds = stateKinds(sources)
     this.#largePartitions = largePartitions(sources)
-    this.state = new Ledger(clock, state, 'memory.state.max.bytes', [
-      ...Object.values(this.kinds),
-      this.#largePartitions,
-    ])
+    this.state = new Ledger(clock, state, 'memory.state.max.bytes', Object.values(this.kinds))
+    this.#segments = new Ledger(
+      clock,
+      budget(Math.floor(state.limitBytes * SEGMENTS_FRACTION)),
+      'the memory for segments, half of memory.state.max.bytes',
+      [this.#largePartitions],
+    )
+    this.#producers = new ProducerShares(
+      clock,
+      sources.logs,
+      config.producerBytesMax === DERIVED
+        ? Math.max(derivedBytes, state.limitBytes)
+        : config.producerBytesMax,
+      config.userMemoryPercent,
+    )
     this.fetchSessions = new FetchSessionShares(clock, sources.fetchSessions, {
       sessionsMax: slotsPerUser(config.fetchSessionsMax),
       partitionsMax: Math.min(
@@ -93,10 +117,10 @@ export class ClientLimits {
     sources.transactions.growth = {
       isAllowed: (id) => {
         const kind = this.kinds.transaction
-        return this.state.findLimit(this.state.ownerOf(kind, id), kind, id, false) === null
+        return this.state.findLimit(this.state.lastWriterOf(kind, id), kind, id, false) === null
       },
       measure: (id) =>
-        this.state.charge(this.state.ownerOf(this.kinds.transaction, id), this.kinds.transaction, id),
+        this.state.charge(this.state.lastWriterOf(this.kinds.transaction, id), this.kinds.transaction, id),
     }
   }
 
@@ -116,20 +140,38 @@ export class ClientLimits {
       log.config.durability === 'memory'
         ? this.#memoryTopics.findLimit(user, this.#memoryPartitions, partition, false)
         : null
-    if (limit === null && excessBytes(partition) > 0) {
-      const isNewProducer = producerId >= 0 && log.producers().find(producerId) === undefined
-      limit = this.state.findLimit(user, this.#largePartitions, partition, isNewProducer)
-    }
+    if (limit === null && excessBytes(partition) > 0)
+      limit = this.#segments.findLimit(user, this.#largePartitions, partition, false)
+    if (limit === null && producerId >= 0)
+      limit = this.#producers.findLimit(user, log.producers(), producerId)
     if (limit !== null) this.report('Produce', context, limit)
     return limit
   }
 
-  chargeAppend(context: Requester, partition: Partition): void {
+  chargeAppend(context: Requester, partition: Partition, producerId = -1): void {
     const user = this.userOf(context)
-    if (user === null) return
-    if (partition.log.config.durability === 'memory')
-      this.#memoryTopics.charge(user, this.#memoryPartitions, partition)
-    if (excessBytes(partition) > 0) this.state.charge(user, this.#largePartitions, partition)
+    if (user === null && !this.#hasRestrictedWriter) return
+    this.#hasRestrictedWriter = true
+    const { log } = partition
+    if (log.config.durability === 'memory') this.#memoryTopics.charge(user, this.#memoryPartitions, partition)
+    if (excessBytes(partition) > 0) this.#segments.charge(user, this.#largePartitions, partition)
+    if (user !== null && producerId >= 0) this.#producers.charge(user, log.producers(), producerId)
+  }
+
+  /** For metrics and health. Control plane. */
+  measure(): BudgetUse[] {
+    const { partitions, configs } = this.#metadata.measure()
+    this.unsent.recount()
+    return [
+      useOf('state', 'memory.state.max.bytes', this.state.measure()),
+      useOf('producers', 'memory.producers.max.bytes', this.#producers.measure()),
+      useOf('partitions', 'memory.state.max.bytes', partitions),
+      useOf('segments', 'memory.state.max.bytes', this.#segments.measure()),
+      useOf('configs', 'memory.state.max.bytes', configs),
+      useOf('memory-topics', 'memory.topics.max.bytes', this.#memoryTopics.measure()),
+      useOf('requests', 'memory.in.flight.max.bytes', this.requests),
+      useOf('responses', 'memory.in.flight.max.bytes', this.#responses),
+    ]
   }
 
   /** Calls the controller, unless the request would take the user beyond its share of the metadata. */
@@ -142,7 +184,11 @@ export class ClientLimits {
     const { authorizer, config, controller, image } = this.#sources
     const access = authorizer.accessOf(context, api)
     if (access === null) return call()
-    const growth = metadataGrowth[api](request, { image: image(), defaultCount: config.numPartitions })
+    const growth = metadataGrowth[api](request, {
+      image: image(),
+      defaultCount: config.numPartitions,
+      defaultFactor: config.defaultReplicationFactor,
+    })
     const result = this.#metadata.admit(context.principal, access, growth, call)
     if (typeof result !== 'string') return result
     this.report(api, context, result)

@@ -1,15 +1,19 @@
 /**
- * Charges state that outlives a request to the user who last wrote it.
+ * Charges state that outlives a request to the users who made it.
  *
  * The components that hold the state only report its size. The ledger measures an item when a request has changed it, and all
  * items from time to time. So state that expires, moves to another broker or is loaded from a log needs no hook, and no charge
- * can leak. Loaded state counts towards the total, and towards a user from that user's next write.
+ * can leak. Growth is charged to the user who last wrote the item, and what others made stays theirs. Loaded state counts towards
+ * the total, and towards the first restricted user who writes it.
  */
 import type { Clock } from '../../env/index.ts'
 import type { Owner, SharedBudget } from './shared-budget.ts'
 
-/** New items are rejected from this part of a share on, so that existing ones keep working. */
+/** New items are rejected from this part of a share on, and new parts of an item from the next, so that existing ones keep working. */
 const NEW_ITEMS_FRACTION = 0.8
+const NEW_PARTS_FRACTION = 0.9
+/** A share shrinks when others grow. An owner beyond its share can write its items until they have grown by this part. */
+const OVERDRAFT_FRACTION = 0.05
 /** Everything is measured again after this long, or after the shorter time if a request would be rejected. */
 const SWEEP_INTERVAL_MS = 10_000
 const SWEEP_INTERVAL_MS_MIN = 1000
@@ -25,10 +29,25 @@ export interface StateKind<Key> {
   readonly countLimit?: { readonly count: number; readonly setting: string }
   /** Whether the item's shard is close to a limit of its own. Clients can aim at one shard by their choice of IDs. */
   isCrowded?(key: Key): boolean
+  /** Writes only add to a log, so there is no overdraft. It has many writers, so none of them is charged for what was loaded. */
+  readonly isLog?: boolean
+}
+
+interface Item {
+  /** The item counts as one of this owner's. */
+  maker: Owner
+  makerBytes: number
+  /** What other writers have added. Has no entry of 0. */
+  guests: Map<Owner, number> | null
+  /** Of the maker and the guests. */
+  bytes: number
+  lastWriter: Owner
+  /** The item was found, not made by a request, and no restricted user has written it yet. */
+  isLoaded: boolean
 }
 
 interface Book {
-  readonly items: Map<unknown, { readonly owner: Owner; readonly bytes: number }>
+  readonly items: Map<unknown, Item>
   readonly totals: Map<Owner, { count: number; bytes: number }>
 }
 
@@ -37,6 +56,8 @@ export class Ledger {
   readonly #budget: SharedBudget
   readonly #setting: string
   readonly #books: ReadonlyMap<StateKind<unknown>, Book>
+  /** The bytes that each owner who is beyond its share may still add. */
+  readonly #overdrafts = new Map<Owner, number>()
   #sweptAtMs = -Infinity
 
   /** @param setting - The name of the budget. */
@@ -67,36 +88,53 @@ export class Ledger {
     return this.#check(owner, kind, key, addsPart)
   }
 
-  ownerOf<Key>(kind: StateKind<Key>, key: Key): Owner {
-    return this.#books.get(kind)!.items.get(key)?.owner ?? null
+  lastWriterOf<Key>(kind: StateKind<Key>, key: Key): Owner {
+    return this.#books.get(kind)!.items.get(key)?.lastWriter ?? null
   }
 
-  /** Measures an item and charges all of it to the owner. */
+  /** Measures an item that the owner has written, and charges it for the change. */
   charge<Key>(owner: Owner, kind: StateKind<Key>, key: Key): void {
     const book = this.#books.get(kind)!
-    const former = book.items.get(key)
     const bytes = kind.sizeOf(key)
-    if (former?.owner === owner && former.bytes === bytes) return
-    if (former !== undefined) this.#add(book, former.owner, -1, -former.bytes)
-    if (bytes === 0) {
-      book.items.delete(key)
-      return
+    const item = book.items.get(key) ?? (bytes === 0 ? null : this.#open(book, key, owner, 0))
+    if (item === null) return
+    if (item.isLoaded && owner !== null && kind.isLog !== true) {
+      this.#add(book, null, -1, -item.makerBytes)
+      this.#add(book, owner, 1, item.makerBytes)
+      item.maker = owner
+      item.isLoaded = false
     }
-    book.items.set(key, { owner, bytes })
-    this.#add(book, owner, 1, bytes)
+    item.lastWriter = owner
+    this.#resize(book, key, item, bytes)
+  }
+
+  /** The budget, with sizes that are at most a second old. */
+  measure(): SharedBudget {
+    if (this.#clock.monotonicMs() - this.#sweptAtMs >= SWEEP_INTERVAL_MS_MIN) this.#sweep()
+    return this.#budget
   }
 
   #check<Key>(owner: Owner, kind: StateKind<Key>, key: Key, addsPart: boolean): string | null {
-    const { items, totals } = this.#books.get(kind)!
-    const isNew = !items.has(key) && kind.sizeOf(key) === 0
-    const total = owner === null ? undefined : totals.get(owner)
+    const book = this.#books.get(kind)!
+    const isNew = !this.#discover(book, kind, key)
+    const total = owner === null ? undefined : book.totals.get(owner)
     const { countLimit } = kind
     if (isNew && owner !== null && countLimit !== undefined && (total?.count ?? 0) >= countLimit.count)
       return `the user has reached its limit of ${countLimit.count} (${countLimit.setting})`
     if (total !== undefined && total.bytes >= CROWDED_BYTES_MAX && kind.isCrowded?.(key) === true)
       return "the coordinator's partition is nearly full, and the rest is reserved for other users"
     const shareBytes = this.#budget.shareOf(owner)
-    if (this.#budget.usedBy(owner) < shareBytes * (isNew || addsPart ? NEW_ITEMS_FRACTION : 1)) return null
+    const usedBytes = this.#budget.usedBy(owner)
+    if (usedBytes < shareBytes) {
+      this.#overdrafts.delete(owner)
+      if (usedBytes < shareBytes * (isNew ? NEW_ITEMS_FRACTION : addsPart ? NEW_PARTS_FRACTION : 1))
+        return null
+    } else if (!isNew && !addsPart && kind.isLog !== true) {
+      // After a restart an owner has nothing yet but the item that it is about to claim.
+      const heldBytes = Math.max(usedBytes, book.items.get(key)!.bytes)
+      if (!this.#overdrafts.has(owner)) this.#overdrafts.set(owner, heldBytes * OVERDRAFT_FRACTION)
+      if (this.#overdrafts.get(owner)! > 0) return null
+    }
     return owner === null
       ? `the broker has reached ${this.#setting} (${this.#budget.limitBytes})`
       : `the user has used up its share of ${this.#setting} (${shareBytes} of ${this.#budget.limitBytes} bytes)`
@@ -104,17 +142,67 @@ export class Ledger {
 
   #sweep(): void {
     this.#sweptAtMs = this.#clock.monotonicMs()
-    for (const [kind, { items }] of this.#books) {
-      for (const [key, { owner }] of items) this.charge(owner, kind, key)
-      for (const key of kind.keys()) if (!items.has(key)) this.charge(null, kind, key)
+    for (const [kind, book] of this.#books) {
+      for (const [key, item] of book.items) this.#resize(book, key, item, kind.sizeOf(key))
+      for (const key of kind.keys()) this.#discover(book, kind, key)
     }
+    for (const owner of this.#overdrafts.keys())
+      if (this.#budget.usedBy(owner) === 0) this.#overdrafts.delete(owner)
+  }
+
+  /** Enters an item that exists without a request. Returns whether the item exists. */
+  #discover<Key>(book: Book, kind: StateKind<Key>, key: Key): boolean {
+    if (book.items.has(key)) return true
+    const bytes = kind.sizeOf(key)
+    if (bytes > 0) this.#open(book, key, null, bytes)
+    return bytes > 0
+  }
+
+  #open(book: Book, key: unknown, maker: Owner, loadedBytes: number): Item {
+    const item: Item = {
+      maker,
+      makerBytes: loadedBytes,
+      guests: null,
+      bytes: loadedBytes,
+      lastWriter: maker,
+      isLoaded: loadedBytes > 0,
+    }
+    book.items.set(key, item)
+    this.#add(book, maker, 1, loadedBytes)
+    return item
+  }
+
+  /** An item shrinks first by what its last writer added, so that adding and removing moves no charge to another user. */
+  #resize(book: Book, key: unknown, item: Item, bytes: number): void {
+    if (bytes === item.bytes) return
+    this.#change(book, item, item.lastWriter, bytes - item.bytes)
+    if (bytes < item.bytes)
+      for (const owner of [item.maker, ...(item.guests?.keys() ?? [])])
+        this.#change(book, item, owner, bytes - item.bytes)
+    if (bytes > 0) return
+    book.items.delete(key)
+    this.#add(book, item.maker, -1, 0)
+  }
+
+  /** Changes the owner's part of an item, but not below 0. */
+  #change(book: Book, item: Item, owner: Owner, wantedBytes: number): void {
+    const heldBytes = owner === item.maker ? item.makerBytes : (item.guests?.get(owner) ?? 0)
+    const bytes = Math.max(wantedBytes, -heldBytes)
+    if (bytes === 0) return
+    if (owner === item.maker) item.makerBytes += bytes
+    else if (heldBytes + bytes === 0) item.guests?.delete(owner)
+    else (item.guests ??= new Map()).set(owner, heldBytes + bytes)
+    item.bytes += bytes
+    this.#add(book, owner, 0, bytes)
+    const overdraft = this.#overdrafts.get(owner)
+    if (overdraft !== undefined) this.#overdrafts.set(owner, overdraft - bytes)
   }
 
   #add({ totals }: Book, owner: Owner, count: number, bytes: number): void {
     const total = totals.get(owner) ?? { count: 0, bytes: 0 }
     total.count += count
     total.bytes += bytes
-    if (total.count === 0) totals.delete(owner)
+    if (total.count === 0 && total.bytes === 0) totals.delete(owner)
     else totals.set(owner, total)
     this.#budget.add(owner, bytes)
   }

@@ -1,10 +1,10 @@
 /** What a request to the controller would add to the metadata, at most. */
-import { GROUP_RESOURCE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
+import { GROUP_RESOURCE, liveBrokers, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { DELETE_OPERATION } from '../../metadata/config-codes.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../metadata/limits.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
-import { configBytes } from './metadata-quota.ts'
+import { addReplicas, configBytes, noMetadata } from './metadata-quota.ts'
 import type { MetadataSize } from './metadata-quota.ts'
 
 export type GrowingApi = 'CreateTopics' | 'CreatePartitions' | 'AlterConfigs' | 'IncrementalAlterConfigs'
@@ -13,6 +13,8 @@ interface Cluster {
   readonly image: ClusterImage
   /** `num.partitions`. */
   readonly defaultCount: number
+  /** `default.replication.factor`. */
+  readonly defaultFactor: number
 }
 
 type Configs = readonly { readonly value: string | null; readonly configOperation?: number }[]
@@ -20,30 +22,75 @@ type Configs = readonly { readonly value: string | null; readonly configOperatio
 export const metadataGrowth: {
   readonly [K in GrowingApi]: (request: RequestOf<K>, cluster: Cluster) => MetadataSize
 } = {
-  CreateTopics({ topics }, { image, defaultCount }) {
-    const added = topics.filter(({ name }) => !image.topicsByName.has(name))
-    return {
-      partitionCount: sum(added, ({ assignments, numPartitions }) =>
-        ifValid(assignments.length || (numPartitions === -1 ? defaultCount : numPartitions)),
-      ),
-      configBytes: sum(added, ({ name, configs }) => bytesOf(name, configs)),
+  CreateTopics({ topics }, { image, defaultCount, defaultFactor }) {
+    const growth = new PartitionGrowth(image)
+    for (const { name, assignments, numPartitions, replicationFactor, configs } of topics) {
+      if (image.topicsByName.has(name)) continue
+      const count = ifValid(assignments.length || (numPartitions === -1 ? defaultCount : numPartitions))
+      growth.add(count, replicationFactor === -1 ? defaultFactor : replicationFactor, assignments)
+      growth.size.configBytes += bytesOf(name, configs)
     }
+    return growth.finish()
   },
-  CreatePartitions: ({ topics }, { image }) => ({
-    partitionCount: sum(topics, ({ name, count }) =>
-      Math.max(0, ifValid(count) - (image.topicsByName.get(name)?.partitions.length ?? Infinity)),
-    ),
-    configBytes: 0,
-  }),
+  CreatePartitions({ topics }, { image }) {
+    const growth = new PartitionGrowth(image)
+    for (const { name, count, assignments } of topics) {
+      const partitions = image.topicsByName.get(name)?.partitions
+      if (partitions === undefined) continue
+      growth.add(ifValid(count) - partitions.length, partitions[0]?.replicas.length ?? 1, assignments ?? [])
+    }
+    return growth.finish()
+  },
   AlterConfigs: configGrowth,
   IncrementalAlterConfigs: configGrowth,
+}
+
+/** Where the replicas of new partitions go: as assigned, or evenly over the racks and then over the brokers of each. */
+class PartitionGrowth {
+  readonly size = noMetadata()
+  readonly #image: ClusterImage
+  /** Broker IDs. Unless every broker has a rack, each is a rack of its own. */
+  readonly #racks: readonly (readonly number[])[]
+  #replicasPerRack = 0
+
+  constructor(image: ClusterImage) {
+    const brokers = liveBrokers(image)
+    const hasRacks = brokers.every(({ rack }) => rack !== null)
+    const racks = new Map<string | number | null, number[]>()
+    for (const { id, rack } of brokers) {
+      const key = hasRacks ? rack : id
+      racks.set(key, [...(racks.get(key) ?? []), id])
+    }
+    this.#image = image
+    this.#racks = [...racks.values()]
+  }
+
+  add(
+    count: number,
+    factor: number,
+    assignments: readonly { readonly brokerIds: readonly number[] }[],
+  ): void {
+    if (count <= 0) return
+    this.size.partitionCount += count
+    const { brokers } = this.#image
+    if (assignments.length === 0)
+      this.#replicasPerRack += (count * Math.max(0, Math.min(factor, brokers.size))) / this.#racks.length
+    for (const { brokerIds } of assignments)
+      for (const id of brokerIds) if (brokers.has(id)) addReplicas(this.size, id, 1)
+  }
+
+  finish(): MetadataSize {
+    for (const ids of this.#racks)
+      for (const id of ids) addReplicas(this.size, id, Math.ceil(this.#replicasPerRack / ids.length))
+    return this.size
+  }
 }
 
 function configGrowth({ resources }: RequestOf<'AlterConfigs' | 'IncrementalAlterConfigs'>): MetadataSize {
   const bytes = sum(resources, ({ resourceType, resourceName, configs }) =>
     resourceType === TOPIC_RESOURCE || resourceType === GROUP_RESOURCE ? bytesOf(resourceName, configs) : 0,
   )
-  return { partitionCount: 0, configBytes: bytes }
+  return { ...noMetadata(), configBytes: bytes }
 }
 
 function bytesOf(resourceName: string, configs: Configs): number {

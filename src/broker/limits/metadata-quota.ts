@@ -1,5 +1,5 @@
 /**
- * Limits the partitions and configs that a restricted user adds to the metadata, which every broker holds in memory.
+ * Limits the replicas that a restricted user puts on each broker, and the partitions and configs that it adds to the metadata.
  *
  * The metadata does not record who created a topic. A user is charged for every topic and group that it may create or alter,
  * so all brokers come to the same result, also after a restart. Control plane.
@@ -14,11 +14,16 @@ import type { Access } from '../authorization/authorizer.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { DERIVED } from '../config/limit-settings.ts'
 import { slotsPerUser } from '../authorization/restricted-user.ts'
+import { SharedBudget } from './shared-budget.ts'
 
 /** The heap that an idle replica takes. */
 const PARTITION_BYTES = 16 * 1024
+/** A partition in the metadata, which every broker holds. */
+const METADATA_BYTES = 512
 /** A config entry without its text. */
-const CONFIG_BYTES = 256
+const CONFIG_BYTES = 128
+/** Partitions get this multiple of `memory.state.max.bytes`, in addition: one user can have 10,000 on a heap of 1 GiB. */
+const PARTITIONS_FACTOR = 4 / 3
 /** Configs get this part of `memory.state.max.bytes`, in addition. */
 const CONFIGS_FRACTION = 0.25
 /** Counting takes an ACL lookup for each topic, so its result is reused for this long. */
@@ -28,6 +33,8 @@ const GROWING = operationBit('CREATE') | operationBit('ALTER') | operationBit('A
 export interface MetadataSize {
   partitionCount: number
   configBytes: number
+  /** By broker ID. Has no entry of 0. */
+  readonly replicaCounts: Map<number, number>
 }
 
 /** What a user has: as counted, plus all that it has requested since or is still waiting for. */
@@ -40,6 +47,16 @@ interface Account {
 
 export function configBytes(resourceName: string, value: string | null): number {
   return value === null ? 0 : CONFIG_BYTES + 2 * (resourceName.length + value.length)
+}
+
+export function noMetadata(): MetadataSize {
+  return { partitionCount: 0, configBytes: 0, replicaCounts: new Map() }
+}
+
+export function addReplicas({ replicaCounts }: MetadataSize, brokerId: number, count: number): void {
+  const sum = (replicaCounts.get(brokerId) ?? 0) + count
+  if (sum === 0) replicaCounts.delete(brokerId)
+  else replicaCounts.set(brokerId, sum)
 }
 
 export class MetadataQuota {
@@ -92,17 +109,38 @@ export class MetadataQuota {
     })
   }
 
+  /** What this broker holds. Users are told apart only when they add something. */
+  measure(): Record<'partitions' | 'configs', SharedBudget> {
+    const { nodeId, userMemoryPercent } = this.#config
+    const total = count(this.#image(), null)
+    const partitions = new SharedBudget(Math.floor(this.#budgetBytes * PARTITIONS_FACTOR), userMemoryPercent)
+    partitions.add(null, heapOn(nodeId, total))
+    const configs = new SharedBudget(Math.floor(this.#budgetBytes * CONFIGS_FRACTION), userMemoryPercent)
+    configs.add(null, total.configBytes)
+    return { partitions, configs }
+  }
+
   #findLimit(total: MetadataSize, own: MetadataSize, growth: MetadataSize): string | null {
     const { userPartitionsMax, userMemoryPercent } = this.#config
-    const shareOf = (limit: number, key: keyof MetadataSize): number =>
-      Math.floor((Math.max(0, limit - total[key] + own[key]) * userMemoryPercent) / 100)
-    const clusterMax = Math.min(this.#budgetBytes / PARTITION_BYTES, slotsPerUser(PARTITIONS_TOTAL_MAX))
-    const partitionsMax =
-      userPartitionsMax === DERIVED ? shareOf(clusterMax, 'partitionCount') : userPartitionsMax
+    const shareOf = (limit: number, sizeOf: (size: MetadataSize) => number): number =>
+      Math.floor((Math.max(0, limit - sizeOf(total) + sizeOf(own)) * userMemoryPercent) / 100)
+    const isDerived = userPartitionsMax === DERIVED
+    const partitionsMax = isDerived
+      ? shareOf(slotsPerUser(PARTITIONS_TOTAL_MAX), (size) => size.partitionCount)
+      : userPartitionsMax
     const partitionCount = own.partitionCount + growth.partitionCount
     if (growth.partitionCount > 0 && partitionCount > partitionsMax)
       return `the user would have ${partitionCount} partitions, and max.partitions.per.user allows ${partitionsMax}`
-    const bytesMax = shareOf(this.#budgetBytes * CONFIGS_FRACTION, 'configBytes')
+    for (const brokerId of isDerived ? growth.replicaCounts.keys() : []) {
+      const bytes = heapOn(brokerId, own) + heapOn(brokerId, growth)
+      const shareBytes = shareOf(this.#budgetBytes * PARTITIONS_FACTOR, (size) => heapOn(brokerId, size))
+      if (bytes > shareBytes)
+        return (
+          `the user's partitions would take ${bytes} bytes on broker ${brokerId}, and its share of memory.state.max.bytes is ${shareBytes}. ` +
+          'Add brokers, or set max.partitions.per.user'
+        )
+    }
+    const bytesMax = shareOf(this.#budgetBytes * CONFIGS_FRACTION, (size) => size.configBytes)
     if (growth.configBytes > 0 && own.configBytes + growth.configBytes > bytesMax)
       return `the user's configs would exceed their share of memory.state.max.bytes (${bytesMax} bytes)`
     return null
@@ -122,8 +160,8 @@ export class MetadataQuota {
   #accountOf(user: string | null): Account {
     const account = this.#accounts.get(user) ?? {
       countedByScope: new Map(),
-      requested: none(),
-      pending: none(),
+      requested: noMetadata(),
+      pending: noMetadata(),
     }
     this.#accounts.set(user, account)
     return account
@@ -141,7 +179,7 @@ export class MetadataQuota {
       add(counted, requested, -1)
       countedByScope.set(scope, counted)
     }
-    const size = none()
+    const size = noMetadata()
     for (const part of [counted, requested, pending]) add(size, part, 1)
     return size
   }
@@ -152,11 +190,12 @@ function count(image: ClusterImage, access: Access | null): MetadataSize {
   const hasAllTopics = access === null || access.allows('CREATE', 'CLUSTER')
   const hasTopic = (name: string): boolean =>
     hasAllTopics || (access.operations('TOPIC', name) & GROWING) !== 0
-  const size = none()
-  if (hasAllTopics) size.partitionCount = image.partitionCount
-  else
-    for (const { name, partitions } of image.topicsByName.values())
-      if (hasTopic(name)) size.partitionCount += partitions.length
+  const size = noMetadata()
+  for (const { name, partitions } of image.topicsByName.values()) {
+    if (!hasTopic(name)) continue
+    size.partitionCount += partitions.length
+    for (const { replicas } of partitions) for (const brokerId of replicas) addReplicas(size, brokerId, 1)
+  }
   for (const [key, entries] of image.configs) {
     const { type, name } = resourceOfKey(key)
     const isOwn =
@@ -168,11 +207,16 @@ function count(image: ClusterImage, access: Access | null): MetadataSize {
   return size
 }
 
-function none(): MetadataSize {
-  return { partitionCount: 0, configBytes: 0 }
+function heapOn(brokerId: number, { partitionCount, replicaCounts }: MetadataSize): number {
+  return partitionCount * METADATA_BYTES + (replicaCounts.get(brokerId) ?? 0) * PARTITION_BYTES
 }
 
-function add(size: MetadataSize, { partitionCount, configBytes }: MetadataSize, sign: 1 | -1): void {
+function add(
+  size: MetadataSize,
+  { partitionCount, configBytes, replicaCounts }: MetadataSize,
+  sign: 1 | -1,
+): void {
   size.partitionCount += sign * partitionCount
   size.configBytes += sign * configBytes
+  for (const [brokerId, count] of replicaCounts) addReplicas(size, brokerId, sign * count)
 }

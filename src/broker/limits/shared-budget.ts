@@ -24,6 +24,18 @@ export class SharedBudget {
     return Math.floor(this.limitBytes * this.#fraction)
   }
 
+  get usedBytes(): number {
+    return this.#usedBytes
+  }
+
+  /** The restricted user who holds the most, and so is the closest to its share. */
+  findLargestUser(): string | null {
+    let largest: string | null = null
+    for (const [owner, bytes] of this.#usedBy)
+      if (owner !== null && (largest === null || bytes > this.usedBy(largest))) largest = owner
+    return largest
+  }
+
   usedBy(owner: Owner): number {
     return this.#usedBy.get(owner) ?? 0
   }

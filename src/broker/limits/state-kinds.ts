@@ -1,6 +1,7 @@
 /** The kinds of state that requests create on a broker, and how each is measured. */
 import type { Partition } from '../../replication/partition.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
+import { DERIVED } from '../config/limit-settings.ts'
 import type { GroupCoordination } from '../coordinator/group-coordination.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import type { ShareCoordination } from '../share/share-coordination.ts'
@@ -22,8 +23,7 @@ export interface StateSources {
 /** A share partition that its leader has loaded, without its record ranges. */
 const SHARE_PARTITION_BYTES = 4096
 
-const SEGMENT_BYTES = 4096
-const PRODUCER_BYTES = 640
+const SEGMENT_BYTES = 2048
 const ABORTED_BYTES = 128
 const USUAL_LOG_BYTES = 4 * SEGMENT_BYTES
 
@@ -40,7 +40,10 @@ export function stateKinds({
   return {
     group: {
       ...coordinatedBy(groups),
-      countLimit: { count: config.userGroupsMax, setting: 'max.groups.per.user' },
+      countLimit: {
+        count: config.userGroupsMax === DERIVED ? Infinity : config.userGroupsMax,
+        setting: 'max.groups.per.user',
+      },
     },
     transaction: coordinatedBy(transactions),
     shareSession: {
@@ -76,26 +79,22 @@ export function memoryPartitions({ partitions }: StateSources): StateKind<Partit
   return {
     sizeOf: ({ stopped, log }) => (stopped === null ? log.sizeBytes : 0),
     keys: () => [...partitions.partitions()].filter(({ log }) => log.config.durability === 'memory'),
+    isLog: true,
   }
 }
 
-/** Partitions whose segments, producers and aborted transactions take more heap than a partition is expected to. */
+/** Partitions whose segments and aborted transactions take more heap than a partition is expected to. */
 export function largePartitions({ partitions }: StateSources): StateKind<Partition> {
   return {
     sizeOf: (partition) => (partition.stopped === null ? excessBytes(partition) : 0),
     keys: () => [...partitions.partitions()].filter((partition) => excessBytes(partition) > 0),
+    isLog: true,
   }
 }
 
 /** With `segment.ms=1`, every small batch becomes a segment. Data plane. */
 export function excessBytes({ log }: Partition): number {
-  return Math.max(
-    0,
-    log.segmentCount * SEGMENT_BYTES +
-      log.producerCount * PRODUCER_BYTES +
-      log.aborted.count * ABORTED_BYTES -
-      USUAL_LOG_BYTES,
-  )
+  return Math.max(0, log.segmentCount * SEGMENT_BYTES + log.aborted.count * ABORTED_BYTES - USUAL_LOG_BYTES)
 }
 
 interface MeasuredShard {

@@ -30,7 +30,7 @@ export class UnsentResponses {
   /** Whether the user must read some responses before it gets another large one. */
   isFull(user: string): boolean {
     const ageMs = this.#clock.monotonicMs() - this.#countedAtMs
-    if (ageMs >= (this.#isOver(user) ? RECOUNT_INTERVAL_MS_MIN : RECOUNT_INTERVAL_MS_MAX)) this.#recount()
+    if (ageMs >= (this.#isOver(user) ? RECOUNT_INTERVAL_MS_MIN : RECOUNT_INTERVAL_MS_MAX)) this.recount()
     return this.#isOver(user)
   }
 
@@ -54,11 +54,7 @@ export class UnsentResponses {
     }
   }
 
-  #isOver(user: string): boolean {
-    return this.#budget.usedBy(user) > this.#budget.shareOf(user)
-  }
-
-  #recount(): void {
+  recount(): void {
     this.#countedAtMs = this.#clock.monotonicMs()
     for (const [channel, charge] of this.#charges) {
       const bytes = channel.isClosed ? 0 : channel.connection.bufferedBytes
@@ -66,5 +62,9 @@ export class UnsentResponses {
       charge.bytes = bytes
       if (bytes === 0) this.#charges.delete(channel)
     }
+  }
+
+  #isOver(user: string): boolean {
+    return this.#budget.usedBy(user) > this.#budget.shareOf(user)
   }
 }

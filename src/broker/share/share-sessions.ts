@@ -19,7 +19,7 @@ export const SESSION_PARTITIONS_MAX = 20_000
 const FORWARDED_IDLE_MS = 30_000
 
 const SESSION_BYTES = 1024
-const PARTITION_BYTES = 320
+const PARTITION_BYTES = 192
 
 export type SessionConnection = Pick<ServerChannel, 'watchEnd' | 'unwatchEnd'>
 

@@ -57,6 +57,16 @@ export interface LogDirDescription {
     /** Lasting failures, with their causes. */
     readonly problems: readonly { readonly kind: string; readonly message: string }[]
   }
+  /** The broker's memory budgets that are at least 80 % full. Absent if there are none. */
+  readonly fullBudgets?: readonly {
+    readonly budget: string
+    /** The setting that raises it. */
+    readonly setting: string
+    /** The user whose share the sizes describe, or null for the whole budget. */
+    readonly user: string | null
+    readonly usedBytes: number
+    readonly limitBytes: number
+  }[]
   /** The broker's release and the commit that it was built from. Absent for Kafka, and before Millrace 0.2.0. */
   readonly build?: { readonly version: string; readonly commit: string }
   /** `low`: the broker's disk reserve is near. `full`: it is reached, and records are rejected. Absent otherwise. */

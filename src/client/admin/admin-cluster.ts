@@ -104,6 +104,7 @@ export async function logDirsOf(
           ? {}
           : { build: { version: answer.brokerVersion, commit: answer.brokerCommit } }),
         ...(spaceState === 'low' || spaceState === 'full' ? { spaceState } : {}),
+        ...(answer.fullBudgets.length === 0 ? {} : { fullBudgets: answer.fullBudgets }),
         ...(files.length === 0 ? {} : { setAside: files }),
         ...(answer.unreachableBrokers.length === 0 ? {} : { unreachableBrokers: answer.unreachableBrokers }),
         ...(keptLogs.length === 0 ? {} : { keptLogs }),

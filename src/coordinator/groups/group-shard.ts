@@ -124,7 +124,13 @@ export class GroupShard {
   sizeOf(groupId: string): number {
     const storedBytes = this.#sizes.sizeOf(groupId)
     if (storedBytes === 0 && this.#groups.findClassic(groupId) === null) return 0
-    return GROUP_BYTES + 2 * groupId.length + storedBytes + this.#groups.unstoredSizeOf(groupId)
+    const kind =
+      this.#groups.find(groupId) !== null
+        ? 'withMembers'
+        : this.shareGroups.find(groupId) === null
+          ? 'simple'
+          : 'share'
+    return GROUP_BYTES[kind] + 2 * groupId.length + storedBytes + this.#groups.unstoredSizeOf(groupId)
   }
 
   /** The groups that have records. */

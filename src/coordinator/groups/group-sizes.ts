@@ -1,10 +1,10 @@
 /** Estimates the memory of each group of a shard from the records that define it, whatever the type of the group. */
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 
-/** The objects, maps and timers of an empty group. */
-export const GROUP_BYTES = 4096
+/** The objects, maps and timers of an empty group. One that has only offsets has few. */
+export const GROUP_BYTES = { simple: 896, share: 1536, withMembers: 3072 } as const
 /** What a record becomes apart from its value: a member's session, or entries in indexes. */
-const RECORD_BYTES = 512
+const RECORD_BYTES = 384
 /** An update of share state is merged into the snapshot in slot 0. */
 const UPDATE_BYTES = 128
 const OBJECT_BYTES = 96

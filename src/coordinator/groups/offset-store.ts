@@ -43,12 +43,12 @@ export interface CommittedPlace {
 }
 
 /**
- * What the offsets of one shard may take in memory, by the estimate below: some 300,000 offsets. Beyond it only partitions that
+ * What the offsets of one shard may take in memory, by the estimate below: some 400,000 offsets. Beyond it only partitions that
  * have an offset already take another; clients could fill the memory with groups that they make up.
  */
 export const OFFSETS_BYTES_MAX = 67_108_864
 /** What an offset takes beside its metadata and its group's name: the value, an entry in a map, and a share of the maps. */
-const OFFSET_BYTES = 200
+const OFFSET_BYTES = 160
 const STORED_STRING_BYTES_MAX = 32_767
 
 export interface CommitOptions {

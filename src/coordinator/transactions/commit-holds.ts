@@ -16,13 +16,17 @@ const CREDIT_RATE = 0.25
 /** With less credit, a new hold would probably be broken. */
 const CREDIT_MS_MIN = 250
 const HOLDS_MAX = 64
+const HOLDS_PER_TENANT_MAX = 4
 
 /** Null: all topics. */
 export type HeldTopics = ReadonlySet<string> | null
 
 export class CommitHolds {
   readonly #clock: Clock
-  readonly #holds = new Map<string, { readonly topics: HeldTopics; readonly cancelExpiry: Cancel }>()
+  readonly #holds = new Map<
+    string,
+    { readonly topics: HeldTopics; readonly tenant: string; readonly cancelExpiry: Cancel }
+  >()
   /** Set while commits wait. */
   #delay: { readonly ended: Promise<void>; readonly end: () => void } | null = null
   #creditMs = HOLD_MS_MAX
@@ -33,13 +37,19 @@ export class CommitHolds {
     this.#settledAtMs = clock.monotonicMs()
   }
 
-  /** @returns Null, or why the hold is rejected. */
-  add(cutId: string, topics: HeldTopics): string | null {
+  /**
+   * @param tenant - The user whose holds are limited, or empty.
+   * @returns Null, or why the hold is rejected.
+   */
+  add(cutId: string, topics: HeldTopics, tenant = ''): string | null {
     this.#settle()
     if (this.#creditMs < CREDIT_MS_MIN) return 'earlier cuts have delayed commits for too long'
     if (this.#holds.size >= HOLDS_MAX || this.#holds.has(cutId)) return 'too many cuts are in progress'
+    const ownCount = [...this.#holds.values()].filter((hold) => hold.tenant === tenant).length
+    if (tenant !== '' && ownCount >= HOLDS_PER_TENANT_MAX) return 'too many cuts of this user are in progress'
     this.#holds.set(cutId, {
       topics,
+      tenant,
       cancelExpiry: this.#clock.after(HOLD_MS_MAX, () => this.release(cutId)),
     })
     return null

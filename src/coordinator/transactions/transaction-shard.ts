@@ -77,6 +77,8 @@ const RETRY_MS = 200
 const STUCK_AFTER_MS = 2000
 /** The objects for one topic of a transaction. */
 const TOPIC_BYTES = 256
+const PARTITION_BYTES = 8
+const ID_BYTES = 448
 const EXPIRY_CHECKS_PER_TURN = 1000
 
 interface Completion {
@@ -98,7 +100,8 @@ export class TransactionShard {
   readonly #deadlines: DeadlineQueue
   readonly #completions = new Map<string, Completion>()
   /** Separate budgets, so that a client cannot use up the time of the cuts for uploads. */
-  readonly #holds: { readonly clients: CommitHolds; readonly uploads: CommitHolds }
+  /** Each has slots and time of its own, so that none can use up another's. */
+  readonly #holds: Readonly<Record<'uploads' | 'operators' | 'tenants', CommitHolds>>
   /** The IDs whose commit waits for a hold. They do not time out meanwhile. */
   readonly #heldIds = new Set<string>()
   #cancelExpiry: Cancel | null = null
@@ -108,7 +111,11 @@ export class TransactionShard {
   constructor(context: TransactionContext) {
     this.#context = context
     this.#time = new RetentionClock(context.clock)
-    this.#holds = { clients: new CommitHolds(context.clock), uploads: new CommitHolds(context.clock) }
+    this.#holds = {
+      uploads: new CommitHolds(context.clock),
+      operators: new CommitHolds(context.clock),
+      tenants: new CommitHolds(context.clock),
+    }
     this.#deadlines = new DeadlineQueue(context.clock, (id) => this.#advance(id))
   }
 
@@ -134,8 +141,7 @@ export class TransactionShard {
     this.#isActive = false
     this.#deadlines.clear()
     this.#cancelExpiry?.()
-    this.#holds.clients.releaseAll()
-    this.#holds.uploads.releaseAll()
+    for (const holds of Object.values(this.#holds)) holds.releaseAll()
     for (const completion of this.#completions.values()) completion.stop()
   }
 
@@ -147,10 +153,12 @@ export class TransactionShard {
   /** The estimated memory of an ID with its open transaction; 0 if it is unknown. */
   sizeOf(id: string): number {
     const transaction = this.#table.find(id)
-    // In memory, a partition takes twice its stored size.
-    return transaction === undefined
-      ? 0
-      : 2 * storedBytesMax(id, transaction) + transaction.topics.length * TOPIC_BYTES
+    if (transaction === undefined) return 0
+    return transaction.topics.reduce(
+      (bytes, { name, partitions }) =>
+        bytes + TOPIC_BYTES + name.length + PARTITION_BYTES * partitions.length,
+      ID_BYTES + 2 * id.length,
+    )
   }
 
   ids(): IterableIterator<string> {
@@ -218,9 +226,14 @@ export class TransactionShard {
    *
    * @returns Null, or why there is no hold.
    */
-  async holdCommits(cutId: string, topics: HeldTopics, isForUploads: boolean): Promise<string | null> {
-    const holds = isForUploads ? this.#holds.uploads : this.#holds.clients
-    const rejection = holds.add(cutId, topics)
+  async holdCommits(
+    cutId: string,
+    topics: HeldTopics,
+    isForUploads: boolean,
+    tenant = '',
+  ): Promise<string | null> {
+    const holds = this.#holds[isForUploads ? 'uploads' : tenant === '' ? 'operators' : 'tenants']
+    const rejection = holds.add(cutId, topics, tenant)
     if (rejection !== null) return rejection
     // Oldest first, so one that is already stuck is found without waiting.
     for (const [id, completion] of [...this.#completions]) {
@@ -236,7 +249,7 @@ export class TransactionShard {
 
   /** @returns Null if the hold was unbroken and no other coordinator has taken over; otherwise the cause. */
   async releaseCommits(cutId: string): Promise<string | null> {
-    if (!this.#holds.clients.release(cutId) && !this.#holds.uploads.release(cutId))
+    if (!Object.values(this.#holds).some((holds) => holds.release(cutId)))
       return 'the hold on commits expired, or a transaction coordinator moved'
     await this.#context.read()
     return null
@@ -261,7 +274,8 @@ export class TransactionShard {
   /** Null unless the change is a commit that a hold delays. */
   #findDelay(next: Transaction): Promise<void> | null {
     if (next.state !== 'PrepareCommit') return null
-    return this.#holds.uploads.delay(next) ?? this.#holds.clients.delay(next)
+    const { uploads, operators, tenants } = this.#holds
+    return uploads.delay(next) ?? operators.delay(next) ?? tenants.delay(next)
   }
 
   async #decide(

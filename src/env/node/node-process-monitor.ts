@@ -24,6 +24,7 @@ export class NodeProcessMonitor implements ProcessMonitor {
     const { user, system } = process.cpuUsage()
     return {
       residentBytes: process.memoryUsage.rss(),
+      heapUsedBytes: getHeapStatistics().used_heap_size,
       cpuMs: (user + system) / 1000,
       startedAtMs: performance.timeOrigin,
     }

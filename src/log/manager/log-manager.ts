@@ -76,7 +76,8 @@ export class LogManager {
   readonly #ports: LogManagerPorts
   readonly #options: LogManagerOptions
   readonly #reserve: DiskReserve
-  readonly #producerBudget: ProducerBudget
+  /** @internal */
+  readonly producerBudget: ProducerBudget
   readonly #journal: Journal
   readonly #shared: LogShared
   readonly #memoryShared: LogShared
@@ -120,7 +121,7 @@ export class LogManager {
       this.#journal.releaseSpace()
       for (const removal of this.#delayedRemovals) this.maintenance.once(0, removal)
     }
-    this.#producerBudget = new ProducerBudget(ports, options.producerLimits)
+    this.producerBudget = new ProducerBudget(ports, options.producerLimits)
     this.#checkpoints = new CheckpointSaver(dataDirectory, (name) => [
       ...entriesOf(name, this.#logs.values(), (log) => this.#highWatermarkOf(log)),
       ...this.#quarantine.entriesOf(name),
@@ -140,7 +141,7 @@ export class LogManager {
     this.maintenance = new LogMaintenance(ports, options, {
       lastCheckpointMs: dataDirectory.lastCheckpointMs,
       reserve,
-      producerBudget: this.#producerBudget,
+      producerBudget: this.producerBudget,
       logs: () => this.logs(),
       highWatermarkOf: (log) => this.#highWatermarkOf(log),
       save: (name) => this.#save(name),
@@ -513,7 +514,7 @@ export class LogManager {
       isSalvaged: startup.isSalvaged,
       shared: config.durability === 'memory' ? this.#memoryShared : this.#shared,
       space: config.durability === 'memory' ? undefined : new LogSpace(clock, this.#reserve, isInternal),
-      producerBudget: this.#producerBudget,
+      producerBudget: this.producerBudget,
       checkpoints: {
         saveRecoveryPoint: async () => {
           await this.#save(RECOVERY_POINT_CHECKPOINT)

@@ -2,9 +2,9 @@
  * Bounds the producer state of a broker's logs without evicting a producer that may still retry
  * (docs/development/faults.md TX-5, X25).
  *
- * Every log may track `baseCount` producers, and takes any more from a shared budget. When a log or the budget nears
- * its limit, such logs evict the producers that have been idle for `RETRY_WINDOW_MS`. If that is not enough, leaders
- * reject new producers with a retriable error: evicting an active one would store its retry twice.
+ * Every log is assured a few producers, and takes any more from a shared budget. When a log or the budget nears its
+ * limit, logs with more than that evict the producers that have been idle for `RETRY_WINDOW_MS`. If that is not enough,
+ * their leaders reject new producers with a retriable error: evicting an active one would store its retry twice.
  */
 import type { Clock, Logger } from '../../env/index.ts'
 import type { ProducerState } from './producer-state.ts'
@@ -16,8 +16,12 @@ export interface ProducerLimits {
   readonly sharedCountMax: number
 }
 
-/** A producer takes about 250 bytes of memory, and 55 bytes in each snapshot. */
-const LIMITS: ProducerLimits = { baseCount: 10_000, logCountMax: 200_000, sharedCountMax: 500_000 }
+/** The heap that one producer takes in one log. It also takes 55 bytes in each snapshot. */
+export const PRODUCER_BYTES = 280
+/** A broker replaces `sharedCountMax` by what fits `memory.producers.max.bytes`. */
+const LIMITS: ProducerLimits = { baseCount: 8, logCountMax: 200_000, sharedCountMax: 4_000_000 }
+/** Beyond the budget, this part of it is divided evenly, so that a flood of producers stops only the logs that it writes. */
+const ASSURED_SHARE = 0.1
 /** More than twice the default `delivery.timeout.ms` of Kafka's Java client, and librdkafka's default. */
 export const RETRY_WINDOW_MS = 300_000
 /** Idle producers are evicted from this fraction of a limit, so that the limit itself is rarely reached. */
@@ -27,7 +31,9 @@ const WARNING_INTERVAL_MS = 60_000
 export class ProducerBudget {
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #limits: ProducerLimits
+  #limits: ProducerLimits
+  /** As of the last `trim`. */
+  #logCount = Infinity
   /** As of the last `trim`, plus the producers that were admitted since. */
   #sharedCount = 0
   #warnedAtMs = -Infinity
@@ -38,11 +44,22 @@ export class ProducerBudget {
     this.#limits = limits
   }
 
+  /** @internal */
+  limitTo(bytes: number): void {
+    this.#limits = { ...this.#limits, sharedCountMax: Math.floor(bytes / PRODUCER_BYTES) }
+  }
+
+  /** @internal The producers that each log may have, whatever the others hold. */
+  get assuredCount(): number {
+    const { baseCount, sharedCountMax } = this.#limits
+    return Math.max(baseCount, Math.floor((sharedCountMax * ASSURED_SHARE) / this.#logCount))
+  }
+
   /** Whether a leader may append the first batch of another producer. Counts the producer if so. */
   admit({ count }: ProducerState, directory: string): boolean {
     const { baseCount, logCountMax, sharedCountMax } = this.#limits
     if (count < baseCount) return true
-    if (count < logCountMax && this.#sharedCount < sharedCountMax) {
+    if (count < logCountMax && (this.#sharedCount < sharedCountMax || count < this.assuredCount)) {
       this.#sharedCount++
       return true
     }
@@ -50,21 +67,26 @@ export class ProducerBudget {
     if (nowMs - this.#warnedAtMs < WARNING_INTERVAL_MS) return false
     this.#warnedAtMs = nowMs
     this.#logger.warn(
-      'Cannot accept new idempotent producers: too many have written recently. Reuse producers instead of creating one per record',
+      'Cannot accept new idempotent producers: too many have written recently. Reuse producers instead of creating one per record, or raise memory.producers.max.bytes',
       { event: 'log.too_many_producers', directory, count },
     )
     return false
   }
 
-  /** Call periodically with the state of every log. */
-  trim(states: readonly ProducerState[]): void {
+  /**
+   * Call periodically with the state of every log.
+   *
+   * @param isNeeded - Whether to evict idle producers although the budget is not low.
+   */
+  trim(states: readonly ProducerState[], isNeeded = false): void {
     const { baseCount, logCountMax, sharedCountMax } = this.#limits
-    const large = states.filter(({ count }) => count > baseCount)
+    this.#logCount = states.length || Infinity
     const countShared = (): number =>
-      large.reduce((sum, { count }) => sum + Math.max(0, count - baseCount), 0)
-    const isSharedLow = countShared() >= sharedCountMax * TRIM_SHARE
-    for (const state of large)
-      if (isSharedLow || state.count >= logCountMax * TRIM_SHARE)
+      states.reduce((sum, { count }) => sum + Math.max(0, count - baseCount), 0)
+    const isSharedLow = isNeeded || countShared() >= sharedCountMax * TRIM_SHARE
+    const { assuredCount } = this
+    for (const state of states)
+      if ((isSharedLow && state.count > assuredCount) || state.count >= logCountMax * TRIM_SHARE)
         state.expire(this.#clock.monotonicMs(), RETRY_WINDOW_MS)
     this.#sharedCount = countShared()
   }

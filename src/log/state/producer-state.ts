@@ -77,6 +77,8 @@ export class ProducerEntry {
   lastTimestampMs = -1
   /** The monotonic time of its last append, or of startup. It is not replicated or stored. */
   lastSeenMs: number
+  /** @internal The restricted user who is charged for it on this broker. It is not replicated or stored. */
+  owner: string | null = null
   count = 0
   /** Grows with `count`, because in a log with very many producers most write only once. */
   #fields = [NaN, NaN, NaN, NaN]
@@ -137,6 +139,8 @@ export class ProducerEntry {
 export class ProducerState {
   readonly transactions = new OpenTransactions()
   readonly #entries = new Map<number, ProducerEntry>()
+  /** Has no entry of 0. */
+  #countsByOwner: Map<string, number> | null = null
   #countMax: number
 
   constructor(countMax: number) {
@@ -158,6 +162,21 @@ export class ProducerState {
 
   find(producerId: number): ProducerEntry | undefined {
     return this.#entries.get(producerId)
+  }
+
+  /** @internal How many of the producers each restricted user is charged for. */
+  countsByOwner(): Iterable<readonly [owner: string, count: number]> {
+    return this.#countsByOwner ?? []
+  }
+
+  /** @internal Charges a producer to a user. Returns false if it is unknown or has an owner already. */
+  claim(producerId: number, owner: string): boolean {
+    const entry = this.#entries.get(producerId)
+    if (entry?.owner !== null) return false
+    entry.owner = owner
+    this.#countsByOwner ??= new Map()
+    this.#countsByOwner.set(owner, (this.#countsByOwner.get(owner) ?? 0) + 1)
+    return true
   }
 
   /** Validates a batch that the leader is about to append. Changes nothing. */
@@ -305,7 +324,7 @@ export class ProducerState {
     let expired = 0
     for (const entry of this.#entries.values()) {
       if (nowMs - entry.lastSeenMs < expirationMs || entry.transactionFirstOffset >= 0) continue
-      this.#entries.delete(entry.producerId)
+      this.#remove(entry)
       expired++
     }
     return expired
@@ -317,8 +336,16 @@ export class ProducerState {
     const goal = this.#countMax - Math.floor(this.#countMax / EVICTED_SHARE)
     for (const entry of byAge) {
       if (this.#entries.size <= goal) break
-      if (entry.transactionFirstOffset < 0) this.#entries.delete(entry.producerId)
+      if (entry.transactionFirstOffset < 0) this.#remove(entry)
     }
+  }
+
+  #remove({ producerId, owner }: ProducerEntry): void {
+    this.#entries.delete(producerId)
+    if (owner === null) return
+    const count = this.#countsByOwner!.get(owner)! - 1
+    if (count === 0) this.#countsByOwner!.delete(owner)
+    else this.#countsByOwner!.set(owner, count)
   }
 }
 

@@ -1,4 +1,5 @@
 /** The Millrace-specific APIs that take a consistent cut across partitions: see src/broker/cut/cuts.ts. */
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
 
 const V0 = { versions: '0', flexible: '0+' } as const
@@ -10,6 +11,8 @@ export const HoldCommitsRequest = message('HoldCommitsRequest', V0, {
   uploads: bool(),
   shards: array(int32()),
   topics: array(string(), { nullable: '0+' }), // null: all
+  // The principal, unless it operates the cluster. Such holds have limits of their own.
+  tenant: string({ tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }),
 })
 
 export const HoldCommitsResponse = message('HoldCommitsResponse', V0, {

@@ -115,6 +115,17 @@ export const DescribeLogDirsResponse = message(
       },
       { versions: '2+', nullable: '2+', tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: null },
     ),
+    // Ours: the memory budgets, or users' shares of them, that are nearly full.
+    fullBudgets: array(
+      struct({
+        budget: string(),
+        setting: string(),
+        user: string({ nullable: '0+' }), // null: the whole budget
+        usedBytes: int64(),
+        limitBytes: int64(),
+      }),
+      { versions: '2+', tag: OWN_TAG_FIRST + 4, ignorable: true },
+    ),
     // Ours: the build of the broker that responds.
     brokerVersion: string({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }),
     brokerCommit: string({ versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: '' }),

@@ -4,6 +4,7 @@ import { outcomeOf, SUCCESS } from '../../../controller/operation.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { CutStep } from '../../../protocol/messages/cut.ts'
+import { operationBit } from '../../../security/permissions.ts'
 import { principalText } from '../../../security/principal.ts'
 import { CutError } from '../../cut/cuts.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
@@ -11,6 +12,9 @@ import { anyBroker } from '../api-declaration.ts'
 
 type Request = RequestOf<'TakeCut'>
 type Response = ResponseInputOf<'TakeCut'>
+
+/** Any of these on the cluster. Ordinary producers have IDEMPOTENT_WRITE, and many applications CREATE or DESCRIBE. */
+const OPERATOR_RIGHTS = operationBit('DESCRIBE_CONFIGS') | operationBit('ALTER')
 
 const EMPTY: Response = {
   ...SUCCESS,
@@ -42,8 +46,10 @@ async function handleTakeCut(
   const missing = request.topics.find((topic) => !image.topicsByName.has(topic))
   if (missing !== undefined)
     return { ...EMPTY, ...outcomeOf('UNKNOWN_TOPIC_OR_PARTITION', `topic ${nameOf(missing)} does not exist`) }
+  const access = services.authorizer.accessOf(context, 'TakeCut')
+  const isTenant = access !== null && (access.operations('CLUSTER') & OPERATOR_RIGHTS) === 0
   try {
-    return { ...EMPTY, ...(await runStep(services, request, principalText(context.principal))) }
+    return { ...EMPTY, ...(await runStep(services, request, principalText(context.principal), isTenant)) }
   } catch (error) {
     if (error instanceof CutError) return { ...EMPTY, ...outcomeOf('OFFSET_NOT_AVAILABLE', error.reason) }
     throw error
@@ -51,18 +57,22 @@ async function handleTakeCut(
 }
 
 async function runStep(
-  { cuts }: BrokerServices,
+  { clock, cuts, image: currentImage }: BrokerServices,
   request: Request,
   owner: string,
+  isTenant: boolean,
 ): Promise<Partial<Response>> {
   const { cutId, metadataOffset, step } = request
   const topics = [...new Set(request.topics)]
   switch (step) {
     case CutStep.HOLD: {
-      const hold = await cuts.hold(topics, false)
+      // A cut of no topics needs no permission, so it must take no hold.
+      if (topics.length === 0) return { metadataOffset: currentImage().endOffset }
+      const hold = await cuts.hold(topics, false, isTenant ? owner : '')
       return { cutId: hold.id, metadataOffset: hold.metadataOffset }
     }
     case CutStep.FINISH: {
+      if (cutId === ZERO_UUID && topics.length === 0) return { timestampMs: Math.floor(clock.wallTimeMs()) }
       const options = { isRequired: () => true, uploads: false, owner }
       const { image, timestampMs, partitions } = await cuts.finish(
         { id: cutId, metadataOffset },

@@ -9,6 +9,7 @@ import type {
 } from '../../../protocol/messages/describe-log-dirs.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import { KEPT_COUNT_MAX } from '../../partitions/kept-data.ts'
+import { findNearlyFull } from '../../limits/budget-use.ts'
 import type { BrokerServices } from '../../services.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toBroker, toReplica } from '../routes.ts'
@@ -82,6 +83,7 @@ export async function handleDescribeLogDirs(
   return {
     bucket: services.remote.describeBucket(),
     unreachableBrokers: services.unreachableIds(),
+    fullBudgets: findNearlyFull(services.limits.measure()),
     brokerVersion: PACKAGE_VERSION,
     brokerCommit: COMMIT,
     results: [

@@ -358,7 +358,7 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
   const result = partition.appendAsLeader(batch, header)
   if (result.kind === 'rejected') return { endOffset: NONE, response: rejected(call, partition, result) }
   counters.producedBytes += job.batch.length
-  limits.chargeAppend(call.context, partition)
+  limits.chargeAppend(call.context, partition, header.producerId)
   return {
     endOffset: result.lastOffset + 1,
     response: {

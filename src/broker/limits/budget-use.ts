@@ -1,0 +1,53 @@
+/** How full the memory budgets are, for metrics and for `cluster health`. */
+import { labelsOf } from '../metric-family.ts'
+import type { MetricFamily } from '../metric-family.ts'
+import type { SharedBudget } from './shared-budget.ts'
+
+/** From this part of a budget or of a share on, `cluster health` has a note. */
+const NEARLY_FULL = 0.8
+
+export interface BudgetUse {
+  readonly budget: string
+  /** What to raise. */
+  readonly setting: string
+  readonly usedBytes: number
+  readonly limitBytes: number
+  /** The restricted user who is the closest to its share. */
+  readonly largest: { readonly user: string; readonly usedBytes: number; readonly limitBytes: number } | null
+}
+
+export type NearlyFull = Omit<BudgetUse, 'largest'> & { readonly user: string | null }
+
+export function useOf(budget: string, setting: string, shared: SharedBudget): BudgetUse {
+  const user = shared.findLargestUser()
+  const largest =
+    user === null ? null : { user, usedBytes: shared.usedBy(user), limitBytes: shared.shareOf(user) }
+  return { budget, setting, usedBytes: shared.usedBytes, limitBytes: shared.limitBytes, largest }
+}
+
+export function findNearlyFull(uses: readonly BudgetUse[]): NearlyFull[] {
+  return uses.flatMap(({ largest, ...whole }): NearlyFull[] => {
+    if (ratioOf(whole) >= NEARLY_FULL) return [{ ...whole, user: null }]
+    return largest !== null && ratioOf(largest) >= NEARLY_FULL ? [{ ...whole, ...largest }] : []
+  })
+}
+
+export function budgetFamilies(uses: readonly BudgetUse[]): MetricFamily[] {
+  const family = (name: string, help: string, valueOf: (use: BudgetUse) => number): MetricFamily => ({
+    name: `millrace_memory_budget_${name}`,
+    type: 'gauge',
+    help,
+    samples: uses.map((use) => ({ labels: labelsOf({ budget: use.budget }), value: valueOf(use) })),
+  })
+  return [
+    family('used_bytes', 'Estimated memory that counts towards the budget.', ({ usedBytes }) => usedBytes),
+    family('limit_bytes', 'Size of the budget.', ({ limitBytes }) => limitBytes),
+    family('user_ratio', 'The largest part of its share that a restricted user has used.', ({ largest }) =>
+      largest === null ? 0 : ratioOf(largest),
+    ),
+  ]
+}
+
+function ratioOf({ usedBytes, limitBytes }: Pick<BudgetUse, 'usedBytes' | 'limitBytes'>): number {
+  return usedBytes / Math.max(1, limitBytes)
+}

@@ -1,0 +1,80 @@
+/**
+ * Each restricted user's share of `memory.producers.max.bytes`. The logs enforce the total (src/log/state/producer-budget.ts).
+ *
+ * Data plane: a known producer costs two lookups.
+ */
+import type { Clock } from '../../env/index.ts'
+import type { LogManager } from '../../log/manager/log-manager.ts'
+import { PRODUCER_BYTES } from '../../log/state/producer-budget.ts'
+import type { ProducerState } from '../../log/state/producer-state.ts'
+import { SharedBudget } from './shared-budget.ts'
+
+/** The logs are counted again after this long, or after the shorter time if a producer would be rejected. */
+const COUNT_INTERVAL_MS = 10_000
+const COUNT_INTERVAL_MS_MIN = 1000
+
+type Logs = Pick<LogManager, 'logs' | 'producerBudget'>
+
+export class ProducerShares {
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #logs: Logs
+  readonly #userPercent: number
+  /** As of the last count, plus the producers that restricted users have added since. */
+  #budget: SharedBudget
+  #countedAtMs = -Infinity
+  #trimmedAtMs = -Infinity
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>, logs: Logs, limitBytes: number, userPercent: number) {
+    this.#clock = clock
+    this.#logs = logs
+    this.#userPercent = userPercent
+    this.#budget = new SharedBudget(limitBytes, userPercent)
+    logs.producerBudget.limitTo(limitBytes)
+  }
+
+  /** The limit that forbids the user to write with this producer, or null. A known producer can always write. */
+  findLimit(user: string, state: ProducerState, producerId: number): string | null {
+    const { producerBudget } = this.#logs
+    if (state.find(producerId) !== undefined || state.count < producerBudget.assuredCount) return null
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs - this.#countedAtMs >= COUNT_INTERVAL_MS) this.#count()
+    if (this.#isFull(user) && nowMs - this.#trimmedAtMs >= COUNT_INTERVAL_MS_MIN) {
+      this.#trimmedAtMs = nowMs
+      producerBudget.trim(this.#states(), true)
+      this.#count()
+    }
+    if (!this.#isFull(user)) return null
+    return `the user has used up its share of memory.producers.max.bytes (${this.#budget.shareOf(user)} of ${this.#budget.limitBytes} bytes)`
+  }
+
+  /** Call it after an append. */
+  charge(user: string, state: ProducerState, producerId: number): void {
+    if (state.claim(producerId, user)) this.#budget.add(user, PRODUCER_BYTES)
+  }
+
+  measure(): SharedBudget {
+    this.#count()
+    return this.#budget
+  }
+
+  #isFull(user: string): boolean {
+    return this.#budget.usedBy(user) >= this.#budget.shareOf(user)
+  }
+
+  #states(): ProducerState[] {
+    return this.#logs.logs().map((log) => log.producers())
+  }
+
+  #count(): void {
+    this.#countedAtMs = this.#clock.monotonicMs()
+    this.#budget = new SharedBudget(this.#budget.limitBytes, this.#userPercent)
+    for (const state of this.#states()) {
+      let unownedCount = state.count
+      for (const [user, count] of state.countsByOwner()) {
+        this.#budget.add(user, count * PRODUCER_BYTES)
+        unownedCount -= count
+      }
+      this.#budget.add(null, unownedCount * PRODUCER_BYTES)
+    }
+  }
+}
