@@ -179,6 +179,7 @@ export class BrokerComponents {
       onEpochSpent: () => this.upkeep.epochSpent(),
       onReplicaFailed: () => this.upkeep.reportSoon(),
       onLeaderless: () => this.upkeep.reportSoon(),
+      hasLease: () => this.membership.hasLease,
       onHighWatermark: observer?.onHighWatermark,
       remote: () => this.remote.port,
       onRemoteLogChanged: (partition) => this.remote.onRemoteLogChanged(partition),

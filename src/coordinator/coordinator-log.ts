@@ -44,6 +44,8 @@ export interface CoordinatorLog {
 
   /** The newest leadership check that is confirmed: no later leader had committed anything when it started. */
   readonly confirmedCheck: number
+  /** Whether a check can succeed although the log is below min.insync.replicas. Default: no. */
+  readonly canConfirm?: boolean
 
   /** Starts a leadership check, which appends nothing, and returns its number: above 0, and rising. */
   checkLeadership(): number

@@ -50,7 +50,9 @@ export class ReadBarrier {
     const check = endOffset > log.logEndOffset ? NO_CHECK : log.checkLeadership()
     if (log.highWatermark >= endOffset && log.confirmedCheck >= check) return undefined
     // Below min.insync.replicas nothing commits, and a replica outside the ISR may lead already.
-    if (log.findAppendFault() === 'NOT_ENOUGH_REPLICAS') throw this.#failure('COORDINATOR_NOT_AVAILABLE')
+    const needsOnlyCheck = log.highWatermark >= endOffset && log.canConfirm === true
+    if (!needsOnlyCheck && log.findAppendFault() === 'NOT_ENOUGH_REPLICAS')
+      throw this.#failure('COORDINATOR_NOT_AVAILABLE')
     return new Promise((resolve, reject) => {
       const deadlineMs = this.#clock.monotonicMs() + this.#timeoutMs
       this.#waiting.push({ endOffset, check, deadlineMs, resolve, reject })

@@ -174,9 +174,23 @@ export class LeaderState {
     )
   }
 
-  /** The newest leadership check that every possible successor has confirmed; 0 while one outside the ISR is possible. */
+  /**
+   * @internal Whether the maximal ISR can prove that no successor has committed anything. One from outside it can be elected below
+   * min.insync.replicas, but commits only with that many replicas: if fewer are outside, it needs one that still follows here.
+   * That assumes unchanged replicas and settings. The lease covers a change, because such a successor needs this broker fenced.
+   */
+  canConfirm(minInsyncReplicas: number): boolean {
+    if (!this.#mayHaveEligible(minInsyncReplicas)) return true
+    const replicaCount = this.#positions.size + 1
+    const outsideCount = replicaCount - this.#isr.maximal.length
+    return (
+      outsideCount < effectiveMinIsr(minInsyncReplicas, replicaCount) && this.#options.hasLease?.() === true
+    )
+  }
+
+  /** The newest leadership check that the maximal ISR has confirmed; 0 unless `canConfirm`. */
   confirmedCheck(minInsyncReplicas: number): number {
-    if (this.#mayHaveEligible(minInsyncReplicas)) return 0
+    if (!this.canConfirm(minInsyncReplicas)) return 0
     return this.check.confirmedBy(this.#isr.maximal, this.#options.nodeId)
   }
 

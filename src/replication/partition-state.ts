@@ -66,6 +66,8 @@ export interface LeaderOptions {
   readonly replicaLagMsMax: number
   /** Whether the controller may elect from the last known ELR by comparing logs. Default: no. */
   readonly comparesLogs?: () => boolean
+  /** Whether the broker's session with the controller is current. Default: no. */
+  readonly hasLease?: () => boolean
 }
 
 export interface PartitionOptions<Partition> extends LeaderOptions {

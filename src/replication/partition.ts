@@ -391,6 +391,11 @@ export class Partition {
     return this.#role.kind === 'leader' ? this.#role.state.confirmedCheck(this.#minInsyncReplicas) : 0
   }
 
+  /** @internal Whether a leadership check can succeed. */
+  get canConfirm(): boolean {
+    return this.#role.kind === 'leader' && this.#role.state.canConfirm(this.#minInsyncReplicas)
+  }
+
   /** Records that a follower was in this leader epoch after the check started. */
   confirmLeadership(nodeId: number, check: number): void {
     if (this.#role.kind !== 'leader') return

@@ -58,6 +58,10 @@ export class ReplicaLog implements CoordinatorLog {
     return this.isLed ? this.partition.confirmedCheck : 0
   }
 
+  get canConfirm(): boolean {
+    return this.partition.canConfirm
+  }
+
   checkLeadership(): number {
     return this.partition.checkLeadership()
   }

@@ -68,6 +68,7 @@ export interface PartitionRegistryOptions {
   readonly onReplicaFailed?: () => void
   /** Called when a replica without a leader has a log end to report. */
   readonly onLeaderless?: () => void
+  readonly hasLease?: () => boolean
   /** Called in the turn in which a high watermark rises. */
   readonly onHighWatermark?: ((partition: Partition) => void) | undefined
   readonly remote?: () => RemotePort
@@ -468,6 +469,7 @@ export class PartitionRegistry {
       comparesLogs: () => isVersionFinalized(this.#image, VersionLevel.LOG_COMPARISON),
       guardsCommitted: () => isVersionFinalized(this.#image, VersionLevel.ACCEPTED_LOSS),
       onDispute: onReplicaFailed,
+      hasLease: () => this.#options.hasLease?.() === true,
       onEpochSpent,
       onHighWatermark,
       remote: this.#options.remote?.(),

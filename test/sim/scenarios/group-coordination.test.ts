@@ -345,6 +345,40 @@ describe('Reads of a coordinator', () => {
     expect(nameOf(group!.errorCode)).toMatch(/^(NOT_COORDINATOR|COORDINATOR_NOT_AVAILABLE)$/)
   })
 
+  async function belowMinIsr(): Promise<SimCluster> {
+    const cluster = await withOffsets()
+    const set = { 'min.insync.replicas': '3' }
+    await cluster.run(
+      cluster
+        .client('admin')
+        .admin()
+        .alterConfigs([{ type: 'topic', name: OFFSETS_TOPIC, set }]),
+    )
+    await cluster.pass(1000)
+    await cluster.run(cluster.end(cluster.host(3), 'close'))
+    await cluster.pass(2 * SESSION_MS)
+    return cluster
+  }
+
+  it('work with min.insync.replicas=3 while one broker is stopped, although commits do not', async () => {
+    const cluster = await belowMinIsr()
+    for (const [index, group] of GROUPS.entries()) {
+      const client = await cluster.rawClient((await find(cluster, cluster.host(1), group)) as Host)
+      expect(await commit(cluster, client, group, 100)).toBe('COORDINATOR_NOT_AVAILABLE')
+      expect(await fetch(cluster, client, group)).toBe(index + 1)
+    }
+  })
+
+  it('G9: fail below min.insync.replicas once it is cut off from its follower', async () => {
+    const cluster = await belowMinIsr()
+    const client = await cluster.rawClient((await find(cluster, cluster.host(1), 'alpha')) as Host)
+    cluster.simulation.network.partition([cluster.host(1).name], [cluster.host(2).name])
+    for (let count = 0; count < 3; count++) {
+      expect(await fetch(cluster, client, 'alpha')).toMatch(/COORDINATOR/)
+      await cluster.pass(SESSION_MS)
+    }
+  })
+
   it('take one round trip each and append nothing', async () => {
     const cluster = await withOffsets()
     const host = (await find(cluster, cluster.host(1), 'alpha')) as Host
