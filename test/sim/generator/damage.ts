@@ -146,6 +146,19 @@ export function restoreOldCopy({ scene }: World, host: Host, backup: DirectoryIn
   }
 }
 
+/** Partition logs and their checkpoints go back to the copy. The metadata, the journal and a clean-shutdown marker stay. */
+export function restoreOldLogs({ node: { disk } }: Host, backup: DirectoryInode): void {
+  const present = disk.find(DIRECTORY)
+  disk.restore(backup)
+  const restored = disk.find(DIRECTORY)
+  if (present?.kind !== 'directory' || restored?.kind !== 'directory') return
+  const isOld = (name: string): boolean => name !== METADATA_LOG && /-(\d+|checkpoint)$/.test(name)
+  for (const names of [restored.live, restored.durable]) {
+    for (const name of [...names.keys()]) if (!isOld(name)) names.delete(name)
+    for (const [name, inode] of present.live) if (!isOld(name)) names.set(name, inode)
+  }
+}
+
 /** What is there of the damage is looked for after a while, if no broker has found it. */
 export async function repair(world: World, host: Host, damages: readonly Damage[]): Promise<void> {
   const { cluster, random, scene } = world

@@ -16,6 +16,7 @@ import {
   remove,
   repair,
   restoreOldCopy,
+  restoreOldLogs,
   rot,
   segmentsOf,
   WHOLE_MS_MAX,
@@ -55,6 +56,16 @@ const HARMS: Readonly<Record<string, Harm>> = {
     restoreOldCopy(world, host, backup)
     return []
   },
+  'an old copy of the logs': (_world, host, backup) => {
+    restoreOldLogs(host, backup)
+    return []
+  },
+  'rot in a topic ID': ({ random }, host) =>
+    rot(
+      host,
+      random,
+      cachesOf(host).filter((path) => path.endsWith('/partition.metadata')),
+    ),
 }
 
 export const OUTAGES: Readonly<Record<string, Fault>> = {
@@ -70,7 +81,7 @@ function outage(world: World, name: string, endAll: (world: World, last: Host) =
     try {
       const kind = anyOf(random, Object.keys(HARMS))
       const backup = host.node.disk.backUp()
-      if (kind === 'an old copy') await scene.sleep(random.between(50, 1500))
+      if (kind.startsWith('an old copy')) await scene.sleep(random.between(50, 1500))
       if (scene.isOver || !scene.atlas.isPromised(host)) return
       await endAll(world, host)
       scene.atlas.damages(host, true)

@@ -1,7 +1,7 @@
 /** No replica drops committed records on the word of one damaged party (docs/development/faults.md R20, R22, R24). */
 import { describe, expect, it } from 'vitest'
 import { namesIn } from '../generator/atlas.ts'
-import { remove } from '../generator/damage.ts'
+import { remove, restoreOldLogs } from '../generator/damage.ts'
 import { numbered, readIds, sendEach } from '../support/records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 
@@ -25,19 +25,6 @@ async function revive(cluster, ...ids) {
   await cluster.pass(2 * SESSION_MS)
 }
 
-/** Replaces the logs, but neither the metadata nor the clean-shutdown marker, with older copies. */
-function keepCopy({ node: { disk } }) {
-  const old = disk.backUp()
-  return () => {
-    const present = disk.find(DIRECTORY)
-    const kept = [...present.live].filter(([name]) => !/^orders-|-checkpoint$/.test(name))
-    disk.restore(old)
-    const restored = disk.find(DIRECTORY)
-    for (const [name, inode] of kept)
-      for (const names of [restored.live, restored.durable]) names.set(name, inode)
-  }
-}
-
 async function operate(cluster, task) {
   const client = cluster.client('operator')
   try {
@@ -58,10 +45,10 @@ const endOf = (cluster, id) => cluster.host(id).broker.view.logs.get('orders', 0
 /** Broker 1 stops last, and its log goes back to the first five records. */
 async function stopAndRollBack(cluster) {
   await sendEach(cluster, 'orders', SENT.slice(0, 5))
-  const rollBack = keepCopy(cluster.host(1))
+  const backup = cluster.host(1).node.disk.backUp()
   await sendEach(cluster, 'orders', SENT.slice(5))
   await stop(cluster, 3, 2, 1)
-  rollBack()
+  restoreOldLogs(cluster.host(1), backup)
 }
 
 describe('After a clean stop', () => {
