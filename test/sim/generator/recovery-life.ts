@@ -161,6 +161,8 @@ export class RecoveryLife {
     const survivor = anyHost(world)
     const appliedOffset = this.#applied.get(survivor) ?? this.#origin!.endOffset
     if (this.#areVotersEmpty || Math.floor(appliedOffset / 1e9) < this.#recoveryCount) return
+    if (survivor.node.isUp) cluster.kill(survivor, 'power cut')
+    await cluster.pass(anyOf(random, [0, 1000, 4000]))
     for (const host of cluster.hosts)
       if (host.node.isUp) cluster.kill(host, anyOf(random, ['crash', 'power cut'] as const))
     survivor.node.restart()
