@@ -27,12 +27,8 @@ export function restorePointsCommand(context: Context): Command {
     addConnectOptions(addOutputOption(new Command(name).description(description)))
   const print = (options: OutputOptions, points: readonly RestorePointDescription[]): Promise<void> =>
     printRows(out, outputFormat(options.output, out), COLUMNS, points, 'There are no restore points')
-  const list = subcommand('list', 'List the restore points in the bucket, oldest first').action(
-    (options: OutputOptions) =>
-      withClient(context, options, async (client) =>
-        print(options, await client.admin().listRestorePoints()),
-      ),
-  )
+  const list = (options: OutputOptions): Promise<void> =>
+    withClient(context, options, async (client) => print(options, await client.admin().listRestorePoints()))
   const pin = subcommand('pin', 'Keep a restore point until it is unpinned')
     .argument('[id]', 'default: the newest')
     .action((id: string | undefined, options: OutputOptions) =>
@@ -62,9 +58,12 @@ export function restorePointsCommand(context: Context): Command {
         await err.line(`Released ${counted(points.length, 'restore point')}`)
       }),
     )
-  return new Command('restore-points')
-    .description('List, pin and unpin the restore points in the bucket')
-    .addCommand(list, { isDefault: true })
+  return subcommand(
+    'restore-points',
+    'List the restore points in the bucket, oldest first; pin and unpin them',
+  )
+    .action(list)
+    .addCommand(subcommand('list', 'List the restore points, as without a subcommand').action(list))
     .addCommand(pin)
     .addCommand(unpin)
     .addCommand(release)

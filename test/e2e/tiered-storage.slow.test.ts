@@ -223,7 +223,7 @@ skipUnless(minio())('a cluster with a bucket', () => {
       const settings = { ...settingsFor('manual'), 'remote.log.restore.point.retention.ms': '86400000' }
       const { broker, client } = await startSingle(settings)
       const millrace = async ({ bootstrap }, ...args) => {
-        const result = await runCommand(args, '', { MILLRACE_BOOTSTRAP: String(bootstrap) })
+        const result = await runCommand([...args, '-b', String(bootstrap)], '', {})
         expect(result).toMatchObject({ code: 0 })
         return result.out
       }

@@ -160,6 +160,7 @@ export class Uploads {
     if (this.#cut?.id !== cutId) return fail(`broker ${config.nodeId} has restarted, or has no bucket`)
     let room = PRODUCERS_MAX
     for (const task of this.#cut.tasks) {
+      this.#updateMarks(task)
       const { marked, partition, isLeading } = task.uploader
       const copy = marked?.mark.cutId === cutId ? marked.copy : null
       const failure = copy === null ? this.#findFailure(task) : null
@@ -345,9 +346,9 @@ function hasMissedCut(task: Task | undefined): boolean {
   const marked = task?.uploader.marked
   if (task === undefined || marked?.copy !== null) return false
   const { remoteLog, log } = task.uploader.partition
-  return (
-    task.nextMark !== null || Math.max(remoteLog?.endOffset ?? 0, log.logStartOffset) < marked.previousOffset
-  )
+  // The end of a compacted log's copy also goes back when it starts over.
+  if (log.config.isCompacted) return task.nextMark !== null
+  return Math.max(remoteLog?.endOffset ?? 0, log.logStartOffset) < marked.previousOffset
 }
 
 function hasBacklog(task: Task): boolean {
