@@ -9,6 +9,8 @@ import { temporaryDirectory } from './temp-directory.ts'
 /** The commit of each release, by the highest feature level that it supports. */
 export const RELEASES = { 1: '82460a9', 2: '1c2432e', 3: '30c6139c' }
 
+export const LAST_RELEASE = RELEASES[3]
+
 const run = promisify(execFile)
 
 /**
