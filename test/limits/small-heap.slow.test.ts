@@ -121,6 +121,32 @@ describe.runIf(process.platform === 'linux')('A broker with a heap of 256 MB', (
     120_000,
   )
 
+  it('withstands one user who fills its shares of several budgets at once', async () => {
+    const host = await startSmallBroker()
+    const tenant = await host.connect('tenant')
+    const name = `${TOPIC}-wide`
+    await tenant('CreateTopics', {
+      topics: [{ name, numPartitions: 100, replicationFactor: 1 }],
+      timeoutMs: 60_000,
+    })
+    const addProducer = (call, producerId) => {
+      const records = recordsOf(5, { producerId, producerEpoch: 0, sequence: 0 })
+      const topicData = [{ name, partitionData: times(100, (index) => ({ index, records })) }]
+      return call('Produce', { acks: 1, timeoutMs: 60_000, topicData }, 12)
+    }
+    const floods = [
+      ['POLICY_VIOLATION', addProducer],
+      FLOODS.partitions,
+      FLOODS['group configs'],
+      FLOODS.offsets,
+    ]
+    for (const [error, send] of floods)
+      for (let serial = 0; !errorsOf(await send(tenant, serial, host.topicId)).includes(error);)
+        expect(++serial).toBeLessThan(3000)
+    await host.expectOtherServed()
+    host.expectHealthy()
+  }, 300_000)
+
   const fetchOf = (fields) => ({
     topics: [{ topic: TOPIC, partitions: [{ partitionMaxBytes: 1e7 }] }],
     ...fields,
