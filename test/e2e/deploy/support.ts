@@ -23,3 +23,8 @@ export function useHosts(hosts: Record<string, string>): Record<string, string> 
   onTestFinished(createRequire(import.meta.url)(RESOLVER).resolveNames(hosts))
   return { LOOPBACK_HOSTS: JSON.stringify(hosts), NODE_OPTIONS: `--require ${JSON.stringify(RESOLVER)}` }
 }
+
+/** The first program that is missing, if any. */
+export function allOf(programs: readonly Program[]): Program {
+  return programs.find(({ missing }) => missing !== null) ?? programs[0]!
+}
