@@ -6,7 +6,15 @@ import { nodeEnv } from '../../src/env/node/index.ts'
 import { Prng } from '../../src/env/sim/prng.ts'
 import { apis, clientApiList } from '../../src/protocol/apis.ts'
 import { encodeRequest } from '../../src/protocol/frame.ts'
-import { acl, AUTHORIZER, createTopics, errorsOf, logIn, saslSettings } from '../authorization/support.ts'
+import {
+  acl,
+  AUTHORIZER,
+  createTopics,
+  errorsOf,
+  logIn,
+  PASSWORD,
+  saslSettings,
+} from '../authorization/support.ts'
 import { forVersion } from '../compat/differential/wire.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { RawClient, versionsOf } from '../support/raw-client.ts'
@@ -21,10 +29,10 @@ const responseBytesMax = (bytes) => MIB + 100 * bytes
 export const frameOf = (api, version, body) =>
   encodeRequest(api, version, 1, 'limits', forVersion(apis[api].request.shape, version, body))
 
-export async function startSmallBroker(settings = {}) {
+export async function startSmallBroker(settings = {}, variables = ['NODE_OPTIONS=--max-old-space-size=256']) {
   const broker = await BrokerProcess.forTest({
     directory: temporaryDirectory('limits'),
-    prefix: ['env', 'NODE_OPTIONS=--max-old-space-size=256'],
+    prefix: ['env', ...variables],
     settings: {
       ...AUTHORIZER,
       ...saslSettings(['nobody', 'tenant', 'other']),
@@ -56,8 +64,16 @@ export async function startSmallBroker(settings = {}) {
   let serial = 0
   const proc = (file) => readFileSync(`/proc/${broker.pid}/${file}`, 'utf8')
   return {
+    broker,
     admin,
     connect,
+    async budgetBytes(budget) {
+      const headers = { authorization: `Basic ${btoa(`admin:${PASSWORD}`)}` }
+      const text = await (await fetch(`http://${broker.bootstrap}/metrics`, { headers })).text()
+      return Number(
+        new RegExp(`^millrace_memory_budget_used_bytes{budget="${budget}"} (.*)`, 'm').exec(text)[1],
+      )
+    },
     topicId: ids[TOPIC],
     async restoreTopic() {
       const topicId = (await createTopics(admin, [TOPIC]))[TOPIC]

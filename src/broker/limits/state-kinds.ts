@@ -24,7 +24,7 @@ export interface StateSources {
 const SHARE_PARTITION_BYTES = 4096
 
 const SEGMENT_BYTES = 2048
-const ABORTED_BYTES = 128
+const ABORTED_BYTES = 160
 const USUAL_LOG_BYTES = 4 * SEGMENT_BYTES
 
 export type StateKindName = 'group' | 'transaction' | 'shareSession' | 'sharePartitions' | 'keys'
