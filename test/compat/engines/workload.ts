@@ -16,7 +16,9 @@ import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { readValues } from '../support/inspect.ts'
 
 const { COMPAT_CACHE, XDG_CACHE_HOME } = process.env
-const CACHE = resolve(COMPAT_CACHE ?? join(XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'millrace-compat'))
+export const CACHE = resolve(
+  COMPAT_CACHE ?? join(XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'millrace-compat'),
+)
 const PARTITIONS = 3
 const KEYS = 10
 const WAIT_MS = 240_000
