@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { recoverQuorum } from '../../../src/broker/cluster/quorum-recovery.ts'
 import { countRecoveries } from '../../../src/controller/recovered-image.ts'
+import { findBucketNotes } from '../../../src/health/bucket-findings.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { DIRECTORY } from '../support/sim-cluster.ts'
 import { BUCKET, damageIn, DELAY_MS, range, TIERED, TieredWorld, valueOf } from '../support/tiered-world.ts'
@@ -155,7 +156,11 @@ describe('a cluster that is alone', () => {
     expect(await world.findMissing([world.cluster.image, other]), 'O8').toEqual([])
     expect(await world.read('t'), 'O8').toEqual(range(0, 40).map((index) => [index, null, valueOf(index)]))
 
+    const advice = async () =>
+      findBucketNotes(await world.run(world.admin.describeLogDirs())).map((note) => note.advice)
+    expect(await advice()).toEqual([expect.stringContaining('=86400000'), expect.stringContaining('release')])
     await world.run(world.admin.releaseBucketHistory())
+    expect(await advice()).toHaveLength(1)
     await world.run(() => world.bucket.keys(BUCKET, 'logs/newer').length === 0)
     await world.cluster.pass(3 * DELAY_MS)
     const { partitions } = await world.verify()
