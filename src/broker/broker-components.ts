@@ -25,6 +25,7 @@ import { ControllerGateway } from './cluster/controller-gateway.ts'
 import { measureDisk } from './dispatch/disk-usage.ts'
 import { offsetsTopicSpec } from './coordinator/offsets-topic.ts'
 import { connectEarlyFailover } from './cluster/early-failover.ts'
+import { resignWhenUnreachable } from './cluster/unreachable-controller.ts'
 import type { FeatureSupport } from './cluster/feature-support.ts'
 import { GroupCoordination } from './coordinator/group-coordination.ts'
 import { Cuts } from './cut/cuts.ts'
@@ -162,6 +163,7 @@ export class BrokerComponents {
       onFenced: () => this.#disconnectIfWithdrawn(),
     })
     if (peers !== null) connectEarlyFailover(peers.exits, quorum, this.controller, this.membership)
+    resignWhenUnreachable(env, quorum, this.controller, config.brokerSessionTimeoutMs)
     this.replication = new ReplicationLinks(env, {
       config,
       image: () => this.follower.image,

@@ -91,6 +91,8 @@ export class Controller {
   onInactive: () => void = () => undefined
   /** Whether the process of a broker has evidently exited. Set by the owner. */
   hasExited: (brokerId: number) => boolean = () => false
+  /** Called before a session expiry fences a broker. True if this controller gives up its role instead. Set by the owner. @internal */
+  resignsInsteadOfFencing: (isResponsive: (brokerId: number) => boolean) => boolean = () => false
   /** Asks a broker for its disk usage; resolves with null if it does not respond. Set by the owner. */
   measureDisk: (brokerId: number) => Promise<DiskUsage | null> = () => Promise.resolve(null)
 
@@ -412,6 +414,7 @@ export class Controller {
   async #fenceExpiredBrokers(): Promise<void> {
     for (const broker of this.image.brokers.values()) {
       if (broker.isFenced || !this.#sessions.isExpired(broker.id)) continue
+      if (this.resignsInsteadOfFencing((id) => this.#sessions.isResponsive(id))) return
       this.#ports.logger.warn(
         'Broker session expired; fencing the broker and electing new partition leaders',
         { event: 'controller.session_expired', brokerId: broker.id },

@@ -42,11 +42,25 @@ it.each([2, 3])(
   },
 )
 
+it('R23: a controller that only its own connections keep in the quorum resigns instead of fencing the brokers', async () => {
+  const { cluster, ids, drop } = await start('controller')
+  const { controller } = cluster
+  const { network } = cluster.simulation
+  const others = [1, 2, 3, 4, 5].filter((id) => id !== controller.id)
+  // Raft frames then travel on connections that the controller has opened.
+  for (const id of others) network.refuse(`b${id}`, controller.name)
+  for (const id of others) network.reset(`b${id}`, controller.name)
+  drop(others, [controller.id])
+  await cluster.pass(TAKEOVER_MS)
+  expect(cluster.said.filter(({ fields }) => fields.event === 'controller.unreachable')).toHaveLength(1)
+  expect(cluster.partition('t')).toMatchObject({ leader: ids[0], leaderEpoch: 0 })
+  await sendEach(cluster, 't', ['b'])
+})
+
 it('R23: an eligible replica takes over after the leader has shrunk the ISR', async () => {
   const { cluster, ids, drop } = await start('shrunk', { lagMs: 300 })
   drop(ids.slice(1), [ids[0]])
-  const sending = sendEach(cluster, 't', ['b'])
-  await sending
+  await sendEach(cluster, 't', ['b'])
   expect(cluster.partition('t').leader).not.toBe(ids[0])
   expect(await readIds(cluster, 't')).toEqual(['a', 'b'])
 })
