@@ -3,7 +3,7 @@ import { BackupClient, salvageBatches } from '../../src/index.ts'
 import type { Client } from '../../src/index.ts'
 import { TransferProgress } from '../backup/transfer.ts'
 import type { Context } from '../context.ts'
-import { CommandError, describeError } from '../errors.ts'
+import { codeOf, CommandError, describeError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import type { SalvageSource, SalvageSummary } from './salvage-source.ts'
 
@@ -46,7 +46,12 @@ export async function copyToTopic(
     'retention.bytes': '-1',
     'max.message.bytes': String(Math.max(summary.batchBytesMax, MESSAGE_BYTES_MIN)),
   }
-  await admin.createTopics([{ name: topic, partitions: 1, configs }], { validateOnly: dryRun, signal })
+  await admin
+    .createTopics([{ name: topic, partitions: 1, configs }], { validateOnly: dryRun, signal })
+    .catch((error: unknown) => {
+      if (codeOf(error) !== 'TOPIC_ALREADY_EXISTS') throw error
+      throw failure('the topic exists', 'Choose a new name')
+    })
   if (dryRun) return
   await writeBatches(context, client, source, summary, options).catch((error: unknown) => {
     signal.throwIfAborted()

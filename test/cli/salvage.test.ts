@@ -128,6 +128,15 @@ it('restores a base offset that has changed, which no checksum covers', async ()
   expect(await read('offset')).toEqual(['0 a', '1 b', '2 c', '5 committed', '7 d'])
 })
 
+it('takes the base offset after damaged bytes from the batches that follow', async () => {
+  const path = await damaged(0, 65)
+  const bytes = readFileSync(path)
+  bytes[12 + bytes.readInt32BE(8) + 6] ^= 1
+  writeFileSync(path, bytes)
+  await salvage(path, '--topic', 'voted')
+  expect(await read('voted')).toEqual(['5 committed', '7 d'])
+})
+
 it('refuses what it cannot copy', async () => {
   const journal = join(
     temporaryDirectory('salvage'),
@@ -141,6 +150,7 @@ it('refuses what it cannot copy', async () => {
     [2, 'is below', stray, '--from-offset', '2', '--to-offset', '1'],
     [5, 'no such file', join(directory, 'missing')],
     [5, 'no .log files', directory],
+    [1, 'Choose a new name', stray, '--topic', 'voted'],
     [1, 'no committed records', stray, '--topic', 'none', '--from-offset', '8'],
   ])
     expect(await millrace('salvage', ...args)).toMatchObject({ code, err: expect.stringContaining(text) })

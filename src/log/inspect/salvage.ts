@@ -15,6 +15,7 @@ import { detachBatch } from '../../records/restored-batches.ts'
 import { parseOffsetFileName } from '../fs/file-names.ts'
 import { parseSetAsideName } from '../set-aside/set-aside-name.ts'
 import { dumpSegment } from './dump.ts'
+import type { DumpedBatch } from './dump.ts'
 
 export interface SalvageRange {
   /** Default: the first offset in the files. */
@@ -93,7 +94,7 @@ export async function* salvageBatches(
 
 class OpenTransactions {
   /** By producer ID. */
-  readonly #firstOffsets = new Map<number, number>()
+  readonly #open = new Map<number, { readonly firstOffset: number; readonly producerEpoch: number }>()
   readonly #uncommitted: Uncommitted
 
   constructor(uncommitted: Uncommitted) {
@@ -104,22 +105,25 @@ class OpenTransactions {
   add(found: Found): number {
     if (found.kind === 'fault') this.abandon()
     if (found.kind === 'fault' || !isTransactional(found.header.attributes)) return -1
-    const { producerId, baseOffset, attributes } = found.header
-    const firstOffset = this.#firstOffsets.get(producerId)
+    const { producerId, producerEpoch, baseOffset, attributes } = found.header
+    const open = this.#open.get(producerId)
     if (!isControl(attributes)) {
-      this.#firstOffsets.set(producerId, firstOffset ?? baseOffset)
-      return firstOffset ?? baseOffset
+      // Only a new producer epoch shows that a transaction has ended within damaged bytes.
+      const firstOffset = open?.producerEpoch === producerEpoch ? open.firstOffset : baseOffset
+      if (open !== undefined && open.firstOffset !== firstOffset)
+        this.#uncommitted.set(open.firstOffset, 'open')
+      this.#open.set(producerId, { firstOffset, producerEpoch })
+      return firstOffset
     }
-    if (firstOffset !== undefined && found.marker?.verdict !== 'commit')
-      this.#uncommitted.set(firstOffset, 'aborted')
-    this.#firstOffsets.delete(producerId)
+    if (open !== undefined && found.marker?.verdict !== 'commit')
+      this.#uncommitted.set(open.firstOffset, 'aborted')
+    this.#open.delete(producerId)
     return -1
   }
 
   /** No later marker decides the transactions that are open now. */
   abandon(): void {
-    for (const offset of this.#firstOffsets.values()) this.#uncommitted.set(offset, 'open')
-    this.#firstOffsets.clear()
+    for (const { firstOffset } of this.#open.values()) this.#uncommitted.set(firstOffset, 'open')
   }
 }
 
@@ -130,7 +134,7 @@ async function* walk(files: FileSystem, paths: readonly string[]): AsyncGenerato
     const name = path.slice(Math.max(path.lastIndexOf('/'), path.lastIndexOf('\\')) + 1)
     /** The CRC does not cover a base offset, so it is taken from the file's name or the batch before. Null after a fault. */
     let knownOffset = parseOffsetFileName(name)?.offset ?? parseSetAsideName(name)?.startOffset ?? null
-    for await (const item of dumpSegment(files, path, true)) {
+    for await (const [item, ...following] of withFollowing(dumpSegment(files, path, true), 2)) {
       const { position } = item
       if (item.kind === 'fault') {
         knownOffset = null
@@ -138,7 +142,7 @@ async function* walk(files: FileSystem, paths: readonly string[]): AsyncGenerato
         continue
       }
       const isJoined = knownOffset !== null
-      const baseOffset: number = knownOffset ?? item.header.baseOffset
+      const baseOffset: number = knownOffset ?? voteOnOffset(item.header, following)
       const header = { ...item.header, baseOffset }
       knownOffset = endOf(header)
       if (baseOffset < nextOffset) {
@@ -162,6 +166,23 @@ async function* walk(files: FileSystem, paths: readonly string[]): AsyncGenerato
       yield { ...item, header }
     }
   }
+}
+
+/** A batch's own base offset, unless the next two batches agree on another. */
+function voteOnOffset(header: BatchHeader, [second, third]: readonly DumpedBatch[]): number {
+  if (second?.kind !== 'batch' || third?.kind !== 'batch') return header.baseOffset
+  if (endOf(second.header) !== third.header.baseOffset) return header.baseOffset
+  return second.header.baseOffset - header.lastOffsetDelta - 1
+}
+
+/** Each item, with up to `count` of those after it. */
+async function* withFollowing<T>(items: AsyncIterable<T>, count: number): AsyncGenerator<[T, ...T[]]> {
+  const window: T[] = []
+  for await (const item of items) {
+    window.push(item)
+    if (window.length > count) yield [window.shift()!, ...window]
+  }
+  while (window.length > 0) yield [window.shift()!, ...window]
 }
 
 function endOf({ baseOffset, lastOffsetDelta }: BatchHeader): number {
