@@ -44,6 +44,7 @@ import type { BoundListener } from './config/listener-spec.ts'
 import { receivesValidatedBatches, toJournalOptions, toUpkeep } from './config/log-settings.ts'
 import { BrokerCounters, renderMetrics } from './http/metrics.ts'
 import type { ScrapeSample } from './http/scrape-sampler.ts'
+import { mayHaveLost } from './partitions/kept-data.ts'
 import { describeReplicasBehind } from './partitions/replicas-behind.ts'
 import { clusterFacts, quorumOptions } from './cluster/quorum-options.ts'
 import { awaitObserver } from './cluster/sole-voter.ts'
@@ -122,6 +123,7 @@ export class Broker {
         journal: toJournalOptions(config, () => broker?.image ?? null),
         receivesValidatedBatches: (log) =>
           broker !== null && receivesValidatedBatches(broker.image, config.nodeId, log),
+        mayHaveLost: (log, leaderEpoch) => mayHaveLost(broker?.image ?? EMPTY_IMAGE, log, leaderEpoch),
         highWatermarkOf: (log) =>
           broker === null ? null : broker.#components.partitions.highWatermarkOf(log),
       },

@@ -8,8 +8,9 @@ import { PARTITION_EPOCH_STEP } from '../../controller/recovered-image.ts'
 import type { Logger } from '../../env/index.ts'
 import type { LogManager, SetAsideRecords } from '../../log/manager/log-manager.ts'
 import type { KeptLog } from '../../log/manager/kept-logs.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
-import { VersionLevel } from '../../metadata/features.ts'
+import { finalizedVersion, VersionLevel } from '../../metadata/features.ts'
 
 /** The bound is the smaller of these two, and 0 while disk space is low. */
 const BYTES_MAX = 2 ** 30
@@ -65,6 +66,12 @@ export function mayHaveLostSince(state: PartitionImage, leaderEpoch: number, fea
     leaderEpoch <= state.leaderEpoch && state.leaderEpoch - leaderEpoch < PARTITION_EPOCH_STEP / 2
   const lossEpoch = featureLevel < VersionLevel.ACCEPTED_LOSS ? state.recoveryEpoch : state.lossEpoch
   return !isSameQuorum || (lossEpoch ?? -1) > leaderEpoch
+}
+
+/** The same for a log that is a replica now. */
+export function mayHaveLost(image: ClusterImage, log: PartitionLog, leaderEpoch: number): boolean {
+  const state = image.topicsById.get(log.topicId)?.partitions[log.partition]
+  return state === undefined || mayHaveLostSince(state, leaderEpoch, finalizedVersion(image))
 }
 
 function isRedundantFile({ cause, startOffset, endOffset, isRestored }: SetAsideRecords): boolean {

@@ -29,6 +29,8 @@ export interface LogManagerOptions {
    * is then used. Default: the durable end offset.
    */
   readonly highWatermarkOf?: (log: PartitionLog) => number | null
+  /** Whether the log's partition may have lost committed records of this leader epoch. Default: yes. @internal */
+  readonly mayHaveLost?: (log: PartitionLog, leaderEpoch: number) => boolean
   /** Whether every future batch of the log has a `maxTimestamp` that a leader validated. Default: no. */
   readonly receivesValidatedBatches?: (log: PartitionLog) => boolean
   /** Default: no journal is written. One that exists is always replayed. */

@@ -236,7 +236,12 @@ export class LogManager {
       const key = file.path.slice(this.directory.length + 1, file.path.lastIndexOf('/'))
       const { topic = null, partition = null } = parseLogDirectoryName(key) ?? {}
       const log = this.#logs.get(key)
-      return { ...file, topic, partition, isRestored: log !== undefined && isRestored(file, log) }
+      return {
+        ...file,
+        topic,
+        partition,
+        isRestored: log !== undefined && isRestored(file, log, this.#options),
+      }
     })
   }
 
@@ -629,11 +634,16 @@ export class LogManager {
 }
 
 /** Two logs that have a batch with the same offset and leader epoch are equal up to it. */
-function isRestored({ startOffset, endOffset, leaderEpoch }: SetAsideFile, log: PartitionLog): boolean {
+function isRestored(
+  { startOffset, endOffset, leaderEpoch, cause }: SetAsideFile,
+  log: PartitionLog,
+  { mayHaveLost = () => true }: LogManagerOptions,
+): boolean {
   if (endOffset === startOffset) return false
-  if (endOffset <= log.logStartOffset) return true
-  const found = log.endOffsetForEpoch(leaderEpoch)
-  return found?.epoch === leaderEpoch && found.endOffset >= endOffset
+  if (log.epochEntries().some(({ epoch }) => epoch === leaderEpoch))
+    if (log.endOffsetForEpoch(leaderEpoch)!.endOffset >= endOffset) return true
+  // Retention has removed these offsets. After a truncation or a loss, they held other records than the file does.
+  return endOffset <= log.logStartOffset && cause !== 'truncated' && !mayHaveLost(log, leaderEpoch)
 }
 
 function hasReserve({ reserveBytes = 0 }: LogManagerOptions): boolean {

@@ -45,6 +45,15 @@ async function loseRecords(seed: string) {
 
 const straysOn = (host: Host) => namesIn(host).filter((name) => /-(stray|delete)$/.test(name))
 
+it('ST-5: lost records stay set aside after retention has passed their offsets', async () => {
+  const { cluster, admin, keptOverBound } = await loseRecords('trimmed')
+  await cluster.run(cluster.revive(cluster.host(1)))
+  await sendEach(cluster, 'orders', numbered('c', 5))
+  await cluster.untilWhole()
+  await cluster.run(admin.deleteRecords([{ topic: 'orders', partition: 0, before: 14 }]))
+  expect(await keptOverBound(cluster.host(1))).toMatchObject([{ startOffset: 10, isRestored: false }])
+})
+
 it('ST-5: a stray is named in a health note, and goes with its topic', async () => {
   const { cluster, admin, move } = await start('named', [1, 2, 3])
   const host = cluster.host(3)
