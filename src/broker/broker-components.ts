@@ -43,6 +43,7 @@ import { Membership } from './cluster/membership.ts'
 import { MetadataFollower } from './cluster/metadata-follower.ts'
 import type { BrokerCounters } from './http/metrics.ts'
 import { ScrapeSampler } from './http/scrape-sampler.ts'
+import { findLeaderEpochEnd } from './partitions/leader-epoch-end.ts'
 import { PartitionRegistry } from './partitions/partition-registry.ts'
 import { PartitionUpkeep } from './partitions/partition-upkeep.ts'
 import { ProducerIdSource } from './cluster/producer-id-source.ts'
@@ -277,6 +278,11 @@ export class BrokerComponents {
       partitions: this.partitions,
       follower: this.follower,
       deletedTopicIds: () => this.controller.deletedTopicIds,
+      findEpochEnd: (...place) =>
+        findLeaderEpochEnd(
+          { nodeId: config.nodeId, image: this.follower.image, partitions: this.partitions, peers },
+          ...place,
+        ),
       renewLeaderEpochs: (partitions) =>
         this.#callController('RenewLeaderEpochs', { partitions: [...partitions] }),
       report: (report) => this.#callController('ResignReplicas', report),

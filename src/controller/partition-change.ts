@@ -105,7 +105,10 @@ export function changeOf(
   const isRecovering = isUnclean || (before.isRecovering && target.hasRecovered !== true)
   const hasLostReplica = before.replicas.some((id) => !replicas.includes(id))
   const raisesEpoch = leader !== before.leader || isUnclean || (hasLostReplica && leader !== null)
-  const acceptsLoss = isUnclean && (elected.verdict?.mayLoseRecords ?? true) && rules.recordsLoss === true
+  // A sole replica leads again with an empty disk, since there is no other to wait for.
+  const startsEmpty = target.hasLostLog === true && replicas.length === 1
+  const mayLoseRecords = startsEmpty || (isUnclean && (elected.verdict?.mayLoseRecords ?? true))
+  const acceptsLoss = mayLoseRecords && rules.recordsLoss === true
   const change: PartitionChange = {
     ...(acceptsLoss ? { lossEpoch: before.leaderEpoch + 1 } : {}),
     ...(raisesEpoch ? { leader: leader ?? NO_LEADER } : {}),

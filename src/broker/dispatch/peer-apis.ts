@@ -12,6 +12,7 @@ import { answerForwarded } from '../forwarding/forwarded-requests.ts'
 import { handleDescribeLogDirs } from '../handlers/cluster/describe-log-dirs.ts'
 import { handleForwardedSchemaRequest } from '../handlers/cluster/schema-registry.ts'
 import { handleListOffsets } from '../handlers/records/list-offsets.ts'
+import { handleOffsetForLeaderEpoch } from '../handlers/records/offset-for-leader-epoch.ts'
 import { handleAsBroker } from '../handlers/share/handle-as-broker.ts'
 import { handleAddPartitionsToTxn } from '../handlers/transactions/transaction-requests.ts'
 import { handleReadReplica } from '../scrub/replica-reads.ts'
@@ -56,7 +57,11 @@ const PEER_APIS: Readonly<Record<RequestPurpose, PeerHandlers>> = {
     AddPartitionsToTxn: handleAddPartitionsToTxn,
     DescribeLock: ({ keys }, { name }) => keys.describeLockHere(name),
   },
-  offsets: { ListOffsets: handleListOffsets, DescribeLogDirs: handleDescribeLogDirs },
+  offsets: {
+    ListOffsets: handleListOffsets,
+    DescribeLogDirs: handleDescribeLogDirs,
+    OffsetForLeaderEpoch: handleOffsetForLeaderEpoch,
+  },
   cut: {
     HoldCommits: ({ cuts }, request) => cuts.participant.holdCommits(request),
     PollUploads: ({ remote }, request) => remote.uploads.poll(request),

@@ -11,6 +11,7 @@ import type { KeptLog } from '../../log/manager/kept-logs.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
 import { finalizedVersion, VersionLevel } from '../../metadata/features.ts'
+import type { EpochEnd } from '../../replication/follower-state.ts'
 
 /** The bound is the smaller of these two, and 0 while disk space is low. */
 const BYTES_MAX = 2 ** 30
@@ -25,10 +26,13 @@ export interface KeptDataSource {
   readonly logs: LogManager
   readonly image: () => ClusterImage
   readonly deletedTopicIds: () => ReadonlySet<string>
+  /** See leader-epoch-end.ts. */
+  readonly findEpochEnd: (topic: string, partition: number, leaderEpoch: number) => Promise<EpochEnd | null>
 }
 
 /** Removes the strays of deleted topics, and then redundant data, oldest first, until the rest is within the bound. */
-export async function boundKeptData({ logger, logs, image, deletedTopicIds }: KeptDataSource): Promise<void> {
+export async function boundKeptData(source: KeptDataSource): Promise<void> {
+  const { logger, logs, image, deletedTopicIds } = source
   const kept = [...(await logs.listSetAside()), ...(await logs.keptLogs.list())]
   if (kept.length === 0) return
   const { state, totalBytes } = await logs.space()
@@ -42,6 +46,7 @@ export async function boundKeptData({ logger, logs, image, deletedTopicIds }: Ke
     if (!isDeleted(each)) {
       if (bytes <= bytesMax && count <= KEPT_COUNT_MAX) return
       if (!('kind' in each ? isRedundantLog(image(), each) : isRedundantFile(each))) continue
+      if ('kind' in each && !(await isInLeader(source, each))) continue
     }
     logger.warn('Removing set-aside data that replicas hold too, or whose topic is deleted', {
       event: 'log.set_aside_removed',
@@ -72,6 +77,12 @@ export function mayHaveLostSince(state: PartitionImage, leaderEpoch: number, fea
 export function mayHaveLost(image: ClusterImage, log: PartitionLog, leaderEpoch: number): boolean {
   const state = image.topicsById.get(log.topicId)?.partitions[log.partition]
   return state === undefined || mayHaveLostSince(state, leaderEpoch, finalizedVersion(image))
+}
+
+/** A loss can lack a record, as when a lone candidate was damaged, so the leader must confirm that it has the stray's last batch. */
+async function isInLeader({ findEpochEnd }: KeptDataSource, log: KeptLog): Promise<boolean> {
+  const end = await findEpochEnd(log.topic, log.partition, log.leaderEpoch ?? -1)
+  return end?.epoch === log.leaderEpoch && end.endOffset >= log.endOffset
 }
 
 function isRedundantFile({ cause, startOffset, endOffset, isRestored }: SetAsideRecords): boolean {

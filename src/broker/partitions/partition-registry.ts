@@ -315,6 +315,8 @@ export class PartitionRegistry {
       served.partitions.push('NOT_LEADER_OR_FOLLOWER')
     const opening: number[] = []
     const moved: number[] = []
+    /** Those among them whose log no leader has matched with its own in the last leader epoch. */
+    const unverified = new Set<number>()
     for (const index of indexes) {
       const partition = served.partitions[index]!
       const state = topic.partitions[index]!
@@ -323,6 +325,7 @@ export class PartitionRegistry {
           this.#update(partition, state, served)
         if (typeof partition === 'string' || partition.stopped !== null) opening.push(index)
       } else if (before?.partitions[index]?.replicas.includes(nodeId) === true) {
+        if (typeof partition === 'string' || partition.lag === null) unverified.add(index)
         this.#retire(partition, 'NOT_LEADER_OR_FOLLOWER')
         served.partitions[index] = 'NOT_LEADER_OR_FOLLOWER'
         served.faults.delete(index)
@@ -331,7 +334,7 @@ export class PartitionRegistry {
       }
     }
     const remove = async (index: number): Promise<void> => {
-      await this.#logs.removeMoved(topic, index, served, before!.partitions[index]!)
+      await this.#logs.removeMoved(topic, index, served, before!.partitions[index]!, !unverified.has(index))
       const count = served.removals.get(index)! - 1
       if (count === 0) served.removals.delete(index)
       else served.removals.set(index, count)

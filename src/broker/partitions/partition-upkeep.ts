@@ -34,6 +34,7 @@ export interface PartitionUpkeepPorts extends Pick<Env, 'clock' | 'random' | 'lo
   readonly nodeId: number
   readonly logs: KeptDataSource['logs']
   readonly deletedTopicIds: KeptDataSource['deletedTopicIds']
+  readonly findEpochEnd: KeptDataSource['findEpochEnd']
   readonly partitions: PartitionRegistry
   readonly follower: MetadataFollower
   /** Asks the controller for new leader epochs; resolves with its error, `NONE` if they are committed. */

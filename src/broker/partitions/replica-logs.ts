@@ -106,19 +106,21 @@ export class ReplicaLogs {
    * has lost. No failure makes that partition offline.
    *
    * @param before - The partition's last state with this replica.
+   * @param isVerified - Whether the leader of that state has accepted the log as a prefix of its own.
    */
   async removeMoved(
     topic: TopicImage,
     index: number,
     served: LogFaults,
     before: PartitionImage,
+    isVerified: boolean,
   ): Promise<void> {
     const { logs } = this.#options
     served.faults.delete(index)
     const log = logs.get(topic.name, index)
     if (log?.topicId !== topic.id && !logs.quarantined.has(logDirectoryName(topic.name, index))) return
     const remove = async (): Promise<void> => {
-      if (log === undefined || (await this.#mayHoldLostRecords(log, before)))
+      if (log === undefined || (await this.#mayHoldLostRecords(log, before, isVerified)))
         await logs.setAside(topic.name, index, finalizedVersion(this.#image()))
       else await logs.remove(topic.name, index)
     }
@@ -132,13 +134,13 @@ export class ReplicaLogs {
     })
   }
 
-  async #mayHoldLostRecords(log: PartitionLog, state: PartitionImage): Promise<boolean> {
+  async #mayHoldLostRecords(log: PartitionLog, state: PartitionImage, isVerified: boolean): Promise<boolean> {
     const { logs, nodeId } = this.#options
     const image = this.#image()
     if (log.config.durability === 'memory') return false
     const isBehind = log.sizeBytes > 0 && !state.isr.includes(nodeId)
-    if (isBehind && comparesLogs(image) && mayHaveLostSince(state, log.latestEpoch, finalizedVersion(image)))
-      return true
+    const mayDiffer = !isVerified || mayHaveLostSince(state, log.latestEpoch, finalizedVersion(image))
+    if (isBehind && comparesLogs(image) && mayDiffer) return true
     return (await logs.listSetAside()).some(
       ({ path, cause, isRestored }) =>
         path.startsWith(`${log.directory}/`) && cause !== 'torn' && !isRestored,

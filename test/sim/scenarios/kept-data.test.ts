@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import { findKeptData } from '../../../src/health/disk-findings.ts'
 import { namesIn } from '../generator/atlas.ts'
+import { restoreOldLogs } from '../generator/damage.ts'
 import { numbered, readIds, sendEach } from '../support/records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 import type { Host } from '../support/sim-cluster.ts'
@@ -52,6 +53,29 @@ it('ST-5: lost records stay set aside after retention has passed their offsets',
   await cluster.untilWhole()
   await cluster.run(admin.deleteRecords([{ topic: 'orders', partition: 0, before: 14 }]))
   expect(await keptOverBound(cluster.host(1))).toMatchObject([{ startOffset: 10, isRestored: false }])
+})
+
+it('ST-5: a stray stays if the leader lacks its records, although no loss was accepted', async () => {
+  const { cluster, move, keptOverBound } = await start('unrecorded', [2, 3], { 'min.insync.replicas': '1' })
+  const backup = cluster.host(2).node.disk.backUp()
+  await sendEach(cluster, 'orders', ['b'])
+  await cluster.run(cluster.end(cluster.host(3), 'close'))
+  await cluster.run(cluster.end(cluster.host(2), 'close'))
+  restoreOldLogs(cluster.host(2), backup)
+  await cluster.run(cluster.revive(cluster.host(2)))
+  await move([2, 1])
+  await sendEach(cluster, 'orders', numbered('c', 5))
+  await cluster.run(cluster.revive(cluster.host(3)))
+  expect(cluster.partition('orders').lossEpoch).toBeUndefined()
+  expect(await keptOverBound(cluster.host(3))).toMatchObject([{ kind: 'stray', endOffset: 11 }])
+})
+
+it('R22: a sole replica that returns with an empty disk is an accepted loss', async () => {
+  const { cluster } = await start('sole', [2], { 'min.insync.replicas': '1' })
+  await cluster.run(cluster.end(cluster.host(2), 'close'))
+  cluster.wipe(cluster.host(2))
+  await cluster.run(cluster.revive(cluster.host(2)))
+  expect(cluster.partition('orders')).toMatchObject({ leader: 2, lossEpoch: 2 })
 })
 
 it('ST-5: a stray is named in a health note, and goes with its topic', async () => {

@@ -49,7 +49,7 @@ export const offsetForLeaderEpochApi: ApiDeclaration<'OffsetForLeaderEpoch'> = {
   },
 }
 
-function handleOffsetForLeaderEpoch(services: BrokerServices, request: Request): Response {
+export function handleOffsetForLeaderEpoch(services: BrokerServices, request: Request): Response {
   return {
     throttleTimeMs: 0,
     topics: request.topics.map((topic) => ({

@@ -53,15 +53,15 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
   {
     id: 'lost-stray-removed',
     file: 'src/broker/partitions/kept-data.ts',
-    find: '&& !mayHaveLostSince(state, log.leaderEpoch ?? -1, log.featureLevel)',
+    find: '&& end.endOffset >= log.endOffset',
     replace: '',
-    what: 'the bound removes a stray with records that an unclean election lost',
+    what: 'the bound removes a stray with records that the leader lacks',
     breaks: ['D1'],
     scenarios: ['ST-5'],
     catcher: {
       test: {
         file: 'test/sim/scenarios/kept-data.test.ts',
-        name: 'a stray with records that an unclean election lost',
+        name: 'a stray stays if the leader lacks its records',
       },
     },
   },
@@ -92,7 +92,7 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
   {
     id: 'lost-file-moved-away',
     file: 'src/broker/partitions/replica-logs.ts',
-    find: '(await this.#mayHoldLostRecords(log, before))',
+    find: '(await this.#mayHoldLostRecords(log, before, isVerified))',
     replace: 'false',
     what: 'a reassignment deletes set-aside records that no replica has',
     breaks: ['D1'],
