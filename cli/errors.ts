@@ -134,7 +134,10 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   ],
   [
     'INVALID_REPLICA_ASSIGNMENT',
-    { exitCode: EXIT.usage, advice: 'List the brokers with `millrace broker list`' },
+    {
+      exitCode: EXIT.usage,
+      advice: 'List the brokers with `millrace broker list`, and the replicas with `millrace topic describe`',
+    },
   ],
   [
     'BROKER_ID_NOT_REGISTERED',

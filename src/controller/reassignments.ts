@@ -136,10 +136,9 @@ export function cancelReassignment(partition: PartitionImage, rules: ElectionRul
   const losesCopies = (ids: readonly number[]): boolean =>
     ids.filter(isOld).length < Math.min(rules.minInsyncReplicas, replicas.length, ids.length)
   if (!eligible.some(isOld) || losesCopies(partition.isr) || losesCopies(holders)) {
-    const behind = replicas.filter((id) => !isr.includes(id)).join(', ')
     throw new Rejection(
       'INVALID_REPLICA_ASSIGNMENT',
-      `Cannot cancel the reassignment: too few of the original replicas are in sync, so that would delete needed copies of acknowledged records. Wait until the replicas on brokers ${behind} have caught up, or reassign the partition to ${replicas.join(',')}`,
+      `Cannot cancel the reassignment: too few of the original replicas are in sync, so that would delete needed copies of acknowledged records. Wait until they have caught up, or reassign the partition to ${replicas.join(',')}`,
     )
   }
   return { replicas, isr, addingReplicas: [], removingReplicas: [] }
