@@ -14,7 +14,7 @@ it.runIf(kafkaMissing === null).each(NAMES)(
   async (name) => {
     const kafka = await startKafka()
     onTestFinished(() => kafka.stop())
-    await WORKLOADS[name](() => connect(kafka.bootstrap[0], null), 1)
+    await WORKLOADS[name](() => connect(kafka.bootstrap[0], null), 1, true)
   },
   900_000,
 )

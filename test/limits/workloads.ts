@@ -171,9 +171,19 @@ export const WORKLOADS = {
     )
   },
 
-  async '10,000 partitions in one request, and a monitor that describes everything'(open, scale) {
+  async '10,000 partitions in one request, and a monitor that describes everything'(
+    open,
+    scale,
+    isKafka = false,
+  ) {
     const [call, count] = [await open(), 10_000 * scale]
-    await createTopic(call, 'app-wide', count)
+    // Kafka's controller writes at most 10,000 records for one request, and the topic itself takes one.
+    await createTopic(call, 'app-wide', isKafka ? 1000 : count)
+    if (isKafka) {
+      const topics = [{ name: 'app-wide', count, assignments: null }]
+      expectOk(await call('CreatePartitions', { topics, timeoutMs: TIMEOUT_MS }, 3))
+      await untilOk(() => listOffsets(call, 'app-wide', count))
+    }
     await loadCoordinators(call)
     expectOk(await produceToAll(call, 'app-wide', count, recordsOf()))
     expectOk(await fetchAll(call, 'app-wide', count, 500))
