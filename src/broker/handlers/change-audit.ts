@@ -194,8 +194,7 @@ export function auditChanges(
   { principal, clientHost, clientId }: Requester,
   served: Served<ClientApiName>,
 ): Served<ClientApiName> {
-  // The compiler cannot pair a name with its messages through a union.
-  const listChanges = CHANGES[api] as ListChanges<ClientApiName> | Exemption
+  const listChanges: ListChanges<ClientApiName> | Exemption = CHANGES[api]
   if (typeof listChanges === 'string' || ('validateOnly' in request && request.validateOnly)) return served
   const requester = { principal: principalText(principal), host: clientHost.slice(1), clientId, api }
   return Promise.resolve(served).then((response) => {
