@@ -9,7 +9,6 @@
  *   S4        no defect
  */
 import { recoverQuorum } from '../../../src/broker/cluster/quorum-recovery.ts'
-import { countRecoveries } from '../../../src/controller/recovered-image.ts'
 import type { Inode } from '../../../src/env/sim/disk-image.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
@@ -198,14 +197,15 @@ export class RecoveryLife {
     if (image.topicsByName.get(TIERED_TOPIC)?.id !== origin.topicsByName.get(TIERED_TOPIC)!.id)
       fail('M14', `${host.name} applies the metadata of another founding`)
     this.#applied.set(host, Math.max(image.endOffset, this.#applied.get(host) ?? 0))
-    const count = countRecoveries(image)
+    // Not `countRecoveries`: lost voters that return as a majority can begin generations of the bucket before they join.
+    const count = Math.floor(image.endOffset / 1e9)
     this.#producerIds[count] = Math.max(image.nextProducerId, this.#producerIds[count] ?? 0)
     if (this.#producerIds.slice(0, count).some((earlier) => earlier > image.nextProducerId))
       fail('M13', `the producer IDs from ${image.nextProducerId} on were reserved before`)
     for (const { name, partitions } of image.topicsByName.values())
       for (const [index, { leaderEpoch }] of partitions.entries()) {
         const key = `${name}-${index} in leader epoch ${leaderEpoch}`
-        const era = `after ${Math.floor(image.endOffset / 1e9)} recoveries`
+        const era = `after ${count} recoveries`
         if ((this.#epochs.get(key) ?? era) !== era)
           fail('M13', `${key} exists ${this.#epochs.get(key)} and ${era}`)
         this.#epochs.set(key, era)
