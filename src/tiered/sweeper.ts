@@ -214,7 +214,10 @@ export class Sweeper {
       const judged = new Set<string>()
       const judge = async (name: string): Promise<void> => {
         const verdict = await users.judge(name, candidates.get(name))
-        if (verdict === 'open') return this.consider(directory, name)
+        if (verdict === 'open') {
+          this.consider(directory, name)
+          return
+        }
         if (candidates.has(name)) judged.add(name)
         if (verdict === 'unused') keys.push(logKey(directory, name))
         if (keys.length >= REMOVALS_MAX) await flush()

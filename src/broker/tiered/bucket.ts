@@ -65,7 +65,7 @@ export class Bucket {
     const claim = this.#image().bucketClaim
     // A heartbeat can arrive here before its tick does. In a copy of the cluster, a run of its own soon follows this one.
     const isConfirmed = this.#confirmedRunId !== undefined && claim?.runs.at(-1)?.id === this.#confirmedRunId
-    return standingOf(this.#view, isConfirmed ? { ...claim!, tick: Infinity } : claim)
+    return standingOf(this.#view, isConfirmed ? { ...claim, tick: Infinity } : claim)
   }
 
   /** Reads the owner object and the heartbeat. @throws {ObjectStoreError} */

@@ -309,7 +309,7 @@ export class PartitionUploader {
     if (manifest.isPartial || endOffset > mark.stableOffset || ownEpoch !== lastEpoch) return true
     // Compaction only shrinks a log, so a copy of all of it that has its size holds no erased value.
     const isIdentical = endOffset === log.logEndOffset && sizeBytes === log.sizeBytes
-    const erasureMs = Math.min(log.config.maxCompactionLagMs ?? Infinity, ERASURE_MS_MAX)
+    const erasureMs = Math.min(log.config.maxCompactionLagMs, ERASURE_MS_MAX)
     if (!isIdentical && Math.abs(clock.wallTimeMs() - manifest.startedMs) >= erasureMs) return true
     if (endOffset === mark.stableOffset) return false
     const ageMs =

@@ -114,7 +114,7 @@ it('ST-5: a stray above the bound is removed once two replicas are in sync', asy
 })
 
 it('ST-5: a corrupt log is listed while it is quarantined, and removed above the bound once it is replaced', async () => {
-  const { cluster, admin, keptOverBound } = await start('quarantined', [1, 2, 3])
+  const { cluster, keptOverBound } = await start('quarantined', [1, 2, 3])
   for (const id of [3, 2, 1]) await cluster.run(cluster.end(cluster.host(id), 'close'))
   const host = cluster.host(1)
   host.node.disk.cutOff(SEGMENT, 200)
