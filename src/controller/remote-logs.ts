@@ -128,9 +128,10 @@ export const advanceClaim: Operation<{ readonly runId: string; readonly generati
     let claim = image.bucketClaim
     if (claim?.generation !== generation) return { records: [], response: null }
     if (isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)) {
-      const tick = claim.tick + 1
-      const isNew = claim.runs.at(-1)?.id !== runId
-      const runs = isNew ? [...claim.runs, { id: runId, firstTick: tick }].slice(-RUNS_MAX) : claim.runs
+      const tick = (claim.tick ?? 0) + 1
+      const earlier = claim.runs ?? []
+      const isNew = earlier.at(-1)?.id !== runId
+      const runs = isNew ? [...earlier, { id: runId, firstTick: tick }].slice(-RUNS_MAX) : earlier
       claim = { ...claim, runs, tick }
     }
     return { records: [{ kind: 'bucketClaim', ...claim }], response: { claim, offset } }
@@ -145,7 +146,7 @@ export const branchClaim: Operation<
 > = {
   decide({ from, generation, isChosen }, { image }) {
     if (image.bucketClaim?.generation !== from) return { records: [], response: false }
-    const chosenCount = image.bucketClaim.chosenCount + (isChosen ? generation - from : 0)
+    const chosenCount = (image.bucketClaim.chosenCount ?? 0) + (isChosen ? generation - from : 0)
     const eras = new Eras({ ...image.bucketClaim, generation, chosenCount }, 0)
     const records = Array.from(image.remoteLogs, ([key, log]): MetadataRecordInput => {
       const { topicId, partition: partitionId } = partitionOfRemoteLog(key)
@@ -166,13 +167,13 @@ export class Eras {
   /** @param earlier - The highest era of the cluster that the copies come from. */
   constructor(claim: BucketClaim, earlier: number) {
     this.claim = claim
-    this.#first = Math.max(claim.era + 1, earlier + 1, claim.generation * GENERATION_ERAS)
+    this.#first = Math.max((claim.era ?? 0) + 1, earlier + 1, claim.generation * GENERATION_ERAS)
   }
 
   firstVersionOf({ directory, version }: RemoteLogImage): number {
     const era = Math.max(this.#first, eraOf(version) + 1, (this.#lastByDirectory.get(directory) ?? 0) + 1)
     this.#lastByDirectory.set(directory, era)
-    if (era > this.claim.era) this.claim = { ...this.claim, era }
+    if (era > (this.claim.era ?? 0)) this.claim = { ...this.claim, era }
     return era * ERA_VERSIONS
   }
 }

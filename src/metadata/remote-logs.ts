@@ -16,15 +16,15 @@ export interface BucketClaim {
   /** The number of the owner object that names `ownerId`; 0 until there is one. */
   readonly generation: number
   /** The latest active controllers, oldest first. Each drew its ID in memory, so a copy of this cluster continues with other IDs. */
-  readonly runs: readonly { readonly id: string; readonly firstTick: number }[]
+  readonly runs?: readonly { readonly id: string; readonly firstTick: number }[]
   /** Rises before each heartbeat and restore point, which name it and their run. */
-  readonly tick: number
+  readonly tick?: number
   /** The highest era that a copy was given. See `eraOf`. */
-  readonly era: number
+  readonly era?: number
   /** How many generations it has passed without losing any state, because an operator ended a conflict. */
-  readonly chosenCount: number
+  readonly chosenCount?: number
   /** This cluster only reads the bucket of another. */
-  readonly isRehearsal: boolean
+  readonly isRehearsal?: boolean
 }
 
 export function newClaim(ownerId: string): BucketClaim {

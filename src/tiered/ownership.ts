@@ -71,13 +71,16 @@ export function standingOf({ owner, heartbeat }: BucketView, claim: BucketClaim 
 }
 
 /** Places of earlier generations count as own, because nothing depends on them any more. */
-export function isInHistory(place: HistoryPlace | null, { generation, runs, tick }: BucketClaim): boolean {
+export function isInHistory(
+  place: HistoryPlace | null,
+  { generation, runs = [], tick = 0 }: BucketClaim,
+): boolean {
   if (place === null || place.generation < generation) return true
   const index = runs.findIndex(({ id }) => id === place.runId)
   return index >= 0 && place.tick < (runs[index + 1]?.firstTick ?? tick + 1)
 }
 
-export function placeOf({ generation, runs, tick }: BucketClaim): HistoryPlace | null {
+export function placeOf({ generation, runs = [], tick = 0 }: BucketClaim): HistoryPlace | null {
   const run = runs.at(-1)
   return run === undefined ? null : { generation, runId: run.id, tick }
 }

@@ -64,7 +64,7 @@ export class Bucket {
   get standing(): Standing {
     const claim = this.#image().bucketClaim
     // A heartbeat can arrive here before its tick does. In a copy of the cluster, a run of its own soon follows this one.
-    const isConfirmed = this.#confirmedRunId !== undefined && claim?.runs.at(-1)?.id === this.#confirmedRunId
+    const isConfirmed = this.#confirmedRunId !== undefined && claim?.runs?.at(-1)?.id === this.#confirmedRunId
     return standingOf(this.#view, isConfirmed ? { ...claim, tick: Infinity } : claim)
   }
 
@@ -74,7 +74,7 @@ export class Bucket {
     try {
       const [owner, heartbeat] = await Promise.all([readOwner(this.unguarded), readHeartbeat(this.unguarded)])
       if (startMs >= this.#readAtMs) [this.#view, this.#readAtMs] = [{ owner, heartbeat }, startMs]
-      if (this.standing === 'owner') this.#confirmedRunId = this.#image().bucketClaim!.runs.at(-1)?.id
+      if (this.standing === 'owner') this.#confirmedRunId = this.#image().bucketClaim!.runs?.at(-1)?.id
       const problem = this.findProblem()
       if (problem === null) this.#problems.clear('bucket', '')
       else this.#problems.report('bucket', '', problem, () => this.isOwned || this.standing === 'rehearsal')
