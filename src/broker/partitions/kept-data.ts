@@ -18,7 +18,7 @@ const BYTES_MAX = 2 ** 30
 const VOLUME_SHARE_MAX = 0.1
 /** As many as DescribeLogDirs lists of each kind. */
 export const KEPT_COUNT_MAX = 4096
-/** In-sync replicas that make a stray redundant. One is not enough: its disk may be the damaged one. */
+/** In-sync replicas that make a copy redundant. One is not enough: its disk may be the damaged one. */
 const COPIES_MIN = 2
 
 export interface KeptDataSource {
@@ -32,7 +32,7 @@ export interface KeptDataSource {
 
 /** Removes the strays of deleted topics, and then redundant data, oldest first, until the rest is within the bound. */
 export async function boundKeptData(source: KeptDataSource): Promise<void> {
-  const { logger, logs, image, deletedTopicIds } = source
+  const { logger, logs, deletedTopicIds } = source
   const kept = [...(await logs.listSetAside()), ...(await logs.keptLogs.list())]
   if (kept.length === 0) return
   const { state, totalBytes } = await logs.space()
@@ -45,8 +45,7 @@ export async function boundKeptData(source: KeptDataSource): Promise<void> {
   for (const each of kept) {
     if (!isDeleted(each)) {
       if (bytes <= bytesMax && count <= KEPT_COUNT_MAX) return
-      if (!('kind' in each ? isRedundantLog(image(), each) : isRedundantFile(each))) continue
-      if ('kind' in each && !(await isInLeader(source, each))) continue
+      if (!(await ('kind' in each ? isRedundantLog(source, each) : isRedundantFile(source, each)))) continue
     }
     logger.warn('Removing set-aside data that replicas hold too, or whose topic is deleted', {
       event: 'log.set_aside_removed',
@@ -79,18 +78,29 @@ export function mayHaveLost(image: ClusterImage, log: PartitionLog, leaderEpoch:
   return state === undefined || mayHaveLostSince(state, leaderEpoch, finalizedVersion(image))
 }
 
-/** A loss can lack a record, as when a lone candidate was damaged, so the leader must confirm that it has the stray's last batch. */
-async function isInLeader({ findEpochEnd }: KeptDataSource, log: KeptLog): Promise<boolean> {
+async function isRedundantFile(source: KeptDataSource, file: SetAsideRecords): Promise<boolean> {
+  const { topic, partition, cause, startOffset, endOffset, isRestored } = file
+  if (isRestored || (cause === 'torn' && startOffset === endOffset)) return true
+  // A log that is fetched again may need the space of its old copy before it can reach that copy's end.
+  const log = topic === null || partition === null ? undefined : source.logs.get(topic, partition)
+  if (log === undefined || startOffset === endOffset) return false
+  const { topicId } = log
+  const featureLevel = finalizedVersion(source.image())
+  return isOnReplicas(source, { ...file, topic: log.topic, partition: log.partition, topicId, featureLevel })
+}
+
+async function isRedundantLog(source: KeptDataSource, log: KeptLog): Promise<boolean> {
+  return !log.hasSetAsideFiles && (await isOnReplicas(source, log))
+}
+
+/** Not every loss has a record, as when a lone candidate was damaged, so the leader must also confirm that it has the last batch. */
+async function isOnReplicas(
+  { image, findEpochEnd }: KeptDataSource,
+  log: Pick<KeptLog, 'topic' | 'topicId' | 'partition' | 'leaderEpoch' | 'endOffset' | 'featureLevel'>,
+): Promise<boolean> {
+  const state = image().topicsById.get(log.topicId ?? '')?.partitions[log.partition]
+  if (state === undefined || state.leader === null || state.isr.length < COPIES_MIN) return false
+  if (mayHaveLostSince(state, log.leaderEpoch ?? -1, log.featureLevel)) return false
   const end = await findEpochEnd(log.topic, log.partition, log.leaderEpoch ?? -1)
   return end?.epoch === log.leaderEpoch && end.endOffset >= log.endOffset
-}
-
-function isRedundantFile({ cause, startOffset, endOffset, isRestored }: SetAsideRecords): boolean {
-  return isRestored || (cause === 'torn' && startOffset === endOffset)
-}
-
-function isRedundantLog(image: ClusterImage, log: KeptLog): boolean {
-  const state = image.topicsById.get(log.topicId ?? '')?.partitions[log.partition]
-  if (state === undefined || state.leader === null || state.isr.length < COPIES_MIN) return false
-  return !log.hasSetAsideFiles && !mayHaveLostSince(state, log.leaderEpoch ?? -1, log.featureLevel)
 }

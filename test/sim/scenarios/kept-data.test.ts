@@ -78,6 +78,19 @@ it('R22: a sole replica that returns with an empty disk is an accepted loss', as
   expect(cluster.partition('orders')).toMatchObject({ leader: 2, lossEpoch: 2 })
 })
 
+it('ST-5: the old copy of a log that is fetched again makes way before the new one is complete', async () => {
+  const { cluster, keptOverBound } = await start('refetch', [1, 2, 3])
+  const host = cluster.host(3)
+  cluster.simulation.network.partition(['b3'], ['b1'])
+  await cluster.run(host.broker.view.logs.get('orders', 0).truncateFullyAndStartAt(0, { preserve: true }))
+  expect(await cluster.run(host.broker.view.logs.listSetAside())).toMatchObject([{ isRestored: false }])
+  // The leader responds to other requests, but this replica appends nothing.
+  host.broker.view.partitions.lookupReplica('orders', 0).stop('NOT_LEADER_OR_FOLLOWER')
+  cluster.simulation.network.heal()
+  expect(await keptOverBound(host)).toEqual([])
+  expect(host.broker.view.logs.get('orders', 0).logEndOffset).toBe(0)
+})
+
 it('ST-5: a stray is named in a health note, and goes with its topic', async () => {
   const { cluster, admin, move } = await start('named', [1, 2, 3])
   const host = cluster.host(3)

@@ -80,8 +80,8 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
   {
     id: 'lost-file-removed',
     file: 'src/broker/partitions/kept-data.ts',
-    find: 'return isRestored ||',
-    replace: 'return true ||',
+    find: 'if (isRestored ||',
+    replace: 'if (true ||',
     what: 'the bound removes set-aside records that no replica has',
     breaks: ['D1'],
     scenarios: ['ST-5'],
