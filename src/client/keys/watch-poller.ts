@@ -50,6 +50,8 @@ export class WatchPoller {
   readonly #watches = new Set<PolledWatch>()
   readonly #claims = new Set<PolledClaim>()
   readonly #idleConnections = Array.from({ length: CONNECTIONS_MAX }, (_, index) => index)
+  /** The watches of each poll in flight, by its sequence number. */
+  readonly #inFlight = new Map<number, readonly PolledWatch[]>()
   #sequence = 0
   /** The newest poll is in flight and covers everything that waits. */
   #isCovered = false
@@ -114,6 +116,8 @@ export class WatchPoller {
     const { config, ports } = this.#link.cluster
     const asked = watches.map(({ prefix, revision }) => ({ prefix, afterRevision: revision }))
     this.#isCovered = true
+    this.#inFlight.set(sequence, watches)
+    let needsPause = false
     try {
       const response = await this.#link.call(
         'WatchKeys',
@@ -131,14 +135,16 @@ export class WatchPoller {
           timeoutMs: WAIT_MS + config.requestTimeoutMs,
         },
       )
-      this.#applyToWatches(response, watches, asked)
+      needsPause = this.#applyToWatches(response, watches, asked, sequence)
       for (const index of response.heldClaims) this.#settle(claims[index], true)
       for (const index of response.lostClaims) this.#settle(claims[index], false)
     } catch (error) {
-      if (!isTransient(error)) for (const item of [...watches, ...claims]) this.#fail(item, toError(error))
-      else if (this.#closeError === null)
-        await new Promise<void>((resolve) => (this.#cancelRetry = ports.clock.after(RETRY_MS, resolve)))
+      needsPause = isTransient(error)
+      if (!needsPause) for (const item of [...watches, ...claims]) this.#fail(item, toError(error))
     }
+    this.#inFlight.delete(sequence)
+    if (needsPause && this.#closeError === null)
+      await new Promise<void>((resolve) => (this.#cancelRetry = ports.clock.after(RETRY_MS, resolve)))
     this.#idleConnections.push(connection)
     if (sequence === this.#sequence) this.#isCovered = false
     this.#schedule()
@@ -148,11 +154,14 @@ export class WatchPoller {
     if (claim !== undefined && this.#claims.delete(claim)) claim.settle(isHeld)
   }
 
+  /** @returns Whether a watch's error was put off, because the response to an earlier poll may still advance its revision. */
   #applyToWatches(
     response: Response,
     watches: readonly PolledWatch[],
     asked: readonly { readonly afterRevision: number }[],
-  ): void {
+    sequence: number,
+  ): boolean {
+    let isPutOff = false
     const denied = new Set(response.deniedWatches)
     const byPrefix = new PrefixIndex<PolledWatch>()
     const live: PolledWatch[] = []
@@ -163,7 +172,10 @@ export class WatchPoller {
       if (error === null) {
         live.push(watch)
         if (response.events.length > 0) byPrefix.add(watch.prefix, watch)
-      } else if (afterRevision === watch.revision) this.#fail(watch, error)
+      } else if (afterRevision !== watch.revision) continue
+      else if (afterRevision < response.oldestRevision && this.#isInEarlierPoll(watch, sequence))
+        isPutOff = true
+      else this.#fail(watch, error)
     }
     const matched = new Map<PolledWatch, WireEvent[]>()
     for (const event of response.events) {
@@ -176,6 +188,11 @@ export class WatchPoller {
     }
     for (const watch of live) watch.revision = Math.max(watch.revision, response.revision)
     for (const [watch, events] of matched) watch.deliver(events)
+    return isPutOff
+  }
+
+  #isInEarlierPoll(watch: PolledWatch, sequence: number): boolean {
+    return [...this.#inFlight].some(([earlier, watches]) => earlier < sequence && watches.includes(watch))
   }
 }
 
