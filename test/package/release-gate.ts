@@ -27,6 +27,12 @@ const EXCEPTIONS = [
     title: /stops a user at its share/,
     reason: 'A user can store keys up to 90 % of its share, instead of 80 %.',
   },
+  {
+    file: 'test/client/keys/conditional-append.test.ts',
+    title: /while the key store is unreachable|that cannot reach the key store/,
+    reason:
+      'The key store serves reads below min.insync.replicas, so these tests no longer make it unavailable.',
+  },
 ]
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */

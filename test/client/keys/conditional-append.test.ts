@@ -173,6 +173,15 @@ describe('A conditional append', () => {
   })
 })
 
+/** Moves the key store to one broker, and kills that before the topic has grown again. */
+async function killKeyStore(cluster, admin, host) {
+  await cluster.run(
+    admin.alterPartitionReassignments([{ topic: KEYS_TOPIC, partition: 0, replicas: [host.id] }]),
+  )
+  await cluster.run(() => cluster.partition(KEYS_TOPIC).replicas.length === 1)
+  cluster.kill(host, 'crash')
+}
+
 describe('A fenced topic', () => {
   it('refuses a suspended holder on waking, even before its successor has written', async () => {
     const { cluster, run, client, values } = await withTopic(FENCED)
@@ -263,12 +272,11 @@ describe('A fenced topic', () => {
     await run(() => held.lock !== null)
     const { token } = held.lock
     expect(await produce([[[TOKEN, String(token)]]])).toBe(0)
-    const resource = { type: 'topic', name: KEYS_TOPIC, set: { 'min.insync.replicas': '3' } }
-    await run(app.admin().alterConfigs([resource]))
-    const [spare] = cluster.hosts.filter(
-      (host) => host !== cluster.leader('t') && host !== cluster.leader(KEYS_TOPIC),
+    await killKeyStore(
+      cluster,
+      app.admin(),
+      cluster.hosts.find((host) => host !== cluster.leader('t')),
     )
-    cluster.kill(spare, 'crash')
     await cluster.pass(2 * SESSION_MS)
     expect(await produce([[[TOKEN, String(token)]]])).toBe(1)
     expect(await produce([[[TOKEN, String(token + 1)]]])).toMatch(
@@ -288,16 +296,13 @@ describe('A fenced topic', () => {
       void client('b').lock('writer', second.enter, { ttlMs: 60_000 })
       cluster.simulation.node('a').pause()
       await run(() => second.lock !== null)
-      const admin = client('operator').admin()
-      const requireReplicas = (count) =>
-        run(admin.alterConfigs([{ type: 'topic', name: KEYS_TOPIC, set: { 'min.insync.replicas': count } }]))
-      await requireReplicas('3')
       const leader = cluster.leader('t')
-      cluster.kill(which === 'a new' ? leader : cluster.hosts.find((host) => host !== leader), 'crash')
+      const victim = which === 'a new' ? leader : cluster.hosts.find((host) => host !== leader)
+      await killKeyStore(cluster, client('operator').admin(), victim)
       await cluster.pass(3 * SESSION_MS)
 
       expect(await produce(own), 'K5').toMatch(/^NOT_ENOUGH_REPLICAS .* key store is not available/)
-      await requireReplicas('2')
+      await run(cluster.revive(victim))
       await cluster.pass(500)
       expect(await produce(own)).toMatch(/stale fencing token/)
       expect(await values()).toEqual(['raw'])
