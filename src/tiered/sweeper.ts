@@ -53,7 +53,7 @@ export class Sweeper {
     this.catalog = new PointCatalog(manifests.store)
   }
 
-  /** Makes the next sweep list every object, which finds those that nobody reported. */
+  /** Makes the next sweep list every object, which finds those that no leader reported. */
   listAll(): void {
     this.#listsAll = true
   }

@@ -165,7 +165,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     file: 'src/tiered/ownership.ts',
     find: "if (owner.hasConflict) return 'conflict'",
     replace: '',
-    what: 'a recorded conflict stops nobody',
+    what: 'a recorded conflict stops no claimant',
     breaks: ['O8'],
     scenarios: [],
     catcher: ownership('O8: that starts'),
