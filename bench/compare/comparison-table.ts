@@ -56,6 +56,7 @@ const COLUMNS: readonly Column[] = [
   { title: 'p50, ms', cell: (result) => median(find(result, 'p50'), 1e3) },
   { title: 'p99, ms', cell: (result) => median(find(result, 'p99'), 1e3) },
   { title: 'Pause, ms', cell: (result) => spread(find(result, 'without acks')) },
+  { title: 'Restart, ms', cell: (result) => spread(find(result, 'rolling restart')) },
   { title: 'Client cores', cell: (result) => median(find(result, 'client cores')) },
 ]
 

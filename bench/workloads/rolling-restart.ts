@@ -34,7 +34,7 @@ export async function measureRollingRestart(
     const value = performance.now() - startMs
     await deleteTopic(client, topic)
     return {
-      metrics: [{ name: 'duration', unit: 'ms', value, better: 'lower' }],
+      metrics: [{ name: 'rolling restart', unit: 'ms', value, better: 'lower' }],
       work: `${CLUSTER_SIZE} restarts, with a write to each of ${partitions} partitions during each`,
     }
   } finally {
