@@ -24,7 +24,13 @@
 import { BATCH_HEADER_BYTES, baseOffsetAt, leaderEpochAt } from '../../records/batch-header.ts'
 import { isResourceExhausted, readCache, writeAtomically } from '../fs/atomic-file.ts'
 import { parseEpochCheckpoint, type EpochEntry } from '../fs/checkpoint-file.ts'
-import { EPOCH_CHECKPOINT, offsetFileName, SNAPSHOT_SUFFIX, SWAP_SUFFIX } from '../fs/file-names.ts'
+import {
+  EPOCH_CHECKPOINT,
+  offsetFileName,
+  SNAPSHOT_SUFFIX,
+  OFFSET_INDEX_SUFFIX,
+  SWAP_SUFFIX,
+} from '../fs/file-names.ts'
 import type { JournaledWrites } from '../journal/journal-reader.ts'
 import { entriesAfter, readSavedWrites, replayEntries, SAVED_JOURNAL } from '../journal/journal-replay.ts'
 import { type LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
@@ -133,6 +139,8 @@ async function recover(
     journaled === undefined &&
     segments.length > 0 &&
     (await endsAt(ports, segments, recoveryPoint))
+  if (isClean && hasIndexWithoutSegment(found.names, found.baseOffsets))
+    await checkSegmentBoundaries(ports, segments, segments.length - 1, { ...options, logStartOffset })
   let end: ValidEnd | null = null
   if (!isClean && segments.length > 0) {
     end = await findValidEnd(ports, segments, savedEpochs, { ...options, logStartOffset })
@@ -226,6 +234,12 @@ async function endsAt(
     ports,
     `it ends at offset ${active.endOffset}, although everything below ${recoveryPoint} was flushed`,
   )
+}
+
+/** A clean start loads no closed segment, so only the listing can show that one is missing. */
+function hasIndexWithoutSegment(names: readonly string[], baseOffsets: readonly number[]): boolean {
+  const present = new Set(baseOffsets)
+  return names.some((name) => name.endsWith(OFFSET_INDEX_SUFFIX) && !present.has(Number.parseInt(name, 10)))
 }
 
 /** Checks every batch from the recovery point. Reads only. */

@@ -215,3 +215,19 @@ it.each([FIRST_SEGMENT, 'quorum-state'])(
     expect(await readIds(cluster, 'orders')).toEqual(SENT)
   },
 )
+
+it('finds a segment that is missing from the middle of a log after a clean shutdown', async () => {
+  const cluster = await SimCluster.start({ seed: 'middle segment' })
+  await cluster.createTopic('orders', { assignments: [[1, 2, 3]], configs: { 'segment.ms': '1000' } })
+  for (const id of SENT) {
+    await sendEach(cluster, 'orders', [id])
+    await cluster.pass(400)
+  }
+  const [host] = cluster.hosts
+  await cluster.run(cluster.end(host, 'close'))
+  removeByHand(host, `orders-0/${'3'.padStart(20, '0')}.log`)
+  await cluster.run(cluster.revive(host))
+  await cluster.untilWhole()
+  expect(cluster.said.map(({ fields }) => fields.event)).toContain('partition.quarantined')
+  expect(await readIds(cluster, 'orders')).toEqual(SENT)
+})
