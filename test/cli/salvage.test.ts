@@ -121,6 +121,13 @@ it('T6: does not let the next commit decide a transaction whose marker is corrup
   const path = await damaged(4, 65, `${'0'.repeat(20)}-${'9'.padStart(20, '0')}.0.1.corrupt.set-aside`)
   expect(await salvage(path, '--topic', 'marker')).toMatchObject({ faultCount: 1, openCount: 2 })
   expect(await read('marker')).toEqual(['0 a', '1 b', '2 c', '5 committed', '7 d'])
+
+  // Without the next transaction's batch, no new producer epoch shows that the first has ended.
+  const bytes = readFileSync(path)
+  bytes[bytes.indexOf('committed')] ^= 1
+  writeFileSync(path, bytes)
+  await salvage(path, '--topic', 'markers')
+  expect(await read('markers')).toEqual(['0 a', '1 b', '2 c', '7 d'])
 })
 
 it('restores a base offset that has changed, which no checksum covers', async () => {
