@@ -52,7 +52,7 @@ export type * from './client/admin/admin-queue-types.ts'
 export { keyPartitioner, murmur2 } from './client/producer/partitioner.ts'
 export type { Partitioner } from './client/producer/partitioner.ts'
 export { Producer } from './client/producer/producer.ts'
-export { FencedError, OffsetConflictError } from './client/producer/condition-errors.ts'
+export { FencedError, KeyConflictError, OffsetConflictError } from './client/producer/condition-errors.ts'
 export { EXPECTED_OFFSET_HEADER, FENCING_TOKEN_HEADER } from './records/append-conditions.ts'
 export { CoordinationError } from './client/keys/coordination-error.ts'
 export type { CoordinationErrorCode } from './client/keys/coordination-error.ts'
@@ -60,7 +60,12 @@ export type { Election } from './client/keys/election.ts'
 export type * from './client/keys/key-types.ts'
 export type { Keys } from './client/keys/keys.ts'
 export type { Service } from './client/keys/service.ts'
-export type { SendOptions, WriteOptions } from './client/producer/producer.ts'
+export type {
+  ForwardedRecord,
+  SendableRecord,
+  SendOptions,
+  WriteOptions,
+} from './client/producer/producer-options.ts'
 export type {
   Acks,
   DeliveredRange,

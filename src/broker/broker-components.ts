@@ -60,6 +60,7 @@ import { RemoteStorage } from './tiered/remote-storage.ts'
 import { AppendOrder } from './produce/append-order.ts'
 import { ValidationScheduler } from './produce/validation-scheduler.ts'
 import { KeyCoordination, keysTopicSpec } from './keys/key-coordination.ts'
+import { KeyConditions } from './produce/key-conditions.ts'
 import { TokenFences } from './produce/token-fences.ts'
 
 /** Timeout of this broker's own requests to the controller, in ms. */
@@ -385,6 +386,7 @@ export class BrokerComponents {
       cuts: this.cuts,
       remote: this.remote,
       keys: this.keys,
+      keyConditions: new KeyConditions(),
       fences: new TokenFences(this.#env.clock, (name) => this.keys.describeLock(name)),
       logs,
       responseBudget: listeners.responseBudget,

@@ -28,6 +28,7 @@ import type { AppendOrder } from './produce/append-order.ts'
 import type { ValidationScheduler } from './produce/validation-scheduler.ts'
 import type { Principal } from '../security/principal.ts'
 import type { KeyCoordination } from './keys/key-coordination.ts'
+import type { KeyConditions } from './produce/key-conditions.ts'
 import type { TokenFences } from './produce/token-fences.ts'
 import type { RemoteStorage } from './tiered/remote-storage.ts'
 
@@ -62,6 +63,7 @@ export interface BrokerServices {
   readonly remote: RemoteStorage
   readonly keys: KeyCoordination
   readonly fences: TokenFences
+  readonly keyConditions: KeyConditions
   readonly logs: LogManager
   readonly counters: BrokerCounters
   /** Of consumers and of followers. */

@@ -53,8 +53,12 @@ const LEVEL_1_BROKER_KEYS = new Map(
   }),
 )
 
-/** A leader of level 2 would append without checking. */
-const CONDITION_CONFIGS = [topicConfigs.shape.conditionalAppendEnable, topicConfigs.shape.fencingLock]
+/** A leader of a lower level would append without checking. */
+const CONDITION_CONFIGS = [
+  [topicConfigs.shape.conditionalAppendEnable, VersionLevel.KEYS],
+  [topicConfigs.shape.fencingLock, VersionLevel.KEYS],
+  [topicConfigs.shape.keyConditionEnable, VersionLevel.KEY_CONDITIONS],
+] as const
 
 /** A broker of level 2 would ignore them. */
 const RUNTIME_CONFIGS = [
@@ -74,10 +78,10 @@ const LEVEL_1_KEYS = new Map([
  * @throws {ConfigError} `CONFIG_INVALID`, with the upgrade step.
  */
 export function checkConfigLevel(image: ClusterImage, resourceType: number, entries: ConfigEntries): void {
-  for (const { name, fallback } of isVersionFinalized(image, VersionLevel.KEYS) ? [] : CONDITION_CONFIGS) {
+  for (const [{ name, fallback }, level] of CONDITION_CONFIGS) {
     const value = entries.get(name) ?? fallback
-    if (value.trim().toLowerCase() === fallback) continue
-    const cause = upgradeRequired(image, VersionLevel.KEYS)
+    if (isVersionFinalized(image, level) || value.trim().toLowerCase() === fallback) continue
+    const cause = upgradeRequired(image, level)
     throw new ConfigError('CONFIG_INVALID', name, `Cannot set ${name} to ${quote(value)}: ${cause}`)
   }
   for (const { name } of isVersionFinalized(image, VersionLevel.BALANCER) ? [] : RUNTIME_CONFIGS) {

@@ -51,6 +51,8 @@ export const VersionLevel = {
   FOUNDING_IDENTITY: 4,
   /** Bucket generations, kept and pinned restore points, and points that name the partitions that are behind. */
   BUCKET_HISTORY: 4,
+  /** The topic config for conditions on a key. */
+  KEY_CONDITIONS: 4,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

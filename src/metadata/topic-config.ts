@@ -2,7 +2,7 @@
  * Every setting a topic can have. One table: the typed `TopicConfig`, the checks of CreateTopics and AlterConfigs,
  * DescribeConfigs and docs/reference/configuration.md all come from it.
  *
- * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and the two for conditional writes are ours. Ranges
+ * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and the three for conditional writes are ours. Ranges
  * are Kafka's or wider. config-levels.ts decides which keys and values need a finalized upgrade.
  */
 import {
@@ -240,6 +240,12 @@ export const topicConfigs = new ConfigTable('topic', {
     fallback: 'false',
     documentation:
       'Whether a record with the header millrace-expected-offset is appended only at that offset. If false, the header is ignored.',
+  }),
+  keyConditionEnable: booleanConfig({
+    name: 'key.condition.enable',
+    fallback: 'false',
+    documentation:
+      'Whether a record with the header millrace-key-unchanged-since is appended only if no record from that offset on has its key. If false, the header is ignored.',
   }),
   fencingLock: defineConfig(
     {

@@ -2,6 +2,7 @@
  * The record headers that make an append conditional, and the messages of its refusals. Both are a contract with every Kafka
  * client (docs/applications/conditional-append.md). A header's value is a decimal number in ASCII. Data plane.
  */
+import { xxHash32 } from './compression/xxhash32.ts'
 import { reject } from './produce-rejection.ts'
 import type { Rejection } from './produce-rejection.ts'
 import { VarintCursor } from './varint-cursor.ts'
@@ -10,24 +11,43 @@ import { VarintCursor } from './varint-cursor.ts'
 export const EXPECTED_OFFSET_HEADER = 'millrace-expected-offset'
 /** The header with the token of the lock's holder, which every record needs on a topic with `fencing.lock`. */
 export const FENCING_TOKEN_HEADER = 'millrace-fencing-token'
+/** The header with the offset from which the partition must have no record with its record's key, on a topic with `key.condition.enable`. */
+export const KEY_CONDITION_HEADER = 'millrace-key-unchanged-since'
 
 export const NO_CONDITION = -1
+/** The hash of a null key. */
+export const NO_KEY = -1
 
 /** Bits for the headers that a topic enforces, or that a producer requires it to. */
 export const CHECKS_OFFSET = 1
 export const CHECKS_TOKEN = 2
+export const CHECKS_KEY = 4
 
 export interface AppendConditions {
   /** The offset that the batch's first record must get, or `NO_CONDITION`. */
   readonly expectedOffset: number
   readonly token: number
+  /** Null without `CHECKS_KEY`. */
+  readonly keys: BatchKeys | null
+}
+
+/** By record. */
+export interface BatchKeys {
+  readonly hashes: number[]
+  /** `NO_CONDITION`, or Infinity if an earlier record of the batch has the key. Empty if no record has a key condition. */
+  readonly unchangedSince: number[]
 }
 
 const OFFSET_NAME = new TextEncoder().encode(EXPECTED_OFFSET_HEADER)
 const TOKEN_NAME = new TextEncoder().encode(FENCING_TOKEN_HEADER)
+const KEY_NAME = new TextEncoder().encode(KEY_CONDITION_HEADER)
 const DIGIT_0 = 0x30
 /** As many as 2^53 - 1 has. */
 const DIGITS_MAX = 16
+
+export function isConditionHeader(name: string): boolean {
+  return name === EXPECTED_OFFSET_HEADER || name === FENCING_TOKEN_HEADER || name === KEY_CONDITION_HEADER
+}
 
 /** @param bytes - Uncompressed records from `start` on, which `walkRecords` has accepted. */
 export function readConditions(
@@ -39,26 +59,37 @@ export function readConditions(
   const cursor = new VarintCursor(bytes, start)
   let expectedOffset = NO_CONDITION
   let token = NO_CONDITION
+  const keys: BatchKeys | null = (checks & CHECKS_KEY) === 0 ? null : { hashes: [], unchangedSince: [] }
   for (let index = 0; index < recordCount; index++) {
     cursor.varint()
     cursor.position++
     cursor.varlong()
     cursor.varint()
-    skipBytes(cursor)
+    if (keys === null) skipBytes(cursor)
+    else keys.hashes.push(hashKey(cursor))
     skipBytes(cursor)
     let hasToken = false
     for (let left = cursor.varint(); left > 0; left--) {
       const nameLength = skipBytes(cursor)
       const isOffset = (checks & CHECKS_OFFSET) !== 0 && endsWith(cursor, nameLength, OFFSET_NAME)
       const isToken = (checks & CHECKS_TOKEN) !== 0 && endsWith(cursor, nameLength, TOKEN_NAME)
+      const isKey = keys !== null && endsWith(cursor, nameLength, KEY_NAME)
       const valueLength = skipBytes(cursor)
-      if (!isOffset && !isToken) continue
-      const name = isOffset ? EXPECTED_OFFSET_HEADER : FENCING_TOKEN_HEADER
+      if (!isOffset && !isToken && !isKey) continue
+      const name = isKey ? KEY_CONDITION_HEADER : isOffset ? EXPECTED_OFFSET_HEADER : FENCING_TOKEN_HEADER
       const value = parseDecimal(bytes, cursor.position - valueLength, cursor.position)
       if (value === null)
         return invalid(
           `header ${name} of record ${index} is malformed, expected a decimal number from 0 to 2^53 - 1`,
         )
+      if (isKey) {
+        if (keys.hashes[index] === NO_KEY)
+          return invalid(`record ${index} has the header ${name}, but no key`)
+        if (keys.unchangedSince.length > index) return invalid(`record ${index} has the header ${name} twice`)
+        while (keys.unchangedSince.length < index) keys.unchangedSince.push(NO_CONDITION)
+        keys.unchangedSince.push(value)
+        continue
+      }
       const ofBatch = isOffset ? value - index : value
       const known = isOffset ? expectedOffset : token
       if (ofBatch < 0 || (known !== NO_CONDITION && known !== ofBatch))
@@ -74,7 +105,29 @@ export function readConditions(
         `record ${index} has no header ${FENCING_TOKEN_HEADER}, which the topic's fencing.lock requires`,
       )
   }
-  return { expectedOffset, token }
+  if (keys !== null && keys.unchangedSince.length > 1) markRepeatedKeys(keys)
+  return { expectedOffset, token, keys }
+}
+
+/** Sorts, because the writer chooses the keys and could make a hash table slow. */
+function markRepeatedKeys({ hashes, unchangedSince }: BatchKeys): void {
+  const indexes = Array.from(unchangedSince.keys()).sort((a, b) => hashes[a]! - hashes[b]! || a - b)
+  for (let place = 1; place < indexes.length; place++) {
+    const index = indexes[place]!
+    if (unchangedSince[index] !== NO_CONDITION && hashes[index] === hashes[indexes[place - 1]!])
+      unchangedSince[index] = Infinity
+  }
+}
+
+/** Moves past a key. @returns 53 bits: its xxHash32, and above it a part of its FNV-1a. */
+function hashKey(cursor: VarintCursor): number {
+  const length = cursor.varint()
+  if (length < 0) return NO_KEY
+  const { bytes, position } = cursor
+  cursor.position += length
+  let fnv = 0x811c9dc5
+  for (let at = position; at < cursor.position; at++) fnv = Math.imul(fnv ^ bytes[at]!, 0x01000193)
+  return (fnv >>> 11) * 2 ** 32 + (xxHash32(bytes, position, cursor.position) >>> 0)
 }
 
 export function conflictMessage(expectedOffset: number, currentOffset: number): string {
@@ -85,6 +138,17 @@ export function conflictMessage(expectedOffset: number, currentOffset: number): 
 export function parseConflict(message: string): { expectedOffset: number; currentOffset: number } | null {
   const match = /^Cannot append the batch: offset conflict: expected (\d+), current (\d+)$/.exec(message)
   return match && { expectedOffset: Number(match[1]), currentOffset: Number(match[2]) }
+}
+
+/** @param index - The first record whose key condition may not hold. */
+export function keyConflictMessage(index: number, retryOffset: number): string {
+  return `Cannot append the batch: key conflict: record ${index}, retry from offset ${retryOffset}`
+}
+
+/** The numbers in a `keyConflictMessage`; null for any other text. */
+export function parseKeyConflict(message: string): { index: number; retryOffset: number } | null {
+  const match = /^Cannot append the batch: key conflict: record (\d+), retry from offset (\d+)$/.exec(message)
+  return match && { index: Number(match[1]), retryOffset: Number(match[2]) }
 }
 
 export function staleTokenMessage(token: number): string {

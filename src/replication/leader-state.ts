@@ -107,6 +107,10 @@ export class LeaderState {
   /** When the leader may next ask to clear the last known ELR; the image that shows the result comes after the response. */
   #clearAtMs = 0
   #isRetired = false
+  /** The batches appended in this epoch, without transaction markers. @internal */
+  dataBatchCount = 0
+  /** @internal */
+  onRetired: (() => void) | null = null
   #pausedUntilMs = 0
   #cancelTimer: Cancel = () => undefined
 
@@ -223,6 +227,7 @@ export class LeaderState {
   retire(): void {
     this.#isRetired = true
     this.#cancelTimer()
+    this.onRetired?.()
   }
 
   /** Call before each append; see `ReplicaPosition.leaderAppends`. */

@@ -36,7 +36,7 @@ import { readStable } from '../log/read/read-stable.ts'
 import type { TransactionMarker } from '../log/state/producer-state.ts'
 import { hasMissedMarker } from '../log/state/missed-markers.ts'
 import type { RemoteLogImage } from '../metadata/remote-logs.ts'
-import { type BatchHeader, readBatchHeader } from '../records/batch-header.ts'
+import { type BatchHeader, isControl, readBatchHeader } from '../records/batch-header.ts'
 import { buildEndTransactionMarker } from '../records/control-batch.ts'
 import { FollowerState, endsInsideFirstBatch, findCommittedEnd } from './follower-state.ts'
 import type { EpochEnd } from './follower-state.ts'
@@ -304,8 +304,10 @@ export class Partition {
       const message = `Cannot append to ${this.topic}-${this.index}: this broker is not the leader`
       return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER', message }
     }
-    this.#role.state.appending()
+    const { state } = this.#role
+    state.appending()
     const result = this.log.appendAsLeader(batch, header, this.#leaderEpoch)
+    if (result.kind === 'appended' && !isControl(header.attributes)) state.dataBatchCount++
     if (result.kind === 'appended') this.#waiters.appended()
     else if (this.isr.length > 1 && this.log.yieldForSpace(this.#leaderEpoch)) this.#options.onEpochSpent?.()
     return result

@@ -3,24 +3,26 @@
  * It runs on simulated and on real clusters. Times in a history are a counter, because one process observes all clients.
  */
 import { expect } from 'vitest'
-import { FencedError, OffsetConflictError, text } from '../../src/client.ts'
+import { FencedError, KeyConflictError, OffsetConflictError, text } from '../../src/client.ts'
 
 export const LOAD_TOPICS = [
   { name: 'appends', partitions: 1, replicationFactor: 3, configs: { 'conditional.append.enable': 'true' } },
+  { name: 'keyed', partitions: 1, replicationFactor: 3, configs: { 'key.condition.enable': 'true' } },
   { name: 'fenced', partitions: 1, replicationFactor: 3, configs: { 'fencing.lock': 'writer' } },
 ]
 
 /** Pairs of keys. Each pair has a history of its own, which keeps the search small. */
 const GROUPS = 4
-const INVARIANTS = { keys: 'K1, G9', append: 'K6', lock: 'K2, K3' }
+const INVARIANTS = { keys: 'K1, G9', append: 'K6', keyed: 'K7', lock: 'K2, K3' }
 
 export class CoordinationLoad {
   histories = { append: [], lock: [] }
-  counts = { unknown: 0, conflicts: 0, fenced: 0, lostLocks: 0, grants: 0, reads: 0 }
+  counts = { unknown: 0, conflicts: 0, fenced: 0, lostLocks: 0, grants: 0, reads: 0, keyConflicts: 0 }
   /** By revision: the acknowledged changes, and those that the watch reported. */
   #written = new Map()
   #watched = []
   #fencedAcks = []
+  #keyedWrites = new Map()
   #releases = new Map()
   #tasks = []
   #isRunning = true
@@ -39,6 +41,8 @@ export class CoordinationLoad {
     // Nothing moves a client that only reads away from a deposed coordinator but the read barrier.
     start('reader', (actor) => this.#read(actor, actor.random.below(GROUPS)))
     for (const name of ['a1', 'a2', 'a3']) start(name, (actor) => this.#append(actor))
+    for (const name of ['c1', 'c2'])
+      start(name, (actor) => Promise.all([0, 1].map(() => this.#appendToKey(actor))))
     for (const name of ['l1', 'l2', 'l3']) start(name, (actor) => this.#holdLock(actor))
     this.watch = this.#watch(options.connect('watcher').client)
     this.watch.catch(() => undefined) // `finish` reports it.
@@ -77,6 +81,14 @@ export class CoordinationLoad {
       appends.map((value) => parseInt(value)),
       'K6: each record at its offset',
     ).toEqual([...appends.keys()])
+    // The log tells the offset of a write whose outcome its client never learned.
+    const keyed = await valuesOf(client, 'keyed')
+    expect(new Set(keyed).size, 'K7: each record once').toBe(keyed.length)
+    for (const [value, write] of this.#keyedWrites) {
+      const offset = keyed.indexOf(value)
+      if (write.return !== undefined) expect(offset, `K7: the outcome of ${value}`).toBe(write.offset)
+      Object.assign(write, { offset, succeeded: offset >= 0 })
+    }
     const tokens = fenced.map((value) => parseInt(value))
     expect(tokens, 'K5: tokens in the log').toEqual(tokens.toSorted((a, b) => a - b))
     for (const { offset, value } of this.#fencedAcks)
@@ -196,6 +208,29 @@ export class CoordinationLoad {
     } catch (error) {
       if (error instanceof OffsetConflictError) complete({ current: (actor.offset = error.currentOffset) })
       else if (!/^CLIENT_(DELIVERY_|TIMED_OUT|CANNOT_CONNECT)/.test(error.code)) throw error
+    }
+  }
+
+  /** Its view is often outdated, and one write in four has no condition. */
+  async #appendToKey(actor) {
+    const { client, random, name } = actor
+    actor.producer ??= client.producer({ deliveryTimeoutMs: 3000 })
+    const key = String(random.below(GROUPS))
+    const since = random.below(4) === 0 ? -1 : Math.max(0, (actor.offset ?? 0) - random.below(6))
+    const value = `${name}-${++actor.count}`
+    const complete = this.#record(`keyed ${key}`, { since })
+    this.#keyedWrites.set(value, this.histories[`keyed ${key}`].at(-1))
+    try {
+      const options = since < 0 ? {} : { keyUnchangedSince: since }
+      const { offset } = await actor.producer.send({ topic: 'keyed', key, value }, options)
+      actor.offset = offset + 1
+      if (offset >= 0) complete({ offset })
+    } catch (error) {
+      if (error instanceof KeyConflictError) {
+        complete({ offset: -1 })
+        actor.offset = error.retryOffset
+        this.counts.keyConflicts++
+      } else if (!/^CLIENT_(DELIVERY_|TIMED_OUT|CANNOT_CONNECT)/.test(error.code)) throw error
     }
   }
 

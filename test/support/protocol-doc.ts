@@ -16,7 +16,7 @@ const DEVIATIONS = [
   'AlterPartition, BrokerRegistration and BrokerHeartbeat are served only in the versions that Millrace releases send. Nodes [negotiate versions](peers.md#version-negotiation).',
   'BrokerHeartbeat version 1 has Millrace-specific tagged fields: `openedMetadataOffset`, `isDiskStalled`, `diskSyncMs`, `reachableBrokers` and `unreachableBrokers` (tags 30 to 34), and in the response `shouldProbe` (tag 30).',
   'Fetch version 18 has Millrace-specific tagged fields for replication: `inFlightCount` (tag 30) and, per partition, `durableOffset` (tag 30) and `isFull` (tag 31).',
-  'Produce requests have a Millrace-specific tagged field for each partition, `requiredChecks` (tag 30): bit 0 requires `conditional.append.enable`, and bit 1 `fencing.lock`.',
+  'Produce requests have a Millrace-specific tagged field for each partition, `requiredChecks` (tag 30): bit 0 requires `conditional.append.enable`, bit 1 `fencing.lock`, and bit 2 `key.condition.enable`.',
   'FindCoordinator key type 100 names the coordinator of the key store, which serves the APIs from 1010 to 1018.',
   'DescribeShareGroupOffsets responses have Millrace-specific tagged fields for each partition: `acquiredCount`, `delayedCount`, `deadLetterPendingCount`, `deadLetteredCount` and `deadLetterError` (tags 30 to 34).',
   'AlterUserScramCredentials upsertions have Millrace-specific tagged fields, `storedKey` and `serverKey` (tags 30 and 31), which import the result of ExportCredentials.',

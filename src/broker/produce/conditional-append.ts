@@ -1,5 +1,5 @@
 /**
- * The checks of a batch with an expected offset or a fencing token (docs/applications/conditional-append.md).
+ * The checks of a batch with an expected offset, key conditions or a fencing token (docs/applications/conditional-append.md).
  *
  * Invariant (docs/development/faults.md K6): the expected offset is compared with the log end offset in the turn of the append,
  * so one offset has one winner.
@@ -10,17 +10,22 @@ import type { Clock } from '../../env/index.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import {
+  CHECKS_KEY,
   CHECKS_OFFSET,
   CHECKS_TOKEN,
   conflictMessage,
+  keyConflictMessage,
   NO_CONDITION,
   staleTokenMessage,
 } from '../../records/append-conditions.ts'
 import type { AppendConditions } from '../../records/append-conditions.ts'
 import { isTransactional } from '../../records/batch-header.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
+import { RECORD_ERRORS_MAX } from '../../records/produce-rejection.ts'
+import type { InvalidRecord } from '../../records/produce-rejection.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { ReplicaLog } from '../coordinator/replica-log.ts'
+import type { KeyConditions } from './key-conditions.ts'
 import type { TokenFences } from './token-fences.ts'
 
 export interface ConditionFailure {
@@ -28,6 +33,7 @@ export interface ConditionFailure {
   readonly message: string
   /** The failure reports the log end offset, and must pass `confirmConflict` first. */
   readonly isConflict?: true
+  readonly recordErrors?: readonly InvalidRecord[]
 }
 
 export interface ConditionalBatch {
@@ -40,13 +46,19 @@ export interface ConditionalBatch {
 
 /** The headers that a topic enforces, as bits. */
 export function checksOf(config: TopicConfig): number {
-  return (config.conditionalAppendEnable ? CHECKS_OFFSET : 0) | (config.fencingLock === '' ? 0 : CHECKS_TOKEN)
+  return (
+    (config.conditionalAppendEnable ? CHECKS_OFFSET : 0) |
+    (config.keyConditionEnable ? CHECKS_KEY : 0) |
+    (config.fencingLock === '' ? 0 : CHECKS_TOKEN)
+  )
 }
 
 /** A topic ignores the headers unless it opts in, so a producer that relies on them says so. @returns Why it cannot. */
 export function findMissingCheck(requiredChecks: number, config: TopicConfig): string | null {
   const missing = requiredChecks & ~checksOf(config)
   if (missing === 0) return null
+  if ((missing & CHECKS_KEY) !== 0)
+    return 'Cannot append with a key condition: the topic does not check it. Set key.condition.enable=true'
   return (missing & CHECKS_OFFSET) !== 0
     ? 'Cannot append at an expected offset: the topic does not check it. Set conditional.append.enable=true'
     : 'Cannot append with a fencing token: the topic does not check it. Set fencing.lock to the name of the lock'
@@ -54,13 +66,14 @@ export function findMissingCheck(requiredChecks: number, config: TopicConfig): s
 
 /** Call in the turn of the append. */
 export function findConditionFailure(
-  fences: TokenFences,
+  { fences, keyConditions }: { readonly fences: TokenFences; readonly keyConditions: KeyConditions },
   partition: Partition,
   config: TopicConfig,
-  { header, conditions: { expectedOffset, token }, acks, isLockKnown }: ConditionalBatch,
+  { header, conditions: { expectedOffset, token, keys }, acks, isLockKnown }: ConditionalBatch,
 ): ConditionFailure | null {
-  if (expectedOffset !== NO_CONDITION && acks !== -1) {
-    const message = `Cannot append at an expected offset with acks=${acks}: set acks=all`
+  if (acks !== -1 && (expectedOffset !== NO_CONDITION || (keys?.unchangedSince.length ?? 0) > 0)) {
+    const what = expectedOffset === NO_CONDITION ? 'under a key condition' : 'at an expected offset'
+    const message = `Cannot append ${what} with acks=${acks}: set acks=all`
     return { error: 'INVALID_REQUIRED_ACKS', message }
   }
   if (expectedOffset !== NO_CONDITION && isTransactional(header.attributes))
@@ -68,9 +81,11 @@ export function findConditionFailure(
   const verdict = token === NO_CONDITION ? 'holder' : fences.judge(partition, config, token)
   const { logEndOffset } = partition.log
   const isAtEnd = expectedOffset === NO_CONDITION || expectedOffset === logEndOffset
-  if (verdict === 'holder' && isAtEnd) return null
+  const conflicts = keys === null ? null : keyConditions.findConflicts(partition, keys)
+  if (verdict === 'holder' && isAtEnd && (conflicts?.length ?? 0) === 0) return null
   // The log appends neither a retry of a success nor a batch out of sequence, and its result for those comes first.
   if (partition.log.producers().check(header).kind !== 'new') return null
+  if (verdict === 'holder' && isAtEnd) return keyConflict(conflicts!, logEndOffset)
   if (verdict === 'holder')
     return {
       error: 'INVALID_RECORD',
@@ -82,6 +97,20 @@ export function findConditionFailure(
   // Every client retries this error.
   const message = 'Cannot check the fencing token: the key store is not available'
   return { error: 'NOT_ENOUGH_REPLICAS', message }
+}
+
+function keyConflict(indexes: readonly number[], retryOffset: number): ConditionFailure {
+  return {
+    error: 'INVALID_RECORD',
+    message: keyConflictMessage(indexes[0]!, retryOffset),
+    isConflict: true,
+    recordErrors: indexes
+      .slice(0, RECORD_ERRORS_MAX)
+      .map((index) => ({
+        batchIndex: index,
+        batchIndexErrorMessage: keyConflictMessage(index, retryOffset),
+      })),
+  }
 }
 
 /**

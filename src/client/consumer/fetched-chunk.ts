@@ -8,6 +8,7 @@
  *
  * Invariant: offsets handed out ascend, and are at least the one asked for.
  */
+import { markConsumed } from '../consumed-conditions.ts'
 import {
   attributesAt,
   baseOffsetAt,
@@ -213,6 +214,7 @@ export class FetchedChunk {
     this.#isRecordHeld = false
     for (let hasRecord = isHeld || batch.next(); hasRecord; hasRecord = batch.next()) {
       const { offset, timestamp, headers } = batch
+      if (headers.length > 0) markConsumed(headers)
       if (offset < firstOffset) continue
       let key: K
       let value: V

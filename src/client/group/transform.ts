@@ -20,7 +20,7 @@ import { wholeNumber } from '../client-options.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import type { Consumer } from '../consumer/consumer.ts'
-import type { ProducerRecord } from '../producer/producer-options.ts'
+import type { SendableRecord } from '../producer/producer-options.ts'
 import { Producer } from '../producer/producer.ts'
 import { TransactionError } from '../producer/transaction/transaction-error.ts'
 import type { Transaction } from '../producer/transaction/transaction.ts'
@@ -32,7 +32,7 @@ import { tracedHandler } from './process-tracing.ts'
 import type { Hand, Owned, Progress } from './progress.ts'
 
 /** The records to produce for one input record: one, several or none. */
-export type TransformOutput<K, V> = ProducerRecord<K, V> | readonly ProducerRecord<K, V>[] | null | undefined
+export type TransformOutput<K, V> = SendableRecord<K, V> | readonly SendableRecord<K, V>[] | null | undefined
 
 /** Computes the output of one record. It runs again after an abort. The signal is aborted when `transform` is stopping. */
 export type TransformHandler<K, V, OutK, OutV> = (
@@ -188,7 +188,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     const context = { signal: this.#stopping.signal }
     if (context.signal.aborted) return
     const startMs = cluster.ports.clock.monotonicMs()
-    const held: ProducerRecord<OutK, OutV>[] | null = startMs < this.#holdBackUntilMs ? [] : null
+    const held: SendableRecord<OutK, OutV>[] | null = startMs < this.#holdBackUntilMs ? [] : null
     let heldBytes = 0
     let lastSend: Promise<unknown> = Promise.resolve()
     const handle = tracedHandler<K, V>(

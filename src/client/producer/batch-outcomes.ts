@@ -24,7 +24,7 @@ import type { ProducerBatch } from './producer-batch.ts'
 import type { IdentitySource } from './producer-identity.ts'
 import type { ProducerConfig } from './producer-options.ts'
 import { isDenial } from '../cluster/denial.ts'
-import { conditionError, successorError } from './condition-errors.ts'
+import { conditionError, findKeyConflicts, KeyConflictError, successorError } from './condition-errors.ts'
 import { successorsOf } from './send-conditions.ts'
 
 export const NO_OFFSET = -1
@@ -110,9 +110,35 @@ export class BatchOutcomes {
         return outcome.isAboutLeader
       case 'final':
         batch.mayBeInLog ||= outcome.mayBeInLog
-        this.fail(queue, batch, conditionError(batch, one.errorMessage, this.#config.idempotent) ?? error())
+        this.#refused(
+          queue,
+          batch,
+          one,
+          conditionError(batch, one.errorMessage, this.#config.idempotent) ?? error(),
+        )
         return false
     }
+  }
+
+  /** Independent sends with key conditions share a batch, so only those with a conflict fail. */
+  #refused(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer, error: ClientError): void {
+    const isDivisible =
+      error instanceof KeyConflictError && !batch.isAtomic && this.#config.transactions === null
+    const conflicts = isDivisible && !batch.hasOutcome ? findKeyConflicts(one, batch.recordCount) : null
+    if (conflicts === null || conflicts.size === 0 || conflicts.size === batch.recordCount) {
+      this.fail(queue, batch, error)
+      return
+    }
+    batch.mayBeInLog = false
+    const [rest, refused] = splitBatch(
+      batch,
+      this.#ports.pool,
+      this.#ports.codecs,
+      (index) => !conflicts.has(index),
+    )
+    queue.replace(batch, rest, refused)
+    this.#ports.onRequeued(queue)
+    this.fail(queue, refused, conditionError(refused, one.errorMessage, this.#config.idempotent)!)
   }
 
   /** No answer came; the request may have arrived all the same. */
@@ -173,7 +199,12 @@ export class BatchOutcomes {
       this.fail(queue, batch, error)
       return
     }
-    const [head, tail] = splitBatch(batch, this.#ports.pool, this.#ports.codecs)
+    const [head, tail] = splitBatch(
+      batch,
+      this.#ports.pool,
+      this.#ports.codecs,
+      (index) => index < batch.recordCount >> 1,
+    )
     queue.replace(batch, head, tail)
     this.#ports.onRequeued(queue)
   }
@@ -188,10 +219,12 @@ export class BatchOutcomes {
       successor.predecessorFailure ??= successorError(successor, error)
       if (unsent.has(successor) && !successor.mayBeInLog) failed.push(successor)
     }
-    // First, because a settled batch lets waiting records in, which must not join a failed one.
-    for (const each of failed) queue.drop(each)
+    // First, because a settled batch lets waiting records in, which must neither join nor follow a failed one.
     for (const each of failed) {
+      queue.drop(each)
       each.fail(each === batch ? error : each.predecessorFailure!)
+    }
+    for (const each of failed) {
       this.#ports.onFailed(error)
       this.#ports.onSettled(each, false)
     }

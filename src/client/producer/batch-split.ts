@@ -1,6 +1,5 @@
 /**
- * Splits a batch that the broker finds too large into two with the same records in the same order. Rare: batches are
- * far below the brokers' default bound, so this happens where a topic's `max.message.bytes` was lowered.
+ * Splits a refused batch in two: into halves if it is too large, or into the records with a key conflict and the others.
  */
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { decodeRecords } from '../../records/record-reader.ts'
@@ -9,39 +8,43 @@ import { ProducerBatch } from './producer-batch.ts'
 import { withConditions } from './send-conditions.ts'
 import { NO_CONDITION } from '../../records/append-conditions.ts'
 
-/** @param batch - Sealed, of at least two records, never appended by a broker. Its waiters move to the halves. */
+/**
+ * @param batch - Sealed, of at least two records, never appended by a broker. Its waiters move to the parts.
+ * @param isInHead - Unless it picks a prefix, the parts need new sequence numbers.
+ */
 export function splitBatch(
   batch: ProducerBatch,
   pool: BuilderPool,
   codecs: CodecSet,
+  isInHead: (index: number) => boolean,
 ): readonly [ProducerBatch, ProducerBatch] {
   const { topic, partition, createdAtMs, recordCount, bufferedBytes } = batch
-  const splitIndex = recordCount >> 1
   const head = new ProducerBatch(topic, partition, pool.take(), createdAtMs)
   const tail = new ProducerBatch(topic, partition, pool.take(), createdAtMs)
-  let index = 0
+  const places: [ProducerBatch, number][] = []
   for (const record of decodeRecords(batch.bytes!, codecs, { checksCrc: false })) {
-    const half = index < splitIndex ? head : tail
-    const startsTail = index === splitIndex && batch.expectedOffset !== NO_CONDITION
-    half.builder.append(
-      startsTail ? withConditions(record, batch.expectedOffset + index, batch.token, true) : record,
-    )
-    half.recordCount++
-    index++
+    const half = isInHead(places.length) ? head : tail
+    const startsTail = half === tail && tail.recordCount === 0 && batch.expectedOffset !== NO_CONDITION
+    const expectedOffset = batch.expectedOffset + places.length
+    const conditions = { expectedOffset, keyUnchangedSince: NO_CONDITION, token: batch.token }
+    half.builder.append(startsTail ? withConditions(record, conditions, true) : record)
+    places.push([half, half.recordCount++])
   }
-  head.bufferedBytes = Math.floor(bufferedBytes / 2)
+  head.bufferedBytes = Math.floor((bufferedBytes * head.recordCount) / recordCount)
   tail.bufferedBytes = bufferedBytes - head.bufferedBytes
   for (const [half, firstIndex] of [
     [head, 0],
-    [tail, splitIndex],
+    [tail, head.recordCount],
   ] as const) {
     half.identity = batch.identity
     half.baseSequence = batch.baseSequence < 0 ? -1 : (batch.baseSequence + firstIndex) % 0x8000_0000
     half.attemptCount = batch.attemptCount
     half.mayBeInLog = batch.mayBeInLog
     half.token = batch.token
+    half.keys = batch.keys
+    half.keyUnchangedSinceMax = batch.keyUnchangedSinceMax
     if (batch.expectedOffset !== NO_CONDITION) half.expectedOffset = batch.expectedOffset + firstIndex
   }
-  batch.moveWaiters(head, tail, splitIndex)
+  batch.moveWaiters(head, tail, places)
   return [head, tail]
 }

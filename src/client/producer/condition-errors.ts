@@ -1,8 +1,16 @@
-/** The errors of a send with an expected offset or a fencing token. Each means that its records were not written. */
-import { parseConflict, parseStaleToken } from '../../records/append-conditions.ts'
+/** The errors of a send with a condition. Each means that its records were not written. */
+import {
+  NO_CONDITION,
+  parseConflict,
+  parseKeyConflict,
+  parseStaleToken,
+} from '../../records/append-conditions.ts'
 import { ClientError, locationOf } from '../client-error.ts'
-import { describeBatch } from './delivery-errors.ts'
+import { conditionsUnsupported, describeBatch } from './delivery-errors.ts'
+import type { PartitionAnswer } from './produce-request.ts'
 import type { ProducerBatch } from './producer-batch.ts'
+
+type Records = Pick<ProducerBatch, 'topic' | 'partition' | 'recordCount'>
 
 /** The partition did not end at the expected offset, and nothing was written. Its `code` is `INVALID_RECORD`. */
 export class OffsetConflictError extends ClientError {
@@ -10,9 +18,24 @@ export class OffsetConflictError extends ClientError {
   readonly currentOffset: number
 
   /** @hidden */
-  constructor(batch: ProducerBatch, cause: string, currentOffset: number) {
+  constructor(batch: Records, cause: string, currentOffset: number) {
     super('INVALID_RECORD', `Cannot write ${describeBatch(batch)}: ${cause}`, locationOf(batch))
     this.currentOffset = currentOffset
+  }
+}
+
+/**
+ * The key has, or may have, a record at or after `keyUnchangedSince`, and nothing was written. Its `code` is `INVALID_RECORD`.
+ */
+export class KeyConflictError extends ClientError {
+  /** Read the records below this offset, which are committed, decide again, and send with a `keyUnchangedSince` of at least this. */
+  readonly retryOffset: number
+
+  /** @hidden */
+  constructor(batch: Records, retryOffset: number) {
+    const message = `Cannot write ${describeBatch(batch)}: the key may have changed since keyUnchangedSince. Read up to offset ${retryOffset}, and try again from there`
+    super('INVALID_RECORD', message, locationOf(batch))
+    this.retryOffset = retryOffset
   }
 }
 
@@ -22,7 +45,7 @@ export class FencedError extends ClientError {
   readonly token: number
 
   /** @hidden */
-  constructor(batch: ProducerBatch, token: number) {
+  constructor(batch: Records, token: number) {
     const message = `Cannot write ${describeBatch(batch)}: token ${token} does not hold the topic's lock; stop writing, and acquire the lock again`
     super('INVALID_RECORD', message, locationOf(batch))
     this.token = token
@@ -43,12 +66,39 @@ export function conditionError(
     // The leader recognizes an idempotent batch in its log, so a taken offset is another writer's.
     return isIdempotent && currentOffset > expectedOffset ? error : unlessInDoubt(batch, error)
   }
+  const keyConflict = parseKeyConflict(message ?? '')
+  if (keyConflict !== null) {
+    const error = new KeyConflictError(batch, keyConflict.retryOffset)
+    // An attempt that is still on its way meets the same conflict, unless its offset was beyond the log end.
+    return isIdempotent && keyConflict.retryOffset > batch.keyUnchangedSinceMax
+      ? error
+      : unlessInDoubt(batch, error)
+  }
+  // This is how 0.2.0 refuses any check that it does not know.
+  if (
+    batch.keys !== null &&
+    batch.token === NO_CONDITION &&
+    message?.includes('with a fencing token') === true
+  )
+    return conditionsUnsupported(batch)
   const token = parseStaleToken(message ?? '')
   return token === null ? null : unlessInDoubt(batch, new FencedError(batch, token))
 }
 
+/** The records that a key conflict names. A response has room for only so many; the others are named when they are sent again. */
+export function findKeyConflicts(
+  { errorMessage, recordErrors }: PartitionAnswer,
+  recordCount: number,
+): Set<number> {
+  const indexes = [
+    parseKeyConflict(errorMessage!)!.index,
+    ...recordErrors.map(({ batchIndex }) => batchIndex),
+  ]
+  return new Set(indexes.filter((index) => index >= 0 && index < recordCount))
+}
+
 /** The error of a batch that was not sent again, because the one at whose end it was to be appended has failed. */
-export function successorError(batch: ProducerBatch, cause: Error): Error {
+export function successorError(batch: Records, cause: Error): Error {
   const reason = `it expected to follow a write that has failed`
   if (cause instanceof OffsetConflictError) return new OffsetConflictError(batch, reason, cause.currentOffset)
   if (cause instanceof FencedError) return new FencedError(batch, cause.token)

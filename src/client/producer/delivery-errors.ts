@@ -46,7 +46,7 @@ export function deliveryUnknown(batch: ProducerBatch, cause: ClientError | null)
   )
 }
 
-export function describeBatch(batch: ProducerBatch): string {
+export function describeBatch(batch: Pick<ProducerBatch, 'topic' | 'partition' | 'recordCount'>): string {
   const what = batch.recordCount === 1 ? 'a record' : `${batch.recordCount} records`
   return `${what} to ${batch.topic}-${batch.partition}`
 }
@@ -84,6 +84,8 @@ export function deliveryDenied(batch: ProducerBatch, cause: ClientError): Client
 
 /** Such a broker would append the batch without checking it. */
 export function conditionsUnsupported(batch: ProducerBatch): ClientError {
-  const message = `Cannot write ${describeBatch(batch)} with expectedOffset or token: the broker does not support them`
+  const [option, release] =
+    batch.keys === null ? ['expectedOffset or token', '0.2.0'] : ['keyUnchangedSince', '0.3.0']
+  const message = `Cannot write ${describeBatch(batch)} with ${option}: the broker does not support it. It needs Millrace ${release} or later`
   return new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message, locationOf(batch))
 }

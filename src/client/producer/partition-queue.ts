@@ -23,6 +23,7 @@
  */
 import { assert, broken } from '../../base/assert.ts'
 import { Deque } from '../../base/deque.ts'
+import { NO_CONDITION } from '../../records/append-conditions.ts'
 import { setProducerFields } from '../../records/batch-builder.ts'
 import type { ProducerBatch, ProducerIdentity } from './producer-batch.ts'
 
@@ -152,6 +153,8 @@ export class PartitionQueue {
     if (isIdempotent) {
       if (this.#isBroken) return null // `needsIdentity`, once nothing is in flight
       if (this.#inFlight.length > 0 && options.nowMs >= this.#knownUntilMs) return null
+    } else if (this.#inFlight.length > 0 && batch.expectedOffset !== NO_CONDITION) {
+      return null // Without sequence numbers, the broker would append it after refusing its predecessor.
     }
     if (batch !== this.open || options.isFlushing) return batch
     if (options.lingerMs === 0) return this.#inFlight.length === 0 ? batch : null

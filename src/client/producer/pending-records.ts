@@ -6,12 +6,12 @@
  */
 import { Deque } from '../../base/deque.ts'
 import type { SendGroup } from './producer-batch.ts'
-import type { Delivery, ProducerRecord } from './producer-options.ts'
+import type { Delivery, SendableRecord } from './producer-options.ts'
 import type { SendConditions } from './send-conditions.ts'
 
 /** The records of one `send` or `sendAll`, of one topic when they are in line. */
 export interface Waiting<K, V> {
-  readonly records: readonly ProducerRecord<K, V>[]
+  readonly records: readonly SendableRecord<K, V>[]
   /** The first of `records` that has not entered a batch. */
   nextIndex: number
   readonly group: SendGroup | null
@@ -79,8 +79,8 @@ export class WaitingLine<K, V> {
 export function recordsByTopic<K, V>({
   records,
   nextIndex,
-}: Waiting<K, V>): ReadonlyMap<string, readonly ProducerRecord<K, V>[]> {
-  const byTopic = new Map<string, ProducerRecord<K, V>[]>()
+}: Waiting<K, V>): ReadonlyMap<string, readonly SendableRecord<K, V>[]> {
+  const byTopic = new Map<string, SendableRecord<K, V>[]>()
   for (const record of records.slice(nextIndex)) {
     const own = byTopic.get(record.topic)
     if (own === undefined) byTopic.set(record.topic, [record])

@@ -9,7 +9,7 @@
 import { ClientError, errorAt } from '../client-error.ts'
 import type { BatchBuilder } from '../../records/batch-builder.ts'
 import type { DeliveredRange, Delivery } from './producer-options.ts'
-import { CHECKS_OFFSET, CHECKS_TOKEN, NO_CONDITION } from '../../records/append-conditions.ts'
+import { CHECKS_KEY, CHECKS_OFFSET, CHECKS_TOKEN, NO_CONDITION } from '../../records/append-conditions.ts'
 
 /** Who a batch is numbered by; the sequence counts per partition. */
 export interface ProducerIdentity {
@@ -20,6 +20,7 @@ export interface ProducerIdentity {
 /** The records of one `sendAll`, which may be spread over many batches. */
 export class SendGroup {
   readonly promise: Promise<readonly DeliveredRange[]>
+  onFailed: ((error: Error) => void) | null = null
   readonly #ranges: DeliveredRange[] = []
   /** Records without an outcome, and 1 more until all were handed to a batch. */
   #unsettledCount = 1
@@ -45,6 +46,7 @@ export class SendGroup {
 
   failed(count: number, error: Error): void {
     this.#error ??= error
+    this.onFailed?.(error)
     this.#settled(count)
   }
 
@@ -103,6 +105,9 @@ export class ProducerBatch {
   /** The offset that its first record must get, and the fencing token of all its records. */
   expectedOffset = NO_CONDITION
   token = NO_CONDITION
+  /** The keys of its records, if they have key conditions. */
+  keys: Set<string> | null = null
+  keyUnchangedSinceMax = NO_CONDITION
   /** It holds a conditional `sendAll`, and must not be split. */
   isAtomic = false
   /** The failure of the batch at whose end this one expects to be appended. It must not land behind another writer's records. */
@@ -128,6 +133,7 @@ export class ProducerBatch {
   get requiredChecks(): number {
     return (
       (this.expectedOffset === NO_CONDITION ? 0 : CHECKS_OFFSET) |
+      (this.keys === null ? 0 : CHECKS_KEY) |
       (this.token === NO_CONDITION ? 0 : CHECKS_TOKEN)
     )
   }
@@ -195,18 +201,20 @@ export class ProducerBatch {
     this.#notify()
   }
 
-  /** Moves what is waited for to two batches that hold this one's records, split before record `splitIndex`. */
-  moveWaiters(head: ProducerBatch, tail: ProducerBatch, splitIndex: number): void {
+  /** Moves what is waited for to two batches that hold this one's records, at these places. */
+  moveWaiters(
+    head: ProducerBatch,
+    tail: ProducerBatch,
+    places: readonly (readonly [ProducerBatch, number])[],
+  ): void {
     for (let waiter = this.#firstWaiter; waiter !== null; waiter = waiter.next) {
       const { index, timestamp, resolve, reject } = waiter
-      const [target, first] = index < splitIndex ? [head, 0] : [tail, splitIndex]
-      target.awaitOne(index - first, timestamp, resolve, reject)
+      const [target, targetIndex] = places[index]!
+      target.awaitOne(targetIndex, timestamp, resolve, reject)
     }
     for (const { group, firstIndex, count } of this.#shares ?? []) {
-      for (let index = firstIndex; index < firstIndex + count; index++) {
-        if (index < splitIndex) head.awaitGroup(group, index)
-        else tail.awaitGroup(group, index - splitIndex)
-      }
+      for (const [target, index] of places.slice(firstIndex, firstIndex + count))
+        target.awaitGroup(group, index)
     }
     for (const watcher of this.#watchers ?? []) {
       let left = 2

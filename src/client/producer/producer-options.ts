@@ -25,6 +25,36 @@ export interface ProducerRecord<K = Payload, V = Payload> {
   readonly timestamp?: number | Date | undefined
 }
 
+/** A record to send with a list of headers, such as a consumed one. The conditions of its original write are left out. */
+export interface ForwardedRecord<K = Payload, V = Payload> extends Omit<ProducerRecord<K, V>, 'headers'> {
+  readonly headers: readonly { readonly key: string; readonly value: Payload }[]
+}
+
+/** What `send` takes. */
+export type SendableRecord<K = Payload, V = Payload> = ProducerRecord<K, V> | ForwardedRecord<K, V>
+
+/** Options of `flush`. */
+export interface SendOptions {
+  /** Stops waiting. A record that is already in a batch may still be written. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Options of `send` and `sendAll`. */
+export interface WriteOptions extends SendOptions {
+  /**
+   * Writes only if the first record gets this offset, and otherwise fails with an `OffsetConflictError`. The records of a
+   * `sendAll` are then written atomically. The topic needs `conditional.append.enable=true`.
+   */
+  readonly expectedOffset?: number | undefined
+  /**
+   * Writes only if the partition has no record with this key at or after this offset, and otherwise fails with a `KeyConflictError`.
+   * The records of a `sendAll` are then written atomically. The topic needs `key.condition.enable=true`.
+   */
+  readonly keyUnchangedSince?: number | undefined
+  /** The token of the lock that the topic names in `fencing.lock`. A stale one fails with a `FencedError`. */
+  readonly token?: number | undefined
+}
+
 /** The location of an acknowledged record. */
 export interface Delivery {
   readonly topic: string

@@ -7,9 +7,11 @@ import type {
   DeliveredRange,
   Delivery,
   ProducerOptions,
-  ProducerRecord,
+  SendableRecord,
   ProducerConfig,
+  SendOptions,
   TransactionConfig,
+  WriteOptions,
 } from './producer-options.ts'
 import { producerConfig } from './producer-options.ts'
 import type { Payload } from '../serde.ts'
@@ -18,25 +20,9 @@ import { isSendTraced, traceSend } from './send-tracing.ts'
 import { TransactionManager } from './transaction/transaction-manager.ts'
 import { TransactionSession } from './transaction/transaction-session.ts'
 import type { Transaction } from './transaction/transaction.ts'
-import { conditionsOf, spreadError } from './send-conditions.ts'
+import { SendChains } from './send-chains.ts'
+import { conditionsOf, noteFailure, spreadError } from './send-conditions.ts'
 import type { SendConditions } from './send-conditions.ts'
-
-/** Options of `flush`. */
-export interface SendOptions {
-  /** Stops waiting. A record that is already in a batch may still be written. */
-  readonly signal?: AbortSignal | undefined
-}
-
-/** Options of `send` and `sendAll`. */
-export interface WriteOptions extends SendOptions {
-  /**
-   * Writes only if the first record gets this offset, and otherwise fails with an `OffsetConflictError`. The records of a
-   * `sendAll` are then written atomically. The topic needs `conditional.append.enable=true`.
-   */
-  readonly expectedOffset?: number | undefined
-  /** The token of the lock that the topic names in `fencing.lock`. A stale one fails with a `FencedError`. */
-  readonly token?: number | undefined
-}
 
 /** Writes records to topics, in call order within each partition. Create one with `client.producer()`. */
 export class Producer<K = Payload, V = Payload> {
@@ -46,6 +32,7 @@ export class Producer<K = Payload, V = Payload> {
   #accumulator: RecordAccumulator<K, V>
   readonly #transactions: TransactionManager<K, V> | null
   readonly #fields: FieldChecker
+  readonly #chains = new SendChains()
   readonly #hasOwnCloseTimeout: boolean
   readonly #onClosed: (producer: Producer<K, V>) => void
   #closing: Promise<void> | null = null
@@ -91,16 +78,35 @@ export class Producer<K = Payload, V = Payload> {
    *   `CLIENT_DELIVERY_TIMED_OUT`, `CLIENT_DELIVERY_UNKNOWN`, `CLIENT_CANNOT_CONNECT`, `CLIENT_BAD_ARGUMENT`, `CLIENT_BAD_FORMAT`,
    *   `CLIENT_ABORTED`, `CLIENT_CLOSED`; or a Kafka error such as `MESSAGE_TOO_LARGE` or `UNKNOWN_TOPIC_OR_PARTITION`.
    */
-  send(record: ProducerRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
+  send(record: SendableRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
     return this.#transactions === null ? this.#send(record, options) : Promise.reject(outsideTransaction())
   }
 
-  #send(record: ProducerRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
-    const { signal } = options
-    const error = recordFault(record) ?? this.#stateError(signal)
-    if (error !== null) return Promise.reject(error)
+  #send(record: SendableRecord<K, V>, options: WriteOptions = {}): Promise<Delivery> {
+    this.#fields.checkOptions(options)
     const conditions = conditionsOf(options, 1)
     if (conditions instanceof ClientError) return Promise.reject(conditions)
+    return conditions === null
+      ? this.#add(record, options.signal, null)
+      : this.#addChained(record, options.signal, conditions)
+  }
+
+  /** A separate method, so that a plain `send` allocates no closure context. */
+  #addChained(
+    record: SendableRecord<K, V>,
+    signal: AbortSignal | undefined,
+    conditions: SendConditions,
+  ): Promise<Delivery> {
+    return this.#chains.run(conditions, [record], () => this.#add(record, signal, conditions))
+  }
+
+  #add(
+    record: SendableRecord<K, V>,
+    signal: AbortSignal | undefined,
+    conditions: SendConditions | null,
+  ): Promise<Delivery> {
+    const error = recordFault(record) ?? this.#stateError(signal)
+    if (error !== null) return refuse(conditions, error)
     this.#fields.check(record)
     return isSendTraced()
       ? this.#sendTraced(record, signal, conditions)
@@ -109,13 +115,13 @@ export class Producer<K = Payload, V = Payload> {
 
   /**
    * Sends many records with one promise, which is faster than calling `send` for each. It is atomic only with
-   * `expectedOffset`.
+   * `expectedOffset` or `keyUnchangedSince`.
    *
    * @returns The offset ranges of the records. Within a partition, they keep the order given.
    * @throws {ClientError} The first failure, as for `send`, after every record is acknowledged or has failed.
    */
   sendAll(
-    records: readonly ProducerRecord<K, V>[],
+    records: readonly SendableRecord<K, V>[],
     options: WriteOptions = {},
   ): Promise<readonly DeliveredRange[]> {
     return this.#transactions === null
@@ -124,16 +130,25 @@ export class Producer<K = Payload, V = Payload> {
   }
 
   #sendAll(
-    records: readonly ProducerRecord<K, V>[],
+    records: readonly SendableRecord<K, V>[],
     options: WriteOptions = {},
   ): Promise<readonly DeliveredRange[]> {
-    const { signal } = options
-    const error = recordsFault(records) ?? this.#stateError(signal)
-    if (error !== null) return Promise.reject(error)
-    const conditions = conditionsOf(options, records.length)
+    this.#fields.checkOptions(options)
+    const conditions = Array.isArray(records) ? conditionsOf(options, records.length) : null
     if (conditions instanceof ClientError) return Promise.reject(conditions)
+    const add = (): Promise<readonly DeliveredRange[]> => this.#addAll(records, options.signal, conditions)
+    return conditions === null ? add() : this.#chains.run(conditions, records, add)
+  }
+
+  #addAll(
+    records: readonly SendableRecord<K, V>[],
+    signal: AbortSignal | undefined,
+    conditions: SendConditions | null,
+  ): Promise<readonly DeliveredRange[]> {
+    const error = recordsFault(records) ?? this.#stateError(signal)
+    if (error !== null) return refuse(conditions, error)
     if (conditions?.isAtomic === true && records.some(({ topic }) => topic !== records[0]!.topic))
-      return Promise.reject(spreadError())
+      return refuse(conditions, spreadError(conditions))
     for (const record of records) this.#fields.check(record)
     if (!isSendTraced() || records.length === 0) return this.#accumulator.addAll(records, signal, conditions)
     return traceSend(this.#cluster.config.clientId, records, (traced) =>
@@ -239,8 +254,8 @@ export class Producer<K = Payload, V = Payload> {
   #createManager(config: TransactionConfig): TransactionManager<K, V> {
     const session = new TransactionSession(this.#cluster, config, this.#config.deliveryTimeoutMs)
     return new TransactionManager(session, {
-      send: (record) => this.#send(record),
-      sendAll: (records) => this.#sendAll(records),
+      send: (record, options) => this.#send(record, options ?? {}),
+      sendAll: (records, options) => this.#sendAll(records, options ?? {}),
       attach: (writes) => this.#accumulator.attach(writes),
       wake: () => this.#accumulator.wake(),
       flush: () => this.flush(),
@@ -253,7 +268,7 @@ export class Producer<K = Payload, V = Payload> {
 
   /** A separate method, so that an untraced `send` allocates no closure context. */
   #sendTraced(
-    record: ProducerRecord<K, V>,
+    record: SendableRecord<K, V>,
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<Delivery> {
@@ -266,6 +281,11 @@ export class Producer<K = Payload, V = Payload> {
     if (signal?.aborted === true) return abortedError('Cannot send', signal)
     return this.#closing === null ? this.#accumulator.codecError : closedError()
   }
+}
+
+function refuse(conditions: SendConditions | null, error: ClientError): Promise<never> {
+  noteFailure(conditions, error)
+  return Promise.reject(error)
 }
 
 function outsideTransaction(): ClientError {

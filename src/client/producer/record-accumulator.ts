@@ -23,13 +23,13 @@ import type { PartitionQueue } from './partition-queue.ts'
 import { ProduceSender } from './produce-sender.ts'
 import type { SenderTransaction } from './produce-sender.ts'
 import { ProducerBatch, SendGroup } from './producer-batch.ts'
-import type { DeliveredRange, Delivery, ProducerRecord, ProducerConfig } from './producer-options.ts'
+import type { DeliveredRange, Delivery, SendableRecord, ProducerConfig } from './producer-options.ts'
 import { RecordEncoder } from './record-encoder.ts'
 import { TopicSlot } from './topic-slot.ts'
 import type { Waiting } from './pending-records.ts'
 import { failWaiting, recordsByTopic } from './pending-records.ts'
 import { awaitPartitions } from '../cluster/stale-metadata.ts'
-import { enterBatch, mayJoin, spreadError } from './send-conditions.ts'
+import { checkQueue, enterBatch, mayJoin, noteFailure } from './send-conditions.ts'
 import type { SendConditions } from './send-conditions.ts'
 import { NO_CONDITION } from '../../records/append-conditions.ts'
 
@@ -102,13 +102,13 @@ export class RecordAccumulator<K, V> {
   }
 
   add(
-    record: ProducerRecord<K, V>,
+    record: SendableRecord<K, V>,
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<Delivery> {
     const promise = new Promise<Delivery>(captureSettlers)
     const resolve = capturedResolve
-    const reject = capturedReject
+    const reject = conditions === null ? capturedReject : notingFailure(conditions, capturedReject)
     const slot = this.#slot(record.topic)
     if (this.#mustWait(slot) || slot.lacks(record.partition)) {
       const waiting: Waiting<K, V> = {
@@ -132,11 +132,12 @@ export class RecordAccumulator<K, V> {
   }
 
   addAll(
-    records: readonly ProducerRecord<K, V>[],
+    records: readonly SendableRecord<K, V>[],
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<readonly DeliveredRange[]> {
     const group = new SendGroup()
+    if (conditions !== null) group.onFailed = (error) => noteFailure(conditions, error)
     group.expect(records.length)
     const deadlineMs = this.#lineDeadlineMs()
     const outcome = group.promise
@@ -349,7 +350,7 @@ export class RecordAccumulator<K, V> {
 
   #append(
     slot: TopicSlot<K, V>,
-    record: ProducerRecord<K, V>,
+    record: SendableRecord<K, V>,
     nowMs: number,
     group: SendGroup | null,
     resolve: ((delivery: Delivery) => void) | null,
@@ -366,12 +367,13 @@ export class RecordAccumulator<K, V> {
       queue = this.#chooseQueue(slot, record, input.key, conditions)
       if (this.#isClosed) throw closedError() // by one of these functions
       const { sizeMax } = encoder
-      if (conditions?.queue && conditions.queue !== queue) throw spreadError()
+      if (conditions !== null) checkQueue(conditions, queue, input.key)
       let batch = conditions?.batch ?? queue.open
       if (
         batch !== null &&
         batch !== conditions?.batch &&
-        (batch.builder.sizeBytes + sizeMax > this.#config.batchBytesMax || !mayJoin(batch, conditions))
+        (batch.builder.sizeBytes + sizeMax > this.#config.batchBytesMax ||
+          !mayJoin(batch, conditions, input.key))
       ) {
         queue.open = batch = null
         this.#sender.schedule()
@@ -380,7 +382,7 @@ export class RecordAccumulator<K, V> {
       batch ??= this.#begin(queue)
       const { builder } = batch
       const before = batch.recordCount === 0 ? 0 : builder.sizeBytes
-      builder.append(conditions === null ? input : enterBatch(conditions, queue, batch, input))
+      builder.append(conditions === null ? input : enterBatch(conditions, batch, input))
       const index = batch.recordCount++
       const grown = builder.sizeBytes - before
       batch.bufferedBytes += grown
@@ -412,7 +414,7 @@ export class RecordAccumulator<K, V> {
 
   #chooseQueue(
     slot: TopicSlot<K, V>,
-    record: ProducerRecord<K, V>,
+    record: SendableRecord<K, V>,
     key: Uint8Array | null,
     conditions: SendConditions | null,
   ): PartitionQueue {
@@ -490,6 +492,13 @@ export class RecordAccumulator<K, V> {
 
 export function closedError(): ClientError {
   return new ClientError('CLIENT_CLOSED', 'Cannot send: the producer is closed')
+}
+
+function notingFailure(conditions: SendConditions, reject: (error: Error) => void): (error: Error) => void {
+  return (error) => {
+    noteFailure(conditions, error)
+    reject(error)
+  }
 }
 
 let capturedResolve: (delivery: Delivery) => void

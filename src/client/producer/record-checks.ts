@@ -1,11 +1,11 @@
 /** Checks the shape of the records that an application sends. Hot path: runs for every record. */
 import { show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
-import type { ProducerRecord } from './producer-options.ts'
+import type { SendableRecord, WriteOptions } from './producer-options.ts'
 import { editDistance } from '../../base/edit-distance.ts'
 import type { Logger } from '../../env/index.ts'
 
-const RECORD_PARTS: Readonly<Record<keyof ProducerRecord, true>> = {
+const RECORD_PARTS: Readonly<Record<keyof SendableRecord, true>> = {
   topic: true,
   partition: true,
   key: true,
@@ -14,9 +14,24 @@ const RECORD_PARTS: Readonly<Record<keyof ProducerRecord, true>> = {
   timestamp: true,
 }
 
+const WRITE_OPTIONS: Readonly<Record<keyof WriteOptions, true>> = {
+  signal: true,
+  expectedOffset: true,
+  keyUnchangedSince: true,
+  token: true,
+}
+
 /** Why something cannot be sent as a record; null: it may be one. Called for every record. */
 export function recordFault(record: unknown): ClientError | null {
-  const { topic, value } = (record ?? {}) as Partial<ProducerRecord<unknown, unknown>>
+  const { topic, value, expectedOffset, keyUnchangedSince } = (record ?? {}) as Partial<
+    SendableRecord<unknown, unknown>
+  > &
+    WriteOptions
+  if (expectedOffset !== undefined || keyUnchangedSince !== undefined) {
+    const name = expectedOffset === undefined ? 'keyUnchangedSince' : 'expectedOffset'
+    const message = `Cannot send a record with the field ${name}: it is an option. Use send(record, { ${name} })`
+    return new ClientError('CLIENT_BAD_ARGUMENT', message)
+  }
   if (typeof topic === 'string' && topic !== '') {
     if (value !== undefined) return null
     // A deletion, unless the value has another name here, such as the `messages` of kafkajs.
@@ -46,7 +61,7 @@ export function recordsFault(records: unknown): ClientError | null {
 /** Distinct unknown fields, and topics with an undefined value, that one producer warns about. */
 const WARNINGS_MAX = 20
 
-/** Warns once about each field that the producer ignores, such as `Key` or `header`, and once per topic about `value: undefined`. */
+/** Warns once about each option and field that the producer ignores, such as `Key` or `header`, and once per topic about `value: undefined`. */
 export class FieldChecker {
   readonly #logger: Logger
   readonly #reported = new Set<string>()
@@ -56,7 +71,7 @@ export class FieldChecker {
     this.#logger = logger
   }
 
-  check(record: ProducerRecord<unknown, unknown>): void {
+  check(record: SendableRecord<unknown, unknown>): void {
     if (record.value === undefined && 'value' in record) this.#reportUndefined(record.topic)
     // `for … in` and comparisons of constants allocate nothing.
     for (const field in record) {
@@ -75,6 +90,23 @@ export class FieldChecker {
     }
   }
 
+  checkOptions(options: WriteOptions): void {
+    for (const option in options) {
+      if (Object.hasOwn(WRITE_OPTIONS, option) || !this.#isFirstReport(`option ${option}`)) continue
+      this.#logger.warn(
+        `Cannot use an unknown option of a send; sending without it${suggestion(option, WRITE_OPTIONS)}`,
+        {
+          event: 'client.unknown_send_option',
+          option,
+        },
+      )
+    }
+  }
+
+  #isFirstReport(name: string): boolean {
+    return this.#reported.size < WARNINGS_MAX && this.#reported.size < this.#reported.add(name).size
+  }
+
   #reportUndefined(topic: string): void {
     if (this.#undefinedTopics.has(topic) || this.#undefinedTopics.size >= WARNINGS_MAX) return
     this.#undefinedTopics.add(topic)
@@ -85,8 +117,7 @@ export class FieldChecker {
   }
 
   #report(field: string): void {
-    if (this.#reported.has(field) || this.#reported.size >= WARNINGS_MAX) return
-    this.#reported.add(field)
+    if (!this.#isFirstReport(field)) return
     this.#logger.warn(
       `Cannot use an unknown record field; sending the record without it${suggestion(field)}`,
       {
@@ -98,13 +129,13 @@ export class FieldChecker {
   }
 }
 
-function nearestField(field: string): string | undefined {
-  return Object.keys(RECORD_PARTS).find(
-    (known) => editDistance(field.toLowerCase(), known) <= Math.ceil(known.length / 4),
+function nearestField(field: string, names: object = RECORD_PARTS): string | undefined {
+  return Object.keys(names).find(
+    (known) => editDistance(field.toLowerCase(), known.toLowerCase()) <= Math.ceil(known.length / 4),
   )
 }
 
-function suggestion(field: string): string {
-  const nearest = nearestField(field)
+function suggestion(field: string, names: object = RECORD_PARTS): string {
+  const nearest = nearestField(field, names)
   return nearest === undefined ? '' : ` (did you mean '${nearest}'?)`
 }

@@ -6,7 +6,8 @@ import { utf8Size } from '../../bytes/utf8.ts'
 import type { RecordHeader, RecordInput } from '../../records/batch-builder.ts'
 import { show, isDate } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
-import type { HeadersInput, ProducerConfig, ProducerRecord } from './producer-options.ts'
+import { isConsumedCondition } from '../consumed-conditions.ts'
+import type { ForwardedRecord, HeadersInput, ProducerConfig, SendableRecord } from './producer-options.ts'
 import type { Payload, Serializer } from '../serde.ts'
 
 /** Room for text that an encoder begins with, in bytes; it grows with the largest text seen. */
@@ -46,7 +47,7 @@ export class RecordEncoder<K, V> {
    * @returns Valid until the next call.
    * @throws {ClientError} `CLIENT_BAD_FORMAT`, `CLIENT_BAD_ARGUMENT`.
    */
-  encode(record: ProducerRecord<K, V>, nowMs: number): RecordInput {
+  encode(record: SendableRecord<K, V>, nowMs: number): RecordInput {
     const input = this.#input
     const { key, value, headers, timestamp } = record
     const keyBytes =
@@ -67,7 +68,7 @@ export class RecordEncoder<K, V> {
   }
 
   #bytes<T>(
-    record: ProducerRecord<K, V>,
+    record: SendableRecord<K, V>,
     part: string,
     serialize: Serializer<T>,
     value: T,
@@ -83,7 +84,10 @@ export class RecordEncoder<K, V> {
     return payloadBytes(payload, part, record.topic, scratch)
   }
 
-  #headers(record: ProducerRecord<K, V>, headers: HeadersInput): readonly RecordHeader[] {
+  #headers(
+    record: SendableRecord<K, V>,
+    headers: HeadersInput | ForwardedRecord['headers'],
+  ): readonly RecordHeader[] {
     return headerPairs(headers, record.topic).map(([key, payload]) => {
       const value = payloadBytes(payload, `header '${key}'`, record.topic, new TextScratch())
       this.sizeMax += HEADER_FRAMING_BYTES_MAX + utf8Size(key) + (value?.length ?? 0)
@@ -126,17 +130,30 @@ function payloadBytes(
 }
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
-export function headerPairs(headers: HeadersInput, topic: string): readonly (readonly [string, Payload])[] {
+export function headerPairs(
+  headers: HeadersInput | ForwardedRecord['headers'],
+  topic: string,
+): readonly (readonly [string, Payload])[] {
   if (typeof headers === 'object') {
-    const pairs = isIterable(headers) ? [...headers] : Object.entries(headers)
-    if (pairs.every((pair) => Array.isArray(pair) && typeof pair[0] === 'string')) return pairs
+    const pairs = isIterable(headers) ? [...headers].flatMap(toPairs) : Object.entries(headers)
+    if (pairs.every(isPair)) return pairs
   }
   throw new ClientError(
     'CLIENT_BAD_ARGUMENT',
-    `Cannot send a record to '${topic}': its headers are ${show(headers)}, expected an object such as { kind: 'order' }, or pairs of key and value`,
+    `Cannot send a record to '${topic}': its headers are ${show(headers)}, expected an object such as { kind: 'order' }, pairs of key and value, or the headers of a consumed record`,
   )
 }
 
-function isIterable(headers: HeadersInput): headers is Iterable<readonly [string, Payload]> {
+function toPairs(header: unknown): unknown[] {
+  if (typeof header !== 'object' || header === null || !('key' in header && 'value' in header))
+    return [header]
+  return isConsumedCondition(header) ? [] : [[header.key, header.value]]
+}
+
+function isPair(pair: unknown): pair is readonly [string, Payload] {
+  return Array.isArray(pair) && typeof pair[0] === 'string'
+}
+
+function isIterable(headers: object): headers is Iterable<unknown> {
   return Symbol.iterator in headers
 }

@@ -1,90 +1,134 @@
 /**
- * Puts the `expectedOffset` and `token` of a send into batches. The broker refuses a batch as a whole, so records share one only
- * if they must share their fate: they have the same token, and either no expected offset or consecutive ones.
+ * Puts the conditions of a send into batches. The broker refuses a batch as a whole, so records share one only if they have the same
+ * token, and either no other condition, consecutive expected offsets, or conditions on different keys. A key conflict names its records,
+ * and the others are sent again.
  */
 import {
   EXPECTED_OFFSET_HEADER,
   FENCING_TOKEN_HEADER,
+  KEY_CONDITION_HEADER,
   NO_CONDITION,
 } from '../../records/append-conditions.ts'
 import type { RecordInput } from '../../records/batch-builder.ts'
 import { show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
+import { successorError } from './condition-errors.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 
+const NAMES = ['expectedOffset', 'keyUnchangedSince', 'token'] as const
+
+/** Each is a number or `NO_CONDITION`. */
+type ConditionValues = Readonly<Record<(typeof NAMES)[number], number>>
+
 /** Of one `send` or `sendAll`. */
-export interface SendConditions {
-  readonly expectedOffset: number
-  readonly token: number
-  /** Several records with an expected offset. They get a batch of their own, or none of them is sent. */
+export interface SendConditions extends ConditionValues {
+  /** Several records with an expected offset or a key condition. They get a batch of their own, or none of them is sent. */
   readonly isAtomic: boolean
-  /** Of an atomic send: where its first record went, and why one of its records cannot be sent. */
+  /** The sends at whose end this one expects to be appended. */
+  readonly predecessors: SendConditions[]
+  /** Of an atomic send, or one with an expected offset: where its first record went, and why it has failed. */
   queue: PartitionQueue | null
-  batch: ProducerBatch | null
   failure: Error | null
+  /** Of an atomic send. */
+  batch: ProducerBatch | null
 }
 
 export function conditionsOf(
-  options: { readonly expectedOffset?: number | undefined; readonly token?: number | undefined },
+  options: { readonly [Name in keyof ConditionValues]?: number | undefined },
   recordCount: number,
 ): SendConditions | ClientError | null {
-  const { expectedOffset, token } = options
-  if (expectedOffset === undefined && token === undefined) return null
-  return (
-    findFault('expectedOffset', expectedOffset) ??
-    findFault('token', token) ?? {
-      expectedOffset: expectedOffset ?? NO_CONDITION,
-      token: token ?? NO_CONDITION,
-      isAtomic: expectedOffset !== undefined && recordCount > 1,
-      queue: null,
-      batch: null,
-      failure: null,
-    }
-  )
+  const { expectedOffset, keyUnchangedSince, token } = options
+  if (expectedOffset === undefined && keyUnchangedSince === undefined && token === undefined) return null
+  for (const name of NAMES) {
+    const value = options[name]
+    if (value !== undefined && !(Number.isSafeInteger(value) && value >= 0))
+      return badArgument(`Cannot use ${name}: ${show(value)}, expected a whole number from 0`)
+  }
+  if (expectedOffset !== undefined && keyUnchangedSince !== undefined)
+    return badArgument('Cannot send with both expectedOffset and keyUnchangedSince: choose one')
+  return {
+    expectedOffset: expectedOffset ?? NO_CONDITION,
+    keyUnchangedSince: keyUnchangedSince ?? NO_CONDITION,
+    token: token ?? NO_CONDITION,
+    isAtomic: (expectedOffset ?? keyUnchangedSince) !== undefined && recordCount > 1,
+    predecessors: [],
+    queue: null,
+    failure: null,
+    batch: null,
+  }
 }
 
-export function mayJoin(batch: ProducerBatch, conditions: SendConditions | null): boolean {
-  if (conditions === null) return batch.expectedOffset === NO_CONDITION && batch.token === NO_CONDITION
+/** Notes a failure at once, before the send's promise reports it, for the sends that expect to follow. */
+export function noteFailure(conditions: SendConditions | null, error: Error): void {
+  if (conditions !== null && conditions.expectedOffset !== NO_CONDITION) conditions.failure ??= error
+}
+
+/** @throws {ClientError} If the record cannot go to this queue under its conditions. */
+export function checkQueue(conditions: SendConditions, queue: PartitionQueue, key: Uint8Array | null): void {
+  if (conditions.queue !== null && conditions.queue !== queue) throw spreadError(conditions)
+  if (conditions.isAtomic || conditions.expectedOffset !== NO_CONDITION) conditions.queue = queue
+  if (conditions.keyUnchangedSince !== NO_CONDITION && key === null)
+    throw badArgument(`Cannot send to '${queue.topic}' with keyUnchangedSince: the record has no key`)
+  // A send that failed before it had a partition may have been meant for this one.
+  for (const { failure, queue: other } of conditions.predecessors)
+    if (failure !== null && (other ?? queue) === queue)
+      throw successorError({ topic: queue.topic, partition: queue.partition, recordCount: 1 }, failure)
+}
+
+export function mayJoin(
+  batch: ProducerBatch,
+  conditions: SendConditions | null,
+  key: Uint8Array | null,
+): boolean {
+  if (conditions === null) return batch.requiredChecks === 0
   if (conditions.isAtomic || conditions.token !== batch.token) return false
+  if (conditions.keyUnchangedSince !== NO_CONDITION)
+    return !batch.isAtomic && batch.keys?.has(key!.join()) === false
+  if (batch.keys !== null) return false
   return conditions.expectedOffset === (batch.expectedOffset === NO_CONDITION ? NO_CONDITION : endOf(batch))
 }
 
 /** Gives a new batch the conditions. @returns The record with its headers. */
 export function enterBatch(
   conditions: SendConditions,
-  queue: PartitionQueue,
   batch: ProducerBatch,
   input: RecordInput,
 ): RecordInput {
-  const isFirst = batch.recordCount === 0
+  let isFirst = batch.recordCount === 0
   if (isFirst) {
     batch.expectedOffset = conditions.expectedOffset
     batch.token = conditions.token
     batch.isAtomic = conditions.isAtomic
   }
-  if (conditions.isAtomic) {
-    conditions.queue = queue
-    conditions.batch = batch
+  if (conditions.isAtomic) conditions.batch = batch
+  if (conditions.keyUnchangedSince !== NO_CONDITION) {
+    batch.keyUnchangedSinceMax = Math.max(batch.keyUnchangedSinceMax, conditions.keyUnchangedSince)
+    const keys = (batch.keys ??= new Set())
+    isFirst = keys.size < keys.add(input.key!.join()).size
   }
-  return withConditions(input, conditions.expectedOffset, conditions.token, isFirst)
+  return withConditions(input, conditions, isFirst)
 }
 
-/** Replaces the record's own headers of these names. The first record's expected offset implies those of the others. */
+/**
+ * Replaces the record's own headers of these names.
+ *
+ * @param isFirst - Of its batch, for an expected offset; of its key, for a key condition. That record's condition covers the others.
+ */
 export function withConditions(
   input: RecordInput,
-  expectedOffset: number,
-  token: number,
+  { expectedOffset, keyUnchangedSince, token }: ConditionValues,
   isFirst: boolean,
 ): RecordInput {
-  const hasOffset = expectedOffset !== NO_CONDITION
+  const name = keyUnchangedSince === NO_CONDITION ? EXPECTED_OFFSET_HEADER : KEY_CONDITION_HEADER
+  const offset = Math.max(expectedOffset, keyUnchangedSince)
+  const hasOffset = offset !== NO_CONDITION
   const hasToken = token !== NO_CONDITION
   if (!isFirst && !hasToken && input.headers === undefined) return input
   const headers = (input.headers ?? []).filter(
-    ({ key }) =>
-      !(hasOffset && key === EXPECTED_OFFSET_HEADER) && !(hasToken && key === FENCING_TOKEN_HEADER),
+    ({ key }) => !(hasOffset && key === name) && !(hasToken && key === FENCING_TOKEN_HEADER),
   )
-  if (hasOffset && isFirst) headers.push({ key: EXPECTED_OFFSET_HEADER, value: digitsOf(expectedOffset) })
+  if (hasOffset && isFirst) headers.push({ key: name, value: digitsOf(offset) })
   if (hasToken) headers.push({ key: FENCING_TOKEN_HEADER, value: digitsOf(token) })
   return { key: input.key, value: input.value, timestamp: input.timestamp, headers }
 }
@@ -103,9 +147,9 @@ export function successorsOf(queue: PartitionQueue, batch: ProducerBatch): Produ
   return successors
 }
 
-export function spreadError(): ClientError {
-  const message = 'Cannot send with expectedOffset: the records go to more than one partition'
-  return new ClientError('CLIENT_BAD_ARGUMENT', message)
+export function spreadError({ expectedOffset }: SendConditions): ClientError {
+  const option = expectedOffset === NO_CONDITION ? 'keyUnchangedSince' : 'expectedOffset'
+  return badArgument(`Cannot send with ${option}: the records go to more than one partition`)
 }
 
 function endOf({ expectedOffset, recordCount }: ProducerBatch): number {
@@ -119,8 +163,6 @@ function digitsOf(value: number): Uint8Array {
   return digits
 }
 
-function findFault(name: string, value: number | undefined): ClientError | null {
-  if (value === undefined || (Number.isSafeInteger(value) && value >= 0)) return null
-  const message = `Cannot use ${name}: ${show(value)}, expected a whole number from 0`
+function badArgument(message: string): ClientError {
   return new ClientError('CLIENT_BAD_ARGUMENT', message)
 }

@@ -1,7 +1,7 @@
 /** Publishes `send` and `sendAll` calls on the `millrace:send` tracing channel, and adds the headers that subscribers supply. */
 import { runtime } from '../runtime.ts'
 import type { Payload } from '../serde.ts'
-import type { ProducerRecord } from './producer-options.ts'
+import type { ForwardedRecord, ProducerRecord, SendableRecord } from './producer-options.ts'
 import { headerPairs } from './record-encoder.ts'
 
 /** The message of the `millrace:send` tracing channel: one per `send` or `sendAll` call. */
@@ -19,9 +19,10 @@ export function isSendTraced(): boolean {
 
 export function traceSend<K, V, T>(
   clientId: string,
-  records: readonly ProducerRecord<K, V>[],
+  given: readonly SendableRecord<K, V>[],
   send: (records: readonly ProducerRecord<K, V>[]) => Promise<T>,
 ): Promise<T> {
+  const records = given.map((record) => (isForwarded(record) ? withHeaders(record, []) : record))
   const message: SendTrace = { clientId, records, headers: {} }
   return runtime.diagnostics!.send.tracePromise(() => {
     const added = Object.entries(message.headers)
@@ -29,8 +30,12 @@ export function traceSend<K, V, T>(
   }, message)
 }
 
+function isForwarded<K, V>(record: SendableRecord<K, V>): record is ForwardedRecord<K, V> {
+  return Array.isArray(record.headers) && !record.headers.every(Array.isArray)
+}
+
 function withHeaders<K, V>(
-  record: ProducerRecord<K, V>,
+  record: SendableRecord<K, V>,
   added: readonly [string, Payload][],
 ): ProducerRecord<K, V> {
   const { topic, partition, key, value, timestamp, headers = [] } = record
@@ -39,6 +44,6 @@ function withHeaders<K, V>(
     const missing = added.filter(([name]) => !own.some(([ownName]) => ownName === name))
     return { topic, partition, key, value, timestamp, headers: [...own, ...missing] }
   } catch {
-    return record // The encoder rejects its headers, as it does without tracing.
+    return record as ProducerRecord<K, V> // The encoder rejects its headers, as it does without tracing.
   }
 }

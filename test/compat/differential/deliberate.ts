@@ -14,7 +14,7 @@ export const DELIBERATE = {
   ],
   extensions: [
     /^ApiVersions \| valid \| apiKeys\/10\d\d \| absent -> .*$/,
-    /^.*\/configs\/(durability|conditional\.append\.enable|fencing\.lock|confluent\.(key|value)\.schema\.validation) \| absent -> .*$/,
+    /^.*\/configs\/(durability|conditional\.append\.enable|key\.condition\.enable|fencing\.lock|confluent\.(key|value)\.schema\.validation) \| absent -> .*$/,
   ],
   features: [
     /^ApiVersions \| valid \| \w+Features\/[\w.]+ \| (.* -> absent|absent -> .*millrace.*)$/,

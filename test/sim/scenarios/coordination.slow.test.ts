@@ -20,6 +20,10 @@ skipUnless(go)('Porcupine', () => {
     const results = porcupine({
       'keys stale': inTurn(put('1'), put('2'), read('1')),
       'append twice': inTurn({ offset: 0, succeeded: true }, { offset: 0, succeeded: true }),
+      'keyed twice': inTurn(
+        { since: 0, offset: 0, succeeded: true },
+        { since: 0, offset: 1, succeeded: true },
+      ),
       'lock shared': inTurn(acquire(1), acquire(2), release(1), release(2)),
       'lock falling': inTurn(acquire(2), release(2), acquire(1)),
       'keys unknown': inTurn({ ...put('1'), return: 0 }, read(''), read('1')),
@@ -31,8 +35,11 @@ skipUnless(go)('Porcupine', () => {
   it.each(SEEDS)('accepts the histories of seed %i', { timeout: 120_000 }, async (seed) => {
     const load = await runCoordination(seed)
     load.expectLinearizable(porcupine)
-    const { reads, conflicts, grants } = load.counts
-    expect(Math.min(reads / 100, conflicts / 5, grants / 5), JSON.stringify(load.counts)).toBeGreaterThan(1)
+    const { reads, conflicts, grants, keyConflicts } = load.counts
+    expect(
+      Math.min(reads / 100, conflicts / 5, grants / 5, keyConflicts / 5),
+      JSON.stringify(load.counts),
+    ).toBeGreaterThan(1)
     if (process.env.SEEDS) console.log(seed, JSON.stringify(load.counts))
   })
 })

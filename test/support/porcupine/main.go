@@ -24,6 +24,8 @@ type operation struct {
 	Succeeded               bool
 	// Of an append and of a lock.
 	Offset, Current, Token int64
+	// Of an append to one key; -1 without a condition.
+	Since int64
 }
 
 type lock struct {
@@ -63,6 +65,14 @@ func stepAppend(end int64, op operation) (bool, int64) {
 	return op.Return == 0 || (!op.Succeeded && op.Current == end), end
 }
 
+// The state is the offset after the key's last record. Any append may be refused.
+func stepKeyed(end int64, op operation) (bool, int64) {
+	if !op.Succeeded {
+		return true, end
+	}
+	return op.Offset >= end && (op.Since < 0 || op.Since >= end), op.Offset + 1
+}
+
 func stepLock(state lock, op operation) (bool, lock) {
 	if op.Kind == "acquire" {
 		return !state.isHeld && op.Token > state.token, lock{op.Token, true}
@@ -82,7 +92,7 @@ func main() {
 	if err := json.NewDecoder(os.Stdin).Decode(&histories); err != nil {
 		log.Fatal(err)
 	}
-	models := map[string]porcupine.Model{"keys": modelOf(stepKeys), "append": modelOf(stepAppend), "lock": modelOf(stepLock)}
+	models := map[string]porcupine.Model{"keys": modelOf(stepKeys), "append": modelOf(stepAppend), "keyed": modelOf(stepKeyed), "lock": modelOf(stepLock)}
 	results := map[string]porcupine.CheckResult{}
 	for name, history := range histories {
 		kind, _, _ := strings.Cut(name, " ")

@@ -311,7 +311,7 @@ function conclude(
   else call.pending.awaitAck(partition, endOffset, response, job.batch.length + growthBytes, growthBytes)
 }
 
-/** Why the batch's expected offset or fencing token forbids its append, or null. */
+/** Why the batch's conditions forbid its append, or null. */
 function findFailure(
   { services, acks }: Call,
   partition: Partition,
@@ -328,7 +328,7 @@ function findFailure(
     }
   const { conditions } = records
   if (conditions === undefined) return null
-  return findConditionFailure(services.fences, partition, config, { header, conditions, acks, isLockKnown })
+  return findConditionFailure(services, partition, config, { header, conditions, acks, isLockKnown })
 }
 
 interface AppendOutcome {
@@ -357,6 +357,9 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
   )
   const result = partition.appendAsLeader(batch, header)
   if (result.kind === 'rejected') return { endOffset: NONE, response: rejected(call, partition, result) }
+  const keys = records.conditions?.keys ?? null
+  if (keys !== null && result.kind === 'appended')
+    call.services.keyConditions.appended(partition, keys, result.baseOffset)
   counters.producedBytes += job.batch.length
   limits.chargeAppend(call.context, partition, header.producerId)
   return {
@@ -382,14 +385,11 @@ const WITHOUT_LOG_START: ReadonlySet<ErrorName> = new Set([
   'UNSUPPORTED_COMPRESSION_TYPE',
 ])
 
-function rejected(
-  call: Call,
-  partition: Partition,
-  cause: Rejection | { readonly error: ErrorName; readonly message: string },
-): PartitionResponse {
+function rejected(call: Call, partition: Partition, cause: Rejection | ConditionFailure): PartitionResponse {
   const response = failed(partition.index, cause.error, cause.message)
   if (!WITHOUT_LOG_START.has(cause.error)) response.logStartOffset = partition.startOffset
-  if ('recordErrors' in cause) response.recordErrors = cause.recordErrors.slice(0, call.recordErrorsLeft)
+  if (cause.recordErrors !== undefined)
+    response.recordErrors = cause.recordErrors.slice(0, call.recordErrorsLeft)
   call.recordErrorsLeft -= response.recordErrors.length
   return response
 }

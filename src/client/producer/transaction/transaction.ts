@@ -12,7 +12,7 @@ import { checkList, INT64_MAX, show } from '../../check-options.ts'
 import { ClientError, toError } from '../../client-error.ts'
 import { wholeNumber } from '../../client-options.ts'
 import type { GroupMetadata, OffsetToCommit } from '../../cluster/commit-types.ts'
-import type { DeliveredRange, Delivery, ProducerRecord } from '../producer-options.ts'
+import type { DeliveredRange, Delivery, SendableRecord, WriteOptions } from '../producer-options.ts'
 import type { Payload } from '../../serde.ts'
 import { TransactionError } from './transaction-error.ts'
 import type { TransactionSession } from './transaction-session.ts'
@@ -50,15 +50,19 @@ export class Transaction<K = Payload, V = Payload> {
   /**
    * Sends one record. `read_committed` consumers see it only after the commit.
    *
+   * @param options - A refused `keyUnchangedSince` or `token` fails the transaction. `expectedOffset` is always refused.
    * @throws {TransactionError} The transaction's first failure.
    */
-  send(record: ProducerRecord<K, V>): Promise<Delivery> {
-    return this.#write(() => this.#sink.send(record))
+  send(record: SendableRecord<K, V>, options?: WriteOptions): Promise<Delivery> {
+    return this.#write(() => this.#sink.send(record, options))
   }
 
   /** Sends many records with one promise, which is faster than calling `send` for each. */
-  sendAll(records: readonly ProducerRecord<K, V>[]): Promise<readonly DeliveredRange[]> {
-    return this.#write(() => this.#sink.sendAll(records))
+  sendAll(
+    records: readonly SendableRecord<K, V>[],
+    options?: WriteOptions,
+  ): Promise<readonly DeliveredRange[]> {
+    return this.#write(() => this.#sink.sendAll(records, options))
   }
 
   /**

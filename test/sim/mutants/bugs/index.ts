@@ -12,6 +12,7 @@ import { FAILOVER_BUGS } from './failover.ts'
 import { FOUNDING_BUGS } from './founding.ts'
 import { GROUP_BUGS } from './groups.ts'
 import { KEY_BUGS } from './keys.ts'
+import { KEY_CONDITION_BUGS } from './key-conditions.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
 import { LOG_TRANSACTION_BUGS } from './log-transactions.ts'
@@ -50,6 +51,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...SHARE_GROUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
   ...KEY_BUGS,
+  ...KEY_CONDITION_BUGS,
   ...SCHEMA_BUGS,
   ...CLIENT_BUGS,
   ...TRANSACTION_CLIENT_BUGS,

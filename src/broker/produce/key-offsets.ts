@@ -1,0 +1,86 @@
+/**
+ * For each key of one partition, an upper bound of the offset of its last record, in a fixed amount of memory (KAFKA-2260).
+ *
+ * A key's hash picks a bucket of four entries, and a new key replaces the oldest entry. Entries only rise, so a key without one has no
+ * record above the oldest entry of its bucket. A collision or an eviction can raise a bound; nothing lowers one.
+ */
+
+const WAYS = 4
+/** An entry is a hash and an offset. */
+const BUCKET_LENGTH = 2 * WAYS
+const BUCKET_BYTES = BUCKET_LENGTH * Float64Array.BYTES_PER_ELEMENT
+const FIRST_BUCKETS = 32
+/** The hash of an entry that only carries a bound. */
+const UNUSED = -1
+
+export class KeyOffsets {
+  #entries: Float64Array
+  #evictionCount = 0
+
+  /** @param startOffset - Any key may have records below it. */
+  constructor(startOffset: number) {
+    this.#entries = new Float64Array(FIRST_BUCKETS * BUCKET_LENGTH)
+    for (let at = 0; at < this.#entries.length; at += 2) this.#put(at, UNUSED, startOffset - 1)
+  }
+
+  get sizeBytes(): number {
+    return this.#entries.byteLength
+  }
+
+  /** More than one bucket in 32 has lost a key since the table last grew. */
+  get isCrowded(): boolean {
+    return this.#evictionCount * 32 * BUCKET_BYTES > this.sizeBytes
+  }
+
+  /** No record with this key has a higher offset. */
+  boundOf(hash: number): number {
+    return this.#entries[this.#find(hash) + 1]!
+  }
+
+  add(hash: number, offset: number): void {
+    const at = this.#find(hash)
+    if (this.#entries[at] !== hash && this.#entries[at] !== UNUSED) this.#evictionCount++
+    // After a rollback, an offset can be lower than earlier ones.
+    this.#put(at, hash, Math.max(offset, this.#entries[at + 1]!))
+  }
+
+  /** Doubles the table. Both halves of a bucket keep its oldest offset, so every bound stays as it is. */
+  grow(): void {
+    const old = this.#entries
+    this.#entries = new Float64Array(2 * old.length)
+    this.#evictionCount = 0
+    for (let bucket = 0; bucket < this.#entries.length; bucket += BUCKET_LENGTH) {
+      const from = bucket % old.length
+      let oldest = Infinity
+      for (let way = 0; way < BUCKET_LENGTH; way += 2) oldest = Math.min(oldest, old[from + way + 1]!)
+      for (let way = 0; way < BUCKET_LENGTH; way += 2) {
+        const hash = old[from + way]!
+        if (hash !== UNUSED && this.#bucketOf(hash) === bucket)
+          this.#put(bucket + way, hash, old[from + way + 1]!)
+        else this.#put(bucket + way, UNUSED, oldest)
+      }
+    }
+  }
+
+  /** The key's entry, or else the oldest of its bucket; among equally old ones, an unused one. */
+  #find(hash: number): number {
+    const entries = this.#entries
+    const bucket = this.#bucketOf(hash)
+    let oldest = bucket
+    for (let at = bucket; at < bucket + BUCKET_LENGTH; at += 2) {
+      if (entries[at] === hash) return at
+      const age = entries[oldest + 1]! - entries[at + 1]!
+      if (age > 0 || (age === 0 && entries[at] === UNUSED)) oldest = at
+    }
+    return oldest
+  }
+
+  #bucketOf(hash: number): number {
+    return (hash & (this.#entries.length / BUCKET_LENGTH - 1)) * BUCKET_LENGTH
+  }
+
+  #put(at: number, hash: number, offset: number): void {
+    this.#entries[at] = hash
+    this.#entries[at + 1] = offset
+  }
+}

@@ -1,0 +1,173 @@
+/** Conditions on a key, through the client and as raw batches, on three simulated brokers. */
+import { describe, expect, it } from 'vitest'
+import { KeyConflictError } from '../../../src/client.ts'
+import { checkConfigLevel } from '../../../src/metadata/config-levels.ts'
+import { TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.ts'
+import { SESSION_MS } from '../../sim/support/sim-cluster.ts'
+import { peersOf } from './support.ts'
+import { withTopic } from './topic-support.ts'
+
+const KEYED = { 'key.condition.enable': 'true' }
+const HEADER = 'millrace-key-unchanged-since'
+const record = (key, value = key) => ({ topic: 't', key, value })
+/** The record's offset, or where to retry from. */
+const attempt = (producer, key, keyUnchangedSince, value = key) =>
+  producer.send(record(key, value), { keyUnchangedSince }).then(
+    ({ offset }) => offset,
+    (error) =>
+      error instanceof KeyConflictError ? `retry from ${error.retryOffset}` : Promise.reject(error),
+  )
+
+describe('A key condition', () => {
+  it.each(['none', 'gzip'])(
+    'K7: has one winner for each key, and ignores other keys (%s)',
+    async (compression) => {
+      const { run, client, values } = await withTopic(KEYED)
+      const [a, b] = ['a', 'b'].map((name) => client(name).producer({ compression }))
+      const results = await run(Promise.all([attempt(a, 'x', 0), attempt(a, 'x', 0), attempt(b, 'x', 0)]))
+      expect(results.toSorted()).toEqual([0, 'retry from 1', 'retry from 1'])
+      expect(await run(attempt(b, 'y', 0))).toBe(1)
+      await run(a.sendAll([record('z'), { topic: 't', value: 'no key' }]))
+      expect(await run(attempt(b, 'z', 2))).toBe('retry from 4')
+      expect(await run(attempt(b, 'x', 1))).toBe(4)
+      expect(await run(attempt(b, 'w', 6))).toBe('retry from 5')
+      expect(await values()).toEqual(['x', 'y', 'z', 'no key', 'x'])
+    },
+  )
+
+  it.each([true, false])(
+    'fails only the sends with a conflict in a shared batch (idempotent: %s)',
+    async (idempotent) => {
+      const { run, client, values } = await withTopic(KEYED)
+      const app = client('a')
+      const producer = app.producer({ idempotent })
+      const keys = Array.from({ length: 30 }, (_, index) => `k${index}`)
+      const taken = keys.filter((_, index) => index % 7 === 0)
+      await run(producer.sendAll(taken.map((key) => record(key, 'first'))))
+      const results = await run(
+        Promise.all([...keys.map((key) => attempt(producer, key, 0)), attempt(producer, 'k1', 0)]),
+      )
+      const free = keys.filter((key) => !taken.includes(key))
+      expect(results.slice(0, -1)).toEqual(
+        keys.map((key) => (taken.includes(key) ? 'retry from 5' : 5 + free.indexOf(key))),
+      )
+      expect([await values(), results.at(-1)]).toEqual([
+        [...taken.map(() => 'first'), ...free],
+        'retry from 30',
+      ])
+      expect([app.stats().producer.batches, producer.bufferedBytes]).toEqual([2, 0])
+    },
+  )
+
+  it('writes a sendAll whole or not at all, with several records of one key', async () => {
+    const { run, client, values } = await withTopic(KEYED)
+    const producer = client('a').producer()
+    await run(producer.send(record('y')))
+    const records = [record('x', '1'), record('x', '2'), record('y', '3')]
+    await expect(run(producer.sendAll(records, { keyUnchangedSince: 0 }))).rejects.toBeInstanceOf(
+      KeyConflictError,
+    )
+    await expect(
+      run(producer.sendAll([record('x'), record(null)], { keyUnchangedSince: 1 })),
+    ).rejects.toThrow('no key')
+    await run(producer.sendAll(records, { keyUnchangedSince: 1 }))
+    expect(await values()).toEqual(['y', '1', '2', '3'])
+  })
+
+  it('K7: counts earlier records of the same batch, and refuses bad headers', async () => {
+    const { produce } = await withTopic(KEYED)
+    const since = (offset) => [HEADER, offset]
+    const conflict = 'INVALID_RECORD Cannot append the batch: key conflict: record 1, retry from offset 0'
+    expect(await produce([[since('0')], [since('0')]])).toBe(conflict)
+    expect(await produce([[], [since('0')]])).toBe(conflict)
+    expect(await produce([[since('-1')]])).toMatch(/^INVALID_RECORD .* is malformed/)
+    expect(await produce([[since('0'), since('0')]])).toMatch(/^INVALID_RECORD .* twice/)
+    expect(await produce([[since('0')]], { acks: 1 })).toMatch(/^INVALID_REQUIRED_ACKS/)
+    expect(await produce([[since('0')], []])).toBe(0)
+  })
+
+  it('K7: holds through a failover, and its own retry succeeds', async () => {
+    const { cluster, run, client, values } = await withTopic(KEYED)
+    const [a, b] = ['a', 'b'].map((name) => client(name).producer())
+    await run(attempt(a, 'x', 0))
+    const leader = cluster.leader('t')
+    cluster.simulation.network.cut(leader.name, 'a')
+    const sent = attempt(a, 'y', 0)
+    await cluster.pass(100)
+    cluster.kill(leader, 'crash')
+    expect(await run(sent)).toBe(1)
+    expect(await run(attempt(b, 'x', 0))).toBe('retry from 2')
+    expect(await run(attempt(b, 'x', 2))).toBe(2)
+    expect(await values()).toEqual(['x', 'y', 'x'])
+  })
+
+  it('K7: holds for records that were written while the setting was off', async () => {
+    const { cluster, run, client } = await withTopic(KEYED)
+    const app = client('a')
+    const producer = app.producer()
+    const enable = async (value) => {
+      await run(
+        app.admin().alterConfigs([{ type: 'topic', name: 't', set: { 'key.condition.enable': value } }]),
+      )
+      await cluster.pass(200)
+    }
+    await run(attempt(producer, 'x', 0))
+    await enable('false')
+    await expect(run(attempt(producer, 'y', 1))).rejects.toThrow('Set key.condition.enable=true')
+    await run(producer.send(record('y')))
+    await enable('true')
+    expect(await run(attempt(producer, 'y', 1))).toBe('retry from 2')
+  })
+
+  it('K7: counts the records of an open transaction, and aborts a transaction with a conflict', async () => {
+    const { run, client } = await withTopic(KEYED)
+    const app = client('a')
+    const [plain, transactional] = [app.producer(), app.producer({ transactionalId: 'bank' })]
+    const open = await run(transactional.beginTransaction())
+    await run(open.send(record('x'), { keyUnchangedSince: 0 }))
+    expect(await run(attempt(plain, 'x', 0))).toBe('retry from 1')
+    await run(open.commit())
+    const both = (tx) => Promise.all(['y', 'x'].map((key) => tx.send(record(key), { keyUnchangedSince: 0 })))
+    await expect(run(transactional.transaction(both))).rejects.toMatchObject({
+      kind: 'abortable',
+      cause: { retryOffset: 2 },
+    })
+    // Markers are no reason to refuse.
+    expect(await run(attempt(plain, 'y', 0))).toBeGreaterThan(1)
+  })
+
+  it('rarely refuses wrongly with 3,000 keys, and never accepts wrongly with more keys than it holds', async () => {
+    const { run, client } = await withTopic(KEYED)
+    const producer = client('a').producer()
+    const keysOf = (prefix, length) => Array.from({ length }, (_, index) => `${prefix}${index}`)
+    const keys = keysOf('k', 3000)
+    for (let round = 0; round < 3; round++) await run(producer.sendAll(keys.map((key) => record(key))))
+    const results = await run(Promise.all(keys.map((key, index) => attempt(producer, key, 6001 + index))))
+    expect(results.filter((result) => typeof result === 'string').length).toBeLessThan(30)
+    await run(producer.sendAll(keysOf('other', 60_000).map((key) => record(key))))
+    const late = await run(Promise.all(keys.map((key) => attempt(producer, key, 6000))))
+    expect(late.filter((result) => typeof result === 'number')).toEqual([])
+  })
+
+  it('gets no final refusal from a deposed leader', async () => {
+    const { cluster, produce } = await withTopic(KEYED)
+    const host = cluster.leader('t')
+    cluster.simulation.network.partition([host.name], peersOf(cluster, host))
+    await cluster.pass(3 * SESSION_MS)
+    expect(await produce([[[HEADER, '0']]])).toBe(0)
+    expect(await produce([[[HEADER, '1']]], { host })).toMatch(
+      /^(NOT_ENOUGH_REPLICAS|NOT_LEADER_OR_FOLLOWER)/,
+    )
+  })
+
+  it('needs level 4', () => {
+    const check = (level) => () =>
+      checkConfigLevel(
+        { features: new Map([['millrace.version', level]]) },
+        TOPIC_RESOURCE,
+        new Map(Object.entries(KEYED)),
+      )
+    expect(check(3)).toThrow('requires millrace.version 4')
+    expect(check(4)).not.toThrow()
+  })
+})

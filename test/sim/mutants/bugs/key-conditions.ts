@@ -1,0 +1,71 @@
+/** Mistakes in conditions on a key. */
+import type { PlantedBug } from '../planted-bug.ts'
+
+const histories = {
+  test: { file: 'test/sim/scenarios/coordination.slow.test.ts', name: 'accepts the histories' },
+}
+const conditions = (name: string) => ({ test: { file: 'test/client/keys/key-condition.test.ts', name } })
+
+export const KEY_CONDITION_BUGS: readonly PlantedBug[] = [
+  {
+    id: 'key-table-misses-plain-append',
+    file: 'src/broker/handlers/records/produce.ts',
+    find: "keys !== null && result.kind === 'appended'",
+    replace:
+      "keys !== null && result.kind === 'appended' && (keys.unchangedSince.length > 0 || !keys.hashes.fill(-1))",
+    what: 'only conditional appends update the table of keys',
+    breaks: ['K7'],
+    scenarios: [],
+    catcher: histories,
+  },
+  {
+    id: 'key-condition-off-by-one',
+    file: 'src/broker/produce/key-conditions.ts',
+    find: 'offsets.boundOf(hashes[index]!) >= since',
+    replace: 'offsets.boundOf(hashes[index]!) > since',
+    what: "a record at the condition's own offset is no conflict",
+    breaks: ['K7'],
+    scenarios: [],
+    catcher: histories,
+  },
+  {
+    id: 'new-leader-knows-no-keys',
+    file: 'src/broker/produce/key-conditions.ts',
+    find: 'new KeyOffsets(logEndOffset)',
+    replace: 'new KeyOffsets(0 * logEndOffset)',
+    what: 'a new leader assumes that no key has a record',
+    breaks: ['K7'],
+    scenarios: [],
+    catcher: conditions('K7: holds through a failover'),
+  },
+  {
+    id: 'key-table-misses-append',
+    file: 'src/broker/produce/key-conditions.ts',
+    find: 'known?.batchCount === leader.dataBatchCount',
+    replace: 'known !== undefined',
+    what: 'the table of keys is trusted after appends that it did not see',
+    breaks: ['K7'],
+    scenarios: [],
+    catcher: conditions('K7: holds for records that were written while the setting was off'),
+  },
+  {
+    id: 'key-repeated-in-batch',
+    file: 'src/records/append-conditions.ts',
+    find: 'unchangedSince[index] = Infinity',
+    replace: 'unchangedSince[index] = unchangedSince[index]!',
+    what: 'two conditions on one key both hold in one batch',
+    breaks: ['K7'],
+    scenarios: [],
+    catcher: conditions('K7: counts earlier records of the same batch'),
+  },
+  {
+    id: 'key-table-forgets-on-growth',
+    file: 'src/broker/produce/key-offsets.ts',
+    find: 'this.#put(bucket + way, UNUSED, oldest)',
+    replace: 'this.#put(bucket + way, UNUSED, -1)',
+    what: 'a table that grows forgets the bound of evicted keys',
+    breaks: ['K7'],
+    scenarios: [],
+    catcher: { test: { file: 'test/broker/key-offsets.test.ts', name: 'K7: never reports a bound below' } },
+  },
+]
