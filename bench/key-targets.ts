@@ -20,5 +20,13 @@ export function findKeyTargets(get: Reader): TargetResult[] {
     ]
   })
   const peak = get('keys', '10000 leases', 'largest RSS peak', 'MB')
-  return [...ratios, below('broker RSS peak with 10,000 leases and 1,000 watchers', 512, 'MB', peak)]
+  const keyed = (what: string, metric = 'operations', unit = '1/s'): number | null =>
+    get('keys', `${what}, 48 clients`, metric, unit)
+  const conditional = 'append with a key condition'
+  return [
+    ...ratios,
+    atLeastShare(conditional, 'plain append', 0.8, '1/s', keyed(conditional), keyed('append to 1,000 keys')),
+    below('false key conflicts', 1, '%', keyed(conditional, 'false conflicts', '%')),
+    below('broker RSS peak with 10,000 leases and 1,000 watchers', 512, 'MB', peak),
+  ]
 }

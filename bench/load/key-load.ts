@@ -1,13 +1,13 @@
 /** The load generator for keys, locks and conditional appends. Every client has connections of its own. */
-import { Client } from '../../src/index.ts'
+import { Client, KeyConflictError } from '../../src/index.ts'
 import { Histogram, type HistogramData } from '../core/histogram.ts'
 import { createTopic, type TopicSpec } from './topics.ts'
 
 export const VALUE_BYTES = 100
 
 export interface OperationsWork {
-  /** `cas`: each client on its own key. `lock`: all on one lock. The appends: each client on its own partition. */
-  readonly kind: 'cas' | 'lock' | 'append' | 'conditional'
+  /** `cas`: each client on its own key. `lock`: all on one lock. The appends: each client on its own partition; those with keys, all on one. */
+  readonly kind: 'cas' | 'lock' | 'append' | 'conditional' | 'keyed' | 'key-condition'
   readonly clients: number
   /** Of all clients together. Each has one operation in flight. */
   readonly count: number
@@ -16,6 +16,8 @@ export interface OperationsWork {
 export interface OperationsResult {
   readonly elapsedMs: number
   readonly latency: HistogramData
+  /** Of `key-condition`: the refusals, and those for which the key had not changed. */
+  readonly conflicts?: { readonly all: number; readonly wrong: number }
 }
 
 export interface CrowdWork {
@@ -35,6 +37,7 @@ const VALUE = new Uint8Array(VALUE_BYTES).fill(118)
 /** Short, so that a run spans a renewal of every lease. */
 const CROWD_TTL_MS = 10_000
 const LEASES_PER_CLIENT = 100
+const KEY_COUNT = 1000
 
 export async function keyLoad(bootstrap: string): Promise<{
   prepare(spec: TopicSpec): Promise<void>
@@ -44,18 +47,27 @@ export async function keyLoad(bootstrap: string): Promise<{
   const pool: Client[] = []
   const clientAt = (index: number): Client => (pool[index] ??= new Client({ bootstrap }))
   const operations = new Map<string, Promise<Operation>>()
+  const keyed = new KeyedAppends()
   const operationOf = (kind: OperationsWork['kind'], index: number): Promise<Operation> => {
     const name = `${kind} ${index}`
-    if (!operations.has(name)) operations.set(name, prepareOperation(kind, clientAt(index), index))
+    if (!operations.has(name))
+      operations.set(
+        name,
+        kind === 'keyed' || kind === 'key-condition'
+          ? keyed.prepare(kind, clientAt(index), index)
+          : prepareOperation(kind, clientAt(index), index),
+      )
     return operations.get(name)!
   }
   return {
     prepare: (spec) => createTopic(clientAt(0), spec),
-    run: async ({ kind, clients, count }) =>
-      measure(
-        await Promise.all(Array.from({ length: clients }, (_, index) => operationOf(kind, index))),
-        count,
-      ),
+    run: async ({ kind, clients, count }) => {
+      const prepared = await Promise.all(
+        Array.from({ length: clients }, (_, index) => operationOf(kind, index)),
+      )
+      const result = await measure(prepared, count)
+      return kind === 'key-condition' ? { ...result, conflicts: keyed.takeConflicts() } : result
+    },
     crowd: (work) => crowd(bootstrap, work),
   }
 }
@@ -82,6 +94,44 @@ async function prepareOperation(
   return kind === 'append'
     ? () => producer.send(record)
     : () => producer.send(record, { expectedOffset: expectedOffset++ })
+}
+
+/** Each writer knows the log up to its own last write or conflict, and tries again until its record is written. */
+class KeyedAppends {
+  readonly #offsets: number[][] = Array.from({ length: KEY_COUNT }, () => [])
+  readonly #conflicts: { key: number; since: number; retryOffset: number }[] = []
+
+  async prepare(topic: 'keyed' | 'key-condition', client: Client, index: number): Promise<Operation> {
+    const producer = client.producer()
+    let since = (await producer.send({ topic, value: VALUE })).offset + 1
+    let state = index + 1
+    return async () => {
+      state = (state * 48_271) % 0x7fff_ffff
+      const key = state % KEY_COUNT
+      const record = { topic, key: `account-${key}`, value: VALUE }
+      if (topic === 'keyed') return producer.send(record)
+      for (;;) {
+        try {
+          const { offset } = await producer.send(record, { keyUnchangedSince: since })
+          since = offset + 1
+          return this.#offsets[key]!.push(offset)
+        } catch (error) {
+          if (!(error instanceof KeyConflictError)) throw error
+          this.#conflicts.push({ key, since, retryOffset: error.retryOffset })
+          since = error.retryOffset
+        }
+      }
+    }
+  }
+
+  takeConflicts(): { all: number; wrong: number } {
+    const conflicts = this.#conflicts.splice(0)
+    const wrong = conflicts.filter(
+      ({ key, since, retryOffset }) =>
+        !this.#offsets[key]!.some((offset) => offset >= since && offset < retryOffset),
+    )
+    return { all: conflicts.length, wrong: wrong.length }
+  }
 }
 
 async function measure(operations: readonly Operation[], count: number): Promise<OperationsResult> {

@@ -13,13 +13,22 @@ import { NO_CONDITIONS } from '../workload.ts'
 import type { Case, Conditions, Workload, WorkloadContext } from '../workload.ts'
 
 /** Operations of one run, with one client and with many. */
-const COUNTS = { cas: [500, 8000], lock: [250, 500], append: [500, 5000], conditional: [500, 5000] } as const
+const COUNTS = {
+  cas: [500, 8000],
+  lock: [250, 500],
+  append: [500, 5000],
+  conditional: [500, 5000],
+  keyed: [500, 20_000],
+  'key-condition': [500, 20_000],
+} as const
 const TOY_COUNT = 20
 const NAMES = {
   cas: 'compare-and-set',
   lock: 'lock handover',
   append: 'plain append',
   conditional: 'conditional append',
+  keyed: 'append to 1,000 keys',
+  'key-condition': 'append with a key condition',
 }
 
 const CONDITIONS: Conditions = {
@@ -45,11 +54,15 @@ export const keys: Workload = {
     const cluster = await ClusterProcess.start(context, { directory: join(context.directory, 'cluster') })
     const load = await startLoad(context, 'key-load', cluster.bootstrap)
     const manyClients = context.isToy ? 4 : 100
-    for (const topic of ['append', 'conditional']) {
-      const configs = { durability: 'disk', 'conditional.append.enable': String(topic === 'conditional') }
+    for (const topic of ['append', 'conditional', 'keyed', 'key-condition']) {
+      const configs = {
+        durability: 'disk',
+        'conditional.append.enable': String(topic === 'conditional'),
+        'key.condition.enable': String(topic === 'key-condition'),
+      }
       const spec: TopicSpec = {
         topic,
-        partitions: manyClients,
+        partitions: topic.startsWith('key') ? 1 : manyClients,
         durability: 'disk',
         replicas: CLUSTER_SIZE,
         configs,
@@ -67,7 +80,10 @@ export const keys: Workload = {
       ),
       ...(['append', 'conditional'] as const).map((kind) => caseOf(context, millrace, kind, clients)),
     ])
-    return [...cases, crowdCase(context, cluster, load)]
+    const keyed = (['keyed', 'key-condition'] as const).map((kind) =>
+      caseOf(context, millrace, kind, context.isToy ? 4 : 48),
+    )
+    return [...cases, ...keyed, crowdCase(context, cluster, load)]
   },
 }
 
@@ -83,11 +99,22 @@ function caseOf(
     conditions: { ...CONDITIONS, acks: system.name === 'etcd' ? 'majority' : 'all', inFlightMax: clients },
     run: async () => {
       const cpuBeforeMs = system.servers.findCpuMs()
-      const { elapsedMs, latency } = await system.run({ kind, clients, count })
+      const { elapsedMs, latency, conflicts } = await system.run({ kind, clients, count })
       const cpuMs = cpuBeforeMs === null ? null : system.servers.findCpuMs()! - cpuBeforeMs
       return {
         metrics: [
           { name: 'operations', unit: '1/s', value: (count * 1e3) / elapsedMs, better: 'higher' },
+          ...(conflicts === undefined
+            ? []
+            : ([
+                { name: 'conflicts', unit: '%', value: (100 * conflicts.all) / count, better: 'lower' },
+                {
+                  name: 'false conflicts',
+                  unit: '%',
+                  value: (100 * conflicts.wrong) / count,
+                  better: 'lower',
+                },
+              ] as const)),
           ...(cpuMs === null
             ? []
             : [{ name: 'server CPU', unit: 'µs', value: (cpuMs * 1e3) / count, better: 'lower' } as const]),
