@@ -30,7 +30,11 @@ export default defineConfig(({ mode }) => {
       hookTimeout: 180_000,
       pool: 'forks',
       silent: 'passed-only',
-      setupFiles: ['test/support/end-of-file.ts', 'test/support/quiet-logs.ts'],
+      setupFiles: [
+        'test/support/end-of-file.ts',
+        'test/support/equal-bytes.ts',
+        'test/support/quiet-logs.ts',
+      ],
       server: { deps: { external: [BUILT] } },
       // One more than the cores that it is made for: tests with real processes wait a good deal.
       maxWorkers: 3,
