@@ -8,11 +8,15 @@ const NO_PROCESS = 2 ** 30
 
 describe.skipIf(platform() !== 'linux')('process-stats', () => {
   it('read what the process itself knows', () => {
-    const { user, system } = process.cpuUsage()
+    const usedMs = ({ user, system } = process.cpuUsage()) => (user + system) / 1000
+    const beforeMs = usedMs()
     const ticksMs = findCpuMs(process.pid)!
+    const afterMs = usedMs()
     const resident = findResidentSet(process.pid)!
 
-    expect(Math.abs(ticksMs - (user + system) / 1000)).toBeLessThan(100)
+    // User and system time are each rounded down to a tick of 10 ms.
+    expect(ticksMs).toBeGreaterThanOrEqual(beforeMs - 20)
+    expect(ticksMs).toBeLessThanOrEqual(afterMs)
     expect(resident.bytes).toBeGreaterThan(2 ** 20)
     expect(resident.peakBytes).toBeGreaterThanOrEqual(resident.bytes)
   })

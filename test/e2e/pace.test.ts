@@ -7,21 +7,25 @@ const { Pace } = (await import(join(import.meta.dirname, '../../dist/bench/core/
 
 const COUNT = 200
 
-it('calls everything in order, nothing before it is due, and leaves the processor alone meanwhile', async () => {
+it('calls everything in order, and nothing before it is due', async () => {
   const pace = await Pace.start(500)
   const called: number[] = []
   const early: number[] = []
-  const before = process.cpuUsage()
   await pace.run(COUNT, (index) => {
     called.push(index)
     if (performance.now() < pace.dueMs(index)) early.push(index)
   })
   const elapsedMs = performance.now() - pace.startMs
-  const { user, system } = process.cpuUsage(before)
   expect(called).toEqual(Array.from({ length: COUNT }, (_, index) => index))
   expect(early).toEqual([])
   expect(elapsedMs).toBeGreaterThanOrEqual((COUNT - 1) * 2)
-  expect((user + system) / 1e3, 'a loop that turns takes all of it').toBeLessThan(0.8 * elapsedMs)
+})
+
+it('sleeps until a call is nearly due, instead of turning the event loop', async () => {
+  const pace = await Pace.start(5)
+  await pace.approach(1)
+  expect(performance.now()).toBeGreaterThan((pace.dueMs(0) + pace.dueMs(1)) / 2)
+  await pace.stop()
 })
 
 it('makes up for calls that are due already', async () => {

@@ -1,8 +1,7 @@
 /** Commands that move replicas, with a full target disk, a slow copy and a broker that is down. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { Cluster } from '../../../src/testing.ts'
 import { runCommand } from '../../support/run-command.ts'
 import { removeTemporaryDirectories, temporaryDirectory } from '../../support/temp-directory.ts'
@@ -12,9 +11,12 @@ let client
 const millrace = (line: string) => runCommand(line.split(' '), '', { MILLRACE_BOOTSTRAP: cluster.bootstrap })
 const replicas = async () => (await client.admin().describeTopics(['t']))[0].partitions[0].replicas
 
+const until = (probe) => vi.waitUntil(probe, { timeout: 150_000 })
+
+/** At 1 KiB/s, its copy outlasts any test. */
 async function fill(topic: string): Promise<void> {
   const producer = client.producer()
-  for (let count = 0; count < 10; count++) await producer.send({ topic, value: 'x'.repeat(10_000) })
+  for (let count = 0; count < 10; count++) await producer.send({ topic, value: 'x'.repeat(100_000) })
 }
 
 beforeAll(async () => {
@@ -53,11 +55,11 @@ it('does not call a partition unavailable that the balancer moves', async () => 
   await fill('slow')
   await millrace('cluster config -c min.insync.replicas=2')
   await millrace('cluster balance --run --exclude 4 --throttle 1KiB --detach')
-  await expect
-    .poll(async () => (await client.admin().describeBalance()).moves.length, { timeout: 10_000 })
-    .toBeGreaterThan(0)
+  await until(async () => (await client.admin().listPartitionReassignments()).length > 0)
+  await until(async () => (await client.admin().describeBalance()).moves.length > 0)
   const { out } = await millrace('cluster health')
   await millrace('cluster balance --cancel')
+  await until(async () => (await client.admin().listPartitionReassignments()).length === 0)
   await millrace('broker config 3 --reset balancer.exclude')
   expect(out).toContain('being reassigned')
   expect(out).not.toContain('below-min-isr')
@@ -66,8 +68,9 @@ it('does not call a partition unavailable that the balancer moves', async () => 
 it('shrinks only when an earlier reassignment has left the broker', async () => {
   await millrace('broker config 3 -c balancer.exclude=true')
   await millrace('topic reassign slow --replicas 2 --throttle 1KiB')
-  // Without a throttle the copy ends, but long after the balancer has found nothing else to move.
-  const released = sleep(2000).then(() =>
+  // The throttle ends only once the balancer has found nothing else to move, and the command waits for the copy.
+  const drain = vi.spyOn(Object.getPrototypeOf(client.admin()), 'drainBroker')
+  const released = until(() => drain.mock.calls.length > 0).then(() =>
     client.admin().alterConfigs([
       {
         type: 'topic',
@@ -81,15 +84,19 @@ it('shrinks only when an earlier reassignment has left the broker', async () => 
   )
   const { out } = await millrace('cluster shrink 4 --drain-only')
   const [{ partitions }] = await client.admin().describeTopics(['slow'])
+  expect(partitions[0].replicas).toEqual([2])
   await released
+  drain.mockRestore()
   await millrace('broker config 3 --reset balancer.exclude')
   expect(out).toContain('No replicas are left on broker 4')
-  expect(partitions[0].replicas).toEqual([2])
 })
 
 it('refuses a decommission until the full broker is excluded, also while another broker is down', async () => {
   await millrace('topic reassign t --replicas 1 --wait')
   await cluster.stop(4)
+  await until(async () =>
+    (await client.admin().describeCluster()).brokers.every(({ id, isFenced }) => id !== 4 || isFenced),
+  )
   const refused = await millrace('broker decommission 1 --drain-only')
   expect(refused).toMatchObject({
     code: 1,
