@@ -12,7 +12,7 @@ export const KEY_CONDITION_BUGS: readonly PlantedBug[] = [
     file: 'src/broker/handlers/records/produce.ts',
     find: "keys !== null && result.kind === 'appended'",
     replace:
-      "keys !== null && result.kind === 'appended' && (keys.unchangedSince.length > 0 || !keys.hashes.fill(-1))",
+      "keys !== null && result.kind === 'appended' && (keys.unchangedSince.length > 0 || keys.hashes.fill(-1).length > 0)",
     what: 'only conditional appends update the table of keys',
     breaks: ['K7'],
     scenarios: [],
