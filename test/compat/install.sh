@@ -4,6 +4,7 @@
 #
 #   bash test/compat/install.sh <directory>
 #   bash test/compat/install.sh <directory> streams|flink    only that engine, for npm run test:long
+#   bash test/compat/install.sh <directory> definitions      only Kafka and its message definitions
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 cache=$1
@@ -109,7 +110,8 @@ case ${2:-} in
   '') ;;
   streams) install_engine streams kafka/pom.xml; exit ;;
   flink) install_engine flink engines/flink/pom.xml; exit ;;
-  *) echo "Cannot install $2: expected streams or flink" >&2; exit 2 ;;
+  definitions) install_kafka kafka kafka/pom.xml; extract_definitions; exit 0 ;;
+  *) echo "Cannot install $2: expected streams, flink or definitions" >&2; exit 2 ;;
 esac
 
 install_node &

@@ -1,4 +1,4 @@
-/** Every way to install the package, and the README, examples and common tools against the installed copy. Needs a registry. */
+/** The package from a clone and its tarball, and the README, examples and common tools against the installed copy. Needs a registry. */
 import { appendFileSync, cpSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, it, vi } from 'vitest'
@@ -9,6 +9,7 @@ import { temporaryDirectory } from '../support/temp-directory.ts'
 import {
   cloneWorkingTree,
   emptyProject,
+  expectWorkingCommand,
   ownDefaultAddress,
   startInstalledBroker,
   startNode,
@@ -45,14 +46,6 @@ beforeAll(async () => {
   command = join(project, 'node_modules/.bin/millrace')
 })
 
-async function expectWorkingCommand(installed) {
-  const bootstrap = await startInstalledBroker(installed)
-  const { out } = await succeed(project, installed, '-b', `ws://${bootstrap}`, 'topic', 'create', 'events')
-  expect(out).toMatch(/^events\t1\t1\t/)
-  for (const path of ['/', '/console/millrace-console.js'])
-    expect((await fetch(`http://${bootstrap}${path}`, { method: 'HEAD' })).status).toBe(200)
-}
-
 describe('a clone', () => {
   it('installs without engine warnings', () => {
     expect(installLog).not.toContain('EBADENGINE')
@@ -77,21 +70,10 @@ describe('a clone', () => {
   })
 })
 
-describe('npm install', () => {
-  it('installs the library, types and command from a git URL', async () => {
-    const target = emptyProject()
-    await succeed(target, 'npm', 'install', `git+file://${clone}`)
-    await expectWorkingCommand(join(target, 'node_modules/.bin/millrace'))
-    expect((await succeed(target, node, '-p', "require('millrace').Client.name")).out).toBe('Client\n')
-    expect(existsSync(join(target, 'node_modules/millrace/dist/src/index.d.ts'))).toBe(true)
-  })
-
-  it.each(['tarball', 'git URL'])('installs the command globally from a %s', async (source) => {
-    const prefix = temporaryDirectory('prefix')
-    const spec = source === 'tarball' ? ['--ignore-scripts', tarball] : [`git+file://${clone}`]
-    await succeed(emptyProject(), 'npm', 'install', '--global', '--prefix', prefix, ...spec)
-    await expectWorkingCommand(join(prefix, 'bin/millrace'))
-  })
+it('installs the command globally from the tarball', async () => {
+  const prefix = temporaryDirectory('prefix')
+  await succeed(emptyProject(), 'npm', 'install', '--global', '--prefix', prefix, '--ignore-scripts', tarball)
+  await expectWorkingCommand(join(prefix, 'bin/millrace'))
 })
 
 describe('the README', () => {

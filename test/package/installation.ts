@@ -99,3 +99,19 @@ export async function ownDefaultAddress(command) {
     })
   }
 }
+
+export async function expectWorkingCommand(installed) {
+  const bootstrap = await startInstalledBroker(installed)
+  const { out } = await succeed(
+    emptyProject(),
+    installed,
+    '-b',
+    `ws://${bootstrap}`,
+    'topic',
+    'create',
+    'events',
+  )
+  expect(out).toMatch(/^events\t1\t1\t/)
+  for (const path of ['/', '/console/millrace-console.js'])
+    expect((await fetch(`http://${bootstrap}${path}`, { method: 'HEAD' })).status).toBe(200)
+}

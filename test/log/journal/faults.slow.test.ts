@@ -4,7 +4,7 @@ import { faultsIn } from '../support.ts'
 import { HOME, type JournalFixture, LOSE_ALL } from './fixture.ts'
 import { atEachOperation, type Inject, SCENARIOS } from './scenario.ts'
 
-/** CRASH_STRIDE=1, as in `.ci/run`, takes every operation. */
+/** CRASH_STRIDE=1, as in `npm run test:long`, takes every operation. */
 const STRIDE = Number(process.env['CRASH_STRIDE'] ?? '3')
 const RUNS_MIN = 100 / STRIDE
 

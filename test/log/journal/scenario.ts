@@ -2,6 +2,7 @@
 import type { DiskOperationKind } from '../../../src/env/sim/sim-disk.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { JournalFixture } from './fixture.ts'
+import { firstOperation } from '../../support/rotation.ts'
 
 export const SEED = seedFromEnv('journal faults')
 const OTHER_TOPIC_ID = 'b3RoZXItdG9waWMtaWQtMQ'
@@ -78,7 +79,7 @@ export async function atEachOperation(
   check: (fixture: JournalFixture) => Promise<void>,
 ): Promise<number> {
   for (let runs = 0; ; runs++) {
-    const operation = 1 + (SEED % stride) + runs * stride
+    const operation = firstOperation(SEED, stride) + runs * stride
     const fixture = new JournalFixture(`${SEED} ${name} ${operation}`, { segmentBytes }, journal)
     const { node, simulation } = fixture
     let count = 0

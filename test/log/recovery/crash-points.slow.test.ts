@@ -13,9 +13,10 @@ import { batchSizeAt, readBatchHeader } from '../../../src/records/batch-header.
 import { verifyDirectory } from '../../../src/log/inspect/verify.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { logConfig, makeBatch, readAll, TOPIC_ID, whenDurable } from '../support.ts'
+import { firstOperation } from '../../support/rotation.ts'
 
 const SEED = seedFromEnv('crash points')
-/** Each takes every few of the operations, from one that the seed draws; CRASH_STRIDE=1, as in `.ci/run`, all of them. */
+/** Each takes every few of the operations, from one that the seed draws; CRASH_STRIDE=1, as in `npm run test:long`, all of them. */
 const STRIDE = Number(process.env['CRASH_STRIDE'] ?? '3')
 const HOME = '/data/log'
 const CONFIG = logConfig({ segmentBytes: 400, tailCacheBytes: 300, fileDeleteDelayMs: 10 })
@@ -276,7 +277,7 @@ async function enumerate(
   check = checkRecovery,
   stride = STRIDE,
 ): Promise<number> {
-  for (let operation = 1 + (SEED % stride); ; operation += stride) {
+  for (let operation = firstOperation(SEED, stride); ; operation += stride) {
     const world = build(`${SEED} ${name} ${operation}`)
     if (!(await dieAt(world, operation, crash, life))) return operation - 1
     try {

@@ -3,7 +3,7 @@
  *
  *   --list            the bugs, and who is to catch each
  *   --only <ids>      these alone, by commas
- *   --tenth <0-9>     every tenth bug, from this one
+ *   --share <k/n>     every nth bug, from the kth
  *   --jobs <count>    processes at once; default one for each core
  *   --search <count>  tries seeds 1 to count for each bug that random lives are to catch, and writes down where they did
  *
@@ -101,8 +101,9 @@ function parse(words: readonly string[]): Options | string {
       options = { ...options, bugs: PLANTED_BUGS.filter(({ id }) => ids.includes(id)) }
       continue
     }
-    if (word === '--tenth' && /^\d$/.test(value)) {
-      options = { ...options, bugs: PLANTED_BUGS.filter((_bug, at) => at % 10 === Number(value)) }
+    const [share = NaN, shareCount = NaN] = value.split('/').map(Number)
+    if (word === '--share' && /^\d+\/\d+$/.test(value) && share >= 1 && share <= shareCount) {
+      options = { ...options, bugs: PLANTED_BUGS.filter((_bug, at) => at % shareCount === share - 1) }
       continue
     }
     const count = Number(value)
@@ -110,7 +111,7 @@ function parse(words: readonly string[]): Options | string {
     if (word === '--jobs' && isCount) options = { ...options, jobs: count }
     else if (word === '--search' && isCount) options = { ...options, searchCount: count }
     else
-      return `Unknown option ${word} ${value}: --planted takes --list, --only, --tenth, --jobs and --search`
+      return `Unknown option ${word} ${value}: --planted takes --list, --only, --share, --jobs and --search`
   }
   return options
 }

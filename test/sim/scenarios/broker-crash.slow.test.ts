@@ -11,6 +11,7 @@ import { seedFromEnv } from '../../support/seed.ts'
 import { RawClient } from '../../support/raw-client.ts'
 import type { Call } from './broker-model.ts'
 import { BrokerModel } from './broker-model.ts'
+import { firstOperation } from '../../support/rotation.ts'
 
 const SEED = seedFromEnv('broker crash points')
 const STRIDE = Number(process.env['SIM_STRIDE'] ?? '27')
@@ -139,7 +140,7 @@ async function comeBack({ host, model }: World): Promise<void> {
 
 async function sample(name: string, die: Death): Promise<{ tried: number; last: number }> {
   let tried = 0
-  for (let operation = 1 + (SEED % STRIDE); ; operation += STRIDE) {
+  for (let operation = firstOperation(SEED, STRIDE); ; operation += STRIDE) {
     const world = build(`${name} ${operation}`)
     if (!(await dieAt(world, operation, die))) {
       console.log(`${name}: ${tried} crash points of some ${operation}`)
