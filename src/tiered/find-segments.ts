@@ -1,13 +1,14 @@
 /**
  * Finds the segments of a copy without its manifest, from the objects in its directory. It changes nothing.
  *
- * The directory also holds orphans of failed uploads and objects of later versions. Only committed records are uploaded, so objects
- * of one history agree on the offsets that they share, and any chain of them that covers the copy will do.
+ * The directory also holds orphans of failed uploads, and objects of later versions and of other logs. Only committed records are
+ * uploaded, so objects of one lineage agree on the offsets that they share, and any chain of them that covers the copy will do.
  */
 import type { ListedObject, ObjectStore } from '../env/object-store.ts'
 import { forEachInParallel } from '../log/fs/parallel.ts'
 import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 import { logKey, padded, parseSegmentName, parseVersion } from './layout.ts'
+import { lineageTest } from './lineage.ts'
 import { totalOf } from './manifests.ts'
 import type { Part } from './manifests.ts'
 import { unlessLost } from './object-format.ts'
@@ -28,13 +29,15 @@ export interface FoundSegments {
   readonly gaps: readonly Gap[]
   /** Whether the segments have the size that was committed. */
   readonly isExact: boolean
+  /** The segments that the manifest may not have listed, because another object has or had some of their offsets. */
+  readonly possibleOrphans: ReadonlySet<Part>
 }
 
 export interface SearchOptions {
   readonly nowMs: number
   /** The entries of a manifest that can still be read. Only what they lack is searched for. */
   readonly known?: readonly Part[]
-  /** The copy is that of a restore point, which leaves out open transactions. Of two objects with the same offsets, its own is smaller. */
+  /** The copy is that of a restore point, which leaves out open transactions. Of two unmarked objects with the same offsets, its own is smaller. */
   readonly isCut?: boolean
 }
 
@@ -71,10 +74,19 @@ export async function findSegments(
   if (offset > log.startOffset) gaps.push({ baseOffset: log.startOffset, endOffset: offset })
   // A copy lacks the records that left the disk while its uploads were disabled.
   const isExact = totalOf(segments).sizeBytes === log.sizeBytes
-  const wasCopied = (gap: Gap): boolean =>
-    options.known?.some((part) => part.baseOffset < gap.endOffset && part.endOffset > gap.baseOffset) ??
-    !isExact
-  return { segments: segments.reverse(), gaps: gaps.filter(wasCopied).reverse(), isExact }
+  const { known } = options
+  const wasCopied = (gap: Gap): boolean => known?.some((part) => overlaps(part, gap)) ?? !isExact
+  const chosen = new Set(segments)
+  const listed = new Set(known)
+  const others = (known ?? candidates).filter((part) => !chosen.has(part) && !isGap(part))
+  const possibleOrphans = new Set(
+    segments.filter((part) => !listed.has(part) && others.some((other) => overlaps(other, part))),
+  )
+  return { segments: segments.reverse(), gaps: gaps.filter(wasCopied).reverse(), isExact, possibleOrphans }
+}
+
+export function overlaps(a: Gap, b: Gap): boolean {
+  return a.baseOffset < b.endOffset && a.endOffset > b.baseOffset
 }
 
 async function readCandidates(
@@ -82,15 +94,13 @@ async function readCandidates(
   { directory, manifest, startOffset, endOffset }: RemoteLogImage,
   { nowMs, known = [] }: SearchOptions,
 ): Promise<Part[]> {
-  // The pointer's own version may have skipped to a new era, past the objects of another history.
-  const lastVersion = parseVersion(manifest) ?? 0
+  const byName = new Map(known.map((part) => [part.name, part]))
+  const isInLineage = lineageTest(manifest)
   const listed: ListedObject[] = []
   for await (const object of store.list(logKey(directory))) {
-    const segment = parseSegmentName(object.name)
-    if (segment !== null && segment.version <= lastVersion && segment.baseOffset < endOffset)
-      listed.push(object)
+    const baseOffset = parseSegmentName(object.name)?.baseOffset ?? Infinity
+    if (baseOffset < endOffset && (byName.has(object.name) || isInLineage(object.name))) listed.push(object)
   }
-  const byName = new Map(known.map((part) => [part.name, part]))
   const names = new Set(listed.map(({ name }) => name))
   const absent = known.filter(({ name }) => !names.has(name))
   const isWanted = ({ name }: ListedObject): boolean => {

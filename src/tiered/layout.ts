@@ -11,7 +11,8 @@
  *   logs/<directory>/index/<version>-<suffix>.manifest      and .page
  *
  * `<directory>` is `<topic>-<partition>-<generation>-<metadata offset>`. `<version>` is that of the manifest for which the object
- * was written, and `<suffix>` is the leader epoch and a random number, so no object is ever overwritten.
+ * was written, and `<suffix>` is the leader epoch and a random number, so no object is ever overwritten. The marks of
+ * lineage.ts may follow it.
  */
 import { eraOf } from '../metadata/remote-logs.ts'
 import type { RemoteLogImage } from '../metadata/remote-logs.ts'
@@ -35,6 +36,12 @@ export function logKey(directory: string, name = ''): string {
   return `${LOGS}${directory}/${name}`
 }
 
+/** What follows the suffix in the names of new objects. */
+export interface NameMarks {
+  readonly all: string
+  readonly manifest: string
+}
+
 /** Names the new objects of one version of one copy. */
 export class ObjectNames {
   readonly directory: string
@@ -42,19 +49,22 @@ export class ObjectNames {
   readonly names: string[] = []
   readonly #version: number
   readonly #suffix: () => string
+  readonly #marks: NameMarks
 
-  constructor(directory: string, version: number, suffix: () => string) {
+  constructor(directory: string, version: number, suffix: () => string, marks: NameMarks) {
     this.directory = directory
     this.#version = version
     this.#suffix = suffix
+    this.#marks = marks
   }
 
   segment(baseOffset: number): string {
-    return this.#note(`${padded(baseOffset)}-${this.#version}-${this.#suffix()}.segment`)
+    return this.#note(`${padded(baseOffset)}-${this.#version}-${this.#suffix()}${this.#marks.all}.segment`)
   }
 
   index(kind: 'manifest' | 'page'): string {
-    return this.#note(`${INDEX}${this.#version}-${this.#suffix()}.${kind}`)
+    const marks = this.#marks.all + (kind === 'manifest' ? this.#marks.manifest : '')
+    return this.#note(`${INDEX}${this.#version}-${this.#suffix()}${marks}.${kind}`)
   }
 
   #note(name: string): string {

@@ -6,7 +6,7 @@
  * - A compacted log is copied only for restore points, while a mark pins its cleaner. The copy grows by increments, and starts
  *   over when it has become wasteful, may have missed a tombstone, or holds values that compaction has erased.
  * - For a mark, the records between the stable offset and the cut go to objects that only the restore point uses.
- * - A lost manifest is rebuilt from the objects and the disk.
+ * - A lost manifest is rebuilt from the objects and the disk, by manifest-rebuild.ts.
  */
 import type { Clock, Random } from '../../env/index.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
@@ -17,9 +17,10 @@ import { RemoteLogStep } from '../../protocol/messages/remote-logs.ts'
 import { attributesAt, isControl } from '../../records/batch-header.ts'
 import { droppedBatchTest } from '../../records/dropped-transactions.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { findSegments, isGap, withGaps } from '../../tiered/find-segments.ts'
+import { isGap } from '../../tiered/find-segments.ts'
 import type { Gap } from '../../tiered/find-segments.ts'
 import { isInherited, logKey, ObjectNames, parseVersion } from '../../tiered/layout.ts'
+import { marksAfter } from '../../tiered/lineage.ts'
 import { EMPTY_MANIFEST, PAGE_SEGMENTS, partsOf, totalOf } from '../../tiered/manifests.ts'
 import type { Manifest, Manifests, Part } from '../../tiered/manifests.ts'
 import { isObjectLost, unlessLost } from '../../tiered/object-format.ts'
@@ -28,6 +29,8 @@ import { OBJECT_BYTES } from '../../tiered/segment-upload.ts'
 import type { UploadedSegment, UploadRange } from '../../tiered/segment-upload.ts'
 import type { Mark } from '../cut/mark.ts'
 import { copyKindOf } from './copy-kind.ts'
+import { rebuildManifest } from './manifest-rebuild.ts'
+import type { RebuildPorts } from './manifest-rebuild.ts'
 import { UploadLag } from './upload-lag.ts'
 
 /** Bounds on one commit, so that disk space is freed steadily and partitions take turns. */
@@ -53,6 +56,8 @@ export interface UploaderPorts {
   readonly nowMs: () => number
   readonly configOf: (partition: Partition) => TopicConfig
   readonly upload: (partition: Partition, names: ObjectNames, range: UploadRange) => Promise<UploadedSegment>
+  /** Stores a segment object again, under a new name. */
+  readonly duplicate: (names: ObjectNames, segment: Part) => Promise<Part>
   /** @param gaps - What neither the bucket nor the disk had. */
   readonly onRebuilt: (partition: Partition, gaps: readonly Gap[]) => void
   /** Tells the sweeper of objects that may be unused now. */
@@ -181,45 +186,28 @@ export class PartitionUploader {
 
   /** @param known - The entries of the manifest, or null if it is lost. */
   async #rebuild(remote: RemoteLogImage, known: readonly Part[] | null): Promise<void> {
-    const { manifests, nowMs } = this.#ports
-    const found = await findSegments(manifests.store, remote, { nowMs: nowMs(), ...(known && { known }) })
+    const { partition } = this
+    const { manifests, clock, nowMs, duplicate, onRebuilt } = this.#ports
     const names = this.#namesFor(remote)
-    const segments = [...found.segments]
-    const gaps: Gap[] = []
-    for (const { baseOffset, endOffset } of found.gaps) {
-      const localOffset = Math.min(endOffset, Math.max(baseOffset, this.partition.log.logStartOffset))
-      if (baseOffset < localOffset) gaps.push({ baseOffset, endOffset: localOffset })
-      let filled: Extended = { log: { ...remote, endOffset: localOffset }, manifest: EMPTY_MANIFEST }
-      while (Math.max(filled.log.endOffset, this.partition.log.logStartOffset) < endOffset)
-        filled = await this.#extend(filled, names, endOffset)
-      const [first] = filled.manifest.segments
-      // Local retention may have advanced meanwhile.
-      if ((first?.baseOffset ?? endOffset) > localOffset || filled.log.endOffset < endOffset)
-        throw new ObjectStoreError('STORE_UNAVAILABLE', 'the log changed while its manifest was rebuilt')
-      segments.push(...filled.manifest.segments)
+    const localStartOffset = (): number => partition.log.logStartOffset
+    const ports: RebuildPorts = {
+      ...{ store: manifests.store, nowMs, localStartOffset },
+      duplicate: (segment) => duplicate(names, segment),
+      upload: async ({ baseOffset, endOffset }) => {
+        let filled: Extended = { log: { ...remote, endOffset: baseOffset }, manifest: EMPTY_MANIFEST }
+        while (Math.max(filled.log.endOffset, localStartOffset()) < endOffset)
+          filled = await this.#extend(filled, names, endOffset)
+        return filled.manifest.segments
+      },
     }
-    const sizeOf = (some: readonly Gap[]): number =>
-      some.reduce(
-        (sum, gap) => sum + Math.max(0, gap.endOffset - Math.max(gap.baseOffset, remote.startOffset)),
-        0,
-      )
-    const isSame =
-      known !== null &&
-      sizeOf(found.gaps) === sizeOf(known.filter(isGap)) &&
-      sizeOf(gaps) === sizeOf(found.gaps)
-    if (isSame && !isInherited(remote)) return
-    // An entry that is known stays, so that its object can be read as soon as it is put back.
-    const overlaps = (a: Gap, b: Gap): boolean => a.baseOffset < b.endOffset && a.endOffset > b.baseOffset
-    const absent = known?.filter((part) => gaps.some((gap) => overlaps(gap, part))) ?? []
-    const keepsEntries = known?.some(isGap) === false
-    const entries = keepsEntries
-      ? withGaps([...segments, ...absent], [], nowMs())
-      : withGaps(segments, gaps, nowMs())
-    this.#hasGap = entries.some(isGap)
-    const manifest = { ...EMPTY_MANIFEST, segments: entries }
+    const rebuilt = await rebuildManifest(ports, remote, known)
+    if (rebuilt === null) return
+    const { segments, gaps, isSame } = rebuilt
+    this.#hasGap = segments.some(isGap)
+    const manifest = { ...EMPTY_MANIFEST, segments }
     await this.#publish(remote, EMPTY_MANIFEST, await this.#store({ log: remote, manifest }, names))
-    this.#checked = { era: eraOf(remote.version), atMs: this.#ports.clock.monotonicMs() }
-    if (!isSame) this.#ports.onRebuilt(this.partition, gaps)
+    this.#checked = { era: eraOf(remote.version), atMs: clock.monotonicMs() }
+    if (!isSame) onRebuilt(partition, gaps)
   }
 
   /** The offset up to which a tiered log should be copied now. */
@@ -333,7 +321,7 @@ export class PartitionUploader {
       remote.endOffset < mark.endOffset &&
       this.partition.log.logStartOffset < mark.endOffset
     ) {
-      const names = this.#namesFor(remote)
+      const names = this.#namesFor(remote, this.#drawToken())
       const isInDropped = droppedBatchTest(mark.dropped)
       // Without its abort marker, a consumer would also skip the producer's next transaction.
       const isDropped = (batch: Uint8Array): boolean =>
@@ -426,12 +414,18 @@ export class PartitionUploader {
     return this.#ports.commit(this.partition, this.leaderEpoch, step, log)
   }
 
-  #namesFor({ directory, version }: RemoteLogImage): ObjectNames {
-    const { random } = this.#ports
+  /** @param cut - Marks the objects that only a restore point uses. */
+  #namesFor({ directory, version, manifest }: RemoteLogImage, cut = ''): ObjectNames {
+    const suffix = (): string => `${this.leaderEpoch}-${this.#drawToken()}`
     return (this.#names = new ObjectNames(
       directory,
       version + 1,
-      () => `${this.leaderEpoch}-${random.below(2 ** 31).toString(36)}`,
+      suffix,
+      marksAfter(manifest, version + 1, cut),
     ))
+  }
+
+  #drawToken(): string {
+    return this.#ports.random.below(2 ** 31).toString(36)
   }
 }

@@ -11,9 +11,10 @@ import { CONSUMER_OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC } from '../../metadata/
 import type { RequestOf } from '../../protocol/apis.ts'
 import { findSegments, isGap, withGaps } from '../../tiered/find-segments.ts'
 import { logKey, ObjectNames, parseVersion } from '../../tiered/layout.ts'
+import { cutOf, marksAfter } from '../../tiered/lineage.ts'
 import { EMPTY_MANIFEST, partsOf, totalOf } from '../../tiered/manifests.ts'
-import type { Manifests } from '../../tiered/manifests.ts'
-import { isObjectLost } from '../../tiered/object-format.ts'
+import type { Manifests, Part } from '../../tiered/manifests.ts'
+import { isObjectLost, unlessLost } from '../../tiered/object-format.ts'
 import { findSource, listNames } from './restore-source.ts'
 import type { RestoreSource, SavedCopy, Target } from './restore-source.ts'
 
@@ -55,10 +56,7 @@ export async function chooseSource(
   if (first === undefined || request.allowsPartial) return withFindings(newest, findings, request)
   let source: RestoreSource | null = newest
   for (let count = 0; count < EARLIER_POINTS_MAX && request.pointId === ''; count++) {
-    source = await findSource(manifests.store, request, target, source).catch((error: unknown) => {
-      if (error instanceof Rejection) return null
-      throw error
-    })
+    source = await findEarlier(manifests, request, target, source)
     if (source === null) break
     const earlier = await inspectAll(manifests, source, target.nowMs)
     if (earlier.some(({ loss }) => loss !== 'none')) continue
@@ -66,12 +64,44 @@ export async function chooseSource(
     return withFindings({ ...source, notes: [note, ...source.notes] }, earlier, request)
   }
   const risk = findRisk(newest, lost, request)
-  if (risk !== null && !request.isForced)
-    throw new Rejection(
-      'INVALID_REQUEST',
-      `Cannot restore ${first.name}: ${first.damage}, and no earlier point is intact. Put the object back; --allow-partial restores the records that are left, but ${risk}`,
-    )
-  return withFindings(newest, findings, request)
+  if (risk === null || request.isForced) return withFindings(newest, findings, request)
+  const intact = source && (await findIntactBefore(manifests, { ...request, pointId: '' }, target, source))
+  const choice =
+    intact === null
+      ? 'No earlier point is intact'
+      : `The earlier --point ${intact.id} is intact, as of ${new Date(intact.timestampMs).toISOString()}`
+  throw new Rejection(
+    'INVALID_REQUEST',
+    `Cannot restore ${first.name}: ${first.damage}. ${choice}. Put the object back; --allow-partial restores the records that are left, but ${risk}`,
+  )
+}
+
+function findEarlier(
+  manifests: Manifests,
+  request: Request,
+  target: Target,
+  before: RestoreSource,
+): Promise<RestoreSource | null> {
+  return findSource(manifests.store, request, target, before).catch((error: unknown) => {
+    if (error instanceof Rejection) return null
+    throw error
+  })
+}
+
+/** Rebuilds nothing, because it may try every kept point. */
+async function findIntactBefore(
+  manifests: Manifests,
+  request: Request,
+  target: Target,
+  before: RestoreSource,
+): Promise<RestoreSource | null> {
+  let source = await findEarlier(manifests, request, target, before)
+  for (; source !== null; source = await findEarlier(manifests, request, target, source)) {
+    const copies = source.topics.flatMap((topic) => topic.copies)
+    const reading = forEachInParallel(copies, async (copy) => void (await readTotal(manifests, copy)))
+    if ((await unlessLost(reading)) !== null) break
+  }
+  return source
 }
 
 /** Stores the manifests that were rebuilt. @throws {ObjectStoreError} */
@@ -87,7 +117,9 @@ export async function storeManifests(
       const { log, rebuilt: segments } = copy
       if (segments === undefined) return
       const suffix = (): string => `0-${random.below(2 ** 31).toString(36)}`
-      const names = new ObjectNames(log.directory, parseVersion(log.manifest)!, suffix)
+      const version = parseVersion(log.manifest)!
+      const marks = marksAfter(log.manifest, version, cutOf(log.manifest))
+      const names = new ObjectNames(log.directory, version, suffix, marks)
       const manifest = {
         ...EMPTY_MANIFEST,
         segments,
@@ -124,15 +156,21 @@ async function inspectAll(manifests: Manifests, { topics }: RestoreSource, nowMs
 }
 
 /** Reads the manifest, and a byte of the newest segment, which is the first that a copy of a live prefix misses. */
+async function readTotal(manifests: Manifests, { log }: SavedCopy): Promise<Part> {
+  const { directory, startOffset } = log
+  manifests.forget(logKey(directory, log.manifest))
+  const manifest = await manifests.read(directory, log.manifest)
+  const total = totalOf(partsOf(manifest))
+  const last = await manifests.find(directory, manifest, Math.max(startOffset, total.endOffset - 1))
+  if (last !== null && !isGap(last))
+    await manifests.store.get(logKey(directory, last.name), { position: 0, length: 1 })
+  return total
+}
+
 async function inspect(manifests: Manifests, copy: SavedCopy, nowMs: number): Promise<Inspected> {
-  const { directory, startOffset, endOffset } = copy.log
+  const { startOffset, endOffset } = copy.log
   try {
-    manifests.forget(logKey(directory, copy.log.manifest))
-    const manifest = await manifests.read(directory, copy.log.manifest)
-    const total = totalOf(partsOf(manifest))
-    const last = await manifests.find(directory, manifest, Math.max(startOffset, total.endOffset - 1))
-    if (last !== null && !isGap(last))
-      await manifests.store.get(logKey(directory, last.name), { position: 0, length: 1 })
+    const total = await readTotal(manifests, copy)
     const endsEarly = Math.max(startOffset, total.endOffset) < endOffset
     const completeToMs = endsEarly ? -1 : copy.completeToMs
     const checked = { ...copy, completeToMs, newestTimestampMs: total.maxTimestampMs }

@@ -8,7 +8,9 @@ import { LogError } from '../../log/log-error.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { Gap } from '../../tiered/find-segments.ts'
+import { logKey } from '../../tiered/layout.ts'
 import type { ObjectNames } from '../../tiered/layout.ts'
+import type { Part } from '../../tiered/manifests.ts'
 import { Pacer } from '../../tiered/pacer.ts'
 import { uploadSegment } from '../../tiered/segment-upload.ts'
 import type { UploadedSegment, UploadRange } from '../../tiered/segment-upload.ts'
@@ -92,6 +94,7 @@ export class Uploads {
       onReplaced: (directory, names) => this.#noteReplaced(directory, names),
       onRebuilt: (partition, gaps) => this.#noteRebuilt(partition, gaps),
       upload: (partition, names, range) => this.#upload(partition, names, range),
+      duplicate: (names, segment) => this.#lanes.run(() => this.#duplicate(names, segment)),
     }
   }
 
@@ -339,6 +342,15 @@ export class Uploads {
       : this.#lanes.run(() => upload(range.bytesMax)))
     this.uploadedBytes += uploaded.part.sizeBytes
     return uploaded
+  }
+
+  async #duplicate(names: ObjectNames, segment: Part): Promise<Part> {
+    const { store } = this.#parts.bucket
+    const bytes = await store.get(logKey(names.directory, segment.name))
+    const name = names.segment(segment.baseOffset)
+    await this.#pacer.admit(bytes.length, false)
+    await store.put(logKey(names.directory, name), [bytes])
+    return { ...segment, name }
   }
 }
 
