@@ -66,7 +66,7 @@ export function restoreFromBucket(context: Context, options: BucketRestoreOption
     await client.connect()
     if (validateOnly !== true && rehearse !== true)
       await err.line(
-        'Restoring. If the previous cluster ran recently, this first checks for up to 15 s that it has stopped',
+        'Restoring. If another cluster owns the bucket, this first checks for up to 15 s that it has stopped',
       )
     const result = await client
       .admin()

@@ -9,10 +9,10 @@ import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadat
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { KeepRules } from '../../tiered/kept-points.ts'
-import type { BucketView } from '../../tiered/ownership.ts'
 import { Sweeper } from '../../tiered/sweeper.ts'
 import { CutError } from '../cut/cuts.ts'
 import { NOT_ENABLED } from './bucket.ts'
+import type { TimedView } from './bucket.ts'
 import { Claimant } from './claimant.ts'
 import type { ProblemKind, RemoteProblems } from './problems.ts'
 import { completeToOf, describeLag, readNewestPoint, storeRestorePoint } from './restore-point-writer.ts'
@@ -110,7 +110,7 @@ export class BucketKeeper {
   }
 
   /** Call after each read of the owner object. */
-  onView(view: BucketView): void {
+  onView(view: TimedView): void {
     if (this.findRefusal() === null) this.#inBackground('bucket', () => this.claimant.review(view))
   }
 

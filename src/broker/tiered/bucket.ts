@@ -9,14 +9,19 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { Manifests } from '../../tiered/manifests.ts'
 import { guardWrites, readHeartbeat, readOwner, standingOf } from '../../tiered/ownership.ts'
-import type { BucketView, Standing } from '../../tiered/ownership.ts'
+import type { BucketView, Heartbeat, Standing } from '../../tiered/ownership.ts'
 import type { RemoteSettings } from '../config/remote-settings.ts'
 import type { RemoteProblems } from './problems.ts'
 
-export const PERIOD_MS = { min: 500, max: 5000 }
+const PERIOD_MS = { min: 500, max: 5000 }
 /** A read of the owner object allows writes for this many periods from its start. */
-export const LEASE_PERIODS = 3
+const LEASE_PERIODS = 3
 export const DEFAULT_DIRECTORY = 'remote-storage'
+
+export interface TimedView extends BucketView {
+  /** The monotonic time at which its reads began. */
+  readonly startMs: number
+}
 
 export class Bucket {
   /** Writes to it need no ownership. */
@@ -69,7 +74,7 @@ export class Bucket {
   }
 
   /** Reads the owner object and the heartbeat. @throws {ObjectStoreError} */
-  async check(): Promise<BucketView> {
+  async check(): Promise<TimedView> {
     const startMs = this.#env.clock.monotonicMs()
     try {
       const [owner, heartbeat] = await Promise.all([readOwner(this.unguarded), readHeartbeat(this.unguarded)])
@@ -78,7 +83,7 @@ export class Bucket {
       const problem = this.findProblem()
       if (problem === null) this.#problems.clear('bucket', '')
       else this.#problems.report('bucket', '', problem, () => this.isOwned || this.standing === 'rehearsal')
-      return { owner, heartbeat }
+      return { owner, heartbeat, startMs }
     } catch (error) {
       if (error instanceof ObjectStoreError) this.#problems.report('bucket', '', error.message)
       throw error
@@ -112,6 +117,14 @@ export class Bucket {
     const cause = causes[this.standing]
     return cause === null ? null : `Cannot use ${this.store.url}: ${cause}`
   }
+}
+
+/**
+ * How long the heartbeat must stay unchanged to show that its writer has stopped. Neither its timestamp nor its absence shortens
+ * that: clocks can differ by any amount, and an object can be lost.
+ */
+export function silenceMsFor(heartbeat: Heartbeat | null): number {
+  return LEASE_PERIODS * Math.min(heartbeat?.periodMs ?? Infinity, PERIOD_MS.max)
 }
 
 export const BEHIND =

@@ -24,16 +24,14 @@ import {
   writeHeartbeat,
   writeMarker,
 } from '../../tiered/ownership.ts'
-import type { BucketView, Heartbeat, Owner } from '../../tiered/ownership.ts'
+import type { Owner } from '../../tiered/ownership.ts'
 import { keepBranch, listRestorePoints } from '../../tiered/restore-points.ts'
-import { BEHIND, LEASE_PERIODS, PERIOD_MS } from './bucket.ts'
-import type { Bucket } from './bucket.ts'
+import { BEHIND, silenceMsFor } from './bucket.ts'
+import type { Bucket, TimedView } from './bucket.ts'
 import { readNewestPoint } from './restore-point-writer.ts'
 
 /** A rival needs two heartbeats to see that this cluster runs, and one more period to record it. */
 const HEARTBEATS_BEFORE_DELETION = 5
-/** An owner whose last heartbeat is older is not waited for. It exceeds any plausible difference between clocks. */
-const SILENCE_MS = 600_000
 
 export interface ClaimantParts {
   readonly clusterId: string
@@ -75,7 +73,7 @@ export class Claimant {
   }
 
   /** Call it with each read of the bucket, one call at a time. @throws {ObjectStoreError} */
-  async review(view: BucketView): Promise<void> {
+  async review(view: TimedView): Promise<void> {
     const { controller, bucket, queue } = this.#parts
     const run = this.#run
     const claim = controller.image.bucketClaim
@@ -145,13 +143,6 @@ export class Claimant {
     return (await listRestorePoints(this.#parts.bucket.store)).names.at(-1)?.generation ?? 0
   }
 
-  /** How long the heartbeat must stay unchanged to show that its writer has stopped. */
-  silenceMsFor(heartbeat: Heartbeat | null): number {
-    const mayRun =
-      heartbeat !== null && Math.abs(this.#env.clock.wallTimeMs() - heartbeat.timestampMs) < SILENCE_MS
-    return mayRun ? LEASE_PERIODS * Math.min(heartbeat.periodMs, PERIOD_MS.max) : 0
-  }
-
   get #hasHistory(): boolean {
     return isVersionFinalized(this.#parts.controller.image, VersionLevel.BUCKET_HISTORY)
   }
@@ -180,22 +171,24 @@ export class Claimant {
     return writeHeartbeat(unguarded, { id: random.uuid(), timestampMs, periodMs, place: placeOf(claim) })
   }
 
-  async #watch(run: Run, view: BucketView, { generation }: BucketClaim): Promise<void> {
+  async #watch(run: Run, view: TimedView, { generation }: BucketClaim): Promise<void> {
     const { controller, bucket, queue } = this.#parts
     const { clock } = this.#env
     const { heartbeat, owner } = view
-    const endMs = clock.monotonicMs() + this.silenceMsFor(heartbeat)
+    const endMs = clock.monotonicMs() + silenceMsFor(heartbeat)
     const watch = (run.watch ??= { generation, heartbeatId: heartbeat?.id, endMs })
     // A deposed controller sees its successor's heartbeats, and must not take them for a rival's.
     const tick = await this.advance(generation)
     if (tick === null || controller.epoch !== run.epoch) return
     if (heartbeat?.id !== watch.heartbeatId && !isInHistory(heartbeat?.place ?? null, tick.claim)) {
+      // The conflict may end with a restore, whose newest point can be either cluster's.
+      await keepBranch(bucket.unguarded, owner!.generation, clock.wallTimeMs())
       await writeMarker(bucket.unguarded, OWNERS + padded(owner!.generation) + CONFLICT, clock.wallTimeMs())
       await bucket.check()
       return
     }
-    // Half a period early, because the reads are a period apart.
-    const isSilent = clock.monotonicMs() + bucket.periodMs / 2 >= watch.endMs
+    // Only a read shows silence, however long the commit took. Half a period early, because the reads are a period apart.
+    const isSilent = view.startMs + bucket.periodMs / 2 >= watch.endMs
     const branch = async (): Promise<boolean> =>
       controller.image.bucketClaim?.generation !== generation || this.branch(owner!, false)
     if (isSilent && (await queue.run(branch))) return

@@ -4,6 +4,7 @@ import { Rejection } from '../../controller/operation.ts'
 import type { ObjectStore } from '../../env/object-store.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { quote } from '../../metadata/config-table.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { remoteLogKey } from '../../metadata/remote-logs.ts'
 import { CONSUMER_OFFSETS_TOPIC, isInternalTopic } from '../../metadata/topic-name.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
@@ -76,6 +77,12 @@ export async function findSource(
   const names = listing.names.filter(isCandidate).reverse()
   if (names.length === 0) throw notFound(explainAbsence(request, listing.names))
   const isRestored = restoredTest(current)
+  const isUnderItsName = ({ saved, copies }: SavedTopic): boolean => {
+    const id = current.topicsByName.get(saved.name)?.id ?? ''
+    const isShared = ({ partition, log }: SavedCopy): boolean =>
+      current.remoteLogs.get(remoteLogKey(id, partition))?.directory === log.directory
+    return id === saved.id || copies.some(isShared)
+  }
   const notes: string[] = []
   const seen = new Set<number>()
   /** An older point can show a restored topic without the objects by which it is recognized. */
@@ -111,7 +118,10 @@ export async function findSource(
     } else {
       const wanted = new Set(request.topics)
       const topics = read.all.filter(({ saved }) => wanted.has(saved.name) && !isInternalTopic(saved.name))
-      for (const { saved } of topics.filter(isRestored)) restoredIds.add(saved.id)
+      // A copy under another name does not stand in for a deleted topic. Eras let the two share their objects.
+      const isInUse =
+        isOwn && isVersionFinalized(current, VersionLevel.BUCKET_HISTORY) ? isUnderItsName : isRestored
+      for (const { saved } of topics.filter(isInUse)) restoredIds.add(saved.id)
       if (
         topics.length === wanted.size &&
         (isChosen || !topics.some(({ saved }) => restoredIds.has(saved.id)))
@@ -160,6 +170,32 @@ export async function listRemaining(
   return notes
 }
 
+/** Notes on the points that have more of the named topics than `source`, which the request did not choose. @throws {ObjectStoreError} */
+export async function listAlternatives(store: ObjectStore, source: RestoreSource): Promise<string[]> {
+  const hasRecords = ({ copies }: SavedTopic): boolean => copies.some(({ log }) => log.sizeBytes > 0)
+  const endOf = ({ copies }: SavedTopic): number => copies.reduce((sum, { log }) => sum + log.endOffset, 0)
+  const open = new Map(source.topics.map((topic) => [topic.saved.name, topic]))
+  const notes: string[] = []
+  const { names } = await listRestorePoints(store)
+  for (const name of names.filter(({ generation }) => generation === source.generation).reverse()) {
+    const isNewer = name.key > source.key
+    if (isNewer ? source.topics.length === 1 : [...open.values()].every(hasRecords)) continue
+    const read = await unlessLost(readTopics(store, name, false))
+    for (const other of read?.all.filter(hasRecords) ?? []) {
+      const topic = open.get(other.saved.name)
+      if (topic === undefined) continue
+      const isSame = other.saved.id === topic.saved.id
+      if (isNewer ? !isSame || endOf(other) <= endOf(topic) : isSame || hasRecords(topic)) continue
+      open.delete(other.saved.name)
+      const found = isNewer
+        ? 'a later restore point has newer records'
+        : 'an earlier topic of this name had records'
+      notes.push(`${other.saved.name}: ${found}. To get them, restore it alone, with --point ${name.id}`)
+    }
+  }
+  return notes.slice(0, NAMED_MAX)
+}
+
 export function listNames(names: readonly string[]): string {
   const more = names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : ''
   return names.slice(0, NAMED_MAX).join(', ') + more
@@ -171,7 +207,9 @@ function explainAbsence({ pointId, atMs, isRehearsal }: Request, names: readonly
   )
   if (exists && isRehearsal)
     return 'a rehearsal needs a pinned restore point. Run "millrace cluster restore-points pin" on the cluster that owns the bucket'
-  const which = pointId === '' ? 'that old' : quote(pointId)
+  const oldestMs = names.reduce((min, { timestampMs }) => Math.min(min, timestampMs), Infinity)
+  const which =
+    pointId === '' ? `that old: the oldest is from ${new Date(oldestMs).toISOString()}` : quote(pointId)
   return `it has no restore point ${which}. "millrace cluster restore-points" lists them`
 }
 

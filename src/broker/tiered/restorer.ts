@@ -21,9 +21,10 @@ import type { Owner } from '../../tiered/ownership.ts'
 import { pause } from '../../tiered/pacer.ts'
 import { keepBranch } from '../../tiered/restore-points.ts'
 import type { BucketKeeper } from './bucket-keeper.ts'
+import { silenceMsFor } from './bucket.ts'
 import type { Bucket } from './bucket.ts'
 import { chooseSource, storeManifests } from './restore-damage.ts'
-import { listRemaining } from './restore-source.ts'
+import { listAlternatives, listRemaining } from './restore-source.ts'
 import type { RestoreSource, SavedTopic } from './restore-source.ts'
 import { readSavedPositions } from './saved-positions.ts'
 
@@ -103,6 +104,12 @@ export class Restorer {
       notes.push(
         'Everything that the earlier cluster stored stays in the bucket until "millrace cluster restore-points release"',
       )
+    if (owner?.hasConflict === true && owner.generation === source.generation)
+      notes.push(
+        `Two clusters were in conflict over the bucket, and restore point ${source.id} can be that of either. The others stay: "millrace cluster restore-points" lists them, and --point chooses one`,
+      )
+    if (request.topics !== null && request.pointId === '' && request.atMs < 0 && !request.isRehearsal)
+      notes.push(...(await listAlternatives(bucket.store, source)))
     if (request.topics === null && !request.isRehearsal)
       notes.push(...(await listRemaining(bucket.store, source, controller.image)))
     const positions = await this.#readPositions(source, request)
@@ -178,8 +185,8 @@ export class Restorer {
     const { bucket, clock, keeper } = this.#parts
     const { url } = bucket.store
     const heartbeat = await readHeartbeat(bucket.store)
-    const leaseMs = keeper.claimant.silenceMsFor(heartbeat)
-    if (leaseMs > 0 && !isForced) {
+    const leaseMs = silenceMsFor(heartbeat)
+    if (!isForced) {
       await pause(clock, leaseMs)
       if ((await readHeartbeat(bucket.store))?.id !== heartbeat?.id)
         throw new Rejection(

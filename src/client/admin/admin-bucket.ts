@@ -10,6 +10,8 @@ import type { AdminOptions } from './admin-types.ts'
 const POLL_MS = 100
 /** A restore may first watch the previous owner's heartbeat, and then creates every log. */
 const RESTORE_TIMEOUT_MS = 120_000
+/** The longest that it watches. */
+const TAKEOVER_MS = 15_000
 
 export interface BucketRestoreOptions extends AdminOptions {
   /** Default: the whole cluster, with its configs, users, ACLs, quotas and internal topics. */
@@ -149,17 +151,23 @@ export async function restoreFromBucket(
     errorMessage,
     pointId,
     ...result
-  } = await requests.change('RestoreFromBucket', attempted, call, (timeoutMs) => ({
-    url: options.url ?? '',
-    topics: options.topics ?? null,
-    prefix: options.prefix ?? '',
-    replicationFactor: options.replicationFactor ?? -1,
-    withGroups: options.groups ?? true,
-    isForced: options.force ?? false,
-    validateOnly: options.validateOnly ?? false,
-    timeoutMs,
-    ...{ pointId: point, atMs: Math.floor(atMs ?? -1), isRehearsal: rehearse, allowsPartial: allowPartial },
-  }))
+  } = await requests.change(
+    'RestoreFromBucket',
+    attempted,
+    call,
+    (timeoutMs) => ({
+      url: options.url ?? '',
+      topics: options.topics ?? null,
+      prefix: options.prefix ?? '',
+      replicationFactor: options.replicationFactor ?? -1,
+      withGroups: options.groups ?? true,
+      isForced: options.force ?? false,
+      validateOnly: options.validateOnly ?? false,
+      timeoutMs,
+      ...{ pointId: point, atMs: Math.floor(atMs ?? -1), isRehearsal: rehearse, allowsPartial: allowPartial },
+    }),
+    TAKEOVER_MS,
+  )
   checkOutcome(attempted, code, errorMessage)
   const topics = result.topics.map((topic) => ({
     ...topic,

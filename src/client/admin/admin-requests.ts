@@ -39,18 +39,21 @@ export class AdminRequests {
    * Sends what the controller decides to it (any broker forwards) until it is done, refused, or the time is over.
    *
    * @param bodyFor - The request, given the ms that are left for it, and the connection it goes to.
+   * @param expectedMs - How long the controller may take. A check on it would wait behind the request, and time out.
    */
   async change<A extends ApiName>(
     api: A,
     attempted: string,
     options: AdminOptions,
     bodyFor: (timeoutMs: number, ready: ReadyLink) => RequestInputOf<A>,
+    expectedMs = 0,
   ): Promise<ResponseOf<A>> {
     return this.#repeat(attempted, options, UNSENT, async (leftMs, hasFailed) => {
       const ready = await this.#present(hasFailed, options.signal)
       return ready.request(api, bodyFor(leftMs, ready), {
         signal: options.signal,
         timeoutMs: leftMs + ANSWER_GRACE_MS,
+        expectedMs,
       })
     })
   }

@@ -114,6 +114,62 @@ describe('a copy of the disks', () => {
   })
 })
 
+describe('a rival', () => {
+  it.each(['whose clock is an hour ahead', 'that finds no heartbeat'])(
+    'O6: %s does not restore from a running cluster',
+    async (how) => {
+      const world = await filledWorld(how, { settings: { 'remote.log.upload.max.delay.ms': 600_000 } })
+      const other = await world.startOther('other')
+      const beat = world.bucket.read(BUCKET, 'heartbeat')
+      await world.run(() => world.bucket.read(BUCKET, 'heartbeat') !== beat)
+      if (how.includes('clock')) other.node.time.jumpWall(3_600_000)
+      else world.bucket.delete(BUCKET, 'heartbeat')
+      const outcome = await world.run(other.admin.restoreFromBucket().catch(({ message }) => message))
+      expect(outcome, 'O6').toEqual(expect.stringContaining('is running and uses it'))
+    },
+  )
+
+  it.each(['another clock', 'a slow bucket', 'a slow disk'])(
+    'O8: with %s records a conflict instead of trading generations',
+    async (how) => {
+      const world = await filledWorld(how)
+      const disk = await swapDisk(world)
+      await world.cluster.pass(5 * DELAY_MS)
+      world.bucket.setFaults({ state: 'outage' }, 'copy')
+      const copy = await world.startOther('copy', disk)
+      if (how === 'another clock') copy.node.time.jumpWall(3_600_000)
+      if (how === 'a slow disk') copy.node.disk.stall()
+      world.bucket.heal()
+      if (how === 'a slow bucket') world.bucket.setFaults({ latencyMsMin: 1000, latencyMsMax: 1400 })
+      await world.cluster.pass(5 * DELAY_MS)
+      copy.node.disk.unstall()
+      await world.cluster.pass(60 * DELAY_MS)
+      expect(world.bucket.keys(BUCKET, 'owners/').join(), 'O8').toMatch(/^owners\/0+1,owners\/0+1\.conflict$/)
+    },
+  )
+
+  it('O8: leaves both histories to a restore if the conflict was never ended', async () => {
+    const world = await filledWorld('unresolved')
+    await world.cluster.createTopic('u', { configs: TIERED })
+    let copy
+    await swapDisk(world, null, async (disk) => {
+      copy = await world.startOther('copy', disk)
+      await world.run(copy.admin.deleteTopics(['t']))
+      await point(world, copy.admin)
+    })
+    await world.cluster.pass(10 * DELAY_MS)
+    const original = world.cluster.image
+    copy.node.crash()
+    await world.loseAllDisks()
+    const { notes } = await world.run(world.admin.restoreFromBucket())
+    await world.cluster.pass(15 * DELAY_MS)
+    expect(await world.findMissing([original]), 'O8').toEqual([])
+    expect(notes.join()).toContain('in conflict')
+    await world.run(world.admin.restoreFromBucket({ topics: ['t'] }))
+    expect(await world.offsetsIn('t')).toEqual(range(0, 30))
+  })
+})
+
 describe('a cluster that is alone', () => {
   it('O6: keeps its generation through failovers, pauses and restarts', async () => {
     const world = await filledWorld('failovers', { brokers: 3 })

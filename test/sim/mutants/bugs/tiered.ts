@@ -7,6 +7,9 @@ const ownership = (name: string) => ({
   test: { file: 'test/sim/scenarios/bucket-ownership.slow.test.ts', name },
 })
 const points = (name: string) => ({ test: { file: 'test/sim/scenarios/restore-points.slow.test.ts', name } })
+const rebuild = (name: string) => ({
+  test: { file: 'test/sim/scenarios/manifest-rebuild.slow.test.ts', name },
+})
 
 export const TIERED_BUGS: readonly PlantedBug[] = [
   {
@@ -289,5 +292,75 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     breaks: ['O7'],
     scenarios: [],
     catcher: points('O7: delays only positions'),
+  },
+  {
+    id: 'rebuild-takes-objects-of-another-copy',
+    file: 'src/tiered/lineage.ts',
+    find: 'return version < lineage[0]!.version',
+    replace: 'return true',
+    what: 'a rebuilt manifest lists the objects of another log in its directory',
+    breaks: ['O3'],
+    scenarios: [],
+    catcher: rebuild('O3: takes no records from another copy'),
+  },
+  {
+    id: 'rebuild-takes-objects-of-a-restore-point',
+    file: 'src/tiered/lineage.ts',
+    find: "(version === last.version ? last.cut : '')",
+    replace: 'cutOf(segment)',
+    what: 'a rebuilt manifest lists an object that lacks a committed transaction',
+    breaks: ['O3'],
+    scenarios: [],
+    catcher: rebuild('O3: fills no gap'),
+  },
+  {
+    id: 'rebuild-passes-its-restore-point',
+    file: 'src/tiered/lineage.ts',
+    find: 'return version <= last.version &&',
+    replace: "return cutOf(segment) === '' ||",
+    what: 'a restored log gets the records of a transaction that was open at its restore point',
+    breaks: ['O7'],
+    scenarios: [],
+    catcher: rebuild('O7: brings no transaction back'),
+  },
+  {
+    id: 'rebuild-adopts-an-orphan',
+    file: 'src/broker/tiered/manifest-rebuild.ts',
+    find: 'found.possibleOrphans.has(segment)',
+    replace: 'false',
+    what: 'a rebuilt manifest lists an object that a sweep is deleting',
+    breaks: ['O5'],
+    scenarios: [],
+    catcher: rebuild('O5: relies on no orphan'),
+  },
+  {
+    id: 'lost-heartbeat-counts-as-silence',
+    file: 'src/broker/tiered/bucket.ts',
+    find: 'heartbeat?.periodMs ?? Infinity',
+    replace: 'heartbeat?.periodMs ?? 0',
+    what: 'a restore takes the bucket from a running cluster whose heartbeat was deleted',
+    breaks: ['O6'],
+    scenarios: [],
+    catcher: ownership('does not restore from a running cluster'),
+  },
+  {
+    id: 'slow-commit-counts-as-silence',
+    file: 'src/broker/tiered/claimant.ts',
+    find: 'view.startMs +',
+    replace: 'clock.monotonicMs() +',
+    what: 'a copy starts a generation after a single read of the heartbeat',
+    breaks: ['O8'],
+    scenarios: [],
+    catcher: ownership('records a conflict instead'),
+  },
+  {
+    id: 'conflict-keeps-no-branch',
+    file: 'src/broker/tiered/claimant.ts',
+    find: 'await keepBranch(bucket.unguarded, owner!.generation, clock.wallTimeMs())',
+    replace: '',
+    what: "a restore from a copy's point sweeps the topics of the original",
+    breaks: ['O8'],
+    scenarios: [],
+    catcher: ownership('O8: leaves both histories'),
   },
 ]
