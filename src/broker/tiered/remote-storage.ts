@@ -160,7 +160,8 @@ export class RemoteStorage {
       uploadDelayMs,
       restorePointMs: this.keeper.restorePointMs ?? this.#controllerStatus.restorePointMs ?? -1,
       problems,
-      restorePointRetentionMs: this.#parts.config.restorePointRetentionMs,
+      restorePointRetentionMs:
+        this.bucket.standing === 'rehearsal' ? -1 : this.#parts.config.restorePointRetentionMs,
       keepsBranches: this.keeper.keepsBranches || this.#controllerStatus.keepsBranches,
     }
   }
@@ -178,7 +179,8 @@ export class RemoteStorage {
     return {
       remoteBytes: remoteLog?.sizeBytes ?? 0,
       uploadLagBytes,
-      uploadLagMs: Math.round(this.uploads.lagMsOf(partition)),
+      // No record of a rehearsal waits for an upload.
+      uploadLagMs: this.bucket.standing === 'rehearsal' ? 0 : Math.round(this.uploads.lagMsOf(partition)),
     }
   }
 

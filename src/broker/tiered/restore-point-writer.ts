@@ -83,8 +83,11 @@ export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint
   )
   const marked = cut.partitions.filter(({ topicId }) => kinds.get(topicId) !== null)
   const { copies, details } = await awaitCopies(parts, { ...cut, partitions: marked }, copiedCount, allowsLag)
+  // A partition without a leader has no mark, and keeps its last known end.
   const ends = new Map(
-    cut.partitions.map((each) => [remoteLogKey(each.topicId, each.partition), each.endOffset]),
+    [...(previous?.partitions.map((copy) => ({ ...copy, ...copy.log })) ?? []), ...cut.partitions].map(
+      (each) => [remoteLogKey(each.topicId, each.partition), each.endOffset],
+    ),
   )
   const entries: CutEntry[] = []
   for (const { id: topicId, name: topic, partitions: states } of topics) {

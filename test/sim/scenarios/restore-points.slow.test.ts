@@ -1,5 +1,6 @@
 /** Kept, pinned, late and damaged restore points. The invariants are O5 to O7 of docs/development/faults.md. */
 import { describe, expect, it } from 'vitest'
+import { findBucketNotes, findBucketProblems } from '../../../src/health/bucket-findings.ts'
 import { verifyStore } from '../../../src/tiered/verify-bucket.ts'
 import { BUCKET, damageIn, DELAY_MS, range, TIERED, TieredWorld, valueOf } from '../support/tiered-world.ts'
 
@@ -74,6 +75,41 @@ describe('kept points', () => {
     expect(keysOf(world, '.segment')).toHaveLength((await world.verify()).partitions[0].objectCount)
   })
 
+  it('bring back a deleted topic while a copy of its past exists', async () => {
+    const world = await filledWorld('copy, then undelete', { [RETENTION]: 200 * DELAY_MS })
+    await restore(world, { topics: ['t'], atMs: nowOf(world), prefix: 'old-' })
+    await world.produce('t', 30, 35)
+    await point(world)
+    await world.run(world.admin.deleteTopics(['t']))
+    await restore(world, { topics: ['t'] })
+    await world.produce('t', 35, 40)
+    await world.cluster.pass(10 * DELAY_MS)
+    expect([await world.offsetsIn('t'), await world.offsetsIn('old-t')]).toEqual([range(0, 40), range(0, 30)])
+    expect(await world.findMissing()).toEqual([])
+  })
+
+  it('name a newer point of one of several topics, and an earlier topic of the same name', async () => {
+    const world = await filledWorld('other choices', { [RETENTION]: 200 * DELAY_MS })
+    const deleteAfterPoint = async (topic) => {
+      await point(world)
+      await world.run(world.admin.deleteTopics([topic]))
+      await world.cluster.pass(3 * DELAY_MS)
+    }
+    const notesOf = async (...topics) => (await restore(world, { topics, validateOnly: true })).notes
+    await world.cluster.createTopic('u', { configs: TIERED })
+    await deleteAfterPoint('u')
+    await world.produce('t', 30, 35)
+    await deleteAfterPoint('t')
+    expect(await notesOf('t')).toEqual([])
+    expect(await notesOf('t', 'u')).toEqual([expect.stringMatching(/^t: .* newer records/)])
+    await world.cluster.createTopic('t')
+    await deleteAfterPoint('t')
+    const [note] = await notesOf('t')
+    expect(note).toMatch(/^t: an earlier topic/)
+    await restore(world, { topics: ['t'], point: /--point (\S+)/.exec(note)[1] })
+    expect(await world.offsetsIn('t')).toEqual(range(0, 35))
+  })
+
   it('O5: restore a cluster as of a time, and what came later stays', async () => {
     const world = await filledWorld('as of', { [RETENTION]: 30 * DELAY_MS })
     await world.cluster.pass(3 * DELAY_MS)
@@ -82,7 +118,9 @@ describe('kept points', () => {
     await point(world)
     const lost = world.cluster.image
     await world.loseAllDisks()
-    await expect(restore(world, { atMs: 1 })).rejects.toThrow('no restore point that old')
+    await expect(restore(world, { atMs: 1 })).rejects.toThrow(
+      /no restore point that old: the oldest is from 20/,
+    )
     await restore(world, { atMs })
     expect(await world.offsetsIn('t')).toEqual(range(0, 30))
     await world.produce('t', 130, 135)
@@ -108,6 +146,9 @@ describe('kept points', () => {
     await world.cluster.pass(12 * DELAY_MS)
     expect(await world.offsetsIn('t', { bootstrap: 'drill:9092' })).toEqual(range(0, 40))
     expect((await world.run(drill.admin.listGroupOffsets(['g'])))[0].offsets[0].offset).toBe(12)
+    await world.cluster.pass(60 * DELAY_MS)
+    const logDirs = await world.run(drill.admin.describeLogDirs())
+    expect([findBucketProblems(logDirs), findBucketNotes(logDirs)]).toEqual([[], []])
     await world.run(drill.admin.deleteTopics(['t']))
     for (const action of ['claimBucket', 'createRestorePoint', 'restoreFromBucket'])
       await expect(world.run(drill.admin[action]())).rejects.toThrow('is a rehearsal')
@@ -214,7 +255,39 @@ describe('a partition that is behind', () => {
   })
 })
 
+it('a topic that is not copied keeps its offsets while it has no leader', async () => {
+  const world = await filledWorld('uncopied', {}, 3)
+  await world.cluster.createTopic('plain', { assignments: [[3]] })
+  await world.produce('plain', 0, 5)
+  await point(world)
+  world.cluster.kill(world.cluster.host(3), 'crash')
+  await world.cluster.pass(15 * DELAY_MS)
+  await point(world)
+  await world.loseAllDisks()
+  const { topics } = await restore(world)
+  expect(topics.find(({ name }) => name === 'plain').partitions).toMatchObject([{ endOffset: 5 }])
+})
+
 describe('a damaged point', () => {
+  it('is refused with the ID of an intact one that is much older', async () => {
+    const world = await filledWorld('much older', { [RETENTION]: 200 * DELAY_MS })
+    await commit(world, 12)
+    await point(world)
+    await world.run(world.admin.pinRestorePoint())
+    const copied = world.bucket.keys(BUCKET, 'logs/t-')
+    await world.produce('t', 30, 40)
+    await world.cluster.pass(20 * DELAY_MS)
+    await world.loseAllDisks()
+    remove(
+      world,
+      keysOf(world, '').filter((key) => !copied.includes(key)),
+    )
+    const message = await restore(world).catch((error) => error.message)
+    expect(message).toMatch(/--point \S+ is intact/)
+    await restore(world, { point: /--point (\S+)/.exec(message)[1] })
+    expect([await world.offsetsIn('t'), await positionOf(world)]).toEqual([range(0, 30), 12])
+  })
+
   /** Two points, with 30 and 40 records. */
   async function lostWorld(seed, { withGroup = false } = {}) {
     const world = await filledWorld(seed, { 'remote.log.upload.max.delay.ms': 600_000 })
@@ -222,8 +295,6 @@ describe('a damaged point', () => {
     if (withGroup) await commit(world, 38)
     await point(world)
     await world.loseAllDisks()
-    // Its other requests wait behind a restore, which watches the previous owner for 15 seconds.
-    world.admin = world.newClient({ requestTimeoutMs: 30_000 }).admin()
     return world
   }
   const remove = (world, keys) => keys.forEach((key) => world.bucket.delete(BUCKET, key))
