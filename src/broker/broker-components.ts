@@ -41,6 +41,7 @@ import { localController } from './cluster/local-controller.ts'
 import { toLogConfig } from './config/log-settings.ts'
 import { Membership } from './cluster/membership.ts'
 import { MetadataFollower } from './cluster/metadata-follower.ts'
+import { syncMetadata } from './cluster/sync-metadata.ts'
 import type { BrokerCounters } from './http/metrics.ts'
 import { ScrapeSampler } from './http/scrape-sampler.ts'
 import { findLeaderEpochEnd } from './partitions/leader-epoch-end.ts'
@@ -184,6 +185,7 @@ export class BrokerComponents {
       onReplicaFailed: () => this.upkeep.reportSoon(),
       onLeaderless: () => this.upkeep.reportSoon(),
       hasLease: () => this.membership.hasLease,
+      syncMetadata: () => syncMetadata(this.gateway, this.follower),
       onHighWatermark: observer?.onHighWatermark,
       remote: () => this.remote.port,
       onRemoteLogChanged: (partition) => this.remote.onRemoteLogChanged(partition),

@@ -46,6 +46,8 @@ export interface CoordinatorLog {
   readonly confirmedCheck: number
   /** Whether a check can succeed although the log is below min.insync.replicas. Default: no. */
   readonly canConfirm?: boolean
+  /** Whether there are records beyond the high watermark that no leader has acknowledged, and too few replicas to commit them. */
+  readonly isStalled?: boolean
 
   /** Starts a leadership check, which appends nothing, and returns its number: above 0, and rising. */
   checkLeadership(): number

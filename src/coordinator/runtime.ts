@@ -23,7 +23,7 @@ import type { RecordCodec } from './record-codec.ts'
 import { CoordinatorFailure } from './shard-context.ts'
 import type { ShardRead, ShardWrite, TransactionReplay } from './shard-context.ts'
 import { loadShard } from './shard-loader.ts'
-import { ShardWriter } from './shard-writer.ts'
+import { needsReadOnlyShard, ShardWriter } from './shard-writer.ts'
 
 /** What the runtime asks of a state machine. */
 export interface Shard<R> {
@@ -47,6 +47,8 @@ export interface RuntimeOptions<R, S extends Shard<R>> {
   readonly roundMs?: number
   /** How long a write may take to be committed, in ms. */
   readonly writeTimeoutMs: number
+  /** Whether the committed state is served, read-only, while later writes cannot commit below `min.insync.replicas`. */
+  readonly readsWhileStalled?: boolean
 }
 
 /** Why there is no shard to ask. */
@@ -177,17 +179,19 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     led.state = { kind: 'loading', giveUp, shard }
     this.#loadCount++
     const startedMs = clock.monotonicMs()
+    const isReadOnly = this.#options.readsWhileStalled === true && needsReadOnlyShard(log)
     try {
       const { endOffset, recordCount } = await loadShard(clock, log, {
         codec: this.#options.codec,
         replay: (record) => shard.replay(record),
         transactions: shard.transactions,
+        endOffset: isReadOnly ? log.highWatermark : log.logEndOffset,
         signal: giveUp.signal,
       })
       // A microtask has passed since; what the log has done in it, the writer finds out.
       giveUp.signal.throwIfAborted()
       const ms = Math.round(clock.monotonicMs() - startedMs)
-      this.#ready(led, shard, endOffset)
+      this.#ready(led, shard, endOffset, isReadOnly)
       logger.info('Loaded a coordinator shard', {
         event: 'coordinator.loaded',
         topic: this.#options.topic,
@@ -209,9 +213,11 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     }
   }
 
-  #ready(led: Led<R, S>, shard: S, endOffset: number): void {
+  #ready(led: Led<R, S>, shard: S, endOffset: number, isReadOnly: boolean): void {
     const writer = new ShardWriter({ clock: this.#ports.clock, rounds: this.#rounds }, led.log, {
       endOffset,
+      isReadOnly,
+      readsWhileStalled: this.#options.readsWhileStalled,
       timeoutMs: this.#options.writeTimeoutMs,
       codec: this.#options.codec,
       replay: (record) => shard.replay(record),

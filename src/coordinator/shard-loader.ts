@@ -4,7 +4,8 @@
  *
  * Invariants (docs/development/faults.md G6, CG-1):
  * - It is done only when the state has every record below the end of the log at the election, committed or not yet: this
- *   broker leads, so they are there to stay. Anything else is a failure, and a state that failed to load answers nobody.
+ *   broker leads, so they are there to stay. Anything else is a failure, and a state that failed to load answers nobody. Only
+ *   a read-only shard (shard-writer.ts) stops at the high watermark.
  * - Nothing of the state holds on to what was read: values are copied out of the pieces.
  * - No record is skipped. A state without one could return a stale offset, and its writes would let compaction remove the
  *   newer record. So an unknown record fails the load, as do transactional and control batches in a log that has no use for them.
@@ -34,6 +35,8 @@ export interface LoadOptions<R> {
   readonly codec: RecordCodec<R>
   readonly replay: (record: R) => void
   readonly transactions?: TransactionReplay<R> | undefined
+  /** The start of a batch. Default: the log end offset. */
+  readonly endOffset?: number
   /** Ends the load: nobody wants its result. */
   readonly signal: AbortSignal
 }
@@ -49,19 +52,20 @@ export async function loadShard<R>(
   log: CoordinatorLog,
   options: LoadOptions<R>,
 ): Promise<LoadedShard> {
-  const { signal } = options
-  const endOffset = log.logEndOffset
+  const { logEndOffset } = log
+  const { signal, endOffset = logEndOffset } = options
   const codecs = new CodecSet({ canWrite: false })
   let recordCount = 0
   for (let offset = log.logStartOffset; offset < endOffset;) {
     const { chunks, endOffset: nextOffset } = await log.read(offset, LOAD_PIECE_BYTES)
-    checkStillLed(log, endOffset, signal)
+    checkStillLed(log, logEndOffset, signal)
     if (nextOffset <= offset) {
       throw new Error(
         `Cannot load shard ${log.index}: no batch at offset ${offset}, below the log end offset ${endOffset}`,
       )
     }
     for (const batch of splitBatches(join(chunks))) {
+      if (baseOffsetAt(batch, 0) >= endOffset) break
       const attributes = attributesAt(batch, 0)
       const missing = codecs.findMissing(attributes)
       if (missing !== null) await codecs.load(missing)
@@ -70,9 +74,9 @@ export async function loadShard<R>(
     }
     offset = nextOffset
     await nextTurn(clock)
-    checkStillLed(log, endOffset, signal)
+    checkStillLed(log, logEndOffset, signal)
   }
-  checkStillLed(log, endOffset, signal)
+  checkStillLed(log, logEndOffset, signal)
   return { endOffset, recordCount }
 }
 

@@ -14,6 +14,7 @@
  * - Writes resolve in the order in which they were made, those without records too.
  * - A write with records that is not known to be committed in time ends the shard: its fate is open, and the next shard finds
  *   out what the log says.
+ * - A read-only shard holds exactly the committed records of a stalled log, and ends when the log is no longer stalled.
  */
 import { assert, broken } from '../base/assert.ts'
 import { Deque } from '../base/deque.ts'
@@ -43,6 +44,10 @@ export interface ShardWriterOptions<R> {
   readonly codec: RecordCodec<R>
   /** The state has every record below it, and no other. */
   readonly endOffset: number
+  /** `endOffset` is the high watermark of a stalled log. */
+  readonly isReadOnly?: boolean
+  /** Whether a read ends the shard if a read-only one could serve it and this one cannot. */
+  readonly readsWhileStalled?: boolean | undefined
   /** How long a write may take to be committed, in ms. */
   readonly timeoutMs: number
   /** Applies a record to the state. */
@@ -61,6 +66,11 @@ interface Waiter {
   readonly hasRecords: boolean
   readonly resolve: () => void
   readonly reject: (failure: CoordinatorFailure) => void
+}
+
+/** Whether reads can be confirmed, but only from a state without the log's uncommitted records. */
+export function needsReadOnlyShard(log: CoordinatorLog): boolean {
+  return log.isStalled === true && log.canConfirm === true
 }
 
 export class ShardWriter<R> {
@@ -108,6 +118,7 @@ export class ShardWriter<R> {
   async write(records: readonly R[], transaction?: TransactionalWrite): Promise<void> {
     this.#look()
     if (this.#ended !== null) throw this.#failure(this.#ended)
+    if (this.#options.isReadOnly === true) throw this.#failure('COORDINATOR_NOT_AVAILABLE')
     const isAppend = records.length > 0 || (transaction !== undefined && 'isCommit' in transaction)
     if (isAppend && transaction !== undefined) this.#appendTransactional(records, transaction)
     else if (isAppend) this.#take(records)
@@ -117,6 +128,9 @@ export class ShardWriter<R> {
   /** Implements `ShardRead`. */
   async read(): Promise<void> {
     this.#look()
+    const { isReadOnly, readsWhileStalled } = this.#options
+    if (readsWhileStalled === true && isReadOnly !== true && needsReadOnlyShard(this.#log))
+      this.#end('COORDINATOR_NOT_AVAILABLE', 'too few replicas are in sync to commit its last writes')
     if (this.#ended !== null) throw this.#failure(this.#ended)
     await this.#reads.pass(this.#appendedEndOffset + this.#open.recordCount)
   }
@@ -248,6 +262,11 @@ export class ShardWriter<R> {
     const { isLed, logEndOffset, highWatermark } = this.#log
     if (!isLed) {
       this.#end('NOT_COORDINATOR', 'the leader epoch changed')
+      return
+    }
+    if (this.#options.isReadOnly === true) {
+      if (this.#log.isStalled === true && highWatermark === this.#appendedEndOffset) this.#reads.release()
+      else this.#end('COORDINATOR_LOAD_IN_PROGRESS', 'it was read-only, and its log can commit again')
       return
     }
     if (logEndOffset !== this.#appendedEndOffset) {

@@ -106,6 +106,10 @@ export class LeaderState {
   #hasLastKnown: boolean
   /** When the leader may next ask to clear the last known ELR; the image that shows the result comes after the response. */
   #clearAtMs = 0
+  /** The newest leadership checks that the controller was asked about, and that it has confirmed. */
+  #askedCheck = 0
+  #syncedCheck = 0
+  #isSyncing = false
   #isRetired = false
   /** The batches appended in this epoch, without transaction markers. @internal */
   dataBatchCount = 0
@@ -181,7 +185,7 @@ export class LeaderState {
   /**
    * @internal Whether the maximal ISR can prove that no successor has committed anything. One from outside it can be elected below
    * min.insync.replicas, but commits only with that many replicas: if fewer are outside, it needs one that still follows here.
-   * That assumes unchanged replicas and settings. The lease covers a change, because such a successor needs this broker fenced.
+   * That assumes unchanged replicas and settings, so the controller must confirm the check too (`askController`).
    */
   canConfirm(minInsyncReplicas: number): boolean {
     if (!this.#mayHaveEligible(minInsyncReplicas)) return true
@@ -192,10 +196,32 @@ export class LeaderState {
     )
   }
 
-  /** The newest leadership check that the maximal ISR has confirmed; 0 unless `canConfirm`. */
+  /** The newest leadership check that is confirmed; 0 unless `canConfirm`. */
   confirmedCheck(minInsyncReplicas: number): number {
     if (!this.canConfirm(minInsyncReplicas)) return 0
-    return this.check.confirmedBy(this.#isr.maximal, this.#options.nodeId)
+    const byIsr = this.check.confirmedBy(this.#isr.maximal, this.#options.nodeId)
+    return this.#mayHaveEligible(minInsyncReplicas) ? Math.min(byIsr, this.#syncedCheck) : byIsr
+  }
+
+  /**
+   * @internal Confirms the started checks by the metadata, if the ISR alone cannot: this epoch has outlasted everything that the
+   * controller had committed when they started. One request is in flight at a time.
+   */
+  askController(): void {
+    const { syncMetadata } = this.#options
+    const { started } = this.check
+    if (this.#isSyncing || started === this.#askedCheck || syncMetadata === undefined) return
+    const minInsyncReplicas = this.#host.minInsyncReplicas()
+    if (!this.#mayHaveEligible(minInsyncReplicas) || !this.canConfirm(minInsyncReplicas)) return
+    this.#isSyncing = true
+    this.#askedCheck = started
+    void syncMetadata().then((isSynced) => {
+      this.#isSyncing = false
+      if (this.#isRetired) return
+      if (isSynced) this.#syncedCheck = started
+      // That wakes the reads, and asks again for later checks.
+      this.#host.isrChanged()
+    })
   }
 
   /**

@@ -67,7 +67,9 @@ export interface LeaderOptions {
   /** Whether the controller may elect from the last known ELR by comparing logs. Default: no. */
   readonly comparesLogs?: () => boolean
   /** Whether the broker's session with the controller is current. Default: no. */
-  readonly hasLease?: () => boolean
+  readonly hasLease?: (() => boolean) | undefined
+  /** Resolves to whether the metadata that was committed before the call has been applied. Never rejects. */
+  readonly syncMetadata?: (() => Promise<boolean>) | undefined
 }
 
 export interface PartitionOptions<Partition> extends LeaderOptions {

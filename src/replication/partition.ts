@@ -385,6 +385,7 @@ export class Partition {
     if (this.#role.kind !== 'leader') return Infinity
     const check = this.#role.state.check.start()
     this.#waiters.checkStarted()
+    this.#role.state.askController()
     return check
   }
 
@@ -396,6 +397,12 @@ export class Partition {
   /** @internal Whether a leadership check can succeed. */
   get canConfirm(): boolean {
     return this.#role.kind === 'leader' && this.#role.state.canConfirm(this.#minInsyncReplicas)
+  }
+
+  /** @internal Whether the log ends in records that no leader has acknowledged, and that cannot commit until the ISR grows. */
+  get isStalled(): boolean {
+    if (this.#role.kind !== 'leader' || this.#highWatermark >= this.log.logEndOffset) return false
+    return this.isUnderMinIsr && this.#highWatermark >= this.#role.state.epochStartOffset
   }
 
   /** Records that a follower was in this leader epoch after the check started. */
@@ -687,6 +694,7 @@ export class Partition {
     if (this.isUnderMinIsr) this.#waiters.commit.failAll('NOT_ENOUGH_REPLICAS_AFTER_APPEND')
     if (this.#role.kind !== 'leader') return
     this.#waiters.deletion.reached(this.#role.state.commonLogStart(this.#minInsyncReplicas))
+    this.#role.state.askController()
     // A leadership check may have waited only for a replica that has left.
     if (this.#role.state.check.started > 0) this.#waiters.wakeConsumers()
   }

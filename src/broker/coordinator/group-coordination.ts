@@ -55,6 +55,7 @@ export class GroupCoordination {
       image,
       partitions,
       writeTimeoutMs: config.offsetsCommitTimeoutMs,
+      readsWhileStalled: true,
       createShard: (_index, write, _leaderEpoch, read) =>
         new GroupShard({ clock, logger, random, config: groupConfig, image, batchBytesMax, write, read }),
     })

@@ -62,6 +62,10 @@ export class ReplicaLog implements CoordinatorLog {
     return this.partition.canConfirm
   }
 
+  get isStalled(): boolean {
+    return this.partition.isStalled
+  }
+
   checkLeadership(): number {
     return this.partition.checkLeadership()
   }

@@ -69,6 +69,7 @@ export interface PartitionRegistryOptions {
   /** Called when a replica without a leader has a log end to report. */
   readonly onLeaderless?: () => void
   readonly hasLease?: () => boolean
+  readonly syncMetadata?: () => Promise<boolean>
   /** Called in the turn in which a high watermark rises. */
   readonly onHighWatermark?: ((partition: Partition) => void) | undefined
   readonly remote?: () => RemotePort
@@ -472,7 +473,8 @@ export class PartitionRegistry {
       comparesLogs: () => isVersionFinalized(this.#image, VersionLevel.LOG_COMPARISON),
       guardsCommitted: () => isVersionFinalized(this.#image, VersionLevel.ACCEPTED_LOSS),
       onDispute: onReplicaFailed,
-      hasLease: () => this.#options.hasLease?.() === true,
+      hasLease: this.#options.hasLease,
+      syncMetadata: this.#options.syncMetadata,
       onEpochSpent,
       onHighWatermark,
       remote: this.#options.remote?.(),

@@ -345,8 +345,7 @@ describe('Reads of a coordinator', () => {
     expect(nameOf(group!.errorCode)).toMatch(/^(NOT_COORDINATOR|COORDINATOR_NOT_AVAILABLE)$/)
   })
 
-  async function belowMinIsr(): Promise<SimCluster> {
-    const cluster = await withOffsets()
+  async function requireAllReplicas(cluster: SimCluster): Promise<void> {
     const set = { 'min.insync.replicas': '3' }
     await cluster.run(
       cluster
@@ -355,6 +354,11 @@ describe('Reads of a coordinator', () => {
         .alterConfigs([{ type: 'topic', name: OFFSETS_TOPIC, set }]),
     )
     await cluster.pass(1000)
+  }
+
+  async function belowMinIsr(): Promise<SimCluster> {
+    const cluster = await withOffsets()
+    await requireAllReplicas(cluster)
     await cluster.run(cluster.end(cluster.host(3), 'close'))
     await cluster.pass(2 * SESSION_MS)
     return cluster
@@ -377,6 +381,64 @@ describe('Reads of a coordinator', () => {
       expect(await fetch(cluster, client, 'alpha')).toMatch(/COORDINATOR/)
       await cluster.pass(SESSION_MS)
     }
+  })
+
+  it('G9: are not stale below min.insync.replicas when its heartbeats resume before its metadata', async () => {
+    const cluster = await SimCluster.start({
+      settings: { ...SETTINGS, 'offsets.topic.replication.factor': '2' },
+    })
+    await cluster.createTopic('events', { replicationFactor: 3 })
+    const old = (await find(cluster, cluster.host(1), 'alpha')) as Host
+    const client = await cluster.rawClient(old)
+    await untilCommitted(cluster, client, 'alpha', 1)
+    const { network } = cluster.simulation
+    const { replicas } = [0, 1, 2]
+      .map((index) => cluster.partition(OFFSETS_TOPIC, index))
+      .find(({ leader }) => leader === old.id)!
+    const follower = cluster.host(replicas.find((id) => id !== old.id)!)
+    follower.node.pause()
+    await cluster.pass(3 * SESSION_MS)
+    expect(await fetch(cluster, client, 'alpha')).toBe(1)
+
+    network.partition(
+      [old.name],
+      others(cluster, old).map(({ name }) => name),
+    )
+    follower.node.resume()
+    await cluster.pass(3 * SESSION_MS)
+    const config = { name: 'min.insync.replicas', configOperation: 0, value: '1' }
+    const resources = [{ resourceType: 2, resourceName: OFFSETS_TOPIC, configs: [config] }]
+    await cluster.call(follower, 'IncrementalAlterConfigs', 1, { resources, validateOnly: false })
+    await untilCommitted(cluster, await cluster.rawClient(follower, 'other'), 'alpha', 2)
+
+    old.node.disk.latency = { ...USUAL_LATENCY, sync: [SLOW_SYNC_MS, SLOW_SYNC_MS] }
+    network.heal()
+    for (let count = 0; count < 600; count++) {
+      expect(await fetch(cluster, client, 'alpha')).not.toBe(1)
+      await cluster.pass(5)
+    }
+  })
+
+  it('return the committed offsets below min.insync.replicas while later commits are stuck', async () => {
+    const cluster = await withOffsets()
+    await requireAllReplicas(cluster)
+    const host = (await find(cluster, cluster.host(1), 'alpha')) as Host
+    const client = await cluster.rawClient(host)
+    const stopped = others(cluster, host)[0]!
+    stopped.node.pause()
+    expect(await commit(cluster, client, 'alpha', 100)).toBe('COORDINATOR_NOT_AVAILABLE')
+    await cluster.pass(2 * SESSION_MS)
+    // The first read may be what makes the coordinator reload.
+    expect(await fetch(cluster, client, 'alpha')).not.toBe(100)
+    await cluster.pass(1000)
+    expect(await fetch(cluster, client, 'alpha')).toBe(1)
+    expect(await commit(cluster, client, 'alpha', 200)).toBe('COORDINATOR_NOT_AVAILABLE')
+
+    stopped.node.resume()
+    await cluster.untilWhole()
+    await cluster.pass(1000)
+    expect(await fetch(cluster, client, 'alpha')).toBe(100)
+    expect(await commit(cluster, client, 'alpha', 300)).toBe('NONE')
   })
 
   it('take one round trip each and append nothing', async () => {
