@@ -23,10 +23,16 @@ const ALIASES: ReadonlyMap<string, string> = new Map([
 ])
 const READ_KEY = /^(security\.protocol$|sasl\.|ssl\.)/
 /** Such as `kafka.bootstrap.servers` or `BOOTSTRAP_SERVERS`. */
-const ADDRESS_KEY = /bootstrap.?(servers|controllers)|broker.?list|brokers\W*$/i
+const ADDRESS_KEY = /bootstrap.?(server|controller)|broker.?list|brokers\W*$/i
+/** Such as `kafka.hosts`, or kcat's flag. It names brokers if its value has a port and is no web address. */
+const VAGUE_ADDRESS_KEY = /bootstrap|broker|server|host|^-b\b/i
+const SECTION_LINE = /^\s*\[.+\]\s*$/m
+const ADDRESS_LINES = /^\s*(?:bootstrap\.servers|metadata\.broker\.list)\s*[=:](.*)/gm
 const LIBRDKAFKA_LINE =
   /^\s*(metadata\.broker\.list|sasl\.(mechanisms|username|password)|ssl\.(ca|certificate|key)\.location)\s*=/m
-const JAVA_LINE = /^\s*(sasl\.jaas\.config|ssl\.truststore\.|ssl\.keystore\.(type|key|certificate))/m
+/** A key that only Java has, or an address that is escaped or continued. */
+const JAVA_LINE =
+  /^\s*(sasl\.jaas\.config|ssl\.truststore\.|ssl\.keystore\.(type|key|certificate)|bootstrap\.servers.*\\)/m
 
 /**
  * Its errors never quote a value, which may be a secret.
@@ -36,17 +42,21 @@ const JAVA_LINE = /^\s*(sasl\.jaas\.config|ssl\.truststore\.|ssl\.keystore\.(typ
 export async function readCommandConfig(path: string, hasAddress = false): Promise<CommandConfig> {
   const invalid = (cause: string): CommandError =>
     new CommandError(EXIT.usage, `Cannot use ${path}: ${cause}`)
-  const entries = parseEntries(await readSecretFile('client properties', path))
+  const text = await readSecretFile('client properties', path)
+  const entries = parseEntries(text)
   if (entries === null) throw invalid('it has a malformed escape. Write each backslash twice')
   const bootstrap = entries.get('bootstrap.servers')
   if (bootstrap === undefined && !hasAddress) {
     // The default address may be another cluster's.
     const keys = [...entries.keys()]
-    if (!keys.some((key) => READ_KEY.test(key)) || keys.some((key) => ADDRESS_KEY.test(key)))
+    if (!keys.some((key) => READ_KEY.test(key)) || [...entries].some(seemsToNameBrokers))
       throw invalid(
         'it names no broker in a form that can be read. Add a line bootstrap.servers=HOST:PORT, or pass --bootstrap',
       )
   }
+  const addresses = new Set(Array.from(text.matchAll(ADDRESS_LINES), ([, value]) => value!.trim()))
+  if (!hasAddress && addresses.size > 1 && SECTION_LINE.test(text))
+    throw invalid('its sections name different brokers. Use a file for each cluster, or pass --bootstrap')
   const protocol = entries.get('security.protocol')?.toUpperCase() ?? 'PLAINTEXT'
   if (!PROTOCOLS.includes(protocol)) throw invalid(`security.protocol must be one of ${PROTOCOLS.join(', ')}`)
   const tlsOptions = protocol.endsWith('SSL')
@@ -70,6 +80,13 @@ export async function readCommandConfig(path: string, hasAddress = false): Promi
     return entry.options.get(name)
   }
   return { ...common, saslMechanism, username: credential('username'), password: credential('password') }
+}
+
+function seemsToNameBrokers([key, value]: readonly [string, string]): boolean {
+  if (READ_KEY.test(key)) return ADDRESS_KEY.test(key)
+  // In `export NAME=…` and `-X name=…`, the key is only the first word.
+  const name = `${key} ${/^[^=]*(?==)/.exec(value)?.[0] ?? ''}`
+  return ADDRESS_KEY.test(name) || (VAGUE_ADDRESS_KEY.test(name) && /^(?!.*https?:).*:\d{2,5}\b/.test(value))
 }
 
 /** @returns Null if Java would reject an escape. */

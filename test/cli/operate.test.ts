@@ -87,6 +87,11 @@ it.each([
   [SASL + String.raw`sasl.jaas.config=a.B required password="a\\\\b\\tc";`, { password: 'a\\b\tc' }],
   [`${SASL}sasl.password=a\\users\\\r\nsasl.username=D\\tom`, { username: 'D\\tom', password: 'a\\users\\' }],
   [SASL + String.raw`sasl.password=a\\b`, { password: 'a\\b' }],
+  [`${SASL}sasl.username=u\nbootstrap.servers=a:1,\\\n  b:2`, { bootstrap: 'a:1,b:2' }],
+  [`${SASL}sasl.password=a\\=b\nbootstrap.servers=a\\:1`, { bootstrap: 'a:1', password: 'a=b' }],
+  [`${SASL}zookeeper.connect=localhost:2181\nschema.registry.host=https://a:8081`, { bootstrap: undefined }],
+  [`${SASL}broker.version.fallback=0.10.0\nsecurity.inter.broker.protocol=SSL`, { bootstrap: undefined }],
+  ['[producer]\nbootstrap.servers=a:1\n[consumer]\nbootstrap.servers=a:1', { bootstrap: 'a:1' }],
 ])('reads %j as its own tool does', async (text, expected) => {
   expect(await readCommandConfig(fileOf(text))).toMatchObject(expected)
 })
@@ -95,7 +100,14 @@ it.each([
   '{"bootstrap.servers": "a:1"}',
   '{\n  "brokers": ["a:1"]\n}',
   'client.id=cleanup',
-  'security.protocol=PLAINTEXT\nkafka.bootstrap.servers=a:1',
+  ...[
+    'kafka.bootstrap.servers=a:1',
+    'bootstrap.server=a',
+    'kafka.hosts=a:9092',
+    'export BOOTSTRAP_SERVERS=a:1',
+    '-X metadata.broker.list=a:1',
+    '-b a:9092',
+  ].map((line) => `security.protocol=PLAINTEXT\n${line}`),
 ])('does not use the default cluster in place of %j', async (text) => {
   const topic = await fixture.createTopic()
   const flags = ['--command-config', fileOf(text), 'topic']
@@ -105,6 +117,12 @@ it.each([
     err: expect.stringContaining('names no broker'),
   })
   expect((await runCommand([...flags, 'list', '-b', String(fixture.bootstrap)])).out).toContain(topic)
+})
+
+it('does not choose among the clusters of a file with sections', async () => {
+  const file = fileOf('[staging]\nbootstrap.servers=a:1\n[production]\nbootstrap.servers=b:2')
+  await expect(readCommandConfig(file)).rejects.toThrow('its sections name different brokers')
+  await expect(readCommandConfig(file, true)).resolves.toBeDefined()
 })
 
 it('logs in with a Latin-1 password file, whichever release set the password from it', async () => {
