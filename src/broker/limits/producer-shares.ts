@@ -18,6 +18,7 @@ type Logs = Pick<LogManager, 'logs' | 'producerBudget'>
 export class ProducerShares {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #logs: Logs
+  readonly #limitBytes: number
   readonly #userPercent: number
   /** As of the last count, plus the producers that restricted users have added since. */
   #budget: SharedBudget
@@ -27,9 +28,10 @@ export class ProducerShares {
   constructor(clock: Pick<Clock, 'monotonicMs'>, logs: Logs, limitBytes: number, userPercent: number) {
     this.#clock = clock
     this.#logs = logs
+    this.#limitBytes = limitBytes
     this.#userPercent = userPercent
     this.#budget = new SharedBudget(limitBytes, userPercent)
-    logs.producerBudget.limitTo(limitBytes)
+    logs.producerBudget.limitTo(limitBytes, this.#states())
   }
 
   /** The limit that forbids the user to write with this producer, or null. A known producer can always write. */
@@ -67,7 +69,8 @@ export class ProducerShares {
 
   #count(): void {
     this.#countedAtMs = this.#clock.monotonicMs()
-    this.#budget = new SharedBudget(this.#budget.limitBytes, this.#userPercent)
+    const extraBytes = this.#logs.producerBudget.startupExtraCount * PRODUCER_BYTES
+    this.#budget = new SharedBudget(this.#limitBytes + extraBytes, this.#userPercent)
     for (const state of this.#states()) {
       let unownedCount = state.count
       for (const [user, count] of state.countsByOwner()) {

@@ -16,8 +16,8 @@ export interface ProducerLimits {
   readonly sharedCountMax: number
 }
 
-/** The heap that one producer takes in one log. It also takes 55 bytes in each snapshot. */
-export const PRODUCER_BYTES = 280
+/** The heap that one producer takes in one log: 270 bytes with one batch, 420 with five. It also takes 55 bytes in each snapshot. */
+export const PRODUCER_BYTES = 300
 /** A broker replaces `sharedCountMax` by what fits `memory.producers.max.bytes`. */
 const LIMITS: ProducerLimits = { baseCount: 8, logCountMax: 200_000, sharedCountMax: 4_000_000 }
 /** Beyond the budget, this part of it is divided evenly, so that a flood of producers stops only the logs that it writes. */
@@ -26,6 +26,12 @@ const ASSURED_SHARE = 0.1
 export const RETRY_WINDOW_MS = 300_000
 /** Idle producers are evicted from this fraction of a limit, so that the limit itself is rarely reached. */
 const TRIM_SHARE = 0.9
+/**
+ * The idle time of a loaded producer is unknown, so none can be evicted for `RETRY_WINDOW_MS` after startup. Until then, this part
+ * of the budget is free beside them, within a multiple of the budget that repeated restarts cannot exceed.
+ */
+const STARTUP_FREE_SHARE = 0.25
+const STARTUP_FACTOR_MAX = 3
 const WARNING_INTERVAL_MS = 60_000
 
 export class ProducerBudget {
@@ -36,6 +42,8 @@ export class ProducerBudget {
   #logCount = Infinity
   /** As of the last `trim`, plus the producers that were admitted since. */
   #sharedCount = 0
+  #startedAtMs = -Infinity
+  #startupExtraCount = 0
   #warnedAtMs = -Infinity
 
   constructor(ports: { readonly clock: Clock; readonly logger: Logger }, limits = LIMITS) {
@@ -44,9 +52,19 @@ export class ProducerBudget {
     this.#limits = limits
   }
 
-  /** @internal */
-  limitTo(bytes: number): void {
-    this.#limits = { ...this.#limits, sharedCountMax: Math.floor(bytes / PRODUCER_BYTES) }
+  /** @internal Call it at startup, with the state of every log. */
+  limitTo(bytes: number, loaded: readonly ProducerState[]): void {
+    const countMax = Math.floor(bytes / PRODUCER_BYTES)
+    const loadedCount = loaded.reduce((sum, { count }) => sum + count, 0)
+    const neededCount = Math.min(loadedCount + countMax * STARTUP_FREE_SHARE, countMax * STARTUP_FACTOR_MAX)
+    this.#limits = { ...this.#limits, sharedCountMax: countMax }
+    this.#startedAtMs = this.#clock.monotonicMs()
+    this.#startupExtraCount = Math.max(0, Math.floor(neededCount - countMax))
+  }
+
+  /** @internal The producers by which the budget is larger while those that were loaded cannot be evicted. */
+  get startupExtraCount(): number {
+    return this.#startupExtraCount
   }
 
   /** @internal The producers that each log may have, whatever the others hold. */
@@ -59,7 +77,8 @@ export class ProducerBudget {
   admit({ count }: ProducerState, directory: string): boolean {
     const { baseCount, logCountMax, sharedCountMax } = this.#limits
     if (count < baseCount) return true
-    if (count < logCountMax && (this.#sharedCount < sharedCountMax || count < this.assuredCount)) {
+    const hasRoom = this.#sharedCount < sharedCountMax + this.#startupExtraCount
+    if (count < logCountMax && (hasRoom || count < this.assuredCount)) {
       this.#sharedCount++
       return true
     }
@@ -85,9 +104,11 @@ export class ProducerBudget {
       states.reduce((sum, { count }) => sum + Math.max(0, count - baseCount), 0)
     const isSharedLow = isNeeded || countShared() >= sharedCountMax * TRIM_SHARE
     const { assuredCount } = this
+    const nowMs = this.#clock.monotonicMs()
     for (const state of states)
       if ((isSharedLow && state.count > assuredCount) || state.count >= logCountMax * TRIM_SHARE)
-        state.expire(this.#clock.monotonicMs(), RETRY_WINDOW_MS)
+        state.expire(nowMs, RETRY_WINDOW_MS)
     this.#sharedCount = countShared()
+    if (nowMs - this.#startedAtMs >= RETRY_WINDOW_MS) this.#startupExtraCount = 0
   }
 }
