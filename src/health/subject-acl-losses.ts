@@ -3,8 +3,16 @@ import { findTopicOfSubject, SUBJECT_RESOURCE_PREFIX } from '../base/subject-nam
 import { ClientError } from '../client.ts'
 import type { AclBinding, Admin } from '../client.ts'
 
-/** The operations that give some access to a subject. */
-const USEFUL: readonly string[] = ['ALL', 'READ', 'WRITE', 'DELETE', 'ALTER', 'DESCRIBE', 'ALTER_CONFIGS']
+/** What an ACL for each operation allows on a subject. */
+const RIGHTS: Readonly<Record<string, readonly string[]>> = {
+  ALL: ['DESCRIBE', 'WRITE', 'DELETE', 'ALTER_CONFIGS'],
+  READ: ['DESCRIBE'],
+  WRITE: ['DESCRIBE', 'WRITE'],
+  DELETE: ['DESCRIBE', 'DELETE'],
+  ALTER: ['DESCRIBE'],
+  DESCRIBE: ['DESCRIBE'],
+  ALTER_CONFIGS: ['ALTER_CONFIGS'],
+}
 const NAMED_MAX = 5
 
 /** Call it before the ACLs are created. @returns A warning, or null if no one loses access. */
@@ -19,15 +27,19 @@ export async function findSubjectLosses(admin: Admin, added: readonly AclBinding
   const formerNaming = existing.filter(namesSubjects)
   const grants = [...existing, ...added].filter(
     ({ resourceType, permission = 'ALLOW', operation }) =>
-      resourceType === 'TOPIC' && permission === 'ALLOW' && USEFUL.includes(operation),
+      resourceType === 'TOPIC' && permission === 'ALLOW' && operation in RIGHTS,
   )
   const losers = new Set<string>()
   for (const grant of grants) {
     if (added.includes(grant) || grant.resourceName === '*' || losers.has(grant.principal)) continue
+    const rightsOn = (name: string): readonly string[] =>
+      grants
+        .filter((acl) => [grant.principal, 'User:*'].includes(acl.principal) && matches(acl, name))
+        .flatMap(({ operation }) => RIGHTS[operation]!)
     const losesAccess = (name: string): boolean =>
       naming.some((acl) => matches(acl, name)) &&
       !formerNaming.some((acl) => matches(acl, name)) &&
-      !grants.some((acl) => [grant.principal, 'User:*'].includes(acl.principal) && matches(acl, name))
+      RIGHTS[grant.operation]!.some((right) => !rightsOn(name).includes(right))
     if (inheritingSubjects(grant, naming).some(losesAccess)) losers.add(grant.principal)
   }
   if (losers.size === 0) return null
@@ -38,8 +50,9 @@ export async function findSubjectLosses(admin: Admin, added: readonly AclBinding
   )
 }
 
-function namesSubjects({ resourceType, resourceName }: AclBinding): boolean {
-  return resourceType === 'TOPIC' && resourceName.startsWith(SUBJECT_RESOURCE_PREFIX)
+function namesSubjects({ resourceType, resourceName, patternType }: AclBinding): boolean {
+  const coversAll = patternType === 'PREFIXED' && SUBJECT_RESOURCE_PREFIX.startsWith(resourceName)
+  return resourceType === 'TOPIC' && (coversAll || resourceName.startsWith(SUBJECT_RESOURCE_PREFIX))
 }
 
 function matches({ resourceName, patternType }: AclBinding, name: string): boolean {

@@ -85,6 +85,27 @@ describe('The warning about a first subject ACL', () => {
       isLost,
     ])
   })
+
+  it.each([
+    [['WRITE TOPIC pay', 'READ TOPIC *'], '@subjects/pay-value', true],
+    [['ALL TOPIC pay', 'WRITE TOPIC *'], '@subjects/pay-value', true],
+    [['READ TOPIC pay', 'WRITE TOPIC *'], '@subjects/pay-value', false],
+    [['READ TOPIC pay'], '@', true],
+    [['READ TOPIC pay'], '@keys/', false],
+  ])('with %j, for the prefix %j, counts each right: %s', async (acls, resourceName, isLost) => {
+    const { cluster, client, grant } = await start()
+    await grant('alice', ...acls)
+    const added = [
+      {
+        principal: 'User:bob',
+        operation: 'READ',
+        resourceType: 'TOPIC',
+        resourceName,
+        patternType: 'PREFIXED',
+      },
+    ]
+    expect((await cluster.run(findSubjectLosses(client.admin(), added))) !== null).toBe(isLost)
+  })
 })
 
 it('audits the revocation of a lease, and no write of a key', async () => {
