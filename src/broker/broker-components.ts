@@ -374,6 +374,7 @@ export class BrokerComponents {
       image: () => this.follower.image,
       partitions: this.partitions,
       isHeard: () => this.membership.hasLease,
+      heapLimitBytes: this.#env.monitor?.heapLimitBytes,
       unreachableIds: () => this.#reach.unreachableIds,
       isDiskStalled: () => this.#resources.disk.isStalled,
       controller: this.gateway,

@@ -47,6 +47,8 @@ export interface BrokerServices {
   readonly isHeard: () => boolean
   /** Whether an operation on the data directory has exceeded its deadline. */
   readonly isDiskStalled: () => boolean
+  /** Undefined if it is unknown. */
+  readonly heapLimitBytes?: number | undefined
   /** The live brokers that this one cannot reach. */
   readonly unreachableIds: () => readonly number[]
   /** The active controller, wherever it is. */

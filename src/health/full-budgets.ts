@@ -8,12 +8,13 @@ export function findFullBudgets(
   return logDirs.flatMap(({ brokerId, fullBudgets = [] }) =>
     fullBudgets.map(({ budget, setting, user, usedBytes, limitBytes }) => {
       const percent = Math.floor((100 * usedBytes) / Math.max(1, limitBytes))
+      const limits = budget === 'heap' ? `the heap limit (${setting})` : `the heap limit or ${setting}`
       return {
         message:
           user === null
             ? `Broker ${brokerId} has used ${percent} % of its memory budget for ${budget}`
             : `User ${user} has used ${percent} % of its share of the memory budget for ${budget} on broker ${brokerId}`,
-        advice: `Before new work is rejected, delete what is unused, add brokers, or raise the heap limit or ${setting}`,
+        advice: `Before new work is rejected, delete what is unused, add brokers, or raise ${limits}`,
         partitions: [],
       }
     }),

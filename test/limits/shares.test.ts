@@ -1,6 +1,7 @@
 /** A restricted user's share of each budget, on simulated brokers (docs/reference/limits.md). */
 import { describe, expect, it } from 'vitest'
 import { namedOnce } from '../../src/broker/handlers/named-once.ts'
+import { findNearlyFull } from '../../src/broker/limits/budget-use.ts'
 import { SharedBudget } from '../../src/broker/limits/shared-budget.ts'
 import { TurnSlices } from '../../src/broker/limits/turn-slices.ts'
 import { findFullBudgets } from '../../src/health/full-budgets.ts'
@@ -172,6 +173,28 @@ describe('State', () => {
     expect(metrics).toMatch(/^millrace_memory_budget_user_ratio{budget="state"} 0.8/m)
   })
 
+  it("has a note when a user's partitions near its share, until they are deleted", async () => {
+    const { cluster, admin, alice } = await start({ 'memory.state.max.bytes': '3000000' })
+    const client = cluster.client('admin', { sasl: saslOf('admin') }).admin()
+    const notes = async () => findFullBudgets(await cluster.run(client.describeLogDirs([1])))
+    const topics = [{ name: 'alice-wide', numPartitions: 100, replicationFactor: 1 }]
+    expect(errorsOf(await alice('CreateTopics', { topics, timeoutMs: 5000 }))).toEqual([])
+    expect(await notes()).toMatchObject([
+      { message: expect.stringMatching(/^User alice has used 8\d % .* partitions on broker 1$/) },
+    ])
+    await admin('DeleteTopics', { topics: [{ name: 'alice-wide' }], timeoutMs: 5000 })
+    expect(await notes()).toEqual([])
+  })
+
+  it('has a note when the budgets together near the heap limit', () => {
+    const use = (budget) => ({ budget, setting: '', usedBytes: 200, limitBytes: 300, largest: null })
+    const uses = ['state', 'producers', 'partitions', 'memory-topics', 'responses'].map(use)
+    expect(findNearlyFull(uses, 1000)).toEqual([])
+    expect(findNearlyFull([...uses, use('requests')], 1000)).toMatchObject([
+      { budget: 'heap', usedBytes: 800 },
+    ])
+  })
+
   it('includes the partitions that a Produce adds to a transaction', async () => {
     const { cluster, admin, alice } = await start({ 'memory.state.max.bytes': '20000' })
     await admin('FindCoordinator', { keyType: 1, coordinatorKeys: ['any'] })
@@ -237,7 +260,7 @@ describe('State', () => {
 describe('Idempotent producers', () => {
   const write = async (call, topic, producerId, sequence = 0) =>
     errorsOf(await produce(call, [topic], recordsOf(5, { producerId, producerEpoch: 0, sequence })))
-  const settings = { 'memory.producers.max.bytes': '56000', 'memory.state.max.bytes': '20000' }
+  const settings = { 'memory.producers.max.bytes': '60000', 'memory.state.max.bytes': '20000' }
 
   it.each([
     ['alice', 100, 'POLICY_VIOLATION'],
@@ -260,6 +283,23 @@ describe('Idempotent producers', () => {
       'OUT_OF_ORDER_SEQUENCE_NUMBER',
     ])
   })
+
+  it.each(['alice', 'admin'])(
+    'of %s are accepted after a restart that loads more than the budget',
+    async (user) => {
+      const { cluster, admin, connect } = await start({ 'memory.producers.max.bytes': '600000' })
+      for (let id = 0; id < 400; id++) await write(admin, 'alice', id)
+      await cluster.restart(cluster.host(1), 'close', settings)
+      await cluster.pass(10_000)
+      const call = await connect(user)
+      let count = 0
+      while ((await write(call, 'alice', 1000 + count)).length === 0) expect(++count).toBeLessThan(60)
+      expect(count).toBeGreaterThan(20)
+      await cluster.pass(310_000)
+      for (let id = 2000; id < 2090; id++) expect(await write(call, 'alice', id)).toEqual([])
+      expect(cluster.host(1).broker.metrics()).toContain('limit_bytes{budget="producers"} 60000')
+    },
+  )
 
   it('are charged to their own users in a partition that several write', async () => {
     const { alice, bob, grant } = await start(settings)

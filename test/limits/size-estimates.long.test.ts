@@ -1,5 +1,5 @@
 /** Each size that a budget estimates is within half of what the broker's heap really grows by (docs/reference/limits.md). */
-import { existsSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
@@ -12,6 +12,7 @@ import { frameOf, startSmallBroker } from './small-heap.ts'
 const times = (length, make) => Array.from({ length }, (_, index) => make(index))
 const WIDE = `${TOPIC}-wide`
 const PARTITIONS = times(100, (index) => index)
+const WAITING_COUNT = 400
 const idOf = (serial) => `${PREFIX}${String(serial).padStart(30, '0')}`
 const member = (serial) => ({ groupId: idOf(serial), memberId: idOf(serial).slice(-22), memberEpoch: 0 })
 const join3 = (call, groupId) =>
@@ -39,7 +40,27 @@ const shareFetch = (call, fields, topicId) =>
     topics: [{ topicId, partitions: PARTITIONS.map((partitionIndex) => ({ partitionIndex })) }],
   })
 
-/** By name: the budget, how many steps to take, and one step. */
+function produceWide(call, producerId, sequence) {
+  const records = recordsOf(5, { producerId, producerEpoch: 0, sequence })
+  const topicData = [{ name: WIDE, partitionData: PARTITIONS.map((index) => ({ index, records })) }]
+  return call('Produce', { acks: -1, timeoutMs: 60_000, topicData }, 12)
+}
+
+/** Sends a request that stays in flight. Connections are not part of the budget, so all are opened by the first step. */
+async function leaveWaiting(world, serial, api, version, body) {
+  world.idle ??= await Promise.all(times(WAITING_COUNT, () => world.host.connect('tenant')))
+  world.idle[serial].raw.send(frameOf(api, version, body))
+}
+const STALLING = {
+  'log.durability': 'disk',
+  'log.disk.timeout.ms': '600000',
+  'offsets.commit.timeout.ms': '600000',
+}
+const offsetsOf = (fields) => [
+  { ...fields, partitions: PARTITIONS.map((partitionIndex) => ({ partitionIndex })) },
+]
+
+/** By name: the budget, how many steps to take, one step, and further settings. */
 const KINDS = {
   'groups with one offset': [
     'state',
@@ -108,19 +129,35 @@ const KINDS = {
     ({ call }, serial) =>
       call('InitProducerId', { transactionalId: idOf(serial), transactionTimeoutMs: 60_000 }),
   ],
+  'pending transactional offsets': [
+    'state',
+    400,
+    async ({ call }, serial) => {
+      const ids = { transactionalId: idOf(serial), groupId: idOf(serial) }
+      const { producerId, producerEpoch } = await call('InitProducerId', {
+        ...ids,
+        transactionTimeoutMs: 600_000,
+      })
+      return call(
+        'TxnOffsetCommit',
+        { ...ids, producerId, producerEpoch, topics: offsetsOf({ name: WIDE }) },
+        5,
+      )
+    },
+  ],
   keys: [
     'state',
     300,
     ({ client }, serial) =>
       Promise.all(times(50, (index) => client.keys().put(idOf(serial * 50 + index), 'value'))).then(() => {}),
   ],
-  producers: [
+  producers: ['producers', 500, ({ call }, producerId) => produceWide(call, producerId, 0)],
+  'producers with five batches': [
     'producers',
-    500,
-    ({ call }, producerId) => {
-      const records = recordsOf(5, { producerId, producerEpoch: 0, sequence: 0 })
-      const topicData = [{ name: WIDE, partitionData: PARTITIONS.map((index) => ({ index, records })) }]
-      return call('Produce', { acks: -1, timeoutMs: 60_000, topicData }, 12)
+    400,
+    async ({ call }, producerId) => {
+      for (let sequence = 0; sequence < 4; sequence++) await produceWide(call, producerId, sequence)
+      return produceWide(call, producerId, 4)
     },
   ],
   partitions: [
@@ -186,22 +223,62 @@ const KINDS = {
   ],
   'waiting fetches': [
     'requests',
-    400,
-    async (world, serial) => {
-      // Connections are not part of this budget.
-      world.idle ??= await Promise.all(times(400, () => world.host.connect('tenant')))
+    WAITING_COUNT,
+    (world, serial) => {
       const topics = [{ topic: WIDE, partitions: PARTITIONS.map((partition) => ({ partition })) }]
-      world.idle[serial].raw.send(
-        frameOf('Fetch', 11, { topics, minBytes: 1, maxWaitMs: 600_000, sessionEpoch: -1 }),
-      )
+      return leaveWaiting(world, serial, 'Fetch', 11, {
+        topics,
+        minBytes: 1,
+        maxWaitMs: 600_000,
+        sessionEpoch: -1,
+      })
     },
+  ],
+  'waiting share fetches': [
+    'requests',
+    WAITING_COUNT,
+    async (world, serial) => {
+      const { call, wideId } = world
+      const fieldsOf = (index) => ({ ...member(index), groupId: idOf(0) })
+      if (serial === 0) {
+        await call('ShareGroupHeartbeat', { ...fieldsOf(0), subscribedTopicNames: [WIDE] })
+        for (let index = 0; index < WAITING_COUNT; index++) await shareFetch(call, fieldsOf(index), wideId)
+      }
+      const wait = { shareSessionEpoch: 1, maxRecords: 1, minBytes: 1, maxBytes: 1000, maxWaitMs: 600_000 }
+      await leaveWaiting(world, serial, 'ShareFetch', 1, { ...fieldsOf(serial), ...wait })
+    },
+  ],
+  'offset commits in flight': [
+    'requests',
+    WAITING_COUNT,
+    async (world, serial) => {
+      const body = { groupId: idOf(0), topics: offsetsOf({ name: WIDE }) }
+      if (serial === 0) await world.call('OffsetCommit', body, 8)
+      world.stallDisk()
+      await leaveWaiting(world, serial, 'OffsetCommit', 8, body)
+    },
+    STALLING,
+  ],
+  'produce requests in flight': [
+    'requests',
+    WAITING_COUNT,
+    async (world, serial) => {
+      const topicData = [
+        { name: WIDE, partitionData: PARTITIONS.map((index) => ({ index, records: recordsOf() })) },
+      ]
+      const body = { acks: -1, timeoutMs: 600_000, topicData }
+      if (serial === 0) await world.call('Produce', body, 12)
+      world.stallDisk()
+      await leaveWaiting(world, serial, 'Produce', 12, body)
+    },
+    STALLING,
   ],
 }
 
 it.runIf(process.platform === 'linux').each(Object.keys(KINDS))(
   'estimates the memory of %s',
   async (kind) => {
-    const [budget, stepCount, step] = KINDS[kind]
+    const [budget, stepCount, step, settings] = KINDS[kind]
     const heapFile = join(temporaryDirectory('heap'), 'bytes')
     const probe = join(import.meta.dirname, 'heap-probe.mjs')
     const host = await startSmallBroker(
@@ -211,6 +288,7 @@ it.runIf(process.platform === 'linux').each(Object.keys(KINDS))(
         'transaction.state.log.num.partitions': '1',
         'group.consumer.session.timeout.ms': '60000',
         'group.share.session.timeout.ms': '60000',
+        ...settings,
       },
       [`HEAP_FILE=${heapFile}`, `NODE_OPTIONS=--max-old-space-size=1024 --expose-gc --import=${probe}`],
     )
@@ -219,7 +297,15 @@ it.runIf(process.platform === 'linux').each(Object.keys(KINDS))(
     const wideId = (await host.admin('CreateTopics', { topics: [wide], timeoutMs: 60_000 })).topics[0].topicId
     const client = new Client({ bootstrap: broker.bootstrap, sasl: saslOf('admin') })
     onTestFinished(() => client.close())
-    const world = { host, client, call: await host.connect('tenant'), topicId: host.topicId, wideId }
+    const stallDisk = () => writeFileSync(`${heapFile}.stall`, '')
+    const world = {
+      host,
+      client,
+      stallDisk,
+      call: await host.connect('tenant'),
+      topicId: host.topicId,
+      wideId,
+    }
     const measure = async () => {
       // The ledger measures at most once a second.
       await pause(1500)

@@ -54,6 +54,8 @@ const TARGET_BYTES = 256
 
 /** A partition of a waiting fetch, apart from its bytes in the frame. */
 const FETCH_ITEM_BYTES = 200
+/** The same for an offset that waits to be committed. */
+const COMMIT_ITEM_BYTES = 350
 
 const FIXED = { response: 'fixed' } as const
 const BY_REQUEST = { response: 'request' } as const
@@ -118,6 +120,7 @@ const limits: { readonly [K in ClientApiName]: ApiLimits<K> } = {
   },
   OffsetCommit: {
     ...BY_REQUEST,
+    itemBytes: COMMIT_ITEM_BYTES,
     retains: {
       items: ({ groupId }) => group(groupId),
       reject: groupError('OffsetCommit', 'INVALID_COMMIT_OFFSET_SIZE'),

@@ -5,6 +5,7 @@ import type { SharedBudget } from './shared-budget.ts'
 
 /** From this part of a budget or of a share on, `cluster health` has a note. */
 const NEARLY_FULL = 0.8
+const OUTSIDE_HEAP: readonly string[] = ['memory-topics', 'responses']
 
 export interface BudgetUse {
   readonly budget: string
@@ -25,8 +26,16 @@ export function useOf(budget: string, setting: string, shared: SharedBudget): Bu
   return { budget, setting, usedBytes: shared.usedBytes, limitBytes: shared.limitBytes, largest }
 }
 
-export function findNearlyFull(uses: readonly BudgetUse[]): NearlyFull[] {
-  return uses.flatMap(({ largest, ...whole }): NearlyFull[] => {
+/** The budgets add up to more than the heap, so their sum is checked too, as `heap`. */
+export function findNearlyFull(uses: readonly BudgetUse[], heapLimitBytes = Infinity): NearlyFull[] {
+  const heap: BudgetUse = {
+    budget: 'heap',
+    setting: '--max-old-space-size',
+    usedBytes: uses.reduce((sum, use) => sum + (OUTSIDE_HEAP.includes(use.budget) ? 0 : use.usedBytes), 0),
+    limitBytes: heapLimitBytes,
+    largest: null,
+  }
+  return [...uses, heap].flatMap(({ largest, ...whole }): NearlyFull[] => {
     if (ratioOf(whole) >= NEARLY_FULL) return [{ ...whole, user: null }]
     return largest !== null && ratioOf(largest) >= NEARLY_FULL ? [{ ...whole, ...largest }] : []
   })

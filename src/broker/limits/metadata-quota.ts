@@ -28,6 +28,8 @@ const PARTITIONS_FACTOR = 4 / 3
 const CONFIGS_FRACTION = 0.25
 /** Counting takes an ACL lookup for each topic, so its result is reused for this long. */
 const COUNT_INTERVAL_MS = 1000
+/** Each measurement counts the topics of this many users. */
+const RECENT_USERS_MAX = 4
 const GROWING = operationBit('CREATE') | operationBit('ALTER') | operationBit('ALTER_CONFIGS')
 
 export interface MetadataSize {
@@ -66,6 +68,8 @@ export class MetadataQuota {
   readonly #budgetBytes: number
   /** Null: the whole cluster. */
   readonly #accounts = new Map<string | null, Account>()
+  /** The users who last added something, oldest first, with their rights at that time. */
+  readonly #recentUsers = new Map<string, Access>()
   #countedAtMs = -Infinity
 
   constructor(
@@ -89,6 +93,7 @@ export class MetadataQuota {
   ): Promise<T> | string {
     if (growth.partitionCount === 0 && growth.configBytes === 0) return change()
     this.#expireCounts()
+    this.#remember(principal.name, access)
     const accounts = [this.#accountOf(null), this.#accountOf(principal.name)] as const
     const total = this.#sizeOf(accounts[0], '', null)
     // Usually the whole cluster is within one user's share.
@@ -109,15 +114,34 @@ export class MetadataQuota {
     })
   }
 
-  /** What this broker holds. Users are told apart only when they add something. */
+  /** What this broker holds. Rights overlap, so only the largest of the recent users is told apart. */
   measure(): Record<'partitions' | 'configs', SharedBudget> {
-    const { nodeId, userMemoryPercent } = this.#config
-    const total = count(this.#image(), null)
-    const partitions = new SharedBudget(Math.floor(this.#budgetBytes * PARTITIONS_FACTOR), userMemoryPercent)
-    partitions.add(null, heapOn(nodeId, total))
-    const configs = new SharedBudget(Math.floor(this.#budgetBytes * CONFIGS_FRACTION), userMemoryPercent)
-    configs.add(null, total.configBytes)
-    return { partitions, configs }
+    const { nodeId, userMemoryPercent, userPartitionsMax } = this.#config
+    const image = this.#image()
+    const total = count(image, null)
+    const sizes = Array.from(this.#recentUsers, ([user, access]) => ({ user, size: count(image, access) }))
+    const budgetOf = (
+      factor: number,
+      bytesOf: (size: MetadataSize) => number,
+      hasShares = true,
+    ): SharedBudget => {
+      const budget = new SharedBudget(Math.floor(this.#budgetBytes * factor), userMemoryPercent)
+      const [largest] = sizes.toSorted((a, b) => bytesOf(b.size) - bytesOf(a.size))
+      if (hasShares && largest !== undefined) budget.add(largest.user, bytesOf(largest.size))
+      budget.add(null, bytesOf(total) - budget.usedBytes)
+      return budget
+    }
+    return {
+      partitions: budgetOf(PARTITIONS_FACTOR, (size) => heapOn(nodeId, size), userPartitionsMax === DERIVED),
+      configs: budgetOf(CONFIGS_FRACTION, (size) => size.configBytes),
+    }
+  }
+
+  #remember(user: string, access: Access): void {
+    this.#recentUsers.delete(user)
+    this.#recentUsers.set(user, access)
+    const [oldest] = this.#recentUsers.keys()
+    if (this.#recentUsers.size > RECENT_USERS_MAX) this.#recentUsers.delete(oldest!)
   }
 
   #findLimit(total: MetadataSize, own: MetadataSize, growth: MetadataSize): string | null {

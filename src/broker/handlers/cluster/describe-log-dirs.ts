@@ -83,7 +83,7 @@ export async function handleDescribeLogDirs(
   return {
     bucket: services.remote.describeBucket(),
     unreachableBrokers: services.unreachableIds(),
-    fullBudgets: findNearlyFull(services.limits.measure()),
+    fullBudgets: findNearlyFull(services.limits.measure(), services.heapLimitBytes),
     brokerVersion: PACKAGE_VERSION,
     brokerCommit: COMMIT,
     results: [
