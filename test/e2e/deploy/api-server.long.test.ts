@@ -1,6 +1,6 @@
 /** Helm installs and upgrades the chart against a real API server on loopback. There is no kubelet, so pods are admitted but do not run. */
 import { generateKeyPairSync, randomUUID } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
+import { symlinkSync, writeFileSync } from 'node:fs'
 import { request } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -9,10 +9,10 @@ import { PACKAGE_VERSION } from '../../../src/base/build-info.ts'
 import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
 import { LineProcess, run } from '../../support/child-process.ts'
 import { reservePorts } from '../../support/free-ports.ts'
-import { extractRelease, RELEASES } from '../../support/previous-release.ts'
+import { extractRelease, LAST_RELEASE, RELEASES } from '../../support/previous-release.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
-import { allOf, DEPLOY, PATIENTLY, tool } from './support.ts'
+import { allOf, DEPLOY, PATIENTLY, tool, upgradeCommands } from './support.ts'
 
 const CHART = join(DEPLOY, 'helm/millrace')
 const NODE_OPTIONS = { name: 'NODE_OPTIONS', value: '--max-old-space-size=2048' }
@@ -108,7 +108,17 @@ async function startKubernetes() {
         input: JSON.stringify(values),
         env: { HELM_CACHE_HOME: directory, KUBECACHEDIR: directory },
       })
-    return { get, helm }
+    /** Runs the `helm` lines of a script that is written for the namespace `data`. */
+    const runHelmLines = (script) => {
+      const lines = script.split('\n').filter((line) => line.startsWith('helm '))
+      const cwd = temporaryDirectory('clone')
+      symlinkSync(DEPLOY, join(cwd, 'deploy'))
+      return run('bash', ['-ec', lines.join('\n').replaceAll(' data ', ` ${name} `)], {
+        cwd,
+        env: { KUBECONFIG: kubeconfig, HELM_CACHE_HOME: directory, KUBECACHEDIR: directory },
+      })
+    }
+    return { get, helm, runHelmLines }
   }
 }
 
@@ -131,6 +141,20 @@ skipUnless(allOf(TOOLS))('Against an API server, the Helm chart', () => {
     const { get, helm } = await createNamespace()
     expect((await helm(['install', '1st', CHART])).err).toContain('begins with a digit')
     expect((await get('secrets')).items).toEqual([])
+  })
+
+  it('keeps the values of the installation through the manual’s upgrade, and rolls back', async () => {
+    const { get, helm, runHelmLines } = await createNamespace()
+    const released = join(await extractRelease(LAST_RELEASE), 'deploy/helm/millrace')
+    const repository = 'registry.example.com/millrace'
+    const imageOf = async () =>
+      (await get('statefulsets/millrace', 'apis/apps/v1')).spec.template.spec.containers[0].image
+    expectSuccess(await helm(['install', 'millrace', released, '--set', `image.repository=${repository}`]))
+    const installed = await imageOf()
+    expectSuccess(await runHelmLines(upgradeCommands('Helm')))
+    expect(await imageOf()).toBe(`${repository}:${PACKAGE_VERSION}`)
+    expectSuccess(await runHelmLines('helm rollback --namespace data millrace'))
+    expect(await imageOf()).toBe(installed)
   })
 
   it.each([

@@ -2,14 +2,16 @@
 import { chownSync, cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { PACKAGE_VERSION } from '../../../src/base/build-info.ts'
 import { Client } from '../../../src/index.ts'
 import { LineProcess } from '../../support/child-process.ts'
 import { reservePorts } from '../../support/free-ports.ts'
+import { buildPreviousRelease } from '../../support/previous-release.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { createDebianRoot, ROOT_TOOLS, succeed } from './debian-root.ts'
-import { allOf, DEPLOY, PATIENTLY, tool } from './support.ts'
+import { allOf, DEPLOY, PATIENTLY, tool, upgradeCommands } from './support.ts'
 
 const TIMEOUT_MS = 1_800_000
 
@@ -117,14 +119,20 @@ skipUnless(allOf([...ROOT_TOOLS, tool('buildah'), tool('systemd-nspawn')]))('On 
   )
 
   it(
-    'systemd confines the unit, restarts it after a crash, and does not loop on a bad setting',
+    'the unit upgrades as the manual says, is confined, restarts after a crash, and does not loop on a bad setting',
     { timeout: TIMEOUT_MS },
     async () => {
-      // The image holds the installed package.
-      cpSync(join(await buildah('mount', container), 'opt/millrace'), join(root, 'opt/millrace'), {
-        recursive: true,
-      })
-      await succeed('chroot', [root, 'ln', '-s', '/opt/millrace/dist/cli/main.js', '/usr/local/bin/millrace'])
+      const home = join(root, 'root')
+      const npm = (...args) =>
+        succeed('npm', [...args, '--ignore-scripts', '--cache', join(home, '.npm')], { cwd: home })
+      const pack = async (directory) => `./${await npm('pack', '--silent', directory)}`
+      const released = join(await buildPreviousRelease(3), '../../..')
+      await npm('install', '--global', '--prefix', join(root, 'usr/local'), await pack(released))
+      // The image holds the new package. This installation only fills the cache.
+      const tarball = await pack(join(await buildah('mount', container), 'opt/millrace'))
+      await npm('install', '--global', '--prefix', temporaryDirectory('prefix'), tarball)
+      cpSync(join(DEPLOY, 'systemd'), join(home, 'deploy/systemd'), { recursive: true })
+      writeFileSync(join(home, 'upgrade.sh'), upgradeCommands('systemd'))
       await succeed('chroot', [
         root,
         'useradd',
@@ -139,7 +147,10 @@ skipUnless(allOf([...ROOT_TOOLS, tool('buildah'), tool('systemd-nspawn')]))('On 
         join(root, 'etc/millrace/broker.properties'),
         'listeners=any://127.0.0.1:9092\nlog.dir=/var/lib/millrace/data\n',
       )
-      cpSync(join(DEPLOY, 'systemd/millrace.service'), join(root, 'etc/systemd/system/millrace.service'))
+      cpSync(
+        join(released, 'deploy/systemd/millrace.service'),
+        join(root, 'etc/systemd/system/millrace.service'),
+      )
       cpSync(join(import.meta.dirname, 'unit-scenario.sh'), join(root, 'root/scenario.sh'))
       writeFileSync(
         join(root, 'etc/systemd/system/scenario.service'),
@@ -157,6 +168,8 @@ skipUnless(allOf([...ROOT_TOOLS, tool('buildah'), tool('systemd-nspawn')]))('On 
       await succeed('systemd-nspawn', [...flags, '--directory', root, '--', 'systemd.unit=scenario.service'])
       expect(existsSync(join(root, 'root/scenario.out'))).toBe(true)
       expect(readFileSync(join(root, 'root/scenario.out'), 'utf8').trim().split('\n')).toEqual([
+        'installed: 0.2.0',
+        `upgraded: ${PACKAGE_VERSION}`,
         'user: millrace',
         'CapEff: 0000000000000000 NoNewPrivs: 1 Seccomp: 2',
         'after SIGKILL: kept, restarts: 1',

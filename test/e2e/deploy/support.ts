@@ -1,5 +1,6 @@
 /** What the tests of deploy/ share. test/support/install-deploy-tools.sh installs their tools. */
 import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
@@ -22,6 +23,12 @@ export function tool(name: string, versionArgument = '--version'): Program {
 export function useHosts(hosts: Record<string, string>): Record<string, string> {
   onTestFinished(createRequire(import.meta.url)(RESOLVER).resolveNames(hosts))
   return { LOOPBACK_HOSTS: JSON.stringify(hosts), NODE_OPTIONS: `--require ${JSON.stringify(RESOLVER)}` }
+}
+
+/** The first block of commands under a heading of the manual's page on upgrades. */
+export function upgradeCommands(heading: string): string {
+  const page = readFileSync(join(REPOSITORY, 'docs/operations/upgrade.md'), 'utf8')
+  return new RegExp(`^### ${heading}$[^]*?^\`\`\`sh\n([^]*?)^\`\`\``, 'm').exec(page)![1]!
 }
 
 /** The first program that is missing, if any. */

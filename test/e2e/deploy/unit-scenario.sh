@@ -8,13 +8,20 @@ show() { systemctl show millrace --value --property "$1"; }
 healthy() { timeout 180 sh -c 'until millrace cluster health -b 127.0.0.1:9092 >/dev/null 2>&1; do sleep 1; done'; }
 client() { millrace "$@" -b 127.0.0.1:9092 --connect-timeout 30s 2>/dev/null; }
 
+version() { client broker list -o json | grep -o '"version": *"[^"]*"' | cut -d '"' -f 4; }
+
 systemctl start millrace
 healthy
+client topic create events >/dev/null
+echo kept | client produce events >/dev/null
+echo "installed: $(version)"
+# The machine has no network, so the packages are in npm's cache.
+(cd /root && npm_config_offline=true timeout 300 bash -e upgrade.sh >/dev/null)
+echo "upgraded: $(version)"
+
 pid=$(show MainPID)
 echo "user: $(stat --format %U "/proc/$pid")"
 grep -E '^(CapEff|NoNewPrivs|Seccomp):' "/proc/$pid/status" | xargs
-client topic create events >/dev/null
-echo kept | client produce events >/dev/null
 
 kill -KILL "$pid"
 healthy
