@@ -33,6 +33,7 @@ export async function createDebianRoot(): Promise<string> {
   }
   await succeed('cp', ['--archive', cached, root])
   await succeed('chroot', [root, 'useradd', '--uid', '1000', '--create-home', 'node'])
+  writeFileSync(join(root, 'etc/hosts'), '127.0.0.1 localhost\n')
   cpSync(process.execPath, join(root, 'usr/local/bin/node'))
   const npm = dirname(dirname(realpathSync(await succeed('sh', ['-c', 'command -v npm']))))
   cpSync(npm, join(root, 'usr/local/lib/node_modules/npm'), { recursive: true, dereference: true })

@@ -16,7 +16,7 @@ client topic create events >/dev/null
 echo kept | client produce events >/dev/null
 echo "installed: $(version)"
 # The machine has no network, so the packages are in npm's cache.
-(cd /root && npm_config_offline=true timeout 300 bash -e upgrade.sh >/dev/null)
+(cd /root && npm_config_offline=true timeout 300 bash -e upgrade.sh >upgrade.log 2>&1 || tail upgrade.log)
 echo "upgraded: $(version)"
 
 pid=$(show MainPID)
