@@ -46,8 +46,8 @@ export interface CoordinatorLog {
   readonly confirmedCheck: number
   /** Whether a check can succeed although the log is below min.insync.replicas. Default: no. */
   readonly canConfirm?: boolean
-  /** Whether there are records beyond the high watermark that no leader has acknowledged, and too few replicas to commit them. */
-  readonly isStalled?: boolean
+  /** Set while too few replicas are in sync to commit the last records: those below it are safe, and no later one was acknowledged. */
+  readonly stalledEndOffset?: number | null
 
   /** Starts a leadership check, which appends nothing, and returns its number: above 0, and rising. */
   checkLeadership(): number

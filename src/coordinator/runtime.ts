@@ -23,7 +23,7 @@ import type { RecordCodec } from './record-codec.ts'
 import { CoordinatorFailure } from './shard-context.ts'
 import type { ShardRead, ShardWrite, TransactionReplay } from './shard-context.ts'
 import { loadShard } from './shard-loader.ts'
-import { needsReadOnlyShard, ShardWriter } from './shard-writer.ts'
+import { findReadOnlyEnd, ShardWriter } from './shard-writer.ts'
 
 /** What the runtime asks of a state machine. */
 export interface Shard<R> {
@@ -179,19 +179,19 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     led.state = { kind: 'loading', giveUp, shard }
     this.#loadCount++
     const startedMs = clock.monotonicMs()
-    const isReadOnly = this.#options.readsWhileStalled === true && needsReadOnlyShard(log)
+    const readOnlyEnd = this.#options.readsWhileStalled === true ? findReadOnlyEnd(log) : null
     try {
       const { endOffset, recordCount } = await loadShard(clock, log, {
         codec: this.#options.codec,
         replay: (record) => shard.replay(record),
         transactions: shard.transactions,
-        endOffset: isReadOnly ? log.highWatermark : log.logEndOffset,
+        endOffset: readOnlyEnd ?? log.logEndOffset,
         signal: giveUp.signal,
       })
       // A microtask has passed since; what the log has done in it, the writer finds out.
       giveUp.signal.throwIfAborted()
       const ms = Math.round(clock.monotonicMs() - startedMs)
-      this.#ready(led, shard, endOffset, isReadOnly)
+      this.#ready(led, shard, endOffset, readOnlyEnd !== null)
       logger.info('Loaded a coordinator shard', {
         event: 'coordinator.loaded',
         topic: this.#options.topic,

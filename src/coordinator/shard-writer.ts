@@ -14,7 +14,7 @@
  * - Writes resolve in the order in which they were made, those without records too.
  * - A write with records that is not known to be committed in time ends the shard: its fate is open, and the next shard finds
  *   out what the log says.
- * - A read-only shard holds exactly the committed records of a stalled log, and ends when the log is no longer stalled.
+ * - A read-only shard holds exactly the records below the log's `stalledEndOffset`, and ends when that changes.
  */
 import { assert, broken } from '../base/assert.ts'
 import { Deque } from '../base/deque.ts'
@@ -44,7 +44,7 @@ export interface ShardWriterOptions<R> {
   readonly codec: RecordCodec<R>
   /** The state has every record below it, and no other. */
   readonly endOffset: number
-  /** `endOffset` is the high watermark of a stalled log. */
+  /** `endOffset` is the log's `stalledEndOffset`. */
   readonly isReadOnly?: boolean
   /** Whether a read ends the shard if a read-only one could serve it and this one cannot. */
   readonly readsWhileStalled?: boolean | undefined
@@ -68,9 +68,10 @@ interface Waiter {
   readonly reject: (failure: CoordinatorFailure) => void
 }
 
-/** Whether reads can be confirmed, but only from a state without the log's uncommitted records. */
-export function needsReadOnlyShard(log: CoordinatorLog): boolean {
-  return log.isStalled === true && log.canConfirm === true
+/** The end offset of a read-only shard, if only such a shard can serve reads. */
+export function findReadOnlyEnd(log: CoordinatorLog): number | null {
+  const endOffset = log.stalledEndOffset ?? null
+  return endOffset !== null && log.canConfirm === true ? endOffset : null
 }
 
 export class ShardWriter<R> {
@@ -129,10 +130,10 @@ export class ShardWriter<R> {
   async read(): Promise<void> {
     this.#look()
     const { isReadOnly, readsWhileStalled } = this.#options
-    if (readsWhileStalled === true && isReadOnly !== true && needsReadOnlyShard(this.#log))
+    if (readsWhileStalled === true && isReadOnly !== true && findReadOnlyEnd(this.#log) !== null)
       this.#end('COORDINATOR_NOT_AVAILABLE', 'too few replicas are in sync to commit its last writes')
     if (this.#ended !== null) throw this.#failure(this.#ended)
-    await this.#reads.pass(this.#appendedEndOffset + this.#open.recordCount)
+    await this.#reads.pass(isReadOnly === true ? 0 : this.#appendedEndOffset + this.#open.recordCount)
   }
 
   /** Ends all reads and writes with an error; what is open is dropped. */
@@ -265,7 +266,7 @@ export class ShardWriter<R> {
       return
     }
     if (this.#options.isReadOnly === true) {
-      if (this.#log.isStalled === true && highWatermark === this.#appendedEndOffset) this.#reads.release()
+      if (this.#log.stalledEndOffset === this.#appendedEndOffset) this.#reads.release()
       else this.#end('COORDINATOR_LOAD_IN_PROGRESS', 'it was read-only, and its log can commit again')
       return
     }

@@ -225,6 +225,28 @@ export class LeaderState {
   }
 
   /**
+   * @internal For a log whose last records cannot commit: an offset below which every record is safe, and beyond which none was
+   * acknowledged. Null if all is committed, or if no such offset is known.
+   *
+   * An earlier leader may have acknowledged any record that this one inherited. Those are safe if every replica has them: the
+   * ISR by its reports, and the only replica outside it because it wrote them.
+   */
+  findStalledEnd(predecessorId: number | null): number | null {
+    const highWatermark = this.#host.highWatermark()
+    if (highWatermark >= this.#log.logEndOffset) return null
+    if (highWatermark >= this.epochStartOffset) return highWatermark
+    const { maximal } = this.#isr
+    const holders = [...this.#positions.keys()].filter((id) => id !== predecessorId || maximal.includes(id))
+    const heldOffset = commonDurableEnd(
+      holders,
+      this.#options.nodeId,
+      this.#log.durableEndOffset,
+      this.#positions,
+    )
+    return heldOffset >= this.epochStartOffset ? this.epochStartOffset : null
+  }
+
+  /**
    * The lowest log start offset among the followers that could be elected. It is 0 while a replica outside the ISR
    * could be elected, because that replica's offset is unknown.
    */

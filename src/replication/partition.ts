@@ -93,6 +93,9 @@ export class Partition {
   readonly #waiters: PartitionWaiters
   #remoteLog: RemoteLogImage | null = null
   #followedEpoch = NO_EPOCH
+  #followedLeaderId: number | null = null
+  /** While this broker leads: the earlier leader that wrote the last record that it inherited, if that is known. */
+  #predecessorId: number | null = null
   /** Whether this replica has been in the ISR since the broker started. @internal */
   hasBeenInSync = false
   /** The log start offset last announced to followers. */
@@ -399,10 +402,10 @@ export class Partition {
     return this.#role.kind === 'leader' && this.#role.state.canConfirm(this.#minInsyncReplicas)
   }
 
-  /** @internal Whether the log ends in records that no leader has acknowledged, and that cannot commit until the ISR grows. */
-  get isStalled(): boolean {
-    if (this.#role.kind !== 'leader' || this.#highWatermark >= this.log.logEndOffset) return false
-    return this.isUnderMinIsr && this.#highWatermark >= this.#role.state.epochStartOffset
+  /** @internal See `LeaderState.findStalledEnd`. */
+  get stalledEndOffset(): number | null {
+    if (this.#role.kind !== 'leader' || !this.isUnderMinIsr) return null
+    return this.#role.state.findStalledEnd(this.#predecessorId)
   }
 
   /** Records that a follower was in this leader epoch after the check started. */
@@ -594,6 +597,7 @@ export class Partition {
   #enterRole(state: PartitionState): void {
     if (state.leader === this.#options.nodeId) {
       if (this.isIncomplete) return
+      this.#predecessorId = this.log.latestEpoch === this.#followedEpoch ? this.#followedLeaderId : null
       this.log.startEpoch(state.leaderEpoch, this.log.logEndOffset)
       const host = {
         highWatermark: () => this.#highWatermark,
@@ -607,6 +611,7 @@ export class Partition {
       if (this.isEpochSpent) this.#options.onEpochSpent?.()
     } else if (state.leader !== null) {
       this.#followedEpoch = state.leaderEpoch
+      this.#followedLeaderId = state.leader
       this.#role = { kind: 'follower', state: new FollowerState(this.#ports, this.log, state.leaderEpoch) }
     }
     this.#waiters.wakeConsumers()

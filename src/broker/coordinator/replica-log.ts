@@ -62,8 +62,8 @@ export class ReplicaLog implements CoordinatorLog {
     return this.partition.canConfirm
   }
 
-  get isStalled(): boolean {
-    return this.partition.isStalled
+  get stalledEndOffset(): number | null {
+    return this.partition.stalledEndOffset
   }
 
   checkLeadership(): number {

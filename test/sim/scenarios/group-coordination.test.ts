@@ -441,6 +441,34 @@ describe('Reads of a coordinator', () => {
     expect(await commit(cluster, client, 'alpha', 300)).toBe('NONE')
   })
 
+  it.each<Death>(['close', 'crash'])(
+    'return every acknowledged offset below min.insync.replicas after the %s of a busy coordinator',
+    async (how) => {
+      const cluster = await withOffsets()
+      await requireAllReplicas(cluster)
+      const old = (await find(cluster, cluster.host(1), 'alpha')) as Host
+      const busy = await cluster.rawClient(old)
+      let acknowledged = 1
+      const commitUntilRejected = async (): Promise<void> => {
+        for (;;) {
+          const { topics } = await busy.call('OffsetCommit', 8, commitOf('alpha', acknowledged + 1))
+          if (topics[0]!.partitions[0]!.errorCode !== 0) return
+          acknowledged++
+        }
+      }
+      // The connection may close first.
+      commitUntilRejected().catch(() => undefined)
+      await cluster.pass(200)
+      await cluster.run(cluster.end(old, how))
+      await cluster.pass(2 * SESSION_MS)
+
+      const client = await cluster.rawClient(leaderOf(cluster, 'alpha', old)!)
+      await fetch(cluster, client, 'alpha')
+      await cluster.pass(1000)
+      expect([acknowledged, acknowledged + 1]).toContain(await fetch(cluster, client, 'alpha'))
+    },
+  )
+
   it('take one round trip each and append nothing', async () => {
     const cluster = await withOffsets()
     const host = (await find(cluster, cluster.host(1), 'alpha')) as Host
