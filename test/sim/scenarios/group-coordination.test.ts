@@ -442,7 +442,7 @@ describe('Reads of a coordinator', () => {
   })
 
   it.each<Death>(['close', 'crash'])(
-    'return every acknowledged offset below min.insync.replicas after the %s of a busy coordinator',
+    'G9: return every acknowledged offset below min.insync.replicas after the %s of a busy coordinator',
     async (how) => {
       const cluster = await withOffsets()
       await requireAllReplicas(cluster)
@@ -458,7 +458,11 @@ describe('Reads of a coordinator', () => {
       }
       // The connection may close first.
       commitUntilRejected().catch(() => undefined)
-      await cluster.pass(200)
+      // The followers learn of a commit well after the client.
+      for (const { name } of others(cluster, old)) cluster.simulation.network.delay(old.name, name, [50, 50])
+      await cluster.run(() => acknowledged >= 5)
+      if (how === 'crash')
+        for (const { name } of others(cluster, old)) cluster.simulation.network.reset(old.name, name)
       await cluster.run(cluster.end(old, how))
       await cluster.pass(2 * SESSION_MS)
 
