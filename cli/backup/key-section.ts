@@ -1,6 +1,6 @@
 /**
  * The key store in a backup: its permanent keys and its revision. Leases, and with them locks and registrations, belong to
- * running processes and are not saved.
+ * running processes and are not saved. Nor are keys with a TTL, which a restore would make permanent.
  */
 import type { AdminOptions, Client, KeyEntry } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
@@ -37,7 +37,7 @@ export const keySection: BackupSection<SavedKeys> = {
   async save(client, options) {
     if (!(await isInUse(client, options))) return null
     const { revision, entries } = await client.keys().list('', callOptions(options))
-    const permanent = entries.filter(({ leaseId }) => leaseId === null)
+    const permanent = entries.filter(({ leaseId, ttlMs }) => leaseId === null && ttlMs === undefined)
     return { revision, keys: permanent.map(({ key, value }) => ({ key, value: value.toString('base64') })) }
   },
 

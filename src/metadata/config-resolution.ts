@@ -13,10 +13,11 @@ import { ALL_BROKERS, BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from './clust
 import type { ClusterImage } from './cluster-image.ts'
 import { ConfigError, INT64_MAX, isValidConfig, parseConfig } from './config-table.ts'
 import type { ConfigDefinition, ConfigEntries, ConfigOf, ConfigShape, ConfigSource } from './config-table.ts'
-import { protectedEntries } from './internal-configs.ts'
+import { isVersionFinalized, VersionLevel } from './features.ts'
+import { protectedEntries, withKeyStoreDefaults } from './internal-configs.ts'
 import { topicConfigs } from './topic-config.ts'
 import type { TopicConfig } from './topic-config.ts'
-import { isInternalIn } from './topic-name.ts'
+import { isInternalIn, KEYS_TOPIC } from './topic-name.ts'
 
 /** Settings from one source. Layers are given strongest first; `default` is implied and never given. */
 export interface ConfigLayer {
@@ -131,7 +132,9 @@ export function checkTopicConstraints(config: TopicConfig): TopicConfig {
 /** A topic's own settings as they take effect. */
 export function topicEntries(image: ClusterImage, topic: string): ConfigEntries {
   const stored = configsOf(image, { type: TOPIC_RESOURCE, name: topic })
-  return isInternalIn(image, topic) ? protectedEntries(topic, stored) : stored
+  const entries = isInternalIn(image, topic) ? protectedEntries(topic, stored) : stored
+  const hasDefaults = topic === KEYS_TOPIC && isVersionFinalized(image, VersionLevel.KEY_TTLS)
+  return hasDefaults ? withKeyStoreDefaults(entries) : entries
 }
 
 /** Where a topic's settings come from, strongest first. */

@@ -53,6 +53,8 @@ export const VersionLevel = {
   BUCKET_HISTORY: 4,
   /** The topic config for conditions on a key. */
   KEY_CONDITIONS: 4,
+  /** Keys with a TTL, a lock's token as the condition of a write, and short retention of the key store's tombstones. */
+  KEY_TTLS: 4,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

@@ -38,6 +38,22 @@ const KEEPING_ALL: Values = {
   'local.retention.bytes': '-2',
 }
 
+/**
+ * Every released lock leaves two tombstones, which each new coordinator replays. Only replicas read this log, and one that has
+ * missed a tombstone fetches it again (replication/missed-tombstones.ts), so they need not stay for a day.
+ */
+const KEYS_CLEANUP_MS = 300_000
+
+/** Adds the key store's defaults for compaction to its topic's settings. */
+export function withKeyStoreDefaults(entries: ConfigEntries): ConfigEntries {
+  const lagMs = Math.max(KEYS_CLEANUP_MS, Number(entries.get('min.compaction.lag.ms') ?? 0))
+  return new Map([
+    ['delete.retention.ms', String(KEYS_CLEANUP_MS)],
+    ['max.compaction.lag.ms', String(Math.min(lagMs, Number.MAX_SAFE_INTEGER))],
+    ...entries,
+  ])
+}
+
 /** The internal topic's own settings as they take effect. */
 export function protectedEntries(topic: string, stored: ConfigEntries): ConfigEntries {
   const entries = new Map([...stored].filter(([name]) => !Object.hasOwn(NOT_REMOTE, name)))

@@ -17,6 +17,10 @@ export const LEASE_TTL_MS_MAX = 86_400_000
 /** A lease ends in one batch with all its keys. */
 export const LEASE_KEYS_MAX = 1000
 
+/** The TTL of a key, which unlike that of a lease is not renewed: a second to a year. */
+export const KEY_TTL_MS_MIN = 1000
+export const KEY_TTL_MS_MAX = 366 * 86_400_000
+
 /** Watches, awaited claims, or renewed leases of one request. */
 export const REQUEST_ITEMS_MAX = 10_000
 
@@ -28,6 +32,11 @@ export const NO_LEASE = 0
 export const GRANTED_LEASE = -1
 /** In a condition: any revision. The revision of a missing key is 0. */
 export const ANY_REVISION = -1
+
+/** In a change request: it does not depend on a lock. */
+export const NO_TOKEN = -1
+/** As the base of a poll: the client wants no session. */
+export const NO_SESSION = -1
 
 /** ACLs and token scopes name a key as a topic with this prefix, which no real topic can have. */
 export const KEY_RESOURCE_PREFIX = '@keys/'

@@ -26,6 +26,7 @@ import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cl
 import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import { finalizedVersion } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import { partitionOfRemoteLog, remoteLogKey } from '../../metadata/remote-logs.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
@@ -497,7 +498,9 @@ export class PartitionRegistry {
 
   /** The topics served here whose settings a change touches. */
   *#reconfigured(delta: ImageDelta): IterableIterator<[name: string, served: ServedTopic]> {
-    const touchesAll = delta.changedConfigs.some(({ type }) => type === BROKER_RESOURCE)
+    const touchesAll =
+      finalizedVersion(delta.before) !== finalizedVersion(delta.after) ||
+      delta.changedConfigs.some(({ type }) => type === BROKER_RESOURCE)
     if (touchesAll) {
       yield* this.#topics
       return

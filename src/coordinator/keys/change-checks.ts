@@ -7,6 +7,8 @@ import {
   CHANGE_BYTES_MAX,
   GRANTED_LEASE,
   KEY_BYTES_MAX,
+  KEY_TTL_MS_MAX,
+  KEY_TTL_MS_MIN,
   LEASE_TTL_MS_MAX,
   LEASE_TTL_MS_MIN,
   NO_LEASE,
@@ -43,7 +45,14 @@ export function checkChange({ conditions, changes, grantedTtlMs }: RequestOf<'Ch
     throw refusal('INVALID_REQUEST', 'a condition has a negative revision')
   if (changes.length > 1 && new Set(changes.map(({ key }) => key)).size < changes.length)
     throw refusal('INVALID_REQUEST', 'the request changes one key twice')
-  for (const { key, value, leaseId, isClaim } of changes) {
+  for (const { key, value, leaseId, isClaim, ttlMs } of changes) {
+    if (ttlMs !== 0 && (ttlMs < KEY_TTL_MS_MIN || ttlMs > KEY_TTL_MS_MAX))
+      throw refusal(
+        'INVALID_REQUEST',
+        `a key lasts ${ttlMs} ms, expected ${KEY_TTL_MS_MIN} to ${KEY_TTL_MS_MAX}`,
+      )
+    if (ttlMs !== 0 && (value === null || leaseId !== NO_LEASE))
+      throw refusal('INVALID_REQUEST', 'only a put without a lease can have a TTL')
     if (leaseId === GRANTED_LEASE && grantedTtlMs === 0)
       throw refusal('INVALID_REQUEST', 'a key names the granted lease, but the request grants none')
     // Two claims of one request would have the same token.

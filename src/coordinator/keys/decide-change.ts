@@ -1,6 +1,6 @@
 /** Decides a well-formed ChangeKeys request: all of its changes in one revision, or none (docs/development/faults.md K1). Pure. */
 import type { RequestOf } from '../../protocol/apis.ts'
-import { ANY_REVISION, GRANTED_LEASE, LEASE_KEYS_MAX, NO_LEASE } from '../../protocol/key-limits.ts'
+import { ANY_REVISION, GRANTED_LEASE, LEASE_KEYS_MAX, NO_LEASE, NO_TOKEN } from '../../protocol/key-limits.ts'
 import type { CoordinatorFailure } from '../shard-context.ts'
 import { refusal } from './change-checks.ts'
 import type { Entry, KeyRecord, Lease } from './key-record.ts'
@@ -19,6 +19,9 @@ export interface DecisionInputs {
   readonly bytesMax: number
   /** Null once the lease is past its deadline. */
   readonly findLease: (id: number) => LiveLease | null
+  readonly holdsLock: (token: number) => boolean
+  /** Store time. */
+  readonly nowMs: number
 }
 
 export type ChangeDecision =
@@ -28,6 +31,12 @@ export type ChangeDecision =
   | { readonly kind: 'accepted'; readonly records: readonly KeyRecord[]; readonly deletedCount: number }
 
 export function decideChange(store: KeyStore, request: Request, inputs: DecisionInputs): ChangeDecision {
+  // First: a former holder that saw only a false condition would try again.
+  if (request.token !== NO_TOKEN && !inputs.holdsLock(request.token))
+    return {
+      kind: 'refused',
+      failure: refusal('PRODUCER_FENCED', `token ${request.token} does not hold a lock`),
+    }
   const index = request.conditions.findIndex((condition) => !holds(condition, store.find(condition.key)))
   if (index >= 0) return { kind: 'conflict', index, entry: store.find(request.conditions[index]!.key) }
 
@@ -43,7 +52,7 @@ export function decideChange(store: KeyStore, request: Request, inputs: Decision
     growth = userGrowth = leaseBytes(lease)
   }
   for (const change of request.changes) {
-    const { key, value, isClaim } = change
+    const { key, value, isClaim, ttlMs } = change
     const former = store.find(key)
     const failure = findFault(change, former, request, inputs)
     if (failure !== null) return { kind: 'refused', failure }
@@ -57,6 +66,8 @@ export function decideChange(store: KeyStore, request: Request, inputs: Decision
       leaseId: change.leaseId === GRANTED_LEASE ? revision : change.leaseId,
       isClaim,
       user,
+      ttlMs,
+      expiresAtMs: ttlMs > 0 ? inputs.nowMs + ttlMs : 0,
     }
     records.push({ kind: 'entry', key, entry })
     if (entry === null) deletedCount++

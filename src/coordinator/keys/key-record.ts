@@ -5,7 +5,7 @@
  *   value := version: int16 = 0 | fields      a tombstone deletes the entry or ends the lease
  *
  * The revision record has one key and is never deleted, so compaction cannot lower the revision. Fields are in the flexible
- * encoding of the protocol; a later version may add tagged ones.
+ * encoding of the protocol; a later version may add tagged ones. Those of TTLs are written from level 4.
  */
 import { ByteReader } from '../../bytes/byte-reader.ts'
 import { bool, bytes, int32, int64, message, string, struct } from '../../protocol/schema/fields.ts'
@@ -24,6 +24,10 @@ export interface Entry {
   readonly isClaim: boolean
   /** The last writer, who is charged for it. */
   readonly user: string
+  /** 0: none. */
+  readonly ttlMs: number
+  /** In store time (key-expiry.ts); 0 without a TTL. */
+  readonly expiresAtMs: number
 }
 
 export interface Lease {
@@ -50,6 +54,8 @@ export type KeyRecord =
       readonly revision: number
       readonly recordCount: number
       readonly recovery: Recovery
+      /** Store time (key-expiry.ts); 0 while no key has a TTL. */
+      readonly timeMs: number
     }
   | { readonly kind: 'entry'; readonly key: string; readonly entry: Entry | null }
   | { readonly kind: 'lease'; readonly id: number; readonly lease: Lease | null }
@@ -69,6 +75,7 @@ const RevisionValue = message('RevisionValue', VALUE_FORMAT, {
   revision: int64(),
   recordCount: int32(),
   recovery: struct({ count: int32(), revision: int64() }, { tag: 0 }),
+  timeMs: int64({ tag: 1 }),
 })
 const EntryValue = message('EntryValue', VALUE_FORMAT, {
   value: bytes(),
@@ -77,6 +84,8 @@ const EntryValue = message('EntryValue', VALUE_FORMAT, {
   leaseId: int64(),
   isClaim: bool(),
   user: string(),
+  ttlMs: int64({ tag: 0 }),
+  expiresAtMs: int64({ tag: 1 }),
 })
 const LeaseValue = message('LeaseValue', VALUE_FORMAT, {
   ttlMs: int32(),

@@ -25,13 +25,14 @@ import type { ShardContext } from '../shard-context.ts'
 import { checkChange } from './change-checks.ts'
 import { decideChange } from './decide-change.ts'
 import type { Writer } from './decide-change.ts'
+import { KeyExpiry } from './key-expiry.ts'
 import { KeyHistory } from './key-history.ts'
 import type { Entry, KeyRecord, Recovery } from './key-record.ts'
 import { entryBytes, KeyStore } from './key-store.ts'
 import type { LiveLease } from './key-store.ts'
-import { WaitingPolls } from './waiting-polls.ts'
+import { KeyWatches } from './key-watches.ts'
+import type { ClaimState, Visibility } from './key-watches.ts'
 import type { PollConnection } from './waiting-polls.ts'
-import { scanHistory } from './watch-scan.ts'
 
 /** The pause before the next attempt to write an expiry that the log refused. */
 const EXPIRY_RETRY_MS = 250
@@ -48,14 +49,12 @@ export type KeyContext = Pick<ShardContext<KeyRecord, KeyConfig>, 'clock' | 'con
   readonly recoveryCount: () => number
 }
 
-/** Whether the client may read a key. */
-type Visibility = (key: string) => boolean
-
 export class KeyShard {
   readonly store = new KeyStore()
   readonly #context: KeyContext
   readonly #history: KeyHistory
-  readonly #polls: WaitingPolls
+  readonly #watches: KeyWatches
+  readonly #keyExpiry: KeyExpiry
   /** Monotonic ms, by lease. */
   readonly #deadlines = new Map<number, number>()
   readonly #expiries: DeadlineQueue
@@ -64,19 +63,29 @@ export class KeyShard {
   constructor(context: KeyContext) {
     this.#context = context
     this.#history = new KeyHistory(context.config.keysHistoryBytesMax)
-    this.#polls = new WaitingPolls(context.clock, () => this.store.revision)
+    this.#watches = new KeyWatches(context.clock, {
+      history: this.#history,
+      revision: () => this.store.revision,
+      claimState: (key) => this.#claimState(key),
+    })
+    this.#keyExpiry = new KeyExpiry(context.clock, {
+      expire: (key) => void errorOf(this.#commit([{ kind: 'entry', key, entry: null }])),
+      checkpoint: () => void errorOf(this.#commit([])),
+    })
     this.#expiries = new DeadlineQueue(context.clock, (id) => void this.#expire(Number(id)))
   }
 
   get watchCount(): number {
-    return this.#polls.watchCount
+    return this.#watches.watchCount
   }
 
   replay(record: KeyRecord): void {
     this.store.replay(record)
     this.#history.replay(record)
-    if (record.kind !== 'lease' || !this.#isActive) return
-    if (record.lease !== null) this.#restart(record.id, record.lease.ttlMs)
+    if (!this.#isActive) return
+    if (record.kind === 'revision') this.#keyExpiry.recorded()
+    else if (record.kind === 'entry') this.#keyExpiry.changed(record.key, record.entry)
+    else if (record.lease !== null) this.#restart(record.id, record.lease.ttlMs)
     else {
       this.#deadlines.delete(record.id)
       this.#expiries.drop(String(record.id))
@@ -87,12 +96,14 @@ export class KeyShard {
     this.#isActive = true
     this.#history.loaded()
     for (const [id, { ttlMs }] of this.store.leases) this.#restart(id, ttlMs)
+    this.#keyExpiry.start(this.store.timeMs, this.store.entries('', ''))
   }
 
   close(): void {
     this.#isActive = false
     this.#expiries.clear()
-    this.#polls.wakeAll()
+    this.#keyExpiry.close()
+    this.#watches.wakeAll()
   }
 
   /**
@@ -108,7 +119,7 @@ export class KeyShard {
     const revision = store.revision + REVISION_MARGIN * Math.max(1, count - store.recovery.count)
     void errorOf(this.#commit([], revision, { count, revision }))
     if (count !== store.recovery.count) return false
-    this.#polls.wakeAll()
+    this.#watches.wakeAll()
     return true
   }
 
@@ -140,7 +151,13 @@ export class KeyShard {
     checkChange(request)
     const { store } = this
     const bytesMax = this.#context.config.keysBytesMax
-    const decision = decideChange(store, request, { writer, bytesMax, findLease: this.#findLease })
+    const decision = decideChange(store, request, {
+      writer,
+      bytesMax,
+      findLease: this.#findLease,
+      holdsLock: this.#holdsLock,
+      nowMs: this.#keyExpiry.nowMs(),
+    })
     if (decision.kind !== 'accepted') {
       const { revision } = store
       await this.#context.read()
@@ -163,12 +180,8 @@ export class KeyShard {
     connection: PollConnection,
   ): Promise<ResponseInputOf<'WatchKeys'>> {
     checkItemCount('watch', request.watches.length + request.claims.length)
-    const isNewest = this.#polls.supersede(request)
-    const first = this.#poll(request, 0, isVisible)
-    const waits = !first.hasNews && isNewest && request.maxWaitMs > 0 && !connection.isEnding
-    const { response } = waits
-      ? this.#poll(request, await this.#polls.wait(request, connection), isVisible)
-      : first
+    checkItemCount('stop watching', request.session.removed.length)
+    const response = await this.#watches.serve(request, isVisible, connection)
     await this.#context.read()
     return response
   }
@@ -212,7 +225,7 @@ export class KeyShard {
       throw new CoordinatorFailure('INVALID_REQUEST', message)
     }
     const revision = Math.max(wanted, this.store.revision)
-    if (revision > this.store.revision) this.#polls.wakeAll()
+    if (revision > this.store.revision) this.#watches.wakeAll()
     await (revision > this.store.revision ? this.#commit([], revision) : this.#context.read())
     return { revision }
   }
@@ -227,34 +240,12 @@ export class KeyShard {
     return { isHeld, token, remainingMs }
   }
 
-  /** @param quietRevision - No change up to it concerns the watches. */
-  #poll(
-    { watches, claims }: RequestOf<'WatchKeys'>,
-    quietRevision: number,
-    isVisible: Visibility,
-  ): { readonly response: ResponseInputOf<'WatchKeys'>; readonly hasNews: boolean } {
-    const newestRevision = this.store.revision
-    // A watch that has waited missed nothing, even if the history has moved past its start meanwhile.
-    const isCovered = quietRevision >= this.#history.oldestRevision && quietRevision > 0
-    const oldestRevision = isCovered ? 0 : this.#history.oldestRevision
-    const valid = watches
-      .filter(({ afterRevision }) => afterRevision >= oldestRevision && afterRevision <= newestRevision)
-      .map(({ prefix, afterRevision }) => ({ prefix, afterRevision: Math.max(afterRevision, quietRevision) }))
-    const { events, revision } = scanHistory(this.#history, newestRevision, valid, isVisible)
-    const heldClaims: number[] = []
-    const lostClaims: number[] = []
-    for (const [index, key] of claims.entries()) {
-      const state = this.#claimState(key)
-      if (state !== 'waiting') (state === 'held' ? heldClaims : lostClaims).push(index)
-    }
-    const newsCount = events.length + heldClaims.length + lostClaims.length + watches.length - valid.length
-    return {
-      response: { revision, events, oldestRevision, newestRevision, heldClaims, lostClaims },
-      hasNews: newsCount > 0 || revision < newestRevision,
-    }
+  readonly #holdsLock = (token: number): boolean => {
+    const claim = this.store.findClaim(token)
+    return claim !== null && this.#claimState(claim.key) === 'held'
   }
 
-  #claimState(key: string): 'held' | 'waiting' | 'lost' {
+  #claimState(key: string): ClaimState {
     const claim = this.store.find(key)
     if (claim?.isClaim !== true || this.#findLease(claim.leaseId) === null) return 'lost'
     return this.store.findHolder(lockNameOf(key)) === claim ? 'held' : 'waiting'
@@ -286,7 +277,7 @@ export class KeyShard {
     const committed = this.#commit([...deletions, { kind: 'lease', id, lease: null }])
     for (const name of locks) {
       const holder = this.store.findHolder(name)
-      if (holder !== null) this.#polls.wake(holder.key)
+      if (holder !== null) this.#watches.wake(holder.key)
     }
     return committed
   }
@@ -297,10 +288,12 @@ export class KeyShard {
     revision = this.store.revision + 1,
     recovery: Recovery = this.store.recovery,
   ): Promise<void> {
-    const header: KeyRecord = { kind: 'revision', revision, recordCount: records.length, recovery }
+    const needsTime = this.#keyExpiry.isInUse || records.some(hasTtl)
+    const timeMs = needsTime ? this.#keyExpiry.nowMs() : 0
+    const header: KeyRecord = { kind: 'revision', revision, recordCount: records.length, recovery, timeMs }
     const written = this.#context.write([header, ...records])
     const isTaken = this.store.revision === revision
-    if (isTaken) for (const record of records) if (record.kind === 'entry') this.#polls.wake(record.key)
+    if (isTaken) for (const record of records) if (record.kind === 'entry') this.#watches.wake(record.key)
     try {
       await written
     } catch (error) {
@@ -308,6 +301,10 @@ export class KeyShard {
       throw new CoordinatorFailure('REQUEST_TIMED_OUT', error.message, { cause: error })
     }
   }
+}
+
+function hasTtl(record: KeyRecord): boolean {
+  return record.kind === 'entry' && record.entry !== null && record.entry.ttlMs > 0
 }
 
 function checkItemCount(verb: string, count: number): void {

@@ -13,6 +13,8 @@ import { SortedKeys } from './sorted-keys.ts'
 
 /** The heap of an entry beside its key and value: the object, the array, and its slots in the indexes. */
 const ENTRY_BYTES = 512
+/** The deadline of an entry with a TTL. */
+const TTL_BYTES = 128
 /** The heap of a lease beside its texts, with its key set and its deadline. */
 const LEASE_BYTES = 768
 
@@ -20,8 +22,8 @@ export interface LiveLease extends Lease {
   readonly keys: ReadonlySet<string>
 }
 
-export function entryBytes({ key, value, user }: Entry): number {
-  return ENTRY_BYTES + 2 * (key.length + user.length) + value.length
+export function entryBytes({ key, value, user, ttlMs }: Entry): number {
+  return ENTRY_BYTES + (ttlMs > 0 ? TTL_BYTES : 0) + 2 * (key.length + user.length) + value.length
 }
 
 export function leaseBytes({ user, clientId, clientHost }: Lease): number {
@@ -31,6 +33,7 @@ export function leaseBytes({ user, clientId, clientHost }: Lease): number {
 export class KeyStore {
   #revision = 0
   #recovery = NO_RECOVERY
+  #timeMs = 0
   #bytes = 0
   readonly #entries = new Map<string, Entry>()
   readonly #order = new SortedKeys()
@@ -38,6 +41,7 @@ export class KeyStore {
   readonly #leases = new Map<number, Lease & { readonly keys: Set<string> }>()
   /** By lock name. No set is empty. */
   readonly #claims = new Map<string, Set<Entry>>()
+  readonly #claimsByToken = new Map<number, Entry>()
   /** Has no entry of 0. */
   readonly #bytesByUser = new Map<string, number>()
 
@@ -47,6 +51,11 @@ export class KeyStore {
 
   get recovery(): Recovery {
     return this.#recovery
+  }
+
+  /** The store time of the last revision. */
+  get timeMs(): number {
+    return this.#timeMs
   }
 
   /** The estimated memory of all keys and leases. */
@@ -74,6 +83,10 @@ export class KeyStore {
     return this.#entries.get(key) ?? null
   }
 
+  findClaim(token: number): Entry | null {
+    return this.#claimsByToken.get(token) ?? null
+  }
+
   findHolder(lockName: string): Entry | null {
     const [first] = this.#claims.get(lockName) ?? []
     return first ?? null
@@ -88,7 +101,10 @@ export class KeyStore {
   }
 
   replay(record: KeyRecord): void {
-    if (record.kind === 'revision') this.#recovery = record.recovery
+    if (record.kind === 'revision') {
+      this.#recovery = record.recovery
+      this.#timeMs = record.timeMs
+    }
     if (record.kind === 'revision') this.#revision = record.revision
     else if (record.kind === 'entry') this.#replayEntry(record.key, record.entry)
     else this.#replayLease(record.id, record.lease)
@@ -106,6 +122,7 @@ export class KeyStore {
     this.#charge(entry.user, entryBytes(entry))
     if (entry.leaseId !== NO_LEASE) this.#leases.get(entry.leaseId)?.keys.add(key)
     if (!entry.isClaim) return
+    this.#claimsByToken.set(entry.createRevision, entry)
     const name = lockNameOf(key)
     this.#claims.set(name, (this.#claims.get(name) ?? new Set<Entry>()).add(entry))
   }
@@ -114,6 +131,7 @@ export class KeyStore {
     this.#charge(entry.user, -entryBytes(entry))
     if (entry.leaseId !== NO_LEASE) this.#leases.get(entry.leaseId)?.keys.delete(entry.key)
     if (!entry.isClaim) return
+    this.#claimsByToken.delete(entry.createRevision)
     const name = lockNameOf(entry.key)
     const claims = this.#claims.get(name)!
     claims.delete(entry)

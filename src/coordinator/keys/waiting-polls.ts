@@ -47,10 +47,20 @@ export class WaitingPolls {
     return true
   }
 
-  /** Call after `supersede`, in the same turn. @returns The revision up to which no change concerned the poll. */
-  wait(request: RequestOf<'WatchKeys'>, connection: PollConnection): Promise<number> {
+  /**
+   * Call after `supersede`, in the same turn.
+   *
+   * @param sessionSize - The items of the poll's session, whose changes come by `wakePoll`; null without one.
+   * @returns The revision up to which no change concerned the poll.
+   */
+  wait(
+    request: RequestOf<'WatchKeys'>,
+    sessionSize: number | null,
+    connection: PollConnection,
+  ): Promise<number> {
     const { pollId, sequence, maxWaitMs, watches, claims } = request
-    const prefixes = [...watches.map(({ prefix }) => prefix), ...claims]
+    const prefixes = sessionSize === null ? [...watches.map(({ prefix }) => prefix), ...claims] : []
+    const count = sessionSize ?? prefixes.length
     return new Promise((resolve) => {
       const expire = (): void => poll.end(this.#revision())
       const cancelTimer = this.#clock.after(Math.min(maxWaitMs, POLL_WAIT_MS_MAX), expire)
@@ -60,7 +70,7 @@ export class WaitingPolls {
           if (this.#byId.get(pollId) !== poll) return
           this.#byId.delete(pollId)
           for (const prefix of prefixes) this.#byPrefix.delete(prefix, poll)
-          this.#watchCount -= prefixes.length
+          this.#watchCount -= count
           cancelTimer()
           connection.unwatchEnd(expire)
           resolve(quietRevision)
@@ -68,7 +78,7 @@ export class WaitingPolls {
       }
       this.#byId.set(pollId, poll)
       for (const prefix of prefixes) this.#byPrefix.add(prefix, poll)
-      this.#watchCount += prefixes.length
+      this.#watchCount += count
       connection.watchEnd(expire)
     })
   }
@@ -76,11 +86,21 @@ export class WaitingPolls {
   /** The newest revision concerns this key. */
   wake(key: string): void {
     if (this.#byId.size === 0) return
-    for (const poll of this.#byPrefix.matching(key)) poll.end(this.#revision() - 1)
+    for (const poll of this.#byPrefix.matching(key)) this.#wake(poll)
+  }
+
+  /** The newest revision concerns this client. */
+  wakePoll(pollId: string): void {
+    const poll = this.#byId.get(pollId)
+    if (poll !== undefined) this.#wake(poll)
   }
 
   /** Ends every poll, without progress for its watches. */
   wakeAll(): void {
     for (const poll of [...this.#byId.values()]) poll.end(0)
+  }
+
+  #wake(poll: Poll): void {
+    poll.end(this.#revision() - 1)
   }
 }

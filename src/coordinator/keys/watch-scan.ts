@@ -12,11 +12,19 @@ export interface Watch {
   readonly afterRevision: number
 }
 
+/** The watches of a session, which share a revision. */
+export interface KeptWatches {
+  readonly prefixes: PrefixIndex<string>
+  readonly afterRevision: number
+}
+
 export interface WatchScan {
   /** Whole revisions, in order. An event that several watches match is listed once. */
   readonly events: readonly KeyEvent[]
   /** The last revision that the pass covered. */
   readonly revision: number
+  /** A kept watch has missed an event, because its prefix may no longer be read. */
+  readonly isDenied: boolean
 }
 
 /** @param watches - Each starts within the history. */
@@ -24,10 +32,11 @@ export function scanHistory(
   history: KeyHistory,
   newestRevision: number,
   watches: readonly Watch[],
+  kept: KeptWatches | null,
   isVisible: (key: string) => boolean,
 ): WatchScan {
   const index = new PrefixIndex<number>()
-  let revision = newestRevision
+  let revision = kept?.afterRevision ?? newestRevision
   for (const { prefix, afterRevision } of watches) {
     if (afterRevision < newestRevision) index.add(prefix, afterRevision)
     revision = Math.min(revision, afterRevision)
@@ -35,16 +44,22 @@ export function scanHistory(
   const events: KeyEvent[] = []
   let bytes = 0
   let steps = 0
+  let isDenied = false
   while (revision < newestRevision && bytes < CHANGE_BYTES_MAX && steps < STEPS_MAX) {
     revision++
     steps++
     for (const event of history.eventsAt(revision)) {
       const starts = index.matching(event.key)
-      steps += index.lengthCount + starts.length
-      if (!starts.some((afterRevision) => afterRevision < event.revision) || !isVisible(event.key)) continue
+      const prefixes = kept !== null && kept.afterRevision < revision ? kept.prefixes.matching(event.key) : []
+      steps += index.lengthCount + starts.length + (kept?.prefixes.lengthCount ?? 0)
+      if (prefixes.length === 0 && !starts.some((afterRevision) => afterRevision < event.revision)) continue
+      if (!isVisible(event.key)) {
+        isDenied ||= !prefixes.every(isVisible)
+        continue
+      }
       events.push(event)
       bytes += eventBytes(event)
     }
   }
-  return { events, revision }
+  return { events, revision, isDenied }
 }

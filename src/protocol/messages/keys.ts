@@ -2,11 +2,15 @@
  * The key store's APIs for keys (1010 to 1013 and 1017, Millrace's own). FindCoordinator names the broker that serves them.
  *
  * A write that fails with REQUEST_TIMED_OUT may have been applied; after any other error it was not. MESSAGE_TOO_LARGE is an
- * oversized key, value or request, RESOURCE_NOT_FOUND an expired lease, and POLICY_VIOLATION a full store.
+ * oversized key, value or request, RESOURCE_NOT_FOUND an expired lease, POLICY_VIOLATION a full store, and PRODUCER_FENCED a
+ * token that holds no lock.
  */
 import { array, bool, bytes, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
 
 const VERSIONS = { versions: '0', flexible: '0+' } as const
+
+/** Version 1 adds fields that an older broker must not ignore, as it would tagged ones. Clients use it only for those. */
+const CHANGE_VERSIONS = { versions: '0-1', flexible: '0+' } as const
 
 const OUTCOME = {
   throttleTimeMs: int32({ fallback: 0 }),
@@ -21,6 +25,7 @@ const ENTRY = {
   createRevision: int64(),
   leaseId: int64(), // 0: none
   isClaim: bool(), // on a lock
+  ttlMs: int64({ tag: 0 }), // of the last put; 0: none
 } as const
 
 export const GetKeyRequest = message('GetKeyRequest', VERSIONS, { key: string() })
@@ -44,7 +49,7 @@ export const ListKeysResponse = message('ListKeysResponse', VERSIONS, {
   hasMore: bool(),
 })
 
-export const ChangeKeysRequest = message('ChangeKeysRequest', VERSIONS, {
+export const ChangeKeysRequest = message('ChangeKeysRequest', CHANGE_VERSIONS, {
   conditions: array(
     struct({
       key: string(),
@@ -59,13 +64,15 @@ export const ChangeKeysRequest = message('ChangeKeysRequest', VERSIONS, {
       value: bytes({ nullable: '0+' }), // null deletes
       leaseId: int64({ fallback: 0 }), // -1: the one granted here
       isClaim: bool({ fallback: false }),
+      ttlMs: int64({ versions: '1+', fallback: 0 }), // 0: none
     }),
     { fallback: [] },
   ),
   grantedTtlMs: int32({ fallback: 0 }), // above 0: also grants a lease, whose ID is the new revision
+  token: int64({ versions: '1+', fallback: -1 }), // must hold its lock; -1: none
 })
 
-export const ChangeKeysResponse = message('ChangeKeysResponse', VERSIONS, {
+export const ChangeKeysResponse = message('ChangeKeysResponse', CHANGE_VERSIONS, {
   ...OUTCOME,
   revision: int64(),
   deletedCount: int32(),
@@ -81,6 +88,15 @@ export const WatchKeysRequest = message('WatchKeysRequest', VERSIONS, {
   maxWaitMs: int32(),
   watches: array(struct({ prefix: string(), afterRevision: int64() })),
   claims: array(string()),
+  // The coordinator adds `watches` and `claims` to a session, and serves all of that. Without `hasSession` it has not.
+  session: struct(
+    {
+      baseSequence: int64({ fallback: -1 }), // a poll whose session this one continues; 0 starts one; -1: none
+      afterRevision: int64({ fallback: -1 }), // for the session's watches; -1: it has none yet
+      removed: array(string(), { fallback: [] }), // prefixes and claims, since the base
+    },
+    { tag: 0 },
+  ),
 })
 
 export const WatchKeysResponse = message('WatchKeysResponse', VERSIONS, {
@@ -92,6 +108,8 @@ export const WatchKeysResponse = message('WatchKeysResponse', VERSIONS, {
   deniedWatches: array(int32(), { fallback: [] }), // indexes, as below
   heldClaims: array(int32()),
   lostClaims: array(int32()),
+  hasSession: bool({ tag: 0 }),
+  settledClaims: array(struct({ key: string(), isHeld: bool() }), { tag: 1 }), // of the session
 })
 
 export const RaiseRevisionRequest = message('RaiseRevisionRequest', VERSIONS, { revision: int64() })

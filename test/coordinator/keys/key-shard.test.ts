@@ -9,6 +9,7 @@ import { seedFromEnv } from '../../support/seed.ts'
 
 const WRITER = { user: 'u', clientId: 'c', clientHost: 'h', findLimit: () => null }
 const CONNECTION = { isEnding: false, watchEnd: () => undefined, unwatchEnd: () => undefined }
+const NO_SESSION = { baseSequence: -1, afterRevision: -1, removed: [] }
 const everything = () => true
 
 function stage(seed = 'keys') {
@@ -39,13 +40,22 @@ function stage(seed = 'keys') {
 
 const change = (shard, changes, grantedTtlMs = 0) =>
   shard.change(
-    { conditions: [], changes: changes.map((one) => ({ leaseId: 0, isClaim: false, ...one })), grantedTtlMs },
+    {
+      conditions: [],
+      changes: changes.map((one) => ({ leaseId: 0, isClaim: false, ttlMs: 0, ...one })),
+      grantedTtlMs,
+      token: -1,
+    },
     WRITER,
   )
 const claim = (shard, key, ttlMs) =>
   change(shard, [{ key, value: new Uint8Array(), leaseId: -1, isClaim: true }], ttlMs)
 const poll = (shard, watches, claims = []) =>
-  shard.watch({ pollId: 'p', sequence: 0, maxWaitMs: 0, watches, claims }, everything, CONNECTION)
+  shard.watch(
+    { pollId: 'p', sequence: 0, maxWaitMs: 0, watches, claims, session: NO_SESSION },
+    everything,
+    CONNECTION,
+  )
 
 /** As the cleaner: removes from the first `cleanedCount` records what the first `mappedCount` supersede. */
 function compact(log, mappedCount, cleanedCount, dropsTombstones) {

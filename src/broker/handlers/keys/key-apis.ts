@@ -1,9 +1,11 @@
 /** The declarations and handlers of the key store's APIs. Each handler calls the shard in the turn in which it starts. */
+import { refusal } from '../../../coordinator/keys/change-checks.ts'
 import type { KeyShard } from '../../../coordinator/keys/key-shard.ts'
 import { POLL_WAIT_MS_MAX } from '../../../coordinator/keys/waiting-polls.ts'
 import { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { KEY_RESOURCE_PREFIX } from '../../../protocol/key-limits.ts'
+import { KEY_RESOURCE_PREFIX, NO_TOKEN } from '../../../protocol/key-limits.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import type { ApiDeclaration, ApiDeclarations } from '../api-declaration.ts'
 import { toBroker } from '../routes.ts'
@@ -82,9 +84,13 @@ function keyApi<K extends KeyApi>(
 function changeKeys(
   shard: KeyShard,
   request: RequestOf<'ChangeKeys'>,
-  { limits }: BrokerServices,
+  services: BrokerServices,
   context: RequestContext,
 ): Promise<ResponseInputOf<'ChangeKeys'>> {
+  const { limits } = services
+  const isNew = request.token !== NO_TOKEN || request.changes.some(({ ttlMs }) => ttlMs !== 0)
+  if (isNew && !isVersionFinalized(services.image(), VersionLevel.KEY_TTLS))
+    throw refusal('UNSUPPORTED_VERSION', upgradeRequired(services.image(), VersionLevel.KEY_TTLS))
   const owner = limits.userOf(context)
   const user = context.principal.name
   const response = shard.change(request, {

@@ -1,0 +1,81 @@
+/**
+ * The deadlines of keys with a TTL. They are in store time: the ms that coordinators have run, on their monotonic clocks. Each
+ * revision records it, and the next coordinator continues from there.
+ *
+ * Invariant: store time runs no faster than real time, so a key lasts at least its TTL. Wall clocks would let a broker with a
+ * wrong one delete keys early, and starting each TTL again, as for leases, would let regular restarts keep a key for ever.
+ */
+import type { Cancel, Clock } from '../../env/index.ts'
+import { DeadlineQueue } from '../deadline-queue.ts'
+import type { Entry } from './key-record.ts'
+
+/** An idle store records its time this often while a key has a TTL. A failover adds at most this to the TTL, beside the outage. */
+const CHECKPOINT_MS = 5000
+/** The pause before the next attempt to write a deletion that the log refused. */
+const RETRY_MS = 250
+
+export interface ExpiryWrites {
+  /** Both replay their records within the call, unless the log refuses them. */
+  readonly expire: (key: string) => void
+  readonly checkpoint: () => void
+}
+
+export class KeyExpiry {
+  readonly #clock: Clock
+  readonly #writes: ExpiryWrites
+  readonly #deadlines: DeadlineQueue
+  /** Store time minus monotonic time. */
+  #offsetMs = 0
+  #cancelCheckpoint: Cancel | null = null
+  /** Monotonic. */
+  #recordedAtMs = 0
+
+  constructor(clock: Clock, writes: ExpiryWrites) {
+    this.#clock = clock
+    this.#writes = writes
+    this.#deadlines = new DeadlineQueue(clock, (key) => {
+      this.#deadlines.set(key, RETRY_MS) // The replay of the deletion drops it.
+      writes.expire(key)
+    })
+  }
+
+  get isInUse(): boolean {
+    return this.#deadlines.size > 0
+  }
+
+  /** Store time. */
+  nowMs(): number {
+    return Math.floor(this.#clock.monotonicMs() + this.#offsetMs)
+  }
+
+  /** @param timeMs - The store time of the last revision. */
+  start(timeMs: number, entries: Iterable<Entry>): void {
+    this.#offsetMs = timeMs - this.#clock.monotonicMs()
+    for (const entry of entries) if (entry.ttlMs > 0) this.changed(entry.key, entry)
+  }
+
+  /** A revision was written. */
+  recorded(): void {
+    this.#recordedAtMs = this.#clock.monotonicMs()
+  }
+
+  changed(key: string, entry: Entry | null): void {
+    if (entry === null || entry.ttlMs === 0) return this.#deadlines.drop(key)
+    // One more, because store time is rounded down.
+    this.#deadlines.set(key, Math.max(0, entry.expiresAtMs + 1 - this.nowMs()))
+    this.#cancelCheckpoint ??= this.#clock.after(CHECKPOINT_MS, this.#checkpoint)
+  }
+
+  close(): void {
+    this.#deadlines.clear()
+    this.#cancelCheckpoint?.()
+  }
+
+  readonly #checkpoint = (): void => {
+    this.#cancelCheckpoint = null
+    if (!this.isInUse) return
+    const leftMs = this.#recordedAtMs + CHECKPOINT_MS - this.#clock.monotonicMs()
+    this.#cancelCheckpoint = this.#clock.after(leftMs >= 1 ? leftMs : CHECKPOINT_MS, this.#checkpoint)
+    if (leftMs < 1) this.#writes.checkpoint()
+  }
+}

@@ -1,0 +1,107 @@
+/** Serves WatchKeys: waits for a change that concerns a poll, and builds its response (docs/development/faults.md K4). */
+import type { Clock } from '../../env/index.ts'
+import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { ANY_REVISION } from '../../protocol/key-limits.ts'
+import type { KeyHistory } from './key-history.ts'
+import { POLL_WAIT_MS_MAX, WaitingPolls } from './waiting-polls.ts'
+import type { PollConnection } from './waiting-polls.ts'
+import { scanHistory } from './watch-scan.ts'
+import { WatchSessions } from './watch-sessions.ts'
+import type { WatchSession } from './watch-sessions.ts'
+
+/** Whether the client may read a key. */
+export type Visibility = (key: string) => boolean
+export type ClaimState = 'held' | 'waiting' | 'lost'
+
+export interface WatchedStore {
+  readonly history: KeyHistory
+  readonly revision: () => number
+  readonly claimState: (key: string) => ClaimState
+}
+
+type Request = RequestOf<'WatchKeys'>
+type Response = ResponseInputOf<'WatchKeys'>
+
+export class KeyWatches {
+  readonly #store: WatchedStore
+  readonly #polls: WaitingPolls
+  readonly #sessions: WatchSessions
+
+  constructor(clock: Clock, store: WatchedStore) {
+    this.#store = store
+    this.#polls = new WaitingPolls(clock, store.revision)
+    this.#sessions = new WatchSessions(clock, POLL_WAIT_MS_MAX)
+  }
+
+  get watchCount(): number {
+    return this.#polls.watchCount
+  }
+
+  /** The response is of the state at its end, which may not be committed yet. */
+  async serve(request: Request, isVisible: Visibility, connection: PollConnection): Promise<Response> {
+    const isNewest = this.#polls.supersede(request)
+    const session = isNewest ? this.#sessions.update(request) : null
+    const first = this.#poll(request, session, 0, isVisible)
+    if (first.hasNews || !isNewest || request.maxWaitMs <= 0 || connection.isEnding) return first.response
+    const quietRevision = await this.#polls.wait(request, session?.items.size ?? null, connection)
+    return this.#poll(request, session, quietRevision, isVisible).response
+  }
+
+  /** The newest revision concerns this key. */
+  wake(key: string): void {
+    for (const { pollId } of this.#sessions.wake(key)) this.#polls.wakePoll(pollId)
+    this.#polls.wake(key)
+  }
+
+  /** Ends every poll and session, without progress for their watches. */
+  wakeAll(): void {
+    this.#sessions.clear()
+    this.#polls.wakeAll()
+  }
+
+  /** @param quietRevision - No change up to it concerns the watches. */
+  #poll(
+    { watches, claims, session: asked }: Request,
+    session: WatchSession | null,
+    quietRevision: number,
+    isVisible: Visibility,
+  ): { readonly response: Response; readonly hasNews: boolean } {
+    const { history, claimState } = this.#store
+    const newestRevision = this.#store.revision()
+    // A watch that has waited missed nothing, even if the history has moved past its start meanwhile.
+    const isCovered = quietRevision >= history.oldestRevision && quietRevision > 0
+    const oldestRevision = isCovered ? 0 : history.oldestRevision
+    const isValid = ({ afterRevision }: { readonly afterRevision: number }): boolean =>
+      afterRevision >= oldestRevision && afterRevision <= newestRevision
+    const valid = watches
+      .filter(isValid)
+      .map(({ prefix, afterRevision }) => ({ prefix, afterRevision: Math.max(afterRevision, quietRevision) }))
+    const kept =
+      session !== null && isValid(asked)
+        ? { prefixes: session.prefixes, afterRevision: Math.max(asked.afterRevision, quietRevision) }
+        : null
+    const { events, revision, isDenied } = scanHistory(history, newestRevision, valid, kept, isVisible)
+    // The client then names all its watches, and learns which one is denied.
+    if (isDenied && this.#sessions.has(session!)) this.#sessions.drop(session!.pollId)
+    const heldClaims: number[] = []
+    const lostClaims: number[] = []
+    for (const [index, key] of claims.entries()) {
+      const state = claimState(key)
+      if (state !== 'waiting') (state === 'held' ? heldClaims : lostClaims).push(index)
+    }
+    const settledClaims = [...(session?.wokenClaims ?? [])].flatMap((key) => {
+      const state = isVisible(key) ? claimState(key) : 'lost'
+      return state === 'waiting' ? [] : { key, isHeld: state === 'held' }
+    })
+    const isKept = session !== null && !isDenied && (this.#sessions.has(session) || quietRevision > 0)
+    const isRefused = (asked.baseSequence > 0 && !isKept) || (asked.afterRevision !== ANY_REVISION && !kept)
+    const newsCount = events.length + heldClaims.length + lostClaims.length + settledClaims.length
+    return {
+      response: {
+        ...{ revision, events, oldestRevision, newestRevision, heldClaims, lostClaims },
+        ...{ hasSession: isKept, settledClaims },
+      },
+      hasNews: newsCount > 0 || valid.length < watches.length || revision < newestRevision || isRefused,
+    }
+  }
+}
